@@ -6,7 +6,8 @@
 //! survive a restart.
 //!
 //! The member advertises a short [`Summary`] for the bootstrap. The schedules are too large for
-//! that, so the voting members (the seeds, each holding one "seat") fetch them afterwards.
+//! that, so the voters fetch them afterwards. Each configured *seed* address has one vote, its
+//! *seat*, and the member that casts it is the seat's *holder*.
 //!
 //! A view may be decided just before the cluster fails, without being installed. So the snapshot
 //! also includes the schedules that the member has only voted for.
@@ -29,14 +30,15 @@ use crate::wire::{Feature, WireVersion, v2};
 
 pub(crate) use crate::view::inherited::Summary;
 
-/// How far a cluster's tokens may be ahead of a snapshot on disk. Locks make views faster than a
-/// disk writes.
+/// How far a cluster's tokens may be ahead of a snapshot on disk. Each view raises the token, and
+/// busy locks can produce views faster than a disk can store them.
 pub(crate) const TOKEN_HEADROOM: u64 = 100_000;
 
 /// A snapshot of what a member knows about its last cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[doc(alias = "snapshot")]
 pub struct Memo {
+    /// The fencing token of the last view that the member installed.
     pub(crate) token: Token,
     pub(crate) timing: Timing,
     /// The next startup grace period: how long the leases of this or an earlier cluster can outlast
@@ -64,8 +66,10 @@ pub(crate) struct Schedules {
     pub(crate) is_from_disk: bool,
     /// Whether runs waited until a majority had synced them to disk.
     pub(crate) is_durable: bool,
-    /// Whether some disks may still say that they are durable.
+    /// Whether durability is on, or was turned off so recently that a majority may not have synced
+    /// that change.
     pub(crate) was_durable: bool,
+    /// The encoded state of each scheduled job.
     pub(crate) rows: Vec<String>,
 }
 
@@ -117,6 +121,7 @@ impl Memo {
         self.results.clear();
         // The token and the grace period stay, because larger ones are always safe.
         let schedules = self.schedules.get_or_insert_default();
+        // The default tag serves as the marker that `is_distrusted` looks for.
         (schedules.seeds, schedules.is_durable) = (Some(SeedsTag::default()), false);
     }
 
@@ -158,7 +163,7 @@ impl Schedules {
             seeds: seeds_of(base),
             seat: if base.is_holder(&me.id) { me.seat.clone() } else { None },
             is_from_disk: false,
-            // The vote may have lost.
+            // A view that was only voted for may never be decided, so both views must be durable.
             is_durable: base.has_durable_schedules() && view.has_durable_schedules(),
             was_durable: [base, view]
                 .iter()
@@ -181,7 +186,7 @@ impl Schedules {
         self.seat.is_some()
     }
 
-    /// Whether another release has used the directory since.
+    /// Whether another release has used the state directory without updating this snapshot.
     pub(crate) fn is_distrusted(&self) -> bool {
         self.seeds == Some(SeedsTag::default())
     }
@@ -235,6 +240,7 @@ impl InheritedSnapshot {
         vote: Option<(&View, Ballot)>,
         has_joined: bool,
     ) -> Option<Memo> {
+        // `planted!` lets a test inject a bug here.
         planted!(VotesAreNotKept => if vote.is_some() { return self.next(me, view, None, has_joined) });
         let newest = vote.map_or(view, |(next, _)| next);
         let is_own = self.is_outdated || newest.has_own_schedules();
@@ -243,6 +249,7 @@ impl InheritedSnapshot {
             return self.snapshot.clone();
         }
         let inherited = self.snapshot.as_ref();
+        // Until this member gets a lease, the previous cluster's leases may still be running.
         let still_binding = if self.has_acted { None } else { inherited };
         let older_grace = still_binding.map_or(Duration::ZERO, |snapshot| snapshot.rest);
         let own = is_own.then(|| Schedules::of(newest, me, view, vote.map(|(_, ballot)| ballot)));
@@ -273,8 +280,8 @@ impl View {
         self.terms().is_some() || self.schedule_count() > 0
     }
 
-    /// Returns the previous cluster's wire version. During the startup grace period, a joiner may
-    /// lower this cluster to it.
+    /// Returns the previous cluster's wire version. During the startup grace period, this cluster
+    /// may fall back as far as that version to admit a member of an older release.
     pub(crate) fn wire_floor(&self) -> WireVersion {
         Summary::newest(self.records()).map_or(WireVersion::COMMON, |summary| summary.wire)
     }

@@ -1,8 +1,9 @@
 //! Durable schedules: a job's owner acts on a new state only once a majority has it on disk.
 //!
 //! Otherwise a power cut could erase a run's record, and the run would repeat. Votes never wait for
-//! a disk. Instead, each voting member ("holder") publishes the token of the newest view that it
-//! has synced. The view therefore shows which state is safe.
+//! a disk. Instead, each voting member ("holder") publishes the token (the sequence number) of the
+//! newest view that it has synced. A job's *revision* is the token of the view that last changed
+//! it, so comparing the two shows whether its state is safe.
 //!
 //! A majority turns durability on or off; [`Terms`] holds the setting. After it is turned off, runs
 //! still wait until a majority has synced that change. Otherwise a later cluster would trust stale
@@ -37,7 +38,8 @@ impl Storage {
 
 /// Returns the newest view that a voter counts as having synced.
 fn synced(holder: &Member, terms: Terms) -> Token {
-    // This is the way out if disks hang: voters without a state directory can turn durability off.
+    // While durability is being turned off, a voter without a state directory (`stores_seeds` is
+    // false) counts as fully synced. So if disks hang, voters can restart without them.
     if terms.is_durable || holder.stores_seeds() { Storage::of(holder).synced } else { Token::MAX }
 }
 
@@ -51,11 +53,14 @@ impl View {
     /// Returns the newest revision of a schedule's state that an owner may act on.
     //= docs/protocol.md#sc-9
     pub(crate) fn safe_revision(&self) -> Token {
+        // `planted!` lets a test inject a bug here.
         planted!(RunsDontWaitForDisks => return Token::MAX);
         let Some(terms) = self.terms().filter(|terms| terms.since != Token::NONE) else { return Token::MAX };
         let mut all: Vec<Token> =
             self.holders().map(|it| it.map_or(Token::NONE, |it| synced(it, terms))).collect();
         all.sort_unstable();
+        // Take the newest view that a majority has synced. Nothing is safe until that includes the
+        // last change of the setting (`since`). After that, all is safe if durability is off.
         match all[all.len() - quorum::needed(all.len())] {
             by_majority if by_majority < terms.since => Token::NONE,
             by_majority if terms.is_durable => by_majority,

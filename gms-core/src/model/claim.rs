@@ -3,6 +3,9 @@
 //! A *claim* is a client program's registration with a member for a role, a lock or shards. The
 //! member offers the client *turns*: terms of ownership, each with a fencing token. The client
 //! takes and keeps a turn by renewing its claim.
+//!
+//! A *role* is named work that has one owner at a time. A *lock* is a role taken for a single turn,
+//! and *shards* are numbered roles that the cluster spreads over the members.
 
 use std::time::Duration;
 

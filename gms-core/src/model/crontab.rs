@@ -1,8 +1,9 @@
 //! What hosts report to the cluster about their crontabs.
 //!
-//! Each host of `gms cron` has its own copy of a crontab. It is a candidate for one role per job,
-//! and for one role that stands for the whole crontab. Each candidate carries a [`CrontabReport`],
-//! so the cluster can distinguish a deleted job from one whose file is unreadable.
+//! Each host of `gms cron` has its own copy of a crontab. Each job is a *role*, a name that one
+//! host owns at a time, and one more role stands for the whole crontab. A host registers as a
+//! *candidate* for each of these roles, and attaches a [`CrontabReport`]. From the reports, the
+//! cluster can distinguish a deleted job from one whose file is unreadable.
 //!
 //! Reports hold only checksums, so no command leaves its host.
 

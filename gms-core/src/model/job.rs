@@ -8,7 +8,8 @@
 //! A *turn* is one term of ownership, identified by its fencing token. A *slot* is the scheduled
 //! time of one run. All times are milliseconds since 1970, in UTC.
 //!
-//! Serde writes the fields of wire version 2, and `wire/v3.rs` writes those that serde skips.
+//! The *wire version* is the message format that all members share. Serde writes the fields of wire
+//! version 2. Those marked `serde(skip)` are replicated too, but `wire/v3.rs` writes them.
 
 mod steps;
 mod stop;
@@ -50,7 +51,7 @@ pub struct RoleMark {
     /// For the role that stands for a whole crontab: the order of its versions.
     #[serde(skip)]
     pub(crate) versions: Option<Box<Versions>>,
-    /// Whether the proposer, and not an operator, requested this scheduled job's handover.
+    /// Whether the pending handover serves to balance the load, and was not an operator's request.
     #[serde(skip)]
     pub(crate) is_spreading: bool,
 }
@@ -186,8 +187,9 @@ pub(crate) struct Terms {
 /// The agreed state of a scheduled job: its open run, last result and next slot. A slot is a
 /// scheduled time.
 ///
-/// Each slot after `from_ms`, up to the newest that was started, is running or in exactly one of
-/// the three counts. Manual runs are in none. The counts and runs of an earlier schedule stay.
+/// Each slot after `from_ms`, up to the newest that was started, is running or counts as exactly
+/// one of `finished`, `missed` and `interrupted`. Manual runs are not counted. A change of schedule
+/// keeps the counts and runs.
 /// Times are milliseconds since 1970, in UTC.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -474,7 +476,7 @@ impl Entry {
         if (self.turn, self.after) != (other.turn, other.after) {
             return (self.turn, self.after) < (other.turn, other.after);
         }
-        // A skip during a run names the same version as the run's result.
+        // A skip during a run keeps the version, so it ties with the run's result, which is later.
         matches!(self.action, Action::Skip { .. }) && other.action.is_result()
     }
 }

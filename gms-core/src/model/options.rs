@@ -91,8 +91,8 @@ impl RoleOptions {
     /// Makes the cluster keep the [`Progress`](crate::roles::Progress) of a schedule, for a
     /// [`Planner`](crate::roles::Planner).
     ///
-    /// The cluster only compares the text, of 1 to 128 bytes. A candidate waits while the role has
-    /// another.
+    /// The cluster only compares the text, of 1 to 128 bytes. While a different schedule is in
+    /// force for the role, this candidate waits.
     #[must_use]
     pub fn schedule(mut self, schedule: impl Into<String>) -> Self {
         self.candidate.candidacy.schedule = Some(schedule.into());

@@ -1,8 +1,14 @@
-//! The role requests ("wishes") in a member's record, which is its entry in the view.
+//! The requests with which a member asks for roles and releases them.
 //!
-//! A request also releases a role: it names the newest *turn* (term of ownership) in which the
-//! member has stopped working. The proposer of the next view reads all requests to assign the
-//! roles.
+//! A *role* is a name that one member owns at a time. It stands for a *job* (ongoing or scheduled
+//! work) or a lock. A *group* is a set of numbered roles, or *shards*, such as `tenants/0` to
+//! `tenants/63`. Each term of ownership is a *turn*, identified by a growing fencing `Token`.
+//!
+//! A member lists one request, or *wish*, per role or group in its *record*, its entry in the
+//! agreed membership view. The member that proposes the next view assigns the roles from these.
+//!
+//! A wish also releases a role. For example, an owner that has finished turn 7 sets `done` to 7.
+//! The proposer may then start a new turn, on this member or another.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -15,35 +21,38 @@ use super::candidacy::Candidacy;
 use super::identity::NAME_BYTES_MAX;
 use super::job::JobUpdate;
 
-/// Most roles of one view.
+/// The maximum number of roles in a view.
 pub const ROLES_MAX: usize = 4_096;
-/// Most roles, locks and groups of shards that one member asks for, from wire version 2.
+/// The maximum number of roles, locks and groups that one member can request, if the cluster uses
+/// version 2 or later of the wire protocol.
 pub const MEMBER_ROLES_MAX: usize = 2_048;
-/// Most roles that one member wants in wire version 1. All shards of a group count as one.
+/// The maximum number of requests per member in version 1 of the wire protocol. A group counts as
+/// one.
 pub const WISHES_MAX: usize = 64;
 
 /// A member's request for a role or a group of shards.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[doc(alias = "role request")]
 pub struct RoleWish {
-    /// The role, or the group.
+    /// The name of the role or group.
     pub role: String,
-    /// The newest turn in which the application has stopped working.
+    /// The token of the newest turn that the member has released, or `Token::NONE`.
     pub done: Token,
     /// The details of the shards, if the wish is for a group.
     pub shards: Option<ShardsWish>,
 }
 
-/// The details of a request for a group. A thousand shards take no more room than one, unless many
-/// are given up at once.
+/// The details of a request for a group. It covers all shards and lists only the exceptions, so it
+/// stays small even for a large group.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct ShardsWish {
     /// How many shards the group has.
     pub count: u16,
-    /// The shards that the member has given up, if their turn is no newer than [`RoleWish::done`].
+    /// The shards that the member releases. This affects only turns up to [`RoleWish::done`], so a
+    /// listed shard that the member receives again later is not released.
     pub given_up: Vec<u16>,
-    /// The shards that it can't own, because its application still works in a turn that ended long
-    /// ago.
+    /// The shards that must not be assigned to this member. Either its application has failed to
+    /// stop working on them after losing them, or it accepts no further shards.
     pub busy: Vec<u16>,
 }
 
@@ -58,7 +67,7 @@ impl RoleWish {
         (self.shards.is_some(), &self.role)
     }
 
-    /// Whether it is within bounds.
+    /// Whether the name's length, the shard count and the lists of shards are within their limits.
     pub(crate) fn is_plausible(&self) -> bool {
         let fits = |shards: &ShardsWish| {
             let count = usize::from(shards.count);
@@ -67,8 +76,10 @@ impl RoleWish {
         !self.role.is_empty() && self.role.len() <= NAME_BYTES_MAX && self.shards.as_ref().is_none_or(fits)
     }
 
-    /// Whether `sent` already says all that this request does. It may also list given-up shards
-    /// that have moved on since.
+    /// Whether the earlier request `sent` says all that this one does, so no update is needed.
+    ///
+    /// `sent` may list more released shards. The member stops listing a shard once the view shows
+    /// its release, and that alone is not worth an update.
     pub(crate) fn is_covered_by(&self, sent: &Self) -> bool {
         let says = |shards: &ShardsWish, sent: &ShardsWish| {
             shards.count == sent.count
@@ -88,8 +99,10 @@ impl RoleWish {
 /// What a request is for. The default is a job of the member's own process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Kind {
-    /// The work runs in another process, which may outlive the member.
+    /// Whether the work runs in a *client*: a separate process that takes roles through the member,
+    /// and may outlive it.
     pub(crate) is_client: bool,
+    /// Whether the role is used as a lock, which each taker wants for a single turn.
     pub(crate) is_lock: bool,
 }
 
@@ -98,19 +111,22 @@ pub(crate) struct Kind {
 pub(crate) struct RoleRequest {
     /// For a group: how many clients share the member's shards, if more than one.
     pub(crate) weight: Option<u16>,
-    /// Each published address with its shards and their turns. A single role counts as shard 0.
+    /// The addresses at which the owner serves the role, each with the shard numbers and turns that
+    /// it applies to. A role outside a group is listed as shard 0.
     pub(crate) addresses: Vec<(String, Vec<(u16, Token)>)>,
-    /// `None` if no candidate has options. A candidate that this build can't read is left out, and
-    /// gets no turn.
+    /// The programs that offer to do the work: the member's own application, or its clients. `None`
+    /// if all have default settings. A candidate that this release can't decode is left out, so
+    /// this release never picks it as the owner.
     pub(crate) candidates: Option<Vec<Candidacy>>,
 }
 
-/// All that one record says about roles, beyond its wishes.
+/// The role data that a member's record carries in addition to its list of wishes.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Requests {
     /// The details of each wish that has any, by its index in the record.
     pub(crate) by_wish: BTreeMap<usize, RoleRequest>,
-    /// The requested changes to job states, by job name.
+    /// The changes that the member requests to each job's replicated state, such as recording the
+    /// result of a run. The key is the job's name.
     pub(crate) updates: BTreeMap<String, JobUpdate>,
 }
 
@@ -130,7 +146,8 @@ pub(crate) fn shard_of(role: &str) -> Option<(&str, u16)> {
     if is_canonical && !group.is_empty() { Some((group, number.parse().ok()?)) } else { None }
 }
 
-/// A range of names that holds all shards of `group`, and few others.
+/// Returns the range in which a sorted map has all shards of `group`. Callers must filter it,
+/// because it also includes names such as `tenants/1x`.
 pub(crate) fn shard_names(group: &str) -> Range<String> {
     // The colon follows the digits in ASCII.
     format!("{group}/0")..format!("{group}/:")

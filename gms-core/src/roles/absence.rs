@@ -51,8 +51,9 @@ impl Absences {
         }
     }
 
-    /// Returns the roles that `record` releases or has a new job update for, if it has waited 0.75
-    /// member timeouts for a view.
+    /// Returns this member's roles that are stuck. `record` is its newest record, which no view may
+    /// have accepted yet. A role is stuck if `record` releases it or updates its job, and the wait
+    /// for a view has lasted 0.75 member timeouts.
     //= docs/protocol.md#ro-7
     pub(crate) fn stuck_roles(&mut self, facts: &Facts, record: &Member) -> BTreeSet<String> {
         let Facts { me, view, now, .. } = facts;
@@ -128,6 +129,7 @@ fn is_missed_here(facts: &Facts, owner: &MemberId) -> bool {
     !facts.isolated && !is_heard(facts, owner, span)
 }
 
+/// Reports a silent owner to the other voters, which `office` lists.
 fn report(facts: &Facts, suspect: MemberId, out: &mut Outbox) {
     for holder in facts.view.office().filter(|m| !facts.is_me(&m.id) && m.id != suspect) {
         out.datagram(holder.id, DatagramBody::absence_report(suspect));

@@ -9,6 +9,9 @@
 //!
 //! The hard case is an owner that loses a role but may still be working in its turn (its term of
 //! ownership). The role is then blocked, with no owner, until that work has certainly stopped.
+//!
+//! A role is a *job*, a lock, or a *shard*: one of a group of numbered roles. Its *candidates* are
+//! the programs that request it. A turn is identified by its fencing token.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,8 +54,8 @@ struct Preference {
     shards: usize,
     /// A program that fails on the last owner may do better elsewhere.
     was_owner: bool,
-    /// The role has waited too long, and this member is not the proposer, which alone is sure to
-    /// keep its lease.
+    /// The role urgently needs an owner, and this member is not the proposer. The proposer can be
+    /// sure only of its own links, so it prefers itself.
     may_fail: bool,
     roles: usize,
     /// The member that gave the role up longest ago comes first, so that each gets a try.
@@ -116,7 +119,7 @@ pub(crate) fn assign(
             changes.insert(name, RoleChange::owner(name, Owner::Free));
         }
     }
-    // Shards that will soon be free go to members with few, and spare the others a handover.
+    // Don't rebalance a group with blocked shards. Assigning those may even it out anyway.
     for group in next.counts.keys().filter(|group| !waiting.contains_key(*group)) {
         let candidates: Vec<&Member> =
             next.records.iter().copied().filter(|m| next.shares(m, group)).collect();
@@ -160,7 +163,8 @@ pub(crate) fn has_idle_role(
     let next = Assigner::new(facts, change, &requests, tracker);
     let new = next.new_roles();
     let mut names = facts.view.each_role().map(|role| &role.name).chain(&new);
-    // Too few voters may be left to report an absent owner.
+    // Also count owners that the caller judges unable to work (`condemned`), as too few voters
+    // may be left to report their absence.
     let is_orphan =
         |name| facts.view.role(name).and_then(Role::member).is_some_and(|owner| condemned.contains(&owner));
     let is_idle = |name| next.fate(name) != Fate::Stays || is_orphan(name);
@@ -201,8 +205,8 @@ impl<'a> Assigner<'a> {
         Self { facts, change, tracker, records, requests, counts, rankings, protects_clients }
     }
 
-    /// Whether the change withdraws the last request for a lock. A view drops a free role only with
-    /// a change of roles.
+    /// Whether the change withdraws the last request for a lock. A view drops unwanted roles only
+    /// when some role changes, so the caller frees the lock again to trigger that.
     //= docs/protocol.md#ro-11
     fn is_abandoned(&self, name: &str) -> bool {
         self.records.iter().all(|m| m.cover(name).is_none()) && self.facts.view.is_lock(name)
@@ -233,9 +237,10 @@ impl<'a> Assigner<'a> {
 
     fn fate(&self, name: &str) -> Fate {
         let Self { facts, tracker, .. } = *self;
+        // A view is settled once any member that missed it must have lost its lease.
         let opens = |since: ViewId| if tracker.is_settled(facts, since) { Fate::Open } else { Fate::Stays };
         let Some(role) = facts.view.role(name) else {
-            // A cluster before this one may have had an owner.
+            // An earlier cluster may have had an owner, so the role counts as blocked since view 1.
             return opens(ViewId::NONE.next());
         };
         match role.owner {
@@ -271,8 +276,8 @@ impl<'a> Assigner<'a> {
     //= docs/protocol.md#ro-2
     fn is_able(&self, member: &Member) -> bool {
         let Self { facts, tracker, .. } = *self;
-        // An ack on a stream gives a lease even to a member that no datagram reaches, but only for
-        // one member timeout.
+        // A member is deaf if it has acknowledged no recent datagram. It could still get a lease
+        // over a stream, but would lose it after one member timeout.
         let deaf_after = facts.timing().reaction_time() * 4;
         let is_deaf = |id: &MemberId| {
             let acked = facts.contacts.get(id).and_then(|record| record.acked(|_| true));
@@ -285,8 +290,8 @@ impl<'a> Assigner<'a> {
         facts.contacts.get(&member.id).is_some_and(|record| {
             let flags = record.flags();
             let is_mute = !record.is_heard(facts.now, facts.timing().short_silence());
-            // A joiner has lost nothing: it has sent no heartbeats yet, or they still say
-            // `isolated`.
+            // A member that has just joined may also be silent or report `isolated`. So those signs
+            // count only if there has been real contact with it before.
             let has_lost_contact = (flags.isolated || is_mute) && record.real_last_contact().is_some();
             record.is_in_contact(facts.now, facts.timing().short_silence())
                 && !(has_lost_contact || is_deaf(&member.id) || flags.sick || flags.leaving)
@@ -407,8 +412,8 @@ impl<'a> Assigner<'a> {
 
     fn would_take(&self, member: &Member, role: &str) -> bool {
         let count = shard_of(role).and_then(|(group, _)| self.counts.get(group).copied());
-        // A request with a token from the future would release its next turn at once, and so cause
-        // an endless series of views.
+        // A request releases all turns up to its `done` token. One left from an earlier cluster may
+        // exceed this view's token, and would release each new turn at once, view after view.
         //= docs/protocol.md#ro-2
         let is_ahead =
             member.cover(role).is_some_and(|(index, _)| member.roles[index].done > self.facts.view.token());
@@ -422,6 +427,7 @@ impl<'a> Assigner<'a> {
     fn priority(&self, member: &Member, role: &str) -> Option<Merit> {
         let priority =
             self.rankings.get(role).map_or(Some(Merit::PLAIN), |ranking| ranking.priority(member, role));
+        // `planted!` lets a test inject a bug here.
         planted!(PrioritiesIgnored => return priority.map(|_| Merit::PLAIN));
         priority
     }

@@ -10,6 +10,9 @@
 //! valid in the newer copy, and all jobs of that copy must be requested.
 //!
 //! The proposer compares states and needs no event, so a restart has the same result as a reload.
+//!
+//! Each job is a *role*, a name that one host owns at a time. One more role stands for the whole
+//! crontab. Hosts request roles as *candidates*, through a member's *record* in the view.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -117,8 +120,11 @@ fn sighting(record: &Member, role: &str, report: &CrontabReport, files: &Files) 
     }
 }
 
-/// Returns an id for the host that survives a restart. A client may change its member, and a
-/// container its host name.
+/// Returns an id for the host that survives a restart.
+///
+/// A client (a separate process) may reconnect to another member, so it goes by its host name and
+/// the crontab's location. A member may run in a container whose host name changes, so it goes by
+/// its configured voter address (`seat`), or else by its member name.
 fn host(record: &Member, role: &str, report: &CrontabReport) -> u16 {
     let checksum = match &record.seat {
         _ if record.kind_of(role).is_client => report.host ^ report.location.rotate_left(16),
@@ -176,8 +182,8 @@ impl Reconciler<'_> {
         }
     }
 
-    /// Returns the newest origin among a job's lines. A job has none once it has moved from a
-    /// crontab to `gms lead`.
+    /// Returns the newest crontab version and file that contain a job. Returns `None` if the job is
+    /// now run without a crontab, for example by the `gms lead` command.
     fn newest(&self, lines: &[Line], before: Option<Origin>) -> Option<Origin> {
         let Some((_, first)) = lines.first() else {
             return before.filter(|it| self.crontabs.get(&it.crontab).is_some_and(|it| it.has_silent_host));
@@ -194,8 +200,8 @@ impl Reconciler<'_> {
     /// Whether a valid, newer copy lacks this job, which no host requests.
     fn drops(&self, role: &str, origin: Origin) -> bool {
         let Some(crontab) = self.crontabs.get(&origin.crontab) else { return false };
-        // The newer version may be another crontab. Its host would then bring the job back without
-        // its pause.
+        // A superseded version may really be a separate crontab whose host is down. If a paused job
+        // were forgotten, that host would bring it back unpaused.
         let is_paused = self.state(role).and_then(|(_, mark)| mark.progress?.paused_ms).is_some();
         if is_paused && crontab.versions.is_superseded(origin.version) {
             return false;

@@ -1,11 +1,15 @@
 //! Predicts which jobs would stop if a host went down. Only reports for operators use this.
 //!
-//! A job stops if all its candidates depend on that host, or if the remaining seeds (the voting
-//! members) are no majority.
+//! A *job* is named work that one member owns at a time; `role` is its name. Its *candidates* are
+//! the programs that offer to run it. Each is a member's own application, or a *client*: a separate
+//! program, perhaps on another host, that works through a member.
 //!
-//! Members that share an IP address count as one host. A client, which is another program that
-//! takes roles through a member, names its host in its label. On loopback, where people try a
-//! cluster out, each member counts as a host.
+//! A job stops if all its candidates depend on the lost host, or if the remaining voters are no
+//! majority. Each configured *seed* address has one vote, its *seat*. The member that currently
+//! casts that vote is the seat's *holder*.
+//!
+//! Members that share an IP address count as one host. A client names its host in its label. On
+//! loopback, where people try a cluster out, each member counts as a host.
 
 use std::collections::BTreeSet;
 
@@ -23,9 +27,9 @@ use crate::wire::Feature;
 pub enum Majority {
     /// They are in contact.
     Contact,
-    /// They can make new connections.
+    /// Their certificates have not expired, so they can make new connections.
     Certificates,
-    /// They sync durable schedules.
+    /// They can write the state of scheduled jobs to disk, if runs wait for that.
     Disks,
     /// Their wall clocks are right.
     Clocks,
@@ -35,9 +39,9 @@ pub enum Majority {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct Outage {
-    /// Whether a member runs there, as far as its name shows.
+    /// Whether the given name identifies a current member, directly or by its seed address.
     pub has_member: bool,
-    /// The first majority that the other hosts lack.
+    /// The first condition that too few of the remaining seeds would meet.
     pub lost: Option<Majority>,
     /// The jobs that would stop.
     pub stops: Vec<String>,
@@ -50,6 +54,7 @@ pub struct Outage {
 pub struct Failover<'a> {
     status: &'a Status,
     warnings: &'a [Warning],
+    /// The members whose status is not `Alive`. Their candidates don't count as replacements.
     doubted: BTreeSet<MemberId>,
 }
 
@@ -77,6 +82,7 @@ impl<'a> Failover<'a> {
 
     /// How many hosts may fail before any majority is lost.
     pub fn spare_hosts(&self) -> usize {
+        // For each condition, keep removing the host with the most votes while a majority remains.
         let spare = |(_, mut seeds): (_, Vec<&Member>)| {
             let lose_worst_host = || {
                 let seats = |one: &&Member| seeds.iter().filter(|other| share_host(one, other)).count();
@@ -89,8 +95,9 @@ impl<'a> Failover<'a> {
         self.view().and_then(|view| self.majorities(view).map(spare).min()).unwrap_or(0)
     }
 
-    /// Returns the job's single point of failure, if one host is that.
+    /// Returns the host on which all usable candidates for the job depend, if there is one.
     pub fn only_host(&self, role: &str) -> Option<&'a str> {
+        // `planted!` lets a test inject a bug here.
         planted!(StandbysUncounted => return None);
         let view = self.view()?;
         let first = self.fit(view, role).next().or_else(|| owner(view, role))?;
@@ -101,8 +108,8 @@ impl<'a> Failover<'a> {
         [first.member.name.as_str(), first.host].into_iter().find(is_needed)
     }
 
-    /// What would stop without this member, seed or client's host. `None` if the cluster knows no
-    /// such host.
+    /// Predicts the loss of one host. `name` is a member's name, a seed address or a client's
+    /// label. Returns `None` if the cluster knows no such host.
     pub fn without(&self, name: &str) -> Option<Outage> {
         let Some(view) = self.view() else {
             return Some(Outage { lost: Some(Majority::Contact), ..Outage::default() });
@@ -111,7 +118,8 @@ impl<'a> Failover<'a> {
         let holder = seat.and_then(|seat| view.holders().nth(seat)?);
         let host = NamedHost::named(view, holder.map_or(name, |it| &it.name));
         let jobs = view.job_names();
-        // A member may run on its clients' host under another name, so count its vote as lost too.
+        // If no member has this name, it may be the host of some clients. The members that serve
+        // those clients may run there too, under other names. Assume that their votes are lost.
         let mut serving = BTreeSet::new();
         if host.member.is_none() {
             let all = jobs.iter().flat_map(|job| sites(view, job));
@@ -127,11 +135,13 @@ impl<'a> Failover<'a> {
         let lost = self.majorities(view).find(|(_, seeds)| is_lost(seeds)).map(|(majority, _)| majority);
         let mut outage = Outage { lost, has_member: host.member.is_some(), ..Outage::default() };
         for job in jobs {
+            // Every job needs contact and certificates. Only scheduled jobs need disks and clocks.
             let lacks_majority = lost.is_some_and(|majority| {
                 matches!(majority, Majority::Contact | Majority::Certificates)
                     || view.job_state(&job).is_some_and(|mark| mark.schedule.is_some())
             });
-            // A host that is drained already still counts, because the job waits for it.
+            // The job has a candidate on this host, and no usable one elsewhere. The candidate here
+            // need not be usable: if its host is drained for maintenance, the job waits for it.
             let lacks_host = self.fit(view, &job).all(|site| host.carries(site))
                 && sites(view, &job).any(|(site, _)| host.carries(site));
             if lacks_majority || lacks_host {
@@ -147,7 +157,7 @@ impl<'a> Failover<'a> {
         if self.status.is_stale() { None } else { self.status.view.as_deref() }
     }
 
-    /// The seeds that count towards each majority.
+    /// Returns each condition that applies, with the reachable voters that meet it.
     fn majorities(&self, view: &'a View) -> impl Iterator<Item = (Majority, Vec<&'a Member>)> {
         let for_schedules = (view.schedule_count() > 0).then_some([Majority::Disks, Majority::Clocks]);
         let all = [Majority::Contact, Majority::Certificates]
@@ -161,6 +171,7 @@ impl<'a> Failover<'a> {
         })
     }
 
+    /// Whether this voter is known to fail the condition.
     fn fails(&self, majority: Majority, seed: &SeedName, holder: &Member) -> bool {
         let is_named = |warning: &Warning| match (majority, warning) {
             (Majority::Disks, Warning::SeedsLag(seeds) | Warning::SchedulesNotStored(seeds)) => {
@@ -176,9 +187,11 @@ impl<'a> Failover<'a> {
     /// The candidates that could run a job now.
     fn fit(&self, view: &'a View, role: &str) -> impl Iterator<Item = Site<'a>> {
         let count = view.group_of(role).and_then(|group| view.shard_count(group));
-        // Shards have no schedule, and ranking thousands of them would read every record each time.
+        // A shard is one of `count` numbered roles in a group. It never has a schedule, so skip the
+        // lookup, which would scan all members for each of thousands of shards.
         let schedule = if count.is_some() { None } else { view.schedule_in_force(role) };
         let is_fit = move |(site, candidacy): &(Site<'_>, &Candidacy)| {
+            // `suits`: the member requests the role, is not drained, and agrees on the shard count.
             site.member.suits(role, count)
                 && !self.doubted.contains(&site.member.id)
                 && candidacy.is_eligible(schedule.as_deref())
@@ -193,17 +206,20 @@ impl<'a> NamedHost<'a> {
         Self { name, member: view.records().find(|member| member.name == name) }
     }
 
+    /// Whether `member` runs on this host.
     fn runs(self, member: &Member) -> bool {
         self.member.is_some_and(|own| share_host(own, member))
     }
 
+    /// Whether the candidate depends on this host, because it or its member runs there.
     fn carries(self, site: Site<'_>) -> bool {
         site.host == self.name || self.runs(site.member)
     }
 }
 
 impl View {
-    /// Whether two hosts ask for a job, in a wire version that can remember that.
+    /// Whether the job has a standby, that is, candidates on at least two hosts. Always `false` if
+    /// the cluster's message format predates `Feature::Memos`, and so can't store the answer.
     //= docs/protocol.md#ro-17
     pub(crate) fn has_standby(&self, role: &str) -> bool {
         let mut all = sites(self, role).map(|(site, _)| site);
@@ -215,7 +231,8 @@ impl View {
     #[doc(hidden)]
     pub fn has_lost_standbys(&self, role: &str) -> bool {
         planted!(StandbysUncounted => return false);
-        // Clients of one member that don't name their hosts may run on several.
+        // Clients without labels appear to share their member's host, but may run on several. So
+        // with several candidates, report a loss only if each names its host.
         let are_named =
             || sites(self, role).all(|(site, candidacy)| candidacy.label.as_deref() == Some(site.host));
         self.job_state(role).is_some_and(|mark| mark.had_standby)
@@ -228,8 +245,8 @@ impl View {
 }
 
 impl Site<'_> {
-    /// Whether both candidates run on one host. A client that changes its member is briefly listed
-    /// at both.
+    /// Whether both candidates run on one host. Equal host names suffice even if the members
+    /// differ, because a client that reconnects to another member is briefly listed at both.
     fn is_on_same_host(self, other: Site<'_>) -> bool {
         let is_local = |site: Site<'_>| site.host == site.member.name;
         self.host == other.host || is_local(self) && is_local(other) && share_host(self.member, other.member)
@@ -238,6 +255,7 @@ impl Site<'_> {
 
 /// Returns all candidates for a job, and where they run.
 fn sites<'a>(view: &'a View, role: &str) -> impl Iterator<Item = (Site<'a>, &'a Candidacy)> {
+    // A wish is a member's request for a role. `cover` finds the index of the one for `role`.
     let wishes =
         view.records_having(Having::Roles).filter_map(move |member| Some((member, member.cover(role)?.0)));
     wishes.filter(|(member, wish)| !member.kind_at(*wish).is_lock).flat_map(move |(member, wish)| {

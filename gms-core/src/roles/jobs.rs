@@ -7,6 +7,10 @@
 //!
 //! The hard case is a result that arrives with or after the end of its owner's turn (term of
 //! ownership). It is applied first, or the next owner would repeat a finished run.
+//!
+//! A job is a *role*, a name that one member owns at a time, and its *candidates* are the programs
+//! that request it. A *slot* is the scheduled time of one run. A `Token` numbers a view, and also
+//! identifies the turns that start in it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -99,7 +103,8 @@ fn update_jobs(facts: &Facts, change: &Change, moves: &[Move]) -> Vec<JobChange>
         if new.is_none_or(|new| new.version != old.version) {
             let quit = old.jobs().filter(|role| new.is_none_or(|new| new.job_index(role).is_none()));
             quit.for_each(|role| all.entry(role).or_default().quitters.push(old.id));
-            // One of its clients may leave while others stay. Note now that the job had a standby.
+            // A member may have several candidates, and lose one without quitting the job. Revisit
+            // such jobs now, to record that they had a standby host.
             //= docs/protocol.md#ro-17
             for (_, role, request) in view.requests().named(old) {
                 let has_several = request.candidates.as_ref().is_some_and(|clients| clients.len() > 1);
@@ -246,10 +251,12 @@ impl NextJobs<'_> {
             // should hand over, because a hung run keeps that owner in place.
             return is_due.then_some(new);
         }
+        // Start a run only if the owner is healthy and is not about to hand the job over.
         let owner = self.facts.view.member_after(self.change, &owner.id)?;
         let is_fit =
             self.requests.of(&owner.id).candidates(owner.job_index(role)?).first()?.report.unfit.is_none();
         let stays = inputs.change.is_none() && view.role(role)?.to.is_none() && !owner.drains && is_fit;
+        // `planted!` lets a test inject a bug here.
         planted!(OwnersClockDecides => return stays.then_some(new));
         (stays && is_due).then_some(new)
     }
@@ -321,6 +328,7 @@ fn within_limits(view: &View, mut changes: Vec<JobChange>) -> Vec<JobChange> {
         return changes;
     }
     let jobs = view.remembered_jobs();
+    // Each range counts the free places of one class of job. `next()` takes a place.
     let mut schedules = 0..view.room_for_schedules();
     let others = jobs.clone().filter(|job| matches!(job.class, Class::Job | Class::Orphan)).count();
     let mut others = others.max(view.job_count().saturating_sub(SCHEDULES_MAX))..ROLES_MAX - SCHEDULES_MAX;

@@ -1,5 +1,7 @@
 //! Counts each member's roles, and balances the shards of a group.
 //!
+//! A *role* is named work with one owner. A *group* is a set of numbered roles, its *shards*.
+//!
 //! A member that joins has no shards. While one member has at least two more than another, the
 //! proposer of a view asks it to hand some over. A handover takes several views, so a moving shard
 //! already counts for its target. Otherwise each of those views would start further moves.
@@ -16,8 +18,8 @@ use crate::view::table::{Owner, RoleChange};
 
 /// Most shards of a group that one member hands over at a time.
 ///
-/// A shard is unavailable while it moves, so few should move at once. But each round costs a view,
-/// so one at a time would be slow.
+/// A shard is unavailable while it moves, so few should move at once. But each batch needs
+/// consensus on a new view, so one at a time would be slow.
 pub(crate) const MOVES_MAX: usize = 4;
 
 /// How many roles each member will have, once all moves that are under way are done.
@@ -103,6 +105,7 @@ pub(super) fn even_out<'a>(
     // move.
     by_owner.values_mut().for_each(|shards| shards.sort_by_key(|held| std::cmp::Reverse(held.since)));
     let mut changes = Vec::new();
+    // `planted!` lets a test inject a bug here.
     planted!(SharesStayUneven => return changes);
     while let Some(to) = candidates.iter().min_by_key(|m| loads.fewest(group, m.id)) {
         let few = loads.fewest(group, to.id);

@@ -1,7 +1,10 @@
 //! Summarises the health of each job, for monitoring. No protocol rule depends on this.
 //!
-//! A *job* is any role but a lock. The summary combines three parts of the view: the job's owner,
-//! its stored state ("mark"), and the role requests ("wishes") in the members' records.
+//! A *role* is a name that one member owns at a time, and a *job* is any role but a lock. A *shard*
+//! is one of a group of numbered jobs. A job's *candidates* are the programs that offer to run it.
+//!
+//! The summary combines three parts of the view: the job's owner, its stored state ("mark"), and
+//! the role requests ("wishes") in the members' entries ("records").
 
 use std::collections::{BTreeMap, BTreeSet};
 

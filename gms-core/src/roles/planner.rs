@@ -1,22 +1,29 @@
 //! Decides which run and attempt the owner of a scheduled job starts next.
 //!
-//! A finished run must never repeat, even after a takeover. So the owner first proposes a job
-//! update (an [`Entry`]). It starts work only when the job's agreed state (its [`Progress`]) grants
-//! the run to its turn, its term of ownership. It reports the result in the same way.
+//! One member at a time owns a job, for a *turn* that is identified by a fencing token. A finished
+//! run must never repeat, even after a takeover. So the owner first proposes a job update (an
+//! [`Entry`]), and starts work only when the job's replicated state (its [`Progress`]) grants the
+//! run to its turn. It reports the result in the same way.
 //!
 //! A *slot* is the scheduled time of one run. If several slots are due, only the newest runs and
-//! the others count as missed. If an earlier owner left a run open, the planner retries it.
+//! the others count as missed. A run is *open* until it has an outcome, and the planner retries one
+//! that an earlier owner left open. The progress also queues *notices* of failed or missed runs.
 //!
-//! The hard case is an old member that joins and lowers the wire version. The progress then loses
-//! operators' commands ("orders") and failure notifications ("notices"), and `has_orders` is false.
+//! A progress has two counters. An entry applies to one `version`, like a compare-and-swap, and
+//! normally raises it. `revision` rises with every change, even one that keeps the version, such as
+//! an operator's pause.
+//!
+//! The hard case is a *wire downgrade*: an old member joins, and the cluster falls back to an older
+//! message format. That format has no revision, notices, operators' commands ("orders"), or actions
+//! to skip, retry or stop. `has_orders` is true while the cluster supports all of these.
 
 use std::time::Duration;
 
 use crate::model::job::{Action, Entry, Notice, Outcome, Progress, Retry, Run};
 use crate::token::Token;
 
-/// Most missed slots that are counted in one gap. Counting a year of seconds would outlast the
-/// turn.
+/// Most consecutive missed slots that are counted. A job that runs every second misses millions in
+/// a year, and the owner could lose its turn while it counts them.
 const MISSED_MAX: u32 = 10_000;
 /// The delay between retries doubles until it is this long.
 const DELAY_MAX_MS: u64 = 60 * 60 * 1_000;
@@ -32,15 +39,17 @@ pub struct Planner {
     progress: Progress,
     /// Whether the caller never shows an older progress after a newer one.
     has_ordered_updates: bool,
-    /// What was proposed for that version.
+    /// The action proposed for `progress.version`.
     proposed: Option<Action>,
-    /// Whether the run of that version was handed out.
+    /// Whether `step` has already returned the run that `progress.version` grants.
     has_started: bool,
+    /// Whether the owner wants to end its turn, and so proposes no further run.
     winds_down: bool,
     /// How often a failed run is repeated, and the first delay.
     retries: (u32, u64),
     start_within_ms: u64,
-    /// The number of the last delivered notification. `None` if the owner delivers none.
+    /// The sequence number of the last notice that the owner delivered. `None` if the owner does
+    /// not deliver notices.
     noticed: Option<u32>,
     /// The skip that was proposed during a run, with the time that the schedule had reached then.
     skip: Option<(u64, Action)>,
@@ -107,8 +116,8 @@ impl Planner {
         self
     }
 
-    /// Trusts each progress to be the newest, whatever its revision. Revisions restart after a wire
-    /// downgrade, which an owner can miss.
+    /// Promises that the caller passes each progress in order, so revisions need no comparison.
+    /// After a brief wire downgrade, a newer progress can have a lower revision.
     pub(crate) const fn with_ordered_updates(mut self) -> Self {
         self.has_ordered_updates = true;
         self
@@ -137,8 +146,8 @@ impl Planner {
     /// Marks the notifications up to this number as delivered. The next entry reports that to the
     /// cluster.
     ///
-    /// Call it only while [`notice`](Self::notice) still returns what you delivered, because a wire
-    /// downgrade drops notifications.
+    /// Call it only while [`notice`](Self::notice) still returns what you delivered. If the cluster
+    /// falls back to an older message format, it drops its notices and later reuses their numbers.
     pub fn noticed(&mut self, number: u32) {
         self.noticed = self.noticed.max(Some(number));
     }
@@ -157,15 +166,18 @@ impl Planner {
         } else if progress.version == self.progress.version
             && (self.has_ordered_updates
                 || progress.revision >= self.progress.revision
-                // A wire downgrade drops the commands, and the revision with them.
+                // Revisions can't be compared across a change of message format.
                 || progress.has_orders != self.progress.has_orders)
             && *progress != self.progress
         {
             self.adopt(progress);
-            // A command changes the plan, but not a result that is in flight.
+            // An operator may have paused the job or requested a run, so plan again. But once the
+            // run has started, the proposal is its result, which must not be lost.
             if !self.has_started {
                 self.proposed = None;
             }
+            // After a wire downgrade, the cluster accepts neither `Retry` nor `Stop`. Report the
+            // failure as final, and withdraw a stop.
             if !progress.has_orders
                 && let Some(Action::Retry(retry)) = self.proposed
             {
@@ -179,15 +191,17 @@ impl Planner {
             }
             return self.entry().map_or(Step::Done, Step::Propose);
         }
-        // Confirm delivered notifications, or the next owner would deliver them again.
+        // Tell the cluster which notices were delivered, or the next owner would repeat them. Every
+        // entry carries that number, so announcing the same next slot again serves as a receipt.
         let has_noticed = self.progress.notices[0].is_some_and(|notice| Some(notice.number) <= self.noticed);
         let receipt = has_noticed.then_some(Action::Announce(self.progress.next_ms));
         if self.winds_down {
             self.proposed = receipt;
             return self.entry().map_or(Step::Done, Step::Propose);
         }
-        // A proposal stands unless the clock has stepped back. An owner whose clock is ahead would
-        // otherwise replace each slot before it is due for the proposer.
+        // Keep the pending proposal, unless the clock has stepped back to before its slot. The
+        // cluster grants a slot only once it is due by the cluster's clock. If an owner with a fast
+        // clock kept switching to newer slots, none would ever be granted.
         self.proposed.take_if(|action| action.due_ms() > Some(now_ms));
         if self.proposed.is_none() {
             self.proposed =
@@ -205,24 +219,26 @@ impl Planner {
         now_ms: u64,
         slot_after: impl Fn(u64) -> Option<u64>,
     ) -> Step {
+        // `planted!` lets a test inject a bug here.
         planted!(AlarmsWaitForRun => return Step::Wait(None));
-        // A skip costs a view. Without notifications or a start limit, the next start counts the
-        // missed slots instead.
+        // Recording a skip takes a round of consensus. That is worthwhile only if the owner
+        // delivers notices or limits late starts. Otherwise the next start counts the missed slots.
         let is_awaited = self.noticed.is_some() || self.start_within_ms < u64::MAX;
         if !is_awaited || progress.version != self.progress.version {
             return Step::Wait(None);
         }
-        // The worker passes only its newest progress. The revision is no guide, because a wire
-        // downgrade drops it.
+        // The caller always passes its newest progress, so there is no need to compare revisions.
         self.adopt(progress);
         if !progress.has_orders {
             return Step::Wait(None);
         }
+        // Every slot up to this time has already been started or skipped.
         let reached_ms = self.progress.through_ms().max(self.progress.from_ms);
         let slot_after = |time| slot_after(time).filter(|slot| *slot > time);
         let (Some(first), None) = (slot_after(reached_ms), self.progress.paused_ms) else {
             return Step::Wait(None);
         };
+        // A slot is lost once it is too late to start, or once the slot after it is due.
         let late_at = |slot: u64| slot.saturating_add(self.start_within_ms).saturating_add(1);
         let lost_at = |slot| slot_after(slot).map_or_else(|| late_at(slot), |next| next.min(late_at(slot)));
         if now_ms < lost_at(first) {
@@ -263,8 +279,8 @@ impl Planner {
         self.entry()
     }
 
-    /// Says that the run was stopped as planned, so that it costs no attempt. Send the entry, and
-    /// give the turn up.
+    /// Reports that the owner stopped the run on purpose, for example to hand the job over. The
+    /// attempt does not count towards the limit. Send the entry, and give the turn up.
     pub fn stop(&mut self) -> Option<Entry> {
         self.proposed = Some((self.has_started && self.progress.has_orders).then_some(Action::Stop)?);
         self.entry()
@@ -284,8 +300,8 @@ impl Planner {
         let is_known = |new: &Notice| {
             old.iter().flatten().any(|it| (it.number, it.slot_ms) == (new.number, new.slot_ms))
         };
-        // Notification numbers restart at 1 after a wire downgrade, which the owner may not have
-        // seen.
+        // Notice numbers restart at 1 after a wire downgrade, so reset the delivered number too.
+        // If the owner missed the downgrade, an unknown notice with a used number reveals it.
         if !progress.has_orders
             || progress.notices[0].is_some_and(|first| !is_known(&first) && first.number <= *noticed)
         {
@@ -298,6 +314,7 @@ impl Planner {
     }
 
     fn entry_for(&self, action: Action) -> Entry {
+        // An owner that delivers no notices confirms them all, which empties the queue.
         let newest = self.progress.notices.iter().flatten().next_back().map_or(0, |notice| notice.number);
         let noticed = self.noticed.unwrap_or(newest).min(newest);
         let took_ms = if action.is_result() && self.progress.has_orders { self.took_ms } else { None };
@@ -310,10 +327,12 @@ impl Planner {
     fn plan(&self, now_ms: u64, slot_after: impl Fn(u64) -> Option<u64>) -> Option<Action> {
         let progress = &self.progress;
         if progress.is_stopping() {
+            // An operator has stopped the open run, so close it without another attempt.
             return Some(Action::End(Outcome::Interrupted));
         }
         let is_late = |slot_ms| progress.has_orders && now_ms.saturating_sub(slot_ms) > self.start_within_ms;
-        // After a change of schedule, the last run is older than the schedule's start.
+        // Continue after the last run's slot (`through_ms`), or after the schedule's start
+        // (`from_ms`) if that is later, as it can be after a change of schedule.
         let next_ms = slot_after(progress.through_ms().max(progress.from_ms));
         if let Some(first) = next_ms.filter(|slot| *slot <= now_ms && progress.paused_ms.is_none()) {
             let (slot_ms, missed) = newest_due(first, now_ms, &slot_after);
@@ -327,6 +346,7 @@ impl Planner {
         }
         let due_retry = if self.next_attempt_ms() <= Some(now_ms) { self.open_run() } else { None };
         match due_retry {
+            // Give up after too many interrupted attempts. Failures and planned stops don't count.
             Some(run)
                 if run.attempt.saturating_sub(run.failures.saturating_add(run.stops))
                     >= self.attempts.max(1) =>
@@ -352,6 +372,8 @@ impl Planner {
         Some(self.open_run()?.slot_ms.max(self.progress.retry.map_or(0, |retry| retry.due_ms())))
     }
 
+    /// Returns the slot for a run that an operator has requested: the time of the request, or just
+    /// after the last slot if that is later.
     fn manual_slot(&self) -> Option<u64> {
         planted!(PauseHoldsManualRuns => if self.progress.paused_ms.is_some() { return None });
         Some(self.progress.requested_ms?.max(self.progress.through_ms().saturating_add(1)))
@@ -378,7 +400,7 @@ fn newest_due(mut slot: u64, now_ms: u64, slot_after: impl Fn(u64) -> Option<u64
         };
         slot = newer;
     }
-    // Bisects the rest of the gap. No slot after `end` is due.
+    // Stop counting, and find the newest due slot by bisection. No slot after `end` is due.
     let mut end = now_ms;
     while slot < end {
         let middle = slot.midpoint(end);

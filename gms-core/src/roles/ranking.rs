@@ -1,6 +1,9 @@
 //! Compares the candidates for one role: whose schedule applies, who is eligible, and who may
 //! preempt.
 //!
+//! A *role* is named work that one member owns at a time. A *candidate* is a program that offers to
+//! do it: a member's own application, or a client of that member.
+//!
 //! Candidates may disagree on a job's schedule, for example during a deployment. One schedule is in
 //! force, normally the last owner's for as long as any candidate has it. A candidate is eligible if
 //! it has that schedule and does not report itself unfit. Eligible candidates rank by [`Merit`].
@@ -67,6 +70,7 @@ impl<'a> Ranking<'a> {
         let (mut candidates, mut drained, mut wrong_clocks) = (Vec::new(), Vec::new(), Vec::new());
         let remembered = view.job_state(role).map(|mark| &mark.schedule);
         for (record, index) in records.filter_map(|m| Some((m, m.job_index(role)?))) {
+            // An outdated (stale) crontab must not revive a job that the cluster has forgotten.
             //= docs/protocol.md#sc-21
             let counts =
                 |candidacy: &&Candidacy| remembered.is_some() || !view.is_stale(record, role, candidacy);
@@ -91,8 +95,8 @@ impl<'a> Ranking<'a> {
         let timeout_ms = (view.timing().member_timeout * UNFIT_HOLDS_FOR).as_millis() as u64;
         let has_waited = |since_ms: u64| now_ms.is_some_and(|now_ms| now_ms.abs_diff(since_ms) >= timeout_ms);
         let is_stuck = owner.is_none() && view.job_state(role).is_none_or(|mark| has_waited(mark.since_ms));
-        // A candidate without a schedule would run a nightly job in a loop, so it comes last, if a
-        // schedule has room.
+        // The leading candidate sets the schedule; `false` sorts first. One without a schedule
+        // would run a nightly job in a loop, so it comes last if the view can store a schedule.
         let leading = candidates.iter().min_by_key(|(id, candidacy)| {
             let is_new = remembered != Some(&candidacy.schedule);
             let gives_way = is_stuck && candidacy.report.unfit.is_some();
@@ -128,7 +132,7 @@ impl<'a> Ranking<'a> {
     /// The merit of the member's best eligible candidate.
     pub(super) fn priority(&self, member: &Member, role: &str) -> Option<Merit> {
         if member.job_index(role).is_none() {
-            // A lock on a job's name runs no schedule, and only keeps the job waiting.
+            // This member requests the name as a lock or shard, so schedules don't apply to it.
             return Some(Merit::PLAIN);
         }
         self.eligible().filter(|(id, _)| *id == member.id).map(|it| self.merit(it)).max()

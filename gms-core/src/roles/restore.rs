@@ -1,13 +1,20 @@
 //! Restores the scheduled jobs of the previous cluster after a new bootstrap.
 //!
-//! The new cluster must not repeat a finished run, so each member keeps a snapshot ("memo") of the
-//! schedules. Every voting member (a seed, or "holder") fetches the snapshots, because any of them
-//! may have to propose. One view change then writes all schedules.
+//! A cluster that loses its majority is replaced by a new one, which must not repeat a finished
+//! run. So each member keeps a snapshot (`Memo`) with the state (`RoleMark`) of each scheduled job.
+//! Every voter fetches the snapshots, because any voter may have to propose the view that restores
+//! the jobs. The cluster has a fixed number of votes, or *seats*, and a voter is a seat's *holder*.
 //!
-//! A majority voted for each run, so intact snapshots from a majority contain every run, and the
-//! schedules continue. A minority may lack a finished run. The proposer then waits a while for more
-//! voters. If they don't come, each schedule restarts after the "rest", the startup grace period in
-//! which the old cluster's leases expire. The skipped span is reported as a *gap*.
+//! A snapshot is *intact* if it reflects every run that its seat agreed to. There are two outcomes:
+//!
+//! - A majority of the seats have intact snapshots. Each run needed a majority too, so some
+//!   snapshot shows it. The schedules continue where they stopped.
+//! - Fewer have, even after a wait, so a finished run may be unknown. Each schedule then skips to
+//!   the end of the *startup grace period*, in which a new cluster waits for the old one's leases
+//!   to expire. The skipped span is reported as a *gap*.
+//!
+//! A `Token` numbers a view, and keeps growing from one cluster to the next. Schedules are
+//! *durable* if each run waits until a majority has recorded it on disk.
 
 use std::collections::BTreeMap;
 
@@ -34,9 +41,10 @@ const DURABLE_WAIT: u32 = 60;
 pub(crate) struct Restorer {
     /// When this member first saw that the cluster is restoring.
     since: Option<Timestamp>,
+    /// The responses so far. `None` means that the member had no readable schedules.
     snapshots: BTreeMap<MemberId, Option<Schedules>>,
     has_requested: bool,
-    /// The time from which a new schedule would have run, read right after the grace period.
+    /// The wall-clock time from which runs are safe, as first read after the grace period.
     after_grace_ms: Option<u64>,
 }
 
@@ -50,8 +58,10 @@ impl Restorer {
         self.since.is_some()
     }
 
-    /// Whether scheduled jobs must still wait for owners. The first owner would make the snapshot
-    /// of a late voter obsolete.
+    /// Whether scheduled jobs must stay without owners, because snapshots may still arrive.
+    ///
+    /// Once such a job has an owner, this cluster has schedules of its own and restores nothing.
+    /// So a new cluster also waits during its grace period while a seat is vacant.
     pub(super) fn awaits_snapshots(&self, facts: &Facts) -> bool {
         let view = &facts.view;
         let is_new =
@@ -82,10 +92,12 @@ impl Restorer {
         }
     }
 
-    /// Returns the members that still owe a snapshot. The sources are all voters that have one, and
-    /// the member with the newest schedules.
+    /// Returns the members whose snapshots are needed and have not arrived. Each member that has a
+    /// snapshot advertises a `Summary` of it in the view.
     fn missing<'a>(&self, view: &'a View) -> impl Iterator<Item = &'a Member> {
         let token = |m: &Member| Summary::of(m).filter(|it| it.has_schedules).map(|it| it.token);
+        // The `witness` is the member with the newest schedules, if it is not a voter. It is asked
+        // in addition to the voters, which `office` lists.
         let witness = view.records().max_by_key(|m| token(m)).filter(|m| !view.is_holder(&m.id));
         let sources = view.office().filter(|m| Summary::of(m).is_some()).chain(witness);
         sources.filter(|m| !self.snapshots.contains_key(&m.id))
@@ -96,20 +108,24 @@ impl Restorer {
     //= docs/protocol.md#sc-8
     fn is_intact(&self, facts: &Facts, newest: Option<&Schedules>) -> Option<bool> {
         let (view, timing) = (&facts.view, facts.timing());
-        // Trust disks only if the newest snapshot is durable. Otherwise runs may have started
-        // without waiting for them.
+        // A snapshot read from disk can be intact only if the schedules were durable. Otherwise a
+        // run may have started before the disk recorded it.
         let is_durable = newest.is_some_and(|newest| newest.is_durable);
         let is_intact = |holder: &&Member| {
             let snapshot = self.snapshots.get(&holder.id).and_then(Option::as_ref);
             snapshot.is_some_and(|snapshot| snapshot.is_intact(holder, view, is_durable))
         };
         let intact = view.office().filter(is_intact).count();
+        // `planted!` lets a test inject a bug here.
         planted!(OneMemoIsEnough => if intact > 0 { return Some(true) });
         if quorum::is_majority(intact, view.seats()) {
+            // Every run is known. Wait only if a late member may bring the result of one.
             let has_waited = facts.now.since(self.since?) >= timing.member_timeout * WAIT;
             return (has_waited || !newest.is_some_and(|newest| self.awaits_result(view, newest)))
                 .then_some(true);
         }
+        // Too few snapshots are intact. Wait long if the missing voters could complete a majority.
+        // Otherwise wait briefly for outstanding responses, or not at all if there are none.
         let vacant = view.holders().filter(Option::is_none).count();
         let to_come = vacant + self.missing(view).filter(|m| view.is_holder(&m.id)).count();
         let timeout = if quorum::is_majority(intact + to_come, view.seats()) {
@@ -121,7 +137,8 @@ impl Restorer {
         (facts.now >= facts.startup_grace_ends && facts.now.since(self.since?) >= timeout).then_some(false)
     }
 
-    /// Whether a missing voter may know how an open run has ended. Hosts don't boot equally fast.
+    /// Whether `newest` comes from disk and shows a run in progress on a member that is still
+    /// expected. That member may be rebooting, with the run's result on its own disk.
     //= docs/protocol.md#sc-17
     fn awaits_result(&self, view: &View, newest: &Schedules) -> bool {
         let is_to_come = |host: &str| {
@@ -131,33 +148,39 @@ impl Restorer {
         };
         newest.is_from_disk
             && newest.rows.iter().filter_map(|row| JobChange::read_schedule(row)).any(|(_, mark)| {
+                // `turn` identifies the owner that runs the attempt. It is `NONE` between attempts.
                 let is_open =
                     mark.progress.and_then(|it| it.running).is_some_and(|run| run.turn != Token::NONE);
                 is_open && mark.ran_on.as_deref().is_some_and(is_to_come)
             })
     }
 
-    /// Returns the end of the gap. No older cluster can act after the grace period, so runs that
-    /// came due since then have not started.
+    /// Returns the wall-clock time at which the gap ends. `from_ms` is when a schedule created now
+    /// would start.
+    ///
+    /// The wait for snapshots may outlast the grace period. The old cluster can't have started a
+    /// run in that extra time, so the gap ends with the grace period.
     //= docs/protocol.md#sc-8
     fn gap_end_ms(&self, facts: &Facts, from_ms: u64) -> u64 {
         planted!(GapsLastUntilRestore => return from_ms);
         let waited_ms =
             u64::try_from(facts.now.since(facts.startup_grace_ends).as_millis()).unwrap_or(u64::MAX);
-        // Use both estimates. Counting back relies on this clock's rate, and the stored reading is
-        // wrong if a clock was corrected since.
+        // There are two estimates of that moment. The stored reading is wrong if a wall clock was
+        // corrected since. `from_ms - waited_ms` is wrong if this member's clock drifts. Take the
+        // later one, which skips more and so is safer, but never go past `from_ms`.
         self.after_grace_ms
             .map_or(from_ms, |read_ms| read_ms.clamp(from_ms.saturating_sub(waited_ms), from_ms))
     }
 
-    /// Returns the crontab versions in the newest snapshot.
+    /// Returns each crontab's history of edits, from the newest snapshot.
     pub(super) fn crontabs(&self) -> impl Iterator<Item = JobChange> {
         let newest = self.snapshots.values().flatten().max_by_key(|snapshot| snapshot.rank());
         newest.into_iter().flat_map(|snapshot| &snapshot.rows).filter_map(|row| JobChange::read_crontab(row))
     }
 
-    /// Returns the schedules and their durability setting for the view with this token, once the
-    /// wait is over. `from_ms` is when a new schedule would start.
+    /// Returns the restored jobs and their durability setting (`Terms`), or `None` while waiting.
+    /// `token` belongs to the view that will hold them. `from_ms` is when a schedule created now
+    /// would start, if the voters' clocks agree on that.
     pub(super) fn restored(
         &self,
         facts: &Facts,
@@ -172,9 +195,10 @@ impl Restorer {
         } else {
             Some(self.gap_end_ms(facts, from_ms?))
         };
-        // A snapshot is distrusted if another release has used its directory since. That release
-        // may have run jobs, unless a majority of the snapshots is trusted. The snapshot of a voter
-        // that was down meanwhile is then just as stale.
+        // A snapshot is *distrusted* if another GMS release has since used its state directory
+        // without updating it, as after a rollback. That release may have run jobs that no snapshot
+        // shows, so all snapshots count as stale. There are two exceptions: the newest snapshot is
+        // from a later cluster than the distrusted one, or a majority of seats have trusted ones.
         //= docs/protocol.md#sc-9
         let trusted =
             snapshots.iter().filter(|snapshot| snapshot.is_from_seat() && !snapshot.is_distrusted()).count();
@@ -183,6 +207,7 @@ impl Restorer {
                 && !quorum::is_majority(trusted, facts.view.seats());
         let jobs = merge(&snapshots).into_iter().map(|(role, mut mark)| {
             if is_stale {
+                // Keep only the schedule, its position and its counts of runs.
                 let progress = mark.progress.map(Progress::history);
                 mark = RoleMark {
                     since_ms: mark.since_ms,
@@ -192,7 +217,8 @@ impl Restorer {
                 };
             }
             if let Some(progress) = &mut mark.progress {
-                // Apply late results first, because a gap would close the run as interrupted.
+                // A member may have published the result of a run that the snapshot shows as
+                // unfinished. Apply it first, because a gap would close that run as interrupted.
                 let entries = facts
                     .view
                     .records()
@@ -205,15 +231,17 @@ impl Restorer {
             JobChange { role: role.to_owned(), state: Some((Class::Schedule, mark)) }
         });
         let is_durable = snapshots.first().is_some_and(|newest| newest.is_durable);
+        // If a disk may still say "durable", runs wait until a majority has synced the new view.
         let since = if snapshots.iter().any(|snapshot| snapshot.was_durable) { token } else { Token::NONE };
         Some((jobs.filter(JobChange::fits).take(SCHEDULES_MAX).collect(), Terms { is_durable, since }))
     }
 }
 
-/// Returns the schedules of the first snapshot, each with the furthest progress in any snapshot.
+/// Returns the jobs of the newest snapshot, which must come first. Each job gets the furthest
+/// progress that any snapshot has for it.
 ///
-/// The newest need not be the furthest. A cluster that ran nothing can leave the largest token, if
-/// it was bootstrapped with a clock that was ahead.
+/// "Newest" goes by token, and a cluster's first token depends on the wall clock. So a cluster that
+/// started with a fast clock and ran nothing can leave the newest snapshot, with old progress.
 fn merge<'a>(snapshots: &[&'a Schedules]) -> BTreeMap<&'a str, RoleMark> {
     let jobs =
         |snapshot: &&'a Schedules| snapshot.rows.iter().filter_map(|row| JobChange::read_schedule(row));

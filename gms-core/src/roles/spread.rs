@@ -5,6 +5,9 @@
 //!
 //! Balancing must not disturb a job. So a job moves only between two runs, with enough time before
 //! the next, and only to a host that has been stable for a while.
+//!
+//! A *candidate* is a program that offers to run a job: a member's own application, or a client of
+//! that member. Each member lists its candidates in its *record*, its entry in the view.
 
 use std::collections::BTreeMap;
 
@@ -38,6 +41,7 @@ pub(super) struct Steadiness(BTreeMap<MemberId, (usize, Timestamp)>);
 impl Steadiness {
     pub(super) fn follow(&mut self, facts: &Facts) {
         let (view, known) = (&facts.view, std::mem::take(&mut self.0));
+        // Only voters propose views, and a single job needs no balancing.
         if !view.is_holder(&facts.me.id) || view.schedule_count() < 2 {
             return;
         }
@@ -113,7 +117,7 @@ impl Spread<'_> {
             let half = next_ms.saturating_sub(progress.through_ms()) / 2;
             next_ms.saturating_sub(now_ms) >= half.min(t_ms * 3).max(HANDOVER_MS)
         };
-        // It is where an operator wants it, or has left a host on which it fails.
+        // Don't undo an operator's move, or a move away from a host on which the job failed.
         let is_placed = matches!(mark.cause, Some(Cause::Moved | Cause::Failed | Cause::Unhealthy));
         let is_idle =
             progress.running.is_none() && progress.requested_ms.is_none() && progress.notices[0].is_none();
@@ -127,6 +131,7 @@ impl Spread<'_> {
         self.records.iter().copied().find(|record| record.id == id)
     }
 
+    /// Returns the candidate that has the job now. The owning member lists it first.
     fn holder(&self, job: &Held<'_>) -> Option<(HostKey, &Candidacy)> {
         self.candidate(job, self.record(job.owner)?, 0)
     }

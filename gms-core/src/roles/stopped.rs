@@ -30,6 +30,7 @@ pub(super) fn has_stopped(
     change: &Change,
     (owner, role, turn): (MemberId, &str, Token),
 ) -> bool {
+    // `planted!` lets a test inject a bug here.
     planted!(RemovedHasStopped => return true);
     let crashed = change.crashed.iter().find(|crashed| crashed.member == owner);
     // A silent member lost its lease before the voters agreed to remove it.
@@ -48,8 +49,8 @@ fn proof(view: &View, crashed: &Crashed, role: &str) -> Result<(), NoProof> {
     if serves_client(view, &crashed.member, role) {
         return Err(NoProof::Client);
     }
-    // Evidence can outlive a view. Ignore reporters that have left, because they may have been old
-    // builds.
+    // Count only reporters that are still in the view. One that has left may have run an old
+    // release, whose reports are no proof.
     let mut reports = crashed.evidence.accusations.iter().filter(|a| view.contains(&a.by));
     if reports.any(|a| a.reason == Reason::Disconnected) { Ok(()) } else { Err(NoProof::Unreported) }
 }

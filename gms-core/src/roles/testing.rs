@@ -1,4 +1,4 @@
-//! A member that works out who owns what, for the tests of several modules.
+//! A test fixture that assigns roles as the proposer of a view would.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,8 @@ use crate::time::Timestamp;
 use crate::token::Token;
 use crate::view::{Change, View};
 
-/// m0 of several members that all have the same wish. The first three hold seats.
+/// The state of member 0 in a cluster whose members all make the same role request ("wish"). The
+/// first three members are voters.
 pub(crate) struct Fixture {
     pub(crate) facts: Facts,
     pub(crate) tracker: RoleTracker,
@@ -30,7 +31,8 @@ impl Fixture {
         test
     }
 
-    /// All are heard at this moment, `isolated` with that flag.
+    /// Sets the time, and delivers a datagram from every other member. The member numbered
+    /// `isolated` reports that it is cut off from the majority.
     pub(crate) fn hear(&mut self, millis: u64, isolated: Option<u8>) {
         self.facts.at(millis);
         let others: Vec<MemberId> = self.facts.others().map(|m| m.id).collect();
@@ -51,7 +53,7 @@ impl Fixture {
         Change::empty(&self.facts.view, id(0))
     }
 
-    /// What `change` makes of the roles.
+    /// Returns the role assignments that go with `change`.
     pub(crate) fn assign(&self, change: &Change) -> Vec<RoleChange> {
         assign(&self.facts, change, &self.tracker, &self.moves)
     }
@@ -64,14 +66,14 @@ impl Fixture {
         self.hear(self.facts.now.since(Timestamp::ZERO).as_millis() as u64 + 1, None);
     }
 
-    /// Installs `change` with what it makes of the roles.
+    /// Installs `change` together with its role assignments, and returns those.
     pub(crate) fn decide(&mut self, change: Change) -> Vec<RoleChange> {
         let roles = self.assign(&change);
         self.install(Change { roles: roles.clone(), ..change });
         roles
     }
 
-    /// The change with another record of a member.
+    /// Returns a view change that edits one member's entry.
     pub(crate) fn amended(&self, member: &MemberId, change: impl FnOnce(&mut Member)) -> Change {
         let mut record = self.facts.view.member(member).unwrap().clone();
         record.version += 1;

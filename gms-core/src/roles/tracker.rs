@@ -1,10 +1,12 @@
 //! Keeps the history that a member needs to assign roles, in case it has to propose a view.
 //!
-//! A view shows only the present. But a blocked role may get a new owner only when the old owner's
-//! turn (term of ownership) is certainly over. That takes the removal silence (R, 1.25 member
-//! timeouts), after which the lease has expired. So the tracker records when this member installed
-//! each view, who lost each role, and which client programs have reported that they stopped. It
-//! also schedules a recheck when time alone may free a role.
+//! A *role* is named work that one member owns at a time, for a *turn* with its own fencing token.
+//! If an owner loses a role but may still be working, the role is *blocked* until the owner's lease
+//! has expired. That takes the removal silence (R, 1.25 member timeouts).
+//!
+//! A view shows only the present. So the tracker records when this member installed each view, who
+//! lost each role, and which client programs have reported that they stopped. It also schedules a
+//! recheck when time alone may free a role.
 //!
 //! A member that skipped a view can't know a blocked role's last owner, so it waits the full time.
 
@@ -44,7 +46,7 @@ pub(crate) struct RoleTracker {
     lapsed: BTreeMap<MemberId, ViewId>,
     /// Since when each role has waited for a change.
     waiting: BTreeMap<String, Timestamp>,
-    /// The earliest of those times and that of this member's vote.
+    /// The earliest time in `waiting`, or when this member voted for the next view, if earlier.
     waiting_since: Option<Timestamp>,
     /// When to recheck, if the next heartbeat may be too late.
     recheck_at: Option<Timestamp>,
@@ -118,13 +120,15 @@ impl RoleTracker {
 
     /// Whether the client of this turn has said that it has stopped.
     pub(super) fn is_released(&self, facts: &Facts, role: &str, turn: Token) -> bool {
+        // `planted!` lets a test inject a bug here.
         planted!(WordOutlivesTurn => return self.released.contains_key(role));
+        // `HoldersWord` means that all members support such releases by clients.
         self.released.get(role) == Some(&turn) && facts.view.has(Feature::HoldersWord)
     }
 
     /// Notes that `member` reports itself cut off from the majority, in the view `shown`.
     pub(crate) fn handle_isolated(&mut self, facts: &Facts, member: MemberId, shown: ViewId) {
-        // An owner that was named just now may be about to get its lease.
+        // Spare turns from very recent views: a new owner may be about to get its lease.
         self.lapsed.insert(member, shown.min(self.expected(facts)));
     }
 
@@ -139,8 +143,8 @@ impl RoleTracker {
         let since = |name: &String| known.get(name).copied().unwrap_or(facts.now);
         let waiting = waiting.into_iter().map(|name| (since(&name), name));
         self.waiting = waiting.map(|(since, name)| (name, since)).collect();
-        // After a vote, a voter's acks renew only the leases of owners that voted alike. So an
-        // undecided view ends leases, and counts as waiting too.
+        // Once a voter has voted for a change, it renews the leases of only those owners that voted
+        // for it too. Others lose their leases if the view stays undecided, so that is urgent too.
         self.waiting_since = self.waiting.values().copied().chain(voted_at).min();
         let is_calm = self.waiting_since.is_none()
             && self.is_settled(facts, ViewId::NONE.next())

@@ -10,6 +10,7 @@
 //! This module also holds what the member must publish in its record (its entry in the view): role
 //! requests ("wishes"), job updates ("entries") and operators' commands ("orders"). They come from
 //! its own application, or from clients, which are other programs that take roles through it.
+//! Either is a *candidate* for the role. A client's registration is called a *claim*.
 
 mod record;
 
@@ -103,6 +104,7 @@ impl TurnFacts<'_> {
     /// Returns the roles that this member can't own if the change that it voted for is decided.
     //= docs/protocol.md#ro-4
     fn taken(&self) -> BTreeSet<&str> {
+        // `planted!` lets a test inject a bug here.
         planted!(VoterKeepsItsTurn => return BTreeSet::new());
         let changes = self.accepted.iter().flat_map(|change| &change.roles);
         let is_taken = |owner: Owner| owner != Owner::Member(self.me);
@@ -452,7 +454,8 @@ impl Turns {
             return self.updates.values_mut().for_each(|update| update.order = None);
         };
         self.updates.retain(|role, update| {
-            // An entry that a view has taken stays until the next. Removing it would cost a view.
+            // Keep an applied entry until the next one replaces it, or the turn ends. Removing it
+            // would change this member's record, which takes another round of consensus.
             let turn = view.turn_of(&me.id, role);
             update.entry.take_if(|entry| Some(entry.turn) != turn && !is_awaited(view, role, entry));
             let sent = view.requests().of(&me.id).updates.get(role).and_then(|sent| sent.order);
@@ -494,7 +497,8 @@ impl Wanted {
         safe: Token,
         events: &mut Vec<Event>,
     ) {
-        // A token of an earlier cluster would give up each turn of this one before it begins.
+        // `done` releases all turns up to its token. A value above the view's token comes from an
+        // earlier cluster, and would release each new turn before it starts.
         //= docs/protocol.md#ro-2
         if facts.is_some_and(|facts| self.done > facts.view.token()) {
             self.done = Token::NONE;
@@ -516,7 +520,8 @@ impl Wanted {
             self.progress = progress.map(Box::new);
         }
         if self.may_start(token) && unsafe_progress.is_none() {
-            // The proposer may have judged by an older report or schedule.
+            // The proposer may have chosen this member by an outdated health report or schedule. So
+            // check again, and decline the turn by marking it as done.
             let schedule = facts.view.job_state(role).and_then(|mark| mark.schedule.as_deref());
             let is_eligible = requested_as.is_none_or(|requested_as| requested_as.is_eligible(schedule));
             if !is_eligible || facts.is_withdrawn(role, token) || !facts.is_marked(role, kind()) {
@@ -528,7 +533,8 @@ impl Wanted {
         }
         let is_unfit =
             requested_as.is_some_and(|requested_as| requested_as.candidacies()[0].report.unfit.is_some());
-        // An owner that hands over before it has seen its run would waste an attempt.
+        // A run may be granted to this turn but still wait for the voters' disks. Delay a handover
+        // meanwhile, or the run would use up an attempt without ever starting.
         let awaits_run = unsafe_progress.and_then(|it| it.running).is_some_and(|run| run.turn == token);
         //= docs/protocol.md#ro-8
         if let Some(turn) = self.turn.as_mut().filter(|turn| turn.ended.is_none() && !turn.is_requested)

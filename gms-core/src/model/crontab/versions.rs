@@ -72,7 +72,8 @@ impl Versions {
     //= docs/protocol.md#sc-20
     pub(crate) fn observe(&mut self, live: &[Sighting], now_ms: u64, overlap_ms: u64) {
         live.iter().for_each(|copy| self.observe_one(*copy, live, now_ms));
-        // A superseded version that is still in use by now was not being replaced.
+        // A deployment would be over by now. So a superseded version that hosts still use belongs
+        // to a separate crontab, and becomes current again.
         if now_ms.abs_diff(self.superseded_ms) >= overlap_ms {
             let bases = self.bases(live);
             for version in self
@@ -102,9 +103,11 @@ impl Versions {
                 let is_damaged = copy.damage > old.base_damage
                     && (copy.flaws, copy.damage) != (old.seen.flaws, old.seen.damage);
                 if is_damaged || copy.version == old.base {
+                    // A file broke or was repaired. Neither is an edit, so the base stays.
                     host = Host { seen: copy, ..old };
                 } else if self.is_stale(old.base) && has_current && self.age(copy.version).is_none() {
-                    // An edit of one file leaves the others as old as they were.
+                    // This host had missed an edit, and now has a version never seen before. Its
+                    // other files may still be outdated, so the new version is stale too.
                     self.list.push(Version {
                         id: copy.version,
                         standing: Standing::Replaced,
@@ -159,8 +162,8 @@ impl Versions {
 
     /// Notes that the cluster has forgotten a job of version `id`.
     pub(crate) fn note_dropped(&mut self, id: u32, live: &[Sighting]) {
-        // Mark versions as stale only after a certain edit. A guess could stop the jobs of another
-        // crontab.
+        // Mark versions as stale only if a host was seen to change away from `id`. A version that
+        // is merely superseded may belong to another crontab, whose jobs must keep running.
         if self.find(id).is_some_and(|version| version.standing == Standing::Replaced) {
             let bases = self.bases(live);
             for version in self.list.iter_mut().skip(1) {

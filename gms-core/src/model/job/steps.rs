@@ -8,8 +8,9 @@
 //! `version` that it applies to, like a compare-and-swap. A run that fails or is missed queues a
 //! notification ("notice").
 //!
-//! The hard case is a change during a run. An owner takes any new `version` that grants it a run
-//! for a new attempt. So such a change raises only `revision`.
+//! The hard case is a change during a run, such as a pause. If the owner saw its run under a new
+//! `version`, it would start the run again. So such a change raises only a second counter,
+//! `revision`. Both counters hold the token (the sequence number) of the view that set them.
 
 use std::time::Duration;
 
@@ -67,6 +68,7 @@ impl Progress {
         if after != self.version {
             return None;
         }
+        // Drop the notices that the owner has delivered: those numbered up to `noticed`.
         while self.notices[0].take_if(|notice| notice.number <= noticed).is_some() {
             self.notices.rotate_left(1);
         }
@@ -130,6 +132,7 @@ impl Progress {
             Action::End(Outcome::Missed) => return None,
             Action::End(outcome) => self.close(outcome),
             Action::Retry(retry) if self.has_orders => {
+                // The run stays open, but belongs to no turn until its next attempt starts.
                 (run.turn, run.failures) = (Token::NONE, run.failures.saturating_add(1));
                 self.retry = Some(Retry::new(now_ms.saturating_add(retry.delay_ms()), retry.outcome));
             }
@@ -158,8 +161,8 @@ impl Progress {
             }
             Action::End(Outcome::Interrupted) if self.running.is_some() => self.give_up_run(),
             Action::Start { slot_ms, missed, next_ms } if is_newer && !is_paused => {
-                // An owner of 0.1.2 counts from the last run, even if that belongs to an earlier
-                // schedule.
+                // An owner on release 0.1.2 counts missed slots from the last run, even if that ran
+                // under an earlier schedule. Ignore a count from before this schedule's start.
                 let missed = if slot_ms <= self.from_ms { 0 } else { missed };
                 self.start_run(Run { slot_ms, missed, ..new });
                 self.miss(slot_ms, missed);
@@ -177,6 +180,7 @@ impl Progress {
                     .filter(|run| run.slot_ms == slot_ms && (run.is_manual || !is_paused))?;
                 (run.attempt, run.turn) = (run.attempt.checked_add(1)?, new.turn);
                 (run.started_ms, run.ended_ms, run.took_ms, self.retry) = (new.started_ms, 0, None, None);
+                // `planted!` lets a test inject a bug here.
                 planted!(RetryKeepsAttempt => run.attempt -= 1);
             }
             //= docs/protocol.md#sc-10
@@ -254,6 +258,7 @@ impl Progress {
     pub(crate) fn change_schedule(&mut self, now_ms: u64) {
         let reached_ms = self.through_ms().max(self.from_ms);
         let newest = self.running.or_else(|| Some(self.last?.0));
+        // Find the time up to which the old schedule has no run left to start.
         let clear_until_ms = match self.next_ms {
             Some(next_ms) => now_ms.min(next_ms.saturating_sub(1)),
             // That run started without a next slot, so the old schedule is over.
@@ -266,8 +271,8 @@ impl Progress {
             self.give_up_run();
         }
         self.from_ms = reached_ms.max(clear_until_ms);
-        // If the new schedule lacks that slot, it counts as missed when the owner announces a later
-        // one.
+        // Keep an overdue slot of the old schedule. If the new schedule lacks it, it counts as
+        // missed when the owner announces a later one.
         self.next_ms = self.overdue_ms(now_ms);
     }
 
@@ -334,7 +339,8 @@ impl Progress {
 
     /// Ends a pause, or rewinds a progress that lies in the future.
     fn resume(&mut self, (version, now_ms): (Token, u64), turn: Option<Token>, t: Duration) {
-        // A new schedule starts up to 2.25 member timeouts in the future on purpose.
+        // A new schedule may start up to 2.25 member timeouts ahead, to outwait an earlier cluster.
+        // A larger lead, or a run in the future, points to a wrong clock.
         let is_ahead = self.lead(now_ms) > t * 9 / 4 || self.through_ms() > now_ms.max(self.from_ms);
         planted!(PausesDropDueSlots => self.next_ms = None);
         if let Some(paused_ms) = self.paused_ms

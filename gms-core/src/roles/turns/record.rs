@@ -2,8 +2,11 @@
 //!
 //! The record is the way to request a role, and also to release one. A request names the newest
 //! turn (term of ownership) that the member has given up, and a missing request means that all work
-//! on the role has stopped. Each new record costs a view, so one is built only if something
-//! changed.
+//! on the role has stopped. Publishing a record takes consensus on a new view, so one is built only
+//! if something changed.
+//!
+//! A request is for one role, or for a *group* of numbered roles (*shards*). Its *candidates* are
+//! the programs that would do the work: the member's own application, or its clients.
 //!
 //! The hard case is a record that is still in flight. A view may yet accept it, so its replacement
 //! must not request anything that it gave up.
@@ -125,10 +128,12 @@ impl Turns {
             .filter_map(|(index, wish)| Some((index, self.requested.get(&wish.role)?.candidacies())));
         let described: Vec<_> =
             all.filter(|(_, all)| all.iter().any(|candidacy| *candidacy != Candidacy::default())).collect();
-        // Crontabs keep their details, because status has no other source for an error in a file.
+        // Up to `WISHES_MAX` crontab roles are exempt from the trimming below. Their details are
+        // the only way for status reports to show an error in a crontab file.
         let mut crontabs = 0..WISHES_MAX;
         for (index, all) in &described {
-            // A view has to fit a frame, so a crowded record says only what decides the owner.
+            // A view must fit into one message. So with many requests, keep only two candidates for
+            // each, without their descriptive texts.
             let is_crowded = described.len() > WISHES_MAX
                 && !(wishes[*index].role.starts_with(CRONTAB_PREFIX) && crontabs.next().is_some());
             let mut candidates = all[..if is_crowded { all.len().min(2) } else { all.len() }].to_vec();
