@@ -1,7 +1,9 @@
 //! Clients: other programs that take roles, locks and shards through a member.
 //!
-//! A client registers for a role with a *claim*. The view names the member as the owner, and the
-//! member lends each *turn* (one term of ownership) to one client.
+//! A *role* has one owner at a time. It is a lock, a shard of a group, or else a *job*, which may
+//! have a schedule. A client registers for a role with a *claim*. The view names the member as the
+//! owner, and the member lends each *turn* (one term of ownership) to one client. A turn is
+//! identified by its fencing token.
 //!
 //! A client may be cut off from its member, or outlive it. So each renewal grants a limited time
 //! within the member's own lease, and the client enforces that deadline itself. The member keeps
@@ -14,7 +16,8 @@
 //! ```
 //!
 //! The roles and locks of the member's own process are claims too. They have no deadline, because
-//! their work dies with the member, and the driver takes each offer for them.
+//! their work dies with the member. The driver (the caller that does the I/O) takes each offer for
+//! them.
 //!
 //! A server gets all this from [`Gms::claim`](crate::Gms::claim). [`Clients`] is for those who
 //! drive a [`Node`] themselves.
@@ -62,8 +65,10 @@ pub struct Clients {
     /// How many claims are for roles and groups of the member's own process. Each has a queue to
     /// itself.
     own_roles: usize,
+    /// The claims that fail instead of waiting, such as try-locks, until they get an offer.
     attempts: BTreeMap<ClaimId, Attempt>,
     sessions: Sessions,
+    /// Releases from clients that have lost their member. This member forwards them.
     stopped: StoppedTurns,
     timers: BTreeSet<(Timestamp, ClaimId)>,
     /// The names whose queues need a recheck.
@@ -71,7 +76,7 @@ pub struct Clients {
     /// The claims that have an update, with the reason if they have ended.
     updates: BTreeMap<ClaimId, Option<ClaimError>>,
     /// As of the last recheck: the view's token, why the member gets no turns, and whether turns
-    /// have secrets.
+    /// have secrets. A secret lets a client release its turn through any member.
     view: Token,
     obstacle: Option<ClaimError>,
     has_secrets: bool,
@@ -191,7 +196,8 @@ impl Clients {
             }
         }
         if claim.request.kind.is_lock && claim.refresh_wait_status(node) {
-            // The member's request for the lock can become overdue without any new view.
+            // The cluster can be late to confirm the member's request for the lock. That changes
+            // why the client waits, but no new view announces it.
             self.announce(id);
         }
         self.arm(id);
@@ -209,6 +215,7 @@ impl Clients {
     ) -> Vec<(String, Token)> {
         let Some(claim) = self.claims.get(&id) else { return Vec::new() };
         let is_meant = |(role, token): &&(String, Token)| {
+            // `planted!` lets a test inject a bug here.
             planted!(ReleaseIgnoresToken => return claim.leases.contains_key(role));
             claim.leases.get(role).is_some_and(|lease| lease.token == *token)
         };
@@ -274,6 +281,7 @@ impl Clients {
     /// The turn in which work on `role` may run here now: in the member's process, or in a client
     /// that has time left.
     pub fn active_turn(&self, now: Timestamp, node: &Node, role: &str) -> Option<Token> {
+        // `wish_name` is the name under which the role was requested: for a shard, its group.
         let Some(queue) = self.queues.get(node.turns().wish_name(role)) else {
             return valid_turn(now, node, role);
         };
@@ -295,7 +303,7 @@ impl Clients {
         (self.queues.len() - self.own_roles, others.map(|(name, _)| name))
     }
 
-    /// Replaces the client's report. It renews nothing.
+    /// Replaces the client's health report. It renews nothing.
     ///
     /// # Errors
     ///
@@ -353,7 +361,7 @@ impl Clients {
         claim.state(now, node)
     }
 
-    /// Forwards a job update to the cluster, if it is for the client's turn. It renews nothing.
+    /// Forwards a job update, such as a run's start or result, to the cluster. It renews nothing.
     ///
     /// # Errors
     ///
@@ -368,11 +376,13 @@ impl Clients {
         let claim = self.claims.get(&id).ok_or(ClaimError::Expired)?;
         claim.request.schedule().ok_or(OptionError::NoSchedule)?;
         let role = &claim.request.name;
-        // The member keeps the newest update, so one from the future would shut out all others.
+        // `entry.after` names the view that the update builds on. The member keeps only the newest
+        // update, so one that names a future view would shut out all others.
         let is_known = node.view().is_some_and(|view| entry.after <= view.token());
         if is_known && claim.leases.get(role).is_some_and(|lease| lease.token == entry.turn) {
             node.turns_mut().propose(role, entry);
         } else if is_known && let Some(view) = node.view().cloned() {
+            // The client no longer has that turn here, but the result of its run may still count.
             node.turns_mut().propose_late(&view, role, entry);
         } else if node.view().is_none() {
             node.turns_mut().keep_result(role, entry);
@@ -380,7 +390,8 @@ impl Clients {
         claim.state(now, node)
     }
 
-    /// Like [`close`](Self::close), for a client that is provably dead. Its job stays visible.
+    /// Like [`close`](Self::close), for a client that is provably dead. The cluster remembers its
+    /// job, even if no other client wants it.
     pub fn close_dead(&mut self, node: &mut Node, id: ClaimId) -> Vec<(String, Token)> {
         self.claims.entry(id).and_modify(|claim| claim.is_lost = true);
         self.close(node, id)
@@ -399,7 +410,8 @@ impl Clients {
                 || claim.wait_status != (None, None);
             if may_differ && claim.refresh_wait_status(node) {
                 changed.push(*id);
-                // The schedule in force decides who is next in line.
+                // Clients may disagree on a job's schedule. The one that the cluster uses decides
+                // which of them are eligible, so rank them again.
                 self.dirty.extend(claim.request.is_job().then(|| claim.request.name.clone()));
             }
         }

@@ -8,8 +8,9 @@
 //! - what is on disk: the list of seeds (voting members), and a snapshot ([`Memo`]) of the
 //!   cluster's timing, fencing token and job schedules.
 //!
-//! A driver calls [`Engine::handle`] for each input, then [`Engine::advance`], and then drains
-//! [`Engine::poll_output`]. It passes [`Input::Timeout`] at [`Engine::poll_timeout`].
+//! The *driver* is the caller that does the I/O. It calls [`Engine::handle`] for each input, then
+//! [`Engine::advance`], and then drains [`Engine::poll_output`]. It passes [`Input::Timeout`] at
+//! [`Engine::poll_timeout`].
 //!
 //! The runtime, the simulator and the fuzzer all drive the engine, so the tested protocol is the
 //! one that ships. It is public for those crates only, and may change in any release.
@@ -78,7 +79,8 @@ pub struct Setup {
     pub stored_seeds: Option<SeedList>,
     /// The snapshot that was on disk at the start.
     pub stored_memo: Option<Memo>,
-    /// Whether it asks for durable schedules. That needs `stores_seeds`.
+    /// Whether it asks for durable schedules: a run then starts only after a majority of the seeds
+    /// has the job's state on disk. That needs `stores_seeds`.
     pub durable_schedules: bool,
     /// The largest token that was on disk at the start.
     pub stored_token: Token,
@@ -135,6 +137,7 @@ impl Setup {
         me.drains = self.drains;
         me.set_extension(self.access.as_ref());
         if self.stores_seeds {
+            // A stamp is the version of a seed list. `NONE` says: has a disk, but no list yet.
             me.set_stored_stamp(Token::NONE);
             me.set_extension(
                 self.durable_schedules.then_some(&Storage { wants_durable: true, synced: Token::NONE }),
@@ -195,11 +198,13 @@ impl Engine {
         // growing even if the clock was set back.
         let token = setup.stored_seeds.as_ref().map_or(Token::NONE, SeedList::stamp).max(setup.stored_token);
         let mut snapshot = setup.stored_memo.clone();
+        // Not every view is written, so the last token may exceed the snapshot's by the headroom.
         let token = token.max(
             snapshot
                 .as_ref()
                 .map_or(Token::NONE, |snapshot| Token(snapshot.token.0 + TOKEN_HEADROOM).min(Token::MAX)),
         );
+        // `rest` is how long leases of the previous cluster can outlast the previous process.
         let leases_end = snapshot.as_ref().map_or(Timestamp::ZERO, |snapshot| now + snapshot.rest);
         let mut past = Past { token, seeds: setup.stored_seeds.clone(), leases_end, ..Past::default() };
         for (role, entry) in snapshot.iter_mut().flat_map(|snapshot| snapshot.results.drain(..)) {
@@ -285,6 +290,7 @@ impl Engine {
                 self.store_seeds(now);
             }
             Input::Command(command) => self.note_command(now, command),
+            // A peer forwards the releases of clients that could not reach their own member.
             Input::Note(Note { body: NoteBody::Stopped(turns), .. }) => {
                 self.clients.release_lent(&mut self.node, turns)
             }
@@ -357,9 +363,9 @@ impl Engine {
         }
         let Some(view) = self.node.view() else { return };
         let store = &mut self.store;
-        // A stored list overrides `--join`. So store none until the member has a lease and a peer,
-        // or a recovered list. Until then, an operator can correct `--join`, and a lone host can
-        // change its address.
+        // A stored list overrides `--join` at the next start. So store the first one only when the
+        // member has both a lease and a peer, or the list comes from an operator's recovery. Until
+        // then, an operator can correct `--join`, and a lone host can change its address.
         store.is_empty &= (self.node.lease().is_none() || view.len() == 1) && !view.seeds().is_recovered();
         if !store.is_empty && store.wanted.as_ref() != Some(view.seeds()) {
             store.wanted = Some(view.seeds().clone());
@@ -419,6 +425,7 @@ impl Engine {
         if self.is_leaving() {
             return None;
         }
+        // A member with a seat is a voting member.
         let how = (self.setup.rejoin, self.node.me().seat.is_some());
         let wait = self.backoff.after(now, reason, how, &self.timing, rng)?;
         self.rejoin_at = Some(now + wait);

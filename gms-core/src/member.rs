@@ -2,6 +2,8 @@
 //!
 //! A member is one incarnation of a process, so a restart gets a new id. Each view (the agreed
 //! member list) holds every member's record. Only the member itself may request a change to it.
+//!
+//! The *seeds* are the voting members. Each entry of the seed list is a *seat*, worth one vote.
 
 mod delta;
 mod requests;
@@ -103,8 +105,8 @@ pub struct Member {
 
 impl fmt::Debug for Member {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Programs log views, so hide the secret key that can release this member's roles. A delta
-        // may contain it too.
+        // Programs log views, so hide `TurnKey`, the secret that can release this member's roles. A
+        // record that is encoded as a delta may have the key in its patches, so hide those too.
         let shown: Vec<_> =
             self.extensions.iter().filter(|it| it.0 != TurnKey::NUMBER && !self.is_delta()).collect();
         f.debug_struct("Member")
@@ -148,8 +150,8 @@ impl Member {
         self.tags.iter().rfind(|(name, _)| name == key).map(|(_, value)| value.as_str())
     }
 
-    /// Whether this record was made after the one with `version`. A busy lock uses up all versions
-    /// within weeks, so they wrap around and compare as in RFC 1982.
+    /// Whether this record was made after the one with `version`. Each use of a lock changes the
+    /// record, which can exhaust a `u32` in weeks. So versions wrap and compare as in RFC 1982.
     pub(crate) const fn is_newer_than(&self, version: u32) -> bool {
         self.version.wrapping_sub(version).cast_signed() > 0
     }

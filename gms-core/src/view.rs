@@ -1,11 +1,13 @@
 //! Views: the numbered member lists that all members agree on, and the changes between them.
 //!
 //! A [`View`] is one immutable version of the cluster's state: its members, seed list, timing and
-//! role owners. Applying a [`Change`] yields the next view.
+//! the owners of roles (jobs, locks and shards). A member's entry is called its record. Applying a
+//! [`Change`] yields the next view.
 //!
 //! Each entry of the seed list is a seat, worth one vote. The member at that address is the seat's
 //! holder, or voter. A majority of all seats, vacant ones included, decides each change. One voter,
-//! the coordinator, normally proposes it.
+//! the coordinator, normally proposes it. The order in which voters succeed to that post is called
+//! `office`.
 
 mod change;
 pub(crate) mod decoded;

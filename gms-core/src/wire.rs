@@ -41,15 +41,15 @@ impl WireVersion {
 /// A capability that only newer versions have. Protocol code tests features, never version numbers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Feature {
-    /// Watch connections (idle TCP connections that close on a crash) start with a handshake, so
-    /// the reason `Disconnected` proves a death.
+    /// Watch connections (idle TCP connections that close on a crash) start with a handshake. So a
+    /// report that one has closed (`Disconnected`) counts as proof that the peer has died.
     ProofOfDeath,
     /// A frame, which normally travels on a stream, can arrive in a datagram.
     FramesInDatagrams,
-    /// Every member that proposes views distinguishes roles held by external clients from roles
-    /// held by members.
+    /// Every member that proposes views distinguishes roles (jobs, locks and shards) held by
+    /// external clients from roles held by members.
     Clients,
-    /// Records carry weights, addresses, candidates and updates for jobs.
+    /// Records carry details of role requests: weights, addresses, would-be owners and job updates.
     Requests,
     /// Views remember jobs and their schedules.
     Jobs,
@@ -58,9 +58,10 @@ pub(crate) enum Feature {
     /// Members exchange notes (auxiliary messages). Datagrams and streams are fallbacks for each
     /// other.
     Notes,
-    /// Seeds store snapshots, from which a new cluster restores its schedules.
+    /// Voting members store snapshots ("memos"), from which a new cluster restores its schedules.
     Memos,
-    /// Every proposer follows the versions of crontabs, and spreads scheduled jobs.
+    /// Every member that proposes views tracks edits to crontabs, and balances scheduled jobs
+    /// across hosts.
     Crontabs,
     /// A frame can carry a large record as its difference from the one in the view.
     Deltas,
@@ -98,6 +99,7 @@ pub struct WireVersions {
 impl WireVersions {
     /// The wire versions that this build supports.
     pub fn of_this_build() -> Self {
+        // `planted!` lets a test inject other behaviour here: it poses as a future build.
         planted!(NextBuild => return Self { oldest: WireVersion(1), newest: WireVersion(5) });
         Self { oldest: WireVersion(1), newest: WireVersion::V4 }
     }

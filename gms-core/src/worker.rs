@@ -1,17 +1,18 @@
 //! Runs all jobs of one process, each only while this process owns the job's role.
 //!
-//! For each job, the worker keeps a *claim* (a registration for the role) open at a member. The
-//! member grants *turns*: terms of ownership with a deadline. The worker renews them, starts and
-//! stops the job's program, and reports its results. One *session* per member can renew all claims
-//! with one request.
+//! A *role* is a name that the cluster gives to one owner at a time. For each job, the worker keeps
+//! a *claim* (a registration for the role) open at a member. The member grants *turns*: terms of
+//! ownership with a fencing token and a deadline. The worker renews them, starts and stops the
+//! job's program, and reports its results. One *session* per member can renew all claims with one
+//! request.
 //!
 //! The worker is a state machine without I/O. `gms lead`, `gms lock`, `gms cron` and the simulator
 //! drive it, so the tested code is the code that ships. It is public for those crates only, and may
 //! change in any release.
 //!
-//! A driver calls [`Worker::handle`] for each input, and then drains [`Worker::poll_output`]. It
-//! sends [`Input::Timeout`] at [`Worker::poll_timeout`]. An input advances only the jobs that it
-//! concerns.
+//! The *driver* is the caller that does the I/O. It calls [`Worker::handle`] for each input, and
+//! then drains [`Worker::poll_output`]. It sends [`Input::Timeout`] at [`Worker::poll_timeout`]. An
+//! input advances only the jobs that it concerns.
 
 mod calls;
 mod candidate;
@@ -46,8 +47,8 @@ pub use spec::{Calendar, JobKind, JobSpec, LockSpec, Members, ScheduleSpec};
 
 /// Stop signals within this time count as one, because service managers and shells may send two.
 const SAME_STOP: Duration = Duration::from_secs(1);
-/// How many member timeouts to wait after a member has rejected a session. It may then have room,
-/// or be upgraded.
+/// How many member timeouts to wait before asking again for a session that a member has rejected.
+/// By then the member may have room, or have been upgraded.
 const SESSION_AGAIN: u32 = 12;
 
 /// The state machine that takes turns and runs jobs in them.
@@ -130,6 +131,7 @@ impl Worker {
     }
 
     fn next_timer(&self) -> Option<(Timestamp, JobId)> {
+        // Alarms are set by the wall clock, for scheduled runs. Timers use the monotonic clock.
         let alarms = self.cx.members.iter().filter_map(|member| self.cx.next_alarm(member));
         alarms.chain(self.timers.first().copied()).min()
     }
@@ -269,10 +271,12 @@ impl Worker {
             }
             session.restart(now + session::retry_pause(member.member_timeout));
         } else if session.heard_at > sent.at || error.reason != Reason::Unavailable {
+            // An earlier session's failure matters only if the member has been silent ever since.
             return;
         }
         let claims: Vec<ClaimId> = session.claims.keys().copied().collect();
         match error.reason {
+            // The member has forgotten the session. The restart above is enough.
             Reason::Lapsed => {}
             Reason::Unavailable => {
                 for id in claims {

@@ -1,12 +1,15 @@
 //! One claim: a client program's registration with a member for a role, a lock or shards.
 //!
-//! The member lends the client *turns* (terms of ownership). The client must stop before another
-//! owner starts, even if it is cut off. So each renewal grants a duration within the member's own
-//! lease.
+//! The member lends the client *turns*: terms of ownership, each identified by a fencing token. The
+//! client must stop before another owner starts, even if it is cut off. So each renewal grants a
+//! duration within the member's own lease.
 //!
 //! Their clocks need not agree, and a response may be delayed. So the client counts from before it
 //! sent the request ([`TurnDeadline`]). The member counts from the request's arrival, and adds a
 //! margin ([`ClientLease`]).
+//!
+//! A *job* is a role that is neither a lock nor a shard. An *own role* is claimed by the member's
+//! own process, and needs no renewals.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -35,6 +38,7 @@ impl ClaimRequest {
 #[derive(Debug)]
 pub(super) struct Claim {
     pub(super) request: ClaimRequest,
+    /// Grows with each change, so that the client can order the states that it receives.
     pub(super) version: u64,
     /// Until when the client gets offers without another renewal. `None` if it seems gone.
     pub(super) waits_until: Option<Timestamp>,
@@ -45,8 +49,9 @@ pub(super) struct Claim {
     pub(super) renewed_at: Timestamp,
     /// Whether the client died or fell silent.
     pub(super) is_lost: bool,
-    /// As of the last notification: why the client waits, and the revision of its schedule's
-    /// progress.
+    /// As of the last notification: why the client waits, and which state of its scheduled job it
+    /// was shown. That is the state's revision, and whether the cluster supports operators'
+    /// commands (`has_orders`).
     pub(super) wait_status: (Option<ClaimError>, Option<(Token, bool)>),
     /// Its entry among the timers.
     pub(super) timer: Timestamp,
@@ -106,7 +111,7 @@ impl Claim {
 
     /// Returns the cause to record if the turn is given up now.
     pub(super) fn cause(&self) -> Option<Cause> {
-        // The node has the newest report of its own application.
+        // Health reports for an own role go straight to the node, so the copy here may be stale.
         let reported = if self.request.is_own_role() {
             None
         } else {
@@ -193,10 +198,11 @@ impl ClientLease {
 /// Returns the time that a renewal grants: the rest of the member's lease, up to one member
 /// timeout.
 ///
-/// Other members wait only for that lease. A sole voter's lease never ends, and they then wait 1.25
-/// member timeouts.
+/// Before other members reassign the role, they wait only for that lease to end. The cap matters in
+/// a cluster with one voter, whose lease never ends: there the wait is 1.25 member timeouts.
 //= docs/protocol.md#cl-1
 pub(super) fn time_to_give(now: Timestamp, node: &Node) -> Duration {
+    // `planted!` lets a test inject a bug here.
     planted!(TimeOutlastsLease => return node.member_timeout());
     node.lease().map_or(Duration::ZERO, |lease| lease.until.since(now)).min(node.member_timeout())
 }

@@ -5,8 +5,9 @@
 //! wins to one client. Clients rank by fitness, priority and arrival. Shards go to the client with
 //! the fewest.
 //!
-//! A lock and a job may share a name, but the member's request has only one kind. A turn goes only
-//! to a client of that kind, or else back to the cluster.
+//! One client may claim a name as a lock, and another as a *job*: a long-lived role, which may have
+//! a schedule. But the member's request has only one kind. A turn goes only to a client of that
+//! kind, or else back to the cluster.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,7 +38,8 @@ pub(super) struct Queue {
     pub(super) holders: BTreeMap<String, ClaimId>,
     /// Roles with a new turn that has not been offered yet.
     pub(super) fresh: Vec<String>,
-    /// Whether a client has had options or a report, so that arrival alone does not decide.
+    /// Whether any client has had options (such as a priority) or a health report. If not, clients
+    /// are served in order of arrival.
     pub(super) is_ranked: bool,
     /// The options that were last passed to the node.
     request_options: Option<RequestOptions>,
@@ -75,12 +77,13 @@ impl Queue {
         let (true, Some(role)) = (self.is_ranked, self.fresh.first()) else {
             return self.waiting(claims).collect();
         };
+        // The role's "mark" is the job's state in the view.
         let schedule = node.view().and_then(|view| view.role_mark(role)?.schedule);
         let mut line = self.ranked(claims, schedule.as_deref());
         line.retain(|(_, claim)| claim.is_waiting() && claim.is_eligible(schedule.as_deref()));
-        // Keep the clients of the requested kind. A lock request hides this member's schedules from
-        // the view, so `ask` may have ranked differently. Declining the turn would only bring the
-        // same kind again.
+        // Keep only the clients of the kind that `request_role` requested. It may have ranked them
+        // by a local schedule that the view lacks, so another kind can come first here. `offer`
+        // would then decline the turn, and the member would win the same kind of turn again.
         line.retain(|(_, claim)| {
             self.request_options
                 .as_ref()
@@ -89,7 +92,8 @@ impl Queue {
         line
     }
 
-    /// Updates the clients' preemption timers. It runs on each renewal of a preempting client.
+    /// Updates how long each client has stood by without the role. A client may be configured to
+    /// preempt the owner after such a wait. This runs on each renewal of that client.
     pub(super) fn count_standby(&self, now: Timestamp, node: &Node, claims: &mut Claims) {
         if !self.is_ranked {
             return;
@@ -151,7 +155,8 @@ impl Queue {
             let poorest = loads.pop_first();
             loads.extend(poorest.map(|(load, id)| (load + 1, id)));
         };
-        // Shards that were released a moment ago will probably come back too.
+        // Count the shards that are already moving as if the least loaded clients had them. Those
+        // are the recalled ones, and those that the view gives to this member but no client has.
         let recalled =
             self.claims.iter().flat_map(|id| claims[id].leases.values()).filter(|lease| lease.is_recalled);
         (0..recalled.count() + self.returning(node, claims)).for_each(|_| give_one(&mut loads));
@@ -180,8 +185,8 @@ impl Queue {
         mine.filter(|(_, role)| !self.holders.contains_key(&role.name)).count()
     }
 
-    /// Updates the candidates at once. Otherwise giving a turn up could win the next one for a
-    /// client that is gone.
+    /// Updates the clients that the member's request lists as would-be owners. This can't wait:
+    /// after giving a turn up, the member could win the next one for a client that is gone.
     pub(super) fn rerank(&mut self, node: &mut Node, claims: &Claims, name: &str) {
         if self.is_ranked {
             self.request_role(node, claims, name);
@@ -201,13 +206,15 @@ impl Queue {
             ..RequestOptions::default()
         };
         if self.is_own_role {
-            // These never change, so the node's candidate is not overwritten.
+            // The node stores an own role's health report with its options. The options here never
+            // change, so they are passed only once and don't overwrite that report.
             request_options.options = claims[first].request.options.clone();
         }
         if self.is_ranked {
-            // A lock request hides this member's schedules from the view, so fall back on the local
-            // ones. Otherwise a job without a schedule would come first again, and undo that
-            // request.
+            // While the member requests the name as a lock, the view lists none of its clients'
+            // schedules. By the view alone, a client without a schedule could then rank first
+            // again, and turn the lock request back into a job request. So if some local clients
+            // have a schedule and others have none, fall back on the first local schedule.
             let schedules = || {
                 self.waiting(claims)
                     .filter(|(_, it)| it.request.is_job())

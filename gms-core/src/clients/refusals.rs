@@ -4,7 +4,11 @@
 //! trouble, such as a lost majority, only makes it wait.
 //!
 //! A try-lock ([`Attempt`]) can't wait, but must not fail because of a stale view. So the member
-//! sends a new version of its record (its entry in the view), and decides by a view that has it.
+//! sends the coordinator a new version of its *record*, its entry in the view, which lists the
+//! roles that it requests. A view that contains this version is newer than the client's call.
+//!
+//! A *job* is a role that is neither a lock nor a shard. An *own role* is claimed by the member's
+//! own process. `node.turns()` tracks the roles that the member requests and holds.
 
 use crate::event::State;
 use crate::node::Node;
@@ -77,12 +81,14 @@ pub(super) fn obstacle(node: &Node) -> Option<ClaimError> {
     match node.state() {
         State::Leaving => Some(ClaimError::Draining),
         _ if node.me().drains => Some(ClaimError::Draining),
-        // Datagrams renew the lease, but can't carry every record. After this long, even a new
-        // coordinator would have accepted the record.
+        // A member can keep its lease through datagrams while its record, too large for them, does
+        // not get through. Three member timeouts are enough even for a new coordinator to accept
+        // the record, so after that the member counts as cut off.
         //= docs/protocol.md#vw-25
         _ if node.lease().is_some() => {
             (node.record_waited() > node.member_timeout() * 3).then_some(ClaimError::NoMajority)
         }
+        // `Resting` is a new cluster's startup grace period.
         State::Member | State::Resting => Some(ClaimError::Starting),
         State::Joining if node.is_starting() => Some(ClaimError::Starting),
         _ => Some(ClaimError::NoMajority),
@@ -101,8 +107,10 @@ pub(super) fn wait_reason(node: &Node, request: &ClaimRequest) -> Option<ClaimEr
     }
     let is_free = match view.role(name).map(|role| role.owner) {
         None | Some(Owner::Free) => true,
-        // Report only a stuck handover, or every handover would wake the whole queue twice.
+        // Between two local clients, the view briefly still names this member. Report that only if
+        // the next view is overdue, or every handover would wake the whole queue twice.
         Some(Owner::Member(id)) => id == node.me().id && node.is_record_overdue(),
+        // The last owner may still be working.
         Some(Owner::Blocked) => false,
     };
     (request.kind.is_lock && is_free && node.turns().held(name).is_none()).then_some(ClaimError::Undecided)

@@ -1,8 +1,9 @@
 //! Sessions let a client renew many claims (its registrations for roles) with one request.
 //!
-//! A crontab may have a thousand claims, too many to renew one by one. So the member remembers
-//! which turns (terms of ownership) the client last named for each claim. Requests and responses
-//! then carry only the changes. A request may also wait for updates, as a long poll.
+//! A client keeps a *turn* (one term of ownership) by naming its role and fencing token in each
+//! renewal. A crontab may have a thousand claims, too many to renew one by one. So the member
+//! remembers which turns the client last named for each claim. Requests and responses then carry
+//! only the changes. A request may also wait for updates, as a long poll.
 //!
 //! If a response omits a claim, the client assumes that its turns were extended. So the client must
 //! see every response, and a session ends when another one takes any of its claims.
@@ -19,7 +20,7 @@ use crate::token::Token;
 use super::Clients;
 use super::claim::time_to_give;
 
-/// Names a session. The driver picks it, and uses it once.
+/// Names a session. The driver (the caller that does the I/O) picks it, and uses it once.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct SessionId(pub u64);
 
@@ -168,6 +169,7 @@ impl Clients {
         for claim in due {
             let updates = updates.remove(&claim);
             match self.renew_named((arrived, now), node, claim) {
+                // Unchanged and fully extended, so the response omits the claim.
                 Ok((_, true)) if updates.is_none() => {}
                 Ok((state, _)) => claims.push((claim, Ok(state))),
                 Err(why) => {

@@ -2,7 +2,8 @@
 //!
 //! A client can outlive the member that lent it a turn (one term of ownership of a role). The
 //! cluster then blocks the role until the client's time has run out. To end that wait, the client
-//! can send a release with the turn's secret to any member.
+//! can send a release to any member. It names the turn by its token, which is that of the view that
+//! started the turn. As proof it adds a secret, which the lender derived from its own key.
 //!
 //! That member may be unable to check the secret: after a restart, it has never seen the lender's
 //! key. So it repeats the release to the voting members, until its view shows that the release is
@@ -54,8 +55,8 @@ impl StoppedTurns {
         let Some(view) = node.view() else { return };
         let mut turns = Vec::new();
         for turn in std::mem::take(&mut self.due) {
-            // A release that is held back comes here on every step, so check its secret only
-            // afterwards.
+            // Check for a pending job result before `may_count` verifies the secret. A release that
+            // waits for a result passes here on every call, and would be verified each time.
             if node.turns().has_late_result(view, &turn.role, turn.token) {
                 // Wait until a view has the result, or the next owner would repeat a finished run.
                 self.due.insert(turn);
@@ -73,6 +74,7 @@ impl StoppedTurns {
 
 /// Whether the release may free a role, as far as this view shows.
 fn may_count(view: &View, turn: &StoppedTurn) -> bool {
+    // `HoldersWord` means that all members understand such releases.
     if !view.has(Feature::HoldersWord) {
         return false;
     }
@@ -114,6 +116,7 @@ impl Clients {
         // Each call to `release` visits all turns of its claim, so make one call per claim.
         let mut by_claim: BTreeMap<ClaimId, Vec<(String, Token)>> = BTreeMap::new();
         for turn in turns {
+            // `wish_name` is the name under which the role was requested: for a shard, its group.
             let queue = self.queues.get(node.turns().wish_name(&turn.role));
             if let Some(&id) = queue.and_then(|queue| queue.holders.get(&turn.role))
                 && node.turns().key.is_some_and(|key| key.verifies(turn))

@@ -27,6 +27,7 @@ pub(super) struct JobCommands {
 #[derive(Debug)]
 struct PendingCommand {
     id: OrderId,
+    /// The job's name.
     role: String,
     /// Whether the command should rewind a schedule that a wrong clock has moved into the future.
     rewinds: bool,
@@ -66,6 +67,7 @@ impl PendingCommand {
     /// Returns the command's result, or `None` while it is not yet committed and safe.
     fn result(&mut self, node: &Node) -> Option<Result<Progress, OrderError>> {
         let Some(view) = node.view() else { return Some(Err(OrderError::Unconfirmed)) };
+        // `has_order` holds while this member's command still waits for a view.
         if self.committed.is_none() && node.turns().has_order(&self.role) {
             return None;
         }
@@ -73,10 +75,14 @@ impl PendingCommand {
             return Some(Err(OrderError::Unconfirmed));
         };
         let committed = *self.committed.get_or_insert(progress);
+        // The rewind has failed if the schedule still lies in the future.
         if self.rewinds && node.is_ahead(&committed) {
             return Some(Err(OrderError::Ahead));
         }
+        // `planted!` lets a test inject a bug here.
         planted!(OrdersDontWaitForDisks => return Some(Ok(committed)));
+        // The revision identifies the view that last changed the job. With durable schedules, it is
+        // safe once a majority has synced it.
         (committed.revision <= view.safe_revision()).then_some(Ok(committed))
     }
 }

@@ -78,11 +78,13 @@ impl Engine {
         if !self.node.view().ok_or(CommandError::NotNow)?.contains(member) {
             return Err(CommandError::NoSuchMember);
         }
+        // `Resting` is a new cluster's startup grace period.
         let is_in = matches!(self.node.state(), State::Member | State::Resting);
         if is_in { Ok(()) } else { Err(CommandError::NotNow) }
     }
 
-    /// Asks the cluster to add or remove one seed.
+    /// Asks the cluster to add or remove one seed. `confirmed` names seeds that are down, and that
+    /// the operator promises will restart with the cluster's seed list.
     pub fn change_seeds(
         &mut self,
         now: Timestamp,
@@ -125,8 +127,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Asks the cluster to stop reporting a job's lost standbys. Returns how long to wait for the
-    /// view that confirms it.
+    /// Asks the cluster to stop reporting that a job has lost its standbys, the other hosts that
+    /// could take it over. Returns how long to wait for the view that confirms it.
     pub fn forget_standbys(&mut self, role: String) -> Result<Duration, ForgetError> {
         self.can_command(&self.record.id)?;
         let view = self.node.view().ok_or(CommandError::NotNow)?;
@@ -162,6 +164,7 @@ impl Engine {
         self.job_commands.advance(now, &self.node);
         self.can_command(&self.record.id)?;
         let view = self.node.view().ok_or(CommandError::NotNow)?;
+        // Job commands need the same wire version as snapshots ("memos").
         if let Some(old) = view.member_without(Feature::Memos) {
             return Err(OrderError::OldMember(old.name.clone()));
         }
@@ -172,10 +175,12 @@ impl Engine {
         if let (AnyOrder::Stop { .. }, Some(old)) = (order, view.member_without(Feature::Stops)) {
             return Err(OrderError::NoStops(old.name.clone()));
         }
-        // The schedule is ahead of the clocks, so the run would wait until they have caught up.
+        // A wrong clock may have moved the job's schedule into the future. A manual run would then
+        // wait until that time, so reject it.
         if order == AnyOrder::Run && self.node.is_ahead(&progress) {
             return Err(OrderError::Ahead);
         }
+        // Resuming a job that is not paused moves such a schedule back to the present.
         let rewinds = order == AnyOrder::Resume && progress.paused_ms.is_none();
         if !self.node.turns_mut().order(role, order) {
             return Err(OrderError::Busy);
@@ -256,8 +261,8 @@ impl Engine {
         self.clients.poll_woken_session()
     }
 
-    /// Releases turns that any member granted, using their secrets. Returns `false` if too many
-    /// such releases are queued.
+    /// Releases turns that any member granted. Each comes with the secret that its client got as
+    /// proof of ownership. Returns `false` if too many such releases are queued.
     pub fn release_by_secret(&mut self, now: Timestamp, turns: Vec<StoppedTurn>) -> bool {
         self.clients.release_by_secret(now, &mut self.node, turns)
     }

@@ -6,8 +6,8 @@
 //!
 //! With durable schedules, a job runs only after a majority of the voters has synced its state. So
 //! a finished write may be reported only if it held this cluster's schedules. A write from before
-//! the member rejoined can finish late, and must not count. The snapshot's token identifies each
-//! write.
+//! the member rejoined can finish late, and must not count. Each write is identified by the fencing
+//! token of its view, which grows with every view.
 
 use std::sync::Arc;
 
@@ -20,7 +20,8 @@ use crate::view::View;
 /// Tracks the snapshot writes since the member last joined.
 #[derive(Debug, Default)]
 pub(super) struct SnapshotStore {
-    /// The view and the result of [`Node::snapshot_stage`] at the last poll.
+    /// The view and the result of [`Node::snapshot_stage`] at the last poll. The two flags say
+    /// whether the member has had a lease, and whether its snapshot has this cluster's schedules.
     seen: Option<(Arc<View>, (bool, bool))>,
     /// The snapshot last requested for a view.
     wanted: Option<Memo>,
@@ -56,8 +57,10 @@ impl SnapshotStore {
     fn poll_view(&mut self, node: &Node) -> Option<Memo> {
         let (view, stage) = (node.view()?, node.snapshot_stage());
         let (old, old_stage) = self.seen.replace((Arc::clone(view), stage)).unzip();
-        // Most views only change locks, and must not cost a copy of all schedules. The last
-        // condition keeps the stored token within the headroom that a restart adds to it.
+        // Most views only change locks, and must not cost a copy of all schedules. So skip a view
+        // with the same jobs, seed list and wire version, unless this member gained or lost its
+        // vote (`is_holder`). A restart adds `TOKEN_HEADROOM` to the stored token to cover skipped
+        // views. The last condition ends the skipping well before that headroom is used up.
         let is_same = |old: &Arc<View>| {
             Arc::ptr_eq(old, view)
                 || old.has_same_job_rows(view)

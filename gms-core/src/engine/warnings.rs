@@ -24,6 +24,7 @@ const LAG_TIMEOUTS: u32 = 3;
 /// Tracks the voters that have not synced the durable schedules.
 #[derive(Debug, Default)]
 pub(super) struct Lags {
+    /// The token of the last view examined. Tokens identify views, and grow with each.
     seen: Token,
     /// For each lagging voter: the token of the oldest view that it has not synced, and since when.
     behind: BTreeMap<MemberId, (Token, Timestamp)>,
@@ -36,8 +37,8 @@ impl Lags {
         let known = std::mem::take(&mut self.behind);
         let Some(needed) = view.token_to_sync() else { return };
         for voter in view.holders().flatten() {
-            // Cap the token at `needed`: the job whose change the voter lacked may have been
-            // deleted.
+            // A voter that still lacks the same view keeps its start time. If the job that changed
+            // in that view was deleted, `needed` can fall, and the voter need only reach that.
             let older = known.get(&voter.id).map(|(token, since)| (needed.min(*token), *since));
             let lag =
                 older.into_iter().chain([(needed, now)]).find(|(token, _)| view.awaits_sync(voter, *token));
@@ -64,6 +65,7 @@ impl Engine {
     /// certificates.
     pub fn warnings(&self, now: Timestamp) -> Vec<Warning> {
         let (mut warnings, state) = (Vec::new(), self.state());
+        // `Resting` is a new cluster's startup grace period.
         if matches!(state, State::Member | State::Resting)
             && let Some(view) = self.node.view()
         {
@@ -90,7 +92,8 @@ impl Engine {
             }
             _ => None,
         };
-        // A voter without a state directory would restart with its own, shorter member timeout.
+        // A member adopts the cluster's member timeout. A voter without a state directory forgets
+        // it on a restart, so warn if its own setting is shorter.
         let own = self.setup.config.timing.member_timeout.unwrap_or_else(|| Timing::default().member_timeout);
         let voted_in =
             self.node.view().filter(|view| view.is_holder(&self.record.id) && !self.setup.stores_seeds);

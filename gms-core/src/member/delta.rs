@@ -1,7 +1,9 @@
 //! Encodes a member's record as a delta against an earlier version.
 //!
-//! A record may list thousands of role requests, and each use of a lock changes it. A
-//! delta carries byte patches for those requests and the extensions, and a checksum of the result.
+//! A record is a member's entry in the view. It may list thousands of requests for jobs and locks
+//! (`roles`, or `wishes` once encoded), and each use of a lock changes it. A delta carries byte
+//! patches for those requests and for the record's extensions (numbered byte strings), and a
+//! checksum of the result.
 //!
 //! The released message types can't gain variants. So a delta travels as a [`Member`] with no
 //! roles, an empty range of wire versions as a marker, and one extension that holds the patches.

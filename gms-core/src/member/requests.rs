@@ -1,8 +1,9 @@
 //! Reads and writes the role requests in a member's record.
 //!
-//! A role is a job, lock or shard with one owner at a time. The record has one [`RoleWish`] for
-//! each role, or group of shards, that the member requests. It also names the last turn (one term
-//! of ownership) that the member has finished, which is how an owner releases a role.
+//! A role is a job, lock or shard with one owner at a time. The record, a member's entry in the
+//! view, has one request ([`RoleWish`]) for each role or group of shards that the member wants. A
+//! turn is one term of ownership, identified by a growing fencing token. An owner releases a role
+//! by setting its request's `done` to the token of its turn.
 //!
 //! Later wire versions add details in the record's extensions, by the same index: a [`Kind`] (such
 //! as lock or job) and the [`Requests`] (such as schedules and addresses).
@@ -63,6 +64,8 @@ impl Member {
     pub(crate) fn has_given_up(&self, role: &str, turn: Token) -> bool {
         self.request_for(role).is_none_or(|(request, shard)| {
             let is_done = request.done >= turn;
+            // A group's shards share one `done`, so `given_up` lists those that it applies to. The
+            // member can't own a `busy` shard, because work from an old turn is still running.
             shard.map_or(is_done, |(shard, shards)| {
                 is_done && shards.given_up.contains(&shard) || shards.busy.contains(&shard)
             })
@@ -143,6 +146,7 @@ impl Member {
         self.roles = role_requests;
         v2::write_requests(&mut self.extensions, kinds, requests);
         let is_large = v2::is_large(&self.extensions, self.roles.len());
+        // Builds of wire version 1 reject a large record, so such a record must not offer it.
         if is_large != was_large {
             self.wire.oldest = v2::oldest_version(is_large);
         }

@@ -140,7 +140,7 @@ impl Change {
         kind(b'c', &mut self.crashed.iter().map(|c| &c.member));
         kind(b'e', &mut self.expelled.iter().map(|e| &e.member));
         kind(b'u', &mut self.updated.iter().map(|m| &m.id));
-        // The version identifies the content, since a member never reuses one.
+        // A member gives each new record a new version, so hashing that covers the content.
         for member in &self.updated {
             hasher.update(&member.version.to_be_bytes());
         }
@@ -214,10 +214,12 @@ impl View {
             return Err(ChangeError::Roles);
         }
         if self.has(Feature::Jobs) && !next.has(Feature::Jobs) {
-            // The wire version drops. An old build would mistake the rows of job state for roles.
+            // The cluster falls back to wire version 1. Job state is kept in hidden rows of the
+            // role table, which an old build would mistake for roles, so drop those rows.
             next.roles = Arc::new(next.each_role().cloned().collect());
         }
         if self.has(Feature::Memos) && !next.has(Feature::Memos) {
+            // The cluster falls below wire version 3, so drop the job fields that came with it.
             next.drop_job_fields();
         }
         if next.shares_a_seat() {
@@ -226,6 +228,7 @@ impl View {
         if next.wire_versions().is_empty() {
             return Err(ChangeError::WireVersions);
         }
+        // `office` lists the voting members.
         if next.index.office().next().is_none() {
             return Err(ChangeError::NobodyDecides);
         }

@@ -7,6 +7,10 @@
 //! Both are decoded on first use, and the result is shared with later views until it changes. The
 //! encoded form stays authoritative: the view's digest is based on it, and it preserves data that
 //! only a later build can read.
+//!
+//! In names, a *wish* is a role request, a *mark* is a job's state, and a *turn* is one term of
+//! ownership. `Terms` is unrelated: it holds the cluster's schedule settings. Wire version 3
+//! (`Feature::Memos`) adds fields to job state, and `has_fields` says whether those are in use.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -25,7 +29,7 @@ use super::{Having, View, ViewId};
 /// Most scheduled roles of one view.
 pub(crate) const SCHEDULES_MAX: usize = 1_024;
 
-/// The requests of each member that has any.
+/// The request details, such as schedules and addresses, of each member that has any.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct RequestTable(Arc<BTreeMap<MemberId, Arc<Decoded>>>);
 
@@ -84,6 +88,7 @@ impl RequestTable {
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) struct StoredJob {
     pub(crate) role: String,
+    /// Whether the job is plain, scheduled, or an orphan whose last would-be owner crashed.
     pub(crate) class: Class,
     /// The job's state, or `None` if this build can't read it.
     pub(crate) mark: Option<RoleMark>,
@@ -183,8 +188,8 @@ impl View {
 
     /// Returns the state of every job, sorted by role name.
     ///
-    /// A schedule, or a job whose last candidate crashed, keeps its state until an operator deletes
-    /// it. [`View::roles`] may not list such jobs.
+    /// A scheduled job, or a job whose last would-be owner crashed, keeps its state until an
+    /// operator deletes it. [`View::roles`] may not list such jobs.
     #[doc(alias = "job state")]
     pub fn role_marks(&self) -> impl Iterator<Item = (&str, RoleMark)> {
         self.remembered_jobs().filter_map(|job| Some((job.role.as_str(), job.mark.clone()?)))
@@ -195,7 +200,7 @@ impl View {
         self.job_pages().flat_map(|jobs| &jobs.list)
     }
 
-    /// The role and the versions of each crontab.
+    /// Returns each crontab: the role that stands for it, and the known versions of its files.
     pub(crate) fn crontabs(&self) -> impl Iterator<Item = (&str, &Versions)> {
         let is_before = |job: &StoredJob| job.role.as_str() < CRONTAB_PREFIX;
         let jobs = self.job_pages().flat_map(move |jobs| &jobs.list[jobs.list.partition_point(is_before)..]);
@@ -216,7 +221,7 @@ impl View {
         self.job_pages().map(|jobs| jobs.schedules).sum()
     }
 
-    /// The newest revision of any schedule's progress.
+    /// Returns the token of the last view that changed any scheduled job's progress.
     pub(crate) fn newest_revision(&self) -> Option<Token> {
         self.job_pages().filter_map(|jobs| jobs.newest_revision).max()
     }
@@ -267,7 +272,8 @@ impl View {
             let old = self.job_with_row(&change.role).map(|(_, row)| row.name.clone());
             let new = change.row(self.has(Feature::Memos));
             if old != new {
-                // The table drops a free row that no member requests, and keeps a blocked one.
+                // The state is part of the row's name, so a new state needs a new row. Setting the
+                // old row to `Free` deletes it. `Blocked` keeps the new one without an owner.
                 rows.extend(old.map(|old| (old, Owner::Free)));
                 rows.extend(new.map(|new| (new, Owner::Blocked)));
             }

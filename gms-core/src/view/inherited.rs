@@ -30,8 +30,9 @@ impl Summary {
         member.extension::<Self>().filter(|summary| summary.token <= Token::MAX)
     }
 
-    /// Returns the lowest wire version at which these seeds may bootstrap. A lower one would lose
-    /// the schedules' pauses and durability.
+    /// Returns the lowest wire version at which these seeds (voting members) may bootstrap. If the
+    /// previous cluster had schedules, that is normally the version it used. An older format could
+    /// lose which jobs are paused, and whether runs must wait for disk writes.
     //= docs/protocol.md#wr-7
     pub(crate) fn bootstrap_floor<'a>(seeds: impl Iterator<Item = &'a Member> + Clone) -> WireVersion {
         let Some(last) = Self::newest(seeds.clone()).filter(|last| last.has_schedules) else {

@@ -27,6 +27,7 @@ pub(super) type Rows = Pages<Role>;
 pub(super) struct RolePageSummary {
     /// Sorted, without duplicates.
     owners: Vec<MemberId>,
+    /// Whether a role has no owner, but its last owner may still be working on it.
     has_blocked_role: bool,
     #[cfg(any(test, feature = "runtime"))]
     has_handover: bool,
@@ -78,9 +79,11 @@ impl Rows {
 
     /// Applies `changes` for the new `view`. Returns `None` if the result is invalid.
     ///
-    /// Only changed rows are checked. The caller must check that no removed member owns another.
+    /// Only changed rows are checked. The caller must check that no unchanged row still belongs to
+    /// a removed member.
     pub(super) fn changed(&self, changes: &[RoleChange], view: &View) -> Option<Self> {
         let (mut known, mut new) = (BTreeMap::new(), Vec::new());
+        // `to` is the target of a requested handover. A change without an owner sets only that.
         for RoleChange { role: name, owner, to } in changes {
             let role = owner.map(|owner| Role { name: name.clone(), owner, since: view.id, to: *to });
             match (self.named(name), role) {

@@ -3,6 +3,8 @@
 //! A role is a job, lock or shard with one owner at a time. Ownership is part of the view, so all
 //! members agree on it. Each turn (one term of ownership) is identified by the fencing token of the
 //! view that started it. A role is blocked while a former owner may still be working on it.
+//!
+//! The table starts with hidden "job rows", which store the state of jobs and are not roles.
 
 use serde::{Deserialize, Serialize};
 

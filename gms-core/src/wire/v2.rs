@@ -8,8 +8,9 @@
 //! address, a candidate (a description of a would-be owner) or a job update. Each attribute has the
 //! layout `wish index (2), tag (1), length (2), value`.
 //!
-//! The second is the view's role table. A job's state ([`RoleMark`]) is encoded in the name of a
-//! hidden row: `NUL, role, NUL, class letter, state`.
+//! The second is the view's table of roles (jobs, locks and shards). A job's state, or *mark*
+//! ([`RoleMark`]), is encoded in the name of a hidden row: `NUL, role, NUL, class letter, state`.
+//! The class tells plain jobs, scheduled jobs and orphans (whose last candidate crashed) apart.
 //!
 //! `message/v2.rs` does the same for messages.
 
@@ -35,6 +36,7 @@ const STORED_STAMP: u8 = 2;
 
 const FLAG_CLIENT: u8 = 1;
 const FLAG_LOCK: u8 = 2;
+/// The wish has an explicit list of candidates, which may be empty.
 const FLAG_DESCRIBED: u8 = 4;
 const FLAG_SCHEDULED: u8 = 8;
 const ATTRIBUTE_WEIGHT: u8 = 1;
@@ -81,7 +83,8 @@ pub(crate) fn write_stored_stamp(extensions: &mut Vec<Extension>, stamp: Token) 
 /// Reads whether the wish at this index comes from an external client, and whether it is for a
 /// lock.
 pub(crate) fn read_kind(extensions: &[Extension], index: usize) -> Kind {
-    // If the flags are cut short, it is safe to assume a client.
+    // If the flags are cut short, assume a client. That is the safe side: the cluster then expects
+    // that the work may outlive the member.
     let flags =
         find(extensions, REQUESTS).map_or(0, |bytes| bytes.get(index).copied().unwrap_or(FLAG_CLIENT));
     Kind { is_client: flags & FLAG_CLIENT != 0, is_lock: flags & FLAG_LOCK != 0 }
@@ -266,6 +269,7 @@ pub(crate) fn read_job_row(row: &str, has_fields: bool) -> (&str, Class, Option<
     let (role, class, bytes) = read_row(row);
     let decoded = if class == Class::Terms { None } else { read_value::<RoleMark>(&bytes) };
     let mark = decoded.map(|(mut mark, fields)| {
+        // Wire version 2 does not encode `progress.revision`, so default it to `progress.version`.
         mark.progress = mark.progress.map(|progress| progress.renewed(progress.version));
         if has_fields {
             v3::read_mark_fields(&mut mark, fields);

@@ -10,6 +10,10 @@
 //! build changes the data around it.
 //!
 //! A *record* is a member's entry in the view. It grows by numbered [`Extension`]s.
+//!
+//! In names, a *mark* is a job's state, and its *progress* tracks the scheduled runs. An *entry* is
+//! the owner's update to it, an *order* is an operator's command, and a *notice* is a queued
+//! failure notification.
 
 mod ends;
 
@@ -26,6 +30,7 @@ use super::decode::{read_value, value_bytes};
 /// Maximum size of a job's encoded state, with all fields, in the view's role table.
 pub(crate) const JOB_ROW_BYTES_MAX: usize = 1_536;
 
+// The tags of a job state's fields. `write_mark_fields` shows which value each one carries.
 const REVISION: u8 = 1;
 const PAUSED: u8 = 2;
 const REQUESTED: u8 = 3;
@@ -47,10 +52,12 @@ const HAD_STANDBY: u8 = 20;
 const ORIGIN: u8 = 30;
 const VERSIONS: u8 = 31;
 const HOSTS: u8 = 32;
+/// Whether the job is being moved, and whether it was last moved, to balance jobs across hosts.
 const SPREAD: u8 = 33;
 
 const CANDIDATE_CRONTAB: u8 = 1;
 
+/// The number of the notification that the owner confirms as delivered.
 const UPDATE_NOTICED: u8 = 1;
 const UPDATE_ORDER: u8 = 2;
 const UPDATE_FORGETS_STANDBYS: u8 = 10;
@@ -143,6 +150,8 @@ pub(super) fn write_mark_fields(bytes: &mut Vec<u8>, mark: &RoleMark) {
     if let Some(it) = &mark.progress {
         let notices: Vec<Notice> = it.notices.into_iter().flatten().collect();
         let spans: Vec<_> = notices.iter().filter_map(|it| Some((it.number, it.until_ms?))).collect();
+        // `version` names the view that last changed the runs, and `revision` the view that last
+        // changed any field. Readers take them as equal unless this field is present.
         write_field(bytes, REVISION, (it.revision > it.version).then_some(it.revision));
         write_field(bytes, PAUSED, it.paused_ms);
         write_field(bytes, REQUESTED, it.requested_ms);
@@ -170,6 +179,7 @@ pub(super) fn write_mark_fields(bytes: &mut Vec<u8>, mark: &RoleMark) {
 
 /// Applies the fields in `bytes` to a job state that was decoded as version 2.
 pub(super) fn read_mark_fields(mark: &mut RoleMark, bytes: &[u8]) {
+    // `has_orders` means that the cluster supports operators' commands, as wire version 3 does.
     mark.progress.iter_mut().for_each(|progress| progress.has_orders = true);
     for (tag, field) in fields(bytes) {
         match (tag, &mut mark.progress) {
@@ -196,7 +206,8 @@ fn read_crontab_field(mark: &mut RoleMark, tag: u8, field: &[u8]) -> Option<()> 
         _ => {
             let was_spread: bool;
             (mark.is_spreading, was_spread) = value_of(field)?;
-            // An older build may have changed the cause and copied this field, which is then stale.
+            // `cause` says why the last owner lost the job, and `plain_mark` wrote `Spread` as
+            // `Released`. Any other cause was set later by an older build, and must stay.
             if was_spread && mark.cause == Some(Cause::Released) {
                 mark.cause = Some(Cause::Spread);
             }

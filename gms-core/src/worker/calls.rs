@@ -1,8 +1,9 @@
 //! The requests that a worker (which runs a process's jobs) sends to members, and their responses.
 //!
-//! A *claim* is a job's registration for a role. The member offers it *turns* (terms of ownership),
-//! which the worker takes and extends by renewing the claim. A *session* renews many claims at
-//! once. The driver carries these calls to a remote member, or to the member in its own process.
+//! A *claim* is a job's registration for a *role*, a name with one owner at a time. The member
+//! offers it *turns* (terms of ownership), which the worker takes and extends by naming their
+//! fencing token in a renewal. A *session* renews many claims at once. The *driver*, which does the
+//! worker's I/O, carries these calls to a remote member or to the member in its own process.
 
 use std::time::Duration;
 
@@ -36,7 +37,8 @@ pub enum Call {
     Open(ClaimId, JobId, Option<Report>),
     /// Keeps a claim alive, and extends this turn. Returns a status.
     Renew(ClaimId, Option<Token>),
-    /// Waits up to this long for a version above this one. Returns a status.
+    /// Long-polls for up to this duration, until the claim's status has a version above this
+    /// number. Returns a status.
     Watch(ClaimId, u64, Duration),
     /// Renews all claims of a session, and waits for updates to them.
     RenewAll(Renewal),
@@ -83,8 +85,8 @@ pub enum Answer {
 /// What a session has renewed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Renewed {
-    /// The time granted to the claims that are not in `claims`. It applies to each turn that was
-    /// extended when the session last listed it.
+    /// The time granted to the claims that are not in `claims`. It extends a claim's turn only if
+    /// the last response that listed the claim also extended that turn.
     pub valid_for: Option<Duration>,
     /// The cluster's wall-clock time, which decides when runs are due.
     pub cluster_time_ms: Option<u64>,
@@ -114,7 +116,8 @@ pub struct TurnStatus {
     pub valid_for: Option<Duration>,
     /// Whether the owner should finish and release the turn.
     pub handover_asked: bool,
-    /// How far the schedule has come. A durable one has none until a majority has stored it.
+    /// The state of a scheduled job's runs. With durable schedules, it is `None` until a majority
+    /// of the voters has it on disk.
     pub progress: Option<Progress>,
     /// The cluster's wall-clock time, which decides when runs are due.
     pub cluster_time_ms: Option<u64>,
@@ -142,7 +145,8 @@ pub enum Reason {
     Conflict,
     /// The cluster is still starting.
     Starting,
-    /// The member has forgotten the claim, the session or the proof, and would take a new one.
+    /// The member has forgotten the claim, the session or the client's authentication, and would
+    /// accept a new one.
     Lapsed,
     /// The member drains or leaves.
     Draining,

@@ -4,8 +4,9 @@
 //! closes a claim only after the work in its turn (term of ownership) has stopped.
 //!
 //! If the member dies during a turn, the cluster waits until that turn has certainly expired. To
-//! shorten the wait, the worker releases the turn at any member, using the turn's secret. It must
-//! deliver the last run's result first, or the next owner would repeat that run.
+//! shorten the wait, the worker releases the turn at any member. It names the turn by its fencing
+//! token, and proves ownership with a secret that came with the turn. It must deliver the last
+//! run's result first, or the next owner would repeat that run.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -28,6 +29,7 @@ const CRONTAB_PAUSE: Duration = Duration::from_secs(1);
 /// How long a finishing job searches for a member that accepts the release of a lost turn.
 const LEAVE_MAX: Duration = Duration::from_millis(500);
 
+/// One job as a candidate for its role, the name that the cluster gives to one owner at a time.
 #[derive(Debug, Default)]
 pub(super) struct Claimant {
     pub(super) claim: Option<OpenClaim>,
@@ -70,8 +72,8 @@ impl Claimant {
             let obstacle = claim.lost.clone().unwrap_or_else(|| claim.obstacle());
             if claim.lost.is_some() && obstacle.reason != Reason::Unavailable && claim.released != Token::NONE
             {
-                // This member has granted turns before, so only a new claim shows whether it now
-                // rejects the job.
+                // The member has ended a claim that had turns before. That need not mean that it
+                // rejects the job, so open a new claim instead of treating the error as final.
                 self.start_over(cx);
             } else if claim.lost.is_some()
                 || claim.is_queued() && !self.outbox.is_urgent && !self.stays(cx, obstacle.reason)
@@ -112,7 +114,7 @@ impl Claimant {
     /// the cluster waits for the turn.
     //= docs/protocol.md#sc-17
     fn keeps_delivering(&mut self, cx: &mut Context) -> bool {
-        // A member in this process does not come back.
+        // If the member runs in this process, there is no restart or other member to wait for.
         if !self.outbox.has_only_copy() || cx.is_own_member {
             return false;
         }
@@ -124,7 +126,7 @@ impl Claimant {
             return false;
         }
         // At first, insist on a member that reaches a majority. Only that one can forward the
-        // result before the next owner starts.
+        // result before the next owner starts. Later (`is_urgent`), any member will do.
         (self.outbox.is_last, self.outbox.is_urgent) = (true, cx.is_due(since + t / 4));
         true
     }
@@ -224,7 +226,7 @@ impl Claimant {
     /// Releases a turn whose member has died, so that the cluster need not wait for it to expire.
     //= docs/protocol.md#cl-10
     fn release_lost_turn(&mut self, cx: &mut Context, spec: &JobSpec) {
-        // By then the cluster no longer waits for it.
+        // After 1.25 member timeouts the cluster no longer waits for the turn, so stop trying.
         self.lost_turn.take_if(|turn| cx.now >= turn.since + turn.member_timeout * 5 / 4);
         let Some(turn) = &mut self.lost_turn else { return };
         // Deliver the result first, or the next owner would repeat the run. The release then goes

@@ -9,7 +9,8 @@
 //! resumes.
 //!
 //! The claim also carries health reports and job updates ("entries"). It stays open between turns,
-//! so that the cluster also sees a candidate that is unfit.
+//! so that the cluster also sees a host that is unfit to run the job. Throughout, `t` is the member
+//! timeout, and a *watch* is a long poll for the claim's status.
 
 use std::time::Duration;
 
@@ -38,7 +39,7 @@ pub(super) struct OpenClaim {
     /// The newest turn that was given up. A late response may still show it.
     pub(super) released: Token,
     is_releasing: bool,
-    /// The newest turn that came with a secret.
+    /// The newest turn that came with a secret, which lets the worker release it at any member.
     pub(super) secret: Option<(Token, TurnSecret)>,
     /// The error that has made this claim unusable.
     pub(super) lost: Option<Obstacle>,
@@ -65,8 +66,8 @@ pub(super) struct TurnLease {
 }
 
 impl TurnLease {
-    /// Returns when the granted time ends. It also holds after the turn has ended, so the program
-    /// can use it to stop.
+    /// Returns when the granted time ends. If the turn ends early, the program still has until then
+    /// to shut down.
     pub(super) fn deadline(&self) -> Timestamp {
         Timestamp::ZERO + self.deadline.remaining(Timestamp::ZERO)
     }
@@ -190,6 +191,7 @@ impl OpenClaim {
 
     /// Brings the lease up to date with the status and the time.
     pub(super) fn refresh(&mut self, cx: &Context) {
+        // A member in this process says when a turn ends, so the turn needs no deadline.
         if cx.is_own_member
             && let Some(token) = self.wanted()
         {
@@ -256,7 +258,7 @@ impl OpenClaim {
                 self.fail(sent.at, error);
             }
             (Call::Report(_, report), Ok(_)) => (self.is_busy, self.reported) = (false, Some(report)),
-            // The member may have either report now.
+            // The request may or may not have arrived, so send the current report again soon.
             (Call::Report(..), Err(_)) => {
                 (self.is_busy, self.reported, self.report_at) = (false, None, cx.now + t / 20)
             }
@@ -298,8 +300,8 @@ impl OpenClaim {
         if takes_entries && let Some(entry) = outbox.due(cx, self.lease.is_some()) {
             return Some(Call::Propose(self.id, entry));
         }
-        // The report comes before a release: it has the reason, and keeps the role from coming
-        // straight back.
+        // Send the health report before a release. It tells the cluster why the turn ends, and
+        // keeps the role from coming straight back to an unfit host.
         if report != self.reported
             && let Some(report) = report
             && cx.is_due(self.report_at)

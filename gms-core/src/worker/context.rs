@@ -17,7 +17,7 @@ use crate::time::Timestamp;
 #[derive(Debug, Default)]
 pub(super) struct Context {
     pub(super) now: Timestamp,
-    /// The driver's last reading of the wall clock.
+    /// The last reading of the wall clock that the worker's caller passed in.
     pub(super) clock: WallClockSample,
     /// Whether the worker's only member runs in this process.
     pub(super) is_own_member: bool,
@@ -26,6 +26,7 @@ pub(super) struct Context {
     pub(super) members: Vec<MemberState>,
     /// When the worker was first told to stop.
     pub(super) stopped_at: Option<Timestamp>,
+    /// Whether a second stop signal came. It also stops the runs that were allowed to finish.
     pub(super) is_stopped_twice: bool,
     /// The job of each open claim.
     pub(super) claims: BTreeMap<ClaimId, JobId>,
@@ -43,6 +44,7 @@ pub(super) struct Context {
 /// What the worker knows of one member.
 #[derive(Debug, Default)]
 pub(super) struct MemberState {
+    /// Whether the member runs on the worker's host.
     pub(super) is_local: bool,
     /// Until when each claim renews by itself, because the member has rejected a session (a batched
     /// renewal).
@@ -53,7 +55,8 @@ pub(super) struct MemberState {
     pub(super) session: WorkerSession,
     /// How many long polls for single claims are open at this member.
     pub(super) watches: usize,
-    /// When jobs are due by that member's cluster time, which may step.
+    /// When jobs are due, in wall-clock milliseconds. The cluster time may jump, so these are
+    /// converted to monotonic time only on use.
     pub(super) alarms: BTreeSet<(u64, JobId)>,
 }
 

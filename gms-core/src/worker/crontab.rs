@@ -1,7 +1,8 @@
 //! Summarises this host's copy of a crontab as checksums.
 //!
-//! `gms cron` sends one report for the whole crontab and one for each job. The cluster compares the
-//! hosts' reports to find out which jobs were deleted on purpose.
+//! `gms cron` reads a crontab from the paths (files or folders) on its command line. It sends one
+//! report for the whole copy, and one for each job's line. The reports say which files were
+//! unreadable, so the cluster can tell a job that was deleted from one whose file is broken.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +15,8 @@ use crate::wire::decode::{read_large_value, value_bytes};
 #[derive(Debug, Default)]
 pub struct CrontabCopy {
     files: Files,
-    /// The bit of the path that was added last.
+    /// The bit of the path that was added last, in the masks `files.read` and `files.unread`. The
+    /// first path has bit 0, the second bit 1, and so on.
     path: u8,
     /// A checksum of the name of the file that was added last.
     name: u32,
@@ -36,6 +38,7 @@ impl CrontabCopy {
         if !is_valid && self.files.flawed.len() < FLAWED_MAX {
             self.files.flawed.push(FileId { path: self.path, name: self.name });
         } else if !is_valid {
+            // The list of invalid files is full, so count the whole folder as unread.
             self.files.unread |= self.path;
         }
     }
@@ -45,8 +48,8 @@ impl CrontabCopy {
         self.lines.insert(name.into(), Part::Line(FileId { path: self.path, name: self.name }, content));
     }
 
-    /// Returns the reports for the crontab's `role` and for each job. `location` tells the copies
-    /// on one host apart.
+    /// Returns the reports for the whole crontab and for each job. `role` is the crontab's name in
+    /// the cluster. `location` tells the copies on one host apart.
     pub fn reports(
         self,
         role: &str,

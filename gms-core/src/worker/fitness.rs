@@ -4,7 +4,8 @@
 //! during a backoff, or while its health check fails, the host reports itself unfit. It then gets
 //! no turn (term of ownership), and another host can take over at once.
 //!
-//! Waiting proves nothing, so only a long turn without a failure resets the backoff.
+//! A host that only waits has not shown that its program works. So only a long turn without a
+//! failure resets the backoff.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,8 +17,8 @@ use crate::model::crontab::CrontabReport;
 use crate::roles::{Report, Unfit};
 use crate::time::Timestamp;
 
-/// The first pause. It doubles each time, because a program that fails on all hosts costs the
-/// cluster several views per turn.
+/// The first pause. It doubles each time: a program that fails on all hosts keeps moving between
+/// them, and the cluster must agree on several view changes for each move.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// After this long without a failure, the program no longer counts as failing.
@@ -29,6 +30,7 @@ const FAILURES_MAX: u32 = 3;
 pub(super) struct Fitness {
     /// Why the health check keeps this host from the role.
     pub(super) unhealthy: Option<String>,
+    /// A text to report if there is no other trouble. An `Err` also counts as failing.
     pub(super) detail: Option<Result<String, String>>,
     pub(super) crontab: Option<Arc<CrontabReport>>,
     pub(super) is_suspended: bool,
@@ -40,6 +42,7 @@ pub(super) struct Fitness {
     last_exit: Option<i32>,
     last_pause: Duration,
     pause_ends: Option<Timestamp>,
+    /// When the program will have gone `CALM` without a failure.
     calm_at: Option<Timestamp>,
 }
 
@@ -81,7 +84,8 @@ impl Fitness {
     }
 
     pub(super) fn start_turn(&mut self, now: Timestamp) {
-        // Restore the flag. With many hosts, the wait between two turns is long enough to clear it.
+        // With many hosts, the wait between two turns can exceed `CALM`, which clears `is_failing`.
+        // The program has not recovered by waiting, so set the flag again from the count.
         (self.is_failing, self.calm_at) = (self.failures >= FAILURES_MAX, Some(now + CALM));
     }
 

@@ -23,8 +23,9 @@ pub enum Input {
     /// The time in milliseconds since 1970: the cluster time of a member in this process, or else
     /// the wall clock.
     ///
-    /// Send it first, and then every second. A client prefers its member's time, unless that is
-    /// slightly later.
+    /// Send it first, and then every second. A worker with remote members schedules by the time
+    /// that they report. It uses this clock instead if it is slightly behind theirs, so that no run
+    /// starts early on this host.
     Clock(u64),
     /// Adds a job. It retires an earlier one with the same name, and begins when that has finished.
     Add(JobId, JobSpec),
@@ -96,8 +97,8 @@ pub enum Output {
 /// What the driver has to do for one job.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum JobOutput {
-    /// Whether a scheduled run is near. Many may be due at once, and preparing them then would
-    /// delay them all.
+    /// Whether a scheduled run is near, so that the driver should prepare it now. Many runs may be
+    /// due at once, and preparing them only then would delay them all.
     Standby(bool),
     /// Start the program.
     Start(Start),
@@ -109,8 +110,8 @@ pub enum JobOutput {
     /// owner may fetch it.
     Record(Run, RunEnd),
     /// Run the hook for this notice. The member with this index can find the run's output. The
-    /// notice's number is 0 if the cluster is too old to store notices, or if a run is only
-    /// overdue.
+    /// notice's number is 0 if only this worker knows it: either the cluster is too old to store
+    /// notices, or it only warns that a long run delays the next one.
     Notify(Notice, usize),
     /// Kill that hook, and don't report its end. The next owner repeats the notice.
     CancelNotice,

@@ -28,12 +28,13 @@ const FORGET_PAUSE: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct WorkerJob {
     pub(super) spec: JobSpec,
+    /// Keeps the job's claim open, and fails over between members.
     pub(super) candidate: Claimant,
     /// Whether it waits for an earlier job with its name.
     pub(super) is_queued: bool,
     /// When it wants to be advanced, apart from the end of its lease.
     pub(super) wakes_at: Timestamp,
-    /// Its entries among the worker's timers and a member's alarms.
+    /// Its entries among the worker's timers (monotonic) and a member's alarms (wall clock).
     pub(super) timer: Timestamp,
     pub(super) alarm: Option<(usize, u64)>,
     added_at: Timestamp,
@@ -202,6 +203,7 @@ impl WorkerJob {
         }
         let program = &mut self.program;
         match &self.spec.kind {
+            // This job has no program. It only reports which crontab this host has.
             JobKind::Crontab => (must_stop || lease.handover_asked).then_some(AfterTurn::Wait),
             JobKind::Service => {
                 let ended = run_once(cx, program, claim, must_stop || lease.handover_asked)?;
@@ -212,6 +214,8 @@ impl WorkerJob {
                 run_once(cx, program, claim, must_stop).map(|ended| after_lock(cx, ended, lease))
             }
             JobKind::Scheduled(spec) => {
+                // `has_orders` is false while the cluster has members that are too old for retries,
+                // start deadlines and notifications. `needs_orders` says that the job uses those.
                 let is_old = claim.progress().is_some_and(|progress| !progress.has_orders);
                 if is_old && spec.needs_orders() && !std::mem::replace(&mut self.has_requested_upgrade, true)
                 {
@@ -279,9 +283,14 @@ fn run_once(cx: &mut Context, program: &mut Program, claim: &OpenClaim, must_sto
     None
 }
 
+/// Decides what follows a service's turn. With `exits`, the job finishes with its program.
+///
+/// `Told` means that the worker or the guardian stopped the program. The guardian is a separate
+/// process that enforces the turn's deadline. `WithGuardian` means that both died together.
 const fn after_service(cx: &Context, ended: Ended, exits: bool) -> AfterTurn {
     let code = match ended {
-        // The caller must not take a run that it has cut short for a finished one.
+        // The user has stopped the worker. Pass the exit code on, so that an interrupted program
+        // does not look like a successful one.
         Ended::Told(code) if cx.is_stopped() => code,
         Ended::Told(_) | Ended::NotStarted => return AfterTurn::Wait,
         Ended::Unstartable(code) => return AfterTurn::BackOff(code),

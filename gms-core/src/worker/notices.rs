@@ -55,11 +55,13 @@ impl Notifier {
         }
         let notice @ Notice { number, .. } = self.current.expect("a hook runs for a notice");
         self.tries += 1;
+        // `planted!` lets a test inject a bug here.
         planted!(FailedNoticeIsDropped => return std::mem::take(self).current);
         match result {
             Ok(()) => cx.log(Event::NoticeSent),
-            // A failure with number 0 is not retried. Only this owner knows of it, and is about to
-            // give the job up.
+            // Number 0 is either a warning that a long run delays the next (`is_overdue`), or a
+            // failed run in a cluster too old to store notifications. The latter is not retried,
+            // because this host is about to give the job up after that failure.
             Err(why) if self.tries < TRIES_MAX && (number > 0 || notice.is_overdue()) => {
                 cx.log(Event::NoticeFailed(why));
                 self.again_at = cx.now + FIRST_PAUSE * (1 << (self.tries - 1));

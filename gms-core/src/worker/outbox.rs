@@ -14,8 +14,8 @@ use crate::clients::ClaimId;
 use crate::roles::{Entry, Progress};
 use crate::time::Timestamp;
 
-/// How often the pause between repeats doubles. Each repeat costs the member time, so a slow member
-/// would get slower.
+/// How often the pause between repeats doubles. Without that backoff, the repeats would add load to
+/// a member that is already slow.
 const DOUBLINGS_MAX: u32 = 4;
 
 /// A job's newest update, and the state of its delivery.
@@ -53,7 +53,8 @@ impl UpdateOutbox {
         }
     }
 
-    /// Drops the update once the progress has left the version that it applies to.
+    /// Drops the update once the job's state has changed. An update applies only to the state with
+    /// the version `entry.after`, so by then it is either applied or obsolete.
     pub(super) fn confirm(&mut self, progress: &Progress) {
         if self.entry.is_some_and(|entry| entry.after != progress.version) {
             *self = Self::default();
@@ -90,6 +91,7 @@ impl UpdateOutbox {
     /// Restarts delivery after the turn or the claim has ended, because the member may have lost
     /// the update.
     pub(super) fn start_over(&mut self) {
+        // `planted!` lets a test inject a bug here.
         planted!(ResultsAreSentOnce => self.is_result = false);
         self.withdraw();
         if !self.is_last || self.has_only_copy() {
@@ -97,8 +99,8 @@ impl UpdateOutbox {
         }
     }
 
-    /// Returns the update if it should be sent now. Without a turn the worker sees no progress, so
-    /// it delivers only once.
+    /// Returns the update if it should be sent now. Without a turn the worker is not shown the
+    /// job's state, and would never see a confirmation. It then delivers the update only once.
     pub(super) fn due(&self, cx: &mut Context, has_turn: bool) -> Option<Entry> {
         let entry = self.entry?;
         planted!(ResultsAreSentOnce => if self.is_result && self.has_failed { return None });

@@ -7,6 +7,9 @@
 //! The hard case is a program that ends during a shutdown. A finished run must not repeat, but an
 //! interrupted one must. A signal may reach the program before the worker, so the worker waits
 //! briefly before it believes a failure.
+//!
+//! The *driver* does the worker's I/O. `Progress::has_orders` is false while the cluster has
+//! members that are too old to store notifications and operators' commands.
 
 use std::time::Duration;
 
@@ -25,8 +28,8 @@ use crate::token::Token;
 const SIGNAL_LAG: Duration = Duration::from_millis(200);
 /// The exit codes of a program that died of SIGINT or SIGTERM.
 const SIGNAL_CODES: [i32; 2] = [130, 143];
-/// The exit code after an operator's stop: that of SIGTERM, even if the program has given up with
-/// 0.
+/// The exit code of a run that an operator has cancelled. It is that of SIGTERM, even if the
+/// program caught the signal and exited with 0.
 const CANCELLED: i32 = 143;
 /// A scheduled run is overdue after this many member timeouts, as in `gms status`.
 const OVERDUE_TIMEOUTS: u32 = 3;
@@ -51,6 +54,7 @@ pub(super) struct Scheduler {
     /// Whether a run was cut short, and needs another turn.
     is_cut_short: bool,
     is_finishing: bool,
+    /// Whether the driver was told to prepare for a run that is nearly due.
     is_on_standby: bool,
     /// The revision of the progress that was logged last.
     logged: Option<(Token, bool)>,
@@ -58,11 +62,14 @@ pub(super) struct Scheduler {
 
 /// The parts of a job that its scheduler works with.
 pub(super) struct Parts<'a> {
+    /// The job's schedule and its options.
     pub(super) spec: &'a ScheduleSpec,
+    /// The job's registration at the member that granted the turn.
     pub(super) claim: &'a OpenClaim,
     pub(super) lease: TurnLease,
     pub(super) outbox: &'a mut UpdateOutbox,
     pub(super) program: &'a mut Program,
+    /// Whether the job finishes after one run, with that run's exit code.
     pub(super) exits: bool,
     pub(super) is_unfit: bool,
     pub(super) is_leaving: bool,
@@ -89,7 +96,8 @@ impl Scheduler {
     /// Handles the end of the notification hook.
     pub(super) fn notified(&mut self, cx: &mut Context, result: Result<(), String>) {
         if let Some(Notice { number, slot_ms, .. }) = self.notices.ended(cx, result)
-            // A lower wire version may have dropped the notice while its hook ran.
+            // If the cluster fell back to an older wire version while the hook ran, it dropped its
+            // notices. So confirm the delivery (`noticed`) only if this one is still the oldest.
             && self.planner.notice().is_some_and(|oldest| (oldest.number, oldest.slot_ms) == (number, slot_ms))
         {
             self.planner.noticed(number);
@@ -116,7 +124,8 @@ impl Scheduler {
             self.warn_of_overdue_slot(cx, &job);
             self.notify(cx, &job);
         }
-        // A result is sent until the turn ends, and at least once.
+        // Keep the turn until the member has the run's result. Give up only if the claim is lost,
+        // or if the turn is over and a delivery has already failed.
         let can_deliver = job.claim.lost.is_none() && !(job.lease.is_over && job.outbox.has_failed());
         if !is_done || job.outbox.has_undelivered_result() && can_deliver {
             return None;
@@ -197,7 +206,8 @@ impl Scheduler {
         self.log(cx, &progress);
         job.outbox.confirm(&progress);
         if job.outbox.result().is_some_and(|entry| entry.turn != job.lease.token) {
-            // The result of this host's last turn is on its way. A new attempt would overtake it.
+            // The result from this host's previous turn is not committed yet. Wait a while for it,
+            // or the planner would start that finished run again.
             if !cx.is_due(self.created_at + job.claim.member_timeout() / 2) {
                 return false;
             }
@@ -214,8 +224,8 @@ impl Scheduler {
                 (self.run, self.started_at) = (run, cx.now);
                 job.program.start(cx, job.claim, Some(run));
             }
-            // A result that was sent applies without this host. Wait for the cluster only to
-            // deliver a notification.
+            // The member commits a result that it has received without this worker's help. So a
+            // stopping worker stays only if it has a hook, which may have a failure to report.
             _ if must_stop && !(job.spec.has_notices && cx.is_stopped()) => return true,
             Step::Done => return !self.notices.is_busy,
             Step::Wait(until_ms) => self.wait(cx, member, until_ms),
@@ -277,7 +287,8 @@ impl Scheduler {
         {
             self.notices.queue(Notice::new(0, self.run.slot_ms, self.run.attempt, outcome, 1));
         }
-        // A job that exits waits for the last retry, which may be this host's.
+        // If the run will be retried, the retry may fall to this host. So even a job with `exits`
+        // does not finish yet.
         let is_open = entry.is_some_and(|entry| matches!(entry.action, Action::Retry(_)));
         self.next = match (ended, code) {
             (Ended::Unstartable(code), _) => AfterTurn::BackOff(code),
@@ -291,6 +302,9 @@ impl Scheduler {
 
 /// Returns what the program's end means for the run, and the exit code for a job that exits with
 /// it. Returns `None` while a stop signal may still arrive.
+///
+/// `Told` means that the worker or the guardian stopped the program. The guardian is a separate
+/// process that enforces the turn's deadline. `WithGuardian` means that both died together.
 //= docs/protocol.md#sc-24
 fn classify_end(
     cx: &mut Context,

@@ -28,8 +28,9 @@ pub(super) fn retry_pause(t: Duration) -> Duration {
     (t / 50).clamp(PAUSE_MIN, RETRY_MAX)
 }
 
-/// Returns how long the next renewal can wait. Two renewals may get lost before the program would
-/// get SIGTERM.
+/// Returns how long the next renewal can wait, if the turn has `remaining` time left. The last `t /
+/// 4` is reserved for stopping the job's program. Waiting a third of the rest leaves room for two
+/// lost renewals.
 pub(super) fn renewal_interval(remaining: Duration, t: Duration) -> Duration {
     (remaining.saturating_sub(t / 4) / 3).min(t / 4).max(t / 50).max(PAUSE_MIN)
 }
@@ -40,7 +41,7 @@ pub(super) struct WorkerSession {
     pub(super) number: u64,
     /// Whether the member has responded in this session.
     pub(super) is_established: bool,
-    /// The turn that each claim names.
+    /// The fencing token of the turn that each claim renews, or `None` if it renews no turn.
     pub(super) claims: BTreeMap<ClaimId, Option<Token>>,
     /// The changes that have not been sent yet.
     changed: BTreeMap<ClaimId, Option<Token>>,
@@ -105,8 +106,8 @@ impl WorkerSession {
             return wakes.then_some((Call::Wake(self.number), t / 2));
         }
         if self.in_flight.is_some() {
-            // One lost packet must not cost the turns. The late request goes on, in case the path
-            // is only slow.
+            // The response is overdue, and the turns could expire before the request times out. So
+            // start a new session now. The old request stays open, in case the path is only slow.
             self.restart(now);
         }
         let claims: Vec<_> = std::mem::take(&mut self.changed).into_iter().collect();

@@ -101,7 +101,8 @@ pub trait Calendar: Debug + Send + Sync {
 pub struct ScheduleSpec {
     /// The scheduled times.
     pub calendar: Arc<dyn Calendar>,
-    /// How often a run may start if its hosts fail. It may be the run itself that brings them down.
+    /// How many times a run may start if its hosts keep failing. There is a limit because the run
+    /// itself may be what brings them down.
     pub attempts: u32,
     /// How often a failed run is repeated.
     pub retries: u32,
@@ -144,6 +145,7 @@ impl ScheduleSpec {
     }
 
     /// Whether it uses an option that has no effect while the cluster has members of release 0.1.2.
+    /// These options need the same wire version as operators' commands ("orders").
     pub(super) const fn needs_orders(&self) -> bool {
         self.retries > 0 || self.start_within.is_some() || self.has_notices
     }
