@@ -11,8 +11,8 @@ use crate::socket::send_past_errors;
 #[cfg(target_os = "linux")]
 mod linux;
 
-/// Maximum number of datagrams per system call. Each needs a buffer, and more would save at most 3
-/// % of the calls.
+/// Maximum number of datagrams per system call. Each datagram needs its own buffer, and 32 already
+/// save up to 97 % of the calls.
 pub const BATCH: usize = 32;
 
 /// Reads the datagrams of one socket, which must not block.
@@ -53,7 +53,8 @@ impl Reader {
         {
             let slots = self.buffer.chunks_exact_mut(self.slot_bytes);
             self.kernel.read(socket.as_fd(), slots, &mut self.arrived)?;
-            // An ICMP error also cuts a batch short, but it raises an event of its own.
+            // A short batch means that the socket is empty, or that an ICMP error interrupted the
+            // call. That error raises a new event, so the caller can wait in both cases.
             Ok(self.arrived.len() == BATCH)
         }
         #[cfg(not(target_os = "linux"))]
@@ -96,7 +97,8 @@ pub fn send<'a>(
 ) -> (usize, usize) {
     let (mut next, mut sent, mut bytes) = (0, 0, 0);
     while next < count {
-        // The kernel stops at an error, and reports it only for the first datagram of a call.
+        // If a datagram fails in mid-batch, the kernel only returns how many it sent before. The
+        // next call starts with the failed one. If that call fails too, we skip the datagram.
         let taken = send_past_errors(|| send_some(socket.as_fd(), (next..count).map(&datagram))).unwrap_or(0);
         sent += taken;
         bytes += (next..next + taken).map(|index| datagram(index).1.len()).sum::<usize>();

@@ -46,7 +46,7 @@ pub struct Counters {
     pub frames_received: Counter,
     /// Connections accepted.
     pub connections_accepted: Counter,
-    /// Connections closed because of a bound.
+    /// Connections that this side closed or rejected, as for a limit, a timeout or invalid data.
     pub connections_cut: Counter,
     /// Frames and checks thrown away.
     pub frames_dropped: Counter,

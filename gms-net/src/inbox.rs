@@ -42,9 +42,10 @@ impl Room {
         self.for_frame() && self.for_check()
     }
 
-    /// Accounts for an arrival.
+    /// Deducts a received message from its quota.
     pub fn take(&mut self, incoming: &Incoming) {
         match incoming {
+            // `Misfit` reports a peer with an incompatible configuration, such as another key.
             Incoming::Datagram { .. } | Incoming::Unreachable { .. } | Incoming::Misfit { .. } => {
                 self.datagrams = self.datagrams.saturating_sub(1);
             }

@@ -19,9 +19,11 @@ pub const RECEIVE_BUFFER_BYTES: usize = 4 << 20;
 /// heartbeats.
 pub const SEND_BUFFER_BYTES: usize = 4 << 20;
 
-/// Maximum retries of one send after `ECONNREFUSED`. Each such error belongs to an earlier
-/// datagram, and a concurrent read of the error queue makes the next one pending. A queue of
-/// [`RECEIVE_BUFFER_BYTES`] holds this many.
+/// Maximum retries of one send after `ECONNREFUSED`.
+///
+/// That error reports an earlier datagram to a closed port. The kernel queues such errors, and each
+/// time another thread reads one, the next can fail a send. So a send may fail once per queued
+/// error, and a queue of [`RECEIVE_BUFFER_BYTES`] holds about this many.
 const REFUSED_RETRIES_MAX: usize = 10_000;
 
 /// Maximum retries after other errors. It is low because they may concern this datagram, which may
@@ -157,7 +159,7 @@ mod tests {
         assert_eq!(for_socket(v6, true), v6);
     }
 
-    /// Errors of datagrams to the dead may be told to whoever sends next, any number of them.
+    /// Datagrams to a closed port leave errors behind, which must not fail sends to a live peer.
     //= docs/protocol.md#fd-30
     #[cfg(target_os = "linux")]
     #[test]

@@ -21,8 +21,8 @@ const RESERVED_VERSION: [u8; 4] = [0x0a, 0x0a, 0x0a, 0x0a];
 const INITIAL_BYTES_MIN: usize = 1200;
 /// Maximum size of a connection id in version 1.
 const ID_BYTES_MAX: usize = 20;
-/// First byte of a plaintext datagram of the UDP transport: its wire version. It lacks QUIC's fixed
-/// bit.
+/// First byte of a plaintext datagram of the UDP transport: its wire version, the version of the
+/// message format. QUIC's fixed bit is clear in it, so it can't start a QUIC packet.
 pub const DATAGRAM_LEAD: u8 = 1;
 /// First byte of a datagram that is encrypted with a cluster key. It also lacks the fixed bit.
 pub const SEALED_DATAGRAM_LEAD: u8 = 0x21;
@@ -42,6 +42,7 @@ pub fn answer_to_quic(packet: &[u8]) -> Option<Vec<u8>> {
     let rest = rest.strip_prefix(&VERSION_1)?;
     let (theirs, rest) = id(rest)?;
     let (ours, _) = id(rest)?;
+    // Version 0 marks a Version Negotiation packet. It echoes the two connection ids, swapped.
     let mut answer = vec![LONG | FIXED, 0, 0, 0, 0];
     for id in [ours, theirs] {
         answer.push(u8::try_from(id.len()).ok()?);

@@ -2,8 +2,9 @@
 //!
 //! The kernel closes a dead process's sockets at once, so peers can take over its work without a
 //! timeout. But a proxy can close a connection too, and a restarted process can reuse the port. So
-//! a handshake confirms the member's id (its incarnation), and that both ends see the same source
-//! address. Sizes are in bytes:
+//! a handshake rules out both. It confirms the member's id, or *incarnation*, which changes with
+//! each restart. It also confirms that both ends see the same source address, which a proxy would
+//! change. Sizes are in bytes:
 //!
 //! ```text
 //! watcher   incarnation (16), zeros (3)                   ─▶  watched
@@ -30,8 +31,12 @@ pub type Handshake = [u8; 19];
 /// The interval of the watcher's TCP keepalive probes.
 const KEEPALIVE: Duration = Duration::from_secs(15);
 
+/// Status: the request named this member, which now holds the connection open.
 const HELD: u8 = 0;
+/// Status: the request named a member id that this process does not have.
 const OTHER_INCARNATION: u8 = 1;
+/// Status: the connection could not be duplicated, or passed to the member's other processes. It
+/// might close while the member's work still runs, so its end proves nothing.
 const NOT_SHARED: u8 = 2;
 
 /// Starts the watcher's connection to `to`, without waiting for it.
@@ -47,12 +52,13 @@ pub fn connect(to: SocketAddr) -> io::Result<TcpStream> {
     socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE))?;
     // Our ephemeral port must not prevent a server from binding to it.
     socket.set_reuse_address(true)?;
-    // `connect` shares source ports between destinations, so a proxy on this host could get the
-    // same one and pass for direct. It never picks a port that `bind` has taken.
+    // Reserve the source port with `bind`. A port that `connect` picks can be reused for other
+    // destinations. A proxy on this host could then connect from our very address and port, and
+    // the handshake would not detect it.
     let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     socket.bind(&SocketAddr::new(any, 0).into())?;
-    // A FIN would keep that port for a minute in TIME_WAIT, and each `bind` on the host searches
-    // past all of those.
+    // Close with a reset. After a FIN, the port would stay in TIME_WAIT for a minute, and many such
+    // ports slow down every `bind` on this host.
     socket.set_linger(Some(Duration::ZERO))?;
     match rustix::net::connect(&socket, &to) {
         Ok(()) | Err(Errno::INPROGRESS) => Ok(socket.into()),
@@ -107,9 +113,9 @@ fn encode_answer(status: u8, source: SocketAddr) -> Handshake {
 
 type ShareFn = dyn Fn(&Socket) -> io::Result<()> + Send + Sync;
 
-/// A callback that passes accepted watch connections to other processes, such as a member's jobs.
-/// The FIN then waits until those have exited too. The default does nothing.
-// The builders that hold it are unwind safe, which is part of their API.
+/// A callback that passes accepted watch connections to other processes that work for this member.
+/// The kernel then sends the FIN only once those have exited too. The default does nothing.
+// `AssertUnwindSafe` keeps the transports' builders unwind safe, which is part of their API.
 #[derive(Clone, Default)]
 pub struct Sharing(Option<Arc<AssertUnwindSafe<Box<ShareFn>>>>);
 
@@ -175,8 +181,8 @@ pub struct ResetOnDrop(Socket);
 impl Drop for ResetOnDrop {
     //= docs/protocol.md#fd-35
     fn drop(&mut self) {
-        // Linger 0 is portable, but resets only when the last copy closes. Disconnecting does it
-        // at once, and shows the other holders that they can drop theirs.
+        // Linger 0 is portable, but resets only when the last copy of the socket closes. On Linux,
+        // disconnecting resets at once. Other processes see a hang-up, and can drop their copy.
         let _ = self.0.set_linger(Some(Duration::ZERO));
         #[cfg(target_os = "linux")]
         let _ = rustix::net::connect_unspec(&self.0);

@@ -84,7 +84,8 @@ async fn serve(shared: &Arc<Shared>, incoming: Incoming, serial: u64, cut: &Arc<
         }
     };
     shared.counters.connections_accepted.add(1);
-    // Only a member with a CA asks for a certificate, and the handshake has verified it.
+    // We ask for a client certificate only if we have a CA, so the handshake has verified this one.
+    // Exempt the connection from the limits on unauthenticated peers.
     if connection.peer_identity().is_some() {
         shared.gate().trust(from.ip(), serial);
     }
@@ -95,6 +96,7 @@ async fn serve(shared: &Arc<Shared>, incoming: Incoming, serial: u64, cut: &Arc<
         }
         connection.close(CloseCode::Finished.code(), b"");
     } else {
+        // The client sends no message until we confirm that we have accepted it.
         streams::send_welcome(&connection).await;
         let link = Link::new(serial, connection, false, Arc::clone(cut));
         connections::serve(shared, Arc::new(link), tls).await;

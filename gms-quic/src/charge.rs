@@ -18,7 +18,9 @@ use crate::shared::Shared;
 pub(crate) struct BufferCharge<'a> {
     shared: &'a Shared,
     link: &'a Arc<Link>,
+    /// This stream's key in the shared table.
     stream: u64,
+    /// When the stream's buffer last became non-empty. Older buffers are evicted first.
     since: Timestamp,
 }
 

@@ -133,6 +133,7 @@ pub(crate) async fn serve(shared: &Shared, connection: &Connection) {
         let bytes = request.read_to_end(CHECK_BYTES_MAX).await.ok()?;
         (!bytes.is_empty()).then_some((response, request, Bytes::from(bytes)))
     };
+    // `first_words` is the time limit for reading the request, and again for sending the response.
     let asked = timeout(shared.limits.first_words, request).await;
     let reason = if asked.is_err() { DropReason::TooSlow } else { DropReason::Malformed };
     let Ok(Some((stream, _request, bytes))) = asked else {
@@ -157,7 +158,9 @@ pub(crate) async fn serve(shared: &Shared, connection: &Connection) {
                 shared.counters.cut(DropReason::TooSlow);
             }
         }
+        // The protocol gave an invalid response, or the transport is closing.
         Ok(Err(_)) => {}
+        // The protocol did not respond in time.
         Err(_) => {
             shared.take_check(handle);
             shared.counters.cut(DropReason::Backlog);

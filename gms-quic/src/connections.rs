@@ -39,6 +39,8 @@ pub(crate) fn send(shared: &Arc<Shared>, batch: &mut Vec<Outgoing>) -> Option<()
     let now = clock::now();
     let mut peers = shared.peers();
     let (mut sent, mut bytes, mut unsent) = (0, 0, 0);
+    // The transport does not parse messages, so it recognizes a routine heartbeat round by the size
+    // of the batch. Any other batch is urgent: its dials don't wait for the permit.
     let is_urgent = !PACED_BATCH.contains(&batch.len());
     for datagram in batch.drain(..) {
         let length = datagram.bytes.len();
@@ -65,7 +67,7 @@ pub(crate) fn send_frame(shared: &Arc<Shared>, to: SocketAddr, frame: QueuedFram
     offer(shared, &mut shared.peers(), clock::now(), to, Item::Frame(frame));
 }
 
-/// Queues a frame on the connection with this serial.
+/// Queues a reply on the link that carried the request. `serial` is that link's id.
 pub(crate) fn send_reply(shared: &Arc<Shared>, serial: u64, frame: QueuedFrame) {
     let link = shared.peers().by_serial(serial);
     match link {
@@ -74,7 +76,8 @@ pub(crate) fn send_reply(shared: &Arc<Shared>, serial: u64, frame: QueuedFrame) 
     }
 }
 
-/// Waits for the connection to `to`, and makes one if needed.
+/// Waits for the link to `to`, and dials if needed. The caller is a *watcher*: it sends nothing,
+/// and monitors the link to notice a crash of the peer.
 pub(crate) async fn link_to(shared: &Arc<Shared>, to: SocketAddr) -> Result<Arc<Link>, SendFailure> {
     if shared.shutdown.is_closing() {
         return Err(SendFailure::NotQueued);
@@ -121,6 +124,7 @@ fn send_datagram(shared: &Arc<Shared>, link: &Arc<Link>, bytes: Bytes) -> bool {
     }
 }
 
+/// Adds a frame to the link's send queue, and starts the writer task for the first one.
 fn queue(shared: &Arc<Shared>, link: &Arc<Link>, frame: QueuedFrame) {
     match link.outbox.push(frame, &shared.limits) {
         Ok(true) => drop(shared.runtime.spawn(streams::write(Arc::clone(shared), Arc::clone(link)))),
@@ -139,6 +143,7 @@ async fn acquire_permit<'a>(
 ) -> Option<SemaphorePermit<'a>> {
     let permit = async {
         let permit = shared.dial_permit.acquire().await;
+        // Pause with the permit held, to space out handshakes, unless the dial is no longer needed.
         if shared.peers().is_dialling(to, attempt) {
             sleep(shared.limits.dial_wait).await;
         }
@@ -156,7 +161,7 @@ async fn acquire_permit<'a>(
     }
 }
 
-/// Makes a connection to `to` and serves it until it ends. Does nothing if the peer was faster.
+/// Connects to `to` and serves the link until it ends. Does nothing if the peer connects first.
 async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
     // After a membership change, both members of a pair want to send at once. Let the one with the
     // lower address dial.
@@ -179,6 +184,7 @@ async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
         let connecting = shared.connect(to)?;
         let let_in = async {
             let connection = connecting.await?;
+            // Our handshake ends before the server has checked us, so wait for its confirmation.
             streams::wait_for_welcome(&connection).await?;
             Ok(connection)
         };
@@ -211,8 +217,10 @@ async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
 /// started.
 pub(crate) async fn serve(shared: &Arc<Shared>, link: Arc<Link>, tls: Arc<Tls>) {
     register(shared, &link);
-    // A certificate reload during the handshake missed this connection. Later reloads will find it.
+    // A certificate reload rechecks only registered links. If one ran during the handshake, it
+    // missed this link, so recheck the link now.
     shared.review(&link, &tls);
+    // Find out whether the peer's TCP port is reachable, because TCP reveals a crash sooner.
     tokio::spawn(tcp::test_reachability(Arc::clone(shared), Arc::clone(&link)));
     let error = streams::read(shared, &link).await;
     tracing::trace!(peer = %link.peer, %error, "a connection ended");
@@ -224,6 +232,7 @@ pub(crate) async fn serve(shared: &Arc<Shared>, link: Arc<Link>, tls: Arc<Tls>) 
 fn register(shared: &Arc<Shared>, link: &Arc<Link>) {
     // Hold the lock until the waiting messages are queued, so that newer ones can't overtake them.
     let mut peers = shared.peers();
+    // If both sides dialled at once, `used` may be the other link to this peer.
     let (waiting, used) = peers.link(clock::now(), link, shared.limits.connect);
     for bytes in waiting.datagrams {
         send_datagram(shared, &used, bytes);

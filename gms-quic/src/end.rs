@@ -56,6 +56,7 @@ impl LinkEnd {
         match CloseCode::of(error) {
             Some(CloseCode::Goodbye) => Self::Goodbye,
             Some(CloseCode::Replaced) => Self::Replaced,
+            // We closed it ourselves, which says nothing about the peer's health.
             _ if *error == ConnectionError::LocallyClosed => Self::Replaced,
             _ => Self::Broken,
         }
@@ -74,6 +75,7 @@ impl LinkEnd {
 
 /// Returns the send error for a failed connection attempt.
 pub(crate) fn dial_failure(error: &ConnectionError) -> SendFailure {
+    // A `Misfit` is a configuration mismatch: another transport, cluster name or CA, for example.
     if let Some((mismatch, _)) = report::mismatch(error) {
         return SendFailure::Misfit(mismatch);
     }

@@ -52,6 +52,7 @@ pub(crate) struct Material {
     pub(crate) key: PrivateKeyDer<'static>,
     /// The chain and trusted roots for mutual TLS, or `None` if self-signed.
     pub(crate) credentials: Option<Credentials>,
+    /// Finds the CA that signed a certificate, for status and reloads. `None` if self-signed.
     pub(crate) trust: Option<Trust>,
     /// The input from which the keys for stateless resets and connection ids are derived.
     pub(crate) secret: Vec<u8>,
@@ -81,8 +82,8 @@ fn self_signed(cluster: &str) -> Result<Material, TlsError> {
         key: PrivatePkcs8KeyDer::from(made.signing_key.serialize_der()).into(),
         credentials: None,
         trust: None,
-        // This is not secret, but it survives a restart, so the next process can reset this one's
-        // connections.
+        // The throwaway key changes at each restart, so use the cluster name, although it is not
+        // secret. A restarted process can then send valid stateless resets for our connections.
         secret: cluster.as_bytes().to_vec(),
         notes: Vec::new(),
         in_use: Vec::new(),

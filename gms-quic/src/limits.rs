@@ -15,12 +15,14 @@ use gms_net::inbox::Room;
 /// request needs only one or two, and queued datagrams soon go stale.
 pub(crate) const WAITING_DATAGRAMS_MAX: usize = 16;
 
-/// Batch sizes whose connections are dialled one at a time. Such a batch is a heartbeat round,
-/// which every member sends. By default only seeds (the voting members) send larger ones. Those
-/// must not wait, because leases depend on them.
+/// The sizes of a datagram batch whose missing connections are *paced*: dialled one at a time.
+///
+/// A batch of this size is taken for a routine heartbeat round. Every member sends those, so after
+/// a burst of joins all pairs would shake hands at once. By default, only seeds (the voting
+/// members) send larger batches. Those are not paced, because leases depend on them.
 pub(crate) const PACED_BATCH: RangeInclusive<usize> = 17..=AUTO_RECIPIENTS_VIEW_MAX;
-/// How long a paced dial waits for its permit before it drops its datagrams. The next round
-/// retries, unless the cluster has grown so large that this peer gets no more heartbeats.
+/// How long a paced dial waits for the single permit to dial, before it drops its datagrams. The
+/// next heartbeat to that peer starts a new dial.
 pub(crate) const PERMIT_WAIT_MAX: Duration = Duration::from_millis(2500);
 /// How long a handshake may hold that permit, in multiples of [`Limits::dial_wait`].
 pub(crate) const PERMIT_DIAL_WAITS: u32 = 5;
@@ -87,7 +89,7 @@ pub(crate) const CHECK_RTT: Duration = Duration::from_millis(30);
 pub struct Limits {
     /// Maximum number of incoming connections without a valid certificate. Default 1024. At the
     /// limit, the oldest that has delivered nothing is evicted; failing that, the new one is
-    /// refused. Without certificates, too small a limit turns away members of large views.
+    /// refused. Without certificates, too small a limit turns away members of large clusters.
     pub incoming: usize,
     /// The same limit for one IP address. Default 512, so one host can take half of
     /// [`incoming`](Self::incoming).
@@ -95,10 +97,11 @@ pub struct Limits {
     /// Time for a handshake. Default 3 s.
     pub connect: Duration,
     /// How long to wait for a peer with a lower address to dial us, if only datagrams are queued
-    /// for it. Default 100 ms, capped at a fiftieth of the member timeout. If it is too short, both
-    /// sides dial after a membership change, and briefly hold two connections.
+    /// for it. Default 100 ms, capped at a fiftieth of the failure detector's member timeout. If it
+    /// is too short, both sides dial after a membership change, and briefly hold two connections.
     ///
-    /// A batch of 17 to 128 datagrams gets its connections one by one, with this pause before each.
+    /// A batch of 17 to 128 datagrams counts as a heartbeat round. The transport dials its missing
+    /// connections one by one, and also pauses this long before each.
     pub dial_wait: Duration,
     /// Time from the first byte of a frame to its last. Default 10 s.
     pub half_frame: Duration,

@@ -28,11 +28,12 @@ pub(crate) struct Link {
     /// Whether this side opened the connection.
     pub(crate) dialled: bool,
     pub(crate) since: Timestamp,
-    /// The tie-breaker if both sides dial at once. It is derived from the TLS session, so only the
-    /// two ends know it.
+    /// If two members dial each other at once, both keep the link with the lower rank. It is
+    /// derived from the TLS session, so both ends compute the same value.
     pub(crate) rank: [u8; 16],
     pub(crate) outbox: Outbox,
-    /// The passwords for the TCP connections with which both ends detect a crash.
+    /// The passwords for idle TCP connections to this peer. Members hold those beside the link,
+    /// because the kernel closes them as soon as a process crashes.
     pub(crate) tcp: Arc<TcpAccess>,
     /// Whether we dialled it, or the peer has delivered a whole message. New connections can't
     /// evict it then.

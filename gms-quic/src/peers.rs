@@ -4,6 +4,9 @@
 //! while it is dialled. During a backoff, datagrams are dropped, but a frame (a reliable message)
 //! or a watcher (a task that monitors the link for a crash) dials at once.
 //!
+//! Two delays limit bursts of handshakes. The member with the higher address first waits for its
+//! peer to dial. Dials for routine heartbeats then wait in a *pacing* queue, and run one at a time.
+//!
 //! If two members dial each other at the same time, both must keep the same link. They keep the one
 //! with the lower rank, a random value that both ends derive from its TLS session. In any other
 //! case, a second link means that the peer has lost the first, so the new one wins.
@@ -151,6 +154,7 @@ impl Peers {
                 let (kept, other) =
                     if together && old.rank < link.rank { (&old, link) } else { (link, &old) };
                 other.set_end(if together { LinkEnd::Replaced } else { LinkEnd::Broken });
+                // The side that dialled the losing link closes it, after a grace period.
                 if other.dialled {
                     other.retired.notify_one();
                 }
@@ -161,6 +165,7 @@ impl Peers {
             Some(Peer::Dialling { .. } | Peer::Backoff { .. }) | None => {}
         }
         let waiting = match self.set(peer, Peer::Linked(Arc::clone(link))) {
+            // Wake our dial task if it still waits for the peer, which has now connected.
             Some(Peer::Dialling { waiting, dial, .. }) => {
                 dial.hurry.notify_one();
                 waiting
@@ -229,7 +234,8 @@ impl Peers {
         self.links.get(&serial).cloned()
     }
 
-    /// Finds the TCP credentials of the link that has this password.
+    /// Finds the TCP credentials of the link that has this password. Peers hold an idle TCP
+    /// connection to detect our crash, and authenticate it with a password derived from their link.
     pub(crate) fn tcp_access(&self, password: &[u8; 16]) -> Option<Arc<TcpAccess>> {
         self.links.values().find(|link| link.tcp.is_opened_by(password)).map(|link| Arc::clone(&link.tcp))
     }

@@ -35,6 +35,7 @@ pub struct Certificates {
     shared: Arc<Shared>,
     identity: Identity,
     cluster: String,
+    /// QUIC's idle timeout, which each reload needs to rebuild the configuration.
     idle: Duration,
     /// The digests of the files in use. Locked during a reload, so that older files never replace
     /// newer ones.
@@ -63,8 +64,8 @@ impl Certificates {
 
     /// Rereads the certificate files now. The transport also does that by itself when they change.
     ///
-    /// It closes the connections of peers whose CA it no longer trusts. If its own certificate is
-    /// new, it connects again to show that. It logs a warning if the CA has changed.
+    /// It closes the connections of peers whose CA it no longer trusts. If its own certificate has
+    /// changed, it reconnects so that peers see the new one. It warns if the CA has changed.
     ///
     /// # Errors
     ///
@@ -100,7 +101,8 @@ impl Certificates {
             return Ok(());
         }
         let (running, ended) = mpsc::channel::<()>();
-        // The runtime drops this task when the transport ends.
+        // The runtime drops this task when the transport ends. That closes the channel, which stops
+        // the polling thread.
         self.shared.runtime.spawn(async move {
             let _running = running;
             std::future::pending::<()>().await;

@@ -36,6 +36,7 @@ pub(crate) struct Shared {
     pub(crate) inbox: Inbox,
     pub(crate) limits: Limits,
     pub(crate) shutdown: Shutdown,
+    /// Confirms our member id to peers that hold a TCP connection to detect our crash.
     pub(crate) responder: Responder,
     /// The thread's runtime.
     pub(crate) runtime: Handle,
@@ -58,6 +59,7 @@ pub(crate) struct Shared {
     endpoint: Mutex<Option<Endpoint>>,
     tls: Mutex<Arc<Tls>>,
     peers: Mutex<Peers>,
+    /// Admission control for incoming connections.
     gate: Mutex<Gate>,
     buffered: Mutex<BufferedBytes>,
     /// The response channel of each pending check, by serial number.
@@ -134,7 +136,9 @@ impl Shared {
     //= docs/protocol.md#wr-6
     pub(crate) fn review(&self, link: &Link, before: &Arc<Tls>) {
         let tls = self.tls();
+        // A self-signed member has no CAs to check against.
         let Some(trust) = &tls.trust else { return };
+        // Without a reload in between, the handshake's verification still holds.
         if Arc::ptr_eq(&tls, before) {
             *lock(&link.certificate) = trust.verified(&link.chain());
             return;
@@ -151,8 +155,8 @@ impl Shared {
         };
         *lock(&link.certificate) = certificate;
         if !stays {
-            // Leave the peer's TCP connection open. It carries no messages, and closing it would
-            // signal that we died.
+            // Close only QUIC. The peer may also hold an idle TCP connection to detect our crash,
+            // and closing that would raise a false alarm.
             link.connection.close(CloseCode::Replaced.code(), b"");
         }
     }
@@ -226,7 +230,8 @@ impl Shared {
             let again = self.room_again.notified();
             tokio::pin!(again);
             again.as_mut().enable();
-            // Check only after registering, so that no wake-up in between is missed.
+            // Check only after registering, so that no wake-up in between is missed. The empty
+            // delivery tells the inbox that a task waits, and returns `true` if there is room now.
             if is_there() || self.inbox.deliver(&mut Vec::new(), true) {
                 return;
             }

@@ -1,7 +1,8 @@
 //! The shutdown signals of the transport's thread.
 //!
-//! A caller requests the close. The thread then has its tasks send a goodbye on each TCP
-//! connection, so that peers don't assume a crash. Finally it sets `ended`.
+//! Peers hold idle TCP connections to this process, and take a silent close for a crash. So when a
+//! caller requests the close, the thread first has its tasks send a goodbye on each of them.
+//! Finally it sets `ended`.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 

@@ -60,6 +60,7 @@ impl UdpPoller for Writable {
 #[derive(Debug)]
 pub(crate) struct SharedSocket {
     io: Arc<UdpSocket>,
+    /// The rate limiter for responses to peers that use the plain UDP transport.
     answers: Mutex<Answers>,
     state: UdpSocketState,
 }
@@ -213,8 +214,9 @@ impl AsyncUdpSocket for CheckSocket {
 
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
         if self.fault.borrow().is_some() {
-            // Suppress quinn's close packet. The peer's kernel rate-limits ICMP errors, and this
-            // packet would use up one that a later check needs to prove the death.
+            // The check has failed, so suppress quinn's close packet. It would draw another ICMP
+            // error, and the peer's kernel rate-limits those. A later check might then get none,
+            // and could not confirm that the port is closed.
             return Ok(());
         }
         match self.io.try_send(transmit.contents) {

@@ -84,11 +84,13 @@ pub(crate) async fn read(shared: &Arc<Shared>, link: &Arc<Link>) -> ConnectionEr
                 }
                 Err(error) => return error,
             },
+            // Another link to the same peer has replaced this one.
             () = link.retired.notified(), if !is_retired => {
                 is_retired = true;
                 let (shared, link) = (Arc::clone(shared), Arc::clone(link));
                 tokio::spawn(async move { close_retired(&shared, &link).await });
             }
+            // Admission control evicts this link to make room for a new connection.
             () = link.cut.notified() => {
                 shared.counters.cut(DropReason::TooManyConnections);
                 link.connection.close(CloseCode::Cut.code(), b"");
@@ -176,6 +178,7 @@ fn cut(shared: &Shared, link: &Link, reason: DropReason) {
 /// Reads frames until the stream ends; a part of one is never delivered.
 //= docs/protocol.md#wr-1
 async fn read_frames(shared: &Shared, link: &Arc<Link>, mut stream: RecvStream) {
+    // Counts this stream's buffered bytes against the memory limit of the whole transport.
     let mut charge = BufferCharge::new(shared, link);
     let mut reader = Assembler::new(FRAME_BYTES_MAX);
     let mut begun_at: Option<Timestamp> = None;
@@ -198,6 +201,7 @@ async fn read_frames(shared: &Shared, link: &Arc<Link>, mut stream: RecvStream) 
             }
         }
         charge.set(reader.len());
+        // A stream may idle between frames, but a begun frame must complete within `half_frame`.
         let waits_for = match reader.is_empty() {
             true => Duration::MAX,
             false => {

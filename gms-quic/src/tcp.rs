@@ -6,8 +6,8 @@
 //! idle TCP connection to it. If a firewall blocks TCP, detection falls back to ICMP.
 //!
 //! Both ends authenticate with passwords derived from the keys of their QUIC connection (their
-//! *link*). A graceful shutdown sends a third password as a goodbye, so that it does not look like
-//! a crash.
+//! *link*): the watcher sends `hello`, and gets `welcome` back. A live process ends a confirmed
+//! watch only with a third password, `goodbye`, or with a reset. So a bare FIN proves its death.
 
 use std::collections::VecDeque;
 use std::future::pending;
@@ -36,8 +36,7 @@ use crate::tcp_access::{Password, TcpAccess};
 /// Maximum number of unauthenticated connections. The oldest is evicted, since a real member sends
 /// its password within a round trip.
 const UNAUTHENTICATED_MAX: usize = 256;
-/// Connections that the kernel may accept ahead. All members of a large cluster reach a seed at
-/// once.
+/// The listen backlog. All members of a large cluster may connect to the same member at once.
 const BACKLOG: i32 = 1024;
 /// Idle time before a TCP keepalive probe.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
@@ -125,11 +124,12 @@ async fn hold(shared: Arc<Shared>, access: Arc<TcpAccess>, mut stream: TcpStream
     if stream.write_all(&access.welcome).await.is_err() {
         return;
     }
-    // Send without delay. Dropping `_guard` resets the connection, which would discard a goodbye
-    // that Nagle's algorithm holds back.
+    // Once the watch is confirmed, `_guard` resets the connection when this task ends. The reset
+    // would discard a goodbye that Nagle's algorithm still holds back, so send without delay.
     let _ = stream.set_nodelay(true);
     let mut _guard = None;
-    // Respond to the handshake that confirms our member id. A watcher of wire version 1 sends none.
+    // The watcher names the member id that it expects, and we confirm it. A watcher that speaks
+    // version 1 of the protocol skips this, so the first read lasts until the connection closes.
     let held = async {
         let mut question = Handshake::default();
         stream.read_exact(&mut question).await?;
@@ -196,6 +196,7 @@ pub(crate) async fn watch(shared: Arc<Shared>, link: Arc<Link>) -> WatchEnd {
     drop(link);
     let stream = match stream {
         Some(stream) => stream,
+        // The port was reachable before, so this failure may be a crash. Connect again to find out.
         None if access.is_open() => {
             return if fault(peer).await == Fault::Refused { WatchEnd::Refused } else { WatchEnd::Broken };
         }
@@ -218,7 +219,8 @@ pub(crate) async fn open_watch(shared: &Shared, link: &Link, member: MemberId) -
 /// Waits for a watch to end, and reports whether that proves a death.
 //= docs/protocol.md#fd-34
 async fn ended(mut stream: TcpStream, goodbye: Password) -> WatchReport {
-    // Part of a goodbye is no proof either, so look for end of file before the first byte.
+    // Only end of file without any data proves a death. Even a truncated goodbye comes from a
+    // process that closed on purpose, so peek before reading.
     if matches!(stream.peek(&mut [0]).await, Ok(0)) {
         return watch::end_of_file(&SockRef::from(&stream));
     }
@@ -230,7 +232,7 @@ async fn ended(mut stream: TcpStream, goodbye: Password) -> WatchReport {
     WatchReport::unproved(end, NoProof::Reset)
 }
 
-/// Waits until the port at `to` shows that its process is gone, or about to go.
+/// Connects to `to` for a liveness check, and waits until the connection is refused or closed.
 //= docs/protocol.md#fd-21
 pub(crate) async fn fault(to: SocketAddr) -> Fault {
     match TcpStream::connect(to).await {

@@ -46,6 +46,7 @@ pub(crate) struct Tls {
     pub(crate) name: String,
     /// The chain and trusted roots for mutual TLS, or `None` if self-signed.
     pub(crate) credentials: Option<Credentials>,
+    /// Finds the CA that signed a certificate, for status and reloads. `None` if self-signed.
     pub(crate) trust: Option<Trust>,
     /// The certificates in use, to warn before they expire.
     pub(crate) in_use: Vec<CertificateInfo>,

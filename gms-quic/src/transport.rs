@@ -39,10 +39,11 @@ use crate::tcp;
 use crate::tls;
 use crate::watch;
 
-/// QUIC's idle timeout, as a multiple of the failure detector's member timeout, so that the
-/// detector decides first. `IDLE_MIN` allows for a joiner that adopts a longer timeout from its
-/// cluster. Too short an idle timeout only costs a handshake.
+/// QUIC's idle timeout, as a multiple of the failure detector's member timeout. The detector thus
+/// judges a silent peer before QUIC closes its connection.
 const IDLE_TIMEOUTS: u32 = 4;
+/// The minimum idle timeout. A joiner may adopt a longer member timeout from its cluster than the
+/// builder was given. If a connection then idles out, that only costs another handshake.
 const IDLE_MIN: Duration = Duration::from_secs(10);
 
 /// Caps [`Limits::dial_wait`] at the member timeout divided by this. That is much shorter than a
@@ -136,12 +137,13 @@ impl QuicBuilder {
 
     /// Passes each accepted watch connection to `share` before its handshake is answered.
     ///
-    /// The end of that connection proves that this member's work has stopped. If the work runs in
-    /// other processes, give them copies to hold. They must not read from a copy, and can drop it
-    /// when it polls `POLLHUP`.
+    /// A peer holds that idle connection to detect this member's crash. When it closes, peers
+    /// assume that this member's work has stopped, and may take it over. If the work runs in other
+    /// processes, give them copies to hold, so that it stays open until they exit. They must not
+    /// read from a copy, and can drop it when it polls `POLLHUP`.
     ///
-    /// `share` runs on the transport's thread and must not block. If it fails, the connection
-    /// proves nothing, and a takeover waits.
+    /// `share` runs on the transport's thread and must not block. If it fails, the peer won't take
+    /// the close as proof of a crash, so a takeover is slower.
     #[cfg(unix)]
     #[must_use]
     pub fn share_watches(
@@ -363,6 +365,7 @@ impl Transport for QuicTransport {
     }
 
     fn watch_shows_crashes(&self) -> bool {
+        // Only TCP closes at once in a crash, so every connected peer must be reachable over TCP.
         self.shared.links_without_tcp.load(Ordering::Relaxed) == 0
     }
 
@@ -375,6 +378,7 @@ impl Transport for QuicTransport {
     }
 
     async fn open_watch<'a>(&'a self, address: SocketAddr, member: MemberId) -> Watch<'a> {
+        // The handshake confirms that the peer is `member`. Only then can a close prove its death.
         let (done, handshake) = oneshot::channel();
         let watch = self.run(watch::prove(Arc::clone(&self.shared), canonical(address), member, done));
         let end = async { watch.result().await.unwrap_or_else(|| WatchEnd::Failed.into()) };
@@ -438,8 +442,8 @@ mod tests {
     use super::*;
     use crate::link::Link;
 
-    /// A peer that restarts quickly loses the tie to its own dead connection, and takes its place
-    /// later.
+    /// After a quick restart, a peer's new connection can lose the tie-break against its dead one.
+    /// It becomes active once the dead one closes, and a watch must then work on it.
     #[tokio::test]
     async fn a_reinstated_connection_carries_a_watch() {
         let open = async || QuicTransport::bind("test", "127.0.0.1:0").await.unwrap();

@@ -59,8 +59,8 @@ impl Trust {
     /// Verifies and describes a chain. Returns `None` if no trusted CA signed it.
     pub(crate) fn verify(&self, chain: &[CertificateDer<'_>]) -> Option<Certificate> {
         let mut certificate = describe(chain)?;
-        // Also try the last valid moment. If expiry closed connections, a forgotten renewal would
-        // stop the whole cluster.
+        // Accept an expired chain if it verifies at its last valid moment. The caller closes the
+        // connection on `None`, so a forgotten renewal could otherwise stop the whole cluster.
         let last_valid = UnixTime::since_unix_epoch(certificate.expires_at.duration_since(UNIX_EPOCH).ok()?);
         let authority =
             [UnixTime::now(), last_valid].into_iter().find_map(|at| self.authority_of(chain, at))?;

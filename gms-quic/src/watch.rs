@@ -47,6 +47,8 @@ pub(crate) async fn prove(
     opened.ended().await
 }
 
+/// Opens a TCP watch, whose handshake asks whether the peer is `member`. Returns `Ok(None)` if TCP
+/// fails, and `Err` with the result of the watch if the link fails.
 async fn open_tcp(
     shared: &Arc<Shared>,
     to: SocketAddr,
@@ -62,7 +64,8 @@ async fn open_tcp(
     }
 }
 
-/// Watches the process at `to` until a connection to it ends.
+/// Watches the process at `to` until its link or TCP connection ends. This does not confirm which
+/// member runs there, so the result is only a hint.
 //= docs/protocol.md#fd-29
 pub(crate) async fn watch(shared: Arc<Shared>, to: SocketAddr) -> WatchEnd {
     let mut link = match link_to(&shared, to).await {

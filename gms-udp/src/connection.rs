@@ -5,6 +5,10 @@
 //! crash by closing. The event loop calls [`Connection::drive`] when the socket is ready. That
 //! reads, decrypts, delivers whole messages to the inbox, and writes what is queued.
 //!
+//! An incoming connection is `Fresh` until its first (*lead*) byte states the purpose. A check is a
+//! `Probe` at the end that asks, and a `Check` at the end that responds. A watch is a `Watch` at
+//! the watcher. At the other end it is a `Greeting` during its handshake, and then `Watched`.
+//!
 //! Deadlines stop a slow peer from tying up resources. But when the inbox is full, the connection
 //! is *held*: we stop reading and suspend its read deadline, because the delay is not the peer's
 //! fault.
@@ -169,6 +173,7 @@ impl Connection {
             counters.connections_cut.add(1);
         }
         let is_frames = matches!(self.purpose, Purpose::Frames);
+        // Whether the peer still owed us data. If not, a timeout is just an idle close.
         let is_awaited = !is_frames || self.frame_awaited_since.is_some();
         if self.incoming
             && let Some(reason) = end.drop_reason(is_awaited)
@@ -264,6 +269,7 @@ impl Connection {
             }
             LEAD_CHECK => self.purpose = Purpose::Check(CheckStage::Reading),
             LEAD_WATCH => self.be_watched(None),
+            // A watch with a handshake that confirms our member id, so its close can prove a crash.
             LEAD_PROOF => self.purpose = Purpose::Greeting,
             _ => return Err(End::Malformed),
         }
@@ -354,15 +360,17 @@ impl Connection {
             Purpose::Fresh | Purpose::Check(CheckStage::Reading) if self.held => never,
             Purpose::Fresh | Purpose::Greeting | Purpose::Check(_) | Purpose::Probe { .. } => self.due,
             Purpose::Frames | Purpose::Watch { .. } if self.connecting => self.due,
-            // We write nothing until the handshake response arrives, so the kernel would never
-            // notice a vanished host.
+            // We write nothing until the peer responds to the encryption handshake. Without data in
+            // flight, the kernel would never notice a vanished host, so keep the connect deadline.
             Purpose::Frames if self.crypto.is_awaiting_response() => self.due,
             Purpose::Watch { handshake: Some(_), .. } => self.due,
             Purpose::Watch { .. } | Purpose::Watched { .. } => never,
             Purpose::Frames if self.held => never,
             Purpose::Frames => match self.frame_awaited_since {
                 Some(since) => since + limits.half_frame,
+                // Queued frames have their own deadlines.
                 None if !self.outbox.is_empty() => never,
+                // Wait longer than the dialler, so that we don't close just as it writes a frame.
                 None if self.incoming => self.active_at + limits.idle + limits.idle / 2,
                 None => self.active_at + limits.idle,
             },

@@ -179,11 +179,15 @@ impl Opener {
             }
             Opened::Message(message) if message.len() > DATAGRAM_BYTES_MAX => drop(DropReason::Malformed),
             Opened::Message(_) => drop(DropReason::Backlog),
+            // Decryption failed, perhaps because we restarted. A sender needs our current salt, a
+            // random input to the key, so send it that in a *challenge*.
             Opened::Challenge(bytes) => {
                 drop(DropReason::Forged);
                 answer(from, &bytes);
             }
+            // An authentic sender does not know our salt yet. Challenge it, but count no drop.
             Opened::Introduction(bytes) => answer(from, &bytes),
+            // A peer has challenged us. Resend our last message, encrypted with its salt.
             Opened::Reply(to, bytes) => answer(to, &bytes),
             Opened::Dropped(DropCause::Forged) => drop(DropReason::Forged),
             Opened::Dropped(DropCause::Replayed) => drop(DropReason::Replayed),

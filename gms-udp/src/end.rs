@@ -1,9 +1,9 @@
 //! The reasons why a TCP connection closes, and the result that each gives a waiting caller.
 //!
 //! The caller may be sending a frame (a message), probing a peer's liveness, or watching an idle
-//! connection for a crash. The failure detector treats `Refused` as evidence that the process is
-//! gone. So only `ECONNREFUSED` during the connect gives that result. A rejected key or a local
-//! error never does.
+//! connection for a crash. The failure detector treats the result `Refused` as evidence that the
+//! process is gone. So only `ECONNREFUSED` during the connect gives that result. A local error
+//! never does. Nor does `End::Refused`, which means that a live peer rejected our key or transport.
 
 use std::io;
 

@@ -169,6 +169,8 @@ impl EventLoop {
         self.iteration.budget = STREAM_BYTES_PER_ITERATION;
         let now = clock::now();
         self.iteration.now = now;
+        // Resume the connections that a full inbox paused (held), once it has room for both
+        // ordinary messages and liveness checks.
         if self.streams.has_held() && self.iteration.room.for_both() {
             self.streams.release_held(now);
         }
@@ -180,6 +182,7 @@ impl EventLoop {
         self.streams.drive_ready(&mut self.iteration);
         // Check deadlines after reading, so that data which arrived in time does not time out.
         self.streams.handle_timeout(now);
+        // Report peers that use another key or transport, so that a failed join can name its cause.
         for (at, misfit) in self.shared.mismatches().take_unreported(now) {
             if self.iteration.room.datagrams > 0 {
                 self.iteration.deliver(Incoming::Misfit { at, misfit });

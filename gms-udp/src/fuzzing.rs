@@ -36,6 +36,8 @@ pub fn sealed(input: &[u8]) {
     let (mut sent, mut taken) = (0_u32, BTreeSet::new());
     while let Some(step) = steps.byte() {
         let index = usize::from(step & 1);
+        // Actions: 0 encrypts a new message, which the attacker records. 1 invents a datagram,
+        // 2 delivers a recorded one, and 3 corrupts it first.
         let mut datagram = match step >> 1 & 3 {
             0 => {
                 sent += 1;
@@ -55,6 +57,7 @@ pub fn sealed(input: &[u8]) {
             kept.push(datagram);
             continue;
         }
+        // Bit 7 forges the source address, so the datagram seems to come from its receiver.
         let (from, length) = (address(usize::from(step >> 7) ^ index ^ 1), datagram.len());
         match ends[index].open(Timestamp::ZERO, from, &mut datagram) {
             Opened::Message(message) => {
@@ -62,6 +65,8 @@ pub fn sealed(input: &[u8]) {
                 assert!((1..=sent).contains(&number), "a message that nobody sent");
                 assert!(taken.insert((index, number)), "a message was taken twice");
             }
+            // The receiver could not decrypt, and responds with a challenge that carries its salt
+            // (a random input to the key). The sender's `Reply` is the message, encrypted again.
             Opened::Challenge(challenge) | Opened::Introduction(challenge) => {
                 assert!(challenge.len() <= length, "a stranger gets more than it sent");
                 kept.push(challenge);
@@ -88,6 +93,8 @@ pub fn connection(input: &[u8]) {
     while let Some(step) = steps.byte() {
         let from = usize::from(step & 1);
         let to = 1 - from;
+        // Actions: 0 writes honestly, 1 injects bytes, and 2 corrupts the bytes in transit. All but
+        // 0 then deliver some bytes.
         match step >> 1 & 3 {
             0 => {
                 let text = steps.some(usize::from(step >> 3));

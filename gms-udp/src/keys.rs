@@ -140,8 +140,8 @@ impl fmt::Display for Protection {
 
 /// The keys of a member, in the order of its key file. The first one encrypts, all of them decrypt.
 ///
-/// One of them may be `insecure`, which means no key. So a running cluster gets its first key in
-/// the same way in which it changes keys.
+/// One entry may be `insecure`, which stands for plaintext. A running cluster can thus turn on
+/// encryption by an ordinary key rotation, from `insecure` to its first key.
 #[derive(Clone, Debug)]
 pub struct KeyRing {
     entries: Vec<Option<Key>>,

@@ -15,9 +15,9 @@ use gms_net::inbox::Room;
 /// several times for one round of heartbeats.
 pub(crate) const DATAGRAMS_PER_ITERATION: usize = 256;
 
-/// Iterations before the loop yields to the protocol on a shared thread. They cover 2 s of
-/// heartbeats from a thousand members, so a member that was delayed does not mistake them for
-/// silent. A flood delays the protocol by 2 ms.
+/// Iterations before the loop yields to the protocol on a shared thread. After a stall, the loop
+/// must read the waiting heartbeats first, or the protocol would take their senders for silent.
+/// This covers 2 s of heartbeats from a thousand members. A flood delays the protocol by 2 ms.
 #[cfg(unix)]
 pub(crate) const ITERATIONS_IN_A_ROW: usize = 8;
 

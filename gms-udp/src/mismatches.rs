@@ -12,7 +12,7 @@ use std::time::Duration;
 use gms_core::Timestamp;
 use gms_core::transport::{Misfit, SendFailure};
 
-/// Maximum number of tracked addresses, which is more than a cluster has seeds.
+/// Maximum number of tracked addresses. It is ample for the seeds, the members that a joiner asks.
 const MISMATCHES_MAX: usize = 64;
 /// Minimum time between reports, so that a hostile peer can't flood the protocol.
 const REPORT_INTERVAL: Duration = Duration::from_millis(200);

@@ -37,8 +37,8 @@ pub(crate) enum Purpose {
     Watch { id: u64, handshake: Option<Handshake>, done: Option<oneshot::Sender<WatchReport>> },
     /// An incoming watch whose handshake request is still incomplete.
     Greeting,
-    /// An established incoming watch. The guard resets it on drop, so that closing does not prove a
-    /// crash.
+    /// An established incoming watch. The watcher takes a bare FIN as proof that we crashed, so the
+    /// guard closes the connection with a reset when it is dropped.
     Watched { _guard: Option<ResetOnDrop> },
 }
 

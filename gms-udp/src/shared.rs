@@ -91,6 +91,7 @@ pub(crate) struct Shared {
     pub(crate) counters: Counters,
     pub(crate) inbox: Inbox,
     pub(crate) limits: Limits,
+    /// Confirms our member id to peers that open a watch.
     pub(crate) responder: Responder,
     /// The UDP socket, or `None` once closed. Callers send directly, because a send costs 1 µs and
     /// a hop to another thread 70 µs.
@@ -184,8 +185,8 @@ impl Shared {
     /// ended.
     pub(crate) fn push(&self, command: Command) -> Result<(), Command> {
         let mut commands = self.commands();
-        // Two commands bypass the limit. There is at most one stop per start, and starts are
-        // bounded. Only an operator changes keys.
+        // Two commands bypass the limit, because neither can flood the queue. Each `Stop` follows a
+        // probe or watch that passed the limit, and only an operator triggers `SetKeys`.
         let bounded = !matches!(command, Command::Stop { .. } | Command::SetKeys(_));
         let full = commands.queue.len() >= COMMANDS_MAX || commands.bytes >= COMMAND_BYTES_MAX;
         if commands.closed || (bounded && full) {
@@ -218,7 +219,7 @@ impl Shared {
     }
 
     pub(crate) fn wake(&self) {
-        // Fails only when the counter behind it is full, and then the loop is woken already.
+        // This fails only if the waker's counter is full, and then a wake-up is already pending.
         let _ = self.waker.wake();
     }
 

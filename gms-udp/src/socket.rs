@@ -12,8 +12,7 @@ use socket2::{Domain, SockRef, Socket, TcpKeepalive, Type};
 
 use crate::error::{BindError, Protocol};
 
-/// Connections that the kernel may accept ahead of the loop: a burst of one from each member of a
-/// large view.
+/// The listen backlog, which holds a burst of one connection from each member of a large cluster.
 const BACKLOG: i32 = 1024;
 
 /// Attempts to find a port that is free for both protocols, if the caller asked for port 0. Even

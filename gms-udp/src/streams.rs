@@ -142,6 +142,7 @@ impl Streams {
         }
         socket::set_nodelay(&stream);
         socket::set_user_timeout(&stream);
+        // The connection is `Fresh` until the peer states its purpose, which it must do by `due`.
         let due = now + self.shared.limits.first_words;
         let serial = self.new_serial();
         let crypto = StreamCrypto::accepted(Arc::clone(&self.keys), random());
@@ -218,6 +219,7 @@ impl Streams {
     /// `NotQueued`.
     pub(crate) fn close(&mut self) {
         for (_, mut connection) in mem::take(&mut self.connections) {
+            // If the peer watches us on this connection, tell it that this close is no crash.
             connection.say_goodbye();
             let (begun, rest) = connection.outbox.drain();
             if let Some(frame) = begun {
@@ -238,6 +240,8 @@ impl Streams {
         self.memory = self.memory + connection.memory() - before;
         match driven {
             Ok(progress) => {
+                // New connections can't evict one that is *trusted* (it has shown the cluster key)
+                // or *proven* (it has delivered a whole frame or a valid watch handshake).
                 if connection.is_trusted() && !was_trusted {
                     self.admission.trust(connection.peer.ip(), serial);
                 } else if connection.proven && !was_proven {
@@ -270,6 +274,8 @@ impl Streams {
     }
 
     fn send_frame(&mut self, now: Timestamp, to: SocketAddr, frame: QueuedFrame) {
+        // If the peer rejected our key or transport after an earlier send had returned, report that
+        // to this sender.
         let rejection = self.shared.mismatches().take_rejection(to);
         if let Some(rejection) = rejection {
             return frame.settle(Err(rejection));
@@ -300,6 +306,7 @@ impl Streams {
         }
     }
 
+    /// Queues the protocol's response to a peer's liveness check, if that check still waits.
     fn answer_check(&mut self, now: Timestamp, serial: usize, answer: Bytes) {
         let Some(connection) = self.connections.get_mut(&serial) else { return };
         if !matches!(connection.purpose, Purpose::Check(CheckStage::Asked)) {
@@ -364,6 +371,7 @@ impl Streams {
         connection.count_end(&end, &self.shared.counters);
         self.report_mismatch(now, &mut connection, &end);
         match &mut connection.purpose {
+            // These are incoming, so no local caller waits for them.
             Purpose::Fresh | Purpose::Check(_) | Purpose::Greeting | Purpose::Watched { .. } => {}
             Purpose::Watch { id, .. } => {
                 self.waited_for.remove(id);

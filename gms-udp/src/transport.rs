@@ -33,8 +33,8 @@ use crate::socket::{self, RECEIVE_BUFFER_BYTES, SEND_BUFFER_BYTES};
 
 /// A [`Transport`] over one UDP port and the TCP port of the same number.
 ///
-/// It runs on its own thread, and then on that of its member, so a busy application doesn't delay
-/// it. Dropping it closes its sockets.
+/// It starts on its own thread, and moves to the protocol's thread when a member starts on it. So a
+/// busy application doesn't delay it. Dropping it closes its sockets.
 #[derive(Debug)]
 pub struct UdpTransport {
     shared: Arc<Shared>,
@@ -114,12 +114,13 @@ impl UdpBuilder {
 
     /// Passes each accepted watch connection to `share` before its handshake is answered.
     ///
-    /// The end of that connection proves that this member's work has stopped. If the work runs in
-    /// other processes, give them copies to hold. They must not read from a copy, and can drop it
-    /// when it polls `POLLHUP`.
+    /// A peer holds that idle connection to detect this member's crash. When it closes, peers
+    /// assume that this member's work has stopped, and may take it over. If the work runs in other
+    /// processes, give them copies to hold, so that it stays open until they exit. They must not
+    /// read from a copy, and can drop it when it polls `POLLHUP`.
     ///
-    /// `share` runs on the member's thread and must not block. If it fails, the connection
-    /// proves nothing, and a takeover waits.
+    /// `share` runs on the member's thread and must not block. If it fails, the peer won't take the
+    /// close as proof of a crash, so a takeover is slower.
     #[cfg(unix)]
     #[must_use]
     pub fn share_watches(
@@ -326,7 +327,7 @@ impl Transport for UdpTransport {
     }
 
     fn reconnect(&self) {
-        // If the queue is full, the connections time out.
+        // If the command queue is full, the old connections stay until they time out.
         let _ = self.shared.push(Command::Reconnect);
     }
 
@@ -335,6 +336,7 @@ impl Transport for UdpTransport {
     }
 
     async fn open_watch<'a>(&'a self, address: SocketAddr, member: MemberId) -> Watch<'a> {
+        // The handshake confirms that the peer is `member`. Only then can a close prove its death.
         let (done, result) = oneshot::channel();
         let end = self.start_watch(address, Some(Handshake { member, done }));
         Watch::new(result.await.unwrap_or(Err(NoProof::NoHandshake)), end)

@@ -42,10 +42,11 @@ impl Connection {
         self.expect_silence()
     }
 
-    /// Makes this the watched end. `guard` is present if the handshake named this member.
+    /// Makes this the watched end. `guard` is present if the handshake named this member. It resets
+    /// the connection when dropped, so that this process never sends a FIN while it lives.
     pub(super) fn be_watched(&mut self, guard: Option<ResetOnDrop>) {
-        // Protect it from eviction. Otherwise a flood of connections could remove the watch, and so
-        // delay a failover.
+        // New connections can't evict a `proven` one. Otherwise a flood of them could remove the
+        // watch, and so delay a failover.
         self.proven = guard.is_some();
         self.purpose = Purpose::Watched { _guard: guard };
         socket::enable_keepalive(&self.stream);
@@ -71,7 +72,8 @@ impl Connection {
     //= docs/protocol.md#fd-34
     pub(crate) fn report_watch(&mut self, end: &End) {
         let report = match end {
-            // Leftover bytes may be part of an encrypted goodbye, so they rule out a proof.
+            // Leftover bytes may be part of an encrypted goodbye from a live peer. So end of file
+            // can prove a death only if the buffer is empty.
             End::Eof if self.buffered() == 0 => watch::end_of_file(&SockRef::from(&self.stream)),
             _ => WatchReport::unproved(end.watch_end(self.connecting), NoProof::Reset),
         };

@@ -12,7 +12,8 @@
 //! │ the same message, sealed for B's salt        ────▶ │ opened; B has learnt A's salt, too
 //! ```
 //!
-//! A window of recent counters per sender rejects replays under the current salt.
+//! A window of recent counters per sender rejects replays under the current salt. During a key
+//! rotation there are several cluster keys, so a datagram names its key by a 16-bit *fingerprint*.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -28,8 +29,8 @@ use super::window::Window;
 use super::{TAG_BYTES, nonce};
 use crate::keys::{Fingerprint, Key, KeyRing, Protection, SharedRing};
 
-/// First byte of a sealed datagram. Plaintext ones start with their wire version, which is always
-/// lower.
+/// First byte of a sealed datagram. Plaintext ones start with the version of their message format,
+/// which is always lower.
 pub(crate) const LEAD_SEALED: u8 = gms_net::strangers::SEALED_DATAGRAM_LEAD;
 /// First byte of a challenge.
 const LEAD_CHALLENGE: u8 = LEAD_SEALED + 1;
@@ -47,8 +48,8 @@ const _: () = assert!(CHALLENGE_BYTES <= SEAL_BYTES, "no answer is longer than w
 /// Maximum number of tracked addresses, and of senders. It is ample for a thousand members.
 const PEERS_MAX: usize = 4096;
 
-/// Its hash is fast and seeded, but not cryptographic. [`PEERS_MAX`] bounds what collisions can
-/// cost.
+/// A map with a fast, seeded hash that is not cryptographic. [`PEERS_MAX`] bounds the cost of
+/// collisions.
 type Table<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
 
 /// A random value that makes the keys of each run of a transport unique. A collision would reuse
@@ -176,6 +177,7 @@ impl DatagramCrypto {
         &buffer[start..]
     }
 
+    /// Appends the sealed `message` to `buffer`. With `may_repeat`, keeps it for one resend.
     //= docs/protocol.md#wr-3
     fn seal_for(&mut self, to: SocketAddr, message: &Bytes, buffer: &mut Vec<u8>, may_repeat: bool) {
         if self.sealed == u32::MAX {
@@ -242,14 +244,15 @@ impl DatagramCrypto {
             return Opened::Dropped(DropCause::OtherKey(Protection::Key(fingerprint)));
         };
         let sender = [a, b, s0, s1, s2, s3, s4, s5, s6, s7];
-        // We receive our own datagram if a seed's host name resolves to us. Open it without a
-        // challenge. Otherwise an attacker could reflect datagrams, and make us reseal for
-        // ourselves what was meant for others.
+        // We receive our own datagram if an address that we try to join is our own. Open it as
+        // sealed for an unknown salt, and never challenge it. Otherwise an attacker could reflect
+        // datagrams, and make us reseal for ourselves what was meant for others.
         let is_own = theirs == self.salt;
         let ours = if is_own { Salt::UNKNOWN } else { self.salt };
         let mut known = self.senders.get_mut(&sender);
         let fresh = if known.is_none() { Some(datagram_key(key, theirs, ours)) } else { None };
-        // A failed attempt overwrites the bytes.
+        // Failed decryption overwrites the bytes. A new sender may not know our salt yet, so keep a
+        // copy for a second attempt in `is_first_contact`.
         let copy = fresh.is_some().then(|| sealed.to_vec());
         let opener = known.as_ref().map(|sender| &sender.opener).or(fresh.as_ref());
         let opened =
@@ -272,8 +275,8 @@ impl DatagramCrypto {
             }
         } else if let Some(opener) = fresh {
             if self.senders.len() >= PEERS_MAX {
-                // Forgetting a window would let old datagrams in again. A new salt makes all of
-                // them useless.
+                // The table is full, but evicting a sender would allow replays of its datagrams.
+                // Change our salt instead, which invalidates those and empties the table.
                 self.change_salt();
                 return self.challenge(now, from, (fingerprint, theirs, count));
             }
@@ -362,8 +365,8 @@ impl DatagramCrypto {
         let to = asked.unwrap_or(from);
         let Some(peer) = self.peers.get_mut(&to) else { return Opened::Dropped(DropCause::Replayed) };
         if peer.sealer.is_some() {
-            // Ignore the challenge if we have switched salts since that datagram, or if its salt
-            // was right and it was damaged in transit.
+            // Ignore the challenge if it concerns a datagram from before the current `sealer`. Also
+            // ignore it if we already use its salt: that datagram was only damaged in transit.
             if count < peer.sealed_since || theirs == peer.salt {
                 return Opened::Dropped(DropCause::Replayed);
             }

@@ -43,8 +43,8 @@ const RECORD_BYTES_MAX: usize = 32 << 10;
 /// arrive in parts.
 const RECORD_BYTES: usize = READ_BYTES / 2 - EXTRA_BYTES;
 const _: () = assert!(RECORD_BYTES <= RECORD_BYTES_MAX, "the other end takes what is written");
-/// Records written at a time. With one, frames take a tenth more time. With more than two, they are
-/// no faster.
+/// Records per write. With only one, sending a message takes a tenth longer. More than two gain
+/// nothing.
 const RECORDS_PER_WRITE: usize = 2;
 
 /// The random value that each end picks for each connection.
@@ -232,7 +232,7 @@ impl StreamCrypto {
         let (back, out) = directions(key, purpose, &theirs, ours);
         self.state = State::Sealed(Box::new(Channel { fingerprint, out, back }));
         self.incoming = Vec::new();
-        // A plain connection begins with its purpose, too.
+        // Pass the purpose on as the first byte, where the caller finds it on a plain connection.
         to.extend(&[purpose]);
         Ok(rest)
     }
@@ -259,6 +259,7 @@ impl StreamCrypto {
         to: &mut Assembler,
     ) -> Result<&'a mut [u8], StreamFault> {
         let State::Sealed(channel) = &mut self.state else { return Ok(bytes) };
+        // Decrypt a complete record in place. Collect a partial one in `incoming`, length first.
         if self.incoming.is_empty()
             && let Some(length) = record_length(bytes)?
             && length <= bytes.len()
@@ -316,6 +317,7 @@ impl StreamCrypto {
     fn seal(&mut self, bytes: &[IoSlice<'_>]) -> usize {
         match &mut self.state {
             State::Dialled(keys, random) => {
+                // The caller's first byte is the purpose. The greeting consumes only that byte.
                 let purpose = bytes.iter().find_map(|part| part.first());
                 let (Some(key), Some(purpose)) = (keys.first(), purpose) else { return 0 };
                 self.outgoing.extend_from_slice(&[LEAD_SEALED, *purpose]);

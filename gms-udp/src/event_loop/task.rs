@@ -71,10 +71,12 @@ impl EventLoop {
                 ready = poll_fn(|context| queue.poll_read_ready(context)) => ready?.clear_ready(),
                 () = &mut alarm, if alarm_at < Timestamp::FAR_FUTURE => alarm_at = Timestamp::FAR_FUTURE,
                 ready = udp.ready(DATAGRAM_OR_ERROR) => {
+                    // Fast path: deliver the datagrams without a full iteration.
                     let mut ready = ready?;
                     (self.datagrams_left, self.errors_left) = (true, ready.ready().is_error());
                     ready.clear_ready();
                     self.read_datagrams();
+                    // `resumes` is set if connections that a full inbox paused (held) can go on.
                     self.resumes = self.shared.inbox.deliver(&mut self.iteration.arrived, self.streams.has_held());
                     needs_iteration = self.has_work();
                 }

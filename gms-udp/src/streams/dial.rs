@@ -52,7 +52,8 @@ impl Streams {
         self.arm(serial);
     }
 
-    /// Opens a watch. When it ends, the reason goes to `done`.
+    /// Opens a watch. When it ends, the reason goes to `done`. With a `handshake`, it first asks
+    /// the peer to confirm its member id, so that a close can prove the death of that member.
     //= docs/protocol.md#fd-29
     pub(super) fn start_watch(
         &mut self,
