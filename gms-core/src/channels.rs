@@ -4,13 +4,13 @@
 //! A firewall may block just one of the two. While a channel is *in doubt*, its messages are also
 //! sent over the other one. No state is kept for members whose channels both work.
 //!
-//! Streams are in doubt from a retried request until a test on a stream gets a response. Datagrams
-//! are in doubt while the member's newest ack is too old. The copies then make the acks fresh
-//! again, which would hide the fault. So a member that gets only copies says so, with
-//! `NoDatagrams`.
+//! Streams are in doubt once a request has to be retried, until the member responds to a test
+//! request on a stream. Datagrams are in doubt while the member's newest ack is too old. But the
+//! member also acks the copies on streams, which would hide the fault. So a member that gets only
+//! copies says so, with `NoDatagrams`.
 //!
 //! A message that exceeds a datagram goes in [`pieces`], or in acked [`segments`] if it is very
-//! long.
+//! long. All of this needs `Feature::Notes`, which older versions of the protocol lack.
 
 pub(crate) mod pieces;
 mod segments;
@@ -89,17 +89,20 @@ impl Channels {
     pub(crate) fn doubts_datagrams(&self, facts: &Facts, index: usize) -> bool {
         let (view, record) = (&facts.view, facts.contacts.at(index));
         let timeout = if record.is_distant() && record.real_last_contact().is_none() {
-            // A transport may connect to new members one by one, and copies would force all of
-            // those handshakes at once.
+            // A distant member is one that sends us only every third heartbeat, and this one has
+            // not been heard yet. Wait longer: a transport may connect to new members one by one,
+            // and copies would force all of those handshakes at once.
             facts.timing().member_timeout * 10
         } else {
-            // Heartbeats that cross leave the ack two periods old, and a round trip more.
+            // If its heartbeat leaves just before ours arrives, it acks our previous one. So even
+            // on a healthy link, the newest ack can be two periods and a round trip old.
             record.period(facts.timing()) * 2 + facts.timing().heartbeat_interval / 2
         };
         let is_unreached = || self.0.get(&record.id()).is_some_and(|state| state.unreached.is_some());
         (record.is_expected() && facts.now.since(record.unacked_since()) > timeout || is_unreached())
             && view.has(Feature::Notes)
-            // A thousand members would all connect to a seed that is only slow.
+            // In a large view only voters (holders) send each other copies. Otherwise a thousand
+            // members would all connect to a voter that is only slow.
             && (!reach::is_large(view) || view.is_holder(&facts.me.id) && view.is_holder(&record.id()))
     }
 
@@ -208,8 +211,8 @@ impl Channels {
                 out.note(*member, NoteBody::NoDatagrams);
             }
         }
-        // The fault may be ours. Test the streams to all voters, so that they can warn about us
-        // too.
+        // The fault may be ours. Test the streams to all voters, which `office` lists, so that they
+        // can warn about us too.
         if self.0.values().any(|state| has_lasted(facts, state.streams)) {
             facts.view.office().for_each(|voter| self.doubt_streams(facts, voter.id, out));
         }
@@ -230,7 +233,7 @@ impl Channels {
 
 /// Whether an encoded message goes in segments, if it has to go in datagrams.
 pub(crate) fn needs_segments(view: &View, message: &[u8]) -> bool {
-    // In a large view, a seed that is only slow would send everything twice to a thousand members.
+    // In a large view, a slow voter would send everything twice to a thousand members.
     message.len() > pieces::MESSAGE_BYTES_MAX && view.has(Feature::Segments) && !reach::is_large(view)
 }
 
@@ -242,7 +245,8 @@ fn has_lasted(facts: &Facts, since: Option<Timestamp>) -> bool {
     since.is_some_and(|since| facts.now.since(since) >= facts.timing().member_timeout)
 }
 
-/// Returns a request that every driver responds to on the same connection. Older ones drop notes.
+/// Returns the request that tests a stream. It is a discovery request, because every I/O layer
+/// responds to that on the same connection. Older I/O layers would drop a note.
 fn stream_test(facts: &Facts) -> FrameBody {
     FrameBody::FindCoordinator {
         cluster_name: facts.view.cluster_name().to_owned(),

@@ -3,11 +3,15 @@
 //! Datagrams carry a sequence number, and headers ack the newest datagram from their recipient
 //! (an [`Echo`]). From these, a [`Record`] tracks:
 //!
-//! - the last contact, shifted by our own pauses, for failure detection;
-//! - the real time of that contact, for promises and the quorum;
+//! - when we last heard the member, moved forward by pauses of our own process, so that failure
+//!   detection does not mistake those for silence;
+//! - the same time without that shift, to tell whether a quorum is reachable;
 //! - the newest datagram received, to reject replays and to ack it;
 //! - the newest datagram that we acked, which delays our vote to remove the member;
 //! - when we sent the datagram that the member acked, which limits our lease.
+//!
+//! The *view* is the agreed list of members. A *lease* is a member's right to act for the cluster,
+//! and lasts only while a majority of the voters keeps acking that member.
 
 mod exchange;
 mod links;
@@ -36,7 +40,8 @@ pub(crate) struct Contacts {
     installed: ViewId,
     /// The highest sequence number sent to any former member.
     numbered: u64,
-    /// Records of removed members that have shown a newer view, which must contain them again.
+    /// Records of removed members whose headers named a view newer than ours. Such a member was
+    /// readmitted, and we need its old sequence numbers once we install that view.
     ahead: Vec<Record>,
     /// Indices of the members that send us heartbeats, or `None` for all.
     expected: Option<Vec<usize>>,
@@ -66,14 +71,16 @@ impl Contacts {
         let out = self.records.extract_if(span, |_| is_gone.next() == Some(true));
         let out = out.map(|record| (record.id(), record)).collect();
         if let Some(indices) = &mut self.expected {
+            // Each index that stays moves down by the number of removed members before it.
             let kept = indices.iter().filter_map(|index| Some(index - gone.binary_search(index).err()?));
-            // A new record starts as expected.
+            // Joiners count as senders of heartbeats until `expect` says otherwise.
             *indices = kept.chain(self.records.len()..view.len()).collect();
         }
         self.append(view, change.joined.iter().map(|joiner| (joiner.id, None)).collect(), out, now);
     }
 
-    /// Appends the `rest` of the members. `others` are the records of removed members.
+    /// Completes an installation. `rest` lists the members still to append, each with its existing
+    /// record, if any. `others` are the records of removed members.
     fn append(
         &mut self,
         view: &View,

@@ -1,8 +1,9 @@
 //! Derives cluster time from the voters' wall clocks, so that one wrong clock can't misfire a job.
 //!
-//! Each seed has a seat, worth one vote, and the member there is its holder, or voter. This module
-//! keeps the last clock reading per seat. Cluster time is the latest time that a majority of the
-//! seats has reached, so a minority of fast clocks can't start a scheduled run early.
+//! Each seed (a configured address) has a seat, worth one vote, and the member there is its holder,
+//! or voter. This module keeps the last clock reading per seat. Cluster time is the latest time
+//! that a majority of the seats has reached: with clocks at 10:00, 10:01 and 15:00, it is 10:01. So
+//! a minority of fast clocks can't start a scheduled run early.
 //!
 //! When a voter is down, one wrong clock among the rest could hold cluster time back. So a lost
 //! voter's reading still counts for a while, provided that it matches cluster time.
@@ -147,6 +148,7 @@ impl Clocks {
     /// The latest time that a majority of the seats has reached.
     //= docs/protocol.md#sc-12
     pub(crate) fn cluster_time_us(&self) -> Option<u64> {
+        // `planted!` lets a test inject a bug here.
         planted!(OwnClockIsClusterTime => return Some(self.own_us));
         self.latest_first[self.majority - 1]
     }
@@ -161,7 +163,8 @@ impl Clocks {
     /// Returns a start time for a schedule without history, late enough to repeat no run.
     //= docs/protocol.md#sc-12
     pub(crate) fn schedules_start_us(&self) -> Option<u64> {
-        // One of the agreeing clocks is right, and no right clock is more than T ahead of it.
+        // If most clocks are right, the agreeing majority includes a right one. No other right
+        // clock is more than T ahead of that, so no run beyond the margin can have started.
         Some(self.latest_agreed()?.saturating_add(self.margin_us))
     }
 

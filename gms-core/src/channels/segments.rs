@@ -1,7 +1,8 @@
 //! Sends a long message in datagrams, as acknowledged segments, when streams to a member are
 //! blocked.
 //!
-//! Shorter messages go as up to 16 unacknowledged pieces. With more, too few would arrive whole.
+//! Shorter messages go as up to 16 unacknowledged *pieces*, and one lost piece loses the message.
+//! That would happen too often with longer messages. Both kinds travel as a `NoteBody`.
 //!
 //! Each acknowledgement lets one more segment go, so a slow receiver is not flooded (Jacobson,
 //! "Congestion Avoidance and Control", 1988). The sender goes round the unacknowledged ones, which
@@ -69,8 +70,9 @@ impl Sender {
         self.start()
     }
 
-    /// Returns a full window of segments. Each loss shrinks the window, so a transfer can stall
-    /// without this.
+    /// Returns a full window of segments, to start a transfer or to resume a stalled one.
+    ///
+    /// A lost segment brings no ack, so each loss leaves one segment fewer in flight.
     pub(super) fn window(&mut self) -> Vec<NoteBody> {
         self.next_segments(WINDOW)
     }

@@ -1,12 +1,13 @@
 //! Tracks the sequence numbers and acks exchanged with one peer.
 //!
-//! A lease needs to know when a peer last heard us, without comparing clocks. So we number our
-//! datagrams and remember their send times. The peer's headers carry an ack ([`Echo`]): the newest
-//! number that it received, and how long ago. That also gives the round trip and the packet loss.
+//! Our *lease*, the right to act for the cluster, depends on when peers last heard us. To learn
+//! that without comparing clocks, we number our datagrams and remember their send times. The peer's
+//! headers carry an ack ([`Echo`]): the newest number that it received, and how long ago. That also
+//! gives the round trip and the packet loss.
 //!
-//! The hard case is a peer that is a view ahead of us. Its acks count for our lease only once we
-//! have caught up. So we keep the newest ack for each of several states that the peer has
-//! [`Shown`].
+//! The hard case is a peer with a newer *view* (agreed member list) than ours. That view may remove
+//! us, so the peer's acks count for our lease only once we have caught up. We therefore keep the
+//! newest ack for each of several states that the peer has [`Shown`].
 
 use std::time::Duration;
 
@@ -39,7 +40,8 @@ pub(crate) struct Shown {
 pub(crate) struct Proof {
     /// When we sent the acked datagram. The peer was alive after that.
     pub(crate) sent: Timestamp,
-    /// How much longer the peer held the ack than our clock allows. Nonzero if our clock stopped.
+    /// Time that our clock missed. If the peer says that it waited longer before acking than we
+    /// measured for the whole round trip, our clock must have stopped. Normally zero.
     pub(crate) uncounted: Duration,
 }
 
@@ -181,6 +183,7 @@ impl Exchange {
         }
         self.sample_outbound_loss(ack.number, at);
         let shown = Shown { view: header.view, accepted: header.accepted };
+        // `planted!` lets a test inject a bug here.
         planted!(EchoCountsFromArrival => self.remember_ack(Acked { shown, sent: at }, installed));
         self.remember_ack(Acked { shown, sent }, installed);
         Some(Proof { sent, uncounted: held.mul_f32(SLOWEST_CLOCK).saturating_sub(at.since(sent)) })
@@ -206,8 +209,9 @@ impl Exchange {
             return;
         }
         if self.acks.len() == ACK_MEMORY {
-            // If we lag behind, our lease needs the newest ack that counts, and soon those of the
-            // next views. So evict an older ack that counts, or else the one furthest ahead.
+            // The list is full. Our lease needs the newest ack that counts in our installed view,
+            // and will need those of the next views as we catch up. So if several acks count, evict
+            // the oldest of them. Otherwise evict the last ack that does not count yet.
             let counts =
                 |e: &Acked| e.shown.view < installed || e.shown == Shown { view: installed, accepted: None };
             let counting = || (0..ACK_MEMORY).filter(|index| counts(&self.acks[*index]));

@@ -31,7 +31,7 @@ pub(crate) struct Contact {
     pub(crate) fresh: bool,
     /// The sender's state.
     pub(crate) flags: Flags,
-    /// What a heartbeat answers.
+    /// The request or suspect report that the message responds to, if any.
     pub(crate) answers: Answers,
     /// What the ack in it proves, if there is one.
     pub(crate) proof: Option<Proof>,
@@ -59,7 +59,7 @@ pub(crate) struct Record {
     is_distant: bool,
     /// The last contact, shifted forward by our own pauses. It starts at `since`.
     last_contact: Timestamp,
-    /// See [`Exchange::new`].
+    /// Our sequence numbers for the peer start above this. See [`Exchange::new`].
     numbered: u64,
     exchange: Option<Box<Exchange>>,
 }
@@ -151,8 +151,9 @@ impl Record {
 
     pub(crate) const fn set_distant(&mut self, is_distant: bool, now: Timestamp) {
         if self.is_distant && !is_distant {
-            // Its acks are old for a good reason. Without this reset, all members would assume that
-            // UDP is broken, and connect to each other.
+            // A distant peer acks rarely, so its last ack is too old for the shorter period that
+            // now applies. Without this reset, we would assume that UDP is blocked and open a
+            // stream to the peer, as would all other members.
             self.since = now;
         }
         self.is_distant = is_distant;
@@ -260,6 +261,7 @@ impl Record {
         received_at: Timestamp,
     ) -> Contact {
         let fresh = self.exchange_mut().take_number(header.number, received_at);
+        // `planted!` lets a test inject a bug here.
         planted!(StaleIsContact => return self.handle_header(header, installed, answers, true, received_at));
         self.handle_header(header, installed, answers, fresh, received_at)
     }

@@ -55,7 +55,8 @@ pub(super) fn handle_unreachable(
     let peer = peers.known(member)?;
     let check = peer.final_check.as_mut()?;
     check.handle_unreachable(facts);
-    // During the recheck this is as good as a refused connection. Over QUIC it is the same thing.
+    // The recheck is the last connection attempt after earlier ones were refused. An ICMP error now
+    // is as good as another refusal. Over QUIC it is the same thing.
     if check.is_rechecking() {
         return end(facts, peer, Verdict::Gone, out);
     }
@@ -65,6 +66,9 @@ pub(super) fn handle_unreachable(
 }
 
 /// Records that `watcher` is dead, and so can't prove the death of the next member in the ring.
+///
+/// Each member holds a connection to its ring successor, and sees that connection close if the
+/// successor dies. A check of a successor that died with its watcher must use other evidence.
 //= docs/protocol.md#fd-21
 pub(super) fn handle_watcher_died(facts: &Facts, peers: &mut Peers, watcher: &MemberId) {
     let next = facts.view.place(watcher).and_then(|index| ring::after(facts.view.len(), index).next());
@@ -204,7 +208,8 @@ pub(super) fn handle_timeout(facts: &Facts, peers: &mut Peers, out: &mut Outbox)
 //= docs/protocol.md#fd-25
 pub(super) fn handle_view_installed(facts: &Facts, peers: &mut Peers) {
     for (_, peer) in peers.iter_mut() {
-        // A single refused connection is enough only while no third member could confirm it.
+        // In a cluster of two, a verdict may rest on our refused connection alone. Drop such a
+        // verdict once there is a third member, which must confirm the refusal.
         peer.verdict = peer.verdict.take().filter(|v| facts.view.len() <= 2 || !v.relies_on_one_refusal);
         if let Some(check) = &mut peer.final_check {
             check.handle_view_installed(facts);

@@ -4,8 +4,11 @@
 //! this connection breaks, or that a datagram causes an ICMP error.
 //!
 //! A signal alone proves nothing: middleboxes drop idle connections, and ICMP errors can be forged.
-//! So it only starts a *probe*, a request on a new connection, whose outcome is evidence. A watch
-//! connection with a handshake can also give [proof of death](crate::proof) for the suspect report.
+//! So it only starts a *probe*, a request on a new connection, whose outcome is evidence.
+//!
+//! A watch connection may start with a handshake that identifies the process at the other end. If
+//! the kernel there later closes it, that can be [proof of death](crate::proof). This member then
+//! passes the proof to the coordinator, in its report that it suspects the successor.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -78,7 +81,7 @@ impl CrashSignals {
         self.watched.filter(|w| w.watch.is_some()).map(|w| w.member)
     }
 
-    /// The incarnation that the handshake of `watch` must reach, if it has a handshake.
+    /// Returns the member that must respond to the handshake of `watch`, if it has a handshake.
     pub(super) fn handshake_of(&self, watch: WatchId) -> Option<MemberId> {
         self.watched.filter(|w| w.watch == Some(watch) && w.has_handshake).map(|w| w.member)
     }
@@ -162,6 +165,7 @@ impl CrashSignals {
         {
             watched.reopen_at = watched.reopen_at.min(facts.now);
         }
+        // The process has responded, even if it is hung (`Sick`), so any proof of death was wrong.
         if matches!(outcome, ProbeOutcome::Ok | ProbeOutcome::Sick | ProbeOutcome::Joining) {
             self.proofs.remove(&member);
         }

@@ -46,6 +46,7 @@ pub(super) struct FinalCheck {
     /// Whether the verdict may remove the suspect, rather than only inform a user.
     is_official: bool,
     suspect_reports: Vec<SuspectReport>,
+    /// The number of suspect reports (accusations) that did not fit into `suspect_reports`.
     more_accusations: u32,
     /// The user commands that wait for the verdict.
     tokens: Vec<CommandToken>,
@@ -61,7 +62,8 @@ pub(super) struct FinalCheck {
     is_rechecking: bool,
     /// Whether a datagram to the suspect came back as unreachable.
     is_unreachable: bool,
-    /// Whether the suspect's watcher died at about the time when this check started.
+    /// Whether the suspect's watcher, its predecessor in the ring, died at about the time when this
+    /// check started.
     has_lost_watcher: bool,
 }
 
@@ -123,7 +125,8 @@ impl FinalCheck {
         self.consider_grace(facts);
     }
 
-    /// Adds a report to the evidence. A repeat only matters if it now has proof of death.
+    /// Adds a report to the evidence. A repeat only matters if it now has *proof of death*
+    /// (`Disconnected`): the watcher saw the suspect's kernel close their connection.
     fn add(&mut self, report: SuspectReport) {
         if let Some(known) = self.suspect_reports.iter_mut().find(|a| a.by == report.by) {
             if report.reason == Reason::Disconnected {
@@ -187,8 +190,9 @@ impl FinalCheck {
 
     /// Whether `contact` shows that the suspect was alive after the check started.
     pub(super) fn is_alive_by(&self, contact: &Contact) -> bool {
-        // A suspect that can't hear us acks nothing. But no network holds a datagram until
-        // `late_from`, so a message that arrives later is recent too.
+        // A suspect that can't hear us never responds, but may still send heartbeats. No network
+        // delays a datagram until `late_from`, so one that arrives later is recent too. It `counts`
+        // if it is new, and its sender has a quorum and is not hung.
         self.request.matches_response(contact) || contact.counts && contact.at >= self.late_from
     }
 
@@ -200,8 +204,10 @@ impl FinalCheck {
         finding: Finding,
         out: &mut Outbox,
     ) -> bool {
+        // `planted!` lets a test inject a bug here.
         planted!(AliveIsIgnored => if finding == Finding::Alive { return false; });
         let Some(is_new) = self.verifiers.take(by, finding) else { return false };
+        // The verifier found another process at the suspect's address. Confirm that ourselves.
         if is_new && matches!(finding, Finding::Other(other) if other != facts.me.id) {
             self.start_probe(facts, out);
         }

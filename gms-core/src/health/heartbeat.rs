@@ -1,7 +1,10 @@
 //! Heartbeats: decides when this member sends a round of them, and to which members.
 //!
-//! Normally each member sends to all others once per interval. A heartbeat carries the sender's
-//! view number, so a new view triggers an early round that confirms it. There are three variations:
+//! Normally each member sends to all others once per interval. A heartbeat carries the number of
+//! the sender's *view*, the agreed member list, so a new view triggers an early round that confirms
+//! it. A few members vote on views: in the code, such a voter is the *holder* of a *seat*.
+//!
+//! There are three variations:
 //!
 //! - If the transport does not show crashes at once, members *stagger* their rounds. Then some
 //!   datagram soon hits a dead process's port, and causes an ICMP error.
@@ -22,7 +25,8 @@ use crate::roles::Owner;
 use crate::time::Timestamp;
 use crate::view::Change;
 
-/// Number of groups in which a large view sends. Each group's heartbeats fit a voter's socket.
+/// Number of moments per interval at which the non-voters of a large view send. The heartbeats of
+/// one such group fit into a voter's socket buffer.
 const GROUPS: u32 = 50;
 
 /// This member's heartbeat schedule.
@@ -73,8 +77,8 @@ impl Heartbeats {
             && !self.staggers
             && facts.view.is_holder(&facts.me.id)
             && !facts.view.is_holder(&from)
-            // A second heartbeat in one interval arrives just before our round, so leave it to
-            // that.
+            // If the sender already got a response in this interval, our round is about to start.
+            // Put the sender back into that round instead of responding twice.
             && !self.responded_to.remove(&from)
             && self.responded_to.insert(from)
     }
@@ -210,7 +214,8 @@ fn only_adds_bystanders(change: &Change) -> bool {
 
 /// Whether another member waits for us to confirm this change of a big cluster.
 ///
-/// Joiners don't, because a voter responds to their first heartbeat.
+/// That is so if the change makes us the owner of a role (a job or lock). A voter must also confirm
+/// leaves and empty changes. Joiners don't wait, because a voter responds to their first heartbeat.
 //= docs/protocol.md#lv-8
 fn is_awaited(facts: &Facts, change: &Change) -> bool {
     let me = facts.me.id;

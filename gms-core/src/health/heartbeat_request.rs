@@ -92,8 +92,8 @@ impl HeartbeatRequest {
         }
     }
 
-    /// Connects again after the first reset. That is how a connection ends when the stopped process
-    /// behind it is killed.
+    /// Retries the probe once after a connection reset. A stopped process may just have been
+    /// killed, which resets its connections. The retry is then refused, which is evidence.
     //= docs/protocol.md#fd-19
     pub(super) fn handle_reset(&mut self, facts: &Facts, out: &mut Outbox) {
         if !std::mem::replace(&mut self.was_reset, true) {
@@ -145,8 +145,9 @@ pub(super) fn finding(facts: &Facts, outcome: ProbeOutcome) -> Option<Finding> {
 pub(super) fn is_proof_of_life(contact: &Contact, started_at: Timestamp, request: RequestId) -> bool {
     let responded = contact.answers == Answers::Request(request);
     let heard_since = contact.sent_after().is_some_and(|sent| sent >= started_at);
-    // A hung (`sick`) sender never counts. One that has lost its quorum does: the votes to remove
-    // it may be the cause, and then nothing else could refute the verdict.
+    // A hung (`sick`) sender never counts as alive. A sender without a quorum does. Voters stop
+    // acking a member when they vote to remove it, so a wrong verdict can itself cost the member
+    // its quorum. The member must still be able to refute that verdict.
     contact.fresh && !contact.flags.sick && (responded || heard_since)
 }
 

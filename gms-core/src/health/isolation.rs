@@ -42,6 +42,7 @@ pub(crate) fn heard_until(
     let accepted = pending.map(|p| p.tag);
     // The voter must be in an older view, or in ours with no accepted change that we lack.
     let counts = |shown: Shown| {
+        // `planted!` lets a test inject a bug here.
         planted!(NewerEchoesCount => if shown.view > view.id() { return true; });
         planted!(OtherAcceptedCounts => if shown.view == view.id() { return true; });
         let agrees = shown.accepted.is_none() || shown.accepted == accepted;

@@ -22,7 +22,8 @@ impl Peers {
                 continue;
             }
             self.of_mut(id).is_link_degraded = is_degraded;
-            // A final check has already reported this link: the member was alive, but unheard here.
+            // The link was already reported as degraded when the member was cleared of suspicion:
+            // others had found it alive, although we did not hear it.
             if self.of(&id).clearing.as_ref().is_some_and(|clearing| clearing.is_degraded) {
                 continue;
             }

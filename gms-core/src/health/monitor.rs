@@ -5,6 +5,9 @@
 //! *verifiers*. That either clears the suspect or leaves a verdict, which leads to its removal.
 //! A *sweep* is the checker's scan for members that need a final check.
 //!
+//! The messages call a suspect report an *accusation*. A final check is *official* if its verdict
+//! may remove the suspect, rather than only inform a user.
+//!
 //! The observer itself may be at fault. So a member reports no suspects while it is *isolated*
 //! (without a quorum) or its application is hung, and its own pauses extend all checks.
 //! [`Contacts`](crate::contacts::Contacts) records when each member was last heard.
@@ -47,7 +50,7 @@ pub(crate) struct Health {
     peers: Peers,
     /// When a refused connection last started a final check.
     last_death_at: Option<Timestamp>,
-    /// The same for the first of the deaths that wait for the next view.
+    /// When a refused connection started the first final check in the current series of deaths.
     first_death_at: Option<Timestamp>,
     suspicions: Suspicions,
     verifications: Verifications,
@@ -55,9 +58,10 @@ pub(crate) struct Health {
     pauses: PauseDetector,
     /// When all members were last pinged to find further deaths.
     pinged_all_at: Option<Timestamp>,
-    /// The earliest time of the next full sweep.
+    /// The earliest time of the next sweep of all members. Earlier ones cover only suspects.
     next_full_sweep: Timestamp,
-    /// Whether a final check has started since the last full sweep. It may end before the next.
+    /// Whether a sweep has started a final check since the last full sweep. The next full sweep
+    /// then checks briefly silent members too, even if that check has already ended.
     has_checked_since_full_sweep: bool,
 }
 
@@ -90,6 +94,7 @@ impl Health {
             self.conclude(facts, ended, contact.from, out);
         }
         self.verifications.handle_contact(&contact, out);
+        // A replay, or a message from an isolated or hung sender, does not end the silence.
         if !contact.counts {
             return;
         }
@@ -100,7 +105,8 @@ impl Health {
             if is_recovered && !self.peers.of(&contact.from).is_link_degraded {
                 out.event(Event::LinkRecovered(link_report(facts, &contact.from)));
             }
-            // The member's timeout may have shrunk, so recompute the deadlines.
+            // A member that was cleared repeatedly has a longer timeout. That backoff has just
+            // ended, so recompute the deadlines.
             self.peers.reconsider();
             self.peers.timers.sweep = facts.now;
         }
@@ -525,6 +531,7 @@ impl Health {
             self.peers.of_mut(ended.suspect).verdict = ended.in_force.take();
         }
         if ended.is_surely_dead {
+            // The dead member was watching its ring successor, and can't report on it any more.
             checker::handle_watcher_died(facts, &mut self.peers, &ended.suspect);
         }
         let member = facts.subject(&ended.suspect);

@@ -122,7 +122,9 @@ impl Peer {
 pub(super) struct Suspicion {
     pub(super) since: Timestamp,
     pub(super) reason: Reason,
+    /// The other process that was found at the peer's address, if any.
     pub(super) replaced_by: Option<MemberId>,
+    /// The id of the suspect report in which we send this suspicion.
     pub(super) round: AccusationId,
 }
 
@@ -130,7 +132,7 @@ pub(super) struct Suspicion {
 #[derive(Debug)]
 pub(super) struct Clearing {
     pub(super) at: Timestamp,
-    /// How often it was cleared while we did not hear it. This sets the backoff.
+    /// How often it was cleared while we did not hear it. Repeats lengthen our timeout for it.
     pub(super) times: u32,
     /// The start and end of the current period of steady contact.
     pub(super) contact: Option<(Timestamp, Timestamp)>,

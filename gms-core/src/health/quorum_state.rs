@@ -104,8 +104,9 @@ impl QuorumState {
 
     /// Returns when an owner has used 0.15 T of its lease, and should renew it.
     ///
-    /// After an outage of 0.55 T, and T/20 until the next request, T/4 is then still left. With
-    /// heartbeats alone, the acks could already be 0.4 T old when the outage starts.
+    /// A fresh lease lasts T. If an outage of 0.55 T starts just before the renewal, and the next
+    /// request follows T/20 later, T/4 of the lease is still left. With heartbeats alone, the owner
+    /// could already have used 0.4 T when the outage starts.
     //= docs/protocol.md#st-3
     fn stale_at(&self, facts: &Facts) -> Option<Timestamp> {
         let lease = self.lease(facts.now).filter(|lease| lease.until < Timestamp::FAR_FUTURE)?;
@@ -152,6 +153,7 @@ impl QuorumState {
     /// Returns the earliest send time whose ack counts for a lease.
     //= docs/protocol.md#st-7
     fn may_act_from(&self, facts: &Facts) -> Timestamp {
+        // `planted!` lets a test inject a bug here.
         planted!(OldEchoesEndRest => return self.acks_count_from);
         facts.startup_grace_ends.max(self.acks_count_from)
     }
@@ -160,6 +162,7 @@ impl QuorumState {
     //= docs/protocol.md#fd-26
     pub(crate) fn check_clock(&mut self, facts: &Facts, contact: &Contact, out: &mut Outbox) -> bool {
         planted!(StoppedClockUnnoticed => return false);
+        // `sent` is when we sent the acked datagram. `uncounted` is the time that our clock missed.
         let proof = contact.proof.filter(|proof| proof.sent >= self.acks_count_from);
         let uncounted = proof.map_or(Duration::ZERO, |proof| proof.uncounted);
         let has_stopped = uncounted > facts.timing().request_interval();
@@ -195,8 +198,8 @@ fn event_of(facts: &Facts, change: IsolationChange) -> Event {
     };
     let timeout = facts.timing().member_timeout;
     match change {
-        // Contact lapses less than T after a cut, so a whole T would include what was heard before
-        // it.
+        // We become isolated less than T after the network fails. A report on the whole last T
+        // would list members that we heard only before the failure.
         IsolationChange::Isolated => Event::Isolated(report(timeout / 2)),
         IsolationChange::Connected => Event::Connected(report(timeout)),
         IsolationChange::FirstContact => Event::Joined { view: Arc::clone(&facts.view) },

@@ -45,7 +45,7 @@ pub(super) fn end_checks(facts: &Facts, peers: &mut Peers, out: &mut Outbox) -> 
             && !is_suspended(facts);
         let check = &mut peers.of_mut(id).check;
         match check {
-            // We may not suspect the silent member, so keep checking it.
+            // The member is still silent, but the fault may be ours. Check it again.
             Some(check) if is_watched => {
                 check.restart(facts);
                 check.send(facts.now, out);
@@ -67,6 +67,7 @@ pub(super) fn start_checks(facts: &Facts, peers: &mut Peers, rng: &mut Rng, out:
         let timeout = peers.timeout(&record.id(), facts.timing());
         let is_checked = peers.of(&record.id()).check.is_some();
         if facts.is_reconnecting(&record.id()) {
+            // It is probably recovering from the same loss of quorum as we just did, so wait.
             silent_at = facts.now + facts.timing().member_timeout / 2;
         } else if !is_checked && silence(facts, peers, index) >= timeout {
             start_check(facts, peers, record.id(), rng, out);
@@ -142,7 +143,8 @@ fn check_silent_successors(facts: &Facts, peers: &mut Peers, first: usize, rng: 
         ring::silent_run(len, me, first, is_silent).collect()
     } else {
         // In a large cluster these members send us no heartbeats, so their silence says nothing.
-        // Check as many as we have already passed, which doubles the batch each time.
+        // Check as many as there are suspects between us and `first`. If those fail too, the next
+        // batch is twice as large.
         let passed = (first + len - me - 1) % len;
         let width = passed.max(reach::predecessors(&facts.view).unwrap_or(1));
         let unheard = ring::after(len, first).take_while(|index| *index != me).take(width - 1);
@@ -165,6 +167,7 @@ fn has_failed(facts: &Facts, peers: &Peers, id: &MemberId) -> bool {
 
 //= docs/protocol.md#fd-18
 fn can_judge(facts: &Facts) -> bool {
+    // `planted!` lets a test inject a bug here.
     planted!(IsolatedAccuses => return !facts.hung);
     !facts.isolated && !facts.hung
 }

@@ -23,7 +23,7 @@ use crate::time::Timestamp;
 /// Largest view in which all members get the reports.
 const EVERYONE_VIEW_MAX: usize = 9;
 
-/// One report, for all members that became suspects at the same time.
+/// One report, also called a round, for all members that became suspects at the same time.
 #[derive(Debug)]
 struct OutgoingReport {
     id: AccusationId,
@@ -126,8 +126,8 @@ impl Suspicions {
 }
 
 impl OutgoingReport {
-    /// Sends the report to the voters. In a small view all members get it, so each can explain a
-    /// check.
+    /// Sends the report to the voters (`is_holder`). In a small view all members get it, so that
+    /// each can tell its application why the suspect is being checked.
     fn send(&mut self, facts: &Facts, peers: &Peers, requests: &[SuspectRequest], out: &mut Outbox) {
         let by_frame = !self.has_response;
         let is_small = facts.view.len() <= EVERYONE_VIEW_MAX;

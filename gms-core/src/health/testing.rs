@@ -1,4 +1,11 @@
-//! One member with a virtual clock, for tests of the health machines: what others send it, and what it does, in lines.
+//! A test fixture that runs one member's health monitor on a virtual clock.
+//!
+//! A test feeds it messages from other members, which are known by number. The fixture logs each
+//! resulting action as a line of text, such as `1000 ask m2`, for the test to compare.
+//!
+//! An *accusation* reports a member as a suspect, and a *verifier* tests a suspect for the
+//! coordinator. A *probe* is a request on a new connection. A *watch connection* stays open to the
+//! next member in the ring, to notice its crash.
 
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
@@ -24,7 +31,8 @@ use crate::view::{Change, View};
 /// Origin of every test's clock.
 const START: Timestamp = Timestamp::from_millis(100_000);
 
-/// One member's health monitor. T is 1 s: a heartbeat each 200 ms, checks of 250 ms, R = 1250 ms.
+/// One member's health monitor. The member timeout is 1 s, the heartbeat interval 200 ms and the
+/// check timeout 250 ms. A removal needs 1250 ms of silence.
 pub(crate) struct Fixture {
     pub(crate) health: Health,
     facts: Facts,
@@ -33,8 +41,9 @@ pub(crate) struct Fixture {
     pub(crate) actions: Vec<Action>,
     lines: Vec<String>,
     watches: Vec<String>,
-    /// The probe that was begun last, until it brings something.
+    /// The newest probe, until it has an outcome.
     connecting: Option<ProbeId>,
+    /// The last sequence number that each member has used.
     numbers: [u64; 64],
 }
 
@@ -53,7 +62,7 @@ impl DerefMut for Fixture {
 }
 
 impl Fixture {
-    /// Member `me` in a view of `len` members, of which the first nine hold seats.
+    /// Member `me` in a view of `len` members. The first nine are voters (they hold seats).
     pub(crate) fn new(len: u8, me: u8) -> Self {
         let seats = len.min(u8::try_from(SEEDS_MAX).expect("few seeds"));
         Self::in_view(view_with(len, seats, timing()), me)
@@ -75,7 +84,7 @@ impl Fixture {
         test
     }
 
-    /// One call with the facts of the moment.
+    /// Calls the monitor with the current time and view, and logs its actions.
     pub(crate) fn with<R>(&mut self, call: impl FnOnce(&mut Health, &Facts, &mut Outbox) -> R) -> R {
         let result = call(&mut self.health, &self.facts, &mut self.out);
         self.collect();
@@ -103,13 +112,14 @@ impl Fixture {
         }
     }
 
-    /// Lets `ms` pass, but something else comes before what is due by then.
+    /// Lets `ms` pass, but leaves the timers of the last millisecond unhandled, so that the test
+    /// can deliver an input first.
     pub(crate) fn pass_up_to(&mut self, ms: u64, alive: &[u8]) {
         self.pass(ms - 1, alive);
         self.now = self.now + Duration::from_millis(1);
     }
 
-    /// Does all that is due at this moment, and fails where the machines never come to rest.
+    /// Handles all timers that are due. Panics if one stays due.
     pub(crate) fn settle(&mut self) {
         for _ in 0..10 {
             match self.health.poll_timeout() {
@@ -130,7 +140,7 @@ impl Fixture {
         self.numbers[usize::from(n)] += 1;
     }
 
-    /// A heartbeat of member `n` that shows that it got datagram `echo`.
+    /// Delivers a heartbeat from member `n` that acks our datagram with the number `echo`.
     pub(crate) fn hears_with(&mut self, n: u8, answers: Answers, flags: Flags, echo: Option<u64>) -> Contact {
         self.numbers[usize::from(n)] += 1;
         let head = Head {
@@ -148,7 +158,7 @@ impl Fixture {
         contact
     }
 
-    /// Something sent to member `n` at this moment; its number can be echoed.
+    /// Records a datagram to member `n` as sent now. Returns its number, for a later ack.
     pub(crate) fn sends(&mut self, n: u8) -> u64 {
         let index = self.view.place(&id(n)).expect("a member");
         let now = self.now;
@@ -164,7 +174,7 @@ impl Fixture {
         });
     }
 
-    /// The newest probe brings `outcome`.
+    /// Ends the newest probe with `outcome`.
     pub(crate) fn probe_brings(&mut self, outcome: ProbeOutcome) {
         let probe = self.probe();
         self.connecting = None;
@@ -186,7 +196,7 @@ impl Fixture {
         self.with(|h, facts, out| h.handle_watch_ended(facts, watch, end.into(), out));
     }
 
-    /// A datagram to member `n` finds nobody.
+    /// Delivers an ICMP error for a datagram to member `n`.
     pub(crate) fn finds_nobody_at(&mut self, n: u8) {
         self.with(|h, facts, out| h.handle_unreachable(facts, addr(n), out));
     }
@@ -204,7 +214,7 @@ impl Fixture {
         self.installs(&Change { left, ..Change::empty(&self.view, heir) });
     }
 
-    /// Installs the view in which `joiner` is in, too.
+    /// Installs a view that adds `joiner`.
     pub(crate) fn installs_with(&mut self, joiner: u8) {
         let joined = vec![member(joiner).into()];
         self.installs(&Change { joined, ..Change::empty(&self.view, self.view.coordinator().id) });
@@ -218,13 +228,13 @@ impl Fixture {
         self.with(|health, facts, out| health.handle_view_installed(facts, out));
     }
 
-    /// The lines since the last call: `ms since START, what`.
+    /// Takes the lines logged since the last call. Each starts with the milliseconds since `START`.
     pub(crate) fn lines(&mut self) -> Vec<String> {
         std::mem::take(&mut self.lines)
     }
 
-    /// Watch connections opened and closed since the last call: `ms since START, what`. They stand apart from the other
-    /// lines, for they follow the watched member and say nothing of what is done about it.
+    /// Takes the lines about opened and closed watch connections. They are logged separately,
+    /// because they only show which member is watched.
     pub(crate) fn watches(&mut self) -> Vec<String> {
         std::mem::take(&mut self.watches)
     }
@@ -291,7 +301,7 @@ impl Fixture {
     }
 }
 
-/// One accused.
+/// Builds the entry for member `n` in an accusation.
 pub(crate) fn request(n: u8, reason: Reason, replaced_by: Option<u8>) -> SuspectRequest {
     let silent_for = Duration::from_millis(1250);
     SuspectRequest { member: id(n), reason, silent_for, replaced_by: replaced_by.map(id) }

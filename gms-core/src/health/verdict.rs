@@ -1,8 +1,8 @@
 //! The result of a final check, the coordinator's last test of a suspect.
 //!
-//! A verdict of `Gone` or `Silent` stays in force until a view removes the member. Until then, a
-//! sign of life can refute it. Old messages may still be in flight, so only one that was sent after
-//! the check started counts.
+//! A verdict of `Gone` (the process has ended) or `Silent` (the check timed out) stays in force
+//! until the member is removed. Until then, a sign of life can refute it. Old messages may still be
+//! in flight, so only one that was sent after the check started counts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,7 +38,8 @@ pub(crate) struct VerdictInForce {
 impl VerdictInForce {
     /// Whether a message from the member refutes the verdict.
     pub(super) fn is_refuted_by(&self, contact: &Contact) -> bool {
-        // A late arrival refutes only `Silent`: a dead process's kernel may still deliver data.
+        // A message may seem recent only because it arrives after `late_from`. That refutes
+        // `Silent` but not `Gone`, since a dead process's kernel may still deliver data.
         let is_late = contact.counts && contact.at >= self.late_from;
         is_proof_of_life(contact, self.started_at, self.request)
             || is_late && self.evidence.verdict == Verdict::Silent

@@ -4,8 +4,10 @@
 //! with one owner). This file routes inputs to them, runs their timers in a fixed order, and builds
 //! the status. The submodules handle each kind of input.
 //!
-//! Each seed (a configured address) has one vote, called a *seat*. A member may act while it has a
-//! *lease*, which needs recent acks from a majority of the voters. Without those it is *isolated*.
+//! Each seed (a configured address) has one vote, called a *seat*. The member at that address is
+//! the seat's *holder*, or voter. A member may act while it has a *lease*, which needs recent acks
+//! from a majority of the voters. Without those it is *isolated*. A member's *record* is its entry
+//! in the view.
 
 mod clocks;
 mod commands;
@@ -77,9 +79,12 @@ pub(super) struct InView {
     agreement: Agreement,
     requests: OpenRequests,
     pub(super) admission: Admission,
+    /// Drops requests from non-members under overload.
     shedding: Shedding,
     roles: RoleTracker,
-    /// When a member last joined, or asked for a vote in a view with reduced heartbeats.
+    /// When a member last joined. Changes of the seed list wait after that, until members have acks
+    /// from the future voters. Where some members exchange only every third heartbeat, a member
+    /// that names a seat in its record counts as a join too.
     last_join: Timestamp,
     /// When a member last became a voter.
     last_seated: Timestamp,
@@ -94,6 +99,7 @@ pub(super) struct InView {
     // State that outlives the view.
     pub(super) seeds: SeedTable,
     past: Past,
+    /// What this process remembers of its previous cluster, such as job schedules.
     pub(super) heritage: InheritedSnapshot,
     end: Option<End>,
 }
@@ -169,7 +175,8 @@ impl InView {
             }
             Input::Command(command) => self.handle_command(command, out),
             Input::WatchEnded { watch, report } => {
-                // In a quiet cluster, nothing else would show that streams are cut.
+                // We could not open the connection that watches our ring successor, so use
+                // datagrams for it too. In a quiet cluster, nothing else shows that streams fail.
                 if let (WatchEnd::Failed | WatchEnd::Refused, Some(member)) =
                     (report.end, self.health.handshake_of(watch))
                 {
@@ -250,10 +257,11 @@ impl InView {
         let mut past = self.past.after(self.facts.now, &self.facts.view, self.facts.startup_grace_ends);
         //= docs/protocol.md#st-14
         if self.facts.me.stores_seeds() {
-            // Keep the stored list. A failed bootstrap gives an old list a newer version stamp, and
-            // no restart would clear that.
+            // Pass on the seed list that is on disk, not the view's. A failed bootstrap can give an
+            // old list a newer version stamp. Once stored, that stamp would survive every restart.
             past.seeds.clone_from(&self.past.seeds);
         }
+        // Keep the largest known fencing token, so that the next cluster's tokens start above it.
         Past { token: past.token.max(self.seeds.largest_token()), ..past }
     }
 
@@ -337,11 +345,14 @@ impl InView {
         self.update_quorum_state(out);
         let missing = self.agreement.missing_voters(&self.facts);
         self.quorum_state.watch_quorum(&mut self.facts, missing.as_deref(), out);
+        // A failed proposal can leave votes behind that only a new view clears, so request one.
         let unfinished = self.agreement.check_unfinished(&self.facts);
         self.own_requests.set_unfinished(&self.facts, unfinished);
         self.report_stuck_roles(out);
         self.channels.tick(&self.facts, out);
         self.facts.doubts_coordinator = self.channels.doubts(&self.facts.view.coordinator().id);
+        // The longer work stays undone, the more voters we pass over in the line of succession,
+        // until this member may act as the coordinator itself.
         let undone = [
             self.requests.oldest(),
             self.health.awaits_response_since(),
@@ -404,6 +415,7 @@ impl InView {
         } else if self.lease().is_some() {
             State::Member
         } else {
+            // In contact but without a lease, as while a new cluster waits for old leases to end.
             State::Resting
         }
     }
@@ -439,6 +451,7 @@ impl InView {
                 name,
                 answer,
             });
+        // A member is outdated if a restart would give it another seed list than the cluster's.
         let has_list = |m: &Member| m.stores_seeds() || m.started_with == self.facts.view.seeds().tag();
         let outdated = members.iter().map(|m| &*m.member).filter(|m| !has_list(m));
         Status {

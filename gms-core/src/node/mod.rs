@@ -6,6 +6,10 @@
 //!
 //! A node is one *incarnation*: it has one id and joins once. To rejoin, the process creates a new
 //! node, and passes on the old one's [`Node::past`].
+//!
+//! A member may act while it has a *lease*, which acks from a majority of the voters renew. It can
+//! then own *roles* (jobs and locks), and one term of ownership is a *turn*. A snapshot (`Memo`)
+//! carries the job schedules and the fencing token from one cluster to the next.
 
 mod in_view;
 mod outgoing;
@@ -46,22 +50,24 @@ use in_view::{End, InView};
 #[derive(Debug)]
 pub struct Node {
     config: Config,
-    /// The engine sets this before the first input. Simulated clusters may be larger than real
-    /// ones.
+    /// The largest cluster to admit joiners to. The engine, which wraps this node, sets it before
+    /// the first input, because simulated clusters may be larger than real ones.
     pub(crate) members_max: usize,
     /// The snapshot of the last cluster, kept here outside a view. The engine sets it too.
     pub(crate) last_snapshot: Option<Memo>,
     me: Member,
     now: Timestamp,
     rng: fastrand::Rng,
+    /// The roles that the application wants, and the turns that it has.
     turns: Turns,
+    /// The inputs from which `turns` was last updated.
     followed: roles::Followed,
     phase: Phase,
     out: Outbox,
     outputs: VecDeque<Output>,
     /// How many outputs waited after the newest round of heartbeats.
     outputs_of_a_round: usize,
-    /// The id of the last message that was sent in pieces.
+    /// The id of the last stream message that was split into datagrams.
     last_in_pieces: u64,
     next: Option<(Timestamp, WakeReason)>,
     /// See [`Node::begin_batch`].
@@ -281,14 +287,16 @@ impl Node {
         self.drain_actions();
         let view = self.view().map(|view| view.id());
         self.end_lease();
-        // The causes are a released enum, which can't grow. The event before this one says why.
+        // Our address has changed. `ExclusionCause` has no variant for that, and adding one would
+        // break the public API. The application learns the reason from the preceding event.
         self.outputs
             .extend(view.map(|view| Output::Event(Event::Excluded { view, cause: ExclusionCause::Unknown })));
         self.end(if view.is_some() { State::Excluded } else { State::Joining });
         self.outputs.push_back(Output::Ended(StopReason::LetGo));
     }
 
-    /// The incarnation that the handshake of a watch connection must reach.
+    /// Returns the member that must respond to the handshake of `watch`, the connection that this
+    /// member holds to its ring successor to notice a crash.
     pub(crate) fn handshake_of(&self, watch: WatchId) -> Option<MemberId> {
         match &self.phase {
             Phase::InView(member) => member.health.handshake_of(watch),
@@ -407,6 +415,7 @@ impl Node {
     /// Bootstraps a cluster, and sends its first view to the other members.
     //= docs/protocol.md#st-5
     fn bootstrap(&mut self, first: FirstView) {
+        // `rest` is the startup grace period, in which an earlier cluster's leases expire.
         let FirstView { view, rest } = first.clone();
         let others: Vec<Member> =
             view.members().iter().map(|m| Member::clone(&m.member)).filter(|m| m.id != self.me.id).collect();

@@ -1,4 +1,4 @@
-//! Turns the state machines' queued actions into outputs for the driver.
+//! Turns the state machines' queued actions into outputs for the *driver*, which does the I/O.
 //!
 //! Each message gets a header ([`Head`]) with this member's view and flags. Datagrams and *frames*
 //! (stream messages) to a member also get a sequence number and an ack (`echo`). *Notes*, the
@@ -61,7 +61,7 @@ impl Node {
                 Action::DatagramTo { to, recipient, body } => {
                     let mut head = self.base_header(recipient);
                     //= docs/protocol.md#wr-4
-                    // A non-member does not need this, and must not get more bytes than it sent.
+                    // Omit our Paxos vote: a non-member must not get more bytes than it sent.
                     head.accepted = None;
                     Output::Send { to, datagram: Datagram { head, body } }
                 }
@@ -124,6 +124,7 @@ impl Node {
         let Phase::InView(member) = &mut self.phase else { return };
         let view = std::sync::Arc::clone(&member.facts.view);
         let few = member.recipients().map(<[usize]>::to_vec);
+        // These members already got this round's heartbeat, as a response to their own.
         let responded_to = member.heartbeats.take_responded_to();
         header.wire = view.wire_version();
         let all = if few.is_none() { 0..view.len() } else { 0..0 };
@@ -133,6 +134,7 @@ impl Node {
                 continue;
             }
             let is_doubted = member.channels.doubts_datagrams(&member.facts, index);
+            // In a big cluster, non-voters far apart in the ring exchange only every third round.
             //= docs/protocol.md#lv-13
             if member.heartbeats.skips_distant()
                 && member.facts.contacts.at(index).is_distant()
@@ -172,7 +174,7 @@ impl Node {
     }
 
     /// Sends a datagram to a member, and a copy on a stream if datagrams are in doubt. Both have
-    /// one number, so one counts.
+    /// the same sequence number, so the receiver treats the second as a duplicate.
     fn send_datagram(&mut self, to: Endpoint, datagram: Datagram) {
         let Phase::InView(member) = &self.phase else { return };
         let index = member.facts.contacts.index_of(datagram.head.recipient);
@@ -198,7 +200,8 @@ impl Node {
         if codec::encode_frame(frame, &mut bytes).is_err() {
             return;
         }
-        // Short changes would overtake a long one, and be of no use without it.
+        // A list of view changes can be sent in halves, unless it is long enough to need the
+        // slower, acked segments. A short half could then overtake a long one that it builds on.
         let may_split = !self.view_in_place().is_some_and(|view| needs_segments(view, &bytes));
         match &frame.body {
             // Send it whole if it fits, because older drivers don't reassemble pieces.
@@ -234,8 +237,10 @@ impl Node {
         }
     }
 
-    /// Sends the report of wire version 2 in place of a [`NoteBody::Stuck`], for a driver that
-    /// drops notes.
+    /// Reports this member to `voter` as absent, so that its jobs and locks are taken away.
+    ///
+    /// This datagram from protocol version 2 replaces a [`NoteBody::Stuck`], which names a single
+    /// job or lock, if the driver can't send notes.
     pub(crate) fn report_own_absence(&mut self, voter: ShortId) {
         if let Some(voter) = self.view_in_place().and_then(|view| view.by_short(voter)).map(|m| m.id) {
             self.out.datagram(voter, DatagramBody::absence_report(self.me.id));

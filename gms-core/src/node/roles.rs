@@ -4,6 +4,9 @@
 //! ownership. The node publishes the requests in this member's *record*, its entry in the view. It
 //! starts a turn when a view names it as the owner and it has a lease, and ends the turn when it
 //! loses either. The requests live in the node, because they must survive the loss of a view.
+//!
+//! The *view* is the agreed member list, and the *lease* is this member's time-limited right to
+//! act. A *client* is another program that takes roles through this member.
 
 use std::time::Duration;
 
@@ -26,7 +29,8 @@ pub(super) struct Followed {
     basis: Option<Basis>,
     /// Whether the application has asked for something since.
     is_outdated: bool,
-    /// When to recompute anyway: an ended turn's time to stop runs out, or a preemption starts.
+    /// When to recompute even if no input changes: when the application runs out of time to stop
+    /// the work of an ended turn, or when a request starts to preempt a role's owner.
     until: Option<Timestamp>,
     /// If the record still has this version, it is sent again unchanged, to force a new view.
     repeat_after: Option<u32>,
@@ -83,8 +87,10 @@ impl Node {
         member.clocks(now)?.owners_time_us()
     }
 
-    /// Whether a schedule is further in the future than a new one can be, even if our clock is a
-    /// member timeout slow.
+    /// Whether a job's schedule has advanced implausibly far into the future.
+    ///
+    /// A new schedule starts up to 2.25 member timeouts ahead, and our clock may be one timeout
+    /// slow. So the limit is 3.25 timeouts.
     pub(crate) fn is_ahead(&self, progress: &roles::Progress) -> bool {
         let Phase::InView(member) = &self.phase else { return false };
         progress.lead(member.facts.schedule_clock_ms()) > self.member_timeout() * 13 / 4
@@ -101,7 +107,8 @@ impl Node {
         &self.turns
     }
 
-    /// Changes take effect with the next input or timeout, or with [`Node::apply_role_requests`].
+    /// Returns the role requests for editing. Changes take effect with the next input or timeout,
+    /// or with [`Node::apply_role_requests`].
     pub(crate) const fn turns_mut(&mut self) -> &mut Turns {
         self.followed.is_outdated = true;
         &mut self.turns
@@ -138,8 +145,8 @@ impl Node {
         self.settle();
     }
 
-    /// Asks for a view that is decided after this call. It will have a newer version of this
-    /// member's record than the one returned.
+    /// Asks for a view that is decided after this call, and returns our record's current version.
+    /// The caller recognizes that view by a higher version of the record.
     pub(crate) fn request_fresh_view(&mut self) -> u32 {
         let version = match &self.phase {
             Phase::InView(member) => record_version(member),
@@ -192,6 +199,7 @@ impl Node {
     /// Starts and ends turns according to the view and the lease, and publishes new role requests.
     pub(super) fn follow_roles(&mut self) {
         if self.followed.starts_until.is_none() {
+            // `leases_end` is zero if this process remembers no earlier cluster.
             let is_first =
                 matches!(&self.phase, Phase::Joining(it) if it.joiner.past.leases_end == Timestamp::ZERO);
             if is_first { self.note_start() } else { self.followed.starts_until = Some(self.now) }
@@ -217,6 +225,7 @@ impl Node {
         }
         let mut events = Vec::new();
         self.turns.follow(self.now, Some(member.turn_facts()), &mut events);
+        // While an update of our record is under way, collect new requests for the next one.
         if !member.awaits_record() {
             member.want_roles(&self.turns);
             if self.followed.repeat_after.take() == Some(record_version(member)) {

@@ -29,7 +29,8 @@ impl FinalCheck {
         self.is_rechecking = true;
     }
 
-    /// Returns until when this check is likely to end as `Gone`, so that other removals can wait.
+    /// Returns until when this check is likely to end as `Gone`. Other removals wait that long, so
+    /// that one view change can remove all members that died together.
     pub(in crate::health) fn proof_expected_until(&self, facts: &Facts) -> Option<Timestamp> {
         let starts = match self.outcome {
             None => self.request.started_at,
@@ -51,13 +52,14 @@ impl FinalCheck {
     pub(super) fn needs_no_grace(&self, facts: &Facts) -> bool {
         let is_proved = facts.view.has(Feature::ProofOfDeath)
             && self.suspect_reports.iter().any(|a| a.reason == Reason::Disconnected);
-        // A member that dies with its watcher leaves no proof. It is enough that both of its ports
-        // closed at the moment of the watcher's death.
+        // `Disconnected` is the watcher's proof, but a member that dies with its watcher leaves
+        // none. Then it is enough that its datagram port is closed as well as its listener.
         is_proved || self.has_lost_watcher && self.is_unreachable
     }
 
     /// Records that the suspect's watcher has just died.
     pub(in crate::health) fn handle_watcher_died(&mut self, facts: &Facts) {
+        // Deaths within `PROOF_MAX` of each other count as simultaneous.
         self.has_lost_watcher |= facts.now < self.request.started_at + PROOF_MAX;
         self.consider_grace(facts);
     }
@@ -79,6 +81,7 @@ impl FinalCheck {
 
     /// Whether another member confirms the refusal, or the cluster has no third member to do so.
     fn is_refusal_confirmed(&self, facts: &Facts) -> bool {
+        // `planted!` lets a test inject a bug here.
         planted!(OneRefusalIsProof => return true);
         facts.view.len() <= 2 || self.have_others_seen_it_gone(facts)
     }
@@ -96,6 +99,7 @@ impl FinalCheck {
     /// Starts the grace period once our connection was refused and that is confirmed.
     //= docs/protocol.md#fd-21
     pub(super) fn consider_grace(&mut self, facts: &Facts) {
+        // In strict mode, the operator has chosen not to trust refused connections.
         let is_strict = facts.timing().crash_detection == CrashDetection::Strict;
         if is_strict || self.outcome != Some(ProbeOutcome::Refused) || !self.is_refusal_confirmed(facts) {
             return;

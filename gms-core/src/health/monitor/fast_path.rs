@@ -5,9 +5,10 @@
 //! If that is refused, this member reports the suspect at once. The coordinator then pings all
 //! members to find others that died at the same time.
 //!
-//! A watch connection that the peer's kernel closes can also be *proof of death*, which lets the
-//! peer's roles fail over without a wait. The proof may arrive after the first report. So the
-//! watcher keeps the connection to a suspect open, and reports again when it has the proof.
+//! A watch connection that the peer's kernel closes can also be *proof of death*, reported as
+//! `Reason::Disconnected`. It lets the peer's jobs and locks fail over without a wait. The proof
+//! may arrive after the first report. So the watcher keeps the connection to a suspect open, and
+//! reports again when it has the proof.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -48,7 +49,7 @@ impl Health {
         }
     }
 
-    /// The incarnation that the handshake of `watch` must reach, if it has a handshake.
+    /// Returns the member that must respond to the handshake of `watch`, if it has a handshake.
     pub(crate) fn handshake_of(&self, watch: WatchId) -> Option<MemberId> {
         self.crash_signals.handshake_of(watch)
     }
@@ -90,8 +91,9 @@ impl Health {
 
     /// Points the watch connection at the member that we now watch.
     pub(super) fn update_watch_connection(&mut self, facts: &Facts, out: &mut Outbox) {
-        // A dying process may close its listener first, or fall silent while its program stops.
-        // Moving on would lose the proof that follows.
+        // We may suspect a dying process before its watch connection closes: it may close its
+        // listener first, or fall silent while it stops. If we switched to the next member now, we
+        // would miss the proof of death.
         if self.crash_signals.connected_to().is_some_and(|member| self.awaits_proof(&member)) {
             return;
         }
@@ -137,7 +139,8 @@ impl Health {
         self.pinged_all_at = Some(facts.now);
         let request = RequestId(self.rng.u64(..));
         for target in facts.others().map(|m| m.id).filter(|id| !self.is_suspect(id)) {
-            // In a large view, reading all answers would take longer than the wait that they end.
+            // Responses let the removal go ahead without waiting for further deaths. In a large
+            // view, reading them all would take longer than that wait, so request none.
             let wants_response =
                 facts.view.len() <= AUTO_RECIPIENTS_VIEW_MAX && self.peers.of(&target).final_check.is_none();
             let body = if wants_response {

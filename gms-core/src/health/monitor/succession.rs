@@ -30,7 +30,7 @@ impl Health {
     pub(crate) fn is_acting_checker(&self, facts: &Facts) -> bool {
         let Some(index) = facts.view.office_place(&facts.me.id) else { return false };
         let before_me = facts.view.office().take(index).map(|m| m.id);
-        // Healthy predecessors are skipped too if they leave work undone for too long.
+        // The longer work stays undone, the more healthy predecessors we skip too (`passed_over`).
         before_me.filter(|id| !self.is_unfit_to_check(facts, id)).count() <= facts.passed_over
     }
 
@@ -63,7 +63,8 @@ impl Health {
         self.peers.timers.sweep = self.next_sweep(facts, is_acting);
     }
 
-    /// Starts final checks of members that have none.
+    /// Starts final checks of members that have none. Only an official check may remove its
+    /// suspect. Any other just reports its verdict.
     pub(super) fn start_final_checks(
         &mut self,
         facts: &Facts,
@@ -91,7 +92,7 @@ impl Health {
         }
     }
 
-    /// Sends each voter a heartbeat request, to get fresh acks for our lease.
+    /// Sends each voter a heartbeat request. Their acks renew our lease, the right to act.
     //= docs/protocol.md#st-7
     pub(crate) fn request_acks(&mut self, facts: &Facts, out: &mut Outbox) {
         for target in facts.view.office().map(|m| m.id).filter(|id| !facts.is_me(id)) {
@@ -142,6 +143,7 @@ impl Health {
     /// Whether a final check of `id` can start: it has neither a running check nor a verdict.
     fn is_open(&self, id: &MemberId) -> bool {
         let peer = self.peers.of(id);
+        // `planted!` lets a test inject a bug here.
         planted!(ChecksReplaceEachOther => return peer.verdict.is_none());
         peer.final_check.is_none() && peer.verdict.is_none()
     }
@@ -149,10 +151,12 @@ impl Health {
     /// Returns the members to check. The checker gets all heartbeats, so it needs no suspect
     /// report.
     ///
-    /// An isolated checker checks only reported members, since no view could follow its verdicts.
-    /// If it still hears a majority, it also checks its predecessors in the succession. Removal
-    /// votes withhold acks until the next view, so a coordinator that died may have left all
-    /// isolated.
+    /// An isolated checker checks only reported members, since it lacks the majority to remove any.
+    ///
+    /// There is one exception. A voter that votes to remove a member stops acking it until the next
+    /// view. If the coordinator dies before that view, the survivors may all stay isolated although
+    /// they hear each other. So an isolated checker that still hears a majority also checks its
+    /// predecessors in the succession (`Reason::InOffice`).
     fn candidates(&self, facts: &Facts) -> Vec<(MemberId, Reason)> {
         let before_me: Vec<MemberId> =
             facts.view.office().map(|m| m.id).take_while(|id| !facts.is_me(id)).collect();
@@ -162,6 +166,7 @@ impl Health {
             if let Some(reason) = self.reported_reason(facts, &id) {
                 found.push((id, reason));
             } else if facts.is_reconnecting(&id) {
+                // It is probably recovering from the same loss of quorum as we just did.
                 continue;
             } else if (!facts.isolated || facts.hears_majority && before_me.contains(&id))
                 && self.is_check_due(facts, &id)
@@ -198,7 +203,8 @@ impl Health {
 
     /// Whether the silence of `id` alone justifies a final check.
     ///
-    /// A checker that may be deaf waits one more check timeout. By then it knows if it is isolated.
+    /// If we have heard no other member either, our own network may have failed. Then we wait one
+    /// more check timeout, by which time we know whether we are isolated.
     fn is_check_due(&self, facts: &Facts, id: &MemberId) -> bool {
         let Some(record) = facts.contacts.get(id).filter(|r| r.is_expected()) else { return false };
         let due = self.peers.final_check_due(record, facts.timing());

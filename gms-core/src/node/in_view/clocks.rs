@@ -15,15 +15,16 @@ use crate::time::Timestamp;
 
 use super::InView;
 
-/// How far a schedule may be ahead of cluster time, in units of 1.25 T. A new one starts up to 2.25
-/// T ahead.
+/// How far a schedule may be ahead of cluster time without a warning, in units of 1.25 T. This
+/// leaves room for a new schedule, which starts up to 2.25 T ahead so that it repeats no run.
 const AHEAD_MAX: u32 = 3;
 
 impl InView {
     /// Records a voter's clock reading, if `info` responds to our poll.
     pub(super) fn handle_clock_response(&mut self, info: &ClusterInfo) {
         if self.clock_poll.handle_response(&mut self.facts, info) {
-            // A run may have come due, or a new schedule may get its owner.
+            // Cluster time may have advanced or become known. A job's run may now be due, or a new
+            // job may be ready to be assigned to a member.
             self.roles.recheck_now(&self.facts);
         }
     }
@@ -38,6 +39,7 @@ impl InView {
     pub(super) fn check_clocks(&mut self) {
         let mut error_us = Some(0);
         let clocks = self.clocks(self.facts.now);
+        // These are the readings of the voters' clocks. A voter is the holder of a seat.
         let mut readings = std::mem::take(&mut self.facts.seat_clocks);
         if let Some(clocks) = clocks {
             let is_heard = |id: &MemberId| self.facts.is_heard_lately(id);
@@ -49,8 +51,8 @@ impl InView {
         }
         let Some(error_ms) = error_us.map(|us| us / 1_000) else { return };
         let (t, error) = (self.facts.timing().member_timeout, Duration::from_millis(error_ms.unsigned_abs()));
-        // Each new record costs a view, so a clock near the limit must not change it back and
-        // forth.
+        // Each update of the record needs a view change, so a clock near the limit must not flap.
+        // Publish an error above T, withdraw it below 0.75 T, and correct it if it moves by over T.
         let new = match self.own_requests.record(&self.facts).clock_error_ms() {
             None if error > t => Some(error_ms),
             Some(_) if error < t * 3 / 4 => None,
@@ -76,6 +78,8 @@ impl InView {
         let time_us = self.clocks(now).filter(Clocks::agree).and_then(|clocks| clocks.cluster_time_us());
         let limit = self.facts.timing().removal_silence() * AHEAD_MAX;
         self.facts.view.remembered_jobs().filter_map(move |job| {
+            // The mark is the job's state in the view. Its progress is how far the schedule has
+            // run.
             let progress = job.mark.as_ref()?.progress?;
             let ahead = progress.lead(time_us? / 1_000);
             (ahead > limit).then(|| Warning::ScheduleInFuture { role: job.role.clone(), ahead })

@@ -1,11 +1,12 @@
 //! Carries out the commands of the application and the operator on a member.
 //!
 //! Most commands become requests to the coordinator. Many change this member's *record*, its entry
-//! in the view, which holds its tags and the roles that it wants. They take effect with a later
-//! view.
+//! in the view (the agreed member list), and take effect with a later view. The record holds the
+//! member's tags and its *wishes*, the roles that it wants. A *role* is a job or lock with one
+//! owner at a time, and a *turn* is one term of ownership.
 //!
 //! This file also changes the seed list, one seed at a time. Each seed is an address with one vote,
-//! called a *seat*. A member takes that vote by naming the seat in its record.
+//! called a *seat*. A member becomes the seat's *holder*, a voter, by naming it in its record.
 
 use crate::event::{ExclusionCause, StopReason};
 use crate::io::Command;
@@ -44,6 +45,7 @@ impl InView {
             Command::SetSick(is_hung) => self.facts.hung = is_hung,
             Command::SetTags(tags) => self.own_requests.amend(&self.facts, |me| me.tags = tags),
             Command::LimitWire(limit) => {
+                // Cap the protocol version that we offer, but not below what we or the view need.
                 let spoken = WireVersions::of_this_build().newest;
                 let needed =
                     self.own_requests.record(&self.facts).wire.and(self.facts.view.wire_versions()).oldest;
@@ -104,7 +106,7 @@ impl InView {
         }
     }
 
-    /// Asks for a view with the same record under a new version.
+    /// Forces a new view, by resubmitting our record with only its version number raised.
     pub(in crate::node) fn repeat_record(&mut self) {
         self.own_requests.update(&self.facts, self.own_requests.record(&self.facts).clone());
     }
@@ -130,7 +132,7 @@ impl InView {
     fn leave(&mut self, out: &mut Outbox) {
         if self.leaving.start(&mut self.facts) {
             self.own_requests.start(&self.facts, ChangeRequest::Leave(self.facts.me.id));
-            // Announce it at once, so that peers stop relying on us as a candidate or a reporter.
+            // Announce it at once, so that peers stop giving us roles and trusting our suspicions.
             self.heartbeats.hurry(self.facts.now);
             // The lease ends now, whether or not the request succeeds.
             self.update_quorum_state(out);
@@ -180,7 +182,8 @@ impl InView {
         }
     }
 
-    /// Stops asking for a seat that no view can give any more. It would hold up all later records.
+    /// Stops asking for a seat if another member has named it, or we already vote. No view would
+    /// accept that request, so it would block all later updates of our record.
     pub(super) fn withdraw_from_seat(&mut self) {
         let (held, wanted) = (&self.facts.me.seat, &self.own_requests.record(&self.facts).seat);
         if wanted != held && self.facts.me.stores_seeds() && !self.may_take(wanted.as_ref()) {
@@ -211,7 +214,7 @@ impl InView {
             self.past.seeds = Some(list.clone());
             self.own_requests.amend(&self.facts, |me| {
                 me.set_stored_stamp(list.stamp());
-                // Older releases look at this alone.
+                // Older releases ignore the stamp (the list's version) and compare only this hash.
                 me.started_with = list.tag();
             });
         }
@@ -224,7 +227,8 @@ impl InView {
         out: &mut Outbox,
     ) -> Result<SeedProgress, SeedChangeRefusal> {
         let progress = seed_plan::next_step(&self.facts, &target)?;
-        // An owner would lose its lease if the new majority had never acked it.
+        // A role's owner may act only while a majority of the voters acks it. A member that has
+        // just joined may not have acked it yet, so wait before changing the voters.
         let is_settled = self.facts.now.since(self.last_join) >= self.facts.timing().short_silence();
         match &progress {
             SeedProgress::Offering(to, seat) if self.facts.is_me(to) => self.handle_seat_offer(seat),

@@ -1,8 +1,9 @@
 //! Validates incoming datagrams, and routes them to the state machines.
 //!
 //! Any process may send discovery requests. Other datagrams must name this cluster and this member.
-//! The header is handled first: it is a sign of life, carries an ack for our lease, and shows the
-//! sender's view. The body of a duplicate or reordered datagram is normally dropped, because
+//! The header is handled first. It is a sign of life, and shows the sender's *view* (its version of
+//! the agreed member list). It also carries an ack, which renews our *lease*, the right to act. The
+//! body of a duplicate or reordered datagram (one that is not `fresh`) is normally dropped, because
 //! senders repeat whatever matters.
 
 use std::net::SocketAddr;
@@ -78,6 +79,7 @@ impl InView {
         let contact = self.facts.contacts.handle_datagram(index, head, answers, received_at);
         self.handle_contact(&contact, head, out);
         if contact.fresh {
+            // If the sender owns a job or lock and can't fetch the views that it lacks, push them.
             self.help_late_owner(contact.from, head, out);
         }
         if contact.fresh || is_accepted_late(body) {
@@ -102,6 +104,7 @@ impl InView {
 
     fn handle_body(&mut self, contact: &Contact, header: &Head, body: &DatagramBody, out: &mut Outbox) {
         let from = contact.from;
+        // `planted!` lets a test inject a bug here.
         planted!(HearsayIsContact => if let DatagramBody::FinalCheckPassed { member } = body
             && let Some(record) = self.facts.contacts.get_mut(member) {
             record.move_by(self.facts.now, std::time::Duration::MAX);
@@ -129,7 +132,8 @@ impl InView {
                 self.health.handle_verify_request(&self.facts, contact, *check, *suspect, out);
             }
             body if let Some(owner) = body.absent_owner() => {
-                // A report from another view may refer to an outdated record of the role's owner.
+                // The sender reports that the owner of a job or lock is absent. Ignore a report
+                // from another view, since the owner's entry in the view may have changed.
                 if header.view == self.facts.view.id() {
                     self.roles.absences.handle_report(&self.facts, from, owner, None);
                 }
@@ -140,8 +144,8 @@ impl InView {
             DatagramBody::NotAMember { view } => {
                 if *view >= self.facts.view.id() {
                     self.catch_up.note(&self.facts, *view, Some(from));
-                    // The sender has removed us. If our clock stopped, its old acks would still
-                    // seem valid.
+                    // The sender has removed us, so its acks must no longer support our lease. They
+                    // have normally expired by now, but not if our clock was stopped.
                     //= docs/protocol.md#fd-26
                     if let Some(record) = self.facts.contacts.get_mut(&from) {
                         record.forget_acks();
@@ -177,6 +181,7 @@ impl InView {
             self.update_quorum_state(out);
             self.health.request_acks(&self.facts, out);
         }
+        // The header had an ack (`proof`). Apply it at once if our lease is waiting for one.
         if contact.proof.is_some()
             && (self.quorum_state.needs_acks(&self.facts) || self.quorum_state.renews(&self.facts))
         {

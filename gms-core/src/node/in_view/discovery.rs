@@ -55,6 +55,8 @@ impl InView {
                 self.request_seat();
             }
             DatagramBody::FindCoordinator { asker, asked, cluster_name, seeds, padding } => {
+                // Respond only to a request that is padded to the response's size, so that a forged
+                // source address can't amplify traffic.
                 let may_answer = self.seeds.may_answer((cluster_name, seeds), *padding);
                 if may_answer {
                     let info = Box::new(self.cluster_info(*asked));
@@ -63,8 +65,8 @@ impl InView {
                 self.handle_polled_as_seed(cluster_name, seeds);
                 self.clock_poll.handle_question(&self.facts, &self.seeds, (*asker, *asked), out);
                 self.resend_first_view(*asker, out);
-                // If our proposal is stuck, we may have to bootstrap a new cluster with the sender.
-                // That needs a working stream to it, so test one.
+                // Query the sender in return. If our proposal for the next view is stuck, we may
+                // have to bootstrap a new cluster with it. That needs a stream, so test one too.
                 let on_stream = may_answer && !self.agreement.proposer.is_idle();
                 self.seeds.poll_back(&self.facts, from, *asker, on_stream, out);
                 self.check_address(from, *asker, out);
@@ -116,6 +118,7 @@ impl InView {
 
     /// Returns the message that notifies `joiner` of its admission.
     fn welcome(&mut self, joiner: &MemberId) -> FrameBody {
+        // The message may refer the joiner to a healthy member that can send it the view.
         let is_apt = |id: &MemberId| self.facts.has_shown_view(id) && !self.health.is_suspect(id);
         self.views.welcome(&self.facts, joiner, &is_apt)
     }
@@ -123,6 +126,7 @@ impl InView {
     //= docs/protocol.md#vw-11
     fn handle_join(&mut self, join: Join<'_>, out: &mut Outbox) {
         let (reply, member) = (join.reply, join.member);
+        // Only the coordinator, or the voter that stands in for it, admits joiners.
         let is_acting = !self.leaving.is_decided() && self.health.is_acting_checker(&self.facts);
         if join.is_from_its_host() {
             self.check_address(member.endpoint.addr, member.id, out);
@@ -135,6 +139,7 @@ impl InView {
                 out.reply(reply, member.id.short(), body);
             }
             AfterJoin::Check(namesake) => {
+                // A member already has the joiner's name. It may have died and restarted.
                 self.health.handle_name_wanted(&self.facts, namesake, out);
             }
         }
@@ -162,8 +167,8 @@ impl InView {
             && other.view > self.facts.view.id()
         {
             if self.facts.view.contains(&other.coordinator) {
-                // Name no source: that coordinator may be dead, and catch-up tries the members
-                // anyway.
+                // We have missed a view. Don't fetch it from that coordinator in particular: it may
+                // be dead, and `catch_up` tries the members of our view anyway.
                 self.catch_up.note(&self.facts, other.view, None);
             } else {
                 let (address, id) = (other.endpoint.check_addr, other.coordinator.short());

@@ -7,6 +7,9 @@
 //! - `Install` carries the decision.
 //! - `Fence` requests a vote to remove a silent member. `Fenced` grants it, `NotYet` defers it, and
 //!   `Heard` says that the member is alive.
+//!
+//! A *view* is the agreed list of members, with one *record* for each. Only a few members vote:
+//! such a voter is the *holder* of a *seat*.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -35,7 +38,8 @@ impl InView {
             && info.asked == Asked::default()
             && self.facts.view.contains(&info.sender)
         {
-            // The response to a test of the stream.
+            // This responds to the discovery request with which we test a stream that seems
+            // blocked.
             return self.channels.trust_streams(&info.sender);
         }
         if self.handle_discovery_frame((from, reply), &head, &body, out) {
@@ -71,6 +75,7 @@ impl InView {
             self.channels.doubt_streams(&self.facts, from, out);
             self.handle_member_frame(from, None, body, out);
         } else {
+            // Older protocol versions send only decided view changes this way.
             self.install_pushed_changes(from, &head, body, out);
         }
     }
@@ -90,6 +95,7 @@ impl InView {
         out: &mut Outbox,
     ) {
         let installed = self.facts.view.id();
+        // A request about the next view may overtake that view. Keep it until `Install` arrives.
         self.catch_up.keep_if_early(installed, from, &body);
         match body {
             FrameBody::SuspectMembers { accusation, requests } => {
@@ -118,7 +124,8 @@ impl InView {
             FrameBody::Request(request) if request.may_come_from(&from) => {
                 //= docs/protocol.md#vw-23
                 if let ChangeRequest::Unfinished { base, .. } = request {
-                    // The sender may just have missed the view that finished the change.
+                    // The sender asks for a new view to clear the votes of an unfinished round. It
+                    // may just have missed the view that finished that round.
                     self.views.send_newer(&self.facts, from, base, out);
                 }
                 self.requests.add(&self.facts, request);
@@ -144,8 +151,10 @@ impl InView {
         }
     }
 
-    /// Handles an update of a member's record, sent as a delta. The member replaces an outdated
-    /// delta when it installs its next view.
+    /// Handles an update of a member's record, sent as a delta against an earlier record.
+    ///
+    /// If we don't have that record yet, the delta waits for our next view. If ours is newer, we
+    /// drop the delta: its sender makes a new one when it installs its next view.
     //= docs/protocol.md#wr-21
     fn handle_delta(&mut self, delta: Arc<Member>) {
         let view = &self.facts.view;

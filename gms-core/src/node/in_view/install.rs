@@ -64,14 +64,15 @@ impl InView {
         }
         if change.removes(&self.facts.me.id) {
             let (view, cause) = (change.makes(), ExclusionCause::of(change, &self.facts.me.id));
+            // `planted!` lets a test inject a bug here.
             planted!(ExcludedGoesOn => return out.event(Event::Excluded { view, cause }));
             self.end = Some(End::Excluded(view, cause));
             return;
         }
         let Some(change) = self.facts.view.expand(change.clone()) else {
             //= docs/protocol.md#wr-21
-            // A delta in the change does not apply. All peers have the same one, so fetch the whole
-            // view.
+            // The change updates a member's record by a delta that does not fit our copy. Any peer
+            // would send us the same delta again, so fetch the whole view.
             if let Some(from) = from {
                 self.catch_up.request_now(&self.facts, change.makes(), from, out);
                 out.frame(from, FrameBody::ViewRequest { held: ViewId::NONE });
@@ -115,6 +116,8 @@ impl InView {
         assert!(next.id() > self.facts.view.id(), "views never go back");
         let changes_nobody = change.is_some_and(Change::is_empty);
         if change.is_some_and(|change| !change.updated.is_empty()) {
+            // A voter must stop acking a suspect for a while before it votes to remove it. Carry
+            // that over into the new view, or frequent record updates would postpone it forever.
             self.agreement.removal_votes.linger(&self.facts);
         }
         self.agreement.end_view(&self.facts, changes_nobody);
@@ -131,6 +134,7 @@ impl InView {
             let update = ViewChange::between(&old, &self.facts.view, change);
             out.event(Event::ViewInstalled(Arc::new(update)));
             if let Some(change) = change {
+                // Tell the application why the jobs and locks of a removed owner must wait.
                 roles::explain_waits(&old, change, |owner| self.health.missing_proof(owner), out);
             }
             if old.coordinator().id != self.facts.view.coordinator().id {
@@ -157,7 +161,10 @@ impl InView {
         self.heartbeats.confirm_view(&self.facts, change);
     }
 
-    /// Adopts the new view's seed list and our own record. Each seed has one vote, called a seat.
+    /// Adopts the new view's seed list and our own record, our entry in the view.
+    ///
+    /// A seed is a configured address with one vote, called a seat. The member whose record names
+    /// the seat is its holder, or voter.
     //= docs/protocol.md#st-4
     fn take_over_seats(&mut self, old: &View) {
         let id = self.facts.me.id;
@@ -169,7 +176,8 @@ impl InView {
         let is_new_list = self.facts.view.seeds() != old.seeds();
         if is_new_list {
             self.seeds.adopt(self.facts.now, self.facts.view.seeds());
-            // A seed that is given as an address is never resolved, so nothing else would ask.
+            // A new seed may be our own address. We normally request its seat after the DNS lookup,
+            // but a seed that is given as an IP address has no lookup.
             self.request_seat();
         }
         if self.facts.view.seeds().len() > old.seeds().len() {
@@ -178,12 +186,15 @@ impl InView {
         if self.facts.view.holders().flatten().any(|voter| !old.is_holder(&voter.id)) {
             self.last_seated = self.facts.now;
         }
+        // Distant members exchange only every third heartbeat, so a future voter's acks may be old.
+        // Treat it like a joiner, which delays the next change of the seed list.
         let had_no_seat = |m: &Member| old.member(&m.id).is_some_and(|before| before.seat.is_none());
         //= docs/protocol.md#st-15
         if reach::has_distant_members(old) && self.facts.view.records_having(Having::Seat).any(had_no_seat) {
             self.last_join = self.facts.now;
         }
-        // A suspect's lease may still rest on acks from the previous voters.
+        // A suspect may still have a lease (the right to act) from the previous voters' acks. Don't
+        // vote to remove any member until such leases have expired.
         if is_new_seat || is_new_list {
             self.agreement.delay_removal_votes(&self.facts);
         }
@@ -273,7 +284,8 @@ impl InView {
         let removed =
             change.crashed.iter().map(|c| &c.member).chain(change.expelled.iter().map(|e| &e.member));
         let removed: Vec<Member> = removed.filter_map(record).collect();
-        // Release earlier leavers. A majority has voted in the old view, so it has that view.
+        // Members that left with the old view may still wait for a majority to confirm it. A
+        // majority has just voted on top of that view, so they can go.
         self.leaving.release_others(out);
         let departures = Departures::new(Arc::clone(&next), decided.clone(), leavers);
         if next.contains(&me) {

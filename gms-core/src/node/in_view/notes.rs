@@ -1,7 +1,8 @@
 //! Routes *notes*: auxiliary messages between members, which may be lost or duplicated.
 //!
-//! Notes carry snapshots (memos), application requests, and reports about roles. When streams are
-//! blocked, they also carry longer messages in datagrams, split into pieces or acked segments.
+//! Notes carry snapshots of an earlier cluster (*memos*), application requests, and reports about
+//! *roles*: jobs and locks with one owner at a time. When streams are blocked, notes also carry
+//! longer messages in datagrams, split into pieces or acked segments.
 
 use std::collections::BTreeSet;
 
@@ -16,11 +17,11 @@ use super::InView;
 const STOPPED_PER_NOTE: usize = 128;
 
 impl InView {
-    /// Forwards clients' reports that they have stopped working in `turns` (terms of owning a
-    /// role).
+    /// Forwards clients' reports that they have stopped working in `turns`. A client is a program
+    /// that owns a role through a member, and a turn is one term of ownership.
     ///
-    /// The voters get them to reassign the roles. So do the owning members, which may still be
-    /// alive.
+    /// The voters (`office`) get the reports so that they can reassign the roles. The members
+    /// through which the clients owned them get a copy, as they may still be alive.
     //= docs/protocol.md#cl-10
     pub(in crate::node) fn report_stopped(&mut self, turns: &[StoppedTurn], out: &mut Outbox) {
         self.roles.handle_stopped(&self.facts, turns);
@@ -48,7 +49,8 @@ impl InView {
                 out.note(from, NoteBody::SegmentAck { id, index });
                 self.handle_segment(from, body, out);
             }
-            // A report from another view may refer to an outdated record of its sender.
+            // `Stuck` says that a role waits for an update of the sender's entry in the view. If
+            // our views differ, that entry may have changed, so ignore the report.
             NoteBody::Stuck(_) if head.view != self.facts.view.id() => {}
             body => self.handle_note(from, body, out),
         }
@@ -61,8 +63,8 @@ impl InView {
         self.handle_assembled(from, whole, out);
         let held = self.facts.view.id();
         if held > before && self.catch_up.is_requested() {
-            // Later changes have overtaken this one. By the next retry, they could be too many for
-            // one answer.
+            // The long message brought a newer view, but we are still behind. Request the rest now:
+            // by the next retry, there could be too many changes for one response.
             out.frame(from, FrameBody::ViewRequest { held });
         }
     }
@@ -76,6 +78,7 @@ impl InView {
                 if note.head.sender == from.short()
                     && !matches!(note.body, NoteBody::Piece { .. } | NoteBody::Segment { .. }) =>
             {
+                // The sender's streams to us seem blocked, so respond in datagrams too.
                 self.channels.doubt_streams(&self.facts, from, out);
                 self.receive_note(note, out);
             }

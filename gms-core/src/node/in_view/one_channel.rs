@@ -1,9 +1,12 @@
 //! Keeps roles (jobs and locks) moving when a member has datagrams but no streams.
 //!
-//! Stream messages normally fall back on datagrams. That fails below wire version 3, and for some
-//! very long messages. The member then looks healthy and keeps its roles, but can't vote, fetch
-//! views or update its record in the view. There are three last resorts, and safety depends on
-//! none:
+//! A role has one owner, named in the *view*, the agreed member list. Each member asks for roles in
+//! its *record*, its entry in the view. The voters (`is_holder`, listed by `office`) decide views.
+//!
+//! Stream messages normally fall back on datagrams. That fails below protocol version 3
+//! (`Feature::Notes`), and for some very long messages. The member then looks healthy and keeps its
+//! roles, but can't vote, fetch views or update its record. There are three last resorts, and
+//! safety depends on none:
 //!
 //! - Voters push missing view changes to a role's owner in single datagrams.
 //! - An owner reports the roles that wait for its record, so that the voters take them away.
@@ -19,8 +22,8 @@ use crate::wire::Feature;
 
 use super::{End, InView};
 
-/// Maximum number of roles that an owner reports in one heartbeat interval. The others follow as
-/// those are blocked.
+/// Maximum number of roles that an owner reports in one heartbeat interval. It reports the rest
+/// once the voters have taken the first ones away.
 const STUCK_ROLES_MAX: usize = 64;
 
 impl InView {
@@ -29,8 +32,10 @@ impl InView {
     pub(super) fn help_late_owner(&self, from: MemberId, header: &Head, out: &mut Outbox) {
         let (facts, view, held) = (&self.facts, &self.facts.view, header.view);
         let needs_help = held < view.id()
-            // The missing view may be the one that changes the version.
+            // Check the owner's protocol version as well as ours, since the view that it lacks may
+            // be the one that changes the version.
             && !(view.has(Feature::Notes) && header.wire.has(Feature::Notes))
+            // Give the normal delivery time to succeed first.
             && held < self.roles.installed_ago(facts, facts.timing().request_interval())
             && view.has(Feature::FramesInDatagrams)
             && view.is_holder(&facts.me.id)
@@ -55,10 +60,11 @@ impl InView {
         let held = self.facts.view.id();
         let FrameBody::Install(changes @ Installation::Changes(_)) = body else { return };
         self.handle_installation(Some(from), changes, out);
-        // Confirm only the last change. An earlier heartbeat would make the voters resend the
-        // others.
+        // A heartbeat tells the voters which view we have. Send one only when we reach the sender's
+        // view, or they would resend the changes that are still in flight.
         if held < header.view && self.facts.view.id() == header.view {
-            // The next heartbeat could be too late to keep a role that this view gives.
+            // If this view gives us a role, our regular heartbeat could confirm too late to keep
+            // it.
             for voter in self.facts.view.office().filter(|m| !self.facts.is_me(&m.id)) {
                 out.datagram(voter.id, DatagramBody::Heartbeat { answers: Answers::Nothing });
             }
@@ -72,11 +78,13 @@ impl InView {
         let stuck = self.roles.absences.stuck_roles(facts, self.own_requests.record(facts));
         for voter in facts.view.office().filter(|m| !stuck.is_empty() && !facts.is_me(&m.id)) {
             if facts.view.has(Feature::Notes) {
+                // Mark the reports as retries, so that they also go in datagrams.
                 out.repeat_to(voter.id);
                 for role in stuck.iter().take(STUCK_ROLES_MAX) {
                     out.note(voter.id, NoteBody::Stuck(role.clone()));
                 }
             } else {
+                // The older protocol can't name roles, so report this whole member as absent.
                 out.datagram(voter.id, DatagramBody::absence_report(facts.me.id));
             }
         }
@@ -93,6 +101,8 @@ impl InView {
         }
         let Some(silent_voters) = self.agreement.missing_voters(facts) else { return };
         let condemned = abandon::unable_to_work(facts, &self.seeds, self.health.verdicts());
+        // The view is wedged if it can't decide, but its responding voters could form a new cluster
+        // with processes that wait to join.
         if abandon::is_wedged(facts, &self.seeds, &silent_voters)
             && roles::has_idle_role(facts, &self.requested_records(), &self.roles, &condemned)
         {

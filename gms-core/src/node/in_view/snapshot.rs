@@ -1,9 +1,9 @@
 //! Maintains this member's snapshot (*memo*), and exchanges snapshots with other members.
 //!
-//! Views live in memory, so a cluster that loses its majority bootstraps again from nothing. Each
-//! process therefore keeps a snapshot of its last view, with the fencing token and the job
-//! schedules. Its record in the new view has a [`Summary`] of that. The voters fetch the snapshots,
-//! and restore the schedules from them.
+//! Views (the agreed member lists) live in memory, so a cluster that loses its majority bootstraps
+//! again from nothing. Each process therefore keeps a snapshot of its last view (`heritage`), with
+//! the fencing token and the job schedules. Its *record*, its entry in the new view, has a
+//! [`Summary`] of that. The voters (*holders*) fetch the snapshots, and restore the schedules.
 //!
 //! The hard case is a joiner whose snapshot has a larger token than the new cluster. Tokens must
 //! only grow, so the voters bootstrap once more if the cluster is still in its startup grace
@@ -20,8 +20,8 @@ use crate::token::Token;
 use super::{End, InView};
 
 impl InView {
-    /// Builds the snapshot. `with_vote` adds the accepted change, for a member that can't vote
-    /// again.
+    /// Builds the snapshot. `with_vote` adds the change that this member has accepted in Paxos,
+    /// which may have been decided. It is set when the membership ends, so that vote is the last.
     pub(in crate::node) fn build_snapshot(&self, with_vote: bool) -> Option<Memo> {
         let view = &self.facts.view;
         let vote = if with_vote { self.agreement.acceptor.accepted() } else { None };
@@ -41,18 +41,22 @@ impl InView {
         let is_offered =
             || Summary::of(self.own_requests.record(&self.facts)).is_some_and(|it| it.has_schedules);
         if self.heritage.is_outdated && view.terms().is_none() && is_offered() {
-            // Withdraw the snapshot. Below wire version 3 the view can't mark it as outdated, so it
-            // could be restored after an upgrade.
+            // This cluster's schedules have replaced those in our snapshot. Below protocol version
+            // 3, the view has no schedule settings (`terms`) to record that. Withdraw the snapshot,
+            // or the voters could restore it after an upgrade.
             self.own_requests.amend(&self.facts, |me| me.set_extension::<Summary>(None));
         }
         self.sync_in_memory();
         self.yield_to_larger_token();
     }
 
-    /// Reports the view as synced if this voter has no state directory, and so no stale copy on
-    /// disk.
+    /// Reports the view as synced if this voter is a *witness*, one without a state directory.
+    ///
+    /// Runs of durable schedules wait for voters to sync the view to disk. A witness can't restart
+    /// with a stale copy, so it need not hold them up.
     //= docs/protocol.md#sc-9
     fn sync_in_memory(&mut self) {
+        // `planted!` lets a test inject a bug here.
         planted!(WitnessBlocksRuns => return);
         let (me, view) = (&self.facts.me, &self.facts.view);
         if !me.stores_seeds() && view.has_durable_schedules() && view.is_holder(&me.id) {
@@ -62,8 +66,8 @@ impl InView {
 
     /// Abandons the view during the startup grace period if a member's snapshot has a larger token.
     ///
-    /// A cluster can't change where its tokens start. No member has had a lease yet, so this is
-    /// safe.
+    /// Only a new cluster can start its tokens higher. No member may act during the grace period,
+    /// so none has used the smaller tokens yet.
     //= docs/protocol.md#st-10
     fn yield_to_larger_token(&mut self) {
         let facts = &self.facts;
@@ -72,6 +76,7 @@ impl InView {
         }
         let known = self.past.token.max(facts.view.token());
         if let Some(summary) = Summary::newest(facts.view.records()).filter(|summary| summary.token > known) {
+            // The old cluster may have issued more tokens after the snapshot was written.
             self.past.token = Token(summary.token.0 + TOKEN_HEADROOM).min(Token::MAX);
             self.end.get_or_insert_with(|| End::Excluded(facts.view.id(), ExclusionCause::OtherCluster));
         }
