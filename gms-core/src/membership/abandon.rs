@@ -3,11 +3,14 @@
 //! Each seed address is a seat, worth one vote, and the member there is its holder, or voter. Votes
 //! live in memory. So after a majority of the voters has restarted, the old view can never decide
 //! again. Its survivors must abandon it to bootstrap a new cluster with the restarted processes.
-//! A member also abandons its view if the cluster has moved on without it.
+//! A member also abandons its view if the other seeds have formed a new cluster without it.
 //!
 //! Silence may be only a partition, so the rules mostly rely on who responds at the seed addresses.
 //! A mistake costs only availability. One id never serves two clusters, and a new cluster waits
 //! out old leases in a startup grace period (until `startup_grace_ends`).
+//!
+//! A member is "isolated" while it lacks recent acks from a majority of the voters. An "occupant"
+//! is whichever process has just responded at a seed address, holder or not.
 
 use std::time::Duration;
 
@@ -22,7 +25,8 @@ use super::seed_table::SeedTable;
 
 /// Returns why this member should abandon its view now, if it should.
 ///
-/// `has_joined` is whether it ever reached a majority. `alone_for` is how long it has not.
+/// `has_joined` is whether this member was ever in contact with a majority of the voters.
+/// `alone_for` is how long it has been isolated.
 //= docs/protocol.md#st-6
 pub(crate) fn reason(
     facts: &Facts,
@@ -30,6 +34,7 @@ pub(crate) fn reason(
     has_joined: bool,
     alone_for: Duration,
 ) -> Option<ExclusionCause> {
+    // `planted!` lets a test inject a bug here.
     planted!(NeverLetsGo => return None);
     let (view, timing) = (&facts.view, facts.timing());
     if has_lost_its_name(facts, seeds) {
@@ -47,6 +52,7 @@ pub(crate) fn reason(
     if !facts.isolated {
         return None;
     }
+    // An operator has forced a new seed list, because this view had lost its majority.
     if seeds.is_superseded(facts.now, view) {
         return Some(ExclusionCause::Recovered);
     }
@@ -74,7 +80,8 @@ pub(crate) fn is_wedged(facts: &Facts, seeds: &SeedTable, silent_voters: &[Membe
     let occupants = seeds.occupants(facts.now, facts.timing());
     let free: Vec<_> =
         occupants.filter(|o| o.info.membership.is_none() && !view.is_holder(&o.info.sender)).collect();
-    // Don't count a vote that was cast before its process restarted.
+    // A "free" occupant is in no cluster. If one responds at a voter's address, that voter has
+    // restarted, so don't count it even if it voted earlier.
     let holders = view.holders().enumerate().filter(|(seat, _)| free.iter().all(|o| o.seat != *seat));
     let votes = |holder: &Member| facts.is_me(&holder.id) || !silent_voters.contains(&holder.id);
     let voters = holders.filter(|(_, holder)| holder.is_some_and(votes)).count();
@@ -83,6 +90,9 @@ pub(crate) fn is_wedged(facts: &Facts, seeds: &SeedTable, silent_voters: &[Membe
 }
 
 /// Returns the failed members that certainly can't work on a role (a job or lock) any more.
+///
+/// `verdicts` holds the members that we found failed. `Gone` means that the process is proved dead,
+/// as by refused connections, and not merely silent.
 //= docs/protocol.md#st-6
 pub(crate) fn unable_to_work<'a>(
     facts: &Facts,
@@ -99,7 +109,8 @@ pub(crate) fn unable_to_work<'a>(
         .collect()
 }
 
-/// Whether a majority of the seeds responds and lacks a quorum, but too few are our view's voters.
+/// Whether enough seeds respond to bootstrap a new cluster, but too few of them are our voters to
+/// revive this view. Only seeds that are isolated or in no cluster count.
 fn is_majority_up_without_view(facts: &Facts, seeds: &SeedTable) -> bool {
     let view = &facts.view;
     let is_alone = |info: &crate::message::ClusterInfo| info.membership.as_ref().is_none_or(|m| m.isolated);
@@ -112,7 +123,8 @@ fn is_majority_up_without_view(facts: &Facts, seeds: &SeedTable) -> bool {
     let up = || seeds.occupants(facts.now, view.timing()).map(|o| o.info).filter(|info| is_alone(info));
     let ours = up().filter(|info| is_ours(info)).count() + 1;
     let others = up().filter(|info| !is_ours(info)).count();
-    // A voter that responds only on streams renews no leases, so also count without those.
+    // Leases are renewed by datagrams. A "mute" voter responds only on streams, so it can't help to
+    // revive the view. Apply the test a second time without such voters.
     let audible = ours - up().filter(|info| is_ours(info) && is_mute(&info.sender)).count();
     let is_majority = |seats| quorum::is_majority(seats, view.seats());
     [ours, audible].into_iter().any(|ours| is_majority(ours + others) && !is_majority(ours))

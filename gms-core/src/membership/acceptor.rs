@@ -54,7 +54,7 @@ impl Acceptor {
         })
     }
 
-    /// Handles phase 2 ([`FrameBody::Prepare`] on the wire): votes for `asker`'s change.
+    /// Handles phase 2 ([`FrameBody::Prepare`] on the wire): votes for `requester`'s change.
     /// Returns the response, or `None` if the request is invalid.
     //= docs/protocol.md#vw-2
     pub(crate) fn handle_accept(
@@ -65,8 +65,8 @@ impl Acceptor {
         ballot: Ballot,
         change: Change,
     ) -> Option<FrameBody> {
-        // Only one proposer may skip phase 1, or two could have different changes accepted in round
-        // 0.
+        // `place` is the proposer's rank. Only rank 0 may skip phase 1. Otherwise two proposers
+        // could get different changes accepted in round 0.
         if !is_ballot_of(view, requester, ballot) || (ballot.round == 0 && ballot.place != 0) {
             return None;
         }
@@ -84,6 +84,7 @@ impl Acceptor {
     ///
     /// The higher ballot; nothing changes.
     pub(super) fn promise(&mut self, ballot: Ballot) -> Result<(), Ballot> {
+        // `planted!` lets a test inject a bug here.
         planted!(PromiseForgotten => self.promised = None);
         planted!(AcceptedForgotten => if self.promised.is_some_and(|p| p < ballot) { self.accepted = None; });
         match self.promised {

@@ -8,6 +8,9 @@
 //! When many processes start at once, they are batched into a few views. A joiner with a seat
 //! (one of the cluster's votes) skips that delay, because the quorum may depend on it. T is the
 //! member timeout.
+//!
+//! The code calls a queued joiner a "candidate", which has nothing to do with elections. It is
+//! "proved" once it has passed both tests.
 
 mod candidate;
 mod rejection;
@@ -116,7 +119,7 @@ pub(crate) struct Admission {
 }
 
 impl Admission {
-    /// A machine without joiners.
+    /// Creates an empty queue. `seed` initializes the random number generator.
     pub(crate) fn new(seed: u64) -> Self {
         Self {
             rng: Rng::with_seed(seed),
@@ -155,6 +158,8 @@ impl Admission {
         let known = self.queue.iter().position(|c| c.member.id == join.member.id);
         let since = known.map_or(facts.now, |index| self.queue[index].arrived);
         let rejection = rejection::of_joiner(facts, join.member, since);
+        // A "namesake" is a member at another address with the joiner's name or seat. The joiner
+        // may be its restart, so have the caller check whether the namesake is still alive.
         let needs_check = rejection.as_ref().is_none_or(|r| matches!(r, JoinRefusal::NameHeldBySilent(_)));
         let namesake = if needs_check { rejection::namesake(facts, join.member).map(|m| m.id) } else { None };
         match rejection {
@@ -280,8 +285,9 @@ impl Admission {
         self.queue.iter().filter(move |c| !c.is_blocked && c.is_proved(facts) && !waits(c))
     }
 
-    /// Returns when the oldest pending join arrived, so that an idle coordinator can be replaced.
-    /// At other members, a join is pending if the joiner came back after being redirected.
+    /// Returns when the oldest pending join arrived. If that is too long ago, another voter takes
+    /// over from the coordinator. A member that only redirects joiners counts a join as pending if
+    /// the joiner asks it again.
     //= docs/protocol.md#st-8
     pub(crate) fn oldest_pending_request(&self, facts: &Facts) -> Option<Timestamp> {
         let proved = self.queue.iter().filter(|c| c.is_proved(facts)).map(|c| c.arrived);
@@ -310,7 +316,8 @@ impl Admission {
     fn is_full_for(&self, facts: &Facts, join: &Join<'_>) -> bool {
         let unverified = || self.queue.iter().filter(|candidate| !candidate.is_reached).count();
         let room = self.members_max.saturating_sub(facts.view.len()).min(QUEUE_MAX);
-        // A view costs the cluster joiners × members introductions, so bound that product.
+        // Each joiner must be introduced to each member, so a larger cluster admits fewer joiners
+        // per view.
         let room = room.min((QUEUE_MAX * QUEUE_MAX / facts.view.len()).max(QUEUE_MAX / 4));
         // The quorum may need a voter, so neither a burst nor a full cluster keeps one out.
         let room = if join.member.seat.is_some() { 2 * QUEUE_MAX } else { room };
@@ -329,8 +336,8 @@ impl Admission {
         self.queue.push(candidate);
         //= docs/protocol.md#st-11
         if self.queue.len() >= BURST {
-            // Wait for the rest of the burst. Growing in small steps would pass through the sizes
-            // at which every member contacts every other after each view.
+            // Wait for the rest of the burst. In a small cluster, every member contacts every other
+            // after each view. Admitting the burst in many views would repeat that work.
             let timeout = facts.timing().member_timeout;
             let until = (facts.now + timeout / 10).min(self.queue[0].arrived + timeout / 2);
             self.batch_until = self.batch_until.max(Some(until));

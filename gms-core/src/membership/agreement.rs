@@ -7,6 +7,9 @@
 //!
 //! Ballots and votes apply to one view, and only the next view clears them. If a proposer dies
 //! halfway, `unfinished` notices the leftovers, so that this member can request another view.
+//!
+//! A "verdict" is the failure detector's finding that a suspect has failed. `Gone` means that its
+//! process is proved dead, so its removal needs no removal votes.
 
 use std::sync::Arc;
 

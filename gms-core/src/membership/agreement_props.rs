@@ -1,5 +1,7 @@
-//! Agreement under random schedules: real proposers and acceptors, and frames that are lost, doubled and reordered. A proposer wants
-//! something else each time it is asked. Two proposers never decide two values.
+//! Property test of Paxos: two proposers never decide different values.
+//!
+//! Real proposers and acceptors run under random schedules that lose, duplicate and reorder frames.
+//! To provoke conflicts, a proposer wants a different change (its "wish") each time it acts.
 
 use proptest::prelude::*;
 

@@ -8,6 +8,9 @@
 //! Two seeds may bootstrap at once. A process joins only one cluster per id, so at most one of the
 //! clusters gets a majority, and the other is abandoned. A new cluster also starts with a grace
 //! period (`rest`), in which no member may act while the leases of older clusters expire.
+//!
+//! A view is a numbered member list. An "occupant" is a process that has just responded at a seed
+//! address, and a "companion" is a free seed that has sent us a join request.
 
 use std::time::Duration;
 
@@ -52,7 +55,7 @@ pub(super) struct Bootstrap {
     due: Option<Timestamp>,
     /// When to repeat the join requests.
     next_request_at: Timestamp,
-    /// Why the last attempt left a seed out as too old.
+    /// Set if the last attempt left a seed out because its wire (protocol) version is too old.
     pub(super) outdated: Option<JoinRefusal>,
 }
 
@@ -119,7 +122,8 @@ impl Bootstrap {
             self.due = Some(due.min(self.next_request_at));
             return None;
         }
-        // Leave out seeds whose wire version is too old for the previous cluster's schedules.
+        // Seeds store snapshots ("memos") of the previous cluster's job schedules, and advertise a
+        // `Summary` of them. Leave out seeds whose wire version is too old for those schedules.
         let floor = Summary::bootstrap_floor(companions.iter().map(|it| &it.member).chain([&joiner.me]));
         let (companions, old): (Vec<_>, Vec<_>) =
             companions.into_iter().partition(|it| it.member.wire.newest >= floor);
@@ -156,7 +160,8 @@ impl Bootstrap {
     }
 }
 
-/// Whether a first view includes a seed that missed an upgrade. Older founders don't check that.
+/// Whether a first view includes a seed whose wire version is too old for the stored schedules. The
+/// recipient checks this because a founder that runs an older release does not.
 pub(super) fn is_outdated(first: &View) -> bool {
     let seeds: Vec<&Member> = first.records().collect();
     first.wire_version() < Summary::bootstrap_floor(seeds.into_iter())
@@ -171,7 +176,7 @@ pub(super) fn can_do_better(now: Timestamp, joiner: &Joiner, first: &View) -> bo
     let is_other = |o: &Occupant<'_>| o.info.sender != first.coordinator().id;
     let members = seeds.occupants(now, timing).filter(is_other).filter(|o| first.contains(&o.info.sender));
     let free = free_seeds(now, joiner).filter(is_other);
-    // The founder always counts: it has tried its links to this process.
+    // The `1 +` is the founder. It counts as reachable, having tested its links to this process.
     !is_majority(1 + members.filter(|o| seeds.responds_on(now, timing, o, Channel::Datagram)).count())
         && is_majority(free.filter(|o| seeds.responds_on_both(now, timing, o)).count())
 }
@@ -199,7 +204,8 @@ fn common_timing(joiner: &Joiner, companions: &[&Companion]) -> Timing {
     }
     let members = companions.iter().map(|companion| &companion.member).chain([&joiner.me]);
     let Some(last) = Summary::newest(members).map(|summary| summary.timing) else { return common };
-    // These two may not fit a new member timeout.
+    // The inherited heartbeat interval and `refused_grace` may be invalid with a newly configured
+    // member timeout. In that case, inherit everything except these two settings.
     let compatible = TimingOverrides { heartbeat_interval: None, refused_grace: None, ..last };
     [last, compatible].iter().find_map(|inherited| set.or(inherited).resolve().ok()).unwrap_or(common)
 }
@@ -214,7 +220,8 @@ fn compatible(joiner: &Joiner, agreed: &Timing, companions: &[&Companion], out: 
             .or_else(|| super::admission::clash(&members, member))
         {
             None => members.push(member.clone()),
-            // An older build would exit on this rejection, although no cluster exists yet.
+            // A build that predates `Memos` would exit on this rejection, although no cluster
+            // exists yet. Leave it out without a response.
             Some(reason) if !member.supports(crate::wire::Feature::Memos) && !reason.is_retriable() => {}
             Some(reason) => {
                 out.frame_to(
@@ -237,6 +244,7 @@ fn first_view(
     rng: &mut Rng,
 ) -> Option<FirstView> {
     let Joiner { me, cluster_name, seeds, timing, past, clock, .. } = joiner;
+    // The new cluster's fencing tokens start at `epoch`, and must exceed all earlier tokens.
     let known = past.token.max(seeds.largest_token());
     let parameters = Founding {
         cluster: random_cluster_id(me.id, rng),
@@ -247,7 +255,8 @@ fn first_view(
         founder: me.id,
     };
     let view = View::founding(parameters, members).ok()?;
-    // The cluster before may have had the founder's own timing, if that is longer.
+    // The previous cluster may have used our own configured timing, with longer leases than
+    // `agreed` gives. So wait at least our own removal timeout, which outlasts such a lease.
     let leases_left = leases_left.max(past.leases_end.since(now)).max(timing.removal_silence());
     Some(FirstView { rest: rest(view.timing(), leases_left), view })
 }
@@ -255,6 +264,7 @@ fn first_view(
 /// Returns the startup grace period, which must outlast all leases of older clusters.
 //= docs/protocol.md#st-7
 fn rest(timing: &Timing, leases_left: Duration) -> Duration {
+    // `planted!` lets a test inject a bug here.
     planted!(NoRest => return Duration::ZERO);
     timing.removal_silence().max(leases_left)
 }

@@ -52,6 +52,7 @@ impl CatchUp {
     /// Schedules a request, because a peer showed a higher number or said that we were removed.
     //= docs/protocol.md#vw-4
     pub(crate) fn note(&mut self, facts: &Facts, shown: ViewId, by: Option<MemberId>) {
+        // `planted!` lets a test inject a bug here.
         planted!(BehindForEver => return);
         let interval = facts.timing().heartbeat_interval;
         let next_request_at = facts.now
@@ -107,8 +108,9 @@ impl CatchUp {
             }
         };
         if wanted.awaits_response && !is_far {
-            // Our connection to the last peer may be cut, and our lease would expire before we had
-            // tried each member. So ask every voter that is ahead.
+            // The last request got no response, perhaps because that connection is cut. Our lease
+            // would expire before we had tried the members one by one. So ask all voters (`office`)
+            // that have shown a newer view. `repeat_to` sends the request by datagram as well.
             let is_ahead = |id: &MemberId| facts.contacts.get(id).is_some_and(|r| r.newest_view() > held);
             for voter in facts.view.office().filter(|m| Some(m.id) != to && is_ahead(&m.id)) {
                 out.repeat_to(voter.id);
@@ -131,6 +133,7 @@ impl CatchUp {
     /// heartbeat interval, until the proposer retries.
     //= docs/protocol.md#vw-2
     pub(crate) fn keep_if_early(&mut self, installed: ViewId, from: MemberId, request: &FrameBody) {
+        // These are a request for a vote to remove a silent member, and Paxos phases 1 and 2.
         let base = match request {
             FrameBody::Fence { base, .. } | FrameBody::Promise { base, .. } => *base,
             FrameBody::Prepare { change, .. } => change.base,

@@ -4,8 +4,9 @@
 //! job early. This module collects the readings, and `seat_clocks` evaluates them. It reuses the
 //! joiners' discovery request: the response carries a clock, and every release supports it.
 //!
-//! Periodic rounds are too rare to catch a clock step. So a member whose clock has stepped polls
-//! at once and tags its requests. If it is a voter, the recipients then poll it back.
+//! A wall clock may jump (a "step"), as when an operator sets it. Periodic rounds would notice that
+//! too late. So a member whose clock has stepped polls at once, and tags its requests with
+//! `AFTER_STEP`. If it is a voter, the recipients then poll it back.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -20,14 +21,18 @@ use crate::view::Having;
 
 use super::seed_table::{SeedTable, asked, seat_of, time_of};
 
-/// The polling period, in member timeouts. It only has to catch drift, and steps in older releases.
+/// The polling period, in member timeouts. It can be long, because it only has to catch drift, and
+/// steps at voters whose older release does not announce them.
 const ROUND_EVERY: u32 = 12;
-/// The period while a clock seems wrong. The others may have been set just after ours.
+/// The shorter period while a clock seems wrong. If an operator is setting all clocks one after
+/// another, they soon agree again.
 const ROUND_EVERY_IF_WRONG: u32 = 2;
 /// Outstanding requests remembered per voter. By default they span more than a member timeout.
 const OPEN_MAX: usize = 8;
 
-/// Request tags. They replace the seed index, so that discovery ignores the responses.
+/// Request tags. A request's id (`Asked`) packs its send time and a seed's index, which `time_of`
+/// and `seat_of` extract. A clock poll puts a tag in place of the index. No seed has such an index,
+/// so discovery ignores the responses.
 const PLAIN: usize = 14;
 const AFTER_STEP: usize = 15;
 const _: () = assert!(SEEDS_MAX <= PLAIN);
@@ -72,8 +77,8 @@ pub(crate) struct ClockPoll {
 }
 
 impl ClockPoll {
-    /// Turns polling on or off. A member polls if its newest `record` has a schedule, or if it is
-    /// a voter and the cluster has one.
+    /// Turns polling on or off. A member polls if `record`, its own newest entry for the member
+    /// list, has a scheduled job. A voter also polls if the cluster has any scheduled job.
     //= docs/protocol.md#sc-12
     pub(crate) fn follow(&mut self, facts: &Facts, record: &Member) {
         let view = &facts.view;
@@ -184,7 +189,8 @@ impl ClockPoll {
     }
 }
 
-/// Whether the voters' clocks disagree and this member, as a non-voter, would miss a correction.
+/// Whether the voters' clocks disagree and this member is not a voter. A voter announces a step
+/// only to other voters, so this member must poll to learn that the wrong clock was corrected.
 fn awaits_correction(facts: &Facts) -> bool {
     if facts.view.is_holder(&facts.me.id) {
         return false;

@@ -13,15 +13,16 @@ pub(crate) use crate::message::Decided;
 
 /// The most changes to keep.
 const CHANGES_MAX: usize = 64;
-/// Most changes in one answer: the joins of a bootstrap are large, so fewer than [`CHANGES_MAX`].
+/// The most changes in one response. It is below [`CHANGES_MAX`] because changes are large while a
+/// new cluster admits many joiners.
 pub(super) const CHANGES_PER_RESPONSE: usize = 16;
 
 /// The limit on role data (requests for jobs and locks, and their owners) in the log. A member may
 /// request a thousand roles, and a response must fit one frame.
 const ROLE_BYTES_MAX: usize = 2 << 20;
 
-/// The newest changes that this member has installed one by one, oldest first. Their records may be
-/// deltas.
+/// The newest changes that this member has installed, oldest first. A member record in a change may
+/// be a delta against that member's record in the previous view.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct History {
     changes: VecDeque<Decided>,
@@ -86,6 +87,8 @@ impl History {
 fn role_bytes(change: &Change) -> usize {
     const ROW_BYTES: usize = 100;
     let rows = change.roles.len() + change.updated.iter().map(|m| m.roles.len()).sum::<usize>();
+    // "Marks" are attributes of a member's role requests, such as a priority. They are encoded in
+    // the extensions of its record.
     let marks = change.updated.iter().map(|m| m.extension_bytes());
     let long_rows = change.roles.iter().map(|row| row.role.len().saturating_sub(NAME_BYTES_MAX));
     rows * ROW_BYTES + marks.chain(long_rows).sum::<usize>()

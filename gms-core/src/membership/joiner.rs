@@ -22,8 +22,10 @@ pub(crate) struct Joiner {
     pub(crate) cluster_name: String,
     pub(crate) overrides: TimingOverrides,
     pub(crate) timing: Timing,
+    /// What it remembers from earlier clusters, such as the largest fencing token.
     pub(crate) past: Past,
     pub(crate) clock: WallClock,
+    /// The seeds (the configured addresses of the voters) and their last responses.
     pub(crate) seeds: SeedTable,
 }
 

@@ -82,6 +82,8 @@ impl Joining {
     /// If `config` was not validated.
     pub(crate) fn new(config: &Config, me: &Member, past: Past, seed: u64, now: Timestamp) -> Self {
         let timing = config.timing.resolve().expect("a validated configuration has valid timing");
+        // Prefer the seed list of our last cluster to the configured one if we keep lists on disk,
+        // if the two differ by at most one entry ("near"), or if it supersedes the configured one.
         let newest = past.seeds.clone().filter(|list| {
             me.stores_seeds() || list.is_near(&config.seeds) || list.supersedes(&config.seeds)
         });
@@ -189,7 +191,8 @@ impl Joining {
         if self.joiner.seeds.record(now, info) {
             self.compare_clocks(now, info, out);
             self.follow(now, info);
-            // The majority may need a seed, so a seed never backs off.
+            // A slow response suggests overload, so back off. A process that is itself a seed never
+            // does, because the cluster may need its vote for a majority.
             let took = self.joiner.me.seat.is_none().then(|| now.since(time_of(info.asked)));
             self.back_off = shedding::back_off(took.unwrap_or_default(), &self.joiner.timing);
         }
@@ -208,7 +211,8 @@ impl Joining {
         }
     }
 
-    /// Warns once of clock skew against a seed. A new cluster's fencing tokens start at its clock.
+    /// Warns once if our wall clock differs from a seed's. A new cluster derives its first fencing
+    /// token from the wall clock, so skew could make tokens go backwards.
     //= docs/protocol.md#st-10
     fn compare_clocks(&mut self, now: Timestamp, info: &ClusterInfo, out: &mut Outbox) {
         let (own, other) = (self.joiner.clock.unix_us(now), info.unix_us);
@@ -250,7 +254,8 @@ impl Joining {
         if !matches!(reason, JoinRefusal::Unreachable(_)) {
             self.last_response_at = Some(now);
         }
-        // Only a cluster's rejection is final for a seed, which may yet bootstrap with others.
+        // If no cluster exists, the rejection came from a seed that is trying to bootstrap. If we
+        // are a seed too, don't fail: we may still bootstrap with other seeds.
         //= docs/protocol.md#st-5
         let is_from_cluster = self.joiner.seeds.best_cluster(now, &self.joiner.timing).is_some();
         if !is_from_cluster && self.joiner.me.seat.is_some() && !reason.is_retriable() {
@@ -353,8 +358,9 @@ impl Joining {
     }
 
     fn try_bootstrap(&mut self, now: Timestamp, out: &mut Outbox) {
-        // If our stored list differs from `--join`, give those seeds time to respond. A sole seed
-        // would otherwise bootstrap at once.
+        // If our stored list is far from the `--join` option, the seeds that only `--join` names
+        // ("outsiders") may run a cluster. Give them time to respond. If we are the only seed in
+        // the stored list, we would otherwise bootstrap a second cluster at once.
         //= docs/protocol.md#st-16
         let is_early = now.since(self.started) < self.joiner.timing.request_interval() * 2;
         if is_early && self.joiner.seeds.outsiders().next().is_some() {
@@ -416,7 +422,7 @@ impl Joining {
         }));
     }
 
-    /// Sets the roles that the application wants.
+    /// Sets the roles (jobs and locks) that the application wants to own, one "wish" for each.
     pub(crate) fn set_roles(&mut self, roles: Vec<RoleWish>) {
         self.joiner.me.roles = roles;
     }
@@ -497,8 +503,9 @@ impl Joining {
 
 /// How long to wait for other seeds after the first response, in case one has a newer cluster.
 const SETTLE: Duration = Duration::from_millis(50);
-/// Shortest time between two joins: to the same coordinator, and to one that another named.
+/// The least time before a join request is repeated to the same coordinator.
 const AGAIN_MIN: Duration = Duration::from_millis(200);
+/// The least time before a join request to a different coordinator, or before an early retry.
 const REDIRECT_MIN: Duration = Duration::from_millis(20);
 
 /// The newest join sent.
@@ -507,12 +514,12 @@ struct SentJoin {
     cluster: ClusterId,
     coordinator: MemberId,
     at: Timestamp,
-    /// Who was asked for the view, once the coordinator said that this process is in it.
+    /// The member from which the coordinator told us to fetch the view, after admitting us.
     giver: Option<MemberId>,
     /// Whether the giver could not help: the coordinator is asked for another one soon.
     is_urgent: bool,
-    /// The view in which the recipient redirected us to itself. It may be about to become
-    /// coordinator, so a newer view triggers an early retry.
+    /// The recipient's view number, if it responded by naming itself as coordinator instead of
+    /// admitting us. It may still be taking over, so we retry early once we see a newer view.
     deferred_in: Option<ViewId>,
 }
 

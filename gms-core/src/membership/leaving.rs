@@ -7,6 +7,9 @@
 //!
 //! If the other voters are not a majority, no view can remove the leaver, so it stops at once. It
 //! waits briefly only if a newly added seed is about to take its seat (its vote).
+//!
+//! A view is called "held" once a majority of its voters has installed it. To "release" a leaver is
+//! to send it that view.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -157,6 +160,7 @@ impl Departures {
     }
 
     fn is_held(&self) -> bool {
+        // `planted!` lets a test inject a bug here.
         planted!(LeaversLetGoEarly => return true);
         self.view.is_majority(|m| self.installed_by.contains(m))
     }

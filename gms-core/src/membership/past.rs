@@ -19,7 +19,8 @@ pub struct Past {
     pub seeds: Option<SeedList>,
     /// The time until which other members may still act on a lease of the last cluster.
     pub leases_end: Timestamp,
-    /// The roles (jobs and locks) that the application wants, and its terms of ownership.
+    /// The roles (jobs and locks) that the application wants, and its "turns": the periods for
+    /// which this process owns a role.
     pub turns: Turns,
 }
 
@@ -28,7 +29,7 @@ impl Past {
     /// `startup_grace_ends` is the end of that cluster's startup grace period.
     //= docs/protocol.md#st-6
     pub(crate) fn after(&self, now: Timestamp, view: &View, startup_grace_ends: Timestamp) -> Self {
-        // A list that an operator made for the recovery is newer than the view's.
+        // After losing a majority, an operator may have forced a new seed list. Keep that list.
         let recovered = self.seeds.as_ref().filter(|list| list.supersedes(view.seeds()));
         let leases_end = now + view.timing().removal_silence();
         Self {

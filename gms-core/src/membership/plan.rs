@@ -7,6 +7,9 @@
 //! Every view costs all members work, so the plan may wait briefly to remove members that failed
 //! together. It must also keep a quorum. Each seed has a seat, worth one vote, and running voters
 //! ("holders") must fill a majority of the seats afterwards. Otherwise some removals are postponed.
+//!
+//! A view is the agreed cluster state. A "record" is one member's entry in it, which includes the
+//! roles that the member wants.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -74,8 +77,10 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, votes: &RemovalVoteReques
     if let Some(until) = records_wait_until(facts, &change, &silent, votes) {
         return Plan::Wait(Some(until));
     }
+    // Votes left over from an abandoned ballot or removal are cleared only by a new view. Then even
+    // an empty change is worth proposing.
     let is_view_due = agenda.requests.is_finish_due() || votes.is_lift_due();
-    // Such a change does not wait to batch the removals of silent members.
+    // If there is other work to propose, don't wait to batch the removals of silent members.
     let prompt = !change.is_empty() || is_view_due;
     let silences = add_silent(facts, (agenda, votes), &silent, &mut change, prompt);
     // A change that both updates and removes a member would be invalid.
@@ -89,7 +94,8 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, votes: &RemovalVoteReques
     let moves: Vec<Move> = agenda.requests.moves().cloned().collect();
     change.roles = roles::assign(facts, &change, agenda.roles, &moves);
     change.roles.extend(roles::job_rows(facts, &change, &agenda.roles.restorer, &moves));
-    // A postponed leaver repeats its request after each view. That must not cause empty views.
+    // If `keep_majority` postponed everything, propose nothing. A postponed leaver repeats its
+    // request after each view, so we would otherwise decide empty views forever.
     let is_idle = change.is_empty() && !is_view_due;
     // A role that needs an owner does not wait for batching, unless this change removes an owner.
     let mut owners = facts.view.role_owners();
@@ -104,7 +110,8 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, votes: &RemovalVoteReques
 }
 
 /// Returns until when leaving voters must stay after a new voter has arrived. A role owner's lease
-/// depends on their acks until the new voter has acked it too.
+/// needs acks from a majority of the voters. If the old voters left before the new one had sent its
+/// first ack, the owner could lose its lease.
 //= docs/protocol.md#vw-14
 fn voters_stay_until(facts: &Facts, agenda: Agenda<'_>) -> Option<Timestamp> {
     let until = agenda.last_seated + facts.timing().short_silence();
@@ -115,8 +122,9 @@ fn voters_stay_until(facts: &Facts, agenda: Agenda<'_>) -> Option<Timestamp> {
     is_needed.then_some(until)
 }
 
-/// Returns until when a change with only record updates waits for removal votes. Each view cancels
-/// those votes, so a busy lock could otherwise starve a removal.
+/// Returns until when a change with only record updates waits for removal votes. Each new view
+/// cancels those votes. A busy lock updates records constantly, so its views could otherwise keep a
+/// removal from ever collecting a majority.
 fn records_wait_until(
     facts: &Facts,
     change: &Change,
@@ -138,8 +146,8 @@ fn failed(agenda: Agenda<'_>, replaced: &[Crashed]) -> Vec<Crashed> {
     };
     let mut failed: Vec<Crashed> = agenda.verdicts.iter().map(by_verdict).collect();
     for proof in replaced {
-        // Proof of a restart overrides a "silent" verdict. That would wait for removal votes while
-        // the new process is already being admitted.
+        // A joiner at a member's address proves that the member has restarted. Prefer that proof to
+        // a "silent" verdict, which would keep the old member listed until removal votes arrive.
         failed.retain(|c| c.evidence.verdict == Verdict::Gone || c.member != proof.member);
         if !failed.iter().any(|c| c.member == proof.member) {
             failed.push(proof.clone());
@@ -182,7 +190,8 @@ fn staying<'a>(facts: &'a Facts, change: &'a Change) -> impl Iterator<Item = &'a
 /// It drops leaves first, then an operator's removals, removals for silence, and the seed change.
 //= docs/protocol.md#st-2
 fn keep_majority(facts: &Facts, change: &mut Change) -> bool {
-    // Only keeping a voter helps. It can't stay if its restart or replacement is being added.
+    // Postponing a removal helps the quorum only if the member is a voter. It is impossible if a
+    // new record in this change takes that voter's name, address or seat.
     let new: Vec<Arc<Member>> = change.joined.iter().chain(&change.updated).cloned().collect();
     let can_stay = |id: &MemberId| {
         facts.view.is_holder(id)
@@ -204,7 +213,8 @@ fn keep_majority(facts: &Facts, change: &mut Change) -> bool {
     true
 }
 
-/// Whether a majority of voters remains after `change`, counting only those that have a view.
+/// Whether voters still fill a majority of the seats after `change`. A recently admitted voter
+/// counts only once it has shown that it installed a view, since it can't vote before that.
 fn can_decide_after(facts: &Facts, change: &Change) -> bool {
     let seeds = change.seeds.as_ref().unwrap_or_else(|| facts.view.seeds());
     let has_installed = |id: &MemberId| {

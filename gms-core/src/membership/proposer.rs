@@ -7,6 +7,9 @@
 //!
 //! Two proposers could outbid each other forever. So each backs off by its rank (`place`) in the
 //! coordinator succession, the order in which `View::office` lists the voters.
+//!
+//! The wire names differ from the Paxos paper: `FrameBody::Promise` is the request of phase 1, and
+//! `FrameBody::Prepare` is the request of phase 2.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -97,8 +100,9 @@ impl Proposer {
     ) -> Option<Arc<Change>> {
         match &self.stage {
             Stage::Idle => self.advance_idle(facts, may_propose, acceptor, plan, out),
-            // We may no longer propose, but our ballot may have made the rightful proposer back
-            // off. So accept the promises in flight, and give up only when a retry is due.
+            // We lost the right to propose during phase 1. Our ballot may already have made the
+            // rightful proposer back off, so stopping now would delay the view. Continue with the
+            // promises in flight, and give up only when we would have to resend.
             Stage::Preparing { .. } if may_propose == MayPropose::No && self.is_retry_due(facts) => {
                 self.stand_down()
             }
@@ -122,6 +126,7 @@ impl Proposer {
                 if is_decided(facts, accepted) {
                     return Some(Arc::clone(change));
                 }
+                // `planted!` lets a test inject a bug here.
                 planted!(ValueChanges => if let Plan::Ready(other) = plan() {
                     let (ballot, accepted) = (*ballot, accepted.clone());
                     self.stage = Stage::Accepting { ballot, change: Arc::new(other), accepted };
@@ -239,7 +244,8 @@ impl Proposer {
         if may_propose == MayPropose::AsCoordinator && round_zero_is_free && !has_accepted {
             return self.propose(facts, ROUND_ZERO, plan(), out);
         }
-        // What is accepted must be finished.
+        // A change that our own acceptor has accepted may already be decided. Run a ballot to
+        // finish it, even if we have nothing new to propose.
         if has_accepted || plan() != Plan::Nothing {
             self.start_phase_1(facts, acceptor, out);
         }
@@ -307,6 +313,7 @@ impl Proposer {
                 }
             }
             Stage::Accepting { ballot, change, accepted } => {
+                // Peers get updated member records as deltas against the base, where possible.
                 let short = facts.view.shorten(change);
                 for to in ids.filter(|id| !accepted.contains(id)) {
                     let change = if facts.is_me(&to) { Change::clone(change) } else { short.clone() };

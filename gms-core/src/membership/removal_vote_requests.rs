@@ -3,7 +3,8 @@
 //! A member that is silent here may still reach others, and hold a lease through them. So the
 //! proposer asks the voters for a removal vote (a "fence" on the wire). A voter grants it once it
 //! has not heard the suspect for the removal timeout (R), and then stops renewing its lease. The
-//! removal needs a majority of all votes. The suspect's own counts in the total, never in favour.
+//! removal needs a majority of all voters. A suspect that is a voter counts towards the total, but
+//! never votes: with three voters, both of the others must grant.
 //!
 //! Only a new view (the next agreed member list) cancels a granted vote. So the proposer asks only
 //! if a majority looks possible, and proposes a view even if the suspect turns out to be alive.
@@ -17,7 +18,8 @@ use crate::message::{CheckId, FenceTarget, FrameBody};
 use crate::outbox::Outbox;
 use crate::time::Timestamp;
 
-/// The votes collected against one suspect. `check` is the final check that found it silent.
+/// The votes collected against one suspect. `check` identifies the failure detector's last direct
+/// test of the suspect, which found it silent.
 #[derive(Clone, Debug)]
 struct Requested {
     check: CheckId,
@@ -127,6 +129,7 @@ impl RemovalVoteRequests {
     //= docs/protocol.md#st-4
     pub(crate) fn state(&self, facts: &Facts, member: &MemberId) -> RemovalVoteState {
         let Some(requested) = self.requested.get(member) else { return RemovalVoteState::Open };
+        // `planted!` lets a test inject a bug here.
         planted!(NoFences => return RemovalVoteState::Ready);
         let granted = |m: &MemberId| {
             planted!(SuspectVotes => if m == member { return true; });
@@ -171,7 +174,7 @@ impl RemovalVoteRequests {
         self.requested.get(member).map_or(&[], |a| &a.granted)
     }
 
-    /// Whether a new view is needed to cancel obsolete votes.
+    /// Whether a new view is needed to cancel ("lift") votes against a former suspect.
     //= docs/protocol.md#vw-21
     pub(crate) const fn is_lift_due(&self) -> bool {
         self.lift_due
@@ -188,6 +191,7 @@ impl RemovalVoteRequests {
         *self = Self::default();
     }
 
+    /// Sends each voter (`office` lists them) a request for the votes that it has not granted.
     fn send_requests(&mut self, facts: &Facts, out: &mut Outbox) {
         self.retry_at = None;
         for to in facts.view.office().map(|m| m.id) {
@@ -211,6 +215,7 @@ impl RemovalVoteRequests {
                     && !requested.later.contains(&to)
             };
             if self.requested.iter().any(|(id, requested)| *id != to && is_overdue(requested)) {
+                // The voter's stream may be stuck, so send the request by datagram as well.
                 out.repeat_to(to);
             }
             let (base, base_digest) = (facts.view.id(), facts.view.digest());

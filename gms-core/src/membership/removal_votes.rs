@@ -46,6 +46,7 @@ pub(crate) struct RemovalVotes {
 impl Vote {
     /// Whether we still have to report that the suspect was `heard` since the check started.
     fn should_report_heard(&self, heard: bool) -> bool {
+        // `planted!` lets a test inject a bug here.
         planted!(HeardUntold => return false);
         heard && !self.reported_heard
     }
@@ -105,6 +106,7 @@ impl RemovalVotes {
     /// Handles a sign of life from a suspect. If it was sent after the check started, notifies
     /// the proposer and drops the vote, unless that is already granted.
     pub(crate) fn handle_contact(&mut self, facts: &Facts, contact: &Contact, out: &mut Outbox) {
+        // A message is no sign of life if it is stale, or says that its sender is hung or isolated.
         if !contact.counts {
             return;
         }
@@ -148,7 +150,8 @@ impl RemovalVotes {
     }
 
     /// Keeps withholding acks into the next view, until the proposer has had time to ask again.
-    /// Otherwise frequent views, with one ack in each, would postpone the vote forever.
+    /// A new view cancels all votes. If acks resumed then, each view would restart the wait of R
+    /// since the last ack, and frequent views would postpone the removal forever.
     //= docs/protocol.md#vw-21
     pub(crate) fn linger(&mut self, facts: &Facts) {
         let suspects = self.votes.iter().filter(|(_, vote)| vote.withholds_ack);
@@ -197,7 +200,8 @@ impl RemovalVotes {
         }
     }
 
-    /// Returns the earliest time to grant: R after both the last contact and the last acked one.
+    /// Returns the earliest time to grant: R after the suspect's last sign of life, and R after the
+    /// last of its messages that we acked.
     fn grantable_at(&self, facts: &Facts, id: &MemberId) -> Timestamp {
         let needed = silence_needed(facts);
         facts.contacts.get(id).map_or(Timestamp::FAR_FUTURE, |record| {

@@ -5,6 +5,9 @@
 //!
 //! A coordinator may also be alive but do nothing. Retries therefore go to all voters. Each keeps
 //! the request with its age ([`OpenRequests`]), and takes over if it stays open for too long.
+//!
+//! A "record" is one member's entry in the view. Its `version` counts that member's updates, and is
+//! unrelated to the wire version, which is the version of the network protocol.
 
 use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
@@ -105,8 +108,10 @@ impl OpenRequests {
     pub(crate) fn handle_view_installed(&mut self, facts: &Facts) {
         self.0.retain(|(_, request)| request.is_open(&facts.view));
         if facts.me.stores_seeds() && facts.view.seeds().stamp() == facts.view.token() {
-            // This view changed the seed list, so any open seed change was chosen for the old list.
-            // A member that stores its list is not restarted, so nothing else would drop it.
+            // The seed list (the set of voters) is stamped with the token of the view that decided
+            // it, so this view has changed it. Drop any seed change that was meant for the old
+            // list. Members that don't store the list on disk lose such a request anyway, when the
+            // operator restarts them with the new list.
             self.0.retain(|(_, request)| !matches!(request, ChangeRequest::ChangeSeeds { .. }));
         }
     }
@@ -168,7 +173,8 @@ pub(crate) struct OwnRequests {
     open: OpenRequests,
     /// When to ask next.
     retry_at: Option<Timestamp>,
-    /// When to send to all voters. New views don't reset it, because locks may cause many views.
+    /// When to send to all voters (`View::office`). A new view does not reset this timer. Busy
+    /// locks cause a stream of views, which would keep it from ever firing.
     all_at: Option<Timestamp>,
 }
 
@@ -214,6 +220,7 @@ impl OwnRequests {
     /// Requests a view to clear the votes of an unfinished decision. `None` withdraws the request.
     //= docs/protocol.md#vw-23
     pub(crate) fn set_unfinished(&mut self, facts: &Facts, why: Option<UnfinishedReason>) {
+        // `planted!` lets a test inject a bug here.
         planted!(UnfinishedUnsaid => return);
         let request = why.map(|why| ChangeRequest::Unfinished { base: facts.view.id(), why });
         match request {
@@ -245,6 +252,7 @@ impl OwnRequests {
         for (since, request) in &self.open.0 {
             let is_early = facts.now.since(*since) < facts.timing().retry_interval();
             if !is_early {
+                // This is a retry, so send it by datagram as well as on the stream.
                 out.repeat_to(to);
             }
             // Briefly hold a leave back behind a record update. The update may say that we have
@@ -270,8 +278,9 @@ impl OwnRequests {
     pub(crate) fn handle_view_installed(&mut self, facts: &Facts) {
         self.open.handle_view_installed(facts);
         if self.record(facts).wire.newest < facts.view.wire_versions().oldest {
-            // We asked to lower our wire version, but another record now needs a newer one. Undo
-            // that, or no view would accept this update or any later one.
+            // Our pending update lowers the newest wire version that we offer, but another member
+            // now requires a newer one. No view could include that update, or the later ones that
+            // build on it. So go back to the wire version in our installed record.
             self.amend(facts, |me| me.wire.newest = facts.me.wire.newest);
         }
         if self.open.is_empty() {

@@ -39,8 +39,11 @@ pub(crate) fn next_list(
     if !outdated.is_empty() {
         return Err(SeedChangeRefusal::Outdated(outdated));
     }
+    // A seat without a holder belongs to a seed that is not a member, so we can't see which list it
+    // would start with. The operator must vouch for it in `confirmed`.
     let vacant = view.seeds().names().iter().zip(view.holders()).filter(|(_, holder)| holder.is_none());
-    // Once the others have stored the new list, a removed seed finds no majority for the old one.
+    // The same goes for the "retired" seed, which the previous change removed. It is exempt if all
+    // members store their lists on disk, since it then finds no majority for the old list.
     let retired = if members().all(Member::stores_seeds) { None } else { view.retired_seed() };
     let unseen = vacant.map(|(name, _)| name).chain(retired);
     let is_removed = |name: &SeedName| matches!(change, SeedChange::Remove(removed) if removed == name);

@@ -25,7 +25,7 @@ pub struct Target {
     pub seeds: SeedList,
     /// The resolved addresses of the new seeds.
     pub addresses: Vec<(SeedName, SocketAddr)>,
-    /// Seeds that are down, and for which the operator vouches.
+    /// Seeds that are down. The operator promises that they won't start with an old list.
     pub confirmed: Vec<SeedName>,
 }
 
@@ -48,7 +48,8 @@ fn plan(facts: &Facts, target: &Target) -> Result<SeedProgress, SeedChangeRefusa
     }
     if view.seeds().has_names_of(&target.seeds) {
         let behind = stored_seeds::behind(view);
-        // A member that has always been alone stores nothing.
+        // A member that has always been alone writes no list to disk (its stamp is `NONE`), so
+        // don't wait for it to do so.
         let is_alone = view.len() == 1 && facts.me.stored_stamp() == Some(Token::NONE);
         return if behind.is_empty() || is_alone {
             Ok(SeedProgress::Done)
@@ -71,12 +72,16 @@ fn plan(facts: &Facts, target: &Target) -> Result<SeedProgress, SeedChangeRefusa
     if !quorum::is_majority(up, seeds) {
         return Err(SeedChangeRefusal::NoMajority { up, seeds });
     }
+    // A seat's holder is the member that fills it. It is "renamed" if the target lists the same
+    // member under another name. It must then give up its old seat before it takes the new one.
     let is_renamed =
         |holder: Option<&Member>| holder.is_some_and(|m| new.iter().any(|(_, new)| new.id == m.id));
     let seats = view.seeds().names().iter().zip(view.holders());
     let surplus = seats.filter(|(name, _)| target.seeds.seat(name).is_none());
+    // Remove vacant seats first, then those of silent holders, then those of renamed holders.
     let leaving = surplus.min_by_key(|(_, holder)| (is_up(*holder), holder.is_some(), !is_renamed(*holder)));
-    // Add first, since more seeds survive more failures. But a dead seed only raises the quorum.
+    // Prefer adding to removing, since more seeds survive more failures. But remove an unwanted
+    // dead seed first: it raises the quorum and never votes.
     let may_add =
         view.seats() < SEEDS_MAX && (view.seats() == 1 || leaving.is_none_or(|(_, holder)| is_up(holder)));
     let coming = new.iter().find(|(_, member)| may_add && !view.is_holder(&member.id));

@@ -8,6 +8,9 @@
 //! A delayed message may come from a process that has since died. So each request carries its send
 //! time and the seed's index (`Asked`), and the response repeats them. A process counts as present
 //! only if it responded to a request sent within the last quarter of a member timeout.
+//!
+//! A view is a cluster's agreed member list. A responder is "isolated" if it is in a cluster, but
+//! has lost contact with a majority of the voters.
 
 mod configured;
 mod polling;
@@ -223,7 +226,8 @@ impl SeedTable {
         }
     }
 
-    /// Whether our only seed is also its own only seed. The lists then match, however spelled.
+    /// Whether we have a single seed, and that seed responds that it is its own only seed. Both
+    /// lists then mean the same process, even if one has a host name and the other an IP address.
     //= docs/protocol.md#st-1
     fn is_same_single(&self, info: &ClusterInfo) -> bool {
         self.list.len() == 1 && info.seeds.len() == 1 && info.seat.is_some() && info.asked.0 != 0
@@ -263,6 +267,7 @@ impl SeedTable {
     pub(crate) fn occupants(&self, now: Timestamp, timing: &Timing) -> impl Iterator<Item = Occupant<'_>> {
         let valid = timing.member_timeout / 4;
         let answers = move |heard: &&Heard| {
+            // `planted!` lets a test inject a bug here.
             planted!(HeardIsAnswered => return now.since(heard.at) < valid);
             now.since(heard.asked) < valid
         };
@@ -294,7 +299,8 @@ impl SeedTable {
         let clusters = known.filter_map(|h| Some((h.at, &h.info, h.info.membership.as_ref()?)));
         let living = clusters.filter(|(_, _, membership)| !membership.isolated);
         let (_, _, newest) = living.clone().max_by_key(|(at, info, m)| (info.token, m.view, *at))?;
-        // Within that cluster, compare view numbers: a token restored from disk may be ahead.
+        // The largest fencing token identifies the newest cluster. To find that cluster's newest
+        // response, compare view numbers instead: a member may report a larger token from its disk.
         let best =
             living.filter(|(_, _, m)| m.cluster == newest.cluster).max_by_key(|(at, _, m)| (m.view, *at));
         best.map(|(_, info, membership)| (info, membership))
@@ -402,7 +408,8 @@ impl SeedTable {
             let seated_at = seed.holder.map_or(Timestamp::ZERO, |(_, since)| since);
             let recent = seed.responder.filter(|s| now.since(s.asked) < view.timing().member_timeout / 4);
             recent.is_some_and(|responder| match responder.cluster {
-                // That may be the holder's predecessor.
+                // We sent the request before we learned of this holder, so the response may come
+                // from the process that had the address before it.
                 _ if responder.id != holder.id && responder.asked < seated_at => false,
                 Some(cluster) => cluster != view.cluster(),
                 // The holder itself may not have seen its first view yet.

@@ -17,7 +17,8 @@ use crate::view::View;
 /// The members that have a state directory, and have not stored the view's list yet.
 //= docs/protocol.md#st-14
 pub(crate) fn behind(view: &View) -> Vec<String> {
-    // Compare stamps, not names. After changes A → B → A, list B would supersede the old copy of A.
+    // Compare stamps, not names. Suppose the list changes from A to B and back to A. A member that
+    // stored only the first A has the right names, but after a restart it would take B as newer.
     let is_behind = |m: &&Member| m.stored_stamp().is_some_and(|stamp| stamp != view.seeds().stamp());
     view.records().filter(is_behind).map(|m| m.name.clone()).collect()
 }
@@ -34,7 +35,8 @@ pub(crate) fn may_adopt(me: &Member, own: &SeedList, newer: &SeedList) -> bool {
 //= docs/protocol.md#st-16
 pub(crate) fn follows(me: &Member, own: &SeedList, response: &ClusterInfo) -> bool {
     let list = &response.seeds;
-    // Any host can bootstrap alone by mistake. It must not attract the real cluster's members.
+    // A host that is started alone by mistake forms a cluster with a newer, one-entry list. A
+    // process whose own list came from a real cluster must not follow it.
     let is_doubtful = own.is_decided() && list.len() == 1;
     me.stores_seeds()
         && response.membership.as_ref().is_some_and(|membership| !membership.isolated)
@@ -42,8 +44,9 @@ pub(crate) fn follows(me: &Member, own: &SeedList, response: &ClusterInfo) -> bo
         && !is_doubtful
 }
 
-/// Whether a sole seed abandons its new cluster during the startup grace period, because a
-/// discovery request shows that it belongs to the larger list `requested_with`.
+/// Whether this member, the only seed of a cluster that it has just bootstrapped, should abandon
+/// that cluster. It does if a peer polls it with a distant list of several seeds, `requested_with`.
+/// This applies only in the startup grace period, before the new cluster has given any lease.
 //= docs/protocol.md#st-16
 pub(crate) fn yields(facts: &Facts, own: &SeedList, requested_with: &SeedList) -> bool {
     facts.me.stores_seeds()

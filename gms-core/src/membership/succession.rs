@@ -1,9 +1,12 @@
 //! Decides when a voter takes over from a coordinator that is dead, cut off or idle.
 //!
 //! There is no election. The succession order (`View::office`) is the coordinator, then the other
-//! voters, oldest first. A voter may propose once each predecessor has failed its final check (has
-//! a verdict) or reports that it is isolated. A live coordinator may also do nothing, so overdue
-//! work lets voters skip their predecessors one by one. Paxos keeps competing proposers safe.
+//! voters, oldest first. A voter may propose the next view (member list) once each predecessor has
+//! a verdict, or reports that it is cut off from the majority. A suspect gets a verdict when it
+//! fails the "final check", the failure detector's last direct test.
+//!
+//! A live coordinator may also do nothing, so overdue work lets voters skip ("pass over") their
+//! predecessors one by one. Paxos keeps competing proposers safe.
 //!
 //! | related function | what it returns |
 //! | --- | --- |
@@ -44,8 +47,8 @@ pub(super) fn may_propose(
     let is_cut_off = |id: &MemberId| facts.contacts.get(id).is_some_and(|record| record.flags().isolated);
     let able = facts.view.office().take(rank).filter(|m| !has_verdict(&m.id) && !is_cut_off(&m.id)).count();
     let stagger = facts.timing().member_timeout / 20 * u32::try_from(able).expect("seats are few");
-    // Step in sooner if a channel to the coordinator seems broken. It stays coordinator, but may
-    // need a retry for each view.
+    // If datagrams or streams to the coordinator seem broken, wait only half as long. Such a
+    // coordinator is not removed, but it is slow, because each of its views may need a retry.
     let timeout = facts.timing().reaction_time() / if facts.doubts_coordinator { 2 } else { 1 };
     let steps_in = waiting_since.is_some_and(|since| facts.now >= since + timeout + stagger);
     if able <= facts.passed_over || steps_in { MayPropose::AsSuccessor } else { MayPropose::No }
@@ -57,6 +60,7 @@ pub(super) fn may_propose(
 /// A view that leaves the work undone does not reset it.
 //= docs/protocol.md#st-8
 pub(crate) fn count_passed_over(facts: &Facts, undone_since: Option<Timestamp>) -> usize {
+    // `planted!` lets a test inject a bug here.
     planted!(IdleCoordinatorStays => return 0);
     let waited = facts.now.since(undone_since.unwrap_or(facts.now));
     let timeout = facts.timing().member_timeout * 2;

@@ -1,9 +1,10 @@
 //! Detects an abandoned decision, so that this member can request a new view to clear it.
 //!
 //! A proposer may stop halfway. Voters are then left with an accepted Paxos value, or with a
-//! removal vote (a "fence"), which stops them from acking the suspect. That suspect hears a
-//! majority but stays isolated. Only the next view (the next agreed member list) clears these
-//! states, so a member requests one if any of them lasts too long.
+//! removal vote (a "fence"), which stops them from acking the suspect's heartbeats. That suspect
+//! still hears a majority, but without their acks it is "isolated" and has no lease. Only the next
+//! view (the next agreed member list) clears these states, so a member requests one if any of them
+//! lasts too long.
 //!
 //! A one-way link looks the same, and no view fixes it. So the wait starts at the removal timeout
 //! (R), and doubles after each empty view that did not help.
@@ -84,6 +85,7 @@ impl Unfinished {
         timing.removal_silence() * (1 << self.in_vain.min(DOUBLINGS_MAX))
     }
 
+    /// Whether this member has a removal vote in force, or seems to be the target of one.
     fn is_held(&self, symptoms: Symptoms) -> bool {
         symptoms.voted_at.is_some() || symptoms.isolated_among_many || self.isolated_since.is_some()
     }

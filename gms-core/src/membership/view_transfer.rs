@@ -26,8 +26,8 @@ use super::history::History;
 const OUTSIDERS_MAX: usize = 64;
 /// Half of the time after which transports close an idle connection.
 const KEEP_OPEN_EVERY: Duration = Duration::from_secs(30);
-/// The most joiners per view that are referred to one non-voter. Over QUIC each costs it a
-/// handshake, whereas voters know the joiners already, and have a higher priority.
+/// The most joiners per view that are referred to one non-voter, since over QUIC each costs it a
+/// handshake. Further joiners go to the voters, which they have already contacted.
 const JOINERS_PER_GIVER: usize = 4;
 
 /// The log of recent changes, and the state that spreads and limits transfers.
@@ -172,6 +172,7 @@ impl ViewTransfer {
                 FrameBody::Install(Installation::Changes(vec![decided.clone()]))
             } else if is_in_next {
                 joiners += 1;
+                // Once every old member has its share of joiners, use only voters ("holders").
                 //= docs/protocol.md#lv-5
                 let is_crowd = joiners > JOINERS_PER_GIVER * (old.len() - 1);
                 let may_give = |id: &MemberId| if is_crowd { old.is_holder(id) } else { old.contains(id) };
@@ -188,12 +189,15 @@ impl ViewTransfer {
     }
 }
 
+/// Packs the full view. `rest` is what remains of a new cluster's startup grace period, in which it
+/// gives no leases.
 fn whole_view(facts: &Facts, view: &View) -> Installation {
     Installation::Whole { view: Box::new(view.clone()), rest: facts.startup_grace_ends.since(facts.now) }
 }
 
 /// Whether a majority of the voters is known to have the installed view or a newer one.
 fn is_view_held(facts: &Facts) -> bool {
+    // `planted!` lets a test inject a bug here.
     planted!(LeaversLetGoEarly => return true);
     facts.view.is_majority(|id| facts.is_me(id) || facts.has_shown_view(id))
 }

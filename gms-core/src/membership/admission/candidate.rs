@@ -219,7 +219,7 @@ impl QueuedJoiner {
         if request == self.request && self.heard_at.is_none() {
             self.heard_at = Some(facts.now);
             if !self.is_reached {
-                // The connection is still to be made.
+                // The response verifies the address, so the probe may start now.
                 (self.is_reached, self.due) = (true, facts.now);
             }
             self.schedule_retest(facts);
@@ -230,6 +230,8 @@ impl QueuedJoiner {
         let Some(probe) = self.probe.take() else { return QueueAction::Waits };
         let requested_for_joiner = probe.target == self.member.id;
         match outcome {
+            // We asked for the old incarnation, and it responded (`Sick` means that its application
+            // hangs). It is alive, so the address is taken.
             ProbeOutcome::Ok | ProbeOutcome::Sick if !requested_for_joiner => return self.reject_address(),
             ProbeOutcome::Other(id) if id != self.member.id => return QueueAction::Vanished,
             // It has got into another cluster meanwhile.
@@ -280,8 +282,8 @@ impl QueuedJoiner {
             return;
         }
         if self.probe.is_none() && !self.is_connected(facts) {
-            // Asked for the old incarnation, a restarted process names the new one: that proves
-            // both.
+            // If the view lists an old incarnation at this address, ask for that id. A restarted
+            // process responds with its new id, so it is reachable and the old one is dead.
             let target = self.old.filter(|old| facts.view.contains(old)).unwrap_or(id);
             let request = CheckRequest { cluster: facts.view.cluster(), target, view: facts.view.id() };
             let address = self.member.endpoint.check_addr;

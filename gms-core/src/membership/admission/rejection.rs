@@ -6,6 +6,9 @@
 //! The hard case is a restart, which conflicts with its own dead incarnation. At the same address,
 //! the joiner is queued and a probe settles the matter. At another address, a name conflict is
 //! final only if the existing member proves to be alive after the request arrived.
+//!
+//! The wire version is the version of the network protocol. Each build supports a range of them. A
+//! member's "record" is its entry in the view, the agreed member list.
 
 use crate::facts::Facts;
 use crate::member::{Member, canonical};
@@ -26,6 +29,7 @@ pub(super) fn of_request(facts: &Facts, join: &Join<'_>) -> Option<JoinRefusal> 
     if let Some(fault) = join.member.fault() {
         return Some(JoinRefusal::Record(fault.to_string()));
     }
+    // Two seed lists are "near" if they differ by at most one entry.
     //= docs/protocol.md#st-1
     if !join.seeds.is_near(facts.view.seeds()) {
         let (joiner, cluster) = (join.seeds.to_string(), facts.view.seeds().to_string());
@@ -59,8 +63,10 @@ pub(super) fn of_joiner(facts: &Facts, joiner: &Member, since: Timestamp) -> Opt
 
 /// Whether the cluster may fall back to an older wire version to admit `joiner`.
 ///
-/// The seeds that bootstrap a cluster can't know which builds the previous cluster's other members
-/// run. Those return during the startup grace period, so a downgrade is allowed until it ends.
+/// After a cluster has died, its seeds bootstrap a new one. They can't know whether the former
+/// members, which rejoin soon afterwards, run older builds. So the new cluster allows a downgrade
+/// during its startup grace period. It never goes below the previous cluster's wire version
+/// (`wire_floor`), or to a wire version that can't carry its jobs.
 //= docs/protocol.md#wr-7
 fn may_lower_version(facts: &Facts, joiner: &Member) -> bool {
     let common = facts.view.wire_versions().and(joiner.wire);

@@ -1,10 +1,14 @@
-//! Agreement (vw-2, vw-3, vw-8, st-2): proposers and acceptors under every order, loss and doubling
-//! of messages. Any proposer may act at any time. There is never more than one view with one
-//! number.
+//! Model check of the Paxos that decides each view (a numbered member list). Any proposer may act
+//! at any time, yet no two views may get the same number. The rules are vw-2, vw-3, vw-8 and st-2
+//! in docs/protocol.md.
 //!
 //! A message once sent may arrive at any later step, any number of times, or never. This covers
 //! loss, doubling, reordering and crashes: nothing happens to a crashed member any more. No wait
 //! has a length.
+//!
+//! A member with a "seat" is a voter, and a "wish" is a change that a proposer wants. To show that
+//! the check can fail, tests inject bugs: a `Flaw` into the model, or a `Planted` into the real
+//! code.
 
 use std::sync::Arc;
 
@@ -51,7 +55,7 @@ enum Step {
     Act { who: usize, wish: usize },
     /// A proposer has no reason to propose any more.
     Yield { who: usize },
-    /// The message at `place` arrives. The rest is for the reader.
+    /// The message at index `place` arrives. The other fields only make traces readable.
     Arrive { place: usize, from: usize, to: usize, what: &'static str },
     /// A flaw: an acceptor forgets everything.
     Forget { who: usize },

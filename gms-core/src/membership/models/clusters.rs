@@ -3,6 +3,14 @@
 //! Processes restart and lose all memory, members abandon their views, and seeds bootstrap new
 //! clusters. Members of two clusters must never act at the same time, and fencing tokens must grow
 //! from one cluster to the next.
+//!
+//! A view is an agreed member list. Each seed address is a "seat" with one vote, and a process in
+//! no cluster is "free". A member may "act" while it has a lease, which needs acks ("echoes") from
+//! a majority within the member timeout T. A new cluster first "rests" for at least the longer
+//! removal timeout R, so that old leases expire.
+//!
+//! Tests inject bugs that the checker must find: a `Flaw` into the model, or a `Planted` into the
+//! real code.
 
 mod admitting;
 mod code;

@@ -1,6 +1,13 @@
 //! Model check of removal votes, or "fences" (st-3, st-4, vw-20, vw-21).
 //!
 //! A member must know that it has lost its lease before the others remove it for silence.
+//!
+//! That member is the "victim". It is "in contact", and has its lease, while a majority of the
+//! voters (the "holders" of seats) has acked it within the member timeout T. A voter grants a fence
+//! after the removal timeout R of silence. An operator may also "expel" a member, without fences.
+//!
+//! Tests inject bugs that the checker must find: a `Flaw` into the model, or a `Planted` into the
+//! real code.
 
 use stateright::{Model, Property};
 
@@ -25,10 +32,15 @@ struct Fenced {
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Step {
     Wait,
+    /// The victim sends a datagram to this peer.
     Speak(usize),
+    /// This peer receives the victim's datagram.
     Hear(usize),
+    /// This peer sends the victim an ack.
     Answer(usize),
+    /// The victim receives this peer's ack.
     Learn(usize),
+    /// The proposer asks this peer for a fence.
     Ask(usize),
     Accept(usize),
     Install(usize, usize),

@@ -1,8 +1,9 @@
 //! Model checks: every order of events, within bounds, with the real machines. docs/testing.md says
 //! what is modelled, what is left out, and what the runs found.
 //!
-//! The models copy no rule. They hold the machines, hand them messages in any order, and state what
-//! must hold in every state. They also have flaws to switch on, and each flaw must be found.
+//! The models run the production state machines, deliver messages in any order, and state what must
+//! always hold. Tests also inject bugs that the checker must find: "flaws" into a model, and
+//! "planted" faults into the production code.
 
 mod agreement;
 mod clusters;

@@ -78,8 +78,8 @@ where
     println!("{name}: broken in {} steps", path.into_actions().len());
 }
 
-/// Explores `model` to find a state from which no steps that are `usual` lead to one that
-/// `is_well`. Returns the way there.
+/// Searches for a dead end: a state that can't reach any `is_well` state by `is_usual` steps alone.
+/// Returns the steps that lead to the dead end.
 pub(super) fn dead_end<M>(
     name: &str,
     model: &M,
@@ -93,7 +93,7 @@ where
 {
     let mut states = model.init_states();
     let mut known: HashMap<u64, usize> = states.iter().map(digest_of).zip(0..).collect();
-    // The first step to each state, and all usual ones.
+    // For each state: the step that first reached it, and its predecessors by usual steps.
     let mut first: Vec<Option<(usize, M::Action)>> = vec![None; states.len()];
     let mut usual: Vec<Vec<usize>> = vec![Vec::new(); states.len()];
     let mut from = 0;

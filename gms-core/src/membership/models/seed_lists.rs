@@ -5,6 +5,10 @@
 //! which hosts run. Each state is checked as if any hosts had just crashed, restarted or been cut
 //! off, and had heard of any newer list. Each step may add or remove any seed, as concurrent
 //! operators would. The production rule allows or rejects it.
+//!
+//! A list's "stamp" orders it among the decided lists, and its "place" is its index in `lists`.
+//! `--join` is the list on a host's command line. A process in no cluster is "free", and may
+//! "found" (bootstrap) one. A `Flaw` is an injected bug that the checker must find.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;

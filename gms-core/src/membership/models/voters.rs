@@ -1,4 +1,8 @@
 //! The state of the Paxos model: members that vote and propose, and the messages between them.
+//!
+//! Each decision applies a change to one view (a numbered member list), the "base", to make the
+//! next. `Promise` is the request of phase 1, and `Prepare` that of phase 2. The seed list is the
+//! set of voters, and `office_place` is a voter's rank in the coordinator succession.
 
 mod mail;
 mod voter;
@@ -58,7 +62,7 @@ impl PartialEq for World {
     }
 }
 
-/// What the model does wrong on purpose. The machines are as they are.
+/// A bug injected into the model, which the checker must find. The production code is unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Flaw {
     None,
@@ -119,7 +123,7 @@ impl World {
         self.forget_the_useless();
     }
 
-    /// `is_reaction`: only what is under way goes on, nothing begins.
+    /// Runs `who`'s proposer. With `is_reaction`, it may continue a ballot but not start one.
     fn advance(&mut self, who: usize, plan: &dyn Fn() -> Plan, is_reaction: bool, flaw: Flaw) {
         let voter = self.voter(who);
         let may_propose = match voter.view.office_place(&id(u8::try_from(who).expect("few members"))) {
@@ -162,7 +166,7 @@ impl World {
                 }
                 other => panic!("not a frame to a member: {other:?}"),
             };
-            // Joiners are names only.
+            // The model does not run joiners, so messages to them are dropped.
             if to == who {
                 own.push(body);
             } else if to < self.voters.len() {

@@ -3,6 +3,9 @@
 //! The model covers the acks ("echoes") on which the victim's lease rests, and the removal votes
 //! ("fences") and views by which the others remove it. Events happen at whole ticks, in any order
 //! within a tick. A datagram may take any time, or be lost.
+//!
+//! A view is a numbered member list, and the "holder" of a seat is a voter. A `Flaw` or a "planted"
+//! fault is an injected bug that the checker must find.
 
 mod code;
 mod setting;
@@ -36,7 +39,7 @@ const CHECK: CheckId = CheckId(1);
 #[derive(Clone, Debug)]
 struct Flight {
     head: Head,
-    /// When the victim sent it, or what it echoes.
+    /// The tick in which the victim sent this datagram or, for an ack, the acked datagram.
     sent: Option<u64>,
 }
 

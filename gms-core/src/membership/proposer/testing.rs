@@ -1,4 +1,5 @@
-//! What of a proposer's state matters for what it does next, time aside.
+//! Lets the model checker inspect and hash a Paxos proposer. The hash leaves out timers, so that
+//! states that differ only in time are merged.
 
 use std::hash::{Hash, Hasher};
 

@@ -24,8 +24,9 @@ impl SeedTable {
     pub(super) fn outsiders_among(&self, known: &[Seed]) -> Vec<Seed> {
         let distant = self.configured.iter().filter(|configured| !configured.is_near(&self.list));
         let names = distant.flat_map(SeedList::names).filter(|name| self.list.seat(name).is_none());
-        // A request can carry 16 indexes, and clock polls use two. That leaves at least five for
-        // outsiders, and any five of at most nine seeds overlap every majority.
+        // A request names its seed by one of 16 indexes. Two are reserved for polling clocks, and
+        // the list in use takes at most nine. So we poll at least five outsiders, if there are that
+        // many. That is enough: any five of at most nine seeds overlap every majority.
         names.take(SEATS_POLLED_MAX - 2 - self.list.len()).map(|name| Seed::among(known, name)).collect()
     }
 

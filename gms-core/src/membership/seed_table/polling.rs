@@ -146,8 +146,9 @@ impl SeedTable {
     /// Polls vacant seats, and notifies the application of mismatched processes there.
     //= docs/protocol.md#st-5
     pub(crate) fn poll_vacant_seats(&mut self, facts: &Facts, out: &mut Outbox) {
-        // A member reacts to a rival (a second cluster with our name) as its response arrives.
-        // Keeping the flag would only make the status stale.
+        // `is_rival` marks a seed that responded from a second cluster with our name. A member acts
+        // on that as soon as the response arrives. Clear the flag, or the status shown to operators
+        // would keep reporting the old response.
         self.polled_mut().for_each(|seed| seed.is_rival = false);
         if !facts.view.is_holder(&facts.me.id) {
             return;
@@ -243,7 +244,7 @@ pub(crate) enum Channel {
 pub(super) type LastResponses = [Option<(MemberId, Timestamp)>; 2];
 
 impl SeedTable {
-    /// Records that `channel` works. Unlike its content, this counts even for a reordered response.
+    /// Records that `channel` works. A response proves that even if a newer one has overtaken it.
     pub(crate) fn note_channel(&mut self, info: &ClusterInfo, channel: Channel) {
         let is_response = self.has_sent_request(info.asked) && time_of(info.asked) >= self.numbered_at;
         if is_response && let Some(seed) = self.seeds.get_mut(seat_of(info.asked)) {

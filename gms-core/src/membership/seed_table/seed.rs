@@ -99,7 +99,8 @@ impl Seed {
         let mismatch = self.mismatch.filter(|(at, _)| now.since(*at) <= KNOWN_FOR);
         match mismatch {
             Some((_, mismatch)) => SeedAnswer::Misfit(mismatch),
-            // However old the answer is, it is why this process waits.
+            // A rival cluster keeps this process from bootstrapping. Show its response however old
+            // it is, so that the operator sees the cause.
             None if self.is_rival => self.answer.clone(),
             None => self.answer(now),
         }

@@ -1,5 +1,9 @@
 //! Models how a cluster admits a restarted process: one voter proposes it, the others vote, and the
 //! new view spreads.
+//!
+//! A view is a member list, decided by Paxos among the voters (the "holders" of seats). A process's
+//! `service` is its state as a member, and it is "free" without one. Arguments such as `who` are
+//! process indexes. Each step returns whether it was possible.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -53,7 +57,8 @@ impl World {
         self.vote(who, who) && (setting.joins == Joins::Late || self.vote(who, with) && self.decide(who))
     }
 
-    /// Whether `who` is in contact and nobody before it in office is.
+    /// Whether `who` is the first voter in the coordinator succession (`office`) that is in contact
+    /// with a majority.
     fn coordinates(&self, who: usize) -> bool {
         let now = at(self.tick);
         let is_able = |member: &Member| {

@@ -1,5 +1,9 @@
 //! Encodes a state of the model of successive clusters, so that the checker can merge equivalent
 //! states. It keeps only the ages and the order of fencing tokens that can affect a decision.
+//!
+//! A `Service` is a process's state as a member, and an "invitation" is a view (a member list) in
+//! flight to a joiner. A member may "act" while it has a lease, which rests on acks ("echoes") from
+//! the voters ("holders").
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +17,7 @@ use crate::time::Timestamp;
 use crate::token::Token;
 use crate::view::{Change, DigestTag};
 
-/// Short names for what has long ones: the place in a list.
+/// Replaces ids and tokens by their indexes in these lists, so that their values don't matter.
 struct Names {
     clusters: Vec<ClusterId>,
     changes: Vec<DigestTag>,
@@ -68,7 +72,8 @@ impl World {
         tokens
     }
 
-    /// For how many more ticks a clock may show less than this token.
+    /// Returns the ticks until the slowest wall clock reaches `token`. A new cluster derives its
+    /// tokens from the clock, so after that, remembering `token` makes no difference.
     fn youth(&self, setting: &Setting, token: Token) -> u64 {
         let slowest = (0..self.processes.len()).map(|host| setting.unix_us(host, self.tick)).min();
         ticks(Duration::from_micros(token.0.saturating_sub(slowest.unwrap_or_default())))
@@ -81,7 +86,8 @@ impl World {
     fn code_of(&self, setting: &Setting, process: &Process, names: &mut Names) -> u64 {
         let token = Some(process.token()).filter(|token| self.youth(setting, *token) > 0);
         let token = token.map(|token| names.tokens.binary_search(&token));
-        // Every new cluster rests for R anyway.
+        // Every new cluster waits for the removal timeout (`spans.1`) before it acts. Only the part
+        // of an old lease beyond that matters.
         let lease = ticks(process.past.leases_end.since(at(self.tick))).saturating_sub(setting.spans.1);
         let mut services = Vec::new();
         for (id, service) in process.services() {
@@ -114,7 +120,7 @@ impl World {
         digest_of(&(place(&mut names.clusters, view.cluster()), alone_for, holders, contact, lease))
     }
 
-    /// What matters for the next views besides.
+    /// Encodes the Paxos state and the acks, which matter only if further views can be decided.
     fn code_of_votes(&self, service: &Service, names: &mut Names) -> u64 {
         let Service { view, acceptor, proposal, .. } = service;
         let mut change = |change: &Change| {

@@ -1,5 +1,8 @@
 //! One seed in the model of successive clusters. It is a member of one cluster, or in none
 //! ("free").
+//!
+//! A member may "act" while it has a lease, which rests on acks ("echoes") from a majority of the
+//! voters. A `Flaw` is a bug that a test injects, and that the checker must find.
 
 use std::sync::Arc;
 
@@ -44,7 +47,8 @@ impl Service {
         self.proposal = None;
     }
 
-    /// The end of contact, by echoes of what `me` has sent from `since` on.
+    /// Returns when contact with a majority expires, counting only acks of datagrams that `me` sent
+    /// at or after `since`.
     pub(super) fn heard_until(&self, me: &MemberId, since: Timestamp) -> Timestamp {
         let accepted = self.acceptor.accepted();
         let pending = accepted.map(|a| Pending { tag: a.digest.tag(), removes_me: a.change.evicts(me) });
@@ -101,7 +105,7 @@ pub(super) struct Process {
     pub(super) me: Arc<Member>,
     pub(super) past: Past,
     pub(super) service: Option<Service>,
-    /// A flaw: what it should have given up.
+    /// The membership that it should have abandoned. Set only with `Flaw::GoesOnServing`.
     pub(super) old_service: Option<(MemberId, Service)>,
 }
 
@@ -117,7 +121,7 @@ impl Process {
         self.service.as_ref().map(|service| service.view.cluster())
     }
 
-    /// The largest token that it knows.
+    /// The largest fencing token that it knows.
     pub(super) fn token(&self) -> Token {
         let served = self.service.as_ref().map(|service| service.view.token());
         self.past.token.max(served.unwrap_or_default())
@@ -129,7 +133,7 @@ impl Process {
         self.service.as_ref().map(|service| (&self.me.id, service)).into_iter().chain(old)
     }
 
-    /// Gives its view up and begins anew with another id.
+    /// Abandons its view and starts over under a new id.
     pub(super) fn let_go(&mut self, now: Timestamp, id: MemberId, flaw: Flaw) {
         let Some(service) = self.service.take() else { return };
         self.past = self.past.after(now, &service.view, service.startup_grace_ends);

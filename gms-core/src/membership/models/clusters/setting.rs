@@ -1,5 +1,8 @@
 //! The fixed parameters of the model of successive clusters: seeds, durations, clocks, and the
 //! injected bug (the "flaw") that the checker must find.
+//!
+//! T is the member timeout, for which an ack supports a lease. R is the longer removal timeout. A
+//! process is "free" while it is in no cluster, and "lets go" when it abandons its cluster's view.
 
 use std::time::Duration;
 
@@ -9,12 +12,12 @@ use crate::seeds::SeedList;
 use crate::testing;
 use crate::time::Timestamp;
 
-/// Length of a tick. The short waits of the machines take no time beside it.
+/// The length of a tick. It is long enough to make the real code's short delays negligible.
 pub(super) const TICK: Duration = Duration::from_secs(100);
 /// What the clocks show when time begins, in microseconds since 1970.
 const BEGINNING_US: u64 = 1_000_000_000_000;
 
-/// What the model does wrong on purpose. The machines are as they are.
+/// A bug injected into the model. The production code is unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Flaw {
     None,
@@ -22,7 +25,7 @@ pub(super) enum Flaw {
     GoesOnServing,
     /// A process that gives its view up forgets that others may still act.
     ForgetsLeases,
-    /// Echoes of what was sent during the rest end it.
+    /// Acks of datagrams sent during a new cluster's startup grace period count towards a lease.
     OldEchoesEndRest,
     /// A member never gives its view up.
     NeverLetsGo,
@@ -56,7 +59,7 @@ pub(super) struct Setting {
     /// Whether members give their views up at any time, and not only for the reasons in the rules.
     pub(super) lets_go_any_time: bool,
     pub(super) flaw: Flaw,
-    /// Faults in the machines.
+    /// Bugs injected into the production code.
     pub(super) planted: &'static [Planted],
 }
 

@@ -1,4 +1,9 @@
 //! The state and transitions of the model of successive clusters: all processes and their actions.
+//!
+//! One process runs at each seed address (a "seat", worth one vote). It "serves" a cluster as a
+//! member, or is "free". A member may "act" while it has a lease, which rests on acks ("echoes")
+//! from a majority. Each transition returns whether it was possible. Sets of processes are bit
+//! masks.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -41,6 +46,7 @@ pub(super) struct World {
     pub(super) acting: Vec<ClusterId>,
     /// The largest token with which somebody could act so far, and its cluster.
     pub(super) newest: Option<(Token, ClusterId)>,
+    /// Whether a cluster acted with a fencing token no larger than another cluster had used.
     pub(super) went_back: bool,
     /// Whether an incarnation that came later could act.
     pub(super) has_later_acted: bool,
@@ -92,7 +98,7 @@ impl World {
         world
     }
 
-    /// All processes in one cluster that has rested. Each has just heard the others.
+    /// All processes in one cluster, past its startup grace period. Each has just heard the others.
     pub(super) fn in_one_cluster(setting: &Setting) -> Self {
         let mut world = Self::new(setting);
         let spans = setting.first.unwrap_or(setting.spans);
@@ -208,8 +214,8 @@ impl World {
     pub(super) fn found(&mut self, setting: &Setting, who: usize, with: u8) -> bool {
         let process = Arc::clone(&self.processes[who]);
         let mut founding = Bootstrap::default();
-        // It has already waited for others to found, for the longest possible time. Now they ask
-        // it.
+        // A seed waits for other seeds to bootstrap first. So run it twice: in the past, to start
+        // that wait, and now, with the wait over and the others' join requests received.
         let earlier = self.tick - 2 * setting.spans.0 - 1;
         let mut first = None;
         for tick in [earlier, self.tick] {

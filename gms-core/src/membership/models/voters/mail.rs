@@ -1,4 +1,7 @@
 //! The network of the Paxos model: the messages in flight, and which can still have an effect.
+//!
+//! `Promise` is the request of phase 1, and `Prepare` that of phase 2. A message's `base` is the
+//! view (the numbered member list) whose successor is being decided.
 
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
@@ -49,7 +52,7 @@ impl World {
         }
     }
 
-    /// Loses what a run leaves out.
+    /// Drops announcements of decided views unless `spreads`, and rejections unless `refuses`.
     pub(in crate::membership::models) fn withhold(&mut self, spreads: bool, refuses: bool) {
         self.sent.retain(|(_, e)| match &e.body {
             FrameBody::Install(_) => spreads,
@@ -58,8 +61,8 @@ impl World {
         });
     }
 
-    /// Drops messages that can change nothing any more, whenever they arrive: what differs only in
-    /// these is one state.
+    /// Drops messages that can no longer have an effect, so that the checker can merge states that
+    /// differ only in such messages.
     pub(super) fn forget_the_useless(&mut self) {
         let mut sent = std::mem::take(&mut self.sent);
         let is_answered = |e: &Envelope, all: &[(u64, Arc<Envelope>)], ballot: Ballot| {

@@ -1,6 +1,9 @@
 //! Encodes a state of the removal model, so that the checker can merge equivalent states.
 //!
 //! The encoding keeps ages instead of times, and only as far as they can affect a decision.
+//!
+//! The "victim" is the member that the others try to remove. An ack ("echo") supports its lease for
+//! `lapse` ticks. A voter ("holder") grants a removal vote ("fence") after `silence` ticks.
 
 use std::time::Duration;
 
@@ -71,7 +74,7 @@ impl World {
     }
 }
 
-/// The states that heads can show.
+/// Returns each pair of installed view and accepted change that a message header can report.
 fn shown(setting: &Setting) -> impl Iterator<Item = Shown> {
     setting.views.iter().enumerate().flat_map(|(number, view)| {
         let tag = setting.views.get(number + 1).map(|next| next.digest().tag());

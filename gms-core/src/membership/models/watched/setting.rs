@@ -1,5 +1,9 @@
 //! The fixed parameters of the removal model: members, views, durations, and the injected bug
 //! (the "flaw") that the checker must find.
+//!
+//! The "victim" is the member that the others try to remove. Its lease rests on acks ("echoes")
+//! from the voters (the "holders" of seats), each valid for the member timeout T. A voter grants a
+//! removal vote ("fence") after the removal timeout R of silence.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,11 +15,11 @@ use crate::planted::Planted;
 use crate::testing::{self, id, seed, view_with};
 use crate::view::{Change, View};
 
-/// What the model does wrong on purpose. The machines are as they are.
+/// A bug injected into the model. The production code is unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(in crate::membership::models) enum Flaw {
     None,
-    /// Echoes are given without a note of them, so that a fence looks at the silence alone.
+    /// A voter does not record its acks, so it grants a fence without waiting for them to expire.
     EchoUnnoted,
     /// A member that granted a fence goes on echoing.
     EchoAfterGrant,
@@ -51,7 +55,7 @@ pub(in crate::membership::models) struct Setting {
     /// Whether a run is bounded. If so, the time and the number of datagrams belong to a state.
     pub(in crate::membership::models) is_bounded: bool,
     pub(in crate::membership::models) flaw: Flaw,
-    /// Faults in the machines.
+    /// Bugs injected into the production code.
     pub(in crate::membership::models) planted: &'static [Planted],
 }
 
