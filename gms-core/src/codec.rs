@@ -34,15 +34,16 @@ pub use crate::wire::decode::DecodeError;
 
 /// Maximum size of a check request or response, in bytes.
 pub const CHECK_BYTES_MAX: usize = 64;
-/// Maximum size of a `Coordinator` response: nine seeds with long names, IPv6 addresses and
-/// full-width integers.
+/// Maximum size of a `Coordinator` response, which tells a joiner where the cluster is. The largest
+/// one lists nine seeds (voting members) with long names, IPv6 addresses and full-width integers.
 pub const COORDINATOR_BYTES_MAX: usize = 1128;
 
 /// The kind byte of [`DatagramBody::Heartbeat`], which is read and written by hand.
 const HEARTBEAT_KIND: u8 = 0;
-/// The ratio of the decoder's limit to the largest message. bincode charges an integer's full width
-/// against its limit, even if it takes one byte on the wire. So this factor never rejects a valid
-/// message. It also bounds the memory of lists.
+/// The ratio of bincode's decoding limit to the size of the largest message.
+///
+/// bincode counts ("claims") 8 bytes against its limit for a `u64` that may take one byte on the
+/// wire. The limit must therefore be 8 times the message's size, or valid messages could fail.
 const CLAIM_FACTOR: usize = 8;
 
 type Config<const LIMIT: usize> = Configuration<LittleEndian, Varint, Limit<LIMIT>>;
@@ -193,6 +194,7 @@ pub fn decode_check_answer(bytes: &[u8]) -> Result<CheckAnswer, DecodeError> {
 
 fn encode_check<T: Serialize>(message: &T) -> Vec<u8> {
     let mut out = Vec::with_capacity(CHECK_BYTES_MAX);
+    // Every release understands `COMMON`, so a check works whatever version the cluster uses.
     out.push(WireVersion::COMMON.0);
     append(message, &mut out, 0, CHECK_BYTES_MAX, "check").expect("a check's fields have bounded sizes");
     out
@@ -219,6 +221,7 @@ fn known_kind(reader: &Reader<'_>, kinds: usize) -> Result<u8, DecodeError> {
     }
 }
 
+/// Writes a heartbeat's body: the id of the request or suspect report that it answers, if any.
 fn write_heartbeat(out: &mut Vec<u8>, answers: Answers) {
     let (variant, id) = match answers {
         Answers::Nothing => (0, None),

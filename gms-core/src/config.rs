@@ -4,6 +4,11 @@
 //!
 //! [`Timing`] belongs to the cluster: it is fixed at bootstrap and replicated in the view (the
 //! agreed member list). [`Config`] belongs to one member. The *seeds* are the voting members.
+//!
+//! Members form a ring, in which each is the *watcher* of the next. A watcher checks a silent
+//! member and then reports it to the *coordinator*, the leader, which makes a *final check* before
+//! the removal. This design comes from Apache Geode. *Proof of death* is evidence that the process
+//! is gone, such as the kernel closing its connections. It spares the wait for a timeout.
 
 mod deprecated;
 
@@ -84,8 +89,8 @@ impl Timing {
         self.member_timeout + self.check_timeout
     }
 
-    /// Returns the silence after which a member is checked along with one that is already being
-    /// checked.
+    /// Returns two heartbeat intervals. Members often fail together, so while one is being checked,
+    /// this much silence is enough to check another.
     pub fn short_silence(&self) -> Duration {
         self.heartbeat_interval * 2
     }
@@ -95,8 +100,8 @@ impl Timing {
         self.heartbeat_interval
     }
 
-    /// Returns how often a process outside a cluster polls the seeds. A response stays valid for
-    /// T/4, so four in a row may be lost.
+    /// Returns how often a process outside a cluster polls the seeds: normally every T/20. A
+    /// response stays valid for T/4, so it outlasts several lost polls.
     pub(crate) fn request_interval(&self) -> Duration {
         (self.member_timeout / 20).clamp(Duration::from_millis(10), Duration::from_secs(1))
     }
@@ -246,8 +251,8 @@ pub struct Config {
     /// are resolved by [`Command::SeedAddresses`](crate::protocol::Command), since that is I/O.
     /// Empty: this process is the only seed.
     pub seeds: SeedList,
-    /// This process's vote: its own entry in `seeds`. Needed only if it can't reach itself under
-    /// that name.
+    /// The entry of `seeds` that names this process, and so gives it a vote. Needed only if the
+    /// process can't reach itself under that name, as behind NAT.
     #[doc(alias = "vote")]
     pub seat: Option<SeedName>,
     /// How long to try joining before failing with each seed's last response. Default: forever.
@@ -256,8 +261,9 @@ pub struct Config {
     pub leave_timeout: Option<Duration>,
     /// Whether members stagger their heartbeats after each view. Default: yes.
     ///
-    /// This finds deaths sooner if only datagrams can reveal them, but each heartbeat then wakes
-    /// its receiver separately. The runtime sets it to suit the transport.
+    /// Some transports notice a crash only when a datagram hits the closed port. If members send at
+    /// different times, one of them hits it sooner. The cost is that each heartbeat wakes its
+    /// receiver separately. The runtime sets this to suit the transport.
     #[doc(alias = "stagger")]
     pub take_turns: bool,
 }

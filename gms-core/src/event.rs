@@ -3,6 +3,10 @@
 //! A *view* is the agreed member list. The *seeds* are the voting members, and the *coordinator* is
 //! the seed that proposes views. A *role* is a job or lock with one owner at a time, and a *turn*
 //! is one term of ownership.
+//!
+//! A member may act for the cluster only while it has a *lease*, which contact with a majority of
+//! the seeds renews. A *token* is a fencing token: a growing number with which a store can reject
+//! writes from former owners. A process gets a new id, or *incarnation*, each time it joins.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -148,8 +152,8 @@ pub enum StopReason {
     JoinFailed(JoinFailure),
     /// The cluster removed the member from the view. The preceding event has the details.
     Excluded,
-    /// The member abandoned its view, because that view could make no more decisions or the cluster
-    /// had moved on.
+    /// The member abandoned its view by itself, for example because too many of the view's seeds
+    /// have restarted, or because the seeds have formed another cluster.
     #[doc(alias = "abandoned")]
     LetGo,
     /// The member was told to stop at once, or its own loop died.
@@ -332,8 +336,8 @@ pub enum Event {
         /// The last rejection, if any.
         refusal: Option<JoinRefusal>,
     },
-    /// A seed's wall clock differs from this host's. Fencing tokens may decrease if the difference
-    /// grows.
+    /// A seed's wall clock differs from this host's. A new cluster takes its first token from a
+    /// seed's clock, so with a large difference, tokens could decrease after a full restart.
     ClockDiffers {
         /// The seed's name.
         seed: SeedName,
@@ -371,15 +375,16 @@ pub enum Event {
     },
     /// The reader was too slow: this many events are missing before the next one.
     Lagged(u64),
-    /// An owner was removed without proof of its death, so its roles wait for 1.25 member timeouts.
+    /// An owner was removed, but nothing proves that its process has died. It may still be working,
+    /// so its roles wait for 1.25 member timeouts before they move.
     #[non_exhaustive]
     TakeoverWaits {
         /// The former owner.
         member: Subject,
-        /// The member before the former owner in the ring. Only the watcher knows how its
-        /// connection ended.
+        /// The member that kept an idle connection to the former owner, to notice a crash. Only it
+        /// knows how that connection ended, which is what can prove a death.
         watcher: Subject,
-        /// The condition that failed, as far as this member knows.
+        /// Why there is no proof, as far as this member knows.
         why: NoProof,
     },
     /// This host has another address. The member gives up its view, if it has one, and joins under

@@ -5,6 +5,10 @@
 //! it contacts the suspect, and asks two *verifiers* to do the same. An *incarnation* is one run of
 //! a member, with its own id.
 //!
+//! Removing a member for silence also needs *removal votes* ("fences") from a majority of the
+//! voters. Each promises to stop renewing the suspect's lease. A crash shows sooner: it ends the
+//! *watch connection*, an idle connection that the suspect's neighbour keeps open to it.
+//!
 //! All times are durations, because the clocks of different members can't be compared.
 
 use std::fmt;
@@ -33,7 +37,8 @@ pub enum Reason {
     Requested,
     /// The suspect was silent while another member was being checked.
     SilentBesideAnother,
-    /// The suspect is silent, and precedes the checker in the coordinator succession.
+    /// The suspect is silent, and is the coordinator (the leader) or ahead of the checker in the
+    /// line to succeed it. That line is called the "office".
     #[doc(alias = "succession")]
     InOffice,
     /// A fresh connection to its address was refused, and the reporter has no proof of death.
@@ -215,7 +220,8 @@ impl Evidence {
         }
         let probe = match self.probe {
             None => "pending".into(),
-            // Its own text is a value of the HTTP API, and has to stay.
+            // `Display` says "sick", which is unclear here. The HTTP API exposes that text, so
+            // it can't change.
             Some(ProbeOutcome::Sick) => "reported a hang".into(),
             Some(outcome) => outcome.to_string(),
         };

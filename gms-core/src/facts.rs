@@ -1,5 +1,8 @@
 //! The context that all of a member's state machines read: the time, the member's own state, the
 //! view (the agreed member list), and when each peer was last heard. The node keeps it up to date.
+//!
+//! Only some members vote. Each vote is a *seat*, and the voter that has it is its *holder*. The
+//! *coordinator* is the voter that leads. The others stand in line to succeed it, oldest first.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -74,6 +77,7 @@ impl Facts {
     /// Sets the time that is left of the startup grace period.
     //= docs/protocol.md#st-7
     pub(crate) fn set_startup_grace(&mut self, rest: Duration) {
+        // `planted!` lets a test inject a bug here.
         planted!(JoinersDontRest => if self.view.number() > 1 { return; });
         self.startup_grace_ends = self.now + rest;
     }
@@ -108,8 +112,8 @@ impl Facts {
         self.is_me(&self.view.coordinator().id)
     }
 
-    /// Whether this is a non-voter in a large view. Hundreds of others then act as it does, all at
-    /// once.
+    /// Whether this member is a non-voter in a view of more than 128 members. Such a member must
+    /// send sparingly, because hundreds of others may react to the same event at once.
     //= docs/protocol.md#lv-8
     pub(crate) fn is_non_voter_in_large_view(&self) -> bool {
         reach::is_large(&self.view) && !self.view.is_holder(&self.me.id)

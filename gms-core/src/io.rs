@@ -7,6 +7,10 @@
 //! - A *probe* checks a member over a new connection.
 //! - A *watch* is an idle connection whose end signals a crash.
 //! - The *seeds* are the voting members, and a *role* is a job or lock with one owner at a time.
+//! - The members that ask for a role are its *candidates*. *Shards* are a group of numbered roles.
+//! - The *view* is the agreed member list. A process has a new id (*incarnation*) after each join.
+//! - A *memo* is a snapshot of timing, fencing token and job schedules, for use after a restart.
+//! - `Token` is a fencing token. `FrameToken` and `CommandToken` only match results to requests.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -127,8 +131,9 @@ pub enum Input {
 pub enum Update {
     /// The wall clock, in microseconds since 1970. A new cluster's fencing tokens start there.
     WallClock(u64),
-    /// A new value for [`Config::take_turns`](crate::config::Config::take_turns). It can change at
-    /// any time, as when a firewall starts to block watches.
+    /// Whether members should send their heartbeats at different times, which finds crashes sooner
+    /// when watches don't work. It replaces
+    /// [`Config::take_turns`](crate::config::Config::take_turns), and can change at any time.
     StaggerHeartbeats(bool),
     /// The result of [`Output::StoreSeeds`]: the list that is synced to disk, or why it is not.
     SeedsStored(Result<SeedList, String>),
@@ -220,8 +225,8 @@ pub enum Output {
         watch: WatchId,
         /// The destination.
         address: SocketAddr,
-        /// The incarnation that a handshake must reach. Without one, the connection's end proves
-        /// nothing.
+        /// The member id that the peer must confirm in a handshake. With `None`, any process may be
+        /// at the other end, so the connection's end can't prove that the member has died.
         handshake: Option<MemberId>,
     },
     /// Close a watch connection, and don't report its end.
@@ -353,8 +358,8 @@ pub enum Command {
     ChangeSeeds {
         /// The seed to add or remove.
         change: SeedChange,
-        /// Seeds that are down, and the one removed last. The operator vouches that they will start
-        /// with the cluster's list.
+        /// Seeds whose settings the cluster can't check: those that are down, and the one removed
+        /// last. The operator vouches that they will start with the cluster's seed list.
         confirmed: Vec<SeedName>,
     },
     /// Continue without a majority of the seeds, which is permanently lost.
@@ -367,7 +372,7 @@ pub enum Command {
     SetSick(bool),
     /// Give this member other tags.
     SetTags(Vec<(String, String)>),
-    /// Speak at most this wire version, or the newest again.
+    /// Use at most this version of the wire protocol. `None` lifts the limit.
     LimitWire(Option<WireVersion>),
     /// Start or stop draining. A draining member hands over its roles and takes no new ones.
     Drain(bool),
@@ -496,7 +501,8 @@ pub enum ForgetError {
     /// This member can't make the request in its current state.
     #[error(transparent)]
     Command(#[from] CommandError),
-    /// The job still has a standby, never had one, or has no host at all.
+    /// There is no lost standby (a second host for the job) to forget. The job still has one, never
+    /// had one, or has no host at all.
     #[error("{0:?} is not down to its last host: gms status names the jobs that are")]
     NoLostStandby(String),
 }
@@ -527,7 +533,7 @@ pub enum OrderError {
     /// This member can't make the request in its current state.
     #[error(transparent)]
     Command(#[from] CommandError),
-    /// The cluster can't stop a run, because of the member with this name.
+    /// Stopping a run needs wire version 4, which the member with this name does not speak.
     #[error("this needs wire version 4, but {0} speaks only an older one: upgrade it, or lift its limit")]
     NoStops(String),
 }

@@ -10,6 +10,10 @@
 //! *echo* is an ack, a *fence* is a removal vote, and the *rest* is a cluster's startup grace
 //! period. A *turn* is one term of owning a role, a *slot* is a scheduled run, and a *memo* is a
 //! snapshot.
+//!
+//! A *role* is a job or lock with one owner at a time, chosen from its *candidates*. A *client* is
+//! another program that holds a role through a member, under a lease from that member. The *seeds*
+//! are the voters, a *view* is the agreed member list, and a *token* is a fencing token.
 
 /// `planted!(Fault => statement)` runs the statement if a test has planted the fault.
 ///
@@ -50,7 +54,7 @@ faults! {
     IsolatedAccuses,
     /// fd-20: a verifier's report that the suspect is alive is ignored.
     AliveIsIgnored,
-    /// fd-21: one refused connection is proof.
+    /// fd-21: one refused connection counts as proof that a process is gone.
     OneRefusalIsProof,
     /// fd-21: a reset connection counts as refused.
     ResetIsRefusal,
@@ -114,11 +118,11 @@ faults! {
     UnfinishedUnsaid,
     /// fd-26: a stopped clock goes unnoticed.
     StoppedClockUnnoticed,
-    /// st-1: processes keep the list that they were started with.
+    /// st-1: processes keep the seed list that they were started with, and ignore newer ones.
     ListsWithoutStamps,
     /// st-4: a new voter grants removal votes at once.
     NewcomersFence,
-    /// st-5: being heard counts as answering.
+    /// st-5: a seed's response counts as fresh from its arrival, not from when it was requested.
     HeardIsAnswered,
     /// st-6: a member never gives its view up.
     NeverLetsGo,
@@ -151,9 +155,9 @@ faults! {
     /// wr-7: no fault, but the build that comes after this one. It speaks one more wire version and
     /// places roles differently.
     NextBuild,
-    /// cl-1: a client gets T, however little is left of the member's lease.
+    /// cl-1: a client gets a lease of T, however little is left of the member's own lease.
     TimeOutlastsLease,
-    /// cl-1: a client counts its time from the answer.
+    /// cl-1: a client counts its lease from the response's arrival, not from sending the request.
     TimeCountsFromAnswer,
     /// cl-3: a member gives an ended turn up without waiting for its client.
     ClientsStopAtOnce,
@@ -195,7 +199,7 @@ faults! {
     OrdersDontWaitForDisks,
     /// sc-5: a changed schedule starts like a new one, after the runs that are due.
     ChangesDropDueSlots,
-    /// sc-15: the end of a pause leaves out a run that was due before it, uncounted.
+    /// sc-15: resuming a paused job drops a run that was due before the pause, without counting it.
     PausesDropDueSlots,
     /// sc-8: a gap in a job's history lasts until the wait for missing seeds is over.
     GapsLastUntilRestore,

@@ -35,7 +35,8 @@ pub enum NoProof {
     /// The connection ended in another way than by FIN without a goodbye.
     #[error("the watch connection was reset or given up, which also happens to living members")]
     Reset,
-    /// The watched member could not pass the connection to the processes that do its work.
+    /// The watched member could not share the connection with the processes that run its jobs. So
+    /// the connection may close while a job is still running.
     #[error("it could not keep the watch connection open for as long as its work can run")]
     NotShared,
     /// The cluster's wire version has no handshake.
@@ -44,10 +45,10 @@ pub enum NoProof {
     /// The cluster is set to distrust connections.
     #[error("crash detection is strict")]
     Strict,
-    /// The coordinator had no proof from the watcher when it removed the member.
+    /// The leader removed the member before it had received proof from the watcher.
     #[error("its watcher reported no proof before the removal")]
     Unreported,
-    /// The work runs in a client of the member.
+    /// The member held the role for another program (a client), which may still be running.
     #[error("it held the role for a client, which may have outlived it")]
     Client,
 }

@@ -17,10 +17,11 @@ use crate::wire::Feature;
 
 /// Distant members exchange heartbeats once in this many rounds.
 ///
-/// With longer gaps, a member without UDP would fall back on streams too late. It would be silent
-/// for two member timeouts, which the status reports as a problem.
+/// A member whose UDP is blocked learns that from missing heartbeats, and then uses streams. With
+/// longer gaps it would switch only after two member timeouts, which `gms status` calls a problem.
 pub(crate) const DISTANT_ROUNDS: u32 = 3;
-/// Largest view without distant members. Each member sends about as much as in a view of 100.
+/// Largest view without distant members. At this size, a member sends about as many heartbeats as
+/// it does in a view of 100, where most peers are distant.
 const CLOSE_VIEW_MAX: usize = 32;
 /// Longest heartbeat interval that allows distant members. Slower heartbeats cost little, and
 /// longer gaps would let QUIC and firewalls forget the connection.
@@ -57,8 +58,8 @@ pub(crate) fn are_distant(view: &View, a: usize, b: usize) -> bool {
     let steps = a.abs_diff(b).min(view.len() - a.abs_diff(b));
     has_distant_members(view)
         && steps > usize::from(AUTO_PREDECESSORS)
-        // This also excludes members that are about to get a vote (seat): leases will need their
-        // acks.
+        // A member names a seat (a vote) if it is a voter or is about to become one. Either way,
+        // leases need its acks, so it is never distant.
         && [a, b].iter().all(|index| view.at(*index).member.seat.is_none())
 }
 
@@ -80,8 +81,10 @@ pub fn senders(view: &View, me: usize) -> Option<Vec<usize>> {
     near(view, me, ring::after(view.len(), me))
 }
 
+/// Returns the indices of the voters and the nearest `neighbours`, or `None` for all members.
 fn near(view: &View, me: usize, neighbours: impl Iterator<Item = usize>) -> Option<Vec<usize>> {
     let reach = predecessors(view)?;
+    // `office` lists the voters, and `place` gives a member's index.
     let mut indices: Vec<usize> = view.office().filter_map(|m| view.place(&m.id)).collect();
     if indices.contains(&me) {
         return None;

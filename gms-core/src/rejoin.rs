@@ -5,7 +5,7 @@
 //! at first, and waits longer each time that it is soon excluded again. A seed (a voter) waits only
 //! briefly, because the majority may need it.
 //!
-//! The driver asks for the delay before it creates the next [`Node`](crate::protocol::Node).
+//! The event loop asks for the delay before it creates the next [`Node`](crate::protocol::Node).
 //! T is the member timeout.
 
 use std::time::Duration;
@@ -84,7 +84,7 @@ impl RejoinBackoff {
         rng: &mut Rng,
     ) -> Option<Duration> {
         let most = timing.member_timeout * LONG_WAIT_MAX;
-        // The majority may need it meanwhile.
+        // Cap a seed's wait, because the cluster may need its vote for a majority.
         let longest = if is_seed { timing.member_timeout * SEEDS_WAIT_MAX } else { most };
         self.wait(now, reason, rejoin, timing, rng).map(|wait| wait.min(longest))
     }
@@ -105,7 +105,8 @@ impl RejoinBackoff {
         }
         match reason {
             StopReason::Excluded if rejoin => Some(self.excluded(now, timing, rng)),
-            // It abandoned the view itself, and the others may need it to bootstrap a cluster.
+            // The process abandoned a defunct view by itself, which is no flap. It returns at once,
+            // because the others may need it to bootstrap a new cluster.
             StopReason::LetGo if rejoin || !self.is_in => {
                 self.is_out |= std::mem::take(&mut self.is_in);
                 self.back_since = None;

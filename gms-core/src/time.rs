@@ -72,7 +72,7 @@ fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// The wall clock, extrapolated from the driver's last reading.
+/// The wall clock, extrapolated from the last reading that the event loop (the driver) passed in.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct WallClock {
     /// Microseconds since 1970 at `at`.

@@ -1,6 +1,8 @@
 //! The reasons for a node's timers, and a helper that picks the earliest deadline.
 //!
 //! Every deadline has a reason, so that a log can say why the node woke up.
+//!
+//! A *view* is the agreed member list. The *seeds* vote on it, and the *coordinator* leads them.
 
 use crate::time::Timestamp;
 
@@ -25,11 +27,11 @@ pub enum WakeReason {
     Sweep,
     /// To renew the lease, or notice that contact with a majority has lapsed.
     Isolation,
-    /// To ask the seeds, because contact to a majority is lost, or for their clocks.
+    /// To poll the seeds, either to find a lost majority or to read their wall clocks.
     Seeds,
     /// To close the window in which changes are collected, or to repeat a proposal's requests.
     Proposal,
-    /// To grant a removal vote whose waiting time is over.
+    /// To vote for a suspect's removal, once it has been silent for long enough.
     #[doc(alias = "removal vote")]
     Fence,
     /// To ask for a view that is missing.

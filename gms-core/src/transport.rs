@@ -7,6 +7,10 @@
 //! - A *probe* opens a new connection for one check request and its response.
 //! - A *watch* is an idle connection whose end signals that the peer has crashed. It is optional.
 //!
+//! A watch can even *prove* a death. A live peer says goodbye or resets the connection, so a plain
+//! close must come from its kernel. This needs a handshake that shows a direct connection to the
+//! right *incarnation* (member id). With proof, the peer's *roles* (jobs and locks) move at once.
+//!
 //! A transport never interprets the bytes, and makes no protocol decision. It stamps messages with
 //! [`clock::now`](crate::clock::now) when it reads them.
 

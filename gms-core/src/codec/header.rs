@@ -75,6 +75,7 @@ pub(super) fn write(out: &mut Vec<u8>, head: &Head, family: Family) {
         write_number(out, echo.number);
         write_number(out, u64::from(echo.age_us));
     }
+    // `planted!` lets a test inject a bug here, or in this case the behaviour of a future release.
     planted!(NextBuild => out.extend((head.wire > WireVersion(4)).then_some(NEXT_FIELD)));
 }
 

@@ -81,8 +81,11 @@ pub(super) fn read(mut reader: Reader<'_>) -> Result<NoteBody, DecodeError> {
     })
 }
 
-/// Encodes turns (terms of ownership of a role) whose work has stopped. Each is a fencing token, a
-/// secret and a NUL-terminated role name.
+/// Encodes the turns in which a client program has stopped working. A turn is one term of owning a
+/// role, such as a job or lock.
+///
+/// Each is written as its fencing token, a secret that proves that the client held the turn, and
+/// the NUL-terminated role name.
 fn stopped_bytes(turns: &[StoppedTurn]) -> Vec<u8> {
     let bytes =
         |it: &StoppedTurn| [&it.token.0.to_be_bytes()[..], &it.secret.0, it.role.as_bytes(), &[0]].concat();

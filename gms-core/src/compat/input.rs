@@ -3,7 +3,8 @@
 //! A *frame* is a message on a reliable stream. A *probe* checks a member over a new connection. A
 //! *watch* is an idle connection whose end signals a crash.
 //!
-//! This enum is exhaustive, so it can't grow. The node converts it to a larger internal one.
+//! Your event loop (the *driver*) passes these to the node. A new variant would break programs that
+//! match on `Input`, so the node converts it to an internal enum that can grow.
 
 use std::net::SocketAddr;
 

@@ -3,6 +3,10 @@
 //! The public [`Input`] and [`Output`] enums are exhaustive, so they can't gain variants. These
 //! methods convert them to and from the larger enums in [`io`]. An output without a public variant
 //! is mapped to a similar one, or dropped if the protocol can work without it.
+//!
+//! A *frame* is a message for a reliable stream. If streams are blocked, it takes a *detour* in a
+//! datagram. A *watch* is an idle connection to a peer. Its end can prove that the peer has died,
+//! so that the peer's *roles* (jobs and locks) can move to other members at once.
 
 use std::net::SocketAddr;
 
@@ -58,10 +62,14 @@ impl Node {
     /// Converts an internal output, or returns `None` if [`Output`] can't express it.
     fn released(&mut self, output: io::Output) -> Option<Output> {
         Some(match output {
+            // The public enum can't carry notes, the auxiliary messages of newer releases. `Stuck`
+            // tells a voter that our update for a role is not getting committed. Send the older
+            // datagram instead, which says that this member can't work on its roles.
             io::Output::SendNote { note, .. } if matches!(note.body, NoteBody::Stuck(_)) => {
                 self.report_own_absence(note.head.recipient);
                 return None;
             }
+            // The protocol works without these. `Told` delivers a note to the application.
             io::Output::SendNote { .. }
             | io::Output::SendNoteInDatagram { .. }
             | io::Output::SendDatagramOnStream { .. }
@@ -84,6 +92,7 @@ impl Node {
             io::Output::Event(event) => Output::Event(event),
             io::Output::CommandDone { token, result } => Output::CommandDone { token, result },
             io::Output::Ended(reason) => Output::Event(Event::Stopped { reason }),
+            // These come from the `Engine`, which wraps a node to add storage and clients.
             io::Output::StoreSeeds(_)
             | io::Output::StoreMemo(_)
             | io::Output::Claim(..)

@@ -1,4 +1,5 @@
-//! The outputs of a [`Node`](crate::protocol::Node): actions that its driver performs in order.
+//! The outputs of a [`Node`](crate::protocol::Node): actions that your event loop (the *driver*)
+//! performs in order.
 //!
 //! A *frame* is a message on a reliable stream. A *probe* checks a member over a new connection. A
 //! *watch* is an idle connection whose end signals a crash.

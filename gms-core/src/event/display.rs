@@ -1,4 +1,7 @@
 //! Formats an [`Event`] as one line for a log. Long member lists are shortened to a count.
+//!
+//! In these lines, a *view* is the agreed member list, and the *seeds* are the voting members. A
+//! *role* is a job or lock with one owner at a time, and a *token* is a fencing token.
 
 use std::fmt::{self, Write as _};
 

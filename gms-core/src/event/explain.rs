@@ -1,6 +1,8 @@
 //! Messages that explain why a member has not joined or has stopped, and what the operator can do.
 //!
 //! A joiner polls the seeds (the voting members), and the advice follows from their responses.
+//! A *seat* is one entry of the seed list, with its vote. The *coordinator* is the leader, which
+//! admits joiners. A *misfit* is a peer whose configuration is incompatible with ours.
 
 use std::fmt;
 use std::time::Duration;

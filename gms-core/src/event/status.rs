@@ -120,8 +120,8 @@ pub struct Status {
 }
 
 impl Status {
-    /// Whether the cluster may have gone on without this member. Its view then says who owned a
-    /// role, not who owns it.
+    /// Whether the view may be out of date, because the cluster may have changed it without this
+    /// member. The jobs and locks that it lists may then have other owners by now.
     pub fn is_stale(&self) -> bool {
         self.lease.is_none() && self.state != State::Resting
     }

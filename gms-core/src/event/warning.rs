@@ -2,6 +2,8 @@
 //! advice.
 //!
 //! The *seeds* are the voting members. A *role* is a job or lock with one owner at a time.
+//! A *schedule* records when a cron job is due and which runs are done. If schedules are *durable*,
+//! a run starts only after a majority of the seeds has synced that record to disk.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -34,7 +36,8 @@ pub enum Warning {
         role: String,
         /// The owner's name.
         owner: String,
-        /// The member that the role moves to; `None` if the owner only drains.
+        /// The member that the role moves to, or `None` if the owner is giving up all its roles
+        /// (draining) without a named successor.
         to: Option<String>,
         /// How long this member has known of the request.
         waited: Duration,

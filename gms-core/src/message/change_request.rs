@@ -31,7 +31,8 @@ pub enum ChangeRequest {
     },
     /// An operator wants a role (a job, lock or shard) handed over to another member.
     MoveRole(Move),
-    /// The sender needs a new view, even an empty one, to clear the votes of an abandoned decision.
+    /// A view change was started but never finished. Its votes bind the voters until the next view,
+    /// so the sender asks for one, even if nothing changes in it.
     Unfinished {
         /// The member's view.
         base: ViewId,

@@ -138,8 +138,10 @@ pub enum DatagramBody {
         /// The member to check.
         suspect: MemberId,
     },
-    /// The result of that test. With check id 0, it instead reports to the voters that a role's
-    /// owner can't work. It has no response.
+    /// The result of a `VerifyRequest`. It has no response.
+    ///
+    /// No check has id 0, so that id marks a different message: a report to the voters that
+    /// `suspect` can't work on the jobs and locks that it owns.
     VerifyReply {
         /// The final check.
         check: CheckId,

@@ -6,6 +6,8 @@
 //! A silent suspect first fails the coordinator's final check. Its removal then needs removal votes
 //! from a majority of the voters. On the wire such a vote is a "fence": the voter has not heard the
 //! suspect for the removal timeout, and stops renewing its lease. It is not a fencing token.
+//!
+//! The *seeds* are the configured voters, and the *coordinator* is their leader.
 
 use std::time::Duration;
 
@@ -162,7 +164,8 @@ pub enum FrameBody {
         /// Why the ballot was rejected.
         why: Refusal,
     },
-    /// Acknowledges an `Install`, so that its sender can release leaving members.
+    /// Acknowledges an `Install`. The coordinator waits for these before it tells a leaving member
+    /// that it may stop.
     Installed {
         /// The view installed.
         view: ViewId,

@@ -23,7 +23,8 @@ pub struct Note {
 pub enum NoteBody {
     /// One voter's request for another's snapshot. The response is `Memo`.
     AskMemo,
-    /// A voter's encoded snapshot of an earlier cluster.
+    /// What a voter remembers of the cluster before a restart: an encoded snapshot of its timing,
+    /// fencing token and job schedules.
     Memo(Vec<u8>),
     /// A request from the sender's application. The response is `Answer`.
     Ask {
@@ -70,9 +71,11 @@ pub enum NoteBody {
     },
     /// The recipient's datagrams reach the sender only when they are tunnelled through a stream.
     NoDatagrams,
-    /// An owner's report to the voters that its update for this role is not getting into a view.
+    /// The sender owns this role, and has asked for an update to it that the cluster has failed to
+    /// commit. The sender reports that to the voters.
     Stuck(String),
-    /// A report to voters and owners that clients have stopped work in these terms of ownership.
+    /// Programs that held roles through a member have stopped working in these turns (terms of
+    /// ownership). It goes to voters and owners, so that the roles can move without a timeout.
     Stopped(Vec<StoppedTurn>),
     /// A note of a later build. It is ignored.
     Unknown {

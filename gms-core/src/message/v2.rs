@@ -31,8 +31,10 @@ impl DatagramBody {
 }
 
 impl FrameBody {
-    /// Builds a request that `member` take a seat, and so become a voter. An older build ignores
-    /// it, because a member may update only its own record.
+    /// Builds a request that `member` take a seat: an entry in the list of voters (seeds).
+    ///
+    /// It is encoded as an update of the recipient's record. An older build ignores that, because a
+    /// sender may update only its own record.
     pub(crate) fn seat_offer(member: &Member, seat: &SeedName) -> Self {
         let offer =
             Member { seat: Some(seat.clone()), ..Member::new(member.id, &member.name, member.endpoint) };

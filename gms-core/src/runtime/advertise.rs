@@ -105,7 +105,8 @@ fn sources(
     route: &dyn Fn(SocketAddr) -> Option<IpAddr>,
 ) -> Vec<IpAddr> {
     let away = targets.iter().filter(|target| !target.ip().is_loopback() && speaks(unspecified, target.ip()));
-    // The system offers these while an IPv6 interface has its route, but no confirmed address yet.
+    // While an IPv6 interface has a route but no confirmed address, the kernel picks a loopback or
+    // link-local source. Skip those, because other hosts may not reach them.
     let is_stopgap =
         |ip: &IpAddr| ip.is_loopback() || matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
     away.copied().filter_map(route).filter(|ip| !is_stopgap(ip)).collect()

@@ -1,6 +1,7 @@
 //! [`Builder`] collects and validates a member's settings, opens its files, and starts its thread.
 //!
 //! The *seeds* are both the addresses through which members join and the cluster's voting members.
+//! The thread runs the *driver*, the member's event loop.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -45,6 +46,7 @@ pub struct Builder {
     seeds: Vec<String>,
     seat: Option<String>,
     member_timeout: Option<Duration>,
+    /// The member timeout from the deprecated `profile` method. Any other setting overrides it.
     pub(super) preset: Option<Duration>,
     state_dir: Option<PathBuf>,
     token_file: Option<PathBuf>,
@@ -336,11 +338,13 @@ impl Builder {
         let mut setup = self.complete_setup()?;
         let state_dir = self.in_state_dir(StateDir::open)?;
         setup.stored_seeds = state_dir.as_ref().and_then(|dir| dir.stored.clone());
+        // The memo is the snapshot of the last cluster's timing, fencing token and job schedules.
         setup.stored_memo = state_dir.as_ref().and_then(|dir| dir.snapshot.clone());
         let configured = setup.config.seeds.clone();
         let lookup = if self.prefers_ipv4 { resolve::ipv4_first_lookup() } else { resolve::system_lookup() };
         let bound = transport.endpoint();
         let seeds = setup.stored_seeds.as_ref().unwrap_or(&configured).names();
+        // On a wildcard address, the member advertises the interface that leads to the seeds.
         let follows_routes = self.advertise.is_none() && bound.addr.ip().is_unspecified();
         let found = if follows_routes { resolve::resolve_once(seeds, &lookup) } else { Vec::new() };
         setup.endpoint = advertise::choose(bound, self.advertise, &found);

@@ -4,6 +4,9 @@
 //! one, and a *turn* is one term of ownership. A client holds each turn under a lease that it must
 //! renew. A client that disappears may still be working, so its role moves only when that lease has
 //! expired.
+//!
+//! The member first *offers* a turn, and the client accepts by naming it in a renewal. Each turn
+//! has a public fencing *token*, and a *secret* that proves that the client held it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -45,8 +48,9 @@ impl Gms {
 
     /// Releases turns in which a client has stopped working, even if another member granted them.
     ///
-    /// Their roles then need not wait for a member that has died. A release with a wrong secret
-    /// does nothing. Returns `false` if too many releases are queued; the client should then retry.
+    /// If the granting member has died, this lets the roles move without waiting for a timeout. A
+    /// release with a wrong secret does nothing. Returns `false` if too many releases are queued;
+    /// the client should then retry.
     ///
     /// # Errors
     ///
@@ -115,8 +119,8 @@ impl ClientClaim {
         self.call(0, ClaimCall::Report(report)).await
     }
 
-    /// Publishes a text with the turns in which the client works, in place of its address. It
-    /// renews nothing.
+    /// Replaces the address that other members see for the client's turns with `text`. It renews
+    /// neither the claim nor any lease.
     ///
     /// # Errors
     ///
@@ -164,8 +168,8 @@ impl ClientClaim {
     /// Reports that the client has stopped working in these turns. Other clients' turns are
     /// ignored.
     ///
-    /// A claim for one turn ends, and any other waits for its next. This returns when the cluster
-    /// knows, or after a quarter of the member timeout.
+    /// A claim for a single turn, such as a lock, then ends. Other claims wait for their next turn.
+    /// This returns when the cluster has seen the release, or after a quarter of a member timeout.
     pub async fn release(&self, turns: Vec<(String, Token)>) {
         let size = turns.len() + self.size().unwrap_or(0);
         let released = self.stop(size, ClaimRelease::Turns(turns)).await;
@@ -182,8 +186,8 @@ impl ClientClaim {
 
     /// Ends the claim of a client that is provably dead. A closed connection alone is no proof.
     ///
-    /// Unlike after [`close`](Self::close), the cluster remembers a role that has no other
-    /// candidate.
+    /// If no other process asks for the role, the cluster still remembers it, as a job that has
+    /// crashed. After [`close`](Self::close), it does not.
     pub async fn close_dead(&self) {
         self.stop(0, ClaimRelease::Dead).await;
     }
@@ -201,6 +205,7 @@ impl ClientClaim {
         }
     }
 
+    /// Returns the number of the claim's turns. Calls with more turns take more room in the queue.
     fn size(&self) -> Result<usize, ClaimError> {
         self.update.borrow().as_ref().map(|state| state.turns.len()).map_err(Clone::clone)
     }

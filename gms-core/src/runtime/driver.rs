@@ -9,8 +9,10 @@
 //! lost lease before peers act on it. The engine always gets the current time, never the planned
 //! deadline.
 //!
-//! An *incarnation* is one member id; a removed member rejoins under a new one. A *claim* is a
-//! registration for a role or lock, and a *turn* is one term of owning it.
+//! The engine wraps a *node*, the protocol state of one *incarnation* (one member id). A removed
+//! member rejoins as a new incarnation. The *view* is the agreed member list. A *role* is a job or
+//! lock with one owner at a time, a *claim* is a registration for one, and a *turn* is one term of
+//! owning it. Members exchange datagrams, *frames* (stream messages) and auxiliary *notes*.
 
 mod addresses;
 mod loop_timer;
@@ -79,7 +81,8 @@ pub(super) struct Driver {
     /// The application's new turns. Each is held back until its `RoleAcquired` event, to keep them
     /// in order.
     granted: BTreeMap<(String, Token), (GrantSender, Grant)>,
-    /// The length of `Names::others`, cached so that most iterations need not take its lock.
+    /// How many names locks and other programs' roles use at this member. It caches the length of
+    /// `Names::others`, so that most iterations need not take that mutex.
     other_names: usize,
     /// The view in the last `ViewInstalled` event.
     installed: Option<Arc<View>>,
@@ -102,6 +105,7 @@ pub(super) struct Driver {
     token_file: Option<TokenFile>,
     /// The callers that wait for the result of a check.
     awaiting: BTreeMap<CommandToken, Reply<Result<Verdict, CommandError>>>,
+    /// The callers that wait for the result of a job command, such as a pause.
     orders: BTreeMap<OrderId, Reply<Result<Progress, OrderError>>>,
     commands: u64,
     last_now: Timestamp,
@@ -111,6 +115,7 @@ pub(super) struct Driver {
     /// Whether the node's addresses for the seeds (the voting members) may be out of date.
     seeds_changed: bool,
     /// Whether one of the application's turns may have ended since the kill timer was last updated.
+    /// That timer kills the process if the application holds on to a turn that has ended.
     turns_changed: bool,
     /// Set when the member has stopped permanently.
     ended: Option<StopReason>,
@@ -211,10 +216,12 @@ impl Driver {
             tokio::task::yield_now().await;
         }
         self.read().await?;
+        // This counts iterations of the loop, not turns of a role.
         self.shared.counters.turns.add_one();
         let now = self.now();
         self.note_delay(now.since(planned));
-        // Set the wall clock first: any input may bootstrap a cluster, whose tokens start there.
+        // Set the wall clock first. Any input may bootstrap a cluster, which derives its first
+        // fencing token from that clock.
         self.engine.handle(now, Input::Update(Update::WallClock(clock::unix_us())));
         self.engine
             .handle(now, Input::Update(Update::StaggerHeartbeats(!self.transport.watch_shows_crashes())));
@@ -331,6 +338,7 @@ impl Driver {
                 if matches!(datagram.body, DatagramBody::Heartbeat { .. }) {
                     counters.measures.record_heartbeat(from, received_at);
                 }
+                // A member with a seat is a voter. It may raise its priority if many join at once.
                 if self.engine.node().me().seat.is_some() {
                     self.priority.handle_datagram(now, from, &datagram.body, &*self.transport);
                 }
@@ -531,6 +539,7 @@ impl Driver {
                 counters.frames_sent.add_one(datagram.body.name());
                 self.effects.send_datagram_on_stream(to, &datagram, deadline);
             }
+            // A request or response from another member's application.
             Output::Told { from, body } => self.questions.handle_note(from, body),
             other => self.perform_non_message(now, other),
         }
@@ -566,6 +575,7 @@ impl Driver {
                     counters.dropped.add_one("too_many_checks");
                 }
             }
+            // Views in which only locks changed would flood the application's event buffer.
             Output::Event(event) if self.is_lock_traffic(&event) => {}
             Output::Event(event) => self.announce(now, event),
             Output::CommandDone { token, result } => self.respond_to_command(token, result),

@@ -27,8 +27,8 @@ use crate::transport::{Outgoing, ProbeReply, Transport, TransportError, Watch, W
 
 /// The limit on frames in flight: two proposals to each member of the largest cluster.
 const FRAMES_IN_FLIGHT_MAX: usize = 2048;
-/// Frames that each destination may have in flight despite that limit. With busy locks, two lost
-/// hosts reach the limit within a second.
+/// Frames that each destination may have in flight despite that limit. Each lock operation sends
+/// frames, so under load those to two dead hosts can use up the limit within a second.
 const FRAMES_RESERVED: usize = 8;
 /// The limit on bytes in flight: a whole view for each of a thousand members.
 const FRAME_BYTES_IN_FLIGHT_MAX: usize = 256 << 20;
@@ -36,7 +36,7 @@ const FRAME_BYTES_IN_FLIGHT_MAX: usize = 256 << 20;
 const RESPONSES_IN_FLIGHT_MAX: usize = 1024;
 /// How far a transport may overrun a deadline before the call is cancelled.
 const SLACK: Duration = Duration::from_millis(100);
-/// How long to keep a watch that can't prove a death because of [`NoProof::NotShared`].
+/// How long to keep a watch whose end can't prove that the peer's jobs have stopped (see `hold`).
 const UNSHARED_WATCH_MAX: Duration = Duration::from_secs(5);
 
 /// The result of I/O that the protocol requested.
@@ -182,6 +182,7 @@ impl Effects {
         failed: impl FnOnce(SendFailure) -> Option<Completion> + Send + 'static,
     ) -> Result<(), SendFailure> {
         let has_reserve = self.frames_to.get(&to).is_none_or(|frames| *frames < FRAMES_RESERVED);
+        // A destination that is within its reserve gets a higher total limit, but still a limit.
         let frames_max = FRAMES_IN_FLIGHT_MAX * if has_reserve { FRAMES_RESERVED } else { 1 };
         if self.frames >= frames_max || self.frame_bytes >= FRAME_BYTES_IN_FLIGHT_MAX {
             return Err(SendFailure::NotQueued);
@@ -338,8 +339,9 @@ async fn hold(watch: Watch<'_>) -> WatchReport {
     if watch.handshake() != Err(NoProof::NotShared) {
         return watch.ended().await;
     }
-    // The peer could not share this connection with its jobs' processes, so its end proves nothing.
-    // The cause may pass, so close it early and let the node open another.
+    // A peer normally shares the socket with its jobs' processes, so that it closes only when all
+    // have died. This peer could not, so the end of the connection proves nothing. The cause may
+    // be temporary, so close the connection early and let the protocol open another.
     let given_up = WatchReport::unproved(WatchEnd::Failed, NoProof::NotShared);
     timeout(UNSHARED_WATCH_MAX, watch.ended()).await.unwrap_or(given_up)
 }

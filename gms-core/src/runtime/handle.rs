@@ -3,6 +3,8 @@
 //!
 //! The *view* is the agreed member list, and the *seeds* are the voting members. A *role* is a job
 //! with one owner at a time, and a *turn* is one term of ownership.
+//! *Shards* are a group of numbered roles. A member may act only while it has a *lease*, which
+//! contact with a majority of the seeds renews.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -318,6 +320,7 @@ impl Gms {
     //= docs/protocol.md#wr-7
     pub async fn limit_wire_version(&self, newest: Option<WireVersion>) -> Result<(), CommandError> {
         let spoken = WireVersions::of_this_build();
+        // Ignore the view's upper bound: it may come from the very limit that this call replaces.
         let all =
             self.view().map_or(spoken, |view| WireVersions { newest: spoken.newest, ..view.wire_versions() });
         if newest.is_some_and(|newest| !all.contain(newest)) {

@@ -58,7 +58,8 @@ impl TimerState {
     /// Marks the running turns that `pick` selects as ended, which freezes their deadline.
     fn end(&mut self, pick: impl Fn(&IsOver) -> bool) {
         let Some(lease) = self.lease else { return };
-        // A lease may have run out long before the driver gets to say so.
+        // The event loop may report an expired lease late. Count the grace period from the expiry
+        // then, because the next owner does not wait for our loop.
         let deadline = lease.until.min(clock::now()) + lease.grace;
         let over = self.running.extract_if(.., |_, is_over| pick(is_over));
         self.ended.extend(over.map(|(guard, _)| (guard, deadline)));
@@ -152,7 +153,9 @@ impl KillTimer {
         let mut state = self.0.lock();
         state.renewed_until = lease.map(|new| new.until);
         match (state.lease, &mut lease) {
+            // The same lease: apply an earlier end at once, but leave a later one to `renew`.
             (Some(old), Some(new)) if old.id == new.id => new.until = new.until.min(old.until),
+            // The lease is gone or replaced, which ends every turn that ran under it.
             _ => state.end(|_| true),
         }
         state.lease = lease;

@@ -51,8 +51,9 @@ impl Lease {
     fn remaining_in(&self, published: &Published) -> Duration {
         let lease = if published.lease_id() == self.id { published.lease } else { None };
         let remaining = lease.map_or(Duration::ZERO, |lease| lease.until.since(clock::now()));
-        // A sole seed's lease is unlimited, but only until another member becomes a seed. If that
-        // can happen, promise at most one member timeout.
+        // A sole seed is a majority by itself, so its lease has no expiry. But if it stores its
+        // seed list and has peers, an operator can make them seeds at any time. The lease would
+        // then depend on their acks, so promise at most one member timeout.
         //= docs/protocol.md#st-15
         let may_grow = published.view.as_ref().filter(|view| view.len() > 1 && published.me.stores_seeds());
         may_grow.map_or(remaining, |view| remaining.min(view.timing().member_timeout))

@@ -80,13 +80,15 @@ impl Gms {
 
     async fn take_lock(&self, request: ClaimRequest) -> Result<Turn, ClaimError> {
         let (shared, requests) = self.parts();
+        // With this option, a kernel timer kills the process if it holds on to a lock it has lost.
         if request.options.kill_if_late {
             shared.kill_timer.start()?;
         }
         loop {
             let permit = requests.acquire_permits(0).await.ok_or(ClaimError::Stopped)?;
             let (claim, mut grants) = ClaimHandle::open_own(self.parts(), request.clone(), Some(permit));
-            // With `kill_if_late`, a turn that has already ended is released. Queue again then.
+            // With `kill_if_late`, `start` returns `None` if the lock was lost before this task
+            // woke up. The loop then asks for it again.
             if let Some(turn) = Turn::start(&claim, claim.next(&mut grants).await?) {
                 return Ok(turn);
             }

@@ -47,7 +47,7 @@ pub struct Question {
     send_note: NoteSender,
 }
 
-/// Sends a note to a member, through the driver.
+/// Sends a note to a member, through this member's event loop.
 pub(super) type NoteSender = std::sync::Arc<dyn Fn(MemberId, NoteBody) + Send + Sync>;
 
 impl Question {

@@ -65,6 +65,7 @@ pub(super) enum Request {
         confirmed: Vec<SeedName>,
         reply: Reply<Result<(), SeedsError>>,
     },
+    /// Takes one step towards a new list of seeds (voting members).
     StepSeeds {
         target: Target,
         reply: Reply<Result<SeedProgress, SeedsError>>,
@@ -78,16 +79,20 @@ pub(super) enum Request {
         to: MemberId,
         reply: Reply<Result<(), MoveError>>,
     },
+    /// Reports the result of a disk write.
     Update(Update),
-    /// The reply says how long to wait for the view.
+    /// Stops reporting that a job has lost its standby hosts. The reply says how long the caller
+    /// should wait for the cluster to commit that.
     ForgetStandbys {
         role: String,
         reply: Reply<Result<Duration, ForgetError>>,
     },
+    /// Deletes a job's stored state. The reply is a timeout, as for `ForgetStandbys`.
     ForgetRole {
         role: String,
         reply: Reply<Result<Duration, ForgetError>>,
     },
+    /// An operator's command for a scheduled job, such as a pause.
     Order {
         role: String,
         order: AnyOrder,
@@ -96,12 +101,15 @@ pub(super) enum Request {
     /// The permit stays with the request, so that a cancelled caller doesn't free it early. Callers
     /// that can't wait, such as destructors, send none.
     Client(ClientCall, Option<OwnedSemaphorePermit>),
+    /// Sends a request to a member's application.
     Ask {
         member: MemberId,
         question: Vec<u8>,
         answer: oneshot::Sender<Vec<u8>>,
     },
+    /// Sends the response to a member's `Ask`.
     SendNote(MemberId, NoteBody),
+    /// Registers the application's queue for incoming `Ask` requests.
     TakeQuestions(QuestionInbox),
     AddWatchdog(Arc<WatchdogState>),
     Wake,
@@ -115,7 +123,7 @@ pub(super) enum Request {
 /// Keys and values.
 pub(super) type Tags = Vec<(String, String)>;
 
-/// Turns, each by its role and token.
+/// Turns, each identified by its role's name and its fencing token.
 type TurnTokens = Vec<(String, Token)>;
 
 /// A request about a claim. Other programs can cause these as often as they like.
@@ -138,6 +146,7 @@ pub(super) struct ClaimHandle {
     pub(super) name: String,
     /// Whether the name is [reserved](Shared::reserve).
     is_own_role: bool,
+    /// Whether the kernel kills this process if it holds on to a turn that has ended.
     pub(super) kill_if_late: bool,
     pub(super) shared: Arc<Shared>,
     pub(super) requests: RequestQueue,

@@ -3,6 +3,10 @@
 //! A [`Role`] makes this member a candidate, and yields a [`Turn`] for each term of ownership.
 //! [`Shards`] does the same for a group of numbered roles. Their `run` methods also supervise the
 //! job, and always cancel it before they release its turn.
+//!
+//! The cluster picks each role's owner from its candidates, and records it in the *view*, the state
+//! on which the *seeds* (the voting members) agree. Each turn has a fencing *token*. Internally, a
+//! candidacy is a *claim* at the event loop, which delivers each turn as a *grant*.
 
 use std::error::Error;
 use std::future::poll_fn;
@@ -220,6 +224,8 @@ impl Gms {
         }
         let view =
             views.borrow().clone().filter(|view| !view.can_forget(&role)).ok_or(CommandError::NotNow)?;
+        // There is nothing left to forget. If the stored state (the "mark") still exists, that is
+        // because a candidate has appeared in the meantime.
         if view.role_mark(&role).is_some() { Err(ForgetError::Wanted(role)) } else { Ok(()) }
     }
 
@@ -395,7 +401,8 @@ impl Shards {
         let mut jobs = JoinSet::<Result<(), JobError>>::new();
         let result = loop {
             tokio::select! {
-                // A failed job's shard may come straight back, and must not start again.
+                // Look at finished jobs first. The cluster may give a failed job's shard straight
+                // back to this member, and the job must not start again.
                 biased;
                 Some(ended) = jobs.join_next() => match ended {
                     Ok(Err(error)) => break Err(error),
@@ -433,7 +440,7 @@ impl Drop for Shards {
 pub struct Reporter(Weak<ClaimHandle>);
 
 impl Reporter {
-    /// Replaces this candidate's report. Each change costs the cluster one view.
+    /// Replaces this candidate's health report. Each change needs a round of consensus.
     ///
     /// While the report says [`unfit`](Report::unfit), this member gets no turn, and is
     /// [asked to hand over](crate::Turn::handover_asked) one that it has.
@@ -491,8 +498,8 @@ impl<F: Future<Output = JobResult>> SupervisedJob<F> {
             turn.handover_asked().await;
             Ok(())
         });
-        // After a freeze, the job's timers may fire before the lease's, so each step checks the
-        // clock.
+        // When a frozen process resumes, the job may wake before the timer that ends its turn. So
+        // check the turn against the clock before each poll of the job.
         let while_valid =
             poll_fn(
                 |context| {

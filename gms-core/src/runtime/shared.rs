@@ -3,6 +3,9 @@
 //! The loop publishes the view (the agreed members and role owners) and the lease as one atomic
 //! snapshot. Handles read it without a lock, so they can't delay the loop. The loop may be stuck
 //! when the lease expires, so readers compare the expiry with the clock themselves.
+//!
+//! The *lease* is the member's time-limited right to work on its *roles*: jobs and locks with one
+//! owner at a time. *Shards* are a group of numbered roles.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -51,6 +54,7 @@ impl Published {
         self.lease.map(|lease| (self.me.id, lease.number))
     }
 
+    /// Returns the deadlines for the timer that kills a process if it works on past its lease.
     fn lease_window(&self) -> Option<LeaseWindow> {
         // The next owner waits one check timeout beyond the lease. The application gets half of
         // that to stop. The rest covers clock drift and the kill itself.
@@ -185,8 +189,9 @@ impl Shared {
     /// host.
     pub(super) fn cluster_time_ms(&self) -> Option<u64> {
         let published = self.published();
-        // The loop reads its two clocks one after the other, so what it publishes can be a little
-        // ahead.
+        // The published time is extrapolated, and can be slightly ahead of this host's clock. A job
+        // must not seem to start early, so `owners_time` takes the earlier of the two. It ignores
+        // the host's clock if that lags by more than a member timeout.
         let [cluster, own] =
             [published.cluster_time?.unix_us(clock::now()), clock::unix_us()].map(Duration::from_micros);
         Some(owners_time(cluster, own, published.view.as_ref()?.timing().member_timeout).as_millis() as u64)

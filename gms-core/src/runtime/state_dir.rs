@@ -5,7 +5,8 @@
 //! - A snapshot ([`Memo`]) of timing, fencing token and job schedules, for the next cluster to
 //!   inherit.
 //!
-//! A file lock keeps other members out. A separate thread writes, and retries after failures.
+//! A file lock keeps other members out. A separate thread writes, retries after failures, and
+//! reports each result to the member's event loop (the driver).
 //!
 //! The hard case is a directory that another release has used in the meantime. It may have run jobs
 //! without updating our snapshot, so the snapshot's schedules are then distrusted.
@@ -59,8 +60,8 @@ pub(super) struct StateDir {
     pub(super) stored: Option<SeedList>,
     pub(super) snapshot: Option<Memo>,
     snapshot_files: SnapshotFiles,
-    /// Whether another release may have used the directory last. Its traces stay until we have
-    /// written a snapshot.
+    /// Whether another release may have used the directory last. We keep its lock file and format
+    /// number until we have written a snapshot, so that a restart still distrusts the old one.
     is_foreign: bool,
     /// The locks on [`LOCK_FILE`] and [`OLD_LOCK_FILE`].
     locks: (Option<File>, Option<File>),
@@ -144,8 +145,8 @@ impl StateDir {
                     Write::Flush(done) => flushes.push(done),
                 }
             }
-            // Write the snapshot first, so that `gms seeds set` also waits for the schedules. A
-            // value whose write fails stays for the retry.
+            // `gms seeds set` waits until the seed list is stored. Write the snapshot first, so
+            // that this wait covers the schedules too. A failed write keeps its value for a retry.
             snapshot.take_if(|snapshot| self.write_snapshot(snapshot, driver));
             list.take_if(|list| {
                 let written = durable::replace(&self.file, &format::write(&self.cluster, list));

@@ -18,8 +18,8 @@ use crate::token::Token;
 /// How many views are stored without headroom. It is less than the 1000 tokens that a new cluster
 /// skips.
 const EXACT_VIEWS: u64 = 500;
-/// How far the stored token runs ahead. That is 0.1 s of clock, less than any cluster's startup
-/// grace period.
+/// How far the stored token runs ahead. Tokens count as microseconds, so this is 0.1 s. A new
+/// cluster waits longer than that before it acts, which lets the clock catch up with its tokens.
 const HEADROOM: u64 = 100_000;
 
 /// The file and the thread that writes it, so that the loop never waits for a disk.
@@ -57,8 +57,8 @@ impl TokenFile {
         self.newest
     }
 
-    /// Queues a write if `token` needs one. A crash may lose it, which the tokens that a new
-    /// cluster skips make up for.
+    /// Queues a write if `token` needs one. A crash may lose the write, and leave the file a little
+    /// behind. That is safe, because a new cluster starts at least 1000 above the stored token.
     //= docs/protocol.md#st-10
     pub(super) fn store(&mut self, token: Token) {
         self.exact_views = self.exact_views.saturating_sub(1);

@@ -29,7 +29,9 @@ use crate::token::Token;
 pub struct Turn {
     // Fields drop in this order, so the kill timer is off before the next owner may start.
     _guard: Option<Guard>,
+    /// Keeps this member registered for the role while the turn exists.
     claim: Arc<ClaimHandle>,
+    /// The turn's data and channel from the event loop. Dropping it releases the turn.
     grant: Grant,
     /// The newest revision that `progress` has returned.
     shown: AtomicU64,
@@ -90,11 +92,14 @@ impl Turn {
         if self.is_valid() { progress } else { None }
     }
 
-    /// Waits until the progress is newer than the version or revision `seen`, or the turn has
-    /// ended. This method is cancel safe.
+    /// Waits until the progress is newer than `seen`, or the turn has ended. This method is cancel
+    /// safe.
+    ///
+    /// Pass the `version` or the `revision` of the last progress that you read. The version grows
+    /// when the job's runs change, and the revision when any field does.
     pub async fn progress_changed(&self, seen: Token) {
-        // An operator's command can raise the revision without the version. Skip revisions already
-        // returned, or a caller that passes versions would spin.
+        // An operator's command can raise the revision above the version. A caller that passes
+        // versions would then never wait, so skip revisions that `progress` has already returned.
         let shown = seen.max(Token(self.shown.load(Ordering::Relaxed)));
         self.ended_or(|updates| updates.progress.is_some_and(|it| it.version > seen || it.revision > shown))
             .await;
@@ -139,9 +144,12 @@ impl Turn {
 
     /// Waits until the cluster asks this member to hand the role over, or the turn has ended.
     ///
-    /// A move, a drain, a preemption, an unfit report or a rebalancing of shards causes such a
-    /// request. The turn stays valid, so you can finish your work before you drop it. Keep waiting
-    /// for [`ended`](Self::ended) meanwhile. This method is cancel safe.
+    /// The cluster asks when an operator moves the role or drains this member, or when a member of
+    /// higher priority preempts it. It also asks when this member reports itself unfit, and to
+    /// rebalance shards.
+    ///
+    /// The turn stays valid, so you can finish your work before you drop it. Keep waiting for
+    /// [`ended`](Self::ended) meanwhile. This method is cancel safe.
     pub async fn handover_asked(&self) {
         self.ended_or(|updates| updates.handover_asked).await;
     }

@@ -3,6 +3,9 @@
 //!
 //! They cover joiners with a wrong list of seeds (voting members), ambiguous seed names, stuck role
 //! handovers, look-alike role names and expiring certificates.
+//!
+//! A *role* is a job or lock with one owner at a time. In a *handover*, the cluster has asked the
+//! owner to end its *turn* (its term of ownership). The *view* lists the members and the owners.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -126,12 +129,13 @@ impl Warnings {
     }
 }
 
-/// Whether a process with one list can join a cluster with the other. A single seed may go by any
-/// of its names.
+/// Whether a process with one seed list can join a cluster with the other. One list may have one
+/// extra entry. Two lists of a single seed always pass, because they may name the same host.
 fn fits(one: &SeedList, other: &SeedList) -> bool {
     one.is_near(other) || one.len() == 1 && other.len() == 1
 }
 
+/// Finds roles whose names differ only in spaces or invisible characters.
 pub(super) fn similar_roles(view: &View) -> impl Iterator<Item = Warning> {
     let mut seen = BTreeMap::new();
     let similar = view.each_role().filter(|role| role.member().is_some()).filter_map(move |role| {

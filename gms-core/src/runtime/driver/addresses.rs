@@ -26,8 +26,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Up to this cluster size, all members resolve a missing seed's name at each check. More would
 /// flood the name server.
 const SMALL_VIEW: usize = 32;
-/// In a larger cluster, only members whose address is this new resolve it. They are the most likely
-/// replacements.
+/// In a larger cluster, a member resolves a missing seed's name only for this long after it got its
+/// own address. Such a newcomer is the most likely to be that seed's replacement.
 const NEW_FOR: Duration = Duration::from_secs(600);
 
 /// The state that the driver keeps between two checks.
@@ -118,11 +118,11 @@ impl Driver {
         true
     }
 
-    /// Turns a rejected join into `LetGo`, which allows a retry, if the member's address was
-    /// outdated.
+    /// Lets the member retry a join that was rejected while its address was outdated. It does so by
+    /// changing the reason to `LetGo`, which means that the member gave up by its own choice.
     ///
-    /// Hosts that start before their network all advertise loopback, and may meet before the next
-    /// check.
+    /// For example, hosts that start before their network all advertise loopback. One may ask
+    /// another to join before the periodic check has corrected their addresses.
     pub(super) fn retry_if_moved(&mut self, now: Timestamp, reason: StopReason) -> StopReason {
         let is_refused = matches!(&reason, StopReason::JoinFailed(failure) if failure.refusal.is_some());
         // This iteration's check ran before the rejection was reported, and may have changed the
@@ -146,8 +146,8 @@ impl Driver {
         }
         let is_lost = self.follows_routes && advertise::is_lost(self.me.endpoint.addr);
         if is_lost && let Some(endpoint) = self.endpoint_by_routes() {
-            // A host that booted offline doesn't count as moved, even if it has already
-            // bootstrapped a cluster.
+            // A host that booted offline is only now getting its first real address. Clear
+            // `has_moved`, so that `waits_for_name` doesn't keep it out of the cluster.
             let has_booted = self.addresses.is_first && self.me.endpoint.addr.ip().is_loopback();
             self.move_to(now, endpoint);
             self.addresses.has_moved &= !has_booted;
@@ -156,10 +156,12 @@ impl Driver {
         }
     }
 
+    /// Whether the member reaches a majority. `Resting` is a new cluster's startup grace period.
     fn is_in_contact(&self) -> bool {
         matches!(self.engine.node().state(), State::Member | State::Resting)
     }
 
+    /// Returns the address to switch to, if the current one no longer works and there is another.
     fn better_endpoint(&mut self, now: Timestamp) -> Option<Endpoint> {
         let lost_since = self.addresses.lost_since.take();
         let setup = self.engine.setup();
@@ -185,13 +187,13 @@ impl Driver {
         advertise::choose_again(self.transport.endpoint(), current, &self.seed_addresses()?)
     }
 
-    /// The addresses to which the member needs a route, or `None` if it must keep the one that it
-    /// has.
+    /// Returns the seeds' addresses, from whose routes the member picks its own address. Returns
+    /// `None` if the member must keep its current address.
     fn seed_addresses(&self) -> Option<Vec<SocketAddr>> {
         let names = self.engine.node().seeds().names();
         if self.engine.makes_own_list() {
-            // Moving makes a new seed list. If seeds were added since, that would bootstrap a
-            // second cluster.
+            // No seeds are configured or stored, so after a move the member would list only its new
+            // address. If the cluster has gained other seeds, that would start a second cluster.
             let is_only_seed = names.iter().all(|name| name.address() == Some(self.me.endpoint.addr));
             return is_only_seed.then(Vec::new);
         }
@@ -220,6 +222,7 @@ impl Driver {
             return names.to_vec();
         };
         let cares = view.len() <= SMALL_VIEW || now.since(self.addresses.since) < NEW_FOR;
+        // A seat's holder is the member that casts its vote. Without one, that seed is missing.
         let vacant = names.iter().zip(view.holders()).filter(|(_, holder)| cares && holder.is_none());
         vacant.map(|(name, _)| name.clone()).collect()
     }

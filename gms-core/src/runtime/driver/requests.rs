@@ -3,6 +3,9 @@
 //! Most go straight to the engine. A *claim* is a registration for a role or lock, by a local task
 //! or by another program (a client). Each has a [`Listener`], which is notified when a *turn* (one
 //! term of ownership) starts or ends. An *order* is an operator's command for a scheduled job.
+//!
+//! A *role* is a job or lock with one owner at a time. A client renews many claims at once in a
+//! *session*. The *view* is the cluster's agreed state, including the owners of roles.
 
 use std::sync::Arc;
 
@@ -98,6 +101,7 @@ impl Driver {
         Ok(record.tags)
     }
 
+    /// Sends a request or response to the application of member `to`, which may be this member.
     fn send_note(&mut self, now: Timestamp, to: MemberId, body: NoteBody) {
         if to == self.me.id {
             self.questions.handle_note(to, body);
@@ -106,6 +110,7 @@ impl Driver {
         }
     }
 
+    /// Passes the result of a disk write to the engine, and logs any new warning that it causes.
     fn update(&mut self, now: Timestamp, update: Update) {
         let known = self.engine.store_warnings();
         self.engine.handle(now, Input::Update(update));
@@ -140,8 +145,8 @@ impl Driver {
                 if let (ClaimRelease::NoMoreTurns, Some(Listener::Local(task))) =
                     (&how, self.listeners.get_mut(&id))
                 {
-                    // Drop the sender. A turn that raced with the receiver's drop would otherwise
-                    // stay in the channel, and never be released.
+                    // The application is dropping its receiver of new turns. A turn sent just then
+                    // would stay in the channel and never be released, so drop our sender too.
                     task.grants = mpsc::unbounded_channel().0;
                 }
                 let released = self.engine.release_claim(id, how);
@@ -179,6 +184,7 @@ impl Driver {
     }
 
     fn open_claim(&mut self, now: Timestamp, id: ClaimId, request: ClaimRequest) -> Result<(), ClaimError> {
+        // `Gms::role` has already reserved the name of such a role. Locks and clients do so below.
         if request.is_own_role() {
             return self.engine.open_claim(now, id, request);
         }
@@ -199,7 +205,8 @@ impl Driver {
         let (count, live) = self.engine.clients().other_names();
         if std::mem::replace(&mut self.other_names, count) != count {
             let mut live = live.peekable();
-            // Both are sorted, and each name of the engine was entered here when its claim opened.
+            // Both lists are sorted, and `open_claim` has put every live name into the table. So
+            // one pass over both finds the names to remove.
             self.shared.names().others.retain(|name, _| live.next_if_eq(&name).is_some());
             debug_assert_eq!(live.next(), None);
         }
