@@ -12,6 +12,7 @@
 use std::cell::Cell;
 use std::io::{Write as _, stderr};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::process::{ExitCode, Termination};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -38,8 +39,9 @@ pub fn scan(output: &str) {
     }
 }
 
-/// Runs `test`. If it panics after a stall, says so and runs it once more.
-pub fn repeat_once(test: impl Fn()) {
+/// Runs `test`. If it fails after a stall, says so and runs it once more.
+pub fn repeat_once<T: Termination>(test: impl Fn() -> T) {
+    let test = || assert!(test().report() == ExitCode::SUCCESS, "the test returned an error");
     let (running, ended) = channel();
     let timer = thread::spawn(move || longest_delay(&ended));
     let result = catch_unwind(AssertUnwindSafe(&test));

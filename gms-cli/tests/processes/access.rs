@@ -1,7 +1,6 @@
 //! Who may command a member that has `--operators`, and how commands find the package's member.
 
-use std::io::Write as _;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};

@@ -1,6 +1,5 @@
 //! What must survive a power cut is synced. These tests read the system calls with `strace`.
 
-use std::io::Write as _;
 use std::process::Command;
 
 use crate::support::free_addr;

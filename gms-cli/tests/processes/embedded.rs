@@ -12,7 +12,6 @@ use gms_udp::UdpTransport;
 use rustls::crypto::{CryptoProvider, ring};
 use tokio::time::timeout;
 
-use crate::lead::scene::works;
 use crate::support::{self, DEADLINE, Guard, outcome, run};
 
 async fn member() -> (Gms, EventStream) {

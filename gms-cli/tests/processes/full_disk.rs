@@ -1,7 +1,5 @@
 //! A member starts on a full disk, because it needs none of its files to take part.
 
-use std::io::Write as _;
-
 use crate::support::{Member, build, gms};
 
 #[test]

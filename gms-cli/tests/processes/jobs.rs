@@ -204,8 +204,9 @@ async fn nothing_is_running_while_a_cluster_rests() {
 }
 
 #[test]
+#[ignore = "needs a released gms"]
 fn the_commands_work_with_release_0_1_1() {
-    let Some(old) = released("GMS_RELEASED_0_1_1") else { return };
+    let old = released("GMS_RELEASED_0_1_1");
     let mut command = build(&old, &["lead", "web", "--alone", "--name", "old", "--bind", "127.0.0.1:0"]);
     let old = Member::spawn("old", command.args(["--http", "127.0.0.1:0", "--json", "--", "sleep", "300"]));
     for (line, code, text) in [

@@ -57,8 +57,9 @@ fn bad_memo_files_are_named_and_never_trusted() {
 }
 
 #[test]
+#[ignore = "needs a released gms"]
 fn a_stay_with_release_0_1_2_leaves_no_intact_memo() {
-    let Some(old) = released("GMS_RELEASED") else { return };
+    let old = released("GMS_RELEASED");
     let site = Site::stopped_before_a_time(1, DURABLE);
     // It might have run that time, and the memo would not know.
     Member::spawn("m0", site.member(build(&old, &["run"]), 0)).wait_lease();

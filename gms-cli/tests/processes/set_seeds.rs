@@ -276,10 +276,9 @@ fn a_member_without_a_directory_needs_restarts() {
 }
 
 #[test]
+#[ignore = "needs a released gms"]
 fn a_member_with_release_0_1_1_needs_restarts() {
-    if let Some(old) = released("GMS_RELEASED_0_1_1") {
-        needs_restarts(&old);
-    }
+    needs_restarts(&released("GMS_RELEASED_0_1_1"));
 }
 
 /// Host 0 coordinates, and runs `program` without a directory.

@@ -37,15 +37,8 @@ pub(crate) fn build(path: &str, args: &[&str]) -> Command {
 }
 
 /// The released program that `variable` names. `scripts/long.sh` sets it for the tests that have `with_release` in their name.
-pub(crate) fn released(variable: &str) -> Option<String> {
-    let program = std::env::var(variable).ok();
-    if program.is_none() {
-        let test = std::thread::current();
-        // The test runner would swallow `eprintln!`.
-        let test = test.name().unwrap_or("a test");
-        drop(writeln!(std::io::stderr(), "skipped {test}: {variable} names no released gms"));
-    }
-    program
+pub(crate) fn released(variable: &str) -> String {
+    std::env::var(variable).unwrap_or_else(|_| panic!("{variable} names no released gms"))
 }
 
 /// Runs the program to its end; fails the test if that does not come.

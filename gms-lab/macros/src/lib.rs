@@ -10,7 +10,9 @@ use proc_macro::{Delimiter, Group, TokenStream, TokenTree};
 pub fn test(runtime: TokenStream, function: TokenStream) -> TokenStream {
     let code = |text: &str| text.parse::<TokenStream>().expect("the text is Rust");
     let mut header: Vec<TokenTree> = function.into_iter().collect();
-    let body = header.pop();
+    let parameters =
+        header.iter().position(|token| token.to_string() == "()").expect("a test has no parameters");
+    let result_and_body = header.split_off(parameters + 1);
 
     let mut wrapper = code("::gms_lab::stalls::repeat_once(attempt);");
     if let Some(keyword) = header.iter().position(|token| token.to_string() == "async") {
@@ -19,7 +21,7 @@ pub fn test(runtime: TokenStream, function: TokenStream) -> TokenStream {
         wrapper.extend(code(&format!("#[::tokio::main({runtime})] async")));
     }
     wrapper.extend(code("fn attempt()"));
-    wrapper.extend(body);
+    wrapper.extend(result_and_body);
 
     let mut test = code("#[::core::prelude::v1::test]");
     test.extend(header);

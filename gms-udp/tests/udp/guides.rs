@@ -11,9 +11,8 @@ use gms_core::{Event, Gms};
 
 #[gms_lab::test]
 fn the_guide_shows_the_test_that_runs() {
-    assert!(
-        include_str!("../../../docs/guide/test-your-app.md").contains(include_str!("guides/partition.rs"))
-    );
+    let test = include_str!("guides/partition.rs").replace("gms_lab::test", "tokio::test");
+    assert!(include_str!("../../../docs/guide/test-your-app.md").contains(&test));
 }
 
 #[gms_lab::test]

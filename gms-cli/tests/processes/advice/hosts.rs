@@ -1,7 +1,6 @@
 //! Hosts that are patched, lost and retired.
 
 use std::fs;
-use std::io::Write as _;
 
 use gms_core::Gms;
 use gms_core::roles::Report;
@@ -42,7 +41,7 @@ fn status_says_what_a_host_takes_with_it() {
     });
     expect_sound(&members[2].http, "only m1 can run a, b");
 
-    let lost = members.pop().unwrap().addr;
+    let lost = members.pop().unwrap().addr.clone();
     expect(&at, "status --without m2 --json", 2, "contact");
     expect(&at, &format!("status --without {}", members[1].addr), 2, "the cluster would stop");
     expect(&at, &format!("status --without {lost}"), 0, "nothing would stop");

@@ -1,7 +1,5 @@
 //! The guide's recipe for a program in a Docker container.
 
-use std::process::Command;
-
 use rustix::process::Signal;
 
 use super::host::Host;

@@ -4,7 +4,7 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 
 use super::host::Host;
-use super::scene::{Files as _, works};
+use super::scene::Files as _;
 use super::wait_until;
 
 /// Its own lines begin with the third.

@@ -7,7 +7,7 @@ use gms_lab::send_signal;
 use rustix::process::{Pid, Signal};
 
 use super::host::{Host, T, both_ways};
-use super::scene::{Files as _, Scene, WORK, expect_end, say, works};
+use super::scene::{Files as _, Scene, WORK, expect_end};
 use super::users::{Cgroup, delegated_cgroup};
 use super::watched::shelved;
 use super::{children, is_running, only_child, wait_until};

@@ -3,7 +3,7 @@
 use gms_lab::send_signal;
 use rustix::process::Signal;
 
-use super::scene::{Files as _, Scene, WORK, expect_end, works};
+use super::scene::{Files as _, Scene, WORK, expect_end};
 use super::wait_until;
 
 #[test]

@@ -3,7 +3,7 @@
 use std::os::unix::fs::PermissionsExt as _;
 
 use super::host::{Host, both_ways};
-use super::scene::{Files as _, works};
+use super::scene::Files as _;
 
 #[test]
 fn the_program_may_start_a_session() {

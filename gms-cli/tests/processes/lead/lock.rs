@@ -10,7 +10,7 @@ use rustix::process::{Pid, Signal};
 
 use super::host::{Host, T, signal};
 use super::renewals::proxy;
-use super::scene::{Files as _, expect_end, works};
+use super::scene::{Files as _, expect_end};
 use super::{is_running, only_child, wait_until};
 
 const HOLD: &str = r#"gms lock x sh -c "$WORK""#;

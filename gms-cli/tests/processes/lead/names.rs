@@ -1,7 +1,6 @@
 //! How commands find their member. Each test has its own mounts, in which it changes the host's files.
 
 use super::host::Host;
-use super::scene::works;
 
 /// Runs the script with a hosts file that it may change, no DNS, and an empty `/run/gms`.
 fn with_own_mounts(host: &Host, script: &str, text: &str) {

@@ -107,8 +107,9 @@ fn owners_obey_pauses_and_manual_runs() {
 }
 
 #[test]
+#[ignore = "needs a released gms"]
 fn owners_and_members_mix_with_release_0_1_2() {
-    let Some(old) = released("GMS_RELEASED") else { return };
+    let old = released("GMS_RELEASED");
     let host = Host::start();
     let lead = format!("lead x {} --log-format json", once_soon());
     let (due, _owner) = skip_a_time(&host, &|_| format!("gms {lead} --at $GMS_AT --start-within 1s -- true"));

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use rustix::process::Pid;
 
-use super::scene::{Files as _, Scene, WORK, say, works};
+use super::scene::{Files as _, Scene, WORK, say};
 
 /// Two of three seeds. A test machine is too busy for the profile's own timeout.
 fn start(transport: &'static str, wrapper: &[&str], flags: &[&str]) -> Scene {

@@ -8,7 +8,7 @@ use rustix::process::Signal;
 
 use super::host::{Host, both_ways, signal};
 use super::pid;
-use super::scene::{Files as _, expect_end, works};
+use super::scene::{Files as _, expect_end};
 use crate::jobs::expect;
 
 #[test]

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use tempfile::TempDir;
 
-use super::scene::{Files as _, Scene, WORK, expect_end, say, works};
+use super::scene::{Files as _, Scene, WORK, expect_end};
 use super::{is_running, wait_until};
 
 const USER: u32 = 65533;

@@ -19,18 +19,20 @@ const JOBS: &str = "MAILTO=\"\"
 ";
 
 #[test]
+#[ignore = "needs a released gms"]
 fn schedules_a_pause_and_kept_runs_survive_with_release_0_1_3() {
     there_and_back("GMS_RELEASED_0_1_3", 3);
 }
 
 #[test]
+#[ignore = "needs a released gms"]
 fn schedules_a_pause_and_kept_runs_survive_with_release_0_1_4() {
     there_and_back("GMS_RELEASED_0_1_4", 4);
 }
 
 /// `version` is the newest wire version of the release that `variable` names.
 fn there_and_back(variable: &str, version: u64) {
-    let Some(old) = &released(variable) else { return };
+    let old = &released(variable);
     let mut site = Site::start(old);
     (0..3).for_each(|n| site.replace(n, CURRENT));
     site.wait_wire_version(4);

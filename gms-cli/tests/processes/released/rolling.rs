@@ -18,58 +18,68 @@ const UDP: &str = "--key gms.key";
 const QUIC: &str = "--transport quic --tls-ca ca.pem --tls-cert a.pem --tls-key a.key";
 
 #[test]
+#[ignore = "needs a released gms"]
 fn upgrade_and_downgrade_with_release_0_1_1_over_udp() {
     there_and_back("GMS_RELEASED_0_1_1", 1, UDP);
 }
 
 #[test]
+#[ignore = "needs a released gms"]
 fn upgrade_and_downgrade_with_release_0_1_1_over_quic() {
     there_and_back("GMS_RELEASED_0_1_1", 1, QUIC);
 }
 
 #[test]
+#[ignore = "needs a released gms"]
 fn upgrade_and_downgrade_with_release_0_1_2_over_udp() {
     there_and_back("GMS_RELEASED", 2, UDP);
 }
 
 #[test]
+#[ignore = "needs a released gms"]
 fn upgrade_and_downgrade_with_release_0_1_2_over_quic() {
     there_and_back("GMS_RELEASED", 2, QUIC);
 }
 
 #[test]
+#[ignore = "needs a released gms"]
 fn upgrade_and_downgrade_with_release_0_1_3_over_udp() {
     there_and_back("GMS_RELEASED_0_1_3", 3, UDP);
 }
 
 #[test]
+#[ignore = "needs a released gms"]
 fn upgrade_and_downgrade_with_release_0_1_3_over_quic() {
     there_and_back("GMS_RELEASED_0_1_3", 3, QUIC);
 }
 
 #[test]
+#[ignore = "needs a released gms"]
 fn upgrade_and_downgrade_with_release_0_1_4_over_udp() {
     there_and_back("GMS_RELEASED_0_1_4", 4, UDP);
 }
 
 #[test]
+#[ignore = "needs a released gms"]
 fn upgrade_and_downgrade_with_release_0_1_4_over_quic() {
     there_and_back("GMS_RELEASED_0_1_4", 4, QUIC);
 }
 
 #[test]
+#[ignore = "needs a released gms"]
 fn any_order_with_release_0_1_2_and_one_seed() {
     in_every_order(1);
 }
 
 #[test]
+#[ignore = "needs a released gms"]
 fn any_order_with_release_0_1_2_and_three_seeds() {
     in_every_order(3);
 }
 
 /// Three clusters have all six orders between them, and each host comes first, second and last in each direction.
 fn in_every_order(seeds: usize) {
-    let Some(old) = &released("GMS_RELEASED") else { return };
+    let old = &released("GMS_RELEASED");
     std::thread::scope(|scope| {
         for order in [[0, 1, 2], [1, 2, 0], [2, 0, 1]] {
             scope.spawn(move || up_and_down(old, seeds, order));
@@ -112,7 +122,7 @@ fn up_and_down(old: &str, seeds: usize, order: [usize; 3]) {
 
 /// `version` is the newest wire version of the release that `variable` names.
 fn there_and_back(variable: &str, version: u64, transport: &'static str) {
-    let Some(old) = &released(variable) else { return };
+    let old = &released(variable);
     let has_clients = version > 1;
     let mut cluster = Cluster::start(old, transport, has_clients, 3);
     let id = cluster.view(0)["cluster_id"].clone();
