@@ -37,12 +37,10 @@ pub(super) fn end_checks(facts: &Facts, peers: &mut Peers, out: &mut Outbox) -> 
     let failed: Vec<MemberId> = ended.iter().copied().filter(|id| has_failed(facts, peers, id)).collect();
     let may_report = |id: &MemberId| can_judge(facts) && would_hear(facts, peers, id);
     let reported: Vec<MemberId> = failed.iter().copied().filter(may_report).collect();
-    let watched_index = watched_index(facts, peers).map(|index| facts.contacts.at(index).id());
+    let watched = watched_index(facts, peers).map(|index| facts.contacts.at(index).id());
     for id in ended {
-        let is_watched = failed.contains(&id)
-            && !reported.contains(&id)
-            && watched_index == Some(id)
-            && !is_suspended(facts);
+        let is_watched =
+            failed.contains(&id) && !reported.contains(&id) && watched == Some(id) && !is_suspended(facts);
         let check = &mut peers.of_mut(id).check;
         match check {
             // The member is still silent, but the fault may be ours. Check it again.
