@@ -194,6 +194,11 @@ old_programs() {
     python3 conformance/example.py "${java[@]}" Example
     echo "the examples in Python, Go and Java run"
 
+    # 0.1.4 refused a lock that only seemed nested, which broke programs of 0.1.3. This case demands that fault.
+    if [ "${!#}" = 0.1.4 ]; then
+        sed -i 's/^def test_a_nested_lock_fails_instead_of_waiting/def withdrawn/' conformance/cases/stopping.py
+        echo "skipped the case of 0.1.4 that demands an error for a nested lock"
+    fi
     python3 conformance/run.py "${@:1:$#-1}" python "go=${PWD@Q}/programs/bin/adapter" "java=${java[*]@Q} Adapter"
 }
 
