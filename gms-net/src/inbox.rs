@@ -107,7 +107,8 @@ impl Inbox {
         let notify = !arrived.is_empty();
         inner.items.append(arrived);
         let resume = waits && inner.room.for_both();
-        inner.loop_waits = waits && !resume;
+        // Over QUIC many tasks deliver, and one that does not wait must not cancel the wake-up of another.
+        inner.loop_waits |= waits && !resume;
         drop(inner);
         if notify {
             self.arrived.notify_one();
@@ -202,6 +203,14 @@ mod tests {
         let mut into = Vec::new();
         assert_eq!(inbox.receive(&mut into).await, Ok(true));
         assert!(inbox.room().for_frame());
+    }
+
+    #[tokio::test]
+    async fn a_later_delivery_keeps_the_wake_up() {
+        let inbox = inbox(1, 5);
+        assert!(!inbox.deliver(&mut vec![frame(4)], true));
+        inbox.deliver(&mut vec![frame(1)], false);
+        assert_eq!(inbox.receive(&mut Vec::new()).await, Ok(true));
     }
 
     #[test]
