@@ -7,7 +7,7 @@ import threading
 from collections.abc import AsyncGenerator, Generator
 
 from gms_client import AsyncClient, Client, LockTimeout, Turn, TurnLost, Turns
-from support import DEADLINE, Case, T, at_nesting_warning, background, eventually, expect_nested_wait
+from support import DEADLINE, Case, T, at_nesting_warning, background, eventually
 
 
 async def coroutine():
@@ -212,7 +212,8 @@ class SharedLocks(Scopes):
         async def work():
             async with lock as turn:
                 self.assertFalse(await turn.wait(0.002))
-                await expect_nested_wait(lock.__aenter__())
+                with self.assertRaisesRegex(RuntimeError, "not reentrant"):
+                    await lock.__aenter__()
                 return turn.token
 
         async def test():
@@ -270,15 +271,16 @@ class SharedLocks(Scopes):
         self.assertRaises(TurnLost, late.close)
         self.assertTrue(self.is_free(self.gms))
 
-    def test_a_nested_try_fails(self):
-        lock = self.gms.lock(self.job, 0)
-        with lock as turn:
-            self.assertRaises(LockTimeout, lock.__enter__)
-            self.assertTrue(turn.active)
+    def test_nested_blocks_fail_instead_of_hanging(self):
+        for timeout, error in ((None, RuntimeError), (0, LockTimeout)):
+            lock = self.gms.lock(self.job, timeout)
+            with lock as turn:
+                self.assertRaises(error, lock.__enter__)
+                self.assertTrue(turn.active)
 
-    def test_nested_blocks_warn_once_and_wait(self):
-        lock = self.gms.lock(self.job)
-        with lock as first, at_nesting_warning(lambda: background(first.release)), lock as second:
+    def test_another_lock_object_warns_once_and_waits(self):
+        outer, inner = self.gms.lock(self.job), self.gms.lock(self.job)
+        with outer as first, at_nesting_warning(lambda: background(first.release)), inner as second:
             self.assertFalse(first.active)
             threading.Timer(0.3, second.release).start()
             with self.gms.lock(self.job) as third:

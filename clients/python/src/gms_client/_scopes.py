@@ -133,6 +133,9 @@ class _Block(Generic[S]):
     def encloses(self, owner: object, caller: FrameType) -> bool:
         if any(self.turn in around or self.frame in around for around in _runs.get()):
             return True
+        return self.is_on_stack(owner, caller)
+
+    def is_on_stack(self, owner: object, caller: FrameType) -> bool:
         return self.owner is owner and any(frame is self.frame for frame, _ in traceback.walk_stack(caller))
 
 
@@ -152,10 +155,13 @@ class _BaseLock(Generic[S]):
         # Oldest first. A block that lost the lock may overlap the next.
         self._blocks: list[_Block[S]] = []
 
-    def _warn_if_nested(self, owner: object, caller: FrameType) -> None:
+    def _check_nesting(self, owner: object, caller: FrameType) -> None:
         for block in self._held.copy():
             is_same = block in self._blocks or block.turn.role == self._name
             if self._timeout is None and is_same and block.turn.remaining and block.encloses(owner, caller):
+                # Every release refuses one object inside its own block, and programs may catch that.
+                if block in self._blocks and block.is_on_stack(owner, caller):
+                    raise RuntimeError(f"lock {block.turn.role!r} is not reentrant, and the caller holds it")
                 # Another thread or task may release the turn, so this proves no deadlock.
                 warn_once(
                     "lock %r is not reentrant, and the caller seems to hold it: waiting for its release",
@@ -184,7 +190,7 @@ class Lock(_BaseLock[AbstractContextManager[T]]):
     """Holds a lock during each `with` block, or each call of a decorated function. Threads may share it."""
 
     def __enter__(self) -> T:
-        self._warn_if_nested(threading.current_thread(), sys._getframe(1))
+        self._check_nesting(threading.current_thread(), sys._getframe(1))
         hold = self._hold()
         turn = hold.__enter__()
         self._begin_block(_Block(threading.current_thread(), sys._getframe(1), turn, hold))
@@ -209,7 +215,7 @@ class AsyncLock(_BaseLock[AbstractAsyncContextManager[T]]):
     """`Lock` for asyncio. It decorates functions whose result can be awaited."""
 
     async def __aenter__(self) -> T:
-        self._warn_if_nested(asyncio.current_task(), sys._getframe(1))
+        self._check_nesting(asyncio.current_task(), sys._getframe(1))
         hold = self._hold()
         turn = await hold.__aenter__()
         self._begin_block(_Block(asyncio.current_task(), sys._getframe(1), turn, hold))
