@@ -67,7 +67,7 @@ fuzz() {
 
 # Each run has its own namespaces, and mostly waits.
 nemesis() {
-    local service=('An owner within' --for "${budget}s")
+    local service=('An owner within .* under faults' --for "${budget}s")
     local crontab=('The newest due time' --durable-schedules 8 --member-timeout 3s --for "${budget}s")
     is_root || { not_here "nemesis: all" "needs root" && return; }
     compile
@@ -127,7 +127,7 @@ run_part() (
     install_packages
     "${1%%:*}"
     [ ! -e "$tally/failed" ] || exit 1
-    [ ! -s "$tally/absent" ] || { echo "left out $(paste -sd, "$tally/absent")" >"$result" && exit; }
+    [ ! -s "$tally/absent" ] || { echo "left out $(paste -sd, "$tally/absent")" >"$result" && exit 1; }
     [ "$(wc -l <"$tally/ran")" -gt "$(wc -l <"$tally/prepared")" ] || fail "no step is called '$1'"
     local prepared=$(($(paste -sd+ "$tally/prepared")))
     ((SECONDS - prepared <= 20 * 60)) || fail "$1 took $((SECONDS - prepared)) s, which is over 20 minutes"
@@ -149,7 +149,7 @@ git rev-parse HEAD >/dev/null || exit 2
 trap 'exit 130' INT
 summary=() code=0
 for part; do
-    result=${CARGO_TARGET_DIR:-target}/long/$(tree)-$budget/$part
+    result=${CARGO_TARGET_DIR:-target}/long/$(tree)-$budget-$UID/$part
     mkdir -p "${result%/*}"
     if grep -qs ^passed "$result"; then
         summary+=("$part: skipped, because these files $(<"$result")")

@@ -1,11 +1,7 @@
 //! Network faults that threaten a job with two owners or with none, played against real processes and judged by the nemesis.
 //!
 //! They run only with `--ignored`, and need what `gms-bench nemesis` needs, root above all.
-//! `GMS_TEST_PROGRAM` names another build of `gms`.
-
-// Its `#[test]` repeats a test that failed while the machine stalled.
-#[macro_use]
-extern crate gms_lab;
+//! `GMS_TEST_PROGRAM` names another build of `gms`. No stall excuses two owners, so a failed test is never repeated.
 
 use std::io::{Write as _, stderr};
 use std::process::Command;
@@ -134,7 +130,7 @@ fn a_frozen_or_orphaned_program_writes_nothing_late() {
     assert!(run.status.success(), "{said}");
     for way in ["stop", "cgroup-v2", "kill"] {
         if said.contains(&format!("left out: {way}")) {
-            writeln!(stderr(), "\nleft out late writes under {way}: this machine lacks it").unwrap();
+            writeln!(stderr(), "\nskipped late writes under {way}: this machine lacks it").unwrap();
             continue;
         }
         for holder in ["gms lead", "gms lead --at", "gms lock"] {

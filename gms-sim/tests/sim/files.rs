@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use gms_core::config::CrashDetection;
 use gms_sim::{Fault, Report, Scenario, Transport, run};
 
-use crate::sweep::{Sweep, short_or_full};
+use crate::sweep::{in_parallel, short_or_full};
 
 fn in_tests(path: impl AsRef<Path>) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(path)
@@ -59,7 +59,7 @@ fn regressions_stay_fixed() {
 #[test]
 fn random_days_that_once_failed_stay_fixed() {
     let days = stored("regressions/days", short_or_full(1, usize::MAX), short_or_full(8, 1));
-    Sweep { fixed: 0..days.len() as u64, percent: 8 }.run_cases(&days, assert_holds);
+    in_parallel(&days, assert_holds);
 }
 
 #[test]

@@ -48,7 +48,7 @@ pub(crate) fn time_limit(span: Duration) -> impl Fn() -> bool {
 pub(crate) struct Sweep {
     /// The seeds to run without a budget.
     pub(crate) fixed: Range<u64>,
-    /// This sweep's share of the budget. The shares add up to 100.
+    /// This sweep's share of the budget. The shares add up to at most 100.
     pub(crate) percent: u32,
 }
 
