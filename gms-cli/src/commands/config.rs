@@ -74,7 +74,8 @@ fn check_settings(file: &str, settings: Settings, skip_files: bool, is_service: 
     let mut wrong = without_effect(&args);
     wrong.extend(check_bounds(&args).err().map(|failure| failure.sentence));
     if !skip_files {
-        if is_service && let Some((why, next)) = take_private_files(&mut args) {
+        let mut http_ca = matches.get_one("http_ca").cloned();
+        if is_service && let Some((why, next)) = take_private_files(&mut args, &mut http_ca) {
             output::warn(&format!("{why}: to check that too, {next}"));
         }
         // systemd creates the state directory at the service's first start.
@@ -85,7 +86,7 @@ fn check_settings(file: &str, settings: Settings, skip_files: bool, is_service: 
                 file.take_if(|file| file.parent() == Some(state_dir));
             }
         }
-        wrong.extend(named_files::check(&args, matches.get_one("http_ca")));
+        wrong.extend(named_files::check(&args, http_ca.as_ref()));
     }
     let mut mistakes = settings.mistakes;
     mistakes.extend(wrong.iter().map(|it| in_file(it)));

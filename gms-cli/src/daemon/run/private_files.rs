@@ -9,8 +9,11 @@ use crate::args::RunArgs;
 use crate::daemon::operators;
 use crate::package::{CREDENTIALS, USER};
 
-/// Takes the files out of `args` that only the service can read. Returns why, and what to do.
-pub(crate) fn take_private_files(args: &mut RunArgs) -> Option<(String, &'static str)> {
+/// Takes the files out of `args` and `http_ca` that only the service can read. Returns why, and what to do.
+pub(crate) fn take_private_files(
+    args: &mut RunArgs,
+    http_ca: &mut Option<PathBuf>,
+) -> Option<(String, &'static str)> {
     // What the service's own user can't read is a mistake.
     let is_other_user = !operators::is_this_user(USER);
     // Credentials exist only while the service runs, and some versions of systemd hide them from
@@ -29,6 +32,7 @@ pub(crate) fn take_private_files(args: &mut RunArgs) -> Option<(String, &'static
         &mut outside.http_secret,
         &mut outside.http_cert,
         &mut outside.http_key,
+        http_ca,
     ];
     // Opening a pipe would wait for its writer.
     let is_private = |file: &mut PathBuf| match fs::metadata(&file) {

@@ -93,7 +93,7 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
     if args.config.is_none() && is_packaged() {
         let sources = Settings::of_package()?.sources(package::SETTINGS.as_ref());
         findings.push(Finding::ok("settings", format!("those of {sources}")));
-        private = take_private_files(&mut readable);
+        private = take_private_files(&mut readable, &mut None);
     }
     findings.extend(operators::group(&args.outside).err().map(|it| Finding::failure("settings", it)));
     let looked = settings::validate(args).and_then(|()| {
