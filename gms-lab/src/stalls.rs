@@ -51,7 +51,13 @@ pub fn repeat_once<T: Termination>(test: impl Fn() -> T) {
     let Some(evidence) = evidence else { resume_unwind(failure) };
     // The test runner would hide `eprintln!` if the second attempt passes.
     let name = thread::current().name().unwrap_or("a test").to_owned();
-    drop(writeln!(stderr(), "\nrepeating {name}, because the machine stalled: {evidence}"));
+    let message =
+        failure.downcast_ref::<String>().map(String::as_str).or_else(|| failure.downcast_ref().copied());
+    let message = message.unwrap_or_default();
+    drop(writeln!(
+        stderr(),
+        "\nrepeating {name}, because the machine stalled ({evidence}). It failed with: {message}"
+    ));
     test();
 }
 

@@ -97,18 +97,21 @@ fn crashes_close_the_sockets_and_stay_crashes() {
     }
 }
 
-/// Needs Linux 5.16.
 #[test]
+#[ignore = "needs root, Linux 5.16 and core dumps"]
 fn a_core_dump_delays_nothing() {
     let pattern = fs::read_to_string("/proc/sys/kernel/core_pattern").unwrap();
-    let dumps_here = pattern.starts_with("core") && getrlimit(Resource::Core).maximum.is_none();
-    if !dumps_here {
-        let notice =
-            "skipped the core dump: needs the kernel.core_pattern `core`, and no hard limit on its size";
-        // The test runner would swallow `eprintln!`.
-        drop(writeln!(std::io::stderr(), "{notice}"));
-    }
-    let tasks = if dumps_here { ["dump", "dump-fault"] } else { ["abort", "fault"] };
+    assert!(pattern.starts_with("core"), "needs the kernel.core_pattern `core`");
+    assert_eq!(getrlimit(Resource::Core).maximum, None, "needs no hard limit on a dump's size");
+    expect_closed_before_exit(["dump", "dump-fault"]);
+}
+
+#[test]
+fn a_slow_exit_delays_nothing() {
+    expect_closed_before_exit(["abort", "fault"]);
+}
+
+fn expect_closed_before_exit(tasks: [&str; 2]) {
     for (task, signal) in tasks.into_iter().zip([libc::SIGABRT, libc::SIGSEGV]) {
         let (mut process, mut crashing) = Process::trace(task);
         // As during a dump that never ends, no thread can run and the kernel closes nothing.
@@ -116,7 +119,10 @@ fn a_core_dump_delays_nothing() {
         process.expect_closed();
         drop(crashing);
         assert_eq!(process.ended_by(), Some(signal));
-        assert!(!dumps_here || process.child.wait().unwrap().core_dumped(), "the dump is not whole");
+        assert!(
+            !task.starts_with("dump") || process.child.wait().unwrap().core_dumped(),
+            "the dump is not whole"
+        );
     }
 }
 

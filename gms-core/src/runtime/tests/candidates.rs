@@ -14,7 +14,7 @@ fn cause(gms: &Gms) -> Option<Cause> {
     gms.view()?.role_mark("job")?.cause
 }
 
-#[tokio::test]
+#[gms_lab::test]
 //= docs/protocol.md#ro-13
 //= docs/protocol.md#ro-14
 async fn the_role_follows_health_and_priority() {
@@ -41,7 +41,7 @@ async fn the_role_follows_health_and_priority() {
     assert_eq!(cause(&m0), Some(Cause::Preempted));
 }
 
-#[tokio::test]
+#[gms_lab::test]
 //= docs/protocol.md#sc-2
 //= docs/protocol.md#ro-15
 async fn a_result_outlives_its_owner_until_forgotten() {
@@ -70,7 +70,7 @@ async fn a_result_outlives_its_owner_until_forgotten() {
     assert_eq!(m0.forget_role("job").await, Err(ForgetError::Unknown("job".into())));
 }
 
-#[tokio::test]
+#[gms_lab::test]
 //= docs/protocol.md#sc-5
 async fn a_schedule_waits_out_version_one() {
     let [m0, m1, _m2] = ready(&MemoryNetwork::new()).await;
@@ -86,7 +86,7 @@ async fn a_schedule_waits_out_version_one() {
     assert!(soon(role.next()).await.unwrap().progress().unwrap().version > before.version);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 //= docs/protocol.md#ro-15
 async fn only_a_crashed_members_job_stays_visible() {
     let [m0, _m1, m2] = ready(&MemoryNetwork::new()).await;
@@ -99,7 +99,7 @@ async fn only_a_crashed_members_job_stays_visible() {
     assert_eq!((m0.view().unwrap().role_marks().count(), cause(&m0)), (1, Some(Cause::Crashed)));
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_free_lock_without_coordinator_is_undecided() {
     let network = MemoryNetwork::new();
     let members = ready(&network).await;

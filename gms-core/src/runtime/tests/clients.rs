@@ -41,7 +41,7 @@ async fn renew(claim: &ClientClaim, turn: &[(String, Token)]) -> Duration {
     claim.renew(turn.to_vec()).await.unwrap().turns[0].valid_for.unwrap()
 }
 
-#[tokio::test]
+#[gms_lab::test]
 //= docs/protocol.md#ro-12
 async fn the_address_follows_the_turn() {
     let [m0, m1, m2] = ready(&MemoryNetwork::new()).await;
@@ -63,7 +63,7 @@ async fn the_address_follows_the_turn() {
     until(&m2, |view| ["s/0", "s/1"].map(|role| view.role_address(role)) == [Some("10.0.0.3:3"); 2]).await;
 }
 
-#[tokio::test]
+#[gms_lab::test]
 //= docs/protocol.md#cl-3
 async fn draining_and_leaving_wait_for_the_client() {
     let [m0, m1, _m2] = ready(&MemoryNetwork::new()).await;
@@ -81,7 +81,7 @@ async fn draining_and_leaving_wait_for_the_client() {
     assert!(clock::now() > deadline);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 //= docs/protocol.md#cl-5
 async fn a_lower_version_blocks_clients_roles() {
     let [m0, m1, _m2] = ready(&MemoryNetwork::new()).await;
@@ -95,7 +95,7 @@ async fn a_lower_version_blocks_clients_roles() {
     assert_eq!(m1.claim(ClaimRequest::lock("l")).await.err(), Some(old));
 }
 
-#[tokio::test]
+#[gms_lab::test]
 //= docs/protocol.md#ro-10
 async fn a_member_owns_a_thousand_roles() {
     let [m0, m1, _m2] = ready(&MemoryNetwork::new()).await;

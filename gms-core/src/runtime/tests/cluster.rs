@@ -94,7 +94,7 @@ async fn three_with(network: &MemoryNetwork, member_timeout: Duration) -> [Runni
     members
 }
 
-#[tokio::test]
+#[gms_lab::test]
 //= docs/protocol.md#st-7
 async fn a_lease_ends_with_leaving() {
     let network = MemoryNetwork::new();
@@ -110,7 +110,7 @@ async fn a_lease_ends_with_leaving() {
     drop((m1, m2));
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_watch_follows_the_view_until_the_end() {
     let network = MemoryNetwork::new();
     let [m0, m1, m2] = three(&network).await;
@@ -126,7 +126,7 @@ async fn a_watch_follows_the_view_until_the_end() {
     drop(m1);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_member_that_aborts_is_removed() {
     let network = MemoryNetwork::new();
     let [mut m0, mut m1, m2] = three(&network).await;
@@ -144,7 +144,7 @@ async fn a_member_that_aborts_is_removed() {
     assert_eq!(m0.gms.view().map(|view| view.digest()), m1.gms.view().map(|view| view.digest()));
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn one_that_leaves_returns_when_it_is_out() {
     let network = MemoryNetwork::new();
     let [mut m0, m1, m2] = three(&network).await;
@@ -157,7 +157,7 @@ async fn one_that_leaves_returns_when_it_is_out() {
     drop(m1);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn dropping_the_last_handle_leaves_in_the_background() {
     let network = MemoryNetwork::new();
     let [mut m0, m1, Running { gms, mut events }] = three(&network).await;
@@ -176,7 +176,7 @@ async fn dropping_the_last_handle_leaves_in_the_background() {
     drop(m1);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn the_last_member_leaves_too() {
     let network = MemoryNetwork::new();
     let m0 = start(&network, 0, builder(0)).await;
@@ -184,7 +184,7 @@ async fn the_last_member_leaves_too() {
 }
 
 //= docs/protocol.md#fd-6
-#[tokio::test]
+#[gms_lab::test]
 async fn a_reader_that_never_reads_holds_nobody() {
     let network = MemoryNetwork::new();
     let mut m0 = start(&network, 0, builder(0).event_capacity(2)).await;
@@ -199,7 +199,7 @@ async fn a_reader_that_never_reads_holds_nobody() {
 }
 
 //= docs/protocol.md#vw-18
-#[tokio::test]
+#[gms_lab::test]
 async fn an_excluded_member_comes_back() {
     let network = MemoryNetwork::new();
     let [m0, mut m1, mut m2] = three(&network).await;
@@ -220,7 +220,7 @@ async fn an_excluded_member_comes_back() {
     assert_eq!(expelled.expelled[0].member.name, "m2");
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_founder_that_is_removed_comes_back() {
     let network = MemoryNetwork::new();
     let [mut m0, m1, m2] = three(&network).await;
@@ -236,7 +236,7 @@ async fn a_founder_that_is_removed_comes_back() {
     drop(m2);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn without_rejoin_an_excluded_member_stops() {
     let network = MemoryNetwork::new();
     let m0 = start(&network, 0, builder(0)).await;
@@ -250,7 +250,7 @@ async fn without_rejoin_an_excluded_member_stops() {
     drop(m1);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_member_that_was_cut_off_comes_back() {
     let network = MemoryNetwork::new();
     let [mut m0, m1, mut m2] = three(&network).await;
@@ -272,7 +272,7 @@ async fn a_member_that_was_cut_off_comes_back() {
     drop(m1);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn one_whose_seeds_do_not_answer_says_so() {
     let network = MemoryNetwork::new();
     let builder = builder(1).join_timeout(Duration::from_millis(300));
@@ -284,7 +284,7 @@ async fn one_whose_seeds_do_not_answer_says_so() {
     assert!(matches!(gms.stopped().await, StopReason::JoinFailed(_)));
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn commands_name_members_of_the_view() {
     let network = MemoryNetwork::new();
     let [m0, _m1, m2] = three(&network).await;
@@ -295,7 +295,7 @@ async fn commands_name_members_of_the_view() {
     assert_eq!(m0.gms.suspect(m2.id(), "test").await, Ok(()));
 }
 
-#[tokio::test]
+#[gms_lab::test]
 //= docs/protocol.md#st-2
 async fn nobody_is_asked_to_remove_a_seed_that_the_majority_needs() {
     let network = MemoryNetwork::new();
@@ -306,7 +306,7 @@ async fn nobody_is_asked_to_remove_a_seed_that_the_majority_needs() {
 }
 
 //= docs/protocol.md#fd-28
-#[tokio::test]
+#[gms_lab::test]
 async fn one_whose_watchdog_starves_is_removed() {
     let network = MemoryNetwork::new();
     // On a busy machine, a healthy member's thread can stand still for T, and would be removed first.
@@ -342,7 +342,7 @@ impl TraceSink for Steps {
     }
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn every_kind_of_step_is_traced_and_counted() {
     let network = MemoryNetwork::new();
     let steps = Steps::default();
@@ -372,7 +372,7 @@ async fn every_kind_of_step_is_traced_and_counted() {
     assert_eq!(stats.dropped, []);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn dropped_messages_are_counted_by_cause() {
     use crate::transport::{Outgoing, Transport};
     let network = MemoryNetwork::new();
@@ -398,7 +398,7 @@ async fn dropped_messages_are_counted_by_cause() {
     assert_eq!(m0.gms.state(), State::Resting);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn heartbeats_and_requests_are_counted_at_both_ends() {
     let network = MemoryNetwork::new();
     let (m0, m1) = (start(&network, 0, builder(0)).await.gms, start(&network, 1, builder(1)).await.gms);

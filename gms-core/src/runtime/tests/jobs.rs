@@ -17,7 +17,7 @@ use crate::{Gms, JobError, JobResult, RoleError, Turn, clock};
 /// How long a test watches for something that must not happen.
 const A_WHILE: Duration = Duration::from_millis(100);
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_handover_waits_for_the_job() {
     let gms = alone().await;
     let mut jobs = Jobs::of_role(&gms, Duration::MAX);
@@ -34,7 +34,7 @@ async fn a_handover_waits_for_the_job() {
     assert!(jobs.next().await.turn().token() > token);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_job_is_cancelled_after_its_grace() {
     let gms = alone().await;
     let mut jobs = Jobs::of_role(&gms, A_WHILE);
@@ -46,7 +46,7 @@ async fn a_job_is_cancelled_after_its_grace() {
     until_unowned(&gms).await;
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_lost_turn_gets_no_grace() {
     let network = MemoryNetwork::new();
     let members = three(&network).await;
@@ -61,7 +61,7 @@ async fn a_lost_turn_gets_no_grace() {
     assert!(jobs.next().await.turn().is_valid());
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_finished_job_keeps_its_turn() {
     let gms = alone().await;
     let mut jobs = Jobs::of_role(&gms, Duration::MAX);
@@ -73,7 +73,7 @@ async fn a_finished_job_keeps_its_turn() {
     soon(jobs.run).await.unwrap().unwrap();
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_failed_job_gives_up_its_role() {
     let gms = alone().await;
     let mut jobs = Jobs::of_role(&gms, Duration::MAX);
@@ -82,7 +82,7 @@ async fn a_failed_job_gives_up_its_role() {
     until_unowned(&gms).await;
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_failed_shard_cancels_the_others() {
     let gms = alone().await;
     let mut jobs = Jobs::of_shards(&gms, 2);
@@ -94,7 +94,7 @@ async fn a_failed_shard_cancels_the_others() {
     until_unowned(&gms).await;
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_shards_panic_reaches_the_caller() {
     let gms = alone().await;
     let run = gms.shards("tenants", 1).unwrap().run(Duration::MAX, |_, _| async { panic!("a bug") });
@@ -103,7 +103,7 @@ async fn a_shards_panic_reaches_the_caller() {
     until_unowned(&gms).await;
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_stopped_member_says_why() {
     let gms = alone().await;
     let both = [Jobs::of_role(&gms, Duration::MAX), Jobs::of_shards(&gms, 2)];
@@ -113,7 +113,7 @@ async fn a_stopped_member_says_why() {
     }
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn another_shard_count_is_an_error() {
     let network = MemoryNetwork::new();
     let first = start(&network, 0).await;
@@ -127,7 +127,7 @@ async fn another_shard_count_is_an_error() {
     assert!(matches!(jobs.error().await, JobError::Role(RoleError::ShardCount { asked: 2, there: 1, .. })));
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_cancelled_job_is_dropped_before_its_turn() {
     struct Witness(Weak<Turn>, mpsc::UnboundedSender<bool>);
     impl Drop for Witness {
@@ -151,7 +151,7 @@ async fn a_cancelled_job_is_dropped_before_its_turn() {
     until_unowned(&gms).await;
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn keys_lead_to_the_member_that_serves_them() {
     let members = three(&MemoryNetwork::new()).await;
     let mut all = members.each_ref().map(|member| Jobs::of_shards(&member.gms, 3));

@@ -163,7 +163,7 @@ fn process_one_gets_an_error() {
     assert!(fate(child, |_| ()).1[0].contains("process 1"));
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_claim_for_another_program_refuses_the_option() {
     let gms = member(&MemoryNetwork::new(), 0).await;
     let refusal = gms.claim(ClaimRequest::role("r").options(guarded())).await.err();

@@ -18,7 +18,7 @@ fn held_on(member: &str) -> Option<ClaimError> {
     Some(ClaimError::Held { by: Some(member.into()) })
 }
 
-#[tokio::test]
+#[gms_lab::test]
 //= docs/protocol.md#ro-11
 async fn members_and_their_tasks_take_turns() {
     let members = ready(&MemoryNetwork::new()).await;
@@ -43,7 +43,7 @@ async fn members_and_their_tasks_take_turns() {
     assert!(order[..3].iter().all(|(_, task)| *task < 3), "{order:?}");
 }
 
-#[tokio::test]
+#[gms_lab::test]
 //= docs/protocol.md#ro-11
 async fn trying_tells_why_it_fails() {
     let network = MemoryNetwork::new();
@@ -67,7 +67,7 @@ async fn trying_tells_why_it_fails() {
     soon(turn.ended()).await;
 }
 
-#[tokio::test]
+#[gms_lab::test]
 //= docs/protocol.md#ro-11
 async fn used_and_cancelled_locks_leave_no_trace() {
     let [m0, m1, _m2] = ready(&MemoryNetwork::new()).await;
@@ -93,7 +93,7 @@ async fn used_and_cancelled_locks_leave_no_trace() {
     assert_eq!(next.view.by_name("m1").unwrap().tags.len(), 1, "a lock caused an event");
 }
 
-#[tokio::test]
+#[gms_lab::test]
 //= docs/protocol.md#ro-10
 async fn wire_version_one_has_locks_and_64_names() {
     let [m0, m1, _m2] = ready(&MemoryNetwork::new()).await;
@@ -110,7 +110,7 @@ async fn wire_version_one_has_locks_and_64_names() {
     assert!(!turn.is_valid());
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_dropped_role_leaves_a_lock_alone() {
     let [m0, _m1, _m2] = ready(&MemoryNetwork::new()).await;
     let (release, held) = std::sync::mpsc::channel::<()>();
@@ -122,7 +122,7 @@ async fn a_dropped_role_leaves_a_lock_alone() {
     assert!(turn.unwrap().is_valid());
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_role_has_its_name_from_its_call_to_its_drop() {
     let [m0, _m1, _m2] = ready(&MemoryNetwork::new()).await;
     let (release, held) = std::sync::mpsc::channel::<()>();

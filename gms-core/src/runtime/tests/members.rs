@@ -169,7 +169,7 @@ proptest! {
     }
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn changes_of_tags_build_on_each_other() {
     let network = MemoryNetwork::new();
     let [m0, mut m1, _m2] = three(&network).await;
@@ -195,7 +195,7 @@ async fn changes_of_tags_build_on_each_other() {
     assert!(change.departed().any(|it| it.id == before));
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn the_member_stream_ends_with_an_empty_list() {
     let transport: Box<dyn Transport> = Box::new(MemoryNetwork::new().bind(addr(0)));
     let builder = Gms::builder("test").join_addrs([addr(0)]).advertise(addr(0).into());

@@ -16,7 +16,7 @@ async fn until_version(gms: &Gms, version: u8) {
     timeout(LONG, uses).await.unwrap().unwrap();
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_question_gets_its_answer_or_an_error() {
     let network = MemoryNetwork::new();
     let [m0, m1, m2] = three(&network).await;

@@ -56,7 +56,7 @@ pub(super) async fn soon<F: Future>(what: F) -> F::Output {
     tokio::time::timeout(LONG, what).await.expect("it comes")
 }
 
-#[tokio::test]
+#[gms_lab::test]
 //= docs/protocol.md#ro-3
 //= docs/protocol.md#ro-5
 async fn a_role_has_one_owner_until_that_gives_it_up() {
@@ -76,7 +76,7 @@ async fn a_role_has_one_owner_until_that_gives_it_up() {
     }
 }
 
-#[tokio::test]
+#[gms_lab::test]
 //= docs/protocol.md#ro-6
 async fn another_takes_over_when_the_owner_dies() {
     let network = MemoryNetwork::new();
@@ -92,7 +92,7 @@ async fn another_takes_over_when_the_owner_dies() {
     assert!(next.token() > turn.token());
 }
 
-#[tokio::test]
+#[gms_lab::test]
 //= docs/protocol.md#ro-8
 async fn a_member_that_drains_hands_over() {
     let network = MemoryNetwork::new();
@@ -113,7 +113,7 @@ async fn a_member_that_drains_hands_over() {
     assert!(after.expect("the member runs").token() > turn.token());
 }
 
-#[tokio::test]
+#[gms_lab::test]
 //= docs/protocol.md#ro-8
 async fn a_role_moves_to_the_chosen_member() {
     let network = MemoryNetwork::new();
@@ -135,7 +135,7 @@ async fn a_role_moves_to_the_chosen_member() {
     assert_eq!(next_turn(&mut roles).await.0, to);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 //= docs/protocol.md#ro-9
 async fn shards_are_shared_and_their_count_is_agreed_on() {
     let network = MemoryNetwork::new();
@@ -174,7 +174,7 @@ async fn shards_are_shared_and_their_count_is_agreed_on() {
     }
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_turn_that_was_lost_unseen_does_not_block_the_next() {
     let network = MemoryNetwork::new();
     let mut members = three(&network).await;
@@ -196,7 +196,7 @@ async fn a_turn_that_was_lost_unseen_does_not_block_the_next() {
     assert!(soon(role.next()).await.expect("it comes back").is_valid());
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn tags_change_while_the_member_runs() {
     let network = MemoryNetwork::new();
     let [m0, mut m1, m2] = three(&network).await;
@@ -208,7 +208,7 @@ async fn tags_change_while_the_member_runs() {
     drop(m2);
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_stuck_loop_still_asks_for_handover() {
     let network = MemoryNetwork::new();
     let mut members = three(&network).await;
@@ -224,7 +224,7 @@ async fn a_stuck_loop_still_asks_for_handover() {
     assert!(!soon(is_valid).await.unwrap());
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_stuck_member_claims_nothing() {
     let network = MemoryNetwork::new();
     let mut members = three(&network).await;
@@ -241,7 +241,7 @@ async fn a_stuck_member_claims_nothing() {
     assert_eq!(status.map(|status| (status.state, status.is_stale())), Ok((State::Isolated, true)));
 }
 
-#[tokio::test]
+#[gms_lab::test]
 //= docs/protocol.md#ro-9
 async fn dropped_shards_keep_only_the_turns_that_are_held() {
     let [m0, m1, _m2] = ready(&MemoryNetwork::new()).await;
@@ -257,7 +257,7 @@ async fn dropped_shards_keep_only_the_turns_that_are_held() {
     until(&m1, |view| view.roles().is_empty()).await;
 }
 
-#[tokio::test]
+#[gms_lab::test]
 //= docs/protocol.md#ro-9
 async fn a_group_with_another_count_is_told_and_waits() {
     let [m0, m1, _m2] = ready(&MemoryNetwork::new()).await;
@@ -272,7 +272,7 @@ async fn a_group_with_another_count_is_told_and_waits() {
     assert!(soon(second.next()).await.unwrap().is_some());
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_role_that_the_driver_never_sees_ends_with_the_member() {
     let [m0, _m1, _m2] = ready(&MemoryNetwork::new()).await;
     let (release, held) = std::sync::mpsc::channel::<()>();
@@ -303,7 +303,7 @@ impl TraceSink for Peek {
     }
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_turn_arrives_after_earlier_events_and_before_its_own() {
     let peek = Peek::default();
     let mut member = start(&MemoryNetwork::new(), 0, builder(0).trace(Box::new(peek.clone()))).await;

@@ -32,7 +32,7 @@ async fn refused(builder: Builder) -> String {
     }
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_malformed_seed_is_named() {
     let error = refused(Gms::builder("c").join(["10.0.0.1:7790", "10.0.0.2:x"])).await;
     assert!(error.starts_with("seed \"10.0.0.2:x\" has no valid port"), "{error}");
@@ -44,7 +44,7 @@ async fn a_malformed_seed_is_named() {
     assert!(error.starts_with("seed \"0.0.0.0:1\" is an address that nobody can send to"), "{error}");
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn settings_out_of_bounds_are_named() {
     let error = refused(Gms::builder("")).await;
     assert!(error.starts_with("cluster name"), "{error}");
@@ -54,7 +54,7 @@ async fn settings_out_of_bounds_are_named() {
     assert!(error.starts_with("member \"\": name must have 1 to 64 bytes"), "{error}");
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_refused_start_closes_the_transport() {
     let network = MemoryNetwork::new();
     let result = Gms::builder("").start(network.bind(addr(0))).await;
@@ -93,7 +93,7 @@ impl TraceSink for Bomb {
     }
 }
 
-#[tokio::test]
+#[gms_lab::test]
 async fn a_loop_that_dies_leaves_nobody_waiting() {
     let network = MemoryNetwork::new();
     let stranger = network.bind(addr(1));
@@ -117,7 +117,7 @@ async fn a_loop_that_dies_leaves_nobody_waiting() {
     timeout(LONG, closed).await.expect("the transport is closed");
 }
 
-#[tokio::test]
+#[gms_lab::test]
 //= docs/protocol.md#st-10
 async fn an_early_founding_knows_the_time() {
     let mut config = Config::new("c");
