@@ -126,8 +126,8 @@ pub enum Order {
     Run,
     /// No scheduled run starts until the job is resumed.
     Pause,
-    /// Ends a pause, and skips the runs that fell into it. Without a pause, it rewinds a progress
-    /// that lies in the future, so those runs repeat.
+    /// Ends a pause, and skips the runs that fell into it. If the job is not paused, but a wrong
+    /// clock has marked future runs as done, this reopens them, so those runs repeat.
     Resume,
     /// The last failure and the gap need no attention any more.
     Acknowledge,

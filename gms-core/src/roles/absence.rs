@@ -51,9 +51,9 @@ impl Absences {
         }
     }
 
-    /// Returns this member's roles that are stuck. `record` is its newest record, which no view may
-    /// have accepted yet. A role is stuck if `record` releases it or updates its job, and the wait
-    /// for a view has lasted 0.75 member timeouts.
+    /// Returns this member's roles that are stuck. `record` is its newest record, which may not be
+    /// in the view yet. A role is stuck if `record` ends its turn (term of ownership) or reports a
+    /// run of its scheduled job, and has waited 0.75 member timeouts for a view.
     //= docs/protocol.md#ro-7
     pub(crate) fn stuck_roles(&mut self, facts: &Facts, record: &Member) -> BTreeSet<String> {
         let Facts { me, view, now, .. } = facts;

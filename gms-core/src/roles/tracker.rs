@@ -128,7 +128,7 @@ impl RoleTracker {
 
     /// Notes that `member` reports itself cut off from the majority, in the view `shown`.
     pub(crate) fn handle_isolated(&mut self, facts: &Facts, member: MemberId, shown: ViewId) {
-        // Spare turns from very recent views: a new owner may be about to get its lease.
+        // Ignore turns that started in very recent views: a new owner may be about to get its lease.
         self.lapsed.insert(member, shown.min(self.expected(facts)));
     }
 
