@@ -3,9 +3,10 @@
 set -uo pipefail
 exec </dev/null
 # Nothing is built twice here, and what a later build could start from is half of the target folder.
+# With CARGO_INCREMENTAL=1, the steps reuse the build of a plain `cargo test`.
 export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}
 # The optimised crates compile with less work as one unit. That would be slow only for a rebuild.
-export CARGO_PROFILE_DEV_CODEGEN_UNITS=${CARGO_PROFILE_DEV_CODEGEN_UNITS:-1}
+[ "$CARGO_INCREMENTAL" = 1 ] || export CARGO_PROFILE_DEV_CODEGEN_UNITS=${CARGO_PROFILE_DEV_CODEGEN_UNITS:-1}
 export CARGO_TERM_COLOR=never CARGO_NET_RETRY=5 RUST_BACKTRACE=1
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 gms=$target/debug/gms
