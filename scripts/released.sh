@@ -172,7 +172,6 @@ old_programs() {
     cd "$scratch/${!#}"
     export PYTHONPATH=$root/clients/python/src
     example python >main.py
-    python3 conformance/example.py python3 -u main.py
 
     mkdir -p programs/{example,adapter}
     example go >programs/example/main.go
@@ -183,7 +182,6 @@ old_programs() {
         go mod edit -require "gms.invalid/gms@v${!#}" -replace "gms.invalid/gms=$root/clients/go"
         go build -o bin/ ./...
     )
-    python3 conformance/example.py programs/bin/example
 
     # What was compiled against the release must run with today's classes.
     old=$(java_classes java)
@@ -191,15 +189,21 @@ old_programs() {
     example java >Example.java
     "${javac[@]}" -XDstringConcat=inline -cp "$old:$gson" -d programs Example.java conformance/adapters/Adapter.java
     local java=(java "${jvm[@]}" -cp "$PWD/programs:$new:$gson")
-    python3 conformance/example.py "${java[@]}" Example
-    echo "the examples in Python, Go and Java run"
+
+    local each examples=("python=python3 -u ${PWD@Q}/main.py" "go=${PWD@Q}/programs/bin/example" "java=${java[*]@Q} Example")
+    # 0.1.3 has a script that tries an example. In later releases, that is a case of the suite.
+    if [ -e conformance/example.py ]; then
+        for each in "${examples[@]}"; do eval "python3 conformance/example.py ${each#*=}"; done
+        examples=()
+    fi
 
     # 0.1.4 refused a lock that only seemed nested, which broke programs of 0.1.3. This case demands that fault.
     if [ "${!#}" = 0.1.4 ]; then
         sed -i 's/^def test_a_nested_lock_fails_instead_of_waiting/def withdrawn/' conformance/cases/stopping.py
         echo "skipped the case of 0.1.4 that demands an error for a nested lock"
     fi
-    python3 conformance/run.py "${@:1:$#-1}" python "go=${PWD@Q}/programs/bin/adapter" "java=${java[*]@Q} Adapter"
+    python3 conformance/run.py "${@:1:$#-1}" python "go=${PWD@Q}/programs/bin/adapter" "java=${java[*]@Q} Adapter" \
+        "${examples[@]/#/--example=}"
 }
 
 case ${1:-} in
