@@ -46,7 +46,7 @@ step() {
     printf 'ok   %-48s %4d s%s\n' "$name" $((SECONDS - begun)) "$([ "$tests" -eq 0 ] || echo "   $tests tests")"
     echo "$tests" >>"$tally/ran"
     ! prepares "$name" || echo $((SECONDS - begun)) >>"$tally/prepared"
-    sed -n 's/^repeating /--   &/p' "$log.errors"
+    sed -n '/ stalls::tests::/!s/^repeating /--   &/p' "$log.errors"
     sed -n -E '/^skipped[: ]|^test .* \.\.\. ignored/p' "$log" "$log.errors" | judge_skips "$name" ||
         fail "$name skipped something that .ci/skips does not list"
 }

@@ -161,7 +161,11 @@ fn a_web_application_serves_the_member_list() {
     let rest = until_list(site(0), |list| !list.contains(&members[2]));
     assert!(rest.contains(&members[0]) && rest.contains(&members[1]), "{rest}");
     // A request that waits for the next list does not hold up the end.
-    let mut waiting = ask(site(1), "/members?after=1000000");
+    // A server may reset a request that it has not read yet. The response to a first request in the
+    // same packet proves that it has.
+    let mut waiting =
+        BufReader::new(send(site(1), "HEAD /members HTTP/1.1\r\n\r\nGET /members?after=1000000"));
+    (&mut waiting).lines().find(|line| line.as_ref().unwrap().is_empty()).unwrap().unwrap();
     web.signal(1, Signal::INT);
     let mut answer = String::new();
     waiting.read_to_string(&mut answer).unwrap();
@@ -176,7 +180,7 @@ fn until_list(site: &str, wanted: impl Fn(&str) -> bool) -> String {
     loop {
         assert!(Instant::now() < deadline, "the list never was as wanted");
         let mut answer = String::new();
-        ask(site, &path).read_to_string(&mut answer).unwrap();
+        send(site, &format!("GET {path}")).read_to_string(&mut answer).unwrap();
         let Some((_, list)) = answer.split_once("{\"number\":") else { continue };
         if wanted(list) {
             return list.to_owned();
@@ -185,10 +189,12 @@ fn until_list(site: &str, wanted: impl Fn(&str) -> bool) -> String {
     }
 }
 
-fn ask(site: &str, path: &str) -> TcpStream {
+fn send(site: &str, request: &str) -> TcpStream {
     let mut stream = TcpStream::connect(site).unwrap();
     stream.set_read_timeout(Some(LONG)).unwrap();
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: {site}\r\nConnection: close\r\n\r\n").unwrap();
+    stream
+        .write_all(format!("{request} HTTP/1.1\r\nHost: {site}\r\nConnection: close\r\n\r\n").as_bytes())
+        .unwrap();
     stream
 }
 
