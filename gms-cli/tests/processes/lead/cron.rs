@@ -127,7 +127,8 @@ fn idle_jobs_have_no_processes() {
     host.wait_for("log", "b is empty");
     write(&host, "b", "@yearly a");
     host.wait_for("log", "no longer in the crontab");
-    assert_eq!(only_child(Pid::from_child(&cron.0)), None);
+    // An edit lets the last run of the removed job finish.
+    wait_until("no guardian is left", || only_child(Pid::from_child(&cron.0)).is_none());
 }
 
 #[test]
