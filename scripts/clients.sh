@@ -77,7 +77,7 @@ python_lints() {
     "$tools/bin/ruff" check clients gms-bench
     "$tools/bin/ruff" format --check clients/python/src clients/python/tests "$suite"/{*.py,adapters,cases}
     "$tools/bin/mypy" --strict --cache-dir "$tools/cache" clients/python/src "$suite"/{*.py,adapters/*.py} \
-        gms-bench/src/clients/idle{,r}.py
+        gms-bench/src/measurements/clients/idle{,r}.py
 }
 
 python_wheel() {

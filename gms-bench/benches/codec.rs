@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use criterion::{Criterion, criterion_group, criterion_main};
-use gms_bench::stage::{FIRST_NUMBER, Stage};
+use gms_bench::measurements::stage::{FIRST_NUMBER, Stage};
 use gms_core::Timestamp;
 use gms_core::evidence::Reason;
 use gms_core::protocol::codec::{decode_datagram, decode_frame, encode_datagram, encode_frame};

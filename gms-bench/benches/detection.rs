@@ -10,13 +10,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use criterion::{BenchmarkId, Criterion, SamplingMode, criterion_group, criterion_main};
-use gms_bench::interrupt::Interrupt;
-use gms_bench::measure::{Manner, inflict, set_up};
-use gms_bench::outcome::Outcome;
-use gms_bench::scenario::Scenario;
-use gms_bench::system::{System, Tools, Tuning};
-use gms_bench::together::Together;
-use gms_bench::transport::Carrier;
+use gms_bench::harness::{Carrier, Interrupt, System, Tools, Tuning};
+use gms_bench::measurements::compare::measure::{Manner, inflict, set_up};
+use gms_bench::measurements::compare::outcome::Outcome;
+use gms_bench::measurements::compare::scenario::Scenario;
+use gms_bench::measurements::together::Together;
 use gms_sim::{Fault, Scenario as Simulated, World};
 
 /// As few as criterion allows, one after the other.

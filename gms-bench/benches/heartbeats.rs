@@ -8,8 +8,8 @@
 use std::time::Duration;
 
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use gms_bench::limits::{Rate, Receiver, Sender};
-use gms_bench::stage::{FIRST_NUMBER, Stage};
+use gms_bench::measurements::limits::{Rate, Receiver, Sender};
+use gms_bench::measurements::stage::{FIRST_NUMBER, Stage};
 
 const SIZES: [usize; 3] = [10, 100, 1_000];
 

@@ -5,8 +5,8 @@
 use std::time::Duration;
 
 use criterion::{Bencher, BenchmarkId, Criterion, criterion_group, criterion_main};
-use gms_bench::line::now;
-use gms_bench::stage::{FIRST_NUMBER, ME, Stage, address, member};
+use gms_bench::harness::now;
+use gms_bench::measurements::stage::{FIRST_NUMBER, ME, Stage, address, member};
 use gms_core::protocol::Output;
 use gms_core::protocol::codec::{decode_check_request, encode_check_request};
 use gms_core::protocol::input::{CheckHandle, Input};

@@ -6,7 +6,7 @@ use std::hint::black_box;
 use std::net::SocketAddr;
 
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
-use gms_bench::stage::{address, member, view_of};
+use gms_bench::measurements::stage::{address, member, view_of};
 use gms_core::View;
 use gms_core::config::Timing;
 use gms_core::protocol::{reach, ring};

@@ -1,70 +1,26 @@
 //! Measurements of GMS: against other membership systems, against the machine's limits, and of its parts.
 //!
-//! - `gms-bench headline` runs those of the following that the manual quotes, and writes their tables.
-//! - `gms-bench compare` ([`compare`]) does the same to clusters of several systems and says how long each took to
-//!   notice, what it costs, and whom it accuses wrongly. Each member is a process; see [`cluster`].
-//! - `gms-bench takeover` ([`takeover`]) takes the job away from members that run `gms lead`, and from other systems.
-//! - `gms-bench nemesis` ([`nemesis`]) hits such members with overlapping faults, and judges what their programs write.
-//! - `gms-bench late-writes` freezes an owner or kills its supervisor, and looks for writes after the next owner's.
-//! - `gms-bench clients` measures roles and locks that programs take through a member, beside etcd.
-//! - `gms-bench cron` measures what idle jobs of a crontab cost, how soon due ones start, and what a run sends.
-//! - `gms-bench floating-ip` measures the outage of a floating address, beside keepalived.
-//! - `gms-bench scale` ([`scale`]) measures clusters of up to a thousand processes.
-//! - `gms-bench kills` measures how soon ten members know of a kill, in two builds.
-//! - `gms-bench flood` (`flood`) attacks a member from outside while another one is killed.
-//! - `gms-bench followers` lets programs follow a member's events, and looks whether its heartbeats are late.
-//! - `gms-bench limits` ([`limits`]) compares the way of a heartbeat through a whole member with a bare loop over the
-//!   same system calls, and over QUIC with quinn alone.
-//! - `cargo bench -p gms-bench` measures parts; what its benches share is in [`stage`].
+//! - [`measurements`] has a module for each command that measures something.
+//! - [`nemesis`] hits real members with overlapping faults, and checks what their programs write.
+//! - [`harness`] starts, watches and ends the processes of both.
 //!
-//! `docs/benchmarks.md` says how to read what comes out.
+//! This file is the command line. `docs/benchmarks.md` explains the results.
 
-mod args;
-mod clients;
-pub mod cluster;
-pub mod compare;
-mod cost;
-mod cron;
-pub mod failure;
-mod floating_ip;
-mod flood;
-mod followers;
-mod headline;
-pub mod interrupt;
-pub mod job;
-mod kills;
-mod late_writes;
-pub mod limits;
-pub mod line;
-pub mod measure;
-mod member;
+pub mod harness;
+pub mod measurements;
 pub mod nemesis;
-mod net;
-pub mod outcome;
-mod process;
-mod rivals;
-pub mod scale;
-pub mod scenario;
-mod serf_log;
-pub mod stage;
-pub mod stats;
-pub mod system;
-pub mod takeover;
-mod tethered;
-pub mod together;
-pub mod transport;
 
 use std::ffi::OsString;
-use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-use crate::failure::Failure;
-
-/// Under this name, the program is `gms`: so `takeover` measures it as it was built with this one.
-const GMS: &str = "gms";
+use crate::harness::{GMS, member, tell};
+use crate::measurements::{
+    clients, compare, cron, floating_ip, flood, followers, headline, kills, late_writes, limits, scale,
+    takeover,
+};
 
 /// Measurements of GMS.
 #[derive(Debug, Parser)]
@@ -127,7 +83,7 @@ enum Command {
     Member(member::MemberArgs),
     /// The program that `gms lead` runs, for `takeover` and `nemesis`
     #[command(hide = true)]
-    WriteLines(job::ProgramArgs),
+    WriteLines(harness::ProgramArgs),
     /// Becomes another program that ends with its parent, for `compare`
     #[command(hide = true)]
     Tethered {
@@ -166,34 +122,16 @@ pub fn main() -> ExitCode {
         Command::Limits(args) => limits::command(&args),
         Command::Render(args) => compare::render(&args),
         Command::Member(args) => member::run(&args),
-        Command::WriteLines(args) => job::write_lines(&args),
-        Command::Tethered { words } => tethered::become_program(&words),
+        Command::WriteLines(args) => harness::write_lines(&args),
+        Command::Tethered { words } => harness::become_program(&words),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            // Nobody reads what can't be written.
-            let _ = writeln!(std::io::stderr(), "gms-bench: {failure}");
+            tell(&format!("gms-bench: {failure}"));
             failure.code()
         }
     }
-}
-
-/// The file of this program.
-pub(crate) fn myself() -> Result<PathBuf, Failure> {
-    std::env::current_exe()
-        .map_err(|error| Failure::fault(format!("gms-bench can't find its own file: {error}")))
-}
-
-/// Says something to who watches; what can't be written nobody reads.
-pub(crate) fn tell(text: &str) {
-    let _ = writeln!(std::io::stderr(), "{text}");
-}
-
-/// Prints to standard output.
-pub(crate) fn print(text: &str) -> Result<(), Failure> {
-    let failed = |error| Failure::fault(format!("standard output can't be written: {error}"));
-    std::io::stdout().write_all(text.as_bytes()).map_err(failed)
 }
 
 #[cfg(test)]
@@ -201,9 +139,9 @@ mod tests {
     use clap::CommandFactory as _;
 
     use super::*;
-    use crate::compare::CompareArgs;
-    use crate::scenario::Scenario;
-    use crate::system::Peer;
+    use crate::harness::Peer;
+    use crate::measurements::compare::CompareArgs;
+    use crate::measurements::compare::scenario::Scenario;
 
     fn compare(words: &[&str]) -> Result<CompareArgs, String> {
         let words = ["gms-bench", "compare"].iter().chain(words);

@@ -8,13 +8,11 @@ use std::process::Command;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use gms_bench::interrupt::Interrupt;
-use gms_bench::job::{Hit, Python};
+use gms_bench::harness::{Carrier, Hit, Interrupt, Python};
 use gms_bench::nemesis::{
     self, Check, Claim, Fault, HOSTS, Links, Nemesis, Options, PROXIED, PathFault, Round, Route, SEEDS, Step,
     Worker, Workload,
 };
-use gms_bench::transport::Carrier;
 use gms_lab::{Firewall, Packets};
 
 #[test]

@@ -3,9 +3,9 @@
 //! Each driver runs one member with the defaults that its crate documents for a local network, and prints a [`Line`]
 //! whenever the set of members that it holds for alive changes: `DRIVER ADDRESS SIZE BALLAST [SEED…]`.
 
-#[path = "../../src/line.rs"]
+#[path = "../../src/harness/line.rs"]
 mod line;
-#[path = "../../src/scale/tally.rs"]
+#[path = "../../src/measurements/scale/tally.rs"]
 mod tally;
 
 use std::net::SocketAddr;

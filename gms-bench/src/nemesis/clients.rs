@@ -8,10 +8,9 @@ use rustix::process::Signal;
 
 use super::report::{Check, Report, Verdict};
 use super::{Claim, Fault, PathFault, Route, Worker, Workload, ledger};
-use crate::cluster::nanos;
-use crate::failure::Failure;
-use crate::job::{BENCH, Cluster, Excuse, Hit, LINES, PYTHON, Process, ROLE, SECRET, Service, name};
-use crate::line::now;
+use crate::harness::{
+    BENCH, Cluster, Excuse, Failure, Hit, LINES, PYTHON, Process, ROLE, SECRET, Service, name, nanos, now,
+};
 
 /// A relay listens for the first seed on this port, and for the others on the next ones.
 const RELAY_PORT: usize = 7100;

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use super::{Fault, Workload};
-use crate::job::Hit;
+use crate::harness::Hit;
 
 /// A link that loses at most so many percent of its packets still counts as working.
 pub(super) const MILD_LOSS: u8 = 2;

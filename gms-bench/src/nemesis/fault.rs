@@ -5,7 +5,7 @@ use std::fmt;
 use gms_lab::{Firewall, Packets};
 
 use super::{HOSTS, Workload};
-use crate::job::{Hit, name};
+use crate::harness::{Hit, name};
 
 /// Faults that hit a whole cluster and are healed again.
 #[derive(Clone, PartialEq, Debug)]

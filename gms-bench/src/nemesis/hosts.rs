@@ -13,13 +13,7 @@ use super::report::{Check, Report, Verdict};
 use super::secrets::Secrets;
 use super::usage::Usage;
 use super::{Fault, HOSTS, Options, PROXIED, SEEDS, ledger, wall_clock};
-use crate::cluster::nanos;
-use crate::failure::Failure;
-use crate::interrupt::Interrupt;
-use crate::job::{Cluster, Launch, SECRET, Setup, name};
-use crate::line::now;
-use crate::tell;
-use crate::tethered::Running;
+use crate::harness::{Cluster, Failure, Interrupt, Launch, Running, SECRET, Setup, name, nanos, now, tell};
 
 /// Where a proxy listens.
 const PROXY_PORT: u16 = 7000;

@@ -8,8 +8,7 @@ use super::hosts::Hosts;
 use super::judge::Record;
 use super::report::Report;
 use super::{Fault, HOSTS, SEEDS};
-use crate::failure::Failure;
-use crate::job::{Excuse, Hit, ROLE, name};
+use crate::harness::{Excuse, Failure, Hit, ROLE, name};
 
 /// `gms lead` pauses before it starts a program again: for so many nanoseconds at first, then twice as long each time.
 const PAUSE_MIN: u64 = 100_000_000;

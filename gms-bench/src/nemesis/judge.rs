@@ -8,7 +8,7 @@ use std::ops::Range;
 use super::conditions::Conditions;
 use super::report::{CLIENTS, Check, INTACT, RECOVERING, Report, Verdict};
 use super::{Claim, Fault, HOSTS, PathFault, SEEDS, Workload};
-use crate::job::{Hit, Stint, name};
+use crate::harness::{Hit, Stint, name};
 
 /// A cut of up to so many hundredths of T disturbs nothing.
 const BRIEF: u64 = 55;

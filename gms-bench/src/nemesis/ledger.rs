@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use super::report::{Check, Report, Verdict};
 use super::run_log::{self, Logged};
-use crate::job::RUNS;
+use crate::harness::RUNS;
 
 /// The time between two runs.
 pub(super) const PERIOD: Duration = Duration::from_secs(2);

@@ -20,11 +20,7 @@ use self::site::Site;
 use super::Options;
 use super::report::{Check, Report, Verdict};
 use super::stalls::Stalls;
-use crate::cluster::nanos;
-use crate::failure::Failure;
-use crate::interrupt::Interrupt;
-use crate::job::name;
-use crate::line::now;
+use crate::harness::{Failure, Interrupt, name, nanos, now};
 
 pub(super) use disk::obstacle;
 

@@ -5,7 +5,7 @@ use gms_lab::{Firewall, Packets};
 
 use super::conditions::MILD_LOSS;
 use super::{Claim, Fault, HOSTS, Links, PROXIED, PathFault, Round, Route, SEEDS, Step, Worker, Workload};
-use crate::job::{Hit, supervisor_hits};
+use crate::harness::{Hit, supervisor_hits};
 
 /// A leak shows only in a process that lives long. So in each era of so many rounds, one seed is spared from kills…
 const ERA: u64 = 240;

@@ -10,11 +10,7 @@ use super::ledger::{Ledger, PERIOD};
 use super::report::{Check, Report, Verdict};
 use super::stalls::Stalls;
 use super::{Fault, HOSTS, Options, Round, SEEDS, Workload};
-use crate::cluster::nanos;
-use crate::failure::Failure;
-use crate::interrupt::Interrupt;
-use crate::job::name;
-use crate::line::now;
+use crate::harness::{Failure, Interrupt, name, nanos, now};
 
 /// Faults without an end stay for at least so many T after the last change: long enough to see whether an owner stays.
 const LASTING: f64 = 4.5;

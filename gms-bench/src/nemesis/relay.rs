@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use socket2::{SockAddr, Socket, Type};
 
-use crate::failure::Failure;
+use crate::harness::Failure;
 
 /// `gms-bench relay`
 #[derive(Debug, clap::Args)]

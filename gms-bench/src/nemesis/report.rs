@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use strum::IntoEnumIterator as _;
 
-use crate::job::Writes;
+use crate::harness::Writes;
 
 /// An owner is due within so many T while a majority and a candidate have been intact since the round began.
 pub(super) const INTACT: u64 = 3;

@@ -6,9 +6,7 @@ use rustix::process::Signal;
 use tempfile::NamedTempFile;
 
 use super::{HOSTS, wall_clock};
-use crate::failure::Failure;
-use crate::job::{Cluster, Process, name};
-use crate::transport::Carrier;
+use crate::harness::{Carrier, Cluster, Failure, Process, name};
 
 /// The files that the members read. Each generation is made once, by the build under test, in a folder of its own.
 #[derive(Debug)]
@@ -60,7 +58,9 @@ impl Secrets {
         // A host whose clock is hours behind would refuse to start with certificates that are new.
         let yesterday = wall_clock::shifted_by(-86_400.0).join("' '");
         let gms = |words: &[&str]| {
-            cluster.run(0, &format!("env '{yesterday}' ./{} {}", crate::GMS, words.join(" "))).map(drop)
+            cluster
+                .run(0, &format!("env '{yesterday}' ./{} {}", crate::harness::GMS, words.join(" ")))
+                .map(drop)
         };
         match self.transport {
             Carrier::Udp => gms(&["keygen", "--out", &format!("{dir}/gms.key")]),

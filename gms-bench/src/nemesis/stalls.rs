@@ -4,9 +4,7 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use crate::cluster::nanos;
-use crate::failure::Failure;
-use crate::line::now;
+use crate::harness::{Failure, nanos, now};
 
 /// The thread sleeps so long. Waking later than that once more is a stall.
 const NAP: Duration = Duration::from_millis(20);

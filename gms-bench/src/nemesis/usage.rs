@@ -1,7 +1,7 @@
 //! Whether the memory and the descriptors of one member level off.
 
 use super::report::{Check, Report, Verdict};
-use crate::job::Process;
+use crate::harness::Process;
 
 /// With fewer samples, a leak looks like a process that is warming up.
 const SAMPLES_MIN: usize = 12;

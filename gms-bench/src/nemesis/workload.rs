@@ -3,7 +3,7 @@
 use fastrand::Rng;
 
 use super::{HOSTS, SEEDS};
-use crate::job::Language;
+use crate::harness::Language;
 
 /// The clients of one round. All want the same name.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

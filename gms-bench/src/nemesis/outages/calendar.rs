@@ -17,8 +17,7 @@ use self::notices::Notice;
 use self::orders::Orders;
 use self::timetable::{Edit, Timetable};
 use super::crontab::{LONGEST_RUN, Policy, RUN_TIMEOUT, START_WITHIN, STOP_TIMEOUT, period, role};
-use crate::cluster::nanos;
-use crate::job::Writes;
+use crate::harness::{Writes, nanos};
 use crate::nemesis::report::{Check, Report, Verdict};
 use crate::nemesis::run_log::{self, Fields, Logged};
 

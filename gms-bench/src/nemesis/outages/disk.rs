@@ -7,7 +7,7 @@ use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use crate::tethered::Running;
+use crate::harness::Running;
 
 const BYTES: u64 = 16 << 20;
 

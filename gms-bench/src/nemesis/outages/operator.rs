@@ -6,10 +6,7 @@ use super::Outages;
 use super::calendar::{Cause, Span};
 use super::crontab::role;
 use super::plan::{ALL, Change, Order, PACKAGED, Round, Trouble, Versions};
-use crate::cluster::nanos;
-use crate::failure::Failure;
-use crate::job::name;
-use crate::line::now;
+use crate::harness::{Failure, name, nanos, now};
 use crate::nemesis::report::{Check, Verdict};
 
 impl Outages {

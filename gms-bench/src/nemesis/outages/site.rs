@@ -11,15 +11,10 @@ use rustix::process::Signal;
 use super::crontab::{Crontab, PROGRAM, role};
 use super::disk::Disk;
 use super::plan::{ALL, PACKAGED, Round, Versions};
-use crate::cluster::nanos;
-use crate::failure::Failure;
-use crate::interrupt::Interrupt;
-use crate::job::{Cluster, SELDOM, Service, Setup, name};
-use crate::line::now;
+use crate::harness::{Cluster, Failure, Interrupt, SELDOM, Service, Setup, name, nanos, now, tell};
 use crate::nemesis::report::{Check, Report, Verdict};
 use crate::nemesis::secrets::Secrets;
 use crate::nemesis::{Options, wall_clock};
-use crate::tell;
 
 /// What the report counts at the start of a process.
 pub(super) const KINDS: [&str; 3] = ["start of gms cron --at", "start of gms cron as a member", "priority"];
@@ -386,7 +381,7 @@ impl Site {
         words.extend(wall_clock::set_by(&folder.join(clock(place))));
         words.push(match &self.older {
             Some(older) if is_older => older.display().to_string(),
-            _ => format!("./{}", crate::GMS),
+            _ => format!("./{}", crate::harness::GMS),
         });
         words.extend(command);
         words.push("--log-format=json".into());

@@ -1,10 +1,7 @@
 //! The start and the end of a round with clients. Each round has its own, so that it can be repeated alone.
 
 use super::{Nemesis, STUCK, TICK};
-use crate::cluster::nanos;
-use crate::failure::Failure;
-use crate::job::{Workers, name};
-use crate::line::now;
+use crate::harness::{Failure, Workers, name, nanos, now};
 use crate::nemesis::clients::Client;
 use crate::nemesis::judge::Record;
 use crate::nemesis::report::{Check, Verdict};

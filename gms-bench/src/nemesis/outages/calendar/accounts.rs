@@ -1,7 +1,7 @@
 //! Says what became of one time, and whether the job's options and the outages allowed that.
 
 use super::{Attempt, Calendar, Cause, End, Job, PRECISION, SECOND, Slot};
-use crate::cluster::nanos;
+use crate::harness::nanos;
 use crate::nemesis::outages::crontab::{LONGEST_RUN, RETRY_DELAY, START_WITHIN};
 
 // Every excuse has its own line in the report.

@@ -2,7 +2,7 @@
 
 use super::accounts::REMOVED;
 use super::{Calendar, End, Job, Slot};
-use crate::cluster::nanos;
+use crate::harness::nanos;
 use crate::nemesis::outages::crontab::{FAILURE_CODE, START_WITHIN};
 use crate::nemesis::report::Verdict;
 

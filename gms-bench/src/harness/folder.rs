@@ -1,0 +1,135 @@
+//! The files of one cluster: the programs under test, the logs, and the lines that the job writes.
+
+use std::ffi::OsString;
+use std::fs::{File, OpenOptions};
+use std::io::{self, BufRead as _, BufReader, Seek as _};
+use std::os::fd::AsRawFd as _;
+use std::os::unix::fs::symlink;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use rustix::fs::{FallocateFlags, fallocate};
+use tempfile::TempDir;
+
+use super::{Failure, Running};
+
+/// The name of this program in the folder.
+pub(crate) const BENCH: &str = "gms-bench";
+/// The file that the programs write.
+pub(crate) const LINES: &str = "lines";
+/// The file in which each scheduled run notes its time, token and attempt.
+pub(crate) const RUNS: &str = "runs";
+
+/// A new folder. Dropping it removes it, unless it is kept.
+#[derive(Debug)]
+pub(crate) struct Folder {
+    dir: TempDir,
+    /// Held open, so that a build during a long run does not replace what is tested.
+    programs: Vec<(PathBuf, File)>,
+    lines: BufReader<File>,
+    /// A line whose end is not there yet.
+    begun: String,
+}
+
+impl Folder {
+    pub(crate) fn new(parent: &Path, bench: &Path, gms: &Path) -> io::Result<Self> {
+        std::fs::create_dir_all(parent)?;
+        let dir = tempfile::Builder::new().prefix("gms-bench-").tempdir_in(parent.canonicalize()?)?;
+        let mut programs = Vec::new();
+        for (name, path) in [(BENCH, bench), (crate::harness::GMS, gms)] {
+            let (link, file) = (dir.path().join(name), File::open(path)?);
+            symlink(format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd()), &link)?;
+            programs.push((link, file));
+        }
+        let lines = OpenOptions::new().append(true).create(true).read(true).open(dir.path().join(LINES))?;
+        Ok(Self { dir, programs, lines: BufReader::new(lines), begun: String::new() })
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        self.dir.path()
+    }
+
+    /// Lets the folder outlast the run.
+    pub(crate) fn keep(&mut self) {
+        self.dir.disable_cleanup(true);
+    }
+
+    /// Opens a file for appending.
+    pub(crate) fn log(&self, name: &str) -> io::Result<File> {
+        OpenOptions::new().append(true).create(true).open(self.path().join(name))
+    }
+
+    /// Starts a process in the folder. It ends with this thread at the latest.
+    pub(crate) fn spawn(&self, words: Vec<OsString>, log: &str) -> Result<Running, Failure> {
+        let failed = |error: io::Error| Failure::fault(format!("{log} can't be started: {error}"));
+        let log = self.log(&format!("{log}.log")).map_err(failed)?;
+        let mut command = self.command(self.path().join(BENCH).into());
+        // Linux shares the processor between sessions, so a busy host or a compiler can't starve the other hosts.
+        command.args(["tethered", "setsid"]).args(words);
+        command.stdout(Stdio::null()).stderr(log).spawn().map(Running).map_err(failed)
+    }
+
+    /// Runs a command in the folder. Returns what it prints, or why it failed.
+    pub(crate) fn run(&self, mut words: Vec<OsString>, variables: &[(&str, &str)]) -> Result<String, String> {
+        let mut command = self.command(words.remove(0));
+        // Ctrl-C is for the harness alone, which then ends everything.
+        command.process_group(0).args(words).envs(variables.iter().copied());
+        let output = command.output().map_err(|error| error.to_string())?;
+        if !output.status.success() {
+            return Err(String::from_utf8_lossy(&output.stderr).trim().into());
+        }
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+
+    fn command(&self, program: OsString) -> Command {
+        let mut command = Command::new(program);
+        // The user's own settings must not reach the members under test.
+        for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"GMS_"))
+        {
+            command.env_remove(name);
+        }
+        command.current_dir(self.path()).stdin(Stdio::null());
+        command
+    }
+
+    /// Hands each new line of the programs to `take`.
+    pub(crate) fn read_lines(&mut self, take: impl FnMut(&str)) -> Result<(), Failure> {
+        self.try_read_lines(take)
+            .map_err(|error| Failure::fault(format!("what the program wrote can't be read: {error}")))
+    }
+
+    fn try_read_lines(&mut self, mut take: impl FnMut(&str)) -> io::Result<()> {
+        // Programs that write without pause must not keep the caller here.
+        let mut left = self.lines.get_ref().metadata()?.len().saturating_sub(self.lines.stream_position()?);
+        while left > 0 {
+            left = left.saturating_sub(self.lines.read_line(&mut self.begun)? as u64);
+            if !self.begun.ends_with('\n') {
+                break;
+            }
+            take(&self.begun);
+            self.begun.clear();
+        }
+        Ok(())
+    }
+
+    /// Frees the disk space of the lines that have been read. They read as zeros from then on.
+    pub(crate) fn discard_read_lines(&mut self) {
+        if let Ok(read) = self.lines.stream_position() {
+            // Where the file system can't, the file only stays large.
+            let _ = fallocate(
+                self.lines.get_ref(),
+                FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
+                0,
+                read,
+            );
+        }
+    }
+}
+
+impl Drop for Folder {
+    fn drop(&mut self) {
+        // In a folder that is kept, the links would lead nowhere.
+        self.programs.iter().for_each(|(link, _)| drop(std::fs::remove_file(link)));
+    }
+}

@@ -1,0 +1,91 @@
+//! The harness for processes: everything that the measurements and the nemesis share.
+//!
+//! A `Cluster` is a set of hosts, on loopback or in network namespaces, with one temporary folder.
+//! It starts members of `gms` or of the `rivals` there, and no process outlives it. A *place* is
+//! the index of a host, from 0.
+//!
+//! Every program of a job appends lines to one file. The kernel orders the appends, so the file
+//! shows who worked when, whatever the members believe.
+
+pub(crate) mod args;
+pub(crate) mod chart;
+mod cluster;
+mod cost;
+pub(crate) mod drivers;
+mod failure;
+mod folder;
+mod interrupt;
+mod line;
+mod machine;
+pub(crate) mod member;
+mod net;
+mod program;
+mod python;
+pub(crate) mod rivals;
+mod service;
+mod stats;
+mod system;
+mod tethered;
+mod transport;
+mod tree;
+mod turns;
+mod workers;
+
+use std::io::Write as _;
+use std::path::PathBuf;
+use std::time::Duration;
+
+pub(crate) use cluster::{Cluster, Launch, SECRET, SELDOM, Setup};
+pub(crate) use cost::{Used, process_cpu, thread_cpu};
+pub use failure::Failure;
+pub(crate) use folder::{BENCH, Folder, LINES, RUNS};
+pub use interrupt::Interrupt;
+pub use line::{Line, now};
+pub(crate) use machine::{Machine, free_memory_gib};
+pub(crate) use net::Net;
+pub(crate) use program::{ProgramArgs, Write, plain_program, write_lines};
+pub(crate) use python::PYTHON;
+pub use python::Python;
+pub(crate) use service::Service;
+pub use stats::Spread;
+pub(crate) use stats::median_interval;
+pub use system::{Burden, Peer, System, Tools, Tuning};
+pub(crate) use tethered::{Running, become_program};
+pub(crate) use transport::CLUSTER;
+pub use transport::Carrier;
+pub use tree::Hit;
+pub(crate) use tree::{Process, guardian_hits, supervisor_hits};
+pub(crate) use turns::{Excuse, Stint, Writes};
+pub(crate) use workers::WORKERS;
+pub use workers::{Language, Workers};
+
+/// Under this name the program is `gms`, so the measurements need no second build.
+pub(crate) const GMS: &str = "gms";
+/// The role that all members want.
+pub(crate) const ROLE: &str = "job";
+
+/// The name of the member at this place.
+pub fn name(place: usize) -> String {
+    format!("m{}", place + 1)
+}
+
+/// The file of this program.
+pub(crate) fn myself() -> Result<PathBuf, Failure> {
+    std::env::current_exe()
+        .map_err(|error| Failure::fault(format!("gms-bench can't find its own file: {error}")))
+}
+
+/// Says something to who watches; what can't be written nobody reads.
+pub(crate) fn tell(text: &str) {
+    let _ = writeln!(std::io::stderr(), "{text}");
+}
+
+/// Prints to standard output.
+pub(crate) fn print(text: &str) -> Result<(), Failure> {
+    let failed = |error| Failure::fault(format!("standard output can't be written: {error}"));
+    std::io::stdout().write_all(text.as_bytes()).map_err(failed)
+}
+
+pub(crate) fn nanos(time: Duration) -> u64 {
+    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,260 @@
+//! `gms-bench clients`: what roles and locks cost a program that takes them through its host's member, beside etcd.
+
+mod servers;
+mod takeover;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use gms_lab::Lab;
+
+use self::servers::Servers;
+use crate::harness::args::{measured, program};
+use crate::harness::rivals::{HOSTS, Rival, Settings};
+use crate::harness::{
+    Failure, Interrupt, Language, Machine, PYTHON, Python, Spread, WORKERS, Workers, print,
+};
+
+/// How many clients lock at once.
+const LOCKERS: [usize; 2] = [1, 16];
+
+/// `gms-bench clients`
+#[derive(Debug, clap::Args)]
+pub(crate) struct ClientsArgs {
+    /// What to measure, separated by commas
+    #[arg(long, value_delimiter = ',', value_enum, default_values = ["takeover", "locks", "growth", "memory", "idle"])]
+    only: Vec<Part>,
+    /// How often each is measured; the hosts take turns
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    repeats: u16,
+    /// How long each count of locks takes: 50ms to 10s
+    #[arg(long, default_value = "1s", value_parser = measured)]
+    time: Duration,
+    /// Cluster sizes for growth, separated by commas
+    #[arg(long, value_delimiter = ',', default_values = ["3", "10", "30"], value_parser = clap::value_parser!(u8).range(3..))]
+    members: Vec<u8>,
+    /// Number of clients for memory
+    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u16).range(1..=2048))]
+    owners: u16,
+    /// Number of one client's roles for idle
+    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u16).range(1..=2048))]
+    roles: u16,
+    /// The build of gms to measure. Default: the one inside this program
+    #[arg(long, value_name = "PATH", value_parser = program)]
+    gms: Option<PathBuf>,
+    /// The folder that has the package gms_client. Default: the one of this checkout
+    #[arg(long, value_name = "DIR")]
+    python_client: Option<PathBuf>,
+    /// Which clients are measured besides Python, separated by commas. Those without a toolchain are left out
+    #[arg(long, value_delimiter = ',', num_args = 0.., default_values = ["go", "java", "node"])]
+    languages: Vec<Language>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
+enum Part {
+    /// From the kill of a client to the next owner's work, beside etcd
+    Takeover,
+    /// Locks a second, beside etcd
+    Locks,
+    /// Locks a second in larger clusters
+    Growth,
+    /// Memory of a member whose clients own a role each
+    Memory,
+    /// Processor time and threads of a client whose roles only wait
+    Idle,
+}
+
+/// What all parts need. Each starts its own servers.
+struct Bench<'a> {
+    args: &'a ClientsArgs,
+    python: Python,
+    workers: Workers,
+    has_etcd: bool,
+    /// The programs that can count locks, each with whether it can for etcd, too.
+    lockers: Vec<(Lockers, bool)>,
+    /// The title and the command of each program that holds idle roles.
+    idlers: Vec<(&'static str, String)>,
+    interrupt: Interrupt,
+}
+
+/// The language of the program that counts locks.
+#[derive(Clone, Copy, Debug)]
+enum Lockers {
+    Python,
+    Go,
+}
+
+pub(crate) fn command(args: &ClientsArgs) -> Result<(), Failure> {
+    if let Some(why) = Lab::obstacle() {
+        return Err(Failure::Usage(format!("the benchmark can't run here: {why}")));
+    }
+    let version = Rival::Etcd.recipe(Settings::Default).version();
+    let bench = Bench::new(args, version.is_ok())?;
+    let etcd =
+        version.map_or_else(|needs| format!("Left out: etcd: install {needs}"), |it| format!("etcd {it}"));
+    let Machine { processor, processors, kernel, load, .. } = Machine::here();
+    print(&format!("{processors} x {processor}, Linux {kernel}, load {load}. {etcd}.\n"))?;
+    print(&bench.workers.left_out)?;
+    args.only.iter().try_for_each(|part| match part {
+        Part::Takeover => takeover::measure(&bench),
+        Part::Locks => bench.locks(),
+        Part::Growth => bench.growth(),
+        Part::Memory => bench.memory(),
+        Part::Idle => bench.idle(),
+    })
+}
+
+impl<'a> Bench<'a> {
+    /// Builds the programs that the chosen parts need.
+    fn new(args: &'a ClientsArgs, has_etcd: bool) -> Result<Self, Failure> {
+        let interrupt = Interrupt::on_signals()?;
+        let find = |modules: &[&str]| Python::find(args.python_client.as_deref(), modules);
+        let (python, has_etcd3) = match find(&["etcd3"]) {
+            Ok(python) => (python, true),
+            Err(_) => (find(&[])?, false),
+        };
+        let mut workers =
+            Workers::build(if args.only.contains(&Part::Takeover) { &args.languages } else { &[] })?;
+        let mut lockers = vec![(Lockers::Python, has_etcd3)];
+        if args.only.contains(&Part::Locks) {
+            if has_etcd && !has_etcd3 {
+                workers.left_out += "Left out: etcd's locks from Python: install python3-etcd3.\n";
+            }
+            if args.languages.contains(&Language::Go) && workers.add("lockers-gms", "locks from Go")? {
+                lockers.push((Lockers::Go, has_etcd && workers.add("lockers-etcd", "etcd's locks from Go")?));
+            }
+        }
+        let mut idlers = vec![
+            ("Python, threads", format!("{PYTHON} idler.py threads")),
+            ("Python, asyncio", format!("{PYTHON} idler.py asyncio")),
+        ];
+        for (language, program) in [(Language::Go, "idler-go"), (Language::Java, "idler-java")] {
+            let is_wanted = args.only.contains(&Part::Idle) && args.languages.contains(&language);
+            if is_wanted && workers.add(program, &format!("idle roles in {}", language.name()))? {
+                idlers.push((language.name(), format!("{WORKERS}/{program}")));
+            }
+        }
+        Ok(Self { args, python, workers, has_etcd, lockers, idlers, interrupt })
+    }
+
+    fn locks(&self) -> Result<(), Failure> {
+        let (etcd, gms) = (Servers::etcd(self)?, Servers::gms(self, HOSTS)?);
+        self.lockers.iter().try_for_each(|&(lockers, knows_etcd)| {
+            self.compare_locks(lockers, &gms, etcd.as_ref().filter(|_| knows_etcd))
+        })
+    }
+
+    fn compare_locks(&self, lockers: Lockers, gms: &Servers, etcd: Option<&Servers>) -> Result<(), Failure> {
+        let clients = match lockers {
+            Lockers::Python => "clients",
+            Lockers::Go => "Go clients",
+        };
+        heading(&[clients, "names", "GMS, locks a second", "etcd", "GMS / etcd"])?;
+        for (clients, names) in LOCKERS.into_iter().flat_map(|clients| [(clients, "used"), (clients, "new")])
+        {
+            let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+            for place in self.places() {
+                ours.push(self.count_locks(lockers, gms, place, clients, names)?.per_second);
+                if let Some(etcd) = etcd {
+                    theirs.push(self.count_locks(lockers, etcd, place, clients, names)?.per_second);
+                }
+            }
+            let ratio = ratio(&ours, &theirs);
+            print(&format!(
+                "| {clients} | {names} | {} | {} | {ratio} |\n",
+                cell(&ours, 0),
+                cell(&theirs, 0)
+            ))?;
+        }
+        Ok(())
+    }
+
+    fn growth(&self) -> Result<(), Failure> {
+        heading(&["members", "clients", "locks a second", "CPU of all members per lock, ms"])?;
+        for &members in &self.args.members {
+            let gms = Servers::gms(self, members.into())?;
+            for clients in LOCKERS {
+                let (mut rates, mut costs) = (Vec::new(), Vec::new());
+                for place in self.places() {
+                    let before = gms.cpu()?;
+                    let count = self.count_locks(Lockers::Python, &gms, place, clients, "new")?;
+                    rates.push(count.per_second);
+                    costs.push(gms.cpu()?.saturating_sub(before) as f64 / 1e6 / count.total);
+                }
+                print(&format!("| {members} | {clients} | {} | {} |\n", cell(&rates, 0), cell(&costs, 2)))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn memory(&self) -> Result<(), Failure> {
+        let (gms, owners) = (Servers::gms(self, HOSTS)?, self.args.owners);
+        heading(&["clients with a role each", "peak resident memory of their member"])?;
+        print(&format!("| 0 | {:.1} MiB |\n", gms.peak_mib(0)?))?;
+        gms.cluster.run(0, &format!("{PYTHON} owners.py {} {owners}", gms.address(0)))?;
+        print(&format!("| {owners} | {:.1} MiB |\n", gms.peak_mib(0)?))
+    }
+
+    fn idle(&self) -> Result<(), Failure> {
+        let (gms, roles) = (Servers::gms(self, HOSTS)?, self.args.roles);
+        let first = format!("client with {roles} idle roles");
+        heading(&[&first, "% of a core", "threads at its start", "threads of the work", "other threads"])?;
+        for (title, program) in &self.idlers {
+            self.interrupt.check()?;
+            let line = format!("env GMS_AT={} {PYTHON} idle.py {roles} {program}", gms.address(0));
+            print(&format!("| {title} | {} |\n", gms.cluster.run(0, &line)?.trim()))?;
+        }
+        Ok(())
+    }
+
+    fn count_locks(
+        &self,
+        lockers: Lockers,
+        servers: &Servers,
+        place: usize,
+        clients: usize,
+        names: &str,
+    ) -> Result<Count, Failure> {
+        self.interrupt.check()?;
+        let (system, at, seconds) = (servers.system, servers.address(place), self.args.time.as_secs_f64());
+        let program = match lockers {
+            Lockers::Python => format!("{PYTHON} lockers.py {system}"),
+            Lockers::Go => format!("{WORKERS}/lockers-{system}"),
+        };
+        let said = servers.cluster.run(place, &format!("{program} {at} {clients} {names} {seconds}"))?;
+        serde_json::from_str(&said)
+            .map_err(|error| Failure::fault(format!("{program} printed {said:?}: {error}")))
+    }
+
+    /// The host for each repeat. In both systems, clients of the leading server save a hop.
+    fn places(&self) -> impl Iterator<Item = usize> {
+        (0..HOSTS).cycle().take(self.args.repeats.into())
+    }
+}
+
+/// What the lockers print.
+#[derive(serde::Deserialize)]
+struct Count {
+    per_second: f64,
+    /// Includes the locks that warmed the clients up.
+    total: f64,
+}
+
+fn heading(columns: &[&str]) -> Result<(), Failure> {
+    print(&format!("\n| {} |\n|{}\n", columns.join(" | "), " --- |".repeat(columns.len())))
+}
+
+/// The median, and the range.
+fn cell(values: &[f64], digits: usize) -> String {
+    let text =
+        |Spread { median, min, max, .. }| format!("{median:.digits$} ({min:.digits$} to {max:.digits$})");
+    Spread::of(values.iter().copied()).map_or_else(|| "-".into(), text)
+}
+
+/// One median divided by another.
+fn ratio(above: &[f64], below: &[f64]) -> String {
+    let [above, below] = [above, below].map(|values| Spread::of(values.iter().copied()));
+    above
+        .zip(below)
+        .map_or_else(|| "-".into(), |(above, below)| format!("{:.1}", above.median / below.median))
+}

@@ -1,0 +1,123 @@
+//! How long a job has nobody after its client is killed, or the member that lends it the turn.
+
+use std::time::Duration;
+
+use fastrand::Rng;
+use rustix::process::Signal;
+use serde_json::Value;
+
+use super::servers::Servers;
+use super::{Bench, cell, heading, ratio};
+use crate::harness::rivals::HOSTS;
+use crate::harness::{
+    Cluster, Failure, Language, PYTHON, Process, Service, Write, now, plain_program, print,
+};
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, strum::Display)]
+enum Client {
+    #[strum(to_string = "GMS, Python")]
+    Python,
+    #[strum(to_string = "GMS, {0:?}")]
+    Other(Language),
+    #[strum(to_string = "`gms lead --at`")]
+    Lead,
+    #[strum(to_string = "the member of `gms lead --at`")]
+    LeadsMember,
+    #[strum(to_string = "`etcdctl lock`")]
+    Etcdctl,
+}
+
+pub(super) fn measure(bench: &Bench<'_>) -> Result<(), Failure> {
+    let (mut etcd, mut gms) = (Servers::etcd(bench)?, Servers::gms(bench, HOSTS)?);
+    heading(&["killed client", "rounds", "takeover, ms", "etcd / this"])?;
+    let others = bench.workers.languages.iter().copied().map(Client::Other);
+    let ours = [Client::Python].into_iter().chain(others).chain([Client::Lead]);
+    let (mut ours, mut etcdctl): (Vec<_>, _) =
+        (ours.map(|client| (client, Vec::new())).collect(), Vec::new());
+    let mut rng = Rng::with_seed(now());
+    for place in bench.places() {
+        // These rounds are short, so there are more of them.
+        for place in 0..HOSTS {
+            for (client, ms) in &mut ours {
+                ms.push(client.round(&mut gms, place, &mut rng)?);
+            }
+        }
+        if let Some(etcd) = &mut etcd {
+            etcdctl.push(Client::Etcdctl.round(etcd, place, &mut rng)?);
+        }
+    }
+    // Each of these rounds costs a cluster one of its seeds.
+    let mut lose_member =
+        |place| Client::LeadsMember.round(&mut Servers::gms(bench, HOSTS)?, place, &mut rng);
+    ours.push((Client::LeadsMember, bench.places().map(&mut lose_member).collect::<Result<_, _>>()?));
+    for (client, ms) in ours.iter().map(|(client, ms)| (*client, ms)).chain([(Client::Etcdctl, &etcdctl)]) {
+        print(&format!("| {client} | {} | {} | {} |\n", ms.len(), cell(ms, 1), ratio(&etcdctl, ms)))?;
+    }
+    Ok(())
+}
+
+impl Client {
+    /// Returns the milliseconds from the kill of the holder at this place to the first line from the next host.
+    fn round(self, servers: &mut Servers, place: usize, rng: &mut Rng) -> Result<f64, Failure> {
+        // With a name of its own, a round does not wait for the leases of the last one.
+        let (began, next) = (now(), (place + 1) % HOSTS);
+        let (job, at) = (format!("job-{began}"), servers.address(place));
+        let holder = self.start(servers, place, &job)?;
+        servers.until("the first client got no turn", |cluster| first_line(cluster, place, began))?;
+        let _waiter = self.start(servers, next, &job)?;
+        servers.until("the second client did not queue", |cluster| {
+            self.queue(cluster, &at, &job).filter(|all| *all == 2)
+        })?;
+        // What is left of etcd's lease depends on its last renewal, which comes every third of the 10 s.
+        std::thread::sleep(Duration::from_millis(rng.u64(if self == Self::Etcdctl {
+            0..3333
+        } else {
+            100..300
+        })));
+        let tree = holder.main().map_or_else(Vec::new, Process::tree);
+        let killed = now();
+        if self == Self::LeadsMember {
+            servers.kill(place);
+        } else {
+            tree.iter().take(1).for_each(|client| _ = client.signal(Signal::KILL));
+        }
+        let first = servers.until("nobody took over", |cluster| first_line(cluster, next, began));
+        // etcdctl leaves its program running.
+        tree.iter().for_each(|process| _ = process.signal(Signal::KILL));
+        let time = first?
+            .checked_sub(killed)
+            .ok_or_else(|| Failure::fault("the second client worked before the kill"))?;
+        Ok(time as f64 / 1e6)
+    }
+
+    fn start(self, servers: &Servers, place: usize, job: &str) -> Result<Service, Failure> {
+        let (at, program) = (servers.address(place), plain_program(place));
+        let line = match self {
+            Self::Python => format!("GMS_AT={at} GMS_ROLE={job} {PYTHON} worker.py blocking role {place}"),
+            Self::Other(language) => format!("GMS_AT={at} GMS_ROLE={job} {} role {place}", language.worker()),
+            Self::Lead | Self::LeadsMember => format!("./gms lead {job} --at {at} -- {program}"),
+            Self::Etcdctl => format!("etcdctl lock {job} -- {program}"),
+        };
+        servers.cluster.start(place, "client", &line).map(Service::new)
+    }
+
+    /// How many hosts hold the job or wait for it.
+    fn queue(self, cluster: &Cluster, at: &str, job: &str) -> Option<usize> {
+        let ask = |line: String| cluster.run(0, &line).ok()?.parse::<Value>().ok();
+        if self == Self::Etcdctl {
+            return ask(format!("etcdctl --write-out=json get --prefix {job}/"))?["kvs"]
+                .as_array()
+                .map(Vec::len);
+        }
+        let roles = ask(format!("./gms roles --json --at {at}"))?;
+        let role = roles["roles"].as_array()?.iter().find(|role| role["role"] == job)?;
+        role["candidates"].as_array().map(Vec::len)
+    }
+}
+
+/// The time of the first unread line that a host began after `since`.
+fn first_line(cluster: &mut Cluster, place: usize, since: u64) -> Option<u64> {
+    let mut writes = Vec::new();
+    cluster.folder.read_lines(|line| writes.extend(Write::parse(line))).ok()?;
+    writes.iter().find(|write| write.place == place && write.at > since).map(|write| write.at)
+}

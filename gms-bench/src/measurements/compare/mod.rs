@@ -1,0 +1,179 @@
+//! `gms-bench compare`: the same faults on the same machine, interleaved, for GMS and for other systems.
+
+mod charts;
+pub mod cluster;
+mod markdown;
+mod matching;
+pub mod measure;
+pub mod outcome;
+mod plan;
+mod process;
+mod report;
+mod running;
+pub mod scenario;
+mod serf_log;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use crate::harness::args::duration;
+use crate::harness::{Carrier, Failure, Interrupt, Peer, Tools, drivers, print, tell};
+use outcome::{Outcome, Run};
+use scenario::Scenario;
+
+use plan::Plan;
+use report::Report;
+
+pub(crate) const EXAMPLES: &str = "Examples:
+  gms-bench compare --quick
+  gms-bench compare --peers foca,serf --scenarios crash,hang --repeats 10
+  gms-bench compare --peers none --scenarios crash-several --members 50 --victims 5
+
+Each member is a process. As root each has a network namespace of its own; otherwise all are on
+loopback, and scenarios that need a network are left out. Results: report.json, report.md and
+*.svg in --out. Exit codes: 0 done, 1 a fault, 2 bad usage, 130 interrupted.";
+
+/// `gms-bench compare`
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct CompareArgs {
+    /// Other systems, separated by commas: foca, chitchat, memberlist, serf, or none. Default: all that there are
+    #[arg(long, value_delimiter = ',', value_parser = peer)]
+    pub(crate) peers: Option<Vec<Option<Peer>>>,
+    /// What carries the messages of GMS, separated by commas; settings other than the defaults use the first
+    #[arg(long, value_delimiter = ',', value_enum, default_values = ["udp", "quic"])]
+    pub(crate) transports: Vec<Carrier>,
+    /// Scenarios, separated by commas. Default: all
+    #[arg(long, value_delimiter = ',', value_enum)]
+    pub(crate) scenarios: Option<Vec<Scenario>>,
+    /// How often each run is repeated
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    pub(crate) repeats: u16,
+    /// Members of each cluster
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u8).range(3..=200))]
+    pub(crate) members: u8,
+    /// Victims of the scenarios that take several: less than half of the members
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
+    pub(crate) victims: u8,
+    /// Memory that the victims of crash-heavy and crash-dump hold, in GiB
+    #[arg(long, value_name = "GIB", default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) ballast: u16,
+    /// Member timeout of GMS
+    #[arg(long, default_value = "5s", value_parser = duration)]
+    pub(crate) member_timeout: Duration,
+    /// How long a cluster stands before anything is done to it
+    #[arg(long, default_value = "10s", value_parser = duration)]
+    pub(crate) settle: Duration,
+    /// How long idle clusters are watched
+    #[arg(long, default_value = "30s", value_parser = duration)]
+    pub(crate) idle_for: Duration,
+    /// How many percent of the packets are lost in the scenarios with loss
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u8).range(1..=99))]
+    pub(crate) loss: u8,
+    /// How long
+    #[arg(long, default_value = "2m", value_parser = duration)]
+    pub(crate) loss_for: Duration,
+    /// All members on loopback, also where network namespaces can be had
+    #[arg(long)]
+    pub(crate) loopback: bool,
+    /// Where the report goes
+    #[arg(long, default_value = "target/gms-bench")]
+    pub(crate) out: PathBuf,
+    /// One repetition, short waits: shows that everything works, not more
+    #[arg(long)]
+    pub(crate) quick: bool,
+    /// End with 1 if a run has no result, or if GMS missed a victim
+    #[arg(long)]
+    pub(crate) strict: bool,
+}
+
+/// `gms-bench render`
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct RenderArgs {
+    /// Files report.json
+    #[arg(required = true)]
+    pub(crate) reports: Vec<PathBuf>,
+    /// Where the report goes
+    #[arg(long)]
+    pub(crate) out: PathBuf,
+}
+
+/// `gms-bench compare`
+pub(crate) fn command(args: &CompareArgs) -> Result<(), Failure> {
+    let plan = Plan::of(args)?;
+    create(&args.out)?;
+    for note in &plan.notes {
+        tell(note);
+    }
+    let bench = std::env::current_exe()
+        .map_err(|error| Failure::fault(format!("this program does not know where it is: {error}")))?;
+    let drivers = drivers::build(&plan.peers)?;
+    let interrupt = Interrupt::on_signals()?;
+    let mut report = Report::new(&plan);
+    let ran = running::run_all(&plan, &Tools { bench, drivers }, &interrupt, &mut report);
+    // What was measured up to an interruption is worth keeping.
+    if !report.runs.is_empty() {
+        write_out(&report, &args.out)?;
+    }
+    ran?;
+    let has_failed = |run: &&Run| match &run.outcome {
+        Outcome::Failed(_) => true,
+        Outcome::Noticed(noticed) => run.system.is_gms() && noticed.last_s.is_none(),
+        _ => false,
+    };
+    match report.runs.iter().filter(has_failed).count() {
+        failed @ 1.. if args.strict => Err(Failure::fault(format!("{failed} of the runs failed: see above"))),
+        _ => Ok(()),
+    }
+}
+
+/// `gms-bench render`
+pub(crate) fn render(args: &RenderArgs) -> Result<(), Failure> {
+    let mut reports = args.reports.iter().map(|path| Report::read(path));
+    let first = reports.next().ok_or_else(|| Failure::Usage("name a report".into()))??;
+    let report = reports.try_fold(first, |mut all, more| {
+        all.absorb(more?);
+        Ok::<_, Failure>(all)
+    })?;
+    create(&args.out)?;
+    write_out(&report, &args.out)
+}
+
+pub(crate) fn create(dir: &Path) -> Result<(), Failure> {
+    std::fs::create_dir_all(dir).map_err(|error| {
+        Failure::Usage(format!("--out {} can't be made ({error}): name a writable folder", dir.display()))
+    })
+}
+
+fn write_out(report: &Report, dir: &Path) -> Result<(), Failure> {
+    let write = |name: &str, text: &str| {
+        let path = dir.join(name);
+        std::fs::write(&path, text)
+            .map_err(|error| Failure::fault(format!("{} can't be written: {error}", path.display())))
+    };
+    write("report.json", &report.json()?)?;
+    let charts = charts::draw(report)?;
+    let names: Vec<&str> = charts.iter().map(|(name, _)| name.as_str()).collect();
+    let text = markdown::render(report, &names);
+    write("report.md", &text)?;
+    for (name, svg) in &charts {
+        write(name, svg)?;
+    }
+    print(&text)?;
+    tell(&format!("written to {}: report.json, report.md {}", dir.display(), names.join(" ")));
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests;
+
+/// Parses a peer's name, or `none`.
+fn peer(text: &str) -> Result<Option<Peer>, String> {
+    if text == "none" {
+        return Ok(None);
+    }
+    let known = Peer::ALL.into_iter().find(|peer| peer.name() == text);
+    known.map(Some).ok_or_else(|| {
+        let names = Peer::ALL.map(Peer::name).join(", ");
+        format!("not a system that is known here: write some of {names}, or none")
+    })
+}

@@ -1,0 +1,125 @@
+//! `gms-bench followers`: whether programs that follow a member's events over HTTP delay its heartbeats.
+//!
+//! Three members run `gms run`. One of them has followers half of the time, and has events to tell all of the time: it is asked to
+//! check the others again and again. Another one writes down when its heartbeats come.
+
+mod http;
+
+use std::fs::read_to_string;
+use std::time::Duration;
+
+use gms_api::client::{Blocking, Client};
+use serde_json::Value;
+
+use crate::harness::args::duration;
+use crate::harness::{Cluster, Failure, Interrupt, Setup, Spread, name, nanos, now, print, tell};
+use http::Follower;
+
+const SIZE: usize = 3;
+/// Short, so that there are many heartbeats.
+const MEMBER_TIMEOUT: Duration = Duration::from_secs(1);
+/// Between two heartbeats.
+const INTERVAL: Duration = MEMBER_TIMEOUT.checked_div(5).expect("a divisor");
+/// Between two checks that the followers hear of.
+const PAUSE: Duration = Duration::from_millis(20);
+/// A heartbeat later than this is too late.
+const LATE_MS: f64 = 5.0;
+
+/// `gms-bench followers`
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct FollowersArgs {
+    /// How many follow the events; one of them never reads
+    #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u16).range(2..=64))]
+    followers: u16,
+    /// How often the member is measured without them and with them
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    repeats: u16,
+    /// How long each measurement takes
+    #[arg(long, default_value = "10s", value_parser = duration)]
+    time: Duration,
+}
+
+/// `gms-bench followers`
+pub(crate) fn command(args: &FollowersArgs) -> Result<(), Failure> {
+    let flags = |cluster: &Cluster, place| format!("--http={} --trace={}", cluster.http(place), name(place));
+    let setup = Setup::on_loopback(None, SIZE, MEMBER_TIMEOUT)?;
+    let mut cluster = Cluster::of_members(setup, SIZE, flags, Interrupt::on_signals()?)?;
+    let member = cluster.http(0).parse().expect("the harness gives an IP address and a port");
+    let (mut alone, mut followed, mut events) = (Vec::new(), Vec::new(), 0);
+    for round in 1..=args.repeats {
+        alone.push(tell_events_for(&mut cluster, args.time)?);
+        // One of them never reads.
+        let idle = Follower::idle(member)?;
+        let readers: Result<Vec<_>, _> = (1..args.followers).map(|_| Follower::reading(member)).collect();
+        let readers = readers?;
+        followed.push(tell_events_for(&mut cluster, args.time)?);
+        drop(idle);
+        let read: Vec<u64> = readers.into_iter().map(Follower::finish).collect();
+        if read.contains(&0) {
+            return Err(Failure::fault("a follower got no events"));
+        }
+        events += read.iter().sum::<u64>();
+        tell(&format!("{round:>3} of {}", args.repeats));
+    }
+    let arrivals = arrivals(&cluster)?;
+    let alone = row("none", &delays(&arrivals, &alone))?;
+    let followed = row(&args.followers.to_string(), &delays(&arrivals, &followed))?;
+    print(&format!(
+        "| followers | heartbeats | median delay | 99 % | largest | more than 5 ms |\n\
+         | --- | --- | --- | --- | --- | --- |\n{alone}{followed}\nThe followers read {events} events. One of them read none.\n"
+    ))
+}
+
+/// From when to when something was measured.
+type Span = (u64, u64);
+
+/// By how many milliseconds heartbeats came later than planned: one interval after the one before.
+fn delays(arrivals: &[u64], spans: &[Span]) -> Vec<f64> {
+    let is_within = |pair: &&[u64]| spans.iter().any(|(from, to)| *from <= pair[0] && pair[1] <= *to);
+    let late = |pair: &[u64]| (pair[1] - pair[0]).saturating_sub(nanos(INTERVAL)) as f64 / 1e6;
+    arrivals.windows(2).filter(is_within).map(late).collect()
+}
+
+fn row(followers: &str, delays: &[f64]) -> Result<String, Failure> {
+    let spread = Spread::of(delays.iter().copied());
+    let Spread { count, median, p99, max, .. } =
+        spread.ok_or_else(|| Failure::Usage("no heartbeat came in time: write a longer --time".into()))?;
+    let late = delays.iter().filter(|delay| **delay > LATE_MS).count();
+    Ok(format!("| {followers} | {count} | {median:.2} ms | {p99:.2} ms | {max:.2} ms | {late} |\n"))
+}
+
+/// Has the first member check the others for so long. Returns when that was.
+fn tell_events_for(cluster: &mut Cluster, time: Duration) -> Result<Span, Failure> {
+    let begun = now();
+    let first = Blocking::new(Client::new(&cluster.http(0))).map_err(http::failed)?;
+    for other in (1..SIZE).cycle().take_while(|_| now() < begun + nanos(time)) {
+        first.ask(async |client| client.check(&name(other)).await).map_err(http::failed)?;
+        cluster.until(PAUSE, |_| false)?;
+    }
+    Ok((begun, now()))
+}
+
+/// When heartbeats of the first member came to the last one.
+fn arrivals(cluster: &Cluster) -> Result<Vec<u64>, Failure> {
+    let trace = read_to_string(cluster.folder.path().join(name(SIZE - 1)));
+    let trace = trace.map_err(|error| Failure::fault(format!("the trace can't be read: {error}")))?;
+    let first = name(0);
+    let steps = trace.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    let heartbeats = steps.filter(|step| {
+        step["step"] == "received" && step["answers"] == "nothing" && step["peer"] == first.as_str()
+    });
+    Ok(heartbeats.filter_map(|step| step["at_ns"].as_u64()).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_delay_counts_from_the_last_heartbeat() {
+        let ms = |n: u64| n * 1_000_000;
+        let arrivals = [ms(0), ms(200), ms(407), ms(600), ms(900)];
+        assert_eq!(delays(&arrivals, &[(ms(0), ms(700))]), [0.0, 7.0, 0.0]);
+        assert_eq!(delays(&arrivals, &[(ms(0), ms(300)), (ms(500), ms(1000))]), [0.0, 100.0]);
+    }
+}

@@ -1,0 +1,304 @@
+//! `gms-bench headline`: runs the measurements that the manual quotes, and writes a page for each.
+//!
+//! Each part is another command of this program, in a process of its own, so a failure ends only that part.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use gms_core::clock;
+use gms_lab::Lab;
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::harness::args::program;
+use crate::harness::rivals::{printed, version_of};
+use crate::harness::{Failure, Interrupt, Machine, Peer, Running, drivers, myself, print, tell};
+use crate::measurements::compare;
+
+/// A part that takes longer is stuck. The slowest needs half as long.
+const PATIENCE: Duration = Duration::from_secs(8 * 60);
+/// How long a part may take to clean up after SIGTERM.
+const GRACE: Duration = Duration::from_secs(30);
+
+struct Part {
+    /// Also the name of its page.
+    name: &'static str,
+    title: &'static str,
+    command: &'static str,
+    /// The flags that are added for real figures.
+    full: &'static str,
+    /// Those that are added with `--quick`.
+    quick: &'static str,
+}
+
+const QUICK_COMPARE: &str =
+    "--peers none --members 3 --repeats 1 --member-timeout 2s --settle 0s --idle-for 1s";
+const QUICK_SCALE: &str = "--members 10 --kills 1 --member-timeout 2s --idle-for 1s";
+
+/// The largest clusters come last, because the kernel stays busy for a while after them.
+const PARTS: [Part; 9] = [
+    Part {
+        name: "heartbeats",
+        title: "Heartbeats beside bare sockets",
+        command: "limits",
+        full: "--peers 1000 --repeats 10 --time 300ms",
+        quick: "--peers 4 --repeats 1 --time 50ms",
+    },
+    Part {
+        name: "takeover",
+        title: "Takeover beside other systems",
+        command: "takeover --peers",
+        full: "--cases kill,handover,host-loss --case-time 15s",
+        quick: "--cases handover --settings default --repeats 1",
+    },
+    Part {
+        name: "detection",
+        title: "Detection beside gossip libraries",
+        command: "compare --strict --scenarios crash,host-loss",
+        full: "--repeats 3 --settle 3s",
+        quick: QUICK_COMPARE,
+    },
+    Part {
+        name: "cost",
+        title: "An idle member beside gossip libraries",
+        command: "compare --strict --scenarios idle",
+        full: "--repeats 1 --settle 3s --idle-for 10s",
+        quick: QUICK_COMPARE,
+    },
+    Part {
+        name: "cron",
+        title: "Idle jobs of a crontab",
+        command: "cron --only idle",
+        full: "--idle-for 5s",
+        quick: "--idle 3 --idle-for 200ms --member-timeout 2s",
+    },
+    Part {
+        name: "leave",
+        title: "A leave over QUIC",
+        command: "scale --peers none --transport quic --systems program --faults leave",
+        full: "--members 50 --idle-for 3s",
+        quick: QUICK_SCALE,
+    },
+    Part {
+        name: "scale",
+        title: "Small and medium clusters",
+        command: "scale --peers none --systems bare,program --idle-baseline",
+        full: "--members 10,100",
+        quick: QUICK_SCALE,
+    },
+    Part {
+        name: "quic",
+        title: "A large cluster over QUIC",
+        command: "scale --peers none --transport quic --faults kill",
+        full: "--members 300 --kills 3 --patience 1m",
+        quick: QUICK_SCALE,
+    },
+    Part {
+        name: "thousand",
+        title: "The largest cluster",
+        command: "scale --peers none --faults kill,kill-coordinator,kill-tenth --idle-baseline",
+        full: "--members 1000 --patience 1m",
+        quick: QUICK_SCALE,
+    },
+];
+
+impl Part {
+    fn runs(&self, subcommand: &str) -> bool {
+        self.command.starts_with(subcommand)
+    }
+
+    /// The others measure the library inside this program.
+    fn takes_gms(&self) -> bool {
+        !self.runs("limits") && !self.runs("compare")
+    }
+
+    fn takes_baseline(&self) -> bool {
+        matches!(self.name, "leave" | "scale" | "thousand")
+    }
+}
+
+/// `gms-bench headline`
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Run it as root, in a checkout, on an idle machine. Ends with 1 if a part failed.")]
+pub(crate) struct HeadlineArgs {
+    /// Where the pages go
+    #[arg(long, value_name = "DIR", default_value = "target/gms-bench")]
+    out: PathBuf,
+    /// The build of gms to measure. Default: cargo build --release -p gms-cli
+    #[arg(long, value_name = "PATH", value_parser = program)]
+    gms: Option<PathBuf>,
+    /// Another build of gms, for the parts leave, scale and thousand
+    #[arg(long, value_name = "PATH", value_parser = program)]
+    baseline: Option<PathBuf>,
+    /// What to measure, separated by commas. Default: all
+    #[arg(long, value_name = "PARTS", value_delimiter = ',', value_parser = PARTS.map(|part| part.name))]
+    only: Vec<String>,
+    /// Use tiny sizes, which only show that the parts work
+    #[arg(long)]
+    quick: bool,
+}
+
+pub(crate) fn command(args: &HeadlineArgs) -> Result<(), Failure> {
+    compare::create(&args.out)?;
+    let is_wanted = |part: &&Part| args.only.is_empty() || args.only.iter().any(|name| name == part.name);
+    let parts: Vec<&Part> = PARTS.iter().filter(is_wanted).collect();
+    let gms = match &args.gms {
+        None if parts.iter().any(|part| part.takes_gms()) => Some(drivers::build_gms()?),
+        named => named.clone(),
+    };
+    if !args.quick && parts.iter().any(|part| part.runs("compare")) {
+        // The build must not count against a part's time. If it fails, so do the parts that need it.
+        drop(drivers::build(&Peer::ALL));
+    }
+    let bench = Bench { args, myself: myself()?, gms, commit: commit(), interrupt: Interrupt::on_signals()? };
+    let mut failed = Vec::new();
+    for part in parts {
+        if part.runs("takeover")
+            && let Some(why) = Lab::obstacle()
+        {
+            print(&format!("{}: skipped: {why}\n", part.name))?;
+            continue;
+        }
+        let begun = clock::now();
+        let fault = bench.measure(part).unwrap_or_else(|error| Some(error.to_string()));
+        bench.interrupt.check()?;
+        let seconds = clock::now().since(begun).as_secs();
+        match fault {
+            None => print(&format!("{}: done in {seconds} s\n", part.name))?,
+            Some(why) => {
+                print(&format!("{}: failed after {seconds} s: {why}\n", part.name))?;
+                failed.push(part.name);
+            }
+        }
+    }
+    if failed.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::fault(format!(
+        "some parts failed: see above, and repeat them with --only {}",
+        failed.join(",")
+    )))
+}
+
+/// What all parts share.
+struct Bench<'a> {
+    args: &'a HeadlineArgs,
+    myself: PathBuf,
+    gms: Option<PathBuf>,
+    commit: String,
+    interrupt: Interrupt,
+}
+
+impl Bench<'_> {
+    /// Runs a part and writes its page. Returns why it failed, if it did.
+    fn measure(&self, part: &Part) -> io::Result<Option<String>> {
+        let scratch = tempfile::Builder::new().prefix("gms-bench-").tempdir()?;
+        let (mut command, head) = self.prepare(part);
+        if !part.runs("cron") {
+            command.arg("--out").arg(scratch.path());
+        }
+        let stdout = scratch.path().join("stdout");
+        let fault = self.wait(Running(command.stdout(File::create(&stdout)?).spawn()?))?;
+        if self.interrupt.check().is_ok() {
+            let note = fault.as_ref().map(|why| format!("**This run failed:** {why}.\n\n"));
+            let text = fs::read_to_string(stdout)?;
+            let tables =
+                text.strip_prefix("# ").and_then(|rest| rest.split_once("\n\n")).map_or(&*text, |it| it.1);
+            let page = format!("{head}{}{tables}", note.unwrap_or_default());
+            fs::write(self.args.out.join(part.name).with_extension("md"), page)?;
+            keep_files(part, tables, scratch.path(), &self.args.out)?;
+        }
+        Ok(fault)
+    }
+
+    /// Returns a part's command, and the head of its page.
+    fn prepare(&self, part: &Part) -> (Command, String) {
+        let mut line = format!("{} {}", part.command, if self.args.quick { part.quick } else { part.full });
+        let mut command = Command::new(&self.myself);
+        command.arg("tethered").arg(&self.myself).args(line.split(' ')).stdin(Stdio::null());
+        let mut versions = String::new();
+        for (flag, name, build, is_taken) in [
+            ("--gms", "NEW", &self.gms, part.takes_gms()),
+            ("--baseline", "OLD", &self.args.baseline, part.takes_baseline()),
+        ] {
+            if is_taken && let Some(build) = build {
+                // Without a slash, it would be looked up in PATH.
+                let build = Path::new(".").join(build);
+                let version = version_of(Command::new(&build).arg("--version"));
+                command.arg(flag).arg(build);
+                line += &format!(" {flag} {name}");
+                versions +=
+                    &format!(" {name} is gms {}.", version.as_deref().unwrap_or("of an unknown version"));
+            }
+        }
+        tell(&format!("{}: gms-bench {line}", part.name));
+        let Machine { processor, processors, kernel, load, .. } = Machine::here();
+        let head = format!(
+            "# {}\n\n`gms-bench headline` wrote this page at {}, on {processors} × {processor} with Linux {kernel}. \
+             The load was {load} at the start.{versions}\n\n```sh\ngms-bench {line}\n```\n\n",
+            part.title, self.commit,
+        );
+        (command, head)
+    }
+
+    fn wait(&self, mut part: Running) -> io::Result<Option<String>> {
+        let (mut deadline, mut is_stopping) = (clock::now() + PATIENCE, false);
+        loop {
+            let (status, is_late) = (part.0.try_wait()?, clock::now() > deadline);
+            if is_stopping && (status.is_some() || is_late) {
+                return Ok(Some(format!("it did not end within {}", humantime::format_duration(PATIENCE))));
+            }
+            if let Some(status) = status {
+                return Ok((!status.success()).then(|| status.to_string()));
+            }
+            if !is_stopping && (is_late || self.interrupt.check().is_err()) {
+                kill_process(Pid::from_child(&part.0), Signal::TERM)?;
+                (deadline, is_stopping) = (clock::now() + GRACE, true);
+            }
+            std::thread::sleep(Duration::from_millis(250));
+        }
+    }
+}
+
+/// Copies a part's raw results, its own chart, and the charts that its tables show.
+fn keep_files(part: &Part, tables: &str, from: &Path, to: &Path) -> io::Result<()> {
+    for file in fs::read_dir(from)? {
+        let name = file?.file_name().to_string_lossy().into_owned();
+        let kept = match name.rsplit_once('.') {
+            Some((_, "json")) => format!("{}.json", part.name),
+            Some((stem, "svg")) if stem == part.name || tables.contains(&name) => name.clone(),
+            _ => continue,
+        };
+        fs::copy(from.join(name), to.join(kept))?;
+    }
+    Ok(())
+}
+
+/// Describes the checkout around the working directory. Documents don't count, because this command changes them.
+fn commit() -> String {
+    let git = |words: &str| printed(Command::new("git").args(words.split(' ')));
+    let Some(hash) = git("rev-parse --short HEAD") else { return "an unknown commit".into() };
+    let is_clean = git("diff --quiet HEAD -- :/ :!/docs :!/*.md").is_some();
+    format!("commit {}{}", hash.trim(), if is_clean { "" } else { " with local changes" })
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+
+    use super::*;
+
+    #[test]
+    fn every_part_is_a_valid_command() {
+        for part in &PARTS {
+            for size in [part.full, part.quick] {
+                let gms = if part.takes_gms() { "--gms /bin/sh" } else { "" };
+                let baseline = if part.takes_baseline() { "--baseline /bin/sh" } else { "" };
+                let line = format!("gms-bench {} {size} {gms} {baseline}", part.command);
+                crate::Cli::try_parse_from(line.split_whitespace()).expect(&line);
+            }
+        }
+    }
+}

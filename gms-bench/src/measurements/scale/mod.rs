@@ -1,0 +1,249 @@
+//! `gms-bench scale`: how clusters of up to a thousand processes form, idle and notice deaths.
+
+mod crowd;
+mod events;
+mod forming;
+pub(crate) mod member;
+mod report;
+mod run;
+pub mod tally;
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use gms_lab::Lab;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use crate::harness::args::{check_timeout, duration, program};
+use crate::harness::{Carrier, Failure, Interrupt, Machine, Peer, Tools, drivers, myself, print, tell};
+use crate::measurements::compare;
+use forming::Try;
+use run::{Fault, Run};
+
+const EXAMPLES: &str = "Examples:
+  gms-bench scale
+  gms-bench scale --members 10,300 --transport quic --peers none
+  gms-bench scale --members 1000 --hosts 50
+  gms-bench scale --members 1000 --tries 10 --busy 16
+
+Writes scale.json, scale.md and scale.svg to --out, or with --tries forming.json and forming.md.
+Ends with 1 if a cluster of GMS does not form, misses a fault, or removes or isolates a healthy
+member. Beside busy loops, it only has to be whole again afterwards.";
+
+/// `gms-bench scale`
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct ScaleArgs {
+    /// Cluster sizes from 10 to 1024, separated by commas
+    #[arg(long, value_delimiter = ',', default_values = ["10", "100", "300", "1000"], value_parser = clap::value_parser!(u16).range(10..=1024))]
+    members: Vec<u16>,
+    /// What carries the messages of GMS: udp with a key, or quic with certificates
+    #[arg(long, value_enum, default_value = "udp", hide_possible_values = true)]
+    transport: Carrier,
+    /// The build whose gms run is measured. Default: the one inside this program
+    #[arg(long, value_name = "PATH", value_parser = program)]
+    gms: Option<PathBuf>,
+    /// Another build, whose gms run is measured too
+    #[arg(long, value_name = "PATH", value_parser = program)]
+    baseline: Option<PathBuf>,
+    /// Measure only how the baseline forms and idles
+    #[arg(long)]
+    idle_baseline: bool,
+    /// What is measured besides the baseline and --peers, separated by commas
+    #[arg(long, value_delimiter = ',', value_enum, default_values = ["bare", "gms", "program"], conflicts_with = "tries")]
+    systems: Vec<Contender>,
+    /// What is done to each cluster, separated by commas
+    #[arg(long, value_delimiter = ',', value_enum, default_values = ["kill", "leave", "lose-host", "kill-coordinator", "kill-tenth"])]
+    faults: Vec<Fault>,
+    /// Let gms run print the evidence of each removal, as older builds always do
+    #[arg(long)]
+    evidence: bool,
+    /// Only form clusters of gms run, this many times
+    #[arg(long, value_parser = clap::value_parser!(u8).range(1..))]
+    tries: Option<u8>,
+    /// Number of busy loops that starve each of those clusters
+    #[arg(long, default_value_t = 0, requires = "tries")]
+    busy: u8,
+    /// How long the loops run
+    #[arg(long, default_value = "30s", value_parser = duration, requires = "busy")]
+    busy_for: Duration,
+    /// The other system to measure
+    #[arg(long, default_value = "foca", value_parser = ["foca", "none"])]
+    peers: String,
+    /// Number of addresses that the members without a vote share
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=200))]
+    hosts: u8,
+    /// Number of single kills, and of leaves, if the cluster has enough members
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u8).range(1..))]
+    kills: u8,
+    /// Member timeout of GMS
+    #[arg(long, default_value = "5s", value_parser = duration)]
+    member_timeout: Duration,
+    /// How long idle clusters are watched. Heartbeats repeat after three intervals, so use a multiple of that
+    #[arg(long, default_value = "6s", value_parser = duration)]
+    idle_for: Duration,
+    /// How long a cluster may take to form, or to notice a fault
+    #[arg(long, default_value = "30s", value_parser = duration)]
+    patience: Duration,
+    /// All members on loopback, also where network namespaces can be had
+    #[arg(long)]
+    loopback: bool,
+    /// Where the report goes
+    #[arg(long, default_value = "target/gms-bench")]
+    out: PathBuf,
+}
+
+/// What is measured at each size.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, strum::Display, clap::ValueEnum)]
+#[serde(rename_all = "lowercase")]
+enum Contender {
+    /// The limit: one process writes to all others, which sleep in `read`.
+    #[strum(to_string = "bare fan-out")]
+    Bare,
+    /// A small program that embeds the library.
+    #[strum(to_string = "GMS")]
+    Gms,
+    /// The command `gms run`.
+    #[strum(to_string = "gms run")]
+    Program,
+    #[strum(to_string = "baseline")]
+    #[value(skip)]
+    Baseline,
+    #[strum(to_string = "foca")]
+    #[value(skip)]
+    Foca,
+}
+
+impl Contender {
+    const fn is_ours(self) -> bool {
+        matches!(self, Self::Gms | Self::Program)
+    }
+
+    const fn is_program(self) -> bool {
+        matches!(self, Self::Program | Self::Baseline)
+    }
+}
+
+/// What all runs share.
+#[derive(Debug)]
+struct Setup {
+    args: ScaleArgs,
+    tools: Tools,
+    in_lab: bool,
+    interrupt: Interrupt,
+}
+
+/// `gms-bench scale`
+pub(crate) fn command(args: &ScaleArgs) -> Result<(), Failure> {
+    check_timeout(args.member_timeout)?;
+    if args.patience.is_zero() {
+        return Err(Failure::Usage(
+            "--patience 0s leaves a cluster no time to form: name a longer span".into(),
+        ));
+    }
+    compare::create(&args.out)?;
+    let obstacle = if args.loopback { Some("--loopback says so".into()) } else { Lab::obstacle() };
+    if let Some(obstacle) = &obstacle {
+        tell(&format!("left out: traffic and the lost host: {obstacle}"));
+    }
+    // The members inherit it.
+    let limit = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })
+        .map_err(|error| Failure::fault(format!("the limit of descriptors can't be raised: {error}")))?;
+    let foca = (args.peers == "foca" && args.tries.is_none()).then_some(Peer::Foca);
+    let tools = Tools { bench: myself()?, drivers: drivers::build(foca.as_slice())? };
+    let setup =
+        Setup { args: args.clone(), tools, in_lab: obstacle.is_none(), interrupt: Interrupt::on_signals()? };
+    let baseline = args.baseline.as_ref().map(|_| Contender::Baseline);
+    let systems = args.systems.iter().copied().chain(baseline);
+    let systems = systems.chain(foca.map(|_| Contender::Foca));
+    let sizes: BTreeSet<usize> = args.members.iter().copied().map(usize::from).collect();
+    let cases = sizes.into_iter().flat_map(|members| systems.clone().map(move |system| (system, members)));
+    match args.tries {
+        Some(tries) => {
+            let cases: Vec<_> = cases.filter(|(system, _)| system.is_program()).collect();
+            try_forming(&setup, &cases.repeat(tries.into()))
+        }
+        None => measure(&setup, cases),
+    }
+}
+
+fn try_forming(setup: &Setup, cases: &[(Contender, usize)]) -> Result<(), Failure> {
+    let (machine, mut tries) = (Machine::here(), Vec::new());
+    for (system, members) in cases {
+        tell(&format!("try {} of {}: {members} members: {system}", tries.len() + 1, cases.len()));
+        tries.push(Try::measure(setup, *system, *members)?);
+        let files = [("json", json(&setup.args, &machine, &tries)), ("md", forming::markdown(&tries))];
+        write_out(&setup.args, "forming", files)?;
+    }
+    print(&forming::markdown(&tries))?;
+    match tries.iter().filter(|each| !each.is_sound()).count() {
+        0 => Ok(()),
+        failed => Err(Failure::fault(format!("gms run failed in {failed} of its tries: see the table"))),
+    }
+}
+
+fn measure(setup: &Setup, cases: impl Iterator<Item = (Contender, usize)>) -> Result<(), Failure> {
+    let (args, machine, mut runs) = (&setup.args, Machine::here(), Vec::new());
+    let note = if args.evidence {
+        ""
+    } else {
+        "- `gms run` has `--json --no-evidence`. Builds before 0.1.4 print the evidence anyway.\n"
+    };
+    let markdown = |runs: &[Run]| report::markdown(runs, args.patience) + note;
+    let mut ended = Ok(());
+    for (system, members) in cases {
+        tell(&format!("{members} members: {system}"));
+        match Run::measure(setup, system, members) {
+            Ok(run) => runs.push(run),
+            // The other runs are still worth having.
+            Err(Failure::Fault(why)) => {
+                tell(&why);
+                ended = Err(Failure::fault(format!("{system} has no result with {members} members: {why}")));
+            }
+            Err(failure) => {
+                ended = Err(failure);
+                break;
+            }
+        }
+        // After each run, so that an interruption loses only one.
+        let (table, chart) = (markdown(&runs), report::chart(&runs));
+        write_out(args, "scale", [("json", json(args, &machine, &runs)), ("md", table), ("svg", chart)])?;
+    }
+    print(&markdown(&runs))?;
+    ended?;
+    match runs.iter().find(|run| run.system.is_ours() && !run.is_sound()) {
+        Some(run) => {
+            Err(Failure::fault(format!("{} failed with {} members: see the table", run.system, run.members)))
+        }
+        None => Ok(()),
+    }
+}
+
+fn json(args: &ScaleArgs, machine: &Machine, runs: &impl serde::Serialize) -> String {
+    let json = serde_json::json!({
+        "format": 1,
+        "machine": machine,
+        "transport": args.transport,
+        "hosts": args.hosts,
+        "member_timeout_s": args.member_timeout.as_secs_f64(),
+        "evidence": args.evidence,
+        "busy": args.busy,
+        "patience_s": args.patience.as_secs_f64(),
+        "runs": runs,
+    });
+    format!("{json}\n")
+}
+
+fn write_out<const N: usize>(
+    args: &ScaleArgs,
+    name: &str,
+    files: [(&str, String); N],
+) -> Result<(), Failure> {
+    files.into_iter().try_for_each(|(extension, text)| {
+        let path = args.out.join(name).with_extension(extension);
+        std::fs::write(&path, text)
+            .map_err(|error| Failure::fault(format!("{} can't be written: {error}", path.display())))
+    })
+}

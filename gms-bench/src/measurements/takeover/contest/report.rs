@@ -1,0 +1,211 @@
+//! The results of a comparison, and their tables.
+
+use std::time::Duration;
+
+use clap::ValueEnum as _;
+use serde::Serialize;
+
+use crate::harness::rivals::Settings;
+use crate::harness::{Machine, Spread};
+
+/// How long a takeover is waited for.
+pub(super) const PATIENCE: Duration = Duration::from_secs(40);
+
+#[derive(Debug, Serialize)]
+pub(super) struct Report {
+    pub(super) machine: Machine,
+    pub(super) left_out: Vec<String>,
+    pub(super) rows: Vec<Row>,
+}
+
+/// One system with one kind of settings.
+#[derive(Debug, Serialize)]
+pub(super) struct Row {
+    pub(super) system: &'static str,
+    pub(super) version: String,
+    pub(super) settings: Settings,
+    pub(super) timeouts: String,
+    pub(super) rounds: Vec<Round>,
+}
+
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(super) struct Round {
+    pub(super) case: Case,
+    /// From the fault to the next program's first line, if that came in time.
+    pub(super) ms: Option<f64>,
+    /// Whether the old program worked after that.
+    pub(super) overlaps: bool,
+}
+
+/// What the rounds of one row and case come to.
+pub(super) struct Cell {
+    pub(super) spread: Spread,
+    overlaps: usize,
+}
+
+/// Stands for a takeover that never came, so that it counts in the median.
+const NEVER_MS: f64 = f64::MAX;
+pub(super) const LEGEND: &str = "† The old program still ran when the new one began, in at least one round.";
+
+impl Cell {
+    /// The median, and the mark of [`LEGEND`].
+    pub(super) fn text(&self) -> String {
+        time(self.spread.median) + if self.overlaps > 0 { " †" } else { "" }
+    }
+}
+
+impl Row {
+    pub(super) fn name(&self) -> String {
+        format!("{}, {}", self.system, self.settings)
+    }
+
+    pub(super) fn rounds_of(&self, case: Case) -> impl Iterator<Item = &Round> {
+        self.rounds.iter().filter(move |round| round.case == case)
+    }
+
+    pub(super) fn has_overlap(&self) -> bool {
+        self.rounds.iter().any(|round| round.overlaps)
+    }
+
+    pub(super) fn cell(&self, case: Case) -> Option<Cell> {
+        let spread = Spread::of(self.rounds_of(case).map(|round| round.ms.unwrap_or(NEVER_MS)))?;
+        Some(Cell { spread, overlaps: self.rounds_of(case).filter(|round| round.overlaps).count() })
+    }
+}
+
+impl Report {
+    pub(super) fn leave_out(&mut self, note: String) {
+        if !self.left_out.contains(&note) {
+            crate::harness::tell(&format!("left out: {note}"));
+            self.left_out.push(note);
+        }
+    }
+
+    /// The cases that were measured.
+    pub(super) fn cases(&self) -> impl Iterator<Item = Case> {
+        let all = Case::value_variants().iter().copied();
+        all.filter(|case| self.rows.iter().any(|row| row.cell(*case).is_some()))
+    }
+
+    pub(super) fn markdown(&self) -> String {
+        let Machine { processor, processors, kernel, load, .. } = &self.machine;
+        let systems = self.rows.iter().map(|row| vec![row.name(), row.version.clone(), row.timeouts.clone()]);
+        let left_out: String = self.left_out.iter().map(|note| format!("\nLeft out: {note}.\n")).collect();
+        format!(
+            "# Takeover\n\nMedian time from the fault to the next holder's program. The best of each kind of \
+             settings is bold.\n\n{}\n{LEGEND}\n\n## All rounds\n\n{}\n## Setup\n\n\
+             {processors} × {processor}, Linux {kernel}, load {load} at the start.\n\n{}{left_out}",
+            self.medians(),
+            self.details(),
+            table(&["system", "version", "timeouts"], systems),
+        )
+    }
+
+    fn medians(&self) -> String {
+        let text = |row: &Row, case| {
+            let Some(cell) = row.cell(case) else { return "–".into() };
+            let alike = self.rows.iter().filter(|other| other.settings == row.settings);
+            let is_best = alike
+                .filter_map(|other| other.cell(case))
+                .all(|other| other.spread.median >= cell.spread.median);
+            if is_best { format!("**{}**", cell.text()) } else { cell.text() }
+        };
+        let head: Vec<&str> = std::iter::once("system").chain(self.cases().map(Case::title)).collect();
+        let line =
+            |row: &Row| std::iter::once(row.name()).chain(self.cases().map(|case| text(row, case))).collect();
+        table(&head, self.rows.iter().map(line))
+    }
+
+    fn details(&self) -> String {
+        let line = |case: Case, row: &Row| {
+            let Cell { spread: Spread { count, min, median, max, .. }, overlaps } = row.cell(case)?;
+            let takeovers = row.rounds_of(case).filter(|round| round.ms.is_some()).count();
+            let stopped = match case {
+                _ if takeovers == 0 => "–".into(),
+                Case::Freeze if overlaps == 0 => "frozen".into(),
+                _ => format!("{} of {takeovers}", takeovers - overlaps),
+            };
+            Some(vec![
+                case.title().into(),
+                row.name(),
+                count.to_string(),
+                time(min),
+                time(median),
+                time(max),
+                stopped,
+            ])
+        };
+        let lines = self.cases().flat_map(|case| self.rows.iter().filter_map(move |row| line(case, row)));
+        table(&["case", "system", "rounds", "least", "median", "largest", "old program had stopped"], lines)
+    }
+}
+
+fn table(head: &[&str], lines: impl Iterator<Item = Vec<String>>) -> String {
+    let body: String = lines.map(|cells| format!("| {} |\n", cells.join(" | "))).collect();
+    format!("| {} |\n|{}\n{body}", head.join(" | "), " --- |".repeat(head.len()))
+}
+
+/// Milliseconds with three digits.
+pub(super) fn time(ms: f64) -> String {
+    match ms {
+        ..10.0 => format!("{ms:.2} ms"),
+        ..100.0 => format!("{ms:.1} ms"),
+        ..1e3 => format!("{ms:.0} ms"),
+        ..1e4 => format!("{:.2} s", ms / 1e3),
+        // A median may lie halfway to a takeover that never came.
+        _ if ms < NEVER_MS / 2.0 => format!("{:.1} s", ms / 1e3),
+        _ => format!("none in {} s", PATIENCE.as_secs()),
+    }
+}
+
+/// What happens to the holder of the job.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum, serde::Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Case {
+    /// SIGKILL of the process that holds the lock
+    Kill,
+    /// SIGTERM, after which the holder gives the lock up
+    Handover,
+    /// SIGSTOP of the holder, its program and the leading server
+    Freeze,
+    /// The holder's host loses its network; the leading server is on another one
+    HostLoss,
+}
+
+impl Case {
+    pub(super) const fn title(self) -> &'static str {
+        match self {
+            Self::Kill => "holder killed",
+            Self::Handover => "planned handover",
+            Self::Freeze => "holder and leader frozen",
+            Self::HostLoss => "holder's host lost",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn losses_overlaps_and_missing_takeovers_are_shown() {
+        let row = |system, times: &[Option<f64>], overlaps| Row {
+            system,
+            version: String::new(),
+            settings: Settings::Tight,
+            timeouts: String::new(),
+            rounds: times.iter().map(|ms| Round { case: Case::Kill, ms: *ms, overlaps }).collect(),
+        };
+        let rows = vec![
+            row("GMS", &[Some(2.0), Some(3.456), None], false),
+            row("a", &[Some(3.0)], true),
+            row("b", &[None], false),
+            row("c", &[], false),
+        ];
+        assert_eq!(
+            Report { machine: Machine::here(), left_out: Vec::new(), rows }.medians(),
+            "| system | holder killed |\n| --- | --- |\n| GMS, tight | 3.46 ms |\n| a, tight | **3.00 ms †** |\n\
+             | b, tight | none in 40 s |\n| c, tight | – |\n"
+        );
+    }
+}

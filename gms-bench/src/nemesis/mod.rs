@@ -1,0 +1,231 @@
+//! `gms-bench nemesis`: random, overlapping faults against real processes. The name and the method follow Jepsen
+//! (<https://jepsen.io>).
+//!
+//! Five hosts in network namespaces run `gms lead` ([`crate::harness`]). A run is a series of [`Round`]s. Each begins with a whole
+//! cluster, inflicts its faults, lets some of them last, heals them, and waits until the cluster is whole again. Who worked when
+//! follows from the programs' lines alone, and what was promised follows from the faults alone. T is the member timeout.
+//!
+//! With `--clients`, the hosts run `gms run`, and the clients of each round's [`Workload`] do the work. With `--durable-schedules`,
+//! `outages` plays other rounds on three hosts.
+
+mod clients;
+mod conditions;
+mod fault;
+mod hosts;
+mod inflict;
+mod judge;
+mod ledger;
+mod outages;
+mod plan;
+mod play;
+pub(crate) mod relay;
+mod report;
+mod run_log;
+mod secrets;
+mod stalls;
+mod usage;
+mod wall_clock;
+mod workload;
+
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+use fastrand::Rng;
+use gms_lab::Lab;
+
+pub use fault::{Fault, Links, PathFault, Round, Step};
+pub use play::Nemesis;
+pub use report::{Check, Report};
+pub use workload::{Claim, Route, Worker, Workload};
+
+use self::outages::Outages;
+use crate::harness::args::{check_timeout, duration, program};
+use crate::harness::{Carrier, Failure, Interrupt, Language, Python, Workers, myself, now, print, tell};
+
+/// How many hosts there are.
+pub const HOSTS: usize = 5;
+/// So many of the first hosts are always seeds. [`Fault::ChangeSeeds`] adds and removes the next one.
+pub const SEEDS: usize = 3;
+/// The places whose TCP port is published by a user-space proxy: one seed and one other host.
+pub const PROXIED: [usize; 2] = [2, 4];
+
+/// What is tested, and how.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The program `gms-bench`.
+    pub bench: PathBuf,
+    /// The build under test, unless it is the one inside `bench`.
+    pub gms: Option<PathBuf>,
+    /// If set, the members serve clients, and each round needs a workload.
+    pub clients: Option<Python>,
+    /// Whether the job runs on a schedule.
+    pub has_schedule: bool,
+    /// Where the folder with logs and traces is made.
+    pub out: PathBuf,
+    /// What carries the messages.
+    pub transport: Carrier,
+    /// T
+    pub member_timeout: Duration,
+    /// Clock offsets and the programs' times to stop are drawn from this.
+    pub seed: u64,
+    /// Whether the journal goes to standard error, too.
+    pub shows_progress: bool,
+}
+
+const EXAMPLES: &str = "Examples:
+  gms-bench nemesis --for 1h --transport quic
+  gms-bench nemesis --for 1h --clients
+  gms-bench nemesis --for 1h --schedule
+  gms-bench nemesis --for 1h --durable-schedules 100 --member-timeout 5s
+  gms-bench nemesis --gms old/gms --seed 7 --first-round 12 --for 1s
+
+Five hosts in network namespaces run gms lead. That needs root, ip, nft, socat and libfaketime.
+The seed fixes the faults of each round, but not the timing of the processes. A run goes on after
+a finding and keeps all logs and traces. Times are seconds of the boot clock, as in the traces.
+Exit codes: 0 nothing found, 1 a finding or a fault, 2 bad usage or something missing,
+130 interrupted.";
+
+/// `gms-bench nemesis`
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct NemesisArgs {
+    /// How long to begin new rounds
+    #[arg(long = "for", default_value = "2m", value_parser = duration)]
+    time: Duration,
+    /// The number that the faults are drawn from. Default: a new one
+    #[arg(long)]
+    seed: Option<u64>,
+    /// The round to begin with, to repeat one that had a finding
+    #[arg(long, value_name = "NUMBER", default_value_t = 1)]
+    first_round: u32,
+    /// The build of gms to test. Default: the one inside this program
+    #[arg(long, value_name = "PATH", value_parser = program)]
+    gms: Option<PathBuf>,
+    /// Run gms run on the hosts, and leave the work to client libraries, gms lead --at and gms lock
+    #[arg(long)]
+    clients: bool,
+    /// Which clients take part besides Python, separated by commas. Those without a toolchain are left out
+    #[arg(long, value_delimiter = ',', num_args = 0.., default_values = ["go", "java", "node"], requires = "clients")]
+    languages: Vec<Language>,
+    /// The folder that has the package gms_client. Default: the one of this checkout
+    #[arg(long, value_name = "DIR", requires = "clients")]
+    python_client: Option<PathBuf>,
+    /// Run the job every 2 s, and account for each scheduled time. All clients are then gms lead --at
+    #[arg(long)]
+    schedule: bool,
+    /// Run this many durable schedules on three hosts, under restarts, power cuts, full and lost disks, wrong clocks,
+    /// failing and hung runs, an operator's commands and edits of the crontab. Also needs e2fsprogs and loop devices
+    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["clients", "schedule"])]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
+    durable_schedules: Option<u16>,
+    /// An older build of gms, from 0.1.3 on. One host changes between the two builds
+    #[arg(long, value_name = "PATH", value_parser = program, requires = "durable_schedules")]
+    older_gms: Option<PathBuf>,
+    /// What carries the messages; here UDP has a key and QUIC has certificates
+    #[arg(long, value_enum, default_value = "udp", hide_possible_values = true, value_name = "udp|quic")]
+    transport: Carrier,
+    /// Member timeout of GMS
+    #[arg(long, default_value = "2s", value_parser = duration)]
+    member_timeout: Duration,
+    /// Where the folder with logs and traces is made. Default: the folder for temporary files
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+}
+
+/// Why the nemesis can't run here, or `None` if it can.
+pub fn obstacle() -> Option<String> {
+    let socat = || Command::new("socat").arg("-V").output().err();
+    Lab::obstacle()
+        .or_else(|| socat().map(|_| "the program socat is missing: install socat".into()))
+        .or_else(wall_clock::obstacle)
+}
+
+/// `gms-bench nemesis`
+pub(crate) fn command(args: &NemesisArgs) -> Result<(), Failure> {
+    check_timeout(args.member_timeout)?;
+    if let Some(why) = obstacle().or_else(|| args.durable_schedules.and_then(|_| outages::obstacle())) {
+        return Err(Failure::Usage(format!("the nemesis can't run here: {why}")));
+    }
+    let options = Options {
+        bench: myself()?,
+        gms: args.gms.clone(),
+        clients: args.clients.then(|| Python::find(args.python_client.as_deref(), &[])).transpose()?,
+        has_schedule: args.schedule,
+        out: args.out.clone().unwrap_or_else(std::env::temp_dir),
+        transport: args.transport,
+        member_timeout: args.member_timeout,
+        seed: args.seed.unwrap_or_else(|| now() / 1000 % 1_000_000),
+        shows_progress: true,
+    };
+    let interrupt = Interrupt::on_signals()?;
+    // A run that breaks off still reports what it has seen.
+    let (report, ended) = match args.durable_schedules {
+        Some(jobs) => play_outages(&options, args, jobs, interrupt)?,
+        None => play_rounds(&options, args, interrupt)?,
+    };
+    print(&report.to_string())?;
+    ended?;
+    if report.findings().is_empty() {
+        return Ok(());
+    }
+    let seed = options.seed;
+    Err(Failure::fault(format!(
+        "promises were broken: repeat a round with --seed {seed} --first-round NUMBER"
+    )))
+}
+
+/// The report, and whether the run came to its end.
+type Played = (Report, Result<(), Failure>);
+
+fn play_rounds(options: &Options, args: &NemesisArgs, interrupt: Interrupt) -> Result<Played, Failure> {
+    let workers = Workers::build(if args.clients && !args.schedule { &args.languages } else { &[] })?;
+    workers.left_out.lines().for_each(tell);
+    let mut nemesis = Nemesis::start(options, interrupt)?;
+    nemesis.admit(&workers)?;
+    let (seed, draw) = (options.seed, if args.clients { plan::draw_with_clients } else { plan::draw });
+    let ended = each_round(args, |number, progress| {
+        let mut round = draw(seed, number);
+        round.workload = round.workload.map(|drawn| if args.schedule { drawn.scheduled() } else { drawn });
+        // Without the fork, the numbers of neighbouring rounds are related.
+        let mut rng = Rng::with_seed(seed.rotate_left(32) ^ number).fork();
+        round.workload = round.workload.map(|drawn| drawn.in_languages(&workers.languages, &mut rng));
+        nemesis.play(&round)?;
+        nemesis.note(&format!("{}, findings: {}", progress(), nemesis.report().findings().len()));
+        Ok(())
+    });
+    Ok((nemesis.finish(), ended))
+}
+
+fn play_outages(
+    options: &Options,
+    args: &NemesisArgs,
+    jobs: u16,
+    interrupt: Interrupt,
+) -> Result<Played, Failure> {
+    let mut outages = Outages::start(options, jobs, args.older_gms.clone(), interrupt)?;
+    let ended = each_round(args, |number, progress| {
+        outages.play(options.seed, number).inspect(|()| outages.note_progress(&progress()))
+    });
+    Ok((outages.finish(ended.is_err()), ended))
+}
+
+/// Plays rounds until the time is up. `play` gets a round's number, and a function that says how much time has passed.
+fn each_round(
+    args: &NemesisArgs,
+    mut play: impl FnMut(u64, &dyn Fn() -> String) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let began = now();
+    let spent = || Duration::from_nanos(now() - began);
+    let progress = || {
+        let [done, all] = [Duration::from_secs(spent().as_secs()), args.time].map(humantime::format_duration);
+        format!("{done} of {all}")
+    };
+    for number in u64::from(args.first_round).. {
+        play(number, &progress)?;
+        if spent() >= args.time {
+            break;
+        }
+    }
+    Ok(())
+}
