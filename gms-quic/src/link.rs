@@ -23,7 +23,8 @@ pub(crate) struct Link {
     /// An id that this transport never reuses.
     pub(crate) serial: u64,
     pub(crate) connection: Connection,
-    /// The peer's address, with IPv4-mapped addresses converted to IPv4.
+    /// The peer's address in the handshake, with IPv4-mapped addresses converted to IPv4. It stays
+    /// the same if a NAT later moves the connection.
     pub(crate) peer: SocketAddr,
     /// Whether this side opened the connection.
     pub(crate) dialled: bool,

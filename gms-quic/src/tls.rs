@@ -110,7 +110,9 @@ pub(crate) fn prepare(identity: &Identity, cluster: &str, idle: Duration) -> Res
     let mut server = ServerConfig::with_crypto(Arc::new(library(QuicServerConfig::try_from(server))?));
     server
         .transport_config(Arc::new(incoming_transport(idle)))
-        .migration(false)
+        // A NAT may give a peer another source port at any time. Only packets under the
+        // connection's keys can move it, and quinn validates the new path before it sends much.
+        .migration(true)
         .max_incoming(WAITING_MAX)
         .incoming_buffer_size(WAITING_BYTES)
         .incoming_buffer_size_total(WAITING_BYTES_ALL);

@@ -6,6 +6,7 @@ mod example;
 mod hostile;
 mod identity;
 mod own_certificates;
+mod paths;
 #[cfg(target_os = "linux")]
 mod priority;
 mod support;
