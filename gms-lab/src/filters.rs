@@ -59,8 +59,10 @@ impl Lab {
     /// The command failed, and nothing changed.
     pub fn set_firewall(&self, host: usize, rules: &[Firewall]) -> Result<(), LabError> {
         let rules: String = rules.iter().map(|firewall| firewall.rule()).collect();
-        let rules = format!("iifname \"lo\" accept\n{rules}");
-        nft(&self.namespace(host), &table("ip firewall", "filter hook input priority 0", &rules))
+        // IPv4 finds its neighbours by ARP, which never meets these rules. IPv6 must fare the same.
+        let neighbours = "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept";
+        let rules = format!("iifname \"lo\" accept\n{neighbours}\n{rules}");
+        nft(&self.namespace(host), &table("inet firewall", "filter hook input priority 0", &rules))
     }
 
     /// Sends the TCP connections that other hosts make to `port` of this host to its port `to`.
@@ -69,8 +71,8 @@ impl Lab {
     ///
     /// The command failed, and nothing changed.
     pub fn redirect(&self, host: usize, port: u16, to: u16) -> Result<(), LabError> {
-        let rule = format!("iifname \"eth0\" tcp dport {port} redirect to {to}\n");
-        nft(&self.namespace(host), &table("ip ports", "nat hook prerouting priority -100", &rule))
+        let rule = format!("iifname \"eth0\" tcp dport {port} redirect to :{to}\n");
+        nft(&self.namespace(host), &table("inet ports", "nat hook prerouting priority -100", &rule))
     }
 }
 
@@ -79,8 +81,8 @@ impl Filter {
         let Self { from, to, packets, percent } = *self;
         let protocol = match packets {
             Packets::All => "",
-            Packets::Udp => "ip protocol udp",
-            Packets::Tcp => "ip protocol tcp",
+            Packets::Udp => "meta l4proto udp",
+            Packets::Tcp => "meta l4proto tcp",
         };
         let chance = if percent < 100 { format!("numgen random mod 100 < {percent}") } else { String::new() };
         format!("iifname \"v{from}\" oifname \"v{to}\" {protocol} {chance} drop\n")
@@ -91,8 +93,8 @@ impl Firewall {
     const fn rule(self) -> &'static str {
         match self {
             Self::ResetNew => "tcp flags & (syn | ack) == syn reject with tcp reset\n",
-            Self::ResetAll => "ip protocol tcp reject with tcp reset\n",
-            Self::RejectUdp => "ip protocol udp reject\n",
+            Self::ResetAll => "meta l4proto tcp reject with tcp reset\n",
+            Self::RejectUdp => "meta l4proto udp reject\n",
             Self::RejectAll => "reject\n",
             Self::DropOld => "tcp flags & (syn | ack) == syn reject with tcp reset\ndrop\n",
         }
@@ -100,7 +102,7 @@ impl Firewall {
 }
 
 /// A script that replaces a table of one chain. Adding it first lets the deletion succeed the first time, too.
-fn table(name: &str, kind: &str, rules: &str) -> String {
+pub(crate) fn table(name: &str, kind: &str, rules: &str) -> String {
     format!(
         "add table {name}\ndelete table {name}\ntable {name} {{\nchain main {{\ntype {kind};\n{rules}}}\n}}\n"
     )

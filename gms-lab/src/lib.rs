@@ -5,11 +5,14 @@
 //! as one transaction at each change: at the far end of a host's cable, since a drop in a host's own output is told
 //! to the sender. Neighbour entries are fixed, so that a cut is a silent hole at once, not an error after some seconds.
 //!
+//! [`Lab::set_network`] adds what real networks have, such as NAT or a tunnel.
+//!
 //! Needs Linux, root, `ip`, `nft` and `nsenter`: see [`Lab::obstacle`].
 //!
 //! The tests of several crates also share [`free_addr`], [`send_signal`], [`require`] and [`stalls`].
 
 mod filters;
+mod network;
 mod ports;
 mod signal;
 pub mod stalls;
@@ -18,13 +21,14 @@ mod switch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::io::Write as _;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 pub use filters::{Filter, Firewall, Packets};
 pub use gms_lab_macros::test;
+pub use network::Network;
 pub use ports::free_addr;
 pub use signal::send_signal;
 pub use switch::Switch;
@@ -49,6 +53,13 @@ pub struct Lab {
     hosts: usize,
     cuts: BTreeSet<(usize, usize)>,
     losses: BTreeMap<(End, usize), u8>,
+    network: Network,
+    /// Where the members listen.
+    port: u16,
+    /// How often the network was disturbed, or gave a host a new address.
+    changes: u32,
+    /// The files that the hosts' resolvers read, if the network has names.
+    names: Option<tempfile::TempDir>,
 }
 
 /// Which way of a host's cable.
@@ -98,7 +109,7 @@ impl Lab {
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
         let prefix = format!("gms{}-{number}", std::process::id());
         // Dropped where a command fails, which removes what is there so far.
-        let lab = Self { prefix, hosts, cuts: BTreeSet::new(), losses: BTreeMap::new() };
+        let lab = Self::unbuilt(prefix, hosts);
         let bridge = lab.bridge();
         ip(&["netns", "add", &bridge])?;
         let mut commands =
@@ -118,6 +129,11 @@ impl Lab {
         Ok(lab)
     }
 
+    fn unbuilt(prefix: String, hosts: usize) -> Self {
+        let (cuts, losses, network) = Default::default();
+        Self { prefix, hosts, cuts, losses, network, port: 7790, changes: 0, names: None }
+    }
+
     /// The numbers of all hosts.
     pub fn hosts(&self) -> std::ops::RangeInclusive<usize> {
         1..=self.hosts
@@ -131,6 +147,7 @@ impl Lab {
     /// A command that will run `program` on `host`, as the very process that is spawned.
     pub fn command_on(&self, host: usize, program: &Path) -> Command {
         let mut command = enter(&self.namespace(host));
+        self.show_names(&mut command);
         command.arg(program);
         command
     }
@@ -228,18 +245,19 @@ impl Lab {
 
     /// What sets up a host's end.
     fn host_commands(&self, host: usize) -> String {
-        let mac = |host: usize| format!("02:67:6d:73:00:{host:02x}");
-        let mut commands = format!(
+        let commands = format!(
             "link set eth0 address {}\nlink set lo up\nlink set eth0 up\naddr add {}/24 dev eth0\n",
             mac(host),
             Self::ip_of(host)
         );
-        for other in self.hosts().filter(|other| *other != host) {
-            let (address, mac) = (Self::ip_of(other), mac(other));
-            let line = format!("neigh replace {address} lladdr {mac} dev eth0 nud permanent\n");
-            commands.push_str(&line);
-        }
-        commands
+        commands + &self.neighbours(host, |other| Self::ip_of(other).into())
+    }
+
+    /// What fixes a host's neighbour entries for the other hosts.
+    fn neighbours(&self, host: usize, ip_of: impl Fn(usize) -> IpAddr) -> String {
+        let entry =
+            |other| format!("neigh replace {} lladdr {} dev eth0 nud permanent\n", ip_of(other), mac(other));
+        self.hosts().filter(|other| *other != host).map(entry).collect()
     }
 
     fn rules(&self) -> String {
@@ -266,6 +284,10 @@ impl Drop for Lab {
     fn drop(&mut self) {
         remove_namespaces(|name| name.starts_with(&format!("{}-", self.prefix)));
     }
+}
+
+fn mac(host: usize) -> String {
+    format!("02:67:6d:73:00:{host:02x}")
 }
 
 /// Takes down what runs that were killed left behind.
@@ -345,12 +367,9 @@ mod tests {
 
     #[test]
     fn rules_name_the_far_ends_of_cables() {
-        let lab = Lab {
-            prefix: "gms-test".into(),
-            hosts: 3,
-            cuts: BTreeSet::from([(1, 2)]),
-            losses: BTreeMap::from([((End::From, 3), 20), ((End::To, 3), 5)]),
-        };
+        let mut lab = Lab::unbuilt("gms-test".into(), 3);
+        lab.cuts = BTreeSet::from([(1, 2)]);
+        lab.losses = BTreeMap::from([((End::From, 3), 20), ((End::To, 3), 5)]);
         let expected = "add table bridge lab\n\
              delete table bridge lab\n\
              table bridge lab {\n  chain cuts {\n    type filter hook forward priority 0; policy accept;\n    \
