@@ -15,7 +15,7 @@
 //! [`clock::now`](crate::clock::now) when it reads them.
 
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::ops::{Index, IndexMut};
 use std::pin::Pin;
 use std::time::Duration;
@@ -216,6 +216,15 @@ pub trait Transport: Send + Sync + 'static {
         let _ = member;
     }
 
+    /// Asks a transport on a wildcard address to send everything from `ip`, the member's address.
+    /// Peers' firewalls may admit no other.
+    ///
+    /// The runtime calls it at the start and after each change. `None` means that the host does not
+    /// have that address, as behind NAT. The default leaves the source to the kernel.
+    fn send_from(&self, ip: Option<IpAddr>) {
+        let _ = ip;
+    }
+
     /// Closes the connections that are kept for datagrams and frames, because this host has another
     /// address. By default they stay until they time out, and the member rejoins that much later.
     fn reconnect(&self) {}
@@ -309,6 +318,10 @@ impl Transport for Box<dyn Transport> {
 
     fn identify(&self, member: MemberId) {
         (**self).identify(member);
+    }
+
+    fn send_from(&self, ip: Option<IpAddr>) {
+        (**self).send_from(ip);
     }
 
     fn reconnect(&self) {

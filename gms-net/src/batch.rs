@@ -1,12 +1,13 @@
 //! Many datagrams in one system call: `recvmmsg` and `sendmmsg` on Linux, and a loop elsewhere.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsFd, BorrowedFd};
 
 use rustix::net::{SendFlags, sendto};
 
 use crate::socket::send_past_errors;
+use crate::source::serves;
 
 #[cfg(target_os = "linux")]
 mod linux;
@@ -95,11 +96,28 @@ pub fn send<'a>(
     count: usize,
     datagram: impl Fn(usize) -> (SocketAddr, &'a [u8]),
 ) -> (usize, usize) {
+    send_from(socket, None, count, datagram)
+}
+
+/// Like [`send`], for a socket on a wildcard address. On Linux, each datagram leaves from the
+/// address `from`, if that can reach its destination.
+//= docs/protocol.md#wr-23
+pub fn send_from<'a>(
+    socket: &impl AsFd,
+    from: Option<IpAddr>,
+    count: usize,
+    datagram: impl Fn(usize) -> (SocketAddr, &'a [u8]),
+) -> (usize, usize) {
+    let source = |index| from.filter(|from| serves(*from, datagram(index).0));
     let (mut next, mut sent, mut bytes) = (0, 0, 0);
     while next < count {
+        // All datagrams of one system call share their source.
+        let from = source(next);
+        let end = (next..count).find(|index| source(*index) != from).unwrap_or(count);
         // If a datagram fails in mid-batch, the kernel only returns how many it sent before. The
         // next call starts with the failed one. If that call fails too, we skip the datagram.
-        let taken = send_past_errors(|| send_some(socket.as_fd(), (next..count).map(&datagram))).unwrap_or(0);
+        let taken =
+            send_past_errors(|| send_some(socket.as_fd(), from, (next..end).map(&datagram))).unwrap_or(0);
         sent += taken;
         bytes += (next..next + taken).map(|index| datagram(index).1.len()).sum::<usize>();
         next += taken.max(1);
@@ -110,8 +128,15 @@ pub fn send<'a>(
 /// Makes one system call, and returns how many datagrams it took.
 fn send_some<'a>(
     socket: BorrowedFd<'_>,
+    from: Option<IpAddr>,
     mut datagrams: impl ExactSizeIterator<Item = (SocketAddr, &'a [u8])>,
 ) -> io::Result<usize> {
+    #[cfg(target_os = "linux")]
+    if let Some(from) = from {
+        return linux::send_from(socket, from, datagrams);
+    }
+    #[cfg(not(target_os = "linux"))]
+    let _ = from;
     // For a single datagram, `sendto` is cheaper than building `sendmmsg` headers.
     #[cfg(target_os = "linux")]
     if datagrams.len() > 1 {

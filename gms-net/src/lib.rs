@@ -1,8 +1,9 @@
 //! Building blocks shared by the transports `gms-udp` and `gms-quic`, which don't depend on each
 //! other. This crate is internal to them, and changes as they need.
 //!
-//! For I/O, [`socket`] opens UDP sockets, [`frames`] splits streams into messages, [`inbox`] queues
-//! them for the protocol, and [`ended`] signals shutdown.
+//! For I/O, [`socket`] opens UDP sockets, `source` sends from the member's address, [`frames`]
+//! splits streams into messages, [`inbox`] queues them for the protocol, and [`ended`] signals
+//! shutdown.
 //!
 //! Against floods, [`admission`] limits connections and [`answers`] limits responses. [`counters`]
 //! and [`drops`] keep statistics. [`strangers`] recognizes a peer that uses the other transport.
@@ -23,6 +24,8 @@ pub mod fault;
 pub mod frames;
 pub mod inbox;
 pub mod socket;
+#[doc(hidden)]
+pub mod source;
 pub mod strangers;
 pub mod watch;
 

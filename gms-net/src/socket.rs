@@ -2,7 +2,7 @@
 //! process, and retries for transient errors.
 
 use std::io;
-use std::net::{Ipv6Addr, SocketAddr, SocketAddrV6};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr, SocketAddrV6};
 use std::time::Duration;
 
 use socket2::{Domain, Socket, Type};
@@ -30,6 +30,13 @@ const REFUSED_RETRIES_MAX: usize = 10_000;
 /// have no route.
 const ERROR_RETRIES_MAX: usize = 4;
 
+/// The largest TCP segment. With its headers it is smaller than our largest datagram, so it passes
+/// wherever datagrams do.
+const SEGMENT_BYTES_MAX: u32 = 1024;
+
+/// The listen backlog, which holds a burst of one connection from each member of a large cluster.
+const BACKLOG: i32 = 1024;
+
 /// Binds a non-blocking UDP socket to `addr`. `[::]` also accepts IPv4.
 ///
 /// # Errors
@@ -51,6 +58,38 @@ pub fn bind_udp(addr: SocketAddr, receive_buffer: usize, send_buffer: usize) -> 
     }
     socket.bind(&addr.into())?;
     Ok(socket)
+}
+
+/// Opens a non-blocking TCP listener at `addr`. `[::]` also accepts IPv4.
+///
+/// # Errors
+///
+/// The operating system's error.
+#[doc(hidden)]
+pub fn listen(addr: SocketAddr) -> io::Result<Socket> {
+    let socket = Socket::new(Domain::for_address(addr), Type::STREAM, None)?;
+    prepare(&socket, addr)?;
+    // A restart must not wait for connections of the last run that linger in TIME_WAIT. (On Windows
+    // the option means something else: it would let a second process take the port.)
+    #[cfg(not(windows))]
+    socket.set_reuse_address(true)?;
+    cap_segments(&socket, addr.ip());
+    socket.bind(&addr.into())?;
+    socket.listen(BACKLOG)?;
+    Ok(socket)
+}
+
+/// Limits the TCP segments of a socket that will listen at `ip`, or connect to it.
+///
+/// A tunnel may drop large packets without an ICMP error. A connection then opens, and hangs at its
+/// first large message. The handshake announces the limit, so it holds in both directions, even if
+/// only one end sets it.
+//= docs/protocol.md#wr-24
+pub(crate) fn cap_segments(socket: &Socket, ip: IpAddr) {
+    if !ip.to_canonical().is_loopback() {
+        // Without the limit, connections still work on most paths.
+        let _ = socket.set_tcp_mss(SEGMENT_BYTES_MAX);
+    }
 }
 
 /// Makes `socket` non-blocking, and dual-stack if `addr` is `[::]`.

@@ -14,7 +14,7 @@
 //! After the handshake, a live process ends the connection only with a goodbye message or a reset.
 //! So a bare FIN must come from its kernel, after the process has died.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -22,8 +22,9 @@ use std::{fmt, io};
 
 use gms_core::MemberId;
 use gms_core::transport::{NoProof, WatchEnd, WatchReport};
-use rustix::io::Errno;
 use socket2::{Domain, Socket, TcpKeepalive, Type};
+
+use crate::source::Source;
 
 /// A handshake request or response. Both have the same size, which prevents amplification.
 pub type Handshake = [u8; 19];
@@ -45,25 +46,25 @@ const NOT_SHARED: u8 = 2;
 ///
 /// The attempt failed at once.
 pub fn connect(to: SocketAddr) -> io::Result<TcpStream> {
+    connect_from(&Source::new(Ipv4Addr::UNSPECIFIED.into()), to)
+}
+
+/// Like [`connect`], from the member's own address.
+#[doc(hidden)]
+pub fn connect_from(source: &Source, to: SocketAddr) -> io::Result<TcpStream> {
     let socket = Socket::new(Domain::for_address(to), Type::STREAM, None)?;
-    socket.set_nonblocking(true)?;
     // A lost reset is not retransmitted. Without keepalives, the watcher would hold a dead
     // connection forever.
     socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE))?;
     // Our ephemeral port must not prevent a server from binding to it.
     socket.set_reuse_address(true)?;
-    // Reserve the source port with `bind`. A port that `connect` picks can be reused for other
-    // destinations. A proxy on this host could then connect from our very address and port, and
-    // the handshake would not detect it.
-    let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-    socket.bind(&SocketAddr::new(any, 0).into())?;
     // Close with a reset. After a FIN, the port would stay in TIME_WAIT for a minute, and many such
     // ports slow down every `bind` on this host.
     socket.set_linger(Some(Duration::ZERO))?;
-    match rustix::net::connect(&socket, &to) {
-        Ok(()) | Err(Errno::INPROGRESS) => Ok(socket.into()),
-        Err(error) => Err(error.into()),
-    }
+    // This reserves the source port with `bind`. A port that `connect` picks can be reused for other
+    // destinations. A proxy on this host could then connect from our very address and port, and
+    // the handshake would not detect it.
+    source.start(socket, to)
 }
 
 /// Builds the handshake request for watching `member`.

@@ -39,7 +39,7 @@ pub(crate) async fn probe(
     request: Bytes,
     deadline: Duration,
 ) -> ProbeReply {
-    let socket = match CheckSocket::connect(to) {
+    let socket = match CheckSocket::connect(shared.source.towards(to), to) {
         Ok(socket) => socket,
         Err(error) => return fault_reply(Fault::of(&error), false),
     };
@@ -47,7 +47,7 @@ pub(crate) async fn probe(
     let has_tcp = shared.peers().has_open_tcp(to);
     let first_fault = Arc::clone(&socket).first_fault();
     // A closed port refuses every TCP connection, but only some datagrams get an ICMP error.
-    let mut fault = pin!(async move { if has_tcp { tcp::fault(to).await } else { first_fault.await } });
+    let mut fault = pin!(async { if has_tcp { tcp::fault(&shared, to).await } else { first_fault.await } });
     // "Connection refused" arrives quickly, and saves the cost of a handshake.
     if has_tcp && let Ok(fault) = timeout(HEAD_START, &mut fault).await {
         return fault_reply(fault, true);

@@ -50,13 +50,13 @@ pub(crate) fn start(startup: Startup) -> io::Result<Arc<Shared>> {
     let socket = Arc::new(SharedSocket::new(socket, Answers::new(limits.answers_per_second))?);
     #[cfg(target_os = "linux")]
     let io = socket.io();
+    let source = Arc::clone(&socket.source);
     let server = Some(tls.server.clone());
     let abstract_socket: Arc<dyn quinn::AsyncUdpSocket> = socket;
     let config = keys.endpoint_config();
     let endpoint =
         Endpoint::new_with_abstract_socket(config, server, abstract_socket, Arc::new(QuietRuntime))?;
-    let shared =
-        Arc::new(Shared::new(endpoint.clone(), mapped, own, runtime.handle().clone(), tls, limits, sharing));
+    let shared = Arc::new(Shared::new(endpoint.clone(), source, mapped, own, tls, limits, sharing));
     runtime.spawn(accept::accept(Arc::clone(&shared), endpoint));
     runtime.spawn(warn_of_expiry(Arc::clone(&shared)));
     #[cfg(target_os = "linux")]

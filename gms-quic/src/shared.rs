@@ -15,6 +15,7 @@ use gms_core::transport::{CheckHandle, SendFailure, TransportError};
 use gms_net::counters::Counters;
 use gms_net::inbox::Inbox;
 use gms_net::socket::for_socket;
+use gms_net::source::Source;
 use gms_net::watch::{Responder, Sharing};
 use quinn::{Connecting, Endpoint};
 use tokio::runtime::Handle;
@@ -52,6 +53,7 @@ pub(crate) struct Shared {
     mapped: bool,
     /// The address that peers use for this transport, if known.
     pub(crate) own: Option<SocketAddr>,
+    pub(crate) source: Arc<Source>,
     /// Datagrams being sent on a stream of their own.
     pub(crate) large_datagrams: AtomicUsize,
     /// Notified when the certificates are replaced.
@@ -74,11 +76,12 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Shared {
+    /// Must be called within the runtime.
     pub(crate) fn new(
         endpoint: Endpoint,
+        source: Arc<Source>,
         mapped: bool,
         own: Option<SocketAddr>,
-        runtime: Handle,
         tls: Tls,
         limits: Limits,
         sharing: Sharing,
@@ -86,13 +89,14 @@ impl Shared {
         Self {
             counters: Counters::default(),
             inbox: Inbox::new(limits.room()),
-            runtime,
+            runtime: Handle::current(),
             linked: Notify::new(),
             dial_permit: Semaphore::new(1),
             logged_missing_tcp: AtomicBool::new(false),
             links_without_tcp: AtomicUsize::new(0),
             mapped,
             own,
+            source,
             large_datagrams: AtomicUsize::new(0),
             replaced: Notify::new(),
             endpoint: Mutex::new(Some(endpoint)),

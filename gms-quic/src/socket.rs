@@ -7,7 +7,7 @@
 
 use std::future::Future;
 use std::io::{self, IoSliceMut};
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
@@ -16,6 +16,7 @@ use gms_core::clock;
 use gms_net::answers::Answers;
 use gms_net::fault::Fault;
 use gms_net::socket::send_past_errors;
+use gms_net::source::{Source, serves};
 use gms_net::strangers;
 use quinn::udp::{RecvMeta, Transmit, UdpSocketState};
 use quinn::{AsyncUdpSocket, UdpPoller};
@@ -63,13 +64,15 @@ pub(crate) struct SharedSocket {
     /// The rate limiter for responses to peers that use the plain UDP transport.
     answers: Mutex<Answers>,
     state: UdpSocketState,
+    pub(crate) source: Arc<Source>,
 }
 
 impl SharedSocket {
     /// Takes over a bound socket that does not block. Must be called within the runtime.
     pub(crate) fn new(socket: std::net::UdpSocket, answers: Answers) -> io::Result<Self> {
         let state = UdpSocketState::new((&socket).into())?;
-        Ok(Self { io: Arc::new(UdpSocket::from_std(socket)?), answers: Mutex::new(answers), state })
+        let source = Arc::new(Source::new(socket.local_addr()?.ip()));
+        Ok(Self { io: Arc::new(UdpSocket::from_std(socket)?), answers: Mutex::new(answers), state, source })
     }
 
     /// Returns the socket, for the task that reads its error queue.
@@ -86,12 +89,23 @@ impl SharedSocket {
                 && self.answers.lock().is_ok_and(|mut answers| answers.take(clock::now()))
             {
                 // If this is lost, the peer retries.
-                let _ = self.io.try_send_to(&answer, meta.addr);
+                let (destination, src_ip) = (meta.addr, meta.dst_ip);
+                let _ = self.send(&Transmit {
+                    destination,
+                    ecn: None,
+                    contents: &answer,
+                    segment_size: None,
+                    src_ip,
+                });
             }
         }
     }
 
+    //= docs/protocol.md#wr-23
     fn send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
+        // quinn names a source only on connections that a peer opened: the address that it dialled.
+        let own = || self.source.chosen().filter(|own| serves(*own, transmit.destination));
+        let transmit = &Transmit { src_ip: transmit.src_ip.or_else(own), ..*transmit };
         match send_past_errors(|| self.state.try_send((&*self.io).into(), transmit)) {
             Err(e) if e.kind() == io::ErrorKind::WouldBlock => Err(e),
             // Treat a send error as packet loss. quinn would close the connection for it.
@@ -157,10 +171,9 @@ pub(crate) struct CheckSocket {
 }
 
 impl CheckSocket {
-    /// A socket connected to `to`. Must be called within the runtime.
-    pub(crate) fn connect(to: SocketAddr) -> io::Result<Self> {
-        let any = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-        let socket = std::net::UdpSocket::bind(SocketAddr::new(any, 0))?;
+    /// A socket at `from`, connected to `to`. Must be called within the runtime.
+    pub(crate) fn connect(from: SocketAddr, to: SocketAddr) -> io::Result<Self> {
+        let socket = std::net::UdpSocket::bind(from)?;
         socket.connect(to)?;
         if socket.local_addr()? == to {
             // The socket connected to itself, which would reveal nothing about the peer.
@@ -266,7 +279,7 @@ mod tests {
         let listener = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         drop(listener);
-        let socket = Arc::new(CheckSocket::connect(address).unwrap());
+        let socket = Arc::new(CheckSocket::connect(SocketAddr::new(address.ip(), 0), address).unwrap());
         let send = |contents| {
             let transmit =
                 Transmit { destination: address, ecn: None, contents, segment_size: None, src_ip: None };

@@ -11,7 +11,6 @@
 
 use std::collections::VecDeque;
 use std::future::pending;
-use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
@@ -23,7 +22,7 @@ use gms_core::transport::{DropReason, NoProof, Watch, WatchEnd, WatchReport};
 use gms_net::fault::Fault;
 use gms_net::strangers::LEAD_QUIC;
 use gms_net::watch::{self, Handshake};
-use socket2::{Domain, SockRef, Socket, TcpKeepalive, Type};
+use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::AbortHandle;
@@ -36,25 +35,12 @@ use crate::tcp_access::{Password, TcpAccess};
 /// Maximum number of unauthenticated connections. The oldest is evicted, since a real member sends
 /// its password within a round trip.
 const UNAUTHENTICATED_MAX: usize = 256;
-/// The listen backlog. All members of a large cluster may connect to the same member at once.
-const BACKLOG: i32 = 1024;
 /// Idle time before a TCP keepalive probe.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
 /// How often a port that did not answer is tried again.
 const TRY_AGAIN_AFTER: Duration = Duration::from_secs(60);
 /// The pause after a failed `accept`, to avoid spinning.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-
-/// Opens the listener.
-pub(crate) fn listen(addr: SocketAddr) -> io::Result<std::net::TcpListener> {
-    let socket = Socket::new(Domain::for_address(addr), Type::STREAM, None)?;
-    gms_net::socket::prepare(&socket, addr)?;
-    #[cfg(not(windows))]
-    socket.set_reuse_address(true)?;
-    socket.bind(&addr.into())?;
-    socket.listen(BACKLOG)?;
-    Ok(socket.into())
-}
 
 /// Accepts TCP connections, and starts a task to authenticate each.
 //= docs/protocol.md#wr-4
@@ -151,7 +137,7 @@ async fn hold(shared: Arc<Shared>, access: Arc<TcpAccess>, mut stream: TcpStream
 async fn connect(shared: &Shared, link: &Link) -> Option<TcpStream> {
     let access = &link.tcp;
     let connected = async {
-        let mut stream = watch::connect(link.peer).and_then(TcpStream::from_std).ok()?;
+        let mut stream = watch::connect_from(&shared.source, link.peer).and_then(TcpStream::from_std).ok()?;
         stream.write_u8(LEAD_QUIC).await.ok()?;
         stream.write_all(&access.hello).await.ok()?;
         let mut answer = Password::default();
@@ -198,7 +184,11 @@ pub(crate) async fn watch(shared: Arc<Shared>, link: Arc<Link>) -> WatchEnd {
         Some(stream) => stream,
         // The port was reachable before, so this failure may be a crash. Connect again to find out.
         None if access.is_open() => {
-            return if fault(peer).await == Fault::Refused { WatchEnd::Refused } else { WatchEnd::Broken };
+            return if fault(&shared, peer).await == Fault::Refused {
+                WatchEnd::Refused
+            } else {
+                WatchEnd::Broken
+            };
         }
         None => pending().await,
     };
@@ -234,8 +224,13 @@ async fn ended(mut stream: TcpStream, goodbye: Password) -> WatchReport {
 
 /// Connects to `to` for a liveness check, and waits until the connection is refused or closed.
 //= docs/protocol.md#fd-21
-pub(crate) async fn fault(to: SocketAddr) -> Fault {
-    match TcpStream::connect(to).await {
+pub(crate) async fn fault(shared: &Shared, to: SocketAddr) -> Fault {
+    let connected = async {
+        let stream = TcpStream::from_std(shared.source.connect(to)?)?;
+        stream.writable().await?;
+        stream.take_error()?.map_or(Ok(stream), Err)
+    };
+    match connected.await {
         // The kernel also accepts for a paused process, and closes the connection if that process
         // dies.
         Ok(mut stream) => {

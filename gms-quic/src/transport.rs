@@ -4,7 +4,7 @@
 //! message, a *probe* or *check* is a liveness request, and a *watch* is an idle connection that
 //! closes when the peer crashes.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::{IpAddr, SocketAddr, TcpListener};
 #[cfg(unix)]
 use std::os::fd::AsFd;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use gms_core::transport::{
     CertificateStatus, CheckHandle, Destination, Incoming, NoProof, Outgoing, ProbeReply, SendFailure,
     Transport, TransportError, TransportStats, Watch, WatchEnd,
 };
-use gms_net::socket::{RECEIVE_BUFFER_BYTES, SEND_BUFFER_BYTES, bind_udp, patiently};
+use gms_net::socket::{RECEIVE_BUFFER_BYTES, SEND_BUFFER_BYTES, bind_udp, listen, patiently};
 use gms_net::watch::Sharing;
 use socket2::Socket;
 use tokio::sync::oneshot;
@@ -35,7 +35,6 @@ use crate::limits::{CHECK_BYTES_MAX, Limits};
 use crate::outbox::QueuedFrame;
 use crate::reload::{self, Certificates};
 use crate::shared::Shared;
-use crate::tcp;
 use crate::tls;
 use crate::watch;
 
@@ -250,8 +249,8 @@ impl QuicBuilder {
     /// Binds the UDP port, and the TCP port of the same number.
     fn bind_both(&self, addr: SocketAddr) -> Result<(Socket, TcpListener, SocketAddr), BindError> {
         let (socket, bound) = self.bind_udp(addr)?;
-        let listener = tcp::listen(bound).map_err(|error| BindError::from_io(addr, &error))?;
-        Ok((socket, listener, bound))
+        let listener = listen(bound).map_err(|error| BindError::from_io(addr, &error))?;
+        Ok((socket, listener.into(), bound))
     }
 
     fn bind_udp(&self, addr: SocketAddr) -> Result<(Socket, SocketAddr), BindError> {
@@ -367,6 +366,10 @@ impl Transport for QuicTransport {
     fn watch_shows_crashes(&self) -> bool {
         // Only TCP closes at once in a crash, so every connected peer must be reachable over TCP.
         self.shared.links_without_tcp.load(Ordering::Relaxed) == 0
+    }
+
+    fn send_from(&self, ip: Option<IpAddr>) {
+        self.shared.source.choose(ip);
     }
 
     fn reconnect(&self) {

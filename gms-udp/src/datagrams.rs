@@ -143,15 +143,20 @@ impl Opener {
             counters.datagrams_dropped.add(1);
             counters.dropped.add(reason);
         };
+        let answer = |to, bytes: &[u8]| {
+            // If it gets lost, the next datagram is answered again.
+            batch::send_from(socket, shared.source.chosen(), 1, |_| {
+                (socket::for_socket(to, shared.mapped), bytes)
+            });
+        };
         if strangers::is_from_quic(received) {
             drop(DropReason::OtherTransport);
             return shared.mismatches().note_datagram(canonical(from), Misfit::Transport);
         }
-        if let Some(answer) = strangers::answer_to_quic(received) {
+        if let Some(bytes) = strangers::answer_to_quic(received) {
             drop(DropReason::OtherTransport);
             if self.answers.take(received_at) {
-                // If this is lost, the peer retries.
-                let _ = socket.send_to(&answer, from);
+                answer(from, &bytes);
             }
             return;
         }
@@ -159,10 +164,6 @@ impl Opener {
         counters.datagram_bytes_received.add(received.len());
         let from = canonical(from);
         let opened = shared.datagram_crypto().open(received_at, from, received);
-        let answer = |to, bytes: &[u8]| {
-            // If it gets lost, the next datagram is answered again.
-            let _ = socket::send_past_errors(|| socket.send_to(bytes, socket::for_socket(to, shared.mapped)));
-        };
         match opened {
             Opened::Message(message)
                 if message.len() <= DATAGRAM_BYTES_MAX && iteration.room.datagrams > 0 =>
@@ -217,8 +218,9 @@ pub(crate) fn send(shared: &Shared, outgoing: &mut Vec<Outgoing>) -> Option<()> 
             ranges.push((socket::for_socket(message.to, shared.mapped), start..bytes.len()));
         }
         drop(crypto);
-        let (sent, sent_bytes) =
-            batch::send(socket, ranges.len(), |n| (ranges[n].0, &bytes[ranges[n].1.clone()]));
+        let (sent, sent_bytes) = batch::send_from(socket, shared.source.chosen(), ranges.len(), |n| {
+            (ranges[n].0, &bytes[ranges[n].1.clone()])
+        });
         shared.counters.datagrams_sent.add(sent);
         shared.counters.datagram_bytes_sent.add(sent_bytes);
         shared.counters.datagrams_unsent.add(messages.len() - sent);

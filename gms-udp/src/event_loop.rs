@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use gms_core::transport::{Incoming, TransportError};
 use gms_core::{Timestamp, clock};
+use gms_net::source::Source;
 use gms_net::watch::Sharing;
 use mio::net::TcpListener;
 use mio::{Events, Interest, Poll, Token, Waker};
@@ -73,8 +74,16 @@ impl EventLoop {
         poll.registry().register(&mut sockets.udp, UDP, Interest::READABLE)?;
         poll.registry().register(&mut sockets.tcp, LISTENER, Interest::READABLE)?;
         let datagrams = DatagramReader::new(&sockets.udp, &limits);
-        let shared =
-            Arc::new(Shared::new(sockets.udp, sockets.mapped, waker, limits, Arc::clone(&keys), sharing));
+        let source = Source::new(sockets.addr.ip());
+        let shared = Arc::new(Shared::new(
+            sockets.udp,
+            sockets.mapped,
+            source,
+            waker,
+            limits,
+            Arc::clone(&keys),
+            sharing,
+        ));
         let streams = Streams::new(poll.registry().try_clone()?, Arc::clone(&shared), keys, FIRST_CONNECTION);
         let iteration = Iteration {
             now: clock::now(),

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use gms_core::Timestamp;
 use gms_core::transport::{CheckHandle, Destination, Misfit, ProbeReply, SendFailure, WatchReport};
 use gms_net::ended::Ended;
+use gms_net::source::Source;
 use gms_net::watch::{Responder, Sharing};
 use mio::Waker;
 use mio::net::UdpSocket;
@@ -98,6 +99,7 @@ pub(crate) struct Shared {
     pub(crate) udp: RwLock<Option<UdpSocket>>,
     /// Whether the UDP socket is dual-stack, and needs IPv4-mapped addresses.
     pub(crate) mapped: bool,
+    pub(crate) source: Source,
     pub(crate) sealed: Mutex<SealedBatch>,
     commands: Mutex<Commands>,
     waker: Waker,
@@ -116,6 +118,7 @@ impl Shared {
     pub(crate) fn new(
         udp: UdpSocket,
         mapped: bool,
+        source: Source,
         waker: Waker,
         limits: Limits,
         keys: SharedRing,
@@ -133,6 +136,7 @@ impl Shared {
             responder: Responder::new(sharing),
             udp: RwLock::new(Some(udp)),
             mapped,
+            source,
             sealed: Mutex::default(),
             commands: Mutex::default(),
             waker,

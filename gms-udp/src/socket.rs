@@ -5,15 +5,12 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-pub(crate) use gms_net::socket::{RECEIVE_BUFFER_BYTES, SEND_BUFFER_BYTES, for_socket, send_past_errors};
-use gms_net::socket::{bind_udp, is_mapped, local_addr, prepare};
+pub(crate) use gms_net::socket::{RECEIVE_BUFFER_BYTES, SEND_BUFFER_BYTES, for_socket};
+use gms_net::socket::{bind_udp, is_mapped, listen, local_addr};
 use mio::net::{TcpListener, TcpStream, UdpSocket};
-use socket2::{Domain, SockRef, Socket, TcpKeepalive, Type};
+use socket2::{SockRef, TcpKeepalive};
 
 use crate::error::{BindError, Protocol};
-
-/// The listen backlog, which holds a burst of one connection from each member of a large cluster.
-const BACKLOG: i32 = 1024;
 
 /// Attempts to find a port that is free for both protocols, if the caller asked for port 0. Even
 /// with half of all ports taken, they all fail only once in four billion.
@@ -51,7 +48,7 @@ pub(crate) fn bind(
         let udp = bind_udp(addr, receive_buffer, send_buffer)
             .map_err(|e| BindError::from_io(addr, Protocol::Udp, &e))?;
         let bound = local_addr(&udp).map_err(|e| BindError::from_io(addr, Protocol::Udp, &e))?;
-        match bind_tcp(bound) {
+        match listen(bound) {
             Ok(tcp) => {
                 let mapped = is_mapped(&udp, bound);
                 let (udp, tcp) = (UdpSocket::from_std(udp.into()), TcpListener::from_std(tcp.into()));
@@ -63,18 +60,6 @@ pub(crate) fn bind(
         }
     }
     Err(BindError::NoCommonPort { addr, tries })
-}
-
-fn bind_tcp(addr: SocketAddr) -> io::Result<Socket> {
-    let socket = Socket::new(Domain::for_address(addr), Type::STREAM, None)?;
-    prepare(&socket, addr)?;
-    // A restart must not wait for connections of the last run that linger in TIME_WAIT. (On Windows
-    // the option means something else: it would let a second process take the port.)
-    #[cfg(not(windows))]
-    socket.set_reuse_address(true)?;
-    socket.bind(&addr.into())?;
-    socket.listen(BACKLOG)?;
-    Ok(socket)
 }
 
 /// Disables Nagle's algorithm. Correctness does not depend on that, so errors are ignored.
@@ -106,6 +91,8 @@ pub(crate) fn is_to_itself(stream: &TcpStream) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use socket2::{Domain, Socket, Type};
+
     use super::*;
 
     #[test]

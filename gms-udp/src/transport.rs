@@ -4,7 +4,7 @@
 //! over TCP, a *probe* or *check* is a liveness request, and a *watch* is an idle connection that
 //! closes when the peer crashes.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -324,6 +324,10 @@ impl Transport for UdpTransport {
     /// See [`Transport::watch`]. The connection stays idle, and only its closing matters.
     async fn watch(&self, address: SocketAddr) -> WatchEnd {
         self.start_watch(address, None).await.end
+    }
+
+    fn send_from(&self, ip: Option<IpAddr>) {
+        self.shared.source.choose(ip);
     }
 
     fn reconnect(&self) {

@@ -1,8 +1,9 @@
 //! Chooses the address at which others reach this member.
 //!
-//! A transport that is bound to a wildcard has no address to advertise. So the member asks the
-//! kernel which source address it would use to reach the seeds (the voting members). It falls back
-//! to the default route, and then to loopback.
+//! A transport that is bound to a wildcard has no address to advertise. A seed (a voting member)
+//! takes the address under which it is listed, if its host has it. Any other member asks the kernel
+//! which source address it would use to reach the seeds. It falls back to the default route, and
+//! then to loopback. If the kernel names a temporary IPv6 address, the member takes a lasting one.
 //!
 //! The choice may be repeated, because a host can start before its network does. A change forces a
 //! rejoin, so the current address stays as long as it leads to any seed.
@@ -10,6 +11,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 use crate::member::{Endpoint, canonical};
+use crate::runtime::lifetimes::Lifetimes;
 
 /// Where peers reach this member, if not at the address that its transport is bound to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -35,7 +37,29 @@ const ANYWHERE_V6: SocketAddr =
 
 /// The endpoint of a member whose transport is bound to `bound`.
 pub(super) fn choose(bound: Endpoint, advertise: Option<Advertise>, seeds: &[SocketAddr]) -> Endpoint {
-    choose_with(bound, advertise, seeds, &route_to)
+    match listed_ips(bound.addr, seeds).first() {
+        Some(listed) if advertise.is_none() => fill(bound, |_| *listed),
+        _ => choose_with(bound, advertise, seeds, &lasting_route_to),
+    }
+}
+
+/// Returns the addresses of `seeds` that lead to a transport on the wildcard `bound`, best first.
+//= docs/protocol.md#wr-23
+fn listed_ips(bound: SocketAddr, seeds: &[SocketAddr]) -> Vec<IpAddr> {
+    let (here, away): (Vec<SocketAddr>, Vec<_>) = seeds.iter().partition(|seed| is_local(**seed));
+    let leads_here = |seed: &&SocketAddr| {
+        seed.port() == bound.port() && speaks(bound.ip(), seed.ip()) && !is_stopgap(seed.ip())
+    };
+    let mut listed: Vec<IpAddr> = here.iter().filter(leads_here).map(SocketAddr::ip).collect();
+    if listed.len() > 1 {
+        // A host may resolve its own name to all of its addresses, even that of a container bridge.
+        let routed =
+            sources(bound.ip(), &[&away[..], &[ANYWHERE_V4, ANYWHERE_V6]].concat(), &lasting_route_to);
+        let lifetimes = Lifetimes::read();
+        let place = |ip: &IpAddr| routed.iter().position(|source| source == ip).unwrap_or(usize::MAX);
+        listed.sort_by_key(|ip| (lifetimes.is_short_lived(*ip), place(ip)));
+    }
+    listed
 }
 
 fn choose_with(
@@ -59,9 +83,21 @@ fn fill(bound: Endpoint, ip: impl Fn(IpAddr) -> IpAddr) -> Endpoint {
 }
 
 /// The endpoint to advertise in place of `current`, if the routes of this moment give a better one.
-pub(super) fn choose_again(bound: Endpoint, current: SocketAddr, seeds: &[SocketAddr]) -> Option<Endpoint> {
+pub(super) fn choose_again(
+    bound: Endpoint,
+    current: SocketAddr,
+    seeds: &[SocketAddr],
+    has_joined: bool,
+) -> Option<Endpoint> {
     let usable = (!is_lost(current)).then(|| current.ip());
-    let ip = better_ip(bound.addr.ip(), usable, seeds, &route_to)?;
+    let listed = listed_ips(bound.addr, seeds);
+    if usable.is_some_and(|ip| listed.contains(&ip)) {
+        return None;
+    }
+    let routed = better_ip(bound.addr.ip(), usable, seeds, &lasting_route_to);
+    // A member that has joined keeps a working address, even if its host gains that of a seed.
+    let may_move = routed.is_some() || usable.is_none() || !has_joined;
+    let ip = listed.first().copied().filter(|_| may_move).or(routed)?;
     Some(fill(bound, |_| ip)).filter(|endpoint| endpoint.addr != current)
 }
 
@@ -106,10 +142,13 @@ fn sources(
 ) -> Vec<IpAddr> {
     let away = targets.iter().filter(|target| !target.ip().is_loopback() && speaks(unspecified, target.ip()));
     // While an IPv6 interface has a route but no confirmed address, the kernel picks a loopback or
-    // link-local source. Skip those, because other hosts may not reach them.
-    let is_stopgap =
-        |ip: &IpAddr| ip.is_loopback() || matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
-    away.copied().filter_map(route).filter(|ip| !is_stopgap(ip)).collect()
+    // link-local source.
+    away.copied().filter_map(route).filter(|ip| !is_stopgap(*ip)).collect()
+}
+
+/// Returns whether `ip` is loopback or link-local, so that other hosts may not reach it.
+const fn is_stopgap(ip: IpAddr) -> bool {
+    ip.is_loopback() || matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())
 }
 
 /// Whether a socket that is bound to `bound` can send to `target`: `::` also speaks IPv4.
@@ -136,8 +175,15 @@ pub(super) fn is_lost(addr: SocketAddr) -> bool {
 pub(super) fn is_local(addr: SocketAddr) -> bool {
     let mut any_port = addr;
     any_port.set_port(0);
-    // Also connect, because with `ip_nonlocal_bind` any address can be bound.
+    // Also connect, because with `ip_nonlocal_bind` any address can be bound. Over IPv6 that
+    // succeeds too, but the kernel picks an address as its own source only if the host has it.
     UdpSocket::bind(any_port).and_then(|socket| socket.connect(addr)).is_ok()
+        && (addr.is_ipv4() || route_to(addr) == Some(addr.ip()))
+}
+
+/// Like [`route_to`], but avoids short-lived addresses.
+fn lasting_route_to(target: SocketAddr) -> Option<IpAddr> {
+    route_to(target).map(|ip| if ip.is_ipv4() { ip } else { Lifetimes::read().most_lasting(ip) })
 }
 
 /// The source address that the system would use towards `target`. Connecting a datagram socket

@@ -215,9 +215,10 @@ impl Builder {
 
     /// Sets the address at which other members reach this one.
     ///
-    /// Defaults to the transport's address. If that is a wildcard, the member uses the interface
-    /// towards the first seed. Failing that, it uses the default route, and then loopback. It
-    /// then follows an address that comes late or changes, by joining again under a new id.
+    /// Defaults to the transport's address. If that is a wildcard, a seed uses its listed address,
+    /// and any other member the interface towards the first seed. Failing that, it uses the default
+    /// route, and then loopback. It then follows an address that comes late or changes, by joining
+    /// again under a new id.
     pub const fn advertise(mut self, advertise: Advertise) -> Self {
         self.advertise = Some(advertise);
         self

@@ -194,6 +194,7 @@ impl Driver {
     /// Runs until the member has stopped. `has_sockets` is true if this thread also polls the
     /// transport's sockets.
     pub(super) async fn run(mut self, has_sockets: bool) {
+        self.update_source();
         let mut loop_timer = if has_sockets { LoopTimer::with_kernel_timer() } else { LoopTimer::default() };
         let reason = loop {
             match self.iterate(&mut loop_timer).await {

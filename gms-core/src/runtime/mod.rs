@@ -32,6 +32,7 @@ mod events;
 mod handle;
 mod kill_timer;
 mod lease;
+mod lifetimes;
 mod lock;
 mod measures;
 mod members;

@@ -1,17 +1,19 @@
 //! Receives and sends batches of datagrams on Linux, and counts receive buffer overflows.
 //!
-//! It uses two crates, because only nix has `recvmmsg`, and only rustix has a `sendmmsg` that does
-//! not allocate.
+//! It uses two crates, because only nix has `recvmmsg` and can name a source address, and only
+//! rustix has a `sendmmsg` that needs no headers on the heap.
 
 use std::cell::RefCell;
 use std::io::{self, IoSlice, IoSliceMut};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsRawFd as _, BorrowedFd};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use arrayvec::ArrayVec;
+use nix::libc::{in_addr, in_pktinfo, in6_addr, in6_pktinfo};
 use nix::sys::socket::{
-    ControlMessageOwned, MsgFlags, MultiHeaders, SockaddrStorage, recvmmsg, setsockopt, sockopt,
+    ControlMessage, ControlMessageOwned, MsgFlags, MultiHeaders, SockaddrStorage, recvmmsg, setsockopt,
+    sockopt,
 };
 use rustix::net::addr::SocketAddrArg as _;
 use rustix::net::{MMsgHdr, SendAncillaryBuffer, SendFlags, sendmmsg};
@@ -26,6 +28,13 @@ thread_local! {
     /// The kernel shrinks a header's room for the address and for control messages to what it
     /// wrote, and nix does not restore that. So headers fit only the socket that has used them.
     static HEADERS: RefCell<Option<(u64, MultiHeaders<SockaddrStorage>)>> = const { RefCell::new(None) };
+
+    /// Cached `sendmmsg` headers with room for an IPv4 source, and others for an IPv6 source. The
+    /// kernel parses all of that room, so it must fit exactly.
+    static SOURCE_HEADERS: RefCell<[MultiHeaders<SockaddrStorage>; 2]> = RefCell::new(
+        [nix::cmsg_space!(in_pktinfo), nix::cmsg_space!(in6_pktinfo)]
+            .map(|room| MultiHeaders::preallocate(BATCH, Some(room))),
+    );
 }
 
 /// Reads datagrams together with the count of those that did not fit into the receive buffer
@@ -107,4 +116,35 @@ pub(super) fn send<'a>(
         headers.push(MMsgHdr::new_with_addr(to, bytes, control));
     }
     Ok(sendmmsg(socket, &mut headers, SendFlags::empty())?)
+}
+
+/// Like [`send`], from the local address `from` (`IP_PKTINFO`).
+#[inline(never)]
+pub(super) fn send_from<'a>(
+    socket: BorrowedFd<'_>,
+    from: IpAddr,
+    datagrams: impl Iterator<Item = (SocketAddr, &'a [u8])>,
+) -> io::Result<usize> {
+    let (mut addresses, mut slices) = (ArrayVec::<_, BATCH>::new(), ArrayVec::<_, BATCH>::new());
+    for (to, bytes) in datagrams.take(BATCH) {
+        addresses.push(Some(SockaddrStorage::from(to)));
+        slices.push([IoSlice::new(bytes)]);
+    }
+    let (v4, v6);
+    // Interface 0 leaves the route to the kernel.
+    let source = match from {
+        IpAddr::V4(ip) => {
+            let ipi_spec_dst = in_addr { s_addr: ip.to_bits().to_be() };
+            v4 = in_pktinfo { ipi_ifindex: 0, ipi_spec_dst, ipi_addr: in_addr { s_addr: 0 } };
+            ControlMessage::Ipv4PacketInfo(&v4)
+        }
+        IpAddr::V6(ip) => {
+            v6 = in6_pktinfo { ipi6_ifindex: 0, ipi6_addr: in6_addr { s6_addr: ip.octets() } };
+            ControlMessage::Ipv6PacketInfo(&v6)
+        }
+    };
+    SOURCE_HEADERS.with_borrow_mut(|headers| {
+        let (fd, headers) = (socket.as_raw_fd(), &mut headers[usize::from(from.is_ipv6())]);
+        Ok(nix::sys::socket::sendmmsg(fd, headers, &slices, &addresses, [source], MsgFlags::empty())?.count())
+    })
 }

@@ -100,3 +100,19 @@ fn batches_allocate_nothing() {
     exchange(1);
     assert_eq!(allocation_counter::measure(|| [1, 2, 100].into_iter().for_each(exchange)).count_total, 0);
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+//= docs/protocol.md#wr-23
+fn a_wildcard_socket_names_its_source() {
+    let (sender, any) = bind("[::]:0", 1 << 20);
+    let peers = [bind("127.0.0.1:0", 1 << 20), bind("[::1]:0", 1 << 20)];
+    let to = |n: usize| (crate::socket::for_socket(peers[n / 3 % 2].1, true), &b"heartbeat"[..]);
+    for (from, seen) in [("127.0.0.2", ["127.0.0.2", "::1"]), ("::1", ["127.0.0.1", "::1"])] {
+        assert_eq!(send_from(&sender, from.parse().ok(), 12, to).0, 12);
+        for ((socket, _), seen) in peers.iter().zip(seen) {
+            let expected = (SocketAddr::new(seen.parse().unwrap(), any.port()), b"heartbeat".to_vec());
+            assert_eq!(receive(&mut Reader::new(socket, 16), socket, Reader::read, 6), vec![expected; 6]);
+        }
+    }
+}

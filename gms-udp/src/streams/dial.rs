@@ -95,10 +95,10 @@ impl Streams {
             return Err(End::Failed(io::Error::other("too many connections of our own")));
         }
         let stream = match purpose {
-            Purpose::Watch { .. } => watch::connect(to).map(TcpStream::from_std),
-            _ => TcpStream::connect(to),
+            Purpose::Watch { .. } => watch::connect_from(&self.shared.source, to),
+            _ => self.shared.source.connect(to),
         };
-        let stream = stream.map_err(End::Failed)?;
+        let stream = TcpStream::from_std(stream.map_err(End::Failed)?);
         socket::set_nodelay(&stream);
         if matches!(purpose, Purpose::Frames) {
             socket::set_user_timeout(&stream);

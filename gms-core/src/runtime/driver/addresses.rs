@@ -9,7 +9,7 @@
 //! seed that still runs elsewhere. So it stays out while another seed's name resolves to its new
 //! address.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use crate::event::{State, StopReason};
@@ -46,6 +46,8 @@ pub(super) struct Addresses {
     has_moved: bool,
     /// Whether the process still has the address with which it started.
     is_first: bool,
+    /// The address from which the transport sends, if the host has the member's address.
+    source: Option<IpAddr>,
     /// The last warning, so that the log has it once.
     warning: String,
 }
@@ -60,6 +62,7 @@ impl Addresses {
             seat: None,
             has_moved: false,
             is_first: true,
+            source: None,
             warning: String::new(),
         }
     }
@@ -93,7 +96,21 @@ impl Driver {
         self.addresses.is_urgent = !stale.is_empty();
         if !self.is_in_contact() {
             self.warn_of_other_family();
+            // An address from the settings may come late, or go.
+            if self.update_source() {
+                self.transport.reconnect();
+            }
         }
+    }
+
+    /// Tells the transport to send from the member's address, if this host has it. Returns whether
+    /// that is a change.
+    //= docs/protocol.md#wr-23
+    pub(super) fn update_source(&mut self) -> bool {
+        let addr = self.engine.setup().endpoint.addr;
+        let source = advertise::is_local(addr).then(|| addr.ip());
+        self.transport.send_from(source);
+        std::mem::replace(&mut self.addresses.source, source) != source
     }
 
     /// Postpones the rejoin while another seed's name resolves to the new address. Returns whether
@@ -184,7 +201,12 @@ impl Driver {
 
     fn endpoint_by_routes(&self) -> Option<Endpoint> {
         let current = self.engine.setup().endpoint.addr;
-        advertise::choose_again(self.transport.endpoint(), current, &self.seed_addresses()?)
+        advertise::choose_again(
+            self.transport.endpoint(),
+            current,
+            &self.seed_addresses()?,
+            self.engine.has_joined(),
+        )
     }
 
     /// Returns the seeds' addresses, from whose routes the member picks its own address. Returns
@@ -206,10 +228,11 @@ impl Driver {
     fn move_to(&mut self, now: Timestamp, endpoint: Endpoint) {
         self.handle_input(now, Input::AddressChanged(endpoint));
         self.resolver.set_advertised(endpoint.addr);
-        self.transport.reconnect();
         let seat = self.addresses.seat.take();
         self.addresses =
             Addresses { seat, has_moved: self.engine.has_joined(), is_first: false, ..Addresses::new(now) };
+        self.update_source();
+        self.transport.reconnect();
     }
 
     /// Returns the names to resolve again: all while out of contact, and otherwise those of missing
