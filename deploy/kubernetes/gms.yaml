@@ -26,6 +26,7 @@ metadata:
   name: gms
 spec:
   serviceName: gms
+  # Further pods are members without a vote. docs/guide/deploy.md says how to make them seeds.
   replicas: 3
   # One after the other, the first pod would never become ready: it needs a majority of the seeds.
   podManagementPolicy: Parallel

@@ -1,5 +1,6 @@
 """The pods of the manifests in Docker. The test plays the kubelet, the controller and a DNS that lags."""
 
+import json
 import re
 import time
 from dataclasses import dataclass
@@ -33,8 +34,37 @@ class Manifests(Case):
         [seed] = self.pod_spec("gms.yaml")["containers"]
         self.assertGreaterEqual(seed["readinessProbe"].get("initialDelaySeconds", 0), DNS_CACHE)
 
-    def roll(self) -> None:
-        seed, worker = self.pod_spec("gms.yaml"), self.pod_spec("worker.yaml")
+    def test_the_seeds_scale_to_five_and_back(self) -> None:
+        self.ip_version = 4
+        spec, names = self.pod_spec("gms.yaml"), [f"gms-{number}" for number in range(5)]
+        self.prepare()
+        pods: dict[str, Pod] = {}
+        for replicas in 3, 5:
+            pods |= {name: self.pod(name, spec) for name in names[len(pods) : replicas]}
+            self.publish(pods)
+            for pod in pods.values():
+                self.until(self.passes, pod, spec, "readinessProbe")
+
+        def set_seeds(count: int) -> None:
+            seeds = ",".join(f"{name}.gms" for name in names[:count])
+            docker("exec", pods["gms-0"].container.id, "gms", "seeds", "set", seeds)
+
+        def voters() -> list[str]:
+            view = json.loads(docker("exec", pods["gms-0"].container.id, "gms", "view", "--json"))
+            return [seed["member"] for seed in view["seeds"]]
+
+        set_seeds(5)
+        self.until(lambda: voters() == names)
+        set_seeds(3)
+        for name in names[3:]:
+            docker("stop", pods[name].container.id)
+            self.assertEqual(pods.pop(name).container.exit_code(), 0)
+        self.assertEqual(voters(), names[:3])
+        for pod in pods.values():
+            self.until(self.passes, pod, spec, "readinessProbe")
+
+    def prepare(self) -> None:
+        """Makes the network, the secrets and the kubelet."""
         self.link = self.network("--internal")
         self.records: dict[str, str] = {}
         for name, text in [("key", run(GMS, "keygen")), ("http-secret", "password"), ("hosts", "")]:
@@ -42,6 +72,9 @@ class Manifests(Case):
             (self.folder / name).chmod(0o644)
         _, self.kubelet = self.sandbox()
 
+    def roll(self) -> None:
+        seed, worker = self.pod_spec("gms.yaml"), self.pod_spec("worker.yaml")
+        self.prepare()
         seeds = {name: self.pod(name, seed) for name in ["gms-0", "gms-1", "gms-2"]}
         self.publish(seeds)
         workers = [self.pod(f"worker-{number}", worker).container for number in range(2)]

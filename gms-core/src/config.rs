@@ -282,6 +282,21 @@ impl Config {
         }
     }
 
+    /// Like [`validate`](Self::validate), but lets a member that stores its list name a seat that
+    /// may be added later.
+    ///
+    /// The pods of a `StatefulSet` share one template, so each names the seat `NAME.SERVICE`, even
+    /// if it is no seed. If the list spells that member in another way, the seat is a mistake.
+    //= docs/protocol.md#st-19
+    pub(crate) fn validate_for(&self, member: &str, stores_seeds: bool) -> Result<(), ConfigError> {
+        let is_named = |seed: &SeedName| seed.host_and_port().0.split('.').next() == Some(member);
+        let is_spare = stores_seeds
+            && self.seat.as_ref().is_some_and(is_named)
+            && !self.seeds.is_empty()
+            && !self.seeds.names().iter().any(is_named);
+        if is_spare { Self { seat: None, ..self.clone() }.validate() } else { self.validate() }
+    }
+
     /// Checks bounds and relations.
     ///
     /// # Errors
@@ -460,6 +475,22 @@ mod tests {
             conflict.starts_with("heartbeat-recipients is auto at the seed that was asked, but 3"),
             "{conflict}"
         );
+    }
+
+    #[test]
+    //= docs/protocol.md#st-19
+    fn a_spare_seat_is_named_after_its_member() {
+        let name = |text| SeedName::parse(text).unwrap();
+        let seeds = SeedList::new([name("gms-0.gms")]).unwrap();
+        for (member, seat, stores_seeds, is_valid) in [
+            ("gms-3", "gms-3.gms", true, true),
+            ("gms-3", "gms-3.gms", false, false),
+            ("gms-3", "gms-4.gms", true, false),
+            ("gms-0", "gms-0.gms:7791", true, false),
+        ] {
+            let config = Config { seeds: seeds.clone(), seat: Some(name(seat)), ..Config::new("test") };
+            assert_eq!(config.validate_for(member, stores_seeds).is_ok(), is_valid, "{member} as {seat}");
+        }
     }
 
     #[test]

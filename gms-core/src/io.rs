@@ -139,6 +139,9 @@ pub enum Update {
     SeedsStored(Result<SeedList, String>),
     /// The result of [`Output::StoreMemo`]: the token of the synced snapshot, or the error.
     MemoStored(Result<Token, String>),
+    /// The earlier addresses of seeds whose names don't resolve now. A joining process looks for a
+    /// working cluster there, but bootstraps none.
+    LastSeedAddresses(Vec<(SeedName, SocketAddr)>),
 }
 
 /// An action that the protocol asks its driver to perform.

@@ -133,8 +133,9 @@ pub use roles::RoleOptions;
 #[doc(inline)]
 pub use runtime::{
     Advertise, Builder, ClientClaim, CommandError, EventStream, ForgetError, Gms, Histogram, JobError,
-    JobResult, JoinError, Lease, Measured, MemberChange, MemberStream, MoveError, OrderError, Reporter, Role,
-    RoleError, SeedsError, Shards, StampedEvent, StartError, Stats, Turn, Watchdog, metrics, trace,
+    JobResult, JoinError, Lease, Measured, MemberChange, MemberStream, MoveError, Network, NetworkError,
+    OrderError, Reporter, Role, RoleError, SeedsError, Shards, StampedEvent, StartError, Stats, Turn,
+    Watchdog, metrics, trace,
 };
 #[cfg(feature = "runtime")]
 #[doc(hidden)]

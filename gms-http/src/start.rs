@@ -119,6 +119,12 @@ fn app(recorder: &Recorder, extras: Extras) -> App {
 
 fn listen(listener: TcpListener, app: Arc<App>, options: Options) -> Result<Server, Error> {
     let addr = listener.local_addr().map_err(Error::Listen)?;
+    //= docs/protocol.md#wr-24
+    if !addr.ip().to_canonical().is_loopback() {
+        // Clients may come through a tunnel that drops large packets silently. The members'
+        // transports set the same limit.
+        let _ = nix::sys::socket::setsockopt(&listener, nix::sys::socket::sockopt::TcpMaxSeg, &1024);
+    }
     let access = Access::new(Some(addr), options.secret);
     let limits = Limits::of(&access);
     if access.writes == Writes::Nobody {

@@ -4,6 +4,7 @@
 use std::io;
 use std::net::SocketAddr;
 
+use gms_core::NetworkError;
 use thiserror::Error;
 
 use crate::tls_error::TlsError;
@@ -12,9 +13,9 @@ use crate::tls_error::TlsError;
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 #[non_exhaustive]
 pub enum BindError {
-    /// The address is not of the form `IP:PORT`.
+    /// The address is neither `IP:PORT`, nor an interface or a subnet.
     #[error(
-        "{0:?} is no address: write IP:PORT, such as 0.0.0.0:7790, [::]:7790, or 127.0.0.1:0 for any port"
+        "{0:?} is no address: write IP:PORT, such as 0.0.0.0:7790, [::]:7790, or 127.0.0.1:0 for any port, or an interface or a subnet"
     )]
     Syntax(String),
     /// The port is already in use.
@@ -47,6 +48,9 @@ pub enum BindError {
     /// The certificates can't be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
+    /// This host has no address on the interface or subnet.
+    #[error(transparent)]
+    Network(NetworkError),
 }
 
 impl BindError {

@@ -13,12 +13,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use gms_core::clock;
 use gms_core::member::{Endpoint, MemberId, canonical};
 use gms_core::transport::{
     CertificateStatus, CheckHandle, Destination, Incoming, NoProof, Outgoing, ProbeReply, SendFailure,
     Transport, TransportError, TransportStats, Watch, WatchEnd,
 };
+use gms_core::{Network, clock};
 use gms_net::socket::{RECEIVE_BUFFER_BYTES, SEND_BUFFER_BYTES, bind_udp, listen, patiently};
 use gms_net::watch::Sharing;
 use socket2::Socket;
@@ -171,6 +171,8 @@ impl QuicBuilder {
 
     /// Binds the UDP and TCP ports at `addr`, given as `IP:PORT`, and starts the transport.
     ///
+    /// `addr` may also name an interface or a subnet, such as `eth1:7790`: see [`Network`].
+    ///
     /// Port 0 picks a free port, and `[::]` also accepts IPv4. If the address is in use, this
     /// retries for 250 ms, which needs tokio's timers.
     ///
@@ -179,7 +181,11 @@ impl QuicBuilder {
     /// Fails if the address is invalid or can't be bound, or if the certificates are unusable. No
     /// socket stays open.
     pub async fn bind(self, addr: &str) -> Result<QuicTransport, BindError> {
-        self.bind_addr(addr.parse().map_err(|_| BindError::Syntax(addr.to_owned()))?).await
+        let on_network = |_| {
+            let network: Network = addr.parse().map_err(|_| BindError::Syntax(addr.to_owned()))?;
+            network.address(&[]).map_err(BindError::Network)
+        };
+        self.bind_addr(addr.parse().or_else(on_network)?).await
     }
 
     /// Like [`bind`](Self::bind), for a [`SocketAddr`].

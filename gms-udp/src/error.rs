@@ -3,6 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 
+use gms_core::NetworkError;
 use thiserror::Error;
 
 /// Which of the two sockets failed.
@@ -27,9 +28,9 @@ impl std::fmt::Display for Protocol {
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 #[non_exhaustive]
 pub enum BindError {
-    /// The address is not of the form `IP:PORT`.
+    /// The address is neither `IP:PORT`, nor an interface or a subnet.
     #[error(
-        "{0:?} is no address: write IP:PORT, such as 0.0.0.0:7790, [::]:7790, or 127.0.0.1:0 for any port"
+        "{0:?} is no address: write IP:PORT, such as 0.0.0.0:7790, [::]:7790, or 127.0.0.1:0 for any port, or an interface or a subnet"
     )]
     Syntax(String),
     /// The port is already in use.
@@ -79,6 +80,9 @@ pub enum BindError {
     /// The transport's thread or poller could not be created.
     #[error("the event loop can't start: {0}: raise the limits of threads and descriptors (ulimit -n)")]
     Loop(String),
+    /// This host has no address on the interface or subnet.
+    #[error(transparent)]
+    Network(NetworkError),
 }
 
 impl BindError {

@@ -11,12 +11,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use gms_core::clock;
 use gms_core::member::{Endpoint, MemberId};
 use gms_core::transport::{
     CheckHandle, Destination, FRAME_BYTES_MAX, Incoming, NoProof, Outgoing, ProbeReply, SendFailure,
     Transport, TransportError, TransportStats, Watch, WatchEnd, WatchReport,
 };
+use gms_core::{Network, clock};
 use gms_net::socket::patiently;
 use gms_net::watch::Sharing;
 use tokio::sync::oneshot;
@@ -133,6 +133,8 @@ impl UdpBuilder {
 
     /// Binds the UDP and TCP ports at `addr`, given as `IP:PORT`, and starts the transport.
     ///
+    /// `addr` may also name an interface or a subnet, such as `eth1:7790`: see [`Network`].
+    ///
     /// Port 0 picks a free port, and `[::]` also accepts IPv4. If the address is in use, this
     /// retries for 250 ms, which needs tokio's timers.
     ///
@@ -140,7 +142,11 @@ impl UdpBuilder {
     ///
     /// Fails if the address is invalid or can't be bound. No socket stays open.
     pub async fn bind(self, addr: &str) -> Result<UdpTransport, BindError> {
-        self.bind_addr(addr.parse().map_err(|_| BindError::Syntax(addr.to_owned()))?).await
+        let on_network = |_| {
+            let network: Network = addr.parse().map_err(|_| BindError::Syntax(addr.to_owned()))?;
+            network.address(&[]).map_err(BindError::Network)
+        };
+        self.bind_addr(addr.parse().or_else(on_network)?).await
     }
 
     /// Like [`bind`](Self::bind), for a [`SocketAddr`].

@@ -14,7 +14,7 @@ use gms_core::Advertise;
 use gms_core::config::{CrashDetection, HeartbeatRecipients};
 
 use super::transport::{QuicArgs, TransportName};
-use super::values::{self, HttpAddr};
+use super::values::{self, HttpAddr, Place};
 
 const SHORT_END: &str = "\
 Example:
@@ -76,9 +76,10 @@ pub(crate) struct RunArgs {
     /// Address to listen on [default: 0.0.0.0:7790, or 127.0.0.1:7790 without a key]
     ///
     /// Port 0 picks a free port. The port serves UDP and TCP. Where the seeds may need IPv6, the default
-    /// is `[::]:7790`, which serves IPv4 too.
+    /// is `[::]:7790`, which serves IPv4 too. In place of the IP address you can name an interface or a subnet,
+    /// such as `eth1`, `eth1:7946` or `10.0.0.0/24`.
     #[arg(long, env = "GMS_BIND", value_name = "IP:PORT", value_parser = values::bind)]
-    pub(crate) bind: Option<SocketAddr>,
+    pub(crate) bind: Option<Place<SocketAddr>>,
     /// File with the key of the cluster (`gms keygen` makes one)
     ///
     /// Only members with this key can join, and nobody else can read or change what they send. If the file holds several keys, one on
@@ -99,8 +100,9 @@ pub(crate) struct RunArgs {
     pub(crate) insecure: bool,
     /// Address that other members use to reach this one
     ///
-    /// By default it is the address of the interface that routes to the first seed. The member then follows
-    /// when that address changes.
+    /// By default, a seed uses its address in `--join`, and any other member that of its route to the seeds. In
+    /// place of the IP address you can name an interface or a subnet, such as `eth1` or `10.0.0.0/24`. Unless you
+    /// name an IP address, the member follows when its address changes.
     #[arg(
         long,
         env = "GMS_ADVERTISE",
@@ -109,7 +111,7 @@ pub(crate) struct RunArgs {
         hide_short_help = true,
         help_heading = "Joining and leaving"
     )]
-    pub(crate) advertise: Option<Advertise>,
+    pub(crate) advertise: Option<Place<Advertise>>,
     /// Network protocol
     ///
     /// All members of a cluster must use the same.
@@ -187,7 +189,8 @@ pub(crate) struct TimingArgs {
 pub(crate) struct MemberArgs {
     /// Name of this seed in the list, for a seed that can't reach itself
     ///
-    /// Use it behind NAT, where the name in `--join` does not lead back to this machine.
+    /// Use it behind NAT, where the name in `--join` does not lead back to this machine. With `--state-dir`, a member
+    /// that is no seed yet may name a host after itself, such as `gms-3.gms` for the member `gms-3`.
     #[arg(long, env = "GMS_SEAT", value_name = "HOST:PORT", value_parser = values::seed, hide_short_help = true)]
     pub(crate) seat: Option<String>,
     /// Give up and exit with code 3 after this time [default: never]

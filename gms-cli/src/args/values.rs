@@ -4,11 +4,11 @@ use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 use std::time::Duration;
 
-use gms_core::Advertise;
 use gms_core::config::{CrashDetection, HeartbeatRecipients};
 use gms_core::member::is_name;
 use gms_core::roles::ADDRESS_BYTES_MAX;
 use gms_core::seeds::{SeedError, SeedName};
+use gms_core::{Advertise, Network};
 use gms_text::{excerpt, list};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 
@@ -188,21 +188,39 @@ pub(crate) fn seed(text: &str) -> Result<String, String> {
     }
 }
 
-/// Parses `IP:PORT`.
-pub(crate) fn bind(text: &str) -> Result<SocketAddr, String> {
-    text.parse()
-        .map_err(|_| String::from("not an address: write IP:PORT, such as 0.0.0.0:7790; port 0 picks one"))
+/// An address, or the network on which this host has it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Place<T> {
+    /// This address.
+    At(T),
+    /// This host's address on an interface or a subnet.
+    On(Network),
 }
 
-/// Parses `IP` or `IP:PORT`, where other members reach this one.
-pub(crate) fn advertise(text: &str) -> Result<Advertise, String> {
+impl<T> Place<T> {
+    pub(crate) const fn network(&self) -> Option<&Network> {
+        if let Self::On(network) = self { Some(network) } else { None }
+    }
+}
+
+/// Parses `IP:PORT`, an interface or a subnet.
+pub(crate) fn bind(text: &str) -> Result<Place<SocketAddr>, String> {
+    text.parse().map(Place::At).or_else(|_| text.parse().map(Place::On)).map_err(|_| {
+        String::from("not an address: write IP:PORT, an interface or a subnet, such as 0.0.0.0:7790, eth1 or 10.0.0.0/24; port 0 picks one")
+    })
+}
+
+/// Parses `IP`, `IP:PORT`, an interface or a subnet, where other members reach this one.
+pub(crate) fn advertise(text: &str) -> Result<Place<Advertise>, String> {
     let parsed = if let Ok(ip) = text.parse::<IpAddr>() {
         Some(Advertise { ip, port: None })
     } else {
         text.parse::<SocketAddr>().ok().map(|addr| Advertise { ip: addr.ip(), port: Some(addr.port()) })
     };
-    parsed.filter(|a| !a.ip.is_unspecified() && !a.ip.is_multicast() && a.port != Some(0)).ok_or_else(|| {
-        String::from("not an address that others can send to: write IP or IP:PORT, such as 10.0.0.1")
+    let address = parsed.filter(|a| !a.ip.is_unspecified() && !a.ip.is_multicast() && a.port != Some(0));
+    let network = text.parse::<Network>().ok().filter(|network| network.port() != Some(0));
+    address.map(Place::At).or_else(|| network.map(Place::On)).ok_or_else(|| {
+        String::from("not an address that others can send to: write IP or IP:PORT, an interface or a subnet, such as 10.0.0.1, eth1 or 10.0.0.0/24")
     })
 }
 

@@ -11,6 +11,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, Command, FromArgMatches as _};
 use gms_text::{escape, excerpt};
 
+use crate::args::Place;
 use crate::args::environment::{blame_usage, without_empty_variables};
 use crate::args::lists::split_member;
 use crate::args::settings::{
@@ -87,6 +88,15 @@ fn check_settings(file: &str, settings: Settings, skip_files: bool, is_service: 
             }
         }
         wrong.extend(named_files::check(&args, http_ca.as_ref()));
+        // The file may be for another host, or the interface may come up later.
+        for (key, network) in [
+            ("bind", args.bind.as_ref().and_then(Place::network)),
+            ("advertise", args.advertise.as_ref().and_then(Place::network)),
+        ] {
+            if let Some(Err(error)) = network.map(|network| network.address(&[])) {
+                output::warn(&format!("{file}: {key}: {error}"));
+            }
+        }
     }
     let mut mistakes = settings.mistakes;
     mistakes.extend(wrong.iter().map(|it| in_file(it)));

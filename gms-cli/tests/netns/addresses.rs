@@ -3,6 +3,7 @@
 mod embedded;
 mod site;
 
+use std::net::IpAddr;
 use std::path::Path;
 use std::thread;
 
@@ -237,5 +238,63 @@ fn new_hosts_wait_beside_one_that_runs_alone() {
         for host in [2, 3] {
             site.until_said(host, "has other seeds: 127.0.0.1:7790");
         }
+    });
+}
+
+//= docs/protocol.md#wr-23
+#[test]
+#[ignore = "needs root, ip and nft"]
+fn an_interface_or_subnet_picks_the_network() {
+    on_sites(3, [V4, V6], |mut site| {
+        let (subnet, other) = match site.ip(1) {
+            IpAddr::V4(_) => ("10.214.78.0/24", "10.214.79.9/24"),
+            IpAddr::V6(_) => ("fd67::/64", "fd68::9/64 nodad"),
+        };
+        site.seeds = site.ip(1).to_string();
+        let flags = site.flags();
+        for flag in ["--bind", "--advertise"] {
+            let missing = format!("{flag}: this host has no address on eth0");
+            site.expect(1, &format!("run {flags} {flag} eth0"), 1, &missing);
+        }
+        site.expect(1, "run --bind eth0", 2, "anyone who reaches --bind eth0 could join");
+        assign_all(&mut site);
+        // The route to the seed now leaves from an address that nobody can answer.
+        let (seed, wrong) = (site.ip(1), other.split('/').next().expect("an address"));
+        site.shell(3, &format!("ip addr add {other} dev eth0; ip route add {seed} dev eth0 src {wrong}"));
+        site.lead(1, &format!("{flags} --bind eth0"));
+        site.lead(2, &format!("{flags} --bind {subnet}:7790"));
+        site.lead(3, &format!("{flags} --advertise {subnet}"));
+        site.until_whole(&[1]);
+        site.assign(&[(3, 13)]);
+        site.until_whole(&[1]);
+    });
+}
+
+//= docs/protocol.md#st-18
+#[test]
+#[ignore = "needs root, ip and nft"]
+fn stored_addresses_find_a_cluster_but_found_none() {
+    on_sites(3, [V4, V6], |mut site| {
+        let start = |site: &mut Site, host| site.lead(host, &format!("{} --state-dir s{host}", site.flags()));
+        assign_all(&mut site);
+        site.publish(&[1, 2, 3]);
+        (1..=3).for_each(|host| start(&mut site, host));
+        site.until_whole(&[1, 2, 3]);
+        site.until("all are stored", || {
+            (1..=3).all(|host| site.read(&format!("s{host}/addresses")).lines().count() == 3)
+        });
+        site.shell(1, ": >hosts");
+        for host in 1..=3 {
+            site.kill(host);
+            start(&mut site, host);
+            site.until_whole(&[1, 2, 3]);
+        }
+        (1..=3).for_each(|host| site.kill(host));
+        (1..=3).for_each(|host| start(&mut site, host));
+        // With their names, the seeds would found a cluster within this time.
+        site.until("the member runs", || site.view(1).is_some());
+        assert_ne!(site.gms(1, "wait --members 1 --timeout 5s").0, Some(0));
+        site.publish(&[1, 2, 3]);
+        site.until_whole(&[1, 2, 3]);
     });
 }

@@ -131,6 +131,13 @@ impl SeedTable {
         is_new
     }
 
+    /// Records where unresolved names led earlier.
+    pub(crate) fn set_last_addresses(&mut self, last: &[(SeedName, SocketAddr)]) {
+        for seed in self.seeds.iter_mut().filter(|seed| seed.addr.is_none()) {
+            seed.last_addr = last.iter().find(|(name, _)| *name == seed.name).map(|(_, addr)| *addr);
+        }
+    }
+
     /// The list in use.
     pub(crate) const fn list(&self) -> &SeedList {
         &self.list

@@ -102,7 +102,7 @@ impl Node {
         seed: u64,
         now: Timestamp,
     ) -> Result<Self, ConfigError> {
-        config.validate()?;
+        config.validate_for(&me.name, me.stores_seeds())?;
         assert!(me.fault().is_none(), "the caller checks its own record: {:?}", me.fault());
         if config.seeds.is_empty() {
             let name = SeedName::of_address(me.endpoint.addr).expect("a record without fault has an address");
@@ -266,6 +266,11 @@ impl Node {
                 self.config.take_turns = stagger;
                 if let Phase::InView(member) = &mut self.phase {
                     member.heartbeats.set_staggered(stagger);
+                }
+            }
+            Update::LastSeedAddresses(last) => {
+                if let Phase::Joining(joining) = &mut self.phase {
+                    joining.joiner.seeds.set_last_addresses(&last);
                 }
             }
             Update::MemoStored(outcome) => {

@@ -12,6 +12,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 use crate::member::{Endpoint, canonical};
 use crate::runtime::lifetimes::Lifetimes;
+use crate::runtime::network::{Network, NetworkError};
 
 /// Where peers reach this member, if not at the address that its transport is bound to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -41,6 +42,19 @@ pub(super) fn choose(bound: Endpoint, advertise: Option<Advertise>, seeds: &[Soc
         Some(listed) if advertise.is_none() => fill(bound, |_| *listed),
         _ => choose_with(bound, advertise, seeds, &lasting_route_to),
     }
+}
+
+/// The endpoints on `network` that a transport bound to `bound` can have, best first.
+pub(super) fn on_network(
+    bound: Endpoint,
+    network: &Network,
+    seeds: &[SocketAddr],
+) -> Result<Vec<Endpoint>, NetworkError> {
+    let mut ips = network.ips(seeds, |ip| speaks(bound.addr.ip(), ip))?;
+    // A transport that is bound to one of these addresses receives nothing at the others.
+    ips.sort_by_key(|ip| *ip != bound.addr.ip());
+    let port = network.port().filter(|port| *port != 0);
+    Ok(ips.into_iter().map(|ip| choose(bound, Some(Advertise { ip, port }), &[])).collect())
 }
 
 /// Returns the addresses of `seeds` that lead to a transport on the wildcard `bound`, best first.

@@ -22,6 +22,7 @@ use crate::runtime::driver::Driver;
 use crate::runtime::errors::StartError;
 use crate::runtime::events::{CAPACITY_DEFAULT, EventStream};
 use crate::runtime::handle::Gms;
+use crate::runtime::network::Network;
 use crate::runtime::resolve::{self, LocalAddresses, Resolver};
 use crate::runtime::state_dir::{self, StateDir};
 use crate::runtime::token_file::TokenFile;
@@ -51,6 +52,7 @@ pub struct Builder {
     state_dir: Option<PathBuf>,
     token_file: Option<PathBuf>,
     advertise: Option<Advertise>,
+    network: Option<Network>,
     prefers_ipv4: bool,
     raises_seed_priority: bool,
     event_capacity: usize,
@@ -75,6 +77,7 @@ impl Builder {
             state_dir: None,
             token_file: None,
             advertise: None,
+            network: None,
             prefers_ipv4: false,
             raises_seed_priority: false,
             event_capacity: CAPACITY_DEFAULT,
@@ -130,6 +133,10 @@ impl Builder {
     /// Names this member's vote: the entry of the seed list that leads to it.
     ///
     /// A seed needs this only if it can't reach itself under that name, as behind NAT.
+    ///
+    /// The entry must be in the list, with one exception for members that share their settings. With
+    /// a [state directory](Self::state_dir), a member may name a host after itself, such as
+    /// `gms-3.gms` for the member `gms-3`. It then has no vote until that entry is added.
     #[doc(alias = "vote")]
     pub fn seat(mut self, name: impl Into<String>) -> Self {
         self.seat = Some(name.into());
@@ -221,6 +228,16 @@ impl Builder {
     /// again under a new id.
     pub const fn advertise(mut self, advertise: Advertise) -> Self {
         self.advertise = Some(advertise);
+        self
+    }
+
+    /// Advertises this host's address on an interface or a subnet, so that all hosts can share one
+    /// setting. A fixed address from [`advertise`](Self::advertise) wins over it.
+    ///
+    /// The start fails if the host has no address there. On a wildcard, the member follows when
+    /// that address changes.
+    pub fn advertise_on(mut self, network: Network) -> Self {
+        self.network = Some(network);
         self
     }
 
@@ -347,8 +364,16 @@ impl Builder {
         let seeds = setup.stored_seeds.as_ref().unwrap_or(&configured).names();
         // On a wildcard address, the member advertises the interface that leads to the seeds.
         let follows_routes = self.advertise.is_none() && bound.addr.ip().is_unspecified();
-        let found = if follows_routes { resolve::resolve_once(seeds, &lookup) } else { Vec::new() };
-        setup.endpoint = advertise::choose(bound, self.advertise, &found);
+        let mut found = if follows_routes { resolve::resolve_once(seeds, &lookup) } else { Vec::new() };
+        let last_addresses = state_dir.as_ref().map(|dir| dir.last_addresses.clone());
+        if let Some(last) = last_addresses.as_ref().filter(|_| found.len() < seeds.len()) {
+            found.extend(seeds.iter().filter_map(|name| last.of(name)));
+        }
+        let network = self.network.filter(|_| self.advertise.is_none());
+        setup.endpoint = match &network {
+            Some(network) => advertise::on_network(bound, network, &found)?[0],
+            None => advertise::choose(bound, self.advertise, &found),
+        };
         let open = |path: PathBuf| {
             let name = path.display().to_string();
             TokenFile::open(path).map_err(|error| StartError::TokenFile { path: name, error })
@@ -364,6 +389,7 @@ impl Builder {
         let (mut driver, gms, events) =
             Driver::new(setup, transport, resolver, tokens, self.event_capacity, self.trace)?;
         driver.follows_routes = follows_routes;
+        (driver.network, driver.last_addresses) = (network, last_addresses);
         driver.priority.is_wanted = self.raises_seed_priority;
         driver.state_writer =
             state_dir.map(|dir| dir.start(&configured, gms.parts().1.clone())).transpose()?;
@@ -378,7 +404,7 @@ impl Builder {
         config.seeds = SeedList::new(names)?;
         config.seat = self.seat.as_deref().map(SeedName::parse).transpose()?;
         config.timing.member_timeout = self.member_timeout.or(config.timing.member_timeout).or(self.preset);
-        config.validate()?;
+        config.validate_for(setup.name.as_deref().unwrap_or_default(), setup.stores_seeds)?;
         if setup.durable_schedules && !setup.stores_seeds {
             return Err(ConfigError::NoStateDir.into());
         }

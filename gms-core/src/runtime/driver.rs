@@ -40,12 +40,13 @@ use crate::runtime::effects::{Completion, Effects};
 use crate::runtime::errors::StartError;
 use crate::runtime::events::{EventSink, EventStream};
 use crate::runtime::handle::Gms;
+use crate::runtime::network::Network;
 use crate::runtime::priority::SeedPriority;
 use crate::runtime::questions::Questions;
 use crate::runtime::request::{Grant, GrantSender, Listener, Reply, Request, RequestQueue};
 use crate::runtime::resolve::Resolver;
 use crate::runtime::shared::{Published, Shared};
-use crate::runtime::state_dir::Write;
+use crate::runtime::state_dir::{LastAddresses, Write};
 use crate::runtime::token_file::TokenFile;
 use crate::runtime::trace::{StepKind, Tracer};
 use crate::runtime::warnings::Warnings;
@@ -99,6 +100,10 @@ pub(super) struct Driver {
     pub(super) priority: SeedPriority,
     /// Whether the address was found from the routes, and changes with them.
     pub(super) follows_routes: bool,
+    /// The interface or subnet that the address must be on. It takes the place of the routes.
+    pub(super) network: Option<Network>,
+    /// Where the seeds' names led last, if the member has a state directory.
+    pub(super) last_addresses: Option<LastAddresses>,
     pub(super) state_writer: Option<std::sync::mpsc::Sender<Write>>,
     /// The seeds that the resolver follows.
     resolved: Vec<SeedName>,
@@ -173,6 +178,8 @@ impl Driver {
             questions: Questions::default(),
             priority: SeedPriority::default(),
             follows_routes: false,
+            network: None,
+            last_addresses: None,
             state_writer: None,
             resolved: Vec::new(),
             token_file,

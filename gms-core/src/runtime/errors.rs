@@ -10,6 +10,7 @@ use crate::engine::SetupError;
 use crate::event::{JoinFailure, StopReason};
 use crate::member::RecordFault;
 use crate::roles::OptionError;
+use crate::runtime::network::NetworkError;
 use crate::seeds::SeedError;
 
 /// An error returned by [`Builder::start`](crate::Builder::start) and
@@ -51,6 +52,9 @@ pub enum StartError {
         /// The underlying error.
         error: io::Error,
     },
+    /// This host has no address on the network that it is to advertise.
+    #[error(transparent)]
+    Network(#[from] NetworkError),
 }
 
 impl StartError {

@@ -50,13 +50,18 @@ impl Lifetimes {
         Self::parse(&gms_text::read_plain(Path::new(TABLE), gms_text::limits::TEXT).unwrap_or_default())
     }
 
-    fn parse(table: &str) -> Self {
+    pub(super) fn parse(table: &str) -> Self {
         Self(table.lines().filter_map(Entry::parse).collect())
     }
 
     /// Returns whether `ip` is temporary or deprecated.
     pub(super) fn is_short_lived(&self, ip: IpAddr) -> bool {
         self.0.iter().any(|entry| entry.ip == ip && entry.is_short_lived())
+    }
+
+    /// Returns whether the kernel still checks that no other host has `ip`, or has found one.
+    pub(super) fn is_tentative(&self, ip: IpAddr) -> bool {
+        self.0.iter().any(|entry| entry.ip == ip && entry.flags & TENTATIVE != 0)
     }
 
     /// Returns the address to use in place of the kernel's choice `ip`: the most lasting one of the

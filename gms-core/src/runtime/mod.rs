@@ -36,6 +36,7 @@ mod lifetimes;
 mod lock;
 mod measures;
 mod members;
+mod network;
 mod priority;
 mod questions;
 mod request;
@@ -65,6 +66,7 @@ pub use handle::Gms;
 pub use lease::Lease;
 pub use measures::{Histogram, Measured};
 pub use members::{MemberChange, MemberStream};
+pub use network::{Network, NetworkError};
 #[doc(hidden)]
 pub use questions::{AskError, Question};
 pub use role::{JobError, JobResult, Reporter, Role, Shards};

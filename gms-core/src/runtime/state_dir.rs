@@ -4,6 +4,7 @@
 //!   quorum.
 //! - A snapshot ([`Memo`]) of timing, fencing token and job schedules, for the next cluster to
 //!   inherit.
+//! - The last addresses of the seeds' names, for a restart while DNS is silent.
 //!
 //! A file lock keeps other members out. A separate thread writes, retries after failures, and
 //! reports each result to the member's event loop (the driver).
@@ -11,6 +12,7 @@
 //! The hard case is a directory that another release has used in the meantime. It may have run jobs
 //! without updating our snapshot, so the snapshot's schedules are then distrusted.
 
+mod addresses;
 mod format;
 mod snapshot_files;
 
@@ -27,9 +29,12 @@ use crate::runtime::durable;
 use crate::runtime::request::{Request, RequestQueue};
 use crate::seeds::SeedList;
 
+pub(super) use addresses::LastAddresses;
 use snapshot_files::SnapshotFiles;
 
 const SEEDS_FILE: &str = "seeds";
+/// Older releases ignore this file, so it needs no new format.
+const ADDRESSES_FILE: &str = "addresses";
 const FORMAT_FILE: &str = "format";
 /// The format of the directory as a whole. Format 1 had only the seeds, and no file that says so.
 const FORMAT: u32 = 2;
@@ -48,6 +53,7 @@ const WRITE_RETRY: Duration = Duration::from_secs(1);
 pub(super) enum Write {
     Seeds(SeedList),
     Memo(Box<Memo>),
+    Addresses(LastAddresses),
     /// The writer drops this once it has tried all earlier writes.
     Flush(tokio::sync::oneshot::Sender<()>),
 }
@@ -59,6 +65,7 @@ pub(super) struct StateDir {
     cluster: String,
     pub(super) stored: Option<SeedList>,
     pub(super) snapshot: Option<Memo>,
+    pub(super) last_addresses: LastAddresses,
     snapshot_files: SnapshotFiles,
     /// Whether another release may have used the directory last. We keep its lock file and format
     /// number until we have written a snapshot, so that a restart still distrusts the old one.
@@ -100,11 +107,13 @@ impl StateDir {
             snapshot.distrust();
         }
         let is_foreign = locks.1.is_some() || format != Some(FORMAT);
+        let addresses = gms_text::read_plain(&dir.join(ADDRESSES_FILE), gms_text::limits::STATE);
         Ok(Self {
             file: dir.join(SEEDS_FILE),
             cluster: cluster.into(),
             stored,
             snapshot,
+            last_addresses: LastAddresses::parse(&addresses.unwrap_or_default()),
             snapshot_files,
             is_foreign,
             locks,
@@ -136,12 +145,13 @@ impl StateDir {
                 Err(RecvTimeoutError::Disconnected) => return,
                 first => first.ok(),
             };
-            let mut flushes = Vec::new();
+            let (mut flushes, mut addresses) = (Vec::new(), None);
             // Keep only the newest of each kind, so that jobs that are due together share one sync.
             for write in first.into_iter().chain(writes.try_iter()) {
                 match write {
                     Write::Seeds(newer) => list = Some(newer),
                     Write::Memo(newer) => snapshot = Some(newer),
+                    Write::Addresses(newer) => addresses = Some(newer),
                     Write::Flush(done) => flushes.push(done),
                 }
             }
@@ -157,6 +167,10 @@ impl StateDir {
                 driver.send(Request::Update(Update::SeedsStored(outcome)));
                 is_written
             });
+            if let Some(addresses) = addresses {
+                // They are only hints, and the other writes report a failing disk.
+                let _ = durable::replace(&self.file.with_file_name(ADDRESSES_FILE), &addresses.to_string());
+            }
             drop(flushes);
         }
     }

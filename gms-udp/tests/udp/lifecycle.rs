@@ -54,6 +54,8 @@ async fn other_addresses_that_can_not_be_bound_are_explained() {
         assert_eq!(error, BindError::Syntax(text.into()));
         assert!(error.to_string().contains("write IP:PORT"), "{error}");
     }
+    assert!(matches!(UdpTransport::bind("192.0.2.0/32:0").await, Err(BindError::Network(_))));
+    assert!(UdpTransport::bind("127.0.0.0/8:0").await.is_ok());
     let error = UdpTransport::bind("192.0.2.1:0").await.unwrap_err();
     assert_eq!(error, BindError::NotHere { addr: "192.0.2.1:0".parse().unwrap() });
 }

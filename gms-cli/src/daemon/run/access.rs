@@ -9,7 +9,7 @@ use gms_core::event::{Event, Misfit, SeedAnswer, StopReason};
 use gms_core::seeds::SeedName;
 use gms_udp::{Keys, Protection};
 
-use crate::args::{RunArgs, TransportName};
+use crate::args::{Place, RunArgs, TransportName};
 use crate::exit::Failure;
 
 /// What makes a member safe to reach.
@@ -42,11 +42,14 @@ pub(crate) fn validate(args: &RunArgs) -> Result<(), Failure> {
         ));
     }
     let remedy = remedy(args.transport);
-    match args.bind {
-        Some(addr) if !addr.ip().to_canonical().is_loopback() => {
-            Err(Failure::usage(format!("anyone who reaches --bind {addr} could join: {remedy}")))
-        }
-        Some(_) => Ok(()),
+    let exposed = |bind: &dyn fmt::Display| {
+        Failure::usage(format!("anyone who reaches --bind {bind} could join: {remedy}"))
+    };
+    match &args.bind {
+        Some(Place::At(addr)) if addr.ip().to_canonical().is_loopback() => Ok(()),
+        Some(Place::At(addr)) => Err(exposed(addr)),
+        // Even `lo` may have an address that other hosts reach.
+        Some(Place::On(network)) => Err(exposed(network)),
         None => match args.join.iter().find(|seed| !is_here(seed)) {
             Some(seed) => Err(Failure::usage(format!(
                 "without a key or a certificate, this member listens on this host only, and --join names another one ({seed}): {remedy}"

@@ -139,7 +139,7 @@ async fn prepare(args: &RunArgs, watches: Option<Arc<Watches>>) -> Result<Prepar
     if let Some(folder) = args.member.state_dir.as_ref().map(|dir| dir.join("runs")).or_else(beside_history) {
         options = options.runs_folder(folder);
     }
-    let bind = binding::choose(&settings::with_stored_seeds(args)?).await;
+    let bind = binding::choose(&settings::with_stored_seeds(args)?).await?;
     let has_job = watches.is_some();
     let transport = Opened::open_sharing(args, bind, watches).await.map_err(|mut failure| {
         if has_job && is_busy(&failure) {

@@ -7,7 +7,7 @@ use gms_core::seeds::SeedList;
 use gms_core::{Builder, Gms, StartError};
 
 use super::{access, operators};
-use crate::args::{ProfileName, RunArgs, TransportName};
+use crate::args::{Place, ProfileName, RunArgs, TransportName};
 use crate::daemon::executable;
 use crate::exit::{Failure, config_sentence};
 
@@ -83,8 +83,10 @@ pub(super) fn builder(args: &RunArgs) -> Result<Builder, Failure> {
             "--durable-schedules needs --state-dir: name a directory on a disk that outlasts a reboot",
         ));
     }
-    if let Some(addr) = args.advertise {
-        builder = builder.advertise(addr);
+    match &args.advertise {
+        Some(Place::At(addr)) => builder = builder.advertise(*addr),
+        Some(Place::On(network)) => builder = builder.advertise_on(network.clone()),
+        None => {}
     }
     for (key, value) in &args.member.tag {
         builder = builder.tag(key.clone(), value.clone());

@@ -127,6 +127,43 @@ fn a_process_recognizes_its_own_name() {
 }
 
 #[test]
+//= docs/protocol.md#st-18
+fn earlier_addresses_serve_joining_but_not_founding() {
+    let names = ["a", "b", "c"].map(name);
+    let seeds = SeedList::new(names.clone()).unwrap();
+    for seat in [None, Some(name("a"))] {
+        let mut test = Fixture::with(&Config { seeds: seeds.clone(), seat, ..Config::new("test") }, 0);
+        let last: Vec<_> = names.iter().cloned().zip((0..3).map(addr)).collect();
+        test.joining.joiner.seeds.set_last_addresses(&last);
+        // Both other seeds are free, and answer every question.
+        let mut questions = 0;
+        for now in (START..START + 20_000).step_by(100) {
+            test.passes(now);
+            for action in test.out.drain() {
+                let Action::DatagramTo { to, body: DatagramBody::FindCoordinator { asked, .. }, .. } = action
+                else {
+                    assert!(
+                        matches!(action, Action::Output(Output::Event(Event::Waiting { .. }))),
+                        "{action:?}"
+                    );
+                    continue;
+                };
+                let seat = if to == addr(1) { 1 } else { 2 };
+                let free = ClusterInfo { membership: None, ..in_cluster(seat, CLUSTER, 1, 7) };
+                test.hears(now, &ClusterInfo { asked, seat: Some(seat), seeds: seeds.clone(), ..free });
+                questions += 1;
+            }
+        }
+        assert!(questions > 0);
+        assert_eq!(test.joining.outcome(), None);
+        let running = ClusterInfo { seeds: seeds.clone(), ..in_cluster(1, CLUSTER, 2, 7) };
+        test.hears(START + 20_000, &ClusterInfo { asked: Asked::default(), ..running });
+        test.passes(START + 20_100);
+        assert_eq!(test.joins(), [addr(2)]);
+    }
+}
+
+#[test]
 //= docs/protocol.md#vw-9
 fn the_second_round_uses_streams_too() {
     let mut test = Fixture::with(&config(), 9);

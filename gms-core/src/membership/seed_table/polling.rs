@@ -91,6 +91,12 @@ impl SeedTable {
                 sent.extend(self.poll_on_stream(asked(now, seat), out).map(|token| (token, seat)));
             }
         }
+        // Another host may have a seed's earlier address by now. So the request names no seat, and
+        // the response counts like a redirect: it can only point to a working cluster.
+        //= docs/protocol.md#st-18
+        for addr in self.seeds.iter().filter_map(|seed| seed.last_addr).filter(|addr| *addr != self.my_addr) {
+            self.ask(addr, Asked::default(), out);
+        }
         sent
     }
 
@@ -175,6 +181,10 @@ impl SeedTable {
         let Some(addr) = self.polled().nth(seat).and_then(|seed| seed.addr) else { return };
         let asked = asked(now, seat);
         self.note_request(asked);
+        self.ask(addr, asked, out);
+    }
+
+    fn ask(&self, addr: SocketAddr, asked: Asked, out: &mut Outbox) {
         let body = DatagramBody::FindCoordinator {
             cluster_name: self.cluster_name.clone(),
             asker: self.me,

@@ -36,6 +36,8 @@ pub(super) struct Responder {
 pub(super) struct Seed {
     pub(super) name: SeedName,
     pub(super) addr: Option<SocketAddr>,
+    /// Where the name led before this process started. It is used only while `addr` is unknown.
+    pub(super) last_addr: Option<SocketAddr>,
     /// The send time of the last request that arrived back at this process.
     pub(super) led_back: Option<Timestamp>,
     /// The send time of the last request to which another process responded.
@@ -63,6 +65,7 @@ impl Seed {
         Self {
             name,
             addr,
+            last_addr: None,
             led_back: None,
             led_elsewhere: None,
             answer,

@@ -13,9 +13,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use crate::event::{State, StopReason};
-use crate::io::{Command, Input};
+use crate::io::{Command, Input, Update};
 use crate::member::Endpoint;
 use crate::runtime::advertise;
+use crate::runtime::state_dir::Write;
 use crate::seeds::SeedName;
 use crate::time::Timestamp;
 
@@ -91,6 +92,7 @@ impl Driver {
         if let Some(endpoint) = self.better_endpoint(now) {
             self.move_to(now, endpoint);
         }
+        self.use_last_addresses(now);
         let stale = self.names_to_refresh(now);
         stale.iter().for_each(|name| self.resolver.look_up(name));
         self.addresses.is_urgent = !stale.is_empty();
@@ -101,6 +103,24 @@ impl Driver {
                 self.transport.reconnect();
             }
         }
+    }
+
+    /// Falls back to the stored addresses of names that have not resolved since the start.
+    //= docs/protocol.md#st-18
+    fn use_last_addresses(&mut self, now: Timestamp) {
+        let Some(last) = &self.last_addresses else { return };
+        let mut last = last.usable_at(self.engine.setup().endpoint.addr);
+        last.retain(|(name, _)| self.resolver.all_of(name).is_empty());
+        if last.is_empty() {
+            return;
+        }
+        // Only a member of a working cluster may take them for current. They end with its view.
+        let input = if self.is_in_contact() {
+            Input::Command(Command::SeedAddresses(last))
+        } else {
+            Input::Update(Update::LastSeedAddresses(last))
+        };
+        self.handle_input(now, input);
     }
 
     /// Tells the transport to send from the member's address, if this host has it. Returns whether
@@ -201,12 +221,14 @@ impl Driver {
 
     fn endpoint_by_routes(&self) -> Option<Endpoint> {
         let current = self.engine.setup().endpoint.addr;
-        advertise::choose_again(
-            self.transport.endpoint(),
-            current,
-            &self.seed_addresses()?,
-            self.engine.has_joined(),
-        )
+        let (bound, seeds) = (self.transport.endpoint(), self.seed_addresses()?);
+        let Some(network) = &self.network else {
+            return advertise::choose_again(bound, current, &seeds, self.engine.has_joined());
+        };
+        let endpoints = advertise::on_network(bound, network, &seeds).ok()?;
+        // A change forces a rejoin, so a member that has joined keeps an address while it lasts.
+        let is_kept = self.engine.has_joined() && endpoints.iter().any(|it| it.addr == current);
+        Some(endpoints[0]).filter(|best| !is_kept && best.addr != current)
     }
 
     /// Returns the seeds' addresses, from whose routes the member picks its own address. Returns
@@ -219,7 +241,11 @@ impl Driver {
             let is_only_seed = names.iter().all(|name| name.address() == Some(self.me.endpoint.addr));
             return is_only_seed.then(Vec::new);
         }
-        let known: Vec<SocketAddr> = names.iter().flat_map(|name| self.resolver.all_of(name)).collect();
+        let addresses_of = |name| match self.resolver.all_of(name) {
+            all if all.is_empty() => self.last_addresses.iter().filter_map(|last| last.of(name)).collect(),
+            all => all,
+        };
+        let known: Vec<SocketAddr> = names.iter().flat_map(addresses_of).collect();
         (!known.is_empty()).then_some(known)
     }
 
@@ -277,10 +303,17 @@ impl Driver {
         if !std::mem::take(&mut self.seeds_changed) {
             return;
         }
-        if let Err(error) = self.resolver.follow(&self.engine.node().polled_names()) {
+        let names = self.engine.node().polled_names();
+        if let Err(error) = self.resolver.follow(&names) {
             tracing::error!(target: "gms::seed_unresolved", %error, "the system gives no thread to resolve names");
         }
         let found = self.resolver.addresses();
+        if let (Some(last), Some(writer)) = (&mut self.last_addresses, &self.state_writer)
+            && self.engine.is_running()
+            && last.update(&names, &found, self.engine.setup().endpoint.addr)
+        {
+            drop(writer.send(Write::Addresses(last.clone())));
+        }
         let mut shared = self.resolver.shared_names();
         shared.retain(|shared| self.engine.node().seeds().seat(&shared.seed).is_some());
         // A name shared by two processes is fatal only before the first join. A change in DNS must

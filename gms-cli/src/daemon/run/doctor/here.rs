@@ -16,6 +16,7 @@ use crate::network;
 pub(super) struct Here<'a> {
     pub(super) args: &'a RunArgs,
     pub(super) bind: SocketAddr,
+    pub(super) advertise: Option<gms_core::Advertise>,
 }
 
 impl Here<'_> {
@@ -31,7 +32,7 @@ impl Here<'_> {
     /// Whether `addr` leads to the member.
     pub(super) fn is_at(self, addr: SocketAddr) -> bool {
         let (ip, port) = (self.bind.ip(), self.bind.port());
-        let advertised = self.args.advertise.map(|it| SocketAddr::new(it.ip, it.port.unwrap_or(port)));
+        let advertised = self.advertise.map(|it| SocketAddr::new(it.ip, it.port.unwrap_or(port)));
         // Many hosts resolve their own name to loopback.
         let is_this_host = addr.ip() == ip
             || addr.ip().is_loopback() && !ip.is_loopback()
@@ -46,7 +47,7 @@ impl Here<'_> {
 
     /// Whether the member can have its port.
     pub(super) fn port(self, taken: Option<Failure>, heard: &Heard) -> Finding {
-        let Self { args, bind } = self;
+        let Self { args, bind, .. } = self;
         match (taken, &heard.info, heard.failure) {
             (Some(_), Some(info), _) => {
                 Finding::ok("port", format!("a member of cluster {} runs at {bind}", info.cluster_name))

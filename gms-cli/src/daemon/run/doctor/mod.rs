@@ -149,7 +149,7 @@ async fn look_from_outside(args: &RunArgs, why: &str, next: &str) -> Vec<Finding
 async fn look_around(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
     let question =
         Question::new(&args.cluster, &args.join).map_err(|error| Failure::usage(error.to_string()))?;
-    let here = Here { args, bind: binding::choose(args).await };
+    let here = Here { args, bind: binding::choose(args).await?, advertise: binding::advertised(args).await? };
     let taken = match open(args, here.bind).await {
         Ok(transport) => {
             transport.close().await;

@@ -1,0 +1,253 @@
+//! Finds this host's address on a given interface or subnet, so that all hosts can share settings.
+//!
+//! An interface often has several addresses, and the choice must be the same after each restart.
+//! It must also be one that peers can use. [`Network::address`] gives the order of preference.
+
+use std::net::{IpAddr, SocketAddr};
+use std::str::FromStr;
+use std::{fmt, io};
+
+use crate::runtime::lifetimes::Lifetimes;
+use crate::seeds::DEFAULT_PORT;
+
+/// The longest name of an interface (`IFNAMSIZ`, less the final NUL).
+const NAME_BYTES_MAX: usize = 15;
+/// How many of the host's addresses an error lists. A host with containers may have hundreds.
+const SHOWN_MAX: usize = 8;
+
+/// An interface or a subnet, with an optional port. It stands for this host's address there.
+///
+/// Write it as `eth1`, `eth1:7946`, `10.0.0.0/24`, `10.0.0.0/24:7946` or `fd00::/64:7946`. The
+/// `bind` methods of the transports take the same text.
+///
+/// ```
+/// let network: gms_core::Network = "127.0.0.0/8:7946".parse()?;
+/// assert_eq!(network.address(&[])?.to_string(), "127.0.0.1:7946");
+/// # Ok::<(), gms_core::NetworkError>(())
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Network {
+    selector: Selector,
+    port: Option<u16>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+enum Selector {
+    Interface(String),
+    /// An address, and the length of its prefix in bits.
+    Subnet(IpAddr, u32),
+}
+
+/// An error returned when a [`Network`] is malformed, or this host has no address on it.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum NetworkError {
+    /// The text names neither an interface nor a subnet.
+    #[error("{0:?} is no interface or subnet: write it like eth1, eth1:7790 or 10.0.0.0/24")]
+    Syntax(String),
+    /// No address of this host matches.
+    #[error(
+        "this host has no address on {network}: name an interface or a subnet of one that it has ({present})"
+    )]
+    #[non_exhaustive]
+    NoAddress {
+        /// The interface or subnet.
+        network: String,
+        /// The host's addresses, each with its interface.
+        present: String,
+    },
+    /// The system did not list its interfaces.
+    #[error("can't list this host's interfaces ({0}): allow netlink sockets, or name an IP address")]
+    System(String),
+}
+
+impl Network {
+    /// The port, if the text has one.
+    pub const fn port(&self) -> Option<u16> {
+        self.port
+    }
+
+    /// Returns this host's address on the network. The port defaults to 7790.
+    ///
+    /// If several match, it prefers one of the `seeds`, then the family of the seeds, then a
+    /// lasting address, and then IPv4. It never returns a link-local IPv6 address.
+    ///
+    /// # Errors
+    ///
+    /// Fails if no address matches.
+    pub fn address(&self, seeds: &[SocketAddr]) -> Result<SocketAddr, NetworkError> {
+        Ok(SocketAddr::new(self.ips(seeds, |_| true)?[0], self.port.unwrap_or(DEFAULT_PORT)))
+    }
+
+    /// Returns the matching addresses that the caller `can_use`, best first. There is at least one.
+    pub(super) fn ips(
+        &self,
+        seeds: &[SocketAddr],
+        can_use: impl Fn(IpAddr) -> bool,
+    ) -> Result<Vec<IpAddr>, NetworkError> {
+        let mut present = interfaces().map_err(|error| NetworkError::System(error.to_string()))?;
+        let lifetimes = Lifetimes::read();
+        present.retain(|(_, ip)| can_use(*ip) && !lifetimes.is_tentative(*ip));
+        self.rank(present, seeds, &lifetimes)
+    }
+
+    //= docs/protocol.md#wr-23
+    fn rank(
+        &self,
+        mut present: Vec<(String, IpAddr)>,
+        seeds: &[SocketAddr],
+        lifetimes: &Lifetimes,
+    ) -> Result<Vec<IpAddr>, NetworkError> {
+        present.retain(|(_, ip)| !matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local()));
+        let matching = present.iter().filter(|(name, ip)| self.selector.contains(name, *ip));
+        let mut ips: Vec<IpAddr> = matching.map(|(_, ip)| *ip).collect();
+        // Many hosts resolve their own name to loopback, which says nothing about the network.
+        let seeds = || seeds.iter().map(SocketAddr::ip).filter(|seed| !seed.is_loopback());
+        // The sort is stable, so an interface's primary address stays ahead of later ones.
+        ips.sort_by_key(|ip| {
+            let is_listed = seeds().any(|seed| seed == *ip);
+            let has_family = seeds().any(|seed| seed.is_ipv4() == ip.is_ipv4());
+            let is_second_best = lifetimes.most_lasting(*ip) != *ip;
+            (
+                !is_listed,
+                !has_family,
+                lifetimes.is_short_lived(*ip),
+                ip.is_loopback(),
+                ip.is_ipv6(),
+                is_second_best,
+            )
+        });
+        if ips.is_empty() {
+            let shown = present.iter().take(SHOWN_MAX).map(|(name, ip)| format!("{name} {ip}"));
+            let present = shown.collect::<Vec<_>>().join(", ");
+            return Err(NetworkError::NoAddress { network: self.selector.to_string(), present });
+        }
+        Ok(ips)
+    }
+}
+
+impl Selector {
+    fn parse(text: &str) -> Option<Self> {
+        if let Some((ip, bits)) = text.split_once('/') {
+            let (ip, bits): (IpAddr, u32) = (ip.parse().ok()?, bits.parse().ok()?);
+            return (bits <= if ip.is_ipv4() { 32 } else { 128 }).then_some(Self::Subnet(ip, bits));
+        }
+        // The kernel allows more, but then a mistyped address would pass for a name.
+        let is_name = text.len() <= NAME_BYTES_MAX
+            && text.starts_with(|first: char| first.is_ascii_alphabetic())
+            && text.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it))
+            && text != "localhost";
+        is_name.then(|| Self::Interface(text.into()))
+    }
+
+    fn contains(&self, interface: &str, ip: IpAddr) -> bool {
+        match (self, ip) {
+            // An IPv4 address may carry a label, such as `eth1:0`, in place of the interface's name.
+            (Self::Interface(name), _) => interface.split(':').next() == Some(name),
+            (Self::Subnet(IpAddr::V4(net), bits), IpAddr::V4(ip)) => {
+                (net.to_bits() ^ ip.to_bits()).leading_zeros() >= *bits
+            }
+            (Self::Subnet(IpAddr::V6(net), bits), IpAddr::V6(ip)) => {
+                (net.to_bits() ^ ip.to_bits()).leading_zeros() >= *bits
+            }
+            (Self::Subnet(..), _) => false,
+        }
+    }
+}
+
+impl FromStr for Network {
+    type Err = NetworkError;
+
+    fn from_str(text: &str) -> Result<Self, NetworkError> {
+        let with_port = || {
+            let (selector, port) = text.rsplit_once(':')?;
+            // People put IPv6 into brackets before a port, though a subnet needs none.
+            let bare = selector.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+            Some(Self {
+                selector: Selector::parse(bare.unwrap_or(selector))?,
+                port: Some(port.parse().ok()?),
+            })
+        };
+        let without_port = Selector::parse(text).map(|selector| Self { selector, port: None });
+        without_port.or_else(with_port).ok_or_else(|| NetworkError::Syntax(text.into()))
+    }
+}
+
+impl fmt::Display for Selector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Interface(name) => f.write_str(name),
+            Self::Subnet(ip, bits) => write!(f, "{ip}/{bits}"),
+        }
+    }
+}
+
+impl fmt::Display for Network {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.selector)?;
+        self.port.map_or(Ok(()), |port| write!(f, ":{port}"))
+    }
+}
+
+/// Lists this host's addresses, each with the name of its interface.
+#[cfg(unix)]
+fn interfaces() -> io::Result<Vec<(String, IpAddr)>> {
+    let entry = |it: nix::ifaddrs::InterfaceAddress| {
+        let address = it.address?;
+        let v4 = address.as_sockaddr_in().map(|v4| IpAddr::V4(v4.ip()));
+        Some((it.interface_name, v4.or_else(|| address.as_sockaddr_in6().map(|v6| v6.ip().into()))?))
+    };
+    Ok(nix::ifaddrs::getifaddrs()?.filter_map(entry).collect())
+}
+
+#[cfg(not(unix))]
+fn interfaces() -> io::Result<Vec<(String, IpAddr)>> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_interfaces_and_subnets_parse() {
+        for text in ["eth1", "eth0.100:7946", "10.0.0.0/24", "10.0.0.0/24:0", "fd00::/64", "fd00::/64:7946"] {
+            assert_eq!(text.parse::<Network>().unwrap().to_string(), text);
+        }
+        assert_eq!("[fd00::/64]:1".parse::<Network>().unwrap().to_string(), "fd00::/64:1");
+        let wrong = ["", "7790", "10.0.0.1", "fd00::1", "localhost:1", "eth1:", "eth1:70000", "eth 1", "/8"];
+        for text in wrong.into_iter().chain(["10.0.0.0/33", "fd00::/129", "eth1/24", "web1.example.org"]) {
+            assert_eq!(text.parse::<Network>(), Err(NetworkError::Syntax(text.into())));
+        }
+    }
+
+    #[test]
+    //= docs/protocol.md#wr-23
+    fn the_best_address_of_a_network_wins() {
+        let best = |network: &str, seeds: &[&str]| {
+            let present = [
+                ("lo", "127.0.0.1"),
+                ("eth1", "fe80::1"),
+                ("eth1", "fd00::7"),
+                ("eth1", "fd00::1"),
+                ("eth1", "10.0.0.9"),
+                ("eth1:0", "10.0.0.2"),
+                ("eth10", "10.0.1.1"),
+                ("eth2", "fe80::2"),
+            ];
+            let present = present.map(|(name, ip)| (name.to_owned(), ip.parse().unwrap())).to_vec();
+            let seeds: Vec<SocketAddr> = seeds.iter().map(|seed| seed.parse().unwrap()).collect();
+            let lifetimes = Lifetimes::parse("fd000000000000000000000000000007 02 40 00 01 eth1");
+            let ips = network.parse::<Network>().unwrap().rank(present, &seeds, &lifetimes);
+            ips.map_or_else(|error| error.to_string(), |ips| ips[0].to_string())
+        };
+        assert_eq!(best("eth1", &[]), "10.0.0.9");
+        assert_eq!(best("eth1", &["10.0.0.2:1"]), "10.0.0.2", "it is listed");
+        assert_eq!(best("eth1", &["[fd00::2]:1", "127.0.1.1:1"]), "fd00::1", "the seeds have only IPv6");
+        assert_eq!(best("10.0.1.0/24", &["10.0.0.2:1"]), "10.0.1.1");
+        assert_eq!(best("0.0.0.0/0", &[]), "10.0.0.9");
+        assert_eq!(best("fd00::/8", &[]), "fd00::1");
+        assert!(best("eth2:1", &[]).starts_with("this host has no address on eth2: "));
+        assert!(best("10.0.2.0/23", &[]).contains("(lo 127.0.0.1, eth1 fd00::7, "));
+    }
+}

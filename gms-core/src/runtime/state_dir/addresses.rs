@@ -1,0 +1,75 @@
+//! The addresses that the seeds' names had last, so that a member can restart while DNS is silent.
+//!
+//! Each line of the file has a name and its address, and ends in `self` if that was the member's
+//! own. The addresses are only hints, so a damaged line is skipped.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::SocketAddr;
+
+use crate::seeds::SeedName;
+
+/// The last address of each name, and whether it was this member's.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(in crate::runtime) struct LastAddresses(BTreeMap<SeedName, (SocketAddr, bool)>);
+
+impl LastAddresses {
+    pub(super) fn parse(text: &str) -> Self {
+        let entry = |line: &str| {
+            let mut words = line.split_whitespace();
+            let (name, addr) = (SeedName::parse(words.next()?).ok()?, words.next()?.parse().ok()?);
+            Some((name, (addr, words.next() == Some("self"))))
+        };
+        Self(text.lines().filter_map(entry).collect())
+    }
+
+    /// Records the addresses that a member at `own` has `found`, and forgets all but these `names`.
+    /// Returns whether anything has changed.
+    pub(in crate::runtime) fn update(
+        &mut self,
+        names: &[SeedName],
+        found: &[(SeedName, SocketAddr)],
+        own: SocketAddr,
+    ) -> bool {
+        let before = self.clone();
+        self.0.retain(|name, _| names.contains(name));
+        self.0.extend(found.iter().map(|(name, addr)| (name.clone(), (*addr, *addr == own))));
+        *self != before
+    }
+
+    /// The last address of this seed.
+    pub(in crate::runtime) fn of(&self, name: &SeedName) -> Option<SocketAddr> {
+        self.0.get(name).map(|(addr, _)| *addr)
+    }
+
+    /// The names and addresses that a member at `own` may use. A host that has inherited a seed's
+    /// address must not take itself for that seed.
+    //= docs/protocol.md#st-18
+    pub(in crate::runtime) fn usable_at(&self, own: SocketAddr) -> Vec<(SeedName, SocketAddr)> {
+        let usable = self.0.iter().filter(|(_, (addr, was_own))| *addr != own || *was_own);
+        usable.map(|(name, (addr, _))| (name.clone(), *addr)).collect()
+    }
+}
+
+impl fmt::Display for LastAddresses {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|(name, (addr, is_own))| {
+            writeln!(f, "{name} {addr}{}", if *is_own { " self" } else { "" })
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    //= docs/protocol.md#st-18
+    fn an_inherited_address_gives_no_seat() {
+        let text = "a:1 10.0.0.1:1 self\nb:1 [fd00::2]:1\n";
+        let last = LastAddresses::parse(&format!("{text}c:1 10.0.\n\0\n"));
+        assert_eq!(last.to_string(), text);
+        assert_eq!(last.usable_at("10.0.0.1:1".parse().unwrap()).len(), 2);
+        assert_eq!(last.usable_at("[fd00::2]:1".parse().unwrap()).len(), 1);
+    }
+}
