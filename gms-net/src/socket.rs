@@ -198,6 +198,18 @@ mod tests {
         assert_eq!(for_socket(v6, true), v6);
     }
 
+    #[test]
+    //= docs/protocol.md#wr-24
+    fn a_listener_limits_segments_in_both_directions() {
+        let listener = listen("0.0.0.0:0".parse().unwrap()).unwrap();
+        listener.set_nonblocking(false).unwrap();
+        let port = local_addr(&listener).unwrap().port();
+        let dialled = Socket::from(std::net::TcpStream::connect(("127.0.0.1", port)).unwrap());
+        for end in [dialled, listener.accept().unwrap().0] {
+            assert!(end.tcp_mss().unwrap() <= SEGMENT_BYTES_MAX);
+        }
+    }
+
     /// Datagrams to a closed port leave errors behind, which must not fail sends to a live peer.
     //= docs/protocol.md#fd-30
     #[cfg(target_os = "linux")]
