@@ -96,6 +96,14 @@ def is_cronsims_slip(text: str, zone: str, ours: datetime, theirs: datetime) -> 
     return any(part.startswith("*") for part in text.split()[:2]) and matches == (ours < theirs)
 
 
+def is_cronsims_loop(zone: str, previous: datetime, ours: datetime, theirs: datetime) -> bool:
+    """Where a repeated hour begins at half past, cronsim can return to that hour's first pass for ever.
+
+    It has then found the right time of day, but not the second pass.
+    """
+    return theirs <= previous and ours == theirs.astimezone(ZoneInfo(zone)).replace(fold=1).astimezone(UTC)
+
+
 def differences(gms: str, after: datetime, jobs: list[tuple[str, str, list[datetime]]]) -> list[str]:
     crontab = "".join(f"CRON_TZ={zone}\n{text} true\n" for zone, text, _ in jobs)
     flags = ["--check", "--json", "--after", after.isoformat(), "--times", str(TIMES)]
@@ -108,11 +116,12 @@ def differences(gms: str, after: datetime, jobs: list[tuple[str, str, list[datet
     read = json.loads(answer.stdout)["jobs"]
     assert len(read) == len(jobs), answer.stderr
     for (zone, text, theirs), job in zip(jobs, read):
-        for printed, their in zip(job["next_runs"], theirs):
+        for printed, their, previous in zip(job["next_runs"], theirs, [after, *theirs]):
             ours = datetime.fromisoformat(printed.replace("Z", "+00:00"))
             if ours != their:
                 line = f"CRON_TZ={zone} {text}, after {after}: gms {ours}, cronsim {their}"
-                found.append(SLIP if is_cronsims_slip(text, zone, ours, their) else line)
+                is_loop = is_cronsims_loop(zone, previous, ours, their)
+                found.append(SLIP if is_loop or is_cronsims_slip(text, zone, ours, their) else line)
                 break
         assert len(job["next_runs"]) == TIMES, (zone, text)
     return found
@@ -153,7 +162,7 @@ def main(gms: str, seed: str = "1") -> int:
     count = sum(len(jobs) for _, jobs in batches)
     wrong = [line for line in found if line != SLIP]
     print(*wrong[:20], f"{len(wrong)} of {count} schedules for {len(zones)} time zones differ", sep="\n")
-    print(f"in {len(found) - len(wrong)} more, cronsim contradicts its own answer without a zone")
+    print(f"in {len(found) - len(wrong)} more, cronsim goes backwards, or contradicts itself without a zone")
     return 1 if wrong else 0
 
 

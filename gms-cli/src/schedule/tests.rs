@@ -146,3 +146,11 @@ fn a_skipped_time_runs_on_the_next_day() {
         assert_eq!(next_three(&schedule, "2027-03-27T12:00Z", "%m-%d %R"), expected, "{text}");
     }
 }
+
+#[test]
+fn wildcards_run_in_both_passes_of_an_hour() {
+    // As in Asia/Bishkek until 2004, the clock goes back from 02:30 to 01:30.
+    let zone = TimeZone::posix("<+05>-5<+06>,M3.5.0/2:30,M10.5.0/2:30").unwrap();
+    let schedule = Schedule { zone, ..utc("*/20 2 * * sun") };
+    assert_eq!(next_three(&schedule, "2004-10-30T19:59Z", "%R%z"), "02:00+0600, 02:20+0600, 02:00+0500");
+}
