@@ -25,8 +25,8 @@ use crate::roles::Owner;
 use crate::time::Timestamp;
 use crate::view::Change;
 
-/// Number of moments per interval at which the non-voters of a large view send. The heartbeats of
-/// one such group fit into a voter's socket buffer.
+/// Number of moments per interval at which rounds can start. In a large view, the heartbeats of one
+/// such group fit into a voter's socket buffer.
 const GROUPS: u32 = 50;
 
 /// This member's heartbeat schedule.
@@ -127,13 +127,15 @@ impl Heartbeats {
     fn next_after(&mut self, facts: &Facts) -> Duration {
         let interval = facts.timing().heartbeat_interval;
         //= docs/protocol.md#lv-14
-        if facts.is_non_voter_in_large_view() && !self.staggers {
-            return until_group(facts, interval / GROUPS);
-        }
         if self.has_distant && !self.staggers {
             let wait = until_group(facts, interval);
             // A member whose wall clock is a little slow would otherwise send each round twice.
             return if wait < interval / GROUPS { interval } else { wait };
+        }
+        // A new view starts the rounds of a small cluster milliseconds apart, and late timers add to
+        // that. Without groups, each heartbeat would wake its receiver.
+        if !self.staggers && (facts.is_non_voter_in_large_view() || !reach::is_large(&facts.view)) {
+            return until_group(facts, interval / GROUPS);
         }
         if !std::mem::take(&mut self.starts_staggering) {
             return interval;
@@ -246,9 +248,9 @@ mod tests {
 
     //= docs/protocol.md#lv-14
     #[test]
-    fn a_large_view_sends_in_groups() {
+    fn large_and_small_views_send_in_groups() {
         for (size, me, staggers, next) in
-            [(129, 5, false, 197), (129, 1, false, 200), (129, 128, true, 200), (32, 5, false, 200)]
+            [(129, 5, false, 197), (129, 1, false, 200), (129, 128, true, 200), (32, 5, false, 197)]
         {
             let mut facts = Facts::of(large_view(size, 3, 3), me);
             facts.clock = WallClock::new(facts.view.epoch + 1_003_000, facts.now);
@@ -262,7 +264,7 @@ mod tests {
     #[test]
     fn a_view_with_distant_members_sends_in_step() {
         // Members, milliseconds since the founding, and the next round. The interval is 200 ms.
-        for (size, since, next) in [(33, 1_000, 200), (33, 1_030, 170), (33, 1_199, 200), (32, 1_030, 200)] {
+        for (size, since, next) in [(33, 1_000, 200), (33, 1_030, 170), (33, 1_199, 200), (32, 1_032, 200)] {
             let mut facts = Facts::of(view_with(size, 3, timing()), 5);
             facts.clock = WallClock::new(facts.view.epoch + since * 1_000, facts.now);
             let mut heartbeats = Heartbeats::new(facts.now, false);
