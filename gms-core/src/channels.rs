@@ -90,7 +90,7 @@ impl Channels {
         let (view, record) = (&facts.view, facts.contacts.at(index));
         let timeout = if record.is_distant() && record.real_last_contact().is_none() {
             // A distant member is one that sends us only every third heartbeat, and this one has
-            // not been heard yet. Wait longer: a transport may connect to new members one by one,
+            // not been heard yet. Wait longer: older releases connect to new members one by one,
             // and copies would force all of those handshakes at once.
             facts.timing().member_timeout * 10
         } else {

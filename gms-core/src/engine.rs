@@ -86,6 +86,8 @@ pub struct Setup {
     pub stored_token: Token,
     /// The maximum size of a view. Simulated clusters may be larger than real ones.
     pub members_max: usize,
+    /// Whether the first datagram to a peer costs the transport a handshake.
+    pub needs_handshakes: bool,
     pub(crate) access: Option<crate::member::Access>,
     /// The key for the secrets with which clients release roles through any member. The runtime
     /// picks it at random, and simulated members share the default.
@@ -124,6 +126,7 @@ impl Setup {
             durable_schedules: false,
             stored_token: Token::NONE,
             members_max: MEMBERS_MAX,
+            needs_handshakes: false,
             access: None,
             turn_key: TurnKey([0; 32]),
         }
@@ -227,6 +230,7 @@ impl Engine {
         let mut node =
             Node::new(setup.config.clone(), record.clone(), past, seed, now).map_err(SetupError::Config)?;
         (node.members_max, node.last_snapshot) = (setup.members_max, snapshot);
+        node.needs_handshakes = setup.needs_handshakes;
         node.set_turn_key(setup.turn_key);
         let store = SeedStore {
             is_empty: setup.stored_seeds.is_none(),

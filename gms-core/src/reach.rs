@@ -55,12 +55,17 @@ pub(crate) fn has_distant_members(view: &View) -> bool {
 
 /// Whether no lease, vote or watch depends on heartbeats between the members at `a` and `b`.
 pub(crate) fn are_distant(view: &View, a: usize, b: usize) -> bool {
+    has_distant_members(view) && places_beyond_need(view, a, b).is_some()
+}
+
+/// Returns how many places in the ring keep the members at `a` and `b` from being neighbours, or
+/// `None` if they need each other's heartbeats.
+pub(crate) fn places_beyond_need(view: &View, a: usize, b: usize) -> Option<usize> {
     let steps = a.abs_diff(b).min(view.len() - a.abs_diff(b));
-    has_distant_members(view)
-        && steps > usize::from(AUTO_PREDECESSORS)
-        // A member names a seat (a vote) if it is a voter or is about to become one. Either way,
-        // leases need its acks, so it is never distant.
-        && [a, b].iter().all(|index| view.at(*index).member.seat.is_none())
+    // A member names a seat (a vote) if it is a voter or is about to become one. Either way, leases
+    // need its acks.
+    let has_seat = [a, b].iter().any(|index| view.at(*index).member.seat.is_some());
+    steps.checked_sub(AUTO_PREDECESSORS.into()).filter(|places| *places > 0 && !has_seat)
 }
 
 /// Whether joiners fetch the view from other members, to spare the coordinator.

@@ -248,6 +248,13 @@ pub trait Transport: Send + Sync + 'static {
         false
     }
 
+    /// Returns whether the first datagram to a peer costs a handshake. If so, members start their
+    /// heartbeats to each other gradually, so that a growing cluster does not connect all pairs at
+    /// once.
+    fn needs_handshakes(&self) -> bool {
+        false
+    }
+
     /// Gives up the transport's own I/O thread, and returns its work as a future.
     ///
     /// The member's thread calls this once, and runs the future beside the protocol, on a Tokio
@@ -334,6 +341,10 @@ impl Transport for Box<dyn Transport> {
 
     fn watch_shows_crashes(&self) -> bool {
         (**self).watch_shows_crashes()
+    }
+
+    fn needs_handshakes(&self) -> bool {
+        (**self).needs_handshakes()
     }
 
     fn hand_over_io(&self) -> Option<Pin<Box<dyn Future<Output = ()> + Send>>> {

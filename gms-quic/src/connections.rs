@@ -1,12 +1,10 @@
 //! Sends messages over *links*, the long-lived QUIC connections to peers, and dials those on
 //! demand.
 //!
-//! Datagrams and frames (reliable messages) wait in [`Peers`] until their link is up. The hard case
-//! is a burst of joins: every pair of members needs a handshake, and doing all at once would delay
-//! heartbeats. So the member with the higher address waits briefly for the other to dial. Dials for
-//! routine heartbeat rounds also share a single permit, and so run one at a time.
+//! Datagrams and frames (reliable messages) wait in [`Peers`] until their link is up. After a
+//! membership change, both members of a pair want to send at once. So the one with the higher
+//! address waits briefly for the other to dial. The protocol limits how many pairs start at a time.
 
-use std::future::pending;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -16,11 +14,11 @@ use gms_core::member::canonical;
 use gms_core::transport::{DATAGRAM_BYTES_MAX, Outgoing, SendFailure};
 use gms_core::{Timestamp, clock};
 use quinn::SendDatagramError;
-use tokio::sync::{SemaphorePermit, oneshot};
-use tokio::time::{sleep, timeout};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
 
 use crate::end::{self, LinkEnd};
-use crate::limits::{LARGE_DATAGRAMS_MAX, PACED_BATCH, PERMIT_DIAL_WAITS, PERMIT_WAIT_MAX};
+use crate::limits::LARGE_DATAGRAMS_MAX;
 use crate::link::Link;
 use crate::outbox::QueuedFrame;
 use crate::peers::{Dial, Item, Offered, Peers};
@@ -39,12 +37,9 @@ pub(crate) fn send(shared: &Arc<Shared>, batch: &mut Vec<Outgoing>) -> Option<()
     let now = clock::now();
     let mut peers = shared.peers();
     let (mut sent, mut bytes, mut unsent) = (0, 0, 0);
-    // The transport does not parse messages, so it recognizes a routine heartbeat round by the size
-    // of the batch. Any other batch is urgent: its dials don't wait for the permit.
-    let is_urgent = !PACED_BATCH.contains(&batch.len());
     for datagram in batch.drain(..) {
         let length = datagram.bytes.len();
-        let (to, item) = (canonical(datagram.to), Item::Datagram { bytes: datagram.bytes, is_urgent });
+        let (to, item) = (canonical(datagram.to), Item::Datagram(datagram.bytes));
         if length <= DATAGRAM_BYTES_MAX && offer(shared, &mut peers, now, to, item) {
             sent += 1;
             bytes += length;
@@ -91,7 +86,7 @@ pub(crate) async fn link_to(shared: &Arc<Shared>, to: SocketAddr) -> Result<Arc<
 /// taken. `peers` stays locked meanwhile, which keeps frames to one address in order.
 fn offer(shared: &Arc<Shared>, peers: &mut Peers, now: Timestamp, to: SocketAddr, item: Item) -> bool {
     match peers.offer(now, to, item) {
-        Offered::Linked(link, Item::Datagram { bytes, .. }) => return send_datagram(shared, &link, bytes),
+        Offered::Linked(link, Item::Datagram(bytes)) => return send_datagram(shared, &link, bytes),
         Offered::Linked(link, Item::Frame(frame)) => queue(shared, &link, frame),
         // The caller may have stopped waiting.
         Offered::Linked(link, Item::Watcher(watcher)) => drop(watcher.send(Ok(link))),
@@ -133,34 +128,6 @@ fn queue(shared: &Arc<Shared>, link: &Arc<Link>, frame: QueuedFrame) {
     }
 }
 
-/// Waits for the permit that paces handshakes. Returns `None` if the attempt is urgent and needs no
-/// permit, or if it waited too long and was abandoned.
-//= docs/protocol.md#wr-6
-async fn acquire_permit<'a>(
-    shared: &'a Shared,
-    to: SocketAddr,
-    attempt: &Arc<Dial>,
-) -> Option<SemaphorePermit<'a>> {
-    let permit = async {
-        let permit = shared.dial_permit.acquire().await;
-        // Pause with the permit held, to space out handshakes, unless the dial is no longer needed.
-        if shared.peers().is_dialling(to, attempt) {
-            sleep(shared.limits.dial_wait).await;
-        }
-        permit.ok()
-    };
-    tokio::select! {
-        biased;
-        _ = attempt.skips_queue.wait() => None,
-        permit = permit => permit,
-        () = sleep(PERMIT_WAIT_MAX) => {
-            let lost = shared.peers().give_up(to, attempt).fail(SendFailure::TimedOut);
-            shared.counters.datagrams_unsent.add(lost);
-            None
-        }
-    }
-}
-
 /// Connects to `to` and serves the link until it ends. Does nothing if the peer connects first.
 async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
     // After a membership change, both members of a pair want to send at once. Let the one with the
@@ -168,17 +135,9 @@ async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
     if shared.own.is_some_and(|own| own > to) {
         let _ = timeout(shared.limits.dial_wait, attempt.hurry.notified()).await;
     }
-    let permit = acquire_permit(&shared, to, &attempt).await;
     if !shared.peers().is_dialling(to, &attempt) {
         return;
     }
-    // Hold the permit during the handshake, so that busy hosts dial more slowly. But release it
-    // after a while, or an unreachable peer would block the queue.
-    let release_permit = async {
-        sleep(shared.limits.dial_wait * PERMIT_DIAL_WAITS).await;
-        drop(permit);
-        pending().await
-    };
     let tls = shared.tls();
     let made = async {
         let connecting = shared.connect(to)?;
@@ -197,7 +156,6 @@ async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
                 Err(_) => Err(SendFailure::TimedOut),
             },
             () = attempt.refused.notified() => Err(SendFailure::Refused),
-            never = release_permit => never,
         }
     };
     match made.await {

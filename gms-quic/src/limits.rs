@@ -4,28 +4,14 @@
 //! Received messages wait in the inbox for the *reader*, the protocol code that calls
 //! `Transport::receive`.
 
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use gms_core::config::AUTO_RECIPIENTS_VIEW_MAX;
 pub use gms_net::CHECK_BYTES_MAX;
 use gms_net::inbox::Room;
 
 /// Datagrams queued for an address while it is being dialled. A heartbeat or a joiner's first
 /// request needs only one or two, and queued datagrams soon go stale.
 pub(crate) const WAITING_DATAGRAMS_MAX: usize = 16;
-
-/// The sizes of a datagram batch whose missing connections are *paced*: dialled one at a time.
-///
-/// A batch of this size is taken for a routine heartbeat round. Every member sends those, so after
-/// a burst of joins all pairs would shake hands at once. By default, only seeds (the voting
-/// members) send larger batches. Those are not paced, because leases depend on them.
-pub(crate) const PACED_BATCH: RangeInclusive<usize> = 17..=AUTO_RECIPIENTS_VIEW_MAX;
-/// How long a paced dial waits for the single permit to dial, before it drops its datagrams. The
-/// next heartbeat to that peer starts a new dial.
-pub(crate) const PERMIT_WAIT_MAX: Duration = Duration::from_millis(2500);
-/// How long a handshake may hold that permit, in multiples of [`Limits::dial_wait`].
-pub(crate) const PERMIT_DIAL_WAITS: u32 = 5;
 
 /// Maximum number of oversized datagrams in flight. Each uses its own stream.
 pub(crate) const LARGE_DATAGRAMS_MAX: usize = 256;
@@ -99,9 +85,6 @@ pub struct Limits {
     /// How long to wait for a peer with a lower address to dial us, if only datagrams are queued
     /// for it. Default 100 ms, capped at a fiftieth of the failure detector's member timeout. If it
     /// is too short, both sides dial after a membership change, and briefly hold two connections.
-    ///
-    /// A batch of 17 to 128 datagrams counts as a heartbeat round. The transport dials its missing
-    /// connections one by one, and also pauses this long before each.
     pub dial_wait: Duration,
     /// Time from the first byte of a frame to its last. Default 10 s.
     pub half_frame: Duration,

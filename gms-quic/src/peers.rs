@@ -4,9 +4,6 @@
 //! while it is dialled. During a backoff, datagrams are dropped, but a frame (a reliable message)
 //! or a watcher (a task that monitors the link for a crash) dials at once.
 //!
-//! Two delays limit bursts of handshakes. The member with the higher address first waits for its
-//! peer to dial. Dials for routine heartbeats then wait in a *pacing* queue, and run one at a time.
-//!
 //! If two members dial each other at the same time, both must keep the same link. They keep the one
 //! with the lower rank, a random value that both ends derive from its TLS session. In any other
 //! case, a second link means that the peer has lost the first, so the new one wins.
@@ -20,7 +17,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use gms_core::Timestamp;
 use gms_core::transport::SendFailure;
-use tokio::sync::{Notify, SetOnce, oneshot};
+use tokio::sync::{Notify, oneshot};
 
 use crate::end::{CloseCode, LinkEnd};
 use crate::limits::{BACKOFF_ENTRIES_MAX, BACKOFF_MAX, BACKOFF_MIN, WAITING_DATAGRAMS_MAX};
@@ -54,33 +51,22 @@ pub(crate) struct Dial {
     pub(crate) refused: Notify,
     /// Stop waiting for the peer to dial us: a frame is queued, or the peer has connected.
     pub(crate) hurry: Notify,
-    /// The dial is urgent, and bypasses the queue that paces handshakes.
-    pub(crate) skips_queue: SetOnce<()>,
 }
 
 /// A message or watcher that needs a link.
 #[derive(Debug)]
 pub(crate) enum Item {
-    Datagram { bytes: Bytes, is_urgent: bool },
+    Datagram(Bytes),
     Frame(QueuedFrame),
     Watcher(oneshot::Sender<Result<Arc<Link>, SendFailure>>),
 }
 
 impl Dial {
-    /// Speeds up the dial according to the urgency of `item`. A frame skips both delays, because
-    /// its sender waits for the result. A routine datagram skips neither.
+    /// Ends the wait for the peer to dial if `item` is a frame, whose sender waits for the result.
     fn handle_item(&self, item: &Item) {
         if matches!(item, Item::Frame(_)) {
             self.hurry.notify_one();
         }
-        if !matches!(item, Item::Datagram { is_urgent: false, .. }) {
-            self.skip_queue();
-        }
-    }
-
-    fn skip_queue(&self) {
-        // It may be set already.
-        let _ = self.skips_queue.set(());
     }
 }
 
@@ -114,7 +100,7 @@ impl Peers {
                 dial.handle_item(&item);
                 return waiting.add(item);
             }
-            Some(Peer::Backoff { until, .. }) if *until > now && matches!(item, Item::Datagram { .. }) => {
+            Some(Peer::Backoff { until, .. }) if *until > now && matches!(item, Item::Datagram(_)) => {
                 return Offered::Dropped;
             }
             Some(Peer::Backoff { failures, .. }) => *failures,
@@ -122,11 +108,6 @@ impl Peers {
         };
         let dial = Arc::new(Dial::default());
         dial.handle_item(&item);
-        // Retries bypass pacing. Otherwise unreachable hosts would fill its queue and delay all
-        // other dials.
-        if failures > 0 {
-            dial.skip_queue();
-        }
         let mut waiting = Waiting::default();
         let _ = waiting.add(item);
         self.set(to, Peer::Dialling { waiting, dial: Arc::clone(&dial), failures });
@@ -205,18 +186,6 @@ impl Peers {
         waiting
     }
 
-    /// Abandons a dial that timed out in the pacing queue, unless it has become urgent. Returns the
-    /// items that waited.
-    pub(crate) fn give_up(&mut self, to: SocketAddr, attempt: &Arc<Dial>) -> Waiting {
-        if self.is_dialling(to, attempt)
-            && !attempt.skips_queue.initialized()
-            && let Some(Peer::Dialling { waiting, .. }) = self.by_addr.remove(&to)
-        {
-            return waiting;
-        }
-        Waiting::default()
-    }
-
     /// Fails a dial in progress, because ICMP reported that the port is closed.
     pub(crate) fn refuse(&self, to: SocketAddr) {
         if let Some(Peer::Dialling { dial, .. }) = self.by_addr.get(&to) {
@@ -290,10 +259,10 @@ impl Peers {
 impl Waiting {
     fn add(&mut self, item: Item) -> Offered {
         match item {
-            Item::Datagram { .. } if self.datagrams.len() >= WAITING_DATAGRAMS_MAX => {
+            Item::Datagram(_) if self.datagrams.len() >= WAITING_DATAGRAMS_MAX => {
                 return Offered::Dropped;
             }
-            Item::Datagram { bytes, .. } => self.datagrams.push(bytes),
+            Item::Datagram(bytes) => self.datagrams.push(bytes),
             Item::Frame(frame) => self.frames.push(frame),
             Item::Watcher(watcher) => self.watchers.push(watcher),
         }

@@ -19,7 +19,7 @@ use gms_net::source::Source;
 use gms_net::watch::{Responder, Sharing};
 use quinn::{Connecting, Endpoint};
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, Semaphore, oneshot};
+use tokio::sync::{Notify, oneshot};
 
 use crate::buffered::BufferedBytes;
 use crate::end::CloseCode;
@@ -43,8 +43,6 @@ pub(crate) struct Shared {
     pub(crate) runtime: Handle,
     /// Notified when a new link is registered.
     pub(crate) linked: Notify,
-    /// A single permit, which makes non-urgent dials run one at a time.
-    pub(crate) dial_permit: Semaphore,
     /// Whether we have logged that a peer's TCP port is unreachable.
     pub(crate) logged_missing_tcp: AtomicBool,
     /// The number of links whose peer is unreachable over TCP, which slows crash detection.
@@ -91,7 +89,6 @@ impl Shared {
             inbox: Inbox::new(limits.room()),
             runtime: Handle::current(),
             linked: Notify::new(),
-            dial_permit: Semaphore::new(1),
             logged_missing_tcp: AtomicBool::new(false),
             links_without_tcp: AtomicUsize::new(0),
             mapped,

@@ -378,6 +378,10 @@ impl Transport for QuicTransport {
         self.shared.source.choose(ip);
     }
 
+    fn needs_handshakes(&self) -> bool {
+        true
+    }
+
     fn reconnect(&self) {
         self.shared.peers().close_links();
     }

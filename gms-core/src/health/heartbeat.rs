@@ -4,13 +4,14 @@
 //! the sender's *view*, the agreed member list, so a new view triggers an early round that confirms
 //! it. A few members vote on views: in the code, such a voter is the *holder* of a *seat*.
 //!
-//! There are three variations:
+//! There are four variations:
 //!
 //! - If the transport does not show crashes at once, members *stagger* their rounds. Then some
 //!   datagram soon hits a dead process's port, and causes an ICMP error.
 //! - With 33 to 128 members, *distant* members (non-voters that are far apart in the ring) send
 //!   each other only every third heartbeat.
 //! - In a *large* view, above 128 members, non-voters send only to voters and ring neighbours.
+//! - If each peer costs a handshake, heartbeats to new members are [phased in](super::phase_in).
 //!
 //! The hard case is a big cluster that forms: a full round after each join would overload it. So
 //! *bystanders*, whose confirmation no member waits for, delay or skip the early round.
@@ -23,7 +24,9 @@ use crate::member::MemberId;
 use crate::reach;
 use crate::roles::Owner;
 use crate::time::Timestamp;
-use crate::view::Change;
+use crate::view::{Change, View};
+
+use super::phase_in::{AT_ONCE_VIEW_MAX, PhaseIn};
 
 /// Number of moments per interval at which rounds can start. In a large view, the heartbeats of one
 /// such group fit into a voter's socket buffer.
@@ -44,6 +47,8 @@ pub(crate) struct Heartbeats {
     has_distant: bool,
     /// Rounds since distant members were last included. `None` makes the next round include them.
     rounds_skipped: Option<u32>,
+    /// `None` if the transport can send to any member without a handshake.
+    phase_in: Option<PhaseIn>,
 }
 
 impl Heartbeats {
@@ -57,6 +62,25 @@ impl Heartbeats {
             responded_to: BTreeSet::new(),
             has_distant: false,
             rounds_skipped: None,
+            phase_in: None,
+        }
+    }
+
+    /// Starts heartbeats to new members gradually from now on. Call it before the first round.
+    pub(crate) fn phase_in(&mut self, facts: &mut Facts) {
+        self.phase_in = Some(PhaseIn::new());
+        self.update_recipients(facts);
+    }
+
+    /// Whether heartbeats to the new members of `view` start gradually.
+    pub(crate) const fn phases_in(&self, view: &View) -> bool {
+        self.phase_in.is_some() && view.len() > AT_ONCE_VIEW_MAX
+    }
+
+    /// Adds the recipients whose time has come. Call it before each round.
+    pub(crate) fn add_recipients(&mut self, facts: &mut Facts) {
+        if self.phase_in.as_ref().is_some_and(PhaseIn::is_under_way) {
+            self.update_recipients(facts);
         }
     }
 
@@ -153,7 +177,17 @@ impl Heartbeats {
     pub(crate) fn update_recipients(&mut self, facts: &mut Facts) {
         let me = facts.view.place(&facts.me.id).expect("a member installs only views that contain it");
         self.recipients = reach::recipients(&facts.view, me);
-        facts.contacts.expect(reach::senders(&facts.view, me), facts.now);
+        let mut senders = reach::senders(&facts.view, me);
+        match &mut self.phase_in {
+            // If this large view shrinks again, all pairs will be as new as after a mass start.
+            Some(phase_in) if reach::predecessors(&facts.view).is_some() => *phase_in = PhaseIn::new(),
+            Some(phase_in) => {
+                senders = phase_in.update(facts, me);
+                self.recipients.clone_from(&senders);
+            }
+            None => {}
+        }
+        facts.contacts.expect(senders, facts.now);
         let had_distant = std::mem::replace(&mut self.has_distant, reach::has_distant_members(&facts.view));
         if had_distant || self.has_distant {
             for index in 0..facts.view.len() {

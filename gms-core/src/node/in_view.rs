@@ -307,6 +307,7 @@ impl InView {
         }
         let beats = self.heartbeats.are_due(&self.facts);
         if beats {
+            self.heartbeats.add_recipients(&mut self.facts);
             self.tick(out);
         }
         if self.quorum_state.poll_timeout(&self.facts).is_some_and(|at| at <= self.facts.now) {

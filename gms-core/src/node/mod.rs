@@ -53,6 +53,8 @@ pub struct Node {
     /// The largest cluster to admit joiners to. The engine, which wraps this node, sets it before
     /// the first input, because simulated clusters may be larger than real ones.
     pub(crate) members_max: usize,
+    /// Whether each peer costs the transport a handshake. The engine sets it too.
+    pub(crate) needs_handshakes: bool,
     /// The snapshot of the last cluster, kept here outside a view. The engine sets it too.
     pub(crate) last_snapshot: Option<Memo>,
     me: Member,
@@ -117,6 +119,7 @@ impl Node {
         Ok(Self {
             config,
             members_max: usize::MAX,
+            needs_handshakes: false,
             last_snapshot: None,
             me,
             now,
@@ -440,6 +443,9 @@ impl Node {
         };
         let mut member = InView::new(self.now, &self.config, joining.joiner, first, self.rng.u64(..));
         member.admission.members_max = self.members_max;
+        if self.needs_handshakes {
+            member.heartbeats.phase_in(&mut member.facts);
+        }
         member.heritage = InheritedSnapshot::new(self.last_snapshot.take());
         self.phase = Phase::InView(Box::new(member));
         self.handle_timeout_in_view();

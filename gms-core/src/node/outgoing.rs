@@ -134,12 +134,12 @@ impl Node {
                 continue;
             }
             let is_doubted = member.channels.doubts_datagrams(&member.facts, index);
+            let record = member.facts.contacts.at(index);
+            // Otherwise the handshakes that three rounds have phased in would all start together.
+            let connects = member.heartbeats.phases_in(&view) && record.real_last_contact().is_none();
             // In a big cluster, non-voters far apart in the ring exchange only every third round.
             //= docs/protocol.md#lv-13
-            if member.heartbeats.skips_distant()
-                && member.facts.contacts.at(index).is_distant()
-                && !is_doubted
-            {
+            if member.heartbeats.skips_distant() && record.is_distant() && !is_doubted && !connects {
                 continue;
             }
             header.recipient = m.member.id.short();

@@ -142,6 +142,7 @@ impl Driver {
         let mut rng = fastrand::Rng::with_seed(u64::from_le_bytes(random()?));
         let id = MemberId::from_bytes(random()?);
         setup.turn_key.0 = random()?;
+        setup.needs_handshakes = transport.needs_handshakes();
         let engine = Engine::new(now, setup, id, rng.u64(..)).map_err(StartError::of)?;
         let me = engine.record().clone();
         transport.identify(me.id);

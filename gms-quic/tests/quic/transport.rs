@@ -234,49 +234,13 @@ async fn a_frame_waits_for_nobody_to_dial() {
     receive(&low, 2).await;
 }
 
-/// A transport that has sent a large batch to a silent socket, with a last datagram for `peer`.
-async fn behind_a_lost_host(
-    peer: &QuicTransport,
-    dial_wait: Duration,
-) -> (QuicTransport, std::net::UdpSocket) {
-    let mut limits = Limits::default();
-    (limits.dial_wait, limits.connect) = (dial_wait, LONG * 2);
-    let lowest = Endpoint::single(([127, 0, 0, 1], 1).into());
-    let builder = QuicTransport::builder(CLUSTER).member_timeout(LONG * 100).limits(limits).advertise(lowest);
-    let one = builder.bind("127.0.0.1:0").await.unwrap();
+#[gms_lab::test]
+async fn a_lost_host_delays_no_other_dial() {
+    let (one, peer) = (open_with(|limits| limits.connect = LONG * 2).await, open().await);
     let lost = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
     let mut round = vec![datagram(lost.local_addr().unwrap(), "round"); 16];
-    round.push(datagram(addr(peer), "round"));
+    round.push(datagram(addr(&peer), "round"));
     one.send(&mut round).await.unwrap();
-    (one, lost)
-}
-
-//= docs/protocol.md#wr-6
-#[gms_lab::test]
-async fn a_round_gives_up_without_a_turn() {
-    let peer = open().await;
-    let (one, _lost) = behind_a_lost_host(&peer, LONG * 2).await;
-    in_time(async {
-        while one.stats().datagrams_unsent < 17 && peer.stats().connections_accepted == 0 {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    })
-    .await;
-    one.send(&mut vec![datagram(addr(&peer), "urgent")]).await.unwrap();
-    assert_eq!(bytes(&receive_one(&peer).await), "urgent");
-}
-
-#[gms_lab::test]
-async fn a_frame_waits_for_no_turn() {
-    let peer = open().await;
-    let (one, _lost) = behind_a_lost_host(&peer, LONG * 2).await;
-    in_time(one.send_frame(to(&peer), "frame".into(), LONG)).await.unwrap();
-}
-
-#[gms_lab::test]
-async fn a_lost_host_passes_its_turn_on() {
-    let peer = open().await;
-    let _kept = behind_a_lost_host(&peer, Duration::from_millis(1)).await;
     assert_eq!(bytes(&receive_one(&peer).await), "round");
 }
 

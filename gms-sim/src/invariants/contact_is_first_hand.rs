@@ -30,7 +30,16 @@ impl ContactIsFirstHand {
     fn installed(&mut self, look: Look<'_>, by: usize, view: &View) {
         let process = &look.processes[by];
         let senders = view.place(&process.member().id).and_then(|me| reach::senders(view, me));
-        let is_sender = |place: usize| senders.as_ref().is_none_or(|senders| senders.contains(&place));
+        // Where connections cost something, only the voters' heartbeats start at a time that the view shows.
+        let is_voter = |id: &MemberId| view.office().any(|voter| voter.id == *id);
+        let starts_at_once = |place: usize| {
+            look.network.handshakes.is_none()
+                || is_voter(&process.member().id)
+                || is_voter(&view.members()[place].member.id)
+        };
+        let is_sender = |place: usize| {
+            senders.as_ref().is_none_or(|senders| senders.contains(&place)) && starts_at_once(place)
+        };
         let known = self.known.entry(by).or_default();
         known.retain(|id, _| view.place(id).is_some_and(is_sender));
         for (_, m) in view.members().iter().enumerate().filter(|(place, _)| is_sender(*place)) {

@@ -1,5 +1,6 @@
 //! The network: links between hosts, cuts, hosts that are off, and what the hosts' kernels do for processes.
 
+mod handshakes;
 pub(crate) mod link;
 mod mild;
 pub(crate) mod streams;
@@ -12,6 +13,7 @@ use fastrand::Rng;
 use gms_core::Timestamp;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use handshakes::Handshakes;
 pub(crate) use link::HEADS_BYTES;
 pub use link::Link;
 pub(crate) use mild::MILD_LOSS;
@@ -121,12 +123,22 @@ pub struct Network {
     links: BTreeMap<(Host, Host), Link>,
     cuts: BTreeSet<(Host, Host)>,
     is_partitioned: bool,
+    /// `None` if connections cost nothing.
+    pub(crate) handshakes: Option<Handshakes>,
 }
 
 impl Network {
     pub(crate) fn new(seed: u64, default: Link) -> Self {
         let (hosts, links, cuts) = (Vec::new(), BTreeMap::new(), BTreeSet::new());
-        Self { rng: Rng::with_seed(seed), hosts, default, links, cuts, is_partitioned: false }
+        Self {
+            rng: Rng::with_seed(seed),
+            hosts,
+            default,
+            links,
+            cuts,
+            is_partitioned: false,
+            handshakes: None,
+        }
     }
 
     /// The state of a host, made if there was none.
@@ -280,6 +292,18 @@ impl Network {
         link.transit(rng)
     }
 
+    /// How long a packet waits for its connection, and behind the handshakes of others.
+    pub(crate) fn link_wait(&mut self, now: Timestamp, from: Host, to: Host) -> Duration {
+        let rtt = self.default.delay_mean * 2;
+        self.handshakes.as_mut().map_or(Duration::ZERO, |it| it.wait(now, from, to, rtt))
+    }
+
+    /// How long a probe waits for its own connection.
+    pub(crate) fn probe_wait(&mut self, now: Timestamp) -> Duration {
+        let rtt = self.default.delay_mean * 2;
+        self.handshakes.as_mut().map_or(Duration::ZERO, |it| it.start(now, rtt))
+    }
+
     /// When a datagram of `bytes` sent now arrives: not at all, once, or twice.
     pub(crate) fn carry_datagram(
         &mut self,
@@ -298,6 +322,7 @@ impl Network {
         let second = link.duplicates(rng).then(|| first + link.transit(rng));
         let bandwidth = link.bandwidth;
         let queued = bandwidth.map_or(Duration::ZERO, |bandwidth| self.queue_up(now, from, bytes, bandwidth));
+        let queued = queued + self.link_wait(now, from, to);
         if is_lost {
             return [None, None];
         }

@@ -196,6 +196,19 @@ impl World {
         self.enter = enter;
     }
 
+    /// Makes each pair of hosts need a connection from now on, whose handshake takes `cpu` of one
+    /// shared machine.
+    #[doc(hidden)]
+    pub fn charge_handshakes(&mut self, cpu: Duration) {
+        self.net.handshakes = Some(crate::network::Handshakes::new(cpu, self.scenario.seeds));
+    }
+
+    /// How many handshakes have started since [`World::charge_handshakes`].
+    #[doc(hidden)]
+    pub fn handshakes(&self) -> usize {
+        self.net.handshakes.as_ref().map_or(0, |it| it.count)
+    }
+
     /// The world's time.
     pub const fn now(&self) -> Timestamp {
         self.now

@@ -163,7 +163,7 @@ impl World {
             Route::Listener(host, port) => self.listener(host, port),
             Route::Process(index) => Some(index),
         };
-        let at = self.now + transit;
+        let at = self.now + transit + self.net.link_wait(self.now, from_host, to_host);
         let at = key.map_or(at, |to| self.streams.in_order(parcel.from, to, at));
         self.queue.push(at, Item::Parcel(Box::new(parcel)));
     }
@@ -211,7 +211,8 @@ impl World {
             (Some(process), _) => {
                 let handle = self.streams.open_check(from, probe);
                 let arrival = Arrival::Check { from, handle, request: target.request };
-                self.queue.push(self.now + transit, Item::Arrival { process, arrival });
+                let at = self.now + transit + self.net.probe_wait(self.now);
+                self.queue.push(at, Item::Arrival { process, arrival });
             }
             (None, None) => self.push_result(back, from, done(ProbeOutcome::Refused)),
             (None, Some(Squatter::Silent)) => {}

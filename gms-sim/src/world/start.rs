@@ -190,6 +190,7 @@ impl World {
             setup.durable_schedules = installation.wants_durable && setup.stores_seeds;
             setup.config.timing = installation.timing.clone().unwrap_or(setup.config.timing);
         }
+        setup.needs_handshakes = self.net.handshakes.is_some();
         change(&mut setup);
         let process = Process::start(self.now, setup, clock, &mut self.rng);
         let index = self.begin(process);

@@ -10,6 +10,7 @@ mod deltas;
 mod distant;
 mod files;
 mod founding;
+mod handshakes;
 mod jobs;
 mod joining;
 mod large;

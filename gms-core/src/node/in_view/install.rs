@@ -186,11 +186,12 @@ impl InView {
         if self.facts.view.holders().flatten().any(|voter| !old.is_holder(&voter.id)) {
             self.last_seated = self.facts.now;
         }
-        // Distant members exchange only every third heartbeat, so a future voter's acks may be old.
-        // Treat it like a joiner, which delays the next change of the seed list.
+        // Distant members exchange only every third heartbeat, and pending ones none, so a future
+        // voter's acks may be old. Treat it like a joiner, which delays the next change of the list.
+        let may_be_old = reach::has_distant_members(old) || self.heartbeats.phases_in(old);
         let had_no_seat = |m: &Member| old.member(&m.id).is_some_and(|before| before.seat.is_none());
         //= docs/protocol.md#st-15
-        if reach::has_distant_members(old) && self.facts.view.records_having(Having::Seat).any(had_no_seat) {
+        if may_be_old && self.facts.view.records_having(Having::Seat).any(had_no_seat) {
             self.last_join = self.facts.now;
         }
         // A suspect may still have a lease (the right to act) from the previous voters' acks. Don't

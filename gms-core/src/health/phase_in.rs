@@ -1,0 +1,71 @@
+//! Starts heartbeats to new members gradually, if each peer costs the transport a handshake.
+//!
+//! In a view of up to 128, all members send heartbeats to each other. Over QUIC, a cluster that
+//! forms would then run 8000 handshakes at once. Where members share CPUs, their heartbeats would
+//! wait behind those, and healthy members would be removed.
+//!
+//! But only the voters and the ring neighbours *need* a member's heartbeats. So every other peer is
+//! *pending* at first: we neither send it heartbeats nor expect any, as in a large view. It stays
+//! pending for a pause, and a second more for each place between us in the ring. Both members
+//! compute about the same time, so each gets two new peers a second, however many have joined. A
+//! cluster that grows past 128 within the pause never connects those pairs.
+//!
+//! A peer that we hear has a connection already, so it stops being pending at once. Thus a release
+//! without this rule gets the heartbeats that it expects.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::facts::Facts;
+use crate::member::MemberId;
+use crate::reach;
+use crate::time::Timestamp;
+use crate::view::ViewId;
+
+/// Largest view whose members all connect at once.
+pub(super) const AT_ONCE_VIEW_MAX: usize = 16;
+/// The wait before the first optional peer, during which joins have the CPUs to themselves.
+const PAUSE: Duration = Duration::from_secs(5);
+/// The wait for each further place in the ring. A handshake costs the same at any member timeout,
+/// so neither wait depends on that.
+const STEP: Duration = Duration::from_secs(1);
+
+/// The peers to which this member sends no heartbeats yet.
+#[derive(Debug)]
+pub(super) struct PhaseIn {
+    /// When each became a possible recipient.
+    pending: BTreeMap<MemberId, Timestamp>,
+    /// Members that joined after this view are new to us.
+    seen: ViewId,
+}
+
+impl PhaseIn {
+    pub(super) const fn new() -> Self {
+        Self { pending: BTreeMap::new(), seen: ViewId::NONE }
+    }
+
+    /// Whether some peer is pending.
+    pub(super) fn is_under_way(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
+    /// Returns the view indices of the members that are not pending, or `None` for all members.
+    /// `me` is our own index.
+    //= docs/protocol.md#lv-15
+    pub(super) fn update(&mut self, facts: &Facts, me: usize) -> Option<Vec<usize>> {
+        let view = &facts.view;
+        if view.len() > AT_ONCE_VIEW_MAX {
+            let joiners = (0..view.len()).map(|index| view.at(index)).filter(|m| m.joined_in > self.seen);
+            self.pending.extend(joiners.map(|m| (m.member.id, facts.now)));
+        }
+        self.seen = view.id();
+        self.pending.retain(|id, since| {
+            let Some(index) = view.place(id) else { return false };
+            let is_connected = facts.contacts.at(index).is_heard(facts.now, facts.timing().member_timeout);
+            let is_early = |places: usize| facts.now < *since + PAUSE + STEP * places as u32;
+            !is_connected && reach::places_beyond_need(view, me, index).is_some_and(is_early)
+        });
+        let is_started = |index: &usize| !self.pending.contains_key(&view.at(*index).member.id);
+        self.is_under_way().then(|| (0..view.len()).filter(is_started).collect())
+    }
+}
