@@ -52,7 +52,7 @@ pub(crate) async fn accept(shared: Arc<Shared>, endpoint: Endpoint) {
         let shared = Arc::clone(&shared);
         tokio::spawn(async move {
             serve(&shared, incoming, serial, &cut).await;
-            shared.gate().leave(ip, serial);
+            shared.gate().leave(serial);
         });
     }
 }

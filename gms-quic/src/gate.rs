@@ -22,8 +22,8 @@ pub(crate) struct Gate {
     handshakes: usize,
     handshakes_by_source: BTreeMap<IpAddr, usize>,
     admission: Admission,
-    /// The eviction signal of each connection, by serial number.
-    cuts: BTreeMap<usize, Arc<Notify>>,
+    /// The source and eviction signal of each connection that has a place, by serial number.
+    cuts: BTreeMap<usize, (IpAddr, Arc<Notify>)>,
 }
 
 /// How to reply to a peer that asks for a handshake.
@@ -64,8 +64,9 @@ impl Gate {
         match self.admission.ask(source) {
             Verdict::Admit => {}
             Verdict::Replace(oldest) => {
-                if let Some(cut) = self.cuts.get(&oldest) {
-                    // Repeated signals before the connection closes count as one.
+                // Take its place now. Its task may run only after more have arrived, and each of
+                // those must evict another one.
+                if let Some(cut) = self.remove(oldest) {
                     cut.notify_one();
                 }
             }
@@ -73,7 +74,7 @@ impl Gate {
         }
         let cut = Arc::new(Notify::new());
         self.admission.enter(source, key(serial));
-        self.cuts.insert(key(serial), Arc::clone(&cut));
+        self.cuts.insert(key(serial), (source, Arc::clone(&cut)));
         self.handshakes += 1;
         *self.handshakes_by_source.entry(source).or_default() += 1;
         Some(cut)
@@ -98,13 +99,22 @@ impl Gate {
     /// Records a valid certificate, which exempts the connection from the limits on unauthenticated
     /// peers.
     pub(crate) fn trust(&mut self, source: IpAddr, serial: u64) {
-        self.admission.trust(source, key(serial));
+        // It may have been evicted just as its handshake ended.
+        if self.cuts.contains_key(&key(serial)) {
+            self.admission.trust(source, key(serial));
+        }
     }
 
     /// Unregisters a connection that [`Self::enter`] admitted.
-    pub(crate) fn leave(&mut self, source: IpAddr, serial: u64) {
-        self.cuts.remove(&key(serial));
-        self.admission.leave(source, key(serial));
+    pub(crate) fn leave(&mut self, serial: u64) {
+        self.remove(key(serial));
+    }
+
+    /// Frees a connection's place and returns its eviction signal, unless it was evicted before.
+    fn remove(&mut self, key: usize) -> Option<Arc<Notify>> {
+        let (source, cut) = self.cuts.remove(&key)?;
+        self.admission.leave(source, key);
+        Some(cut)
     }
 }
 
@@ -118,6 +128,20 @@ mod tests {
 
     fn source(n: u8) -> IpAddr {
         [10, 0, 0, n].into()
+    }
+
+    //= docs/protocol.md#wr-4
+    #[test]
+    fn each_newcomer_evicts_another_connection() {
+        let mut gate = Gate::new(&Limits { incoming: 2, ..Limits::default() });
+        let cuts: Vec<_> = (0..5).map(|serial| gate.enter(source(1), serial).unwrap()).collect();
+        let is_cut = |cut: &Arc<Notify>| std::pin::pin!(cut.notified()).enable();
+        assert_eq!(cuts.iter().map(is_cut).collect::<Vec<_>>(), [true, true, true, false, false]);
+        // The evicted ones end later, and free no second place.
+        gate.trust(source(1), 0);
+        (0..3).for_each(|serial| gate.leave(serial));
+        gate.enter(source(1), 5).unwrap();
+        assert!(is_cut(&cuts[3]) && !is_cut(&cuts[4]));
     }
 
     //= docs/protocol.md#wr-4
