@@ -15,6 +15,9 @@ pub struct Certificates {
     pub authorities: Vec<Certificate>,
     /// The certificate that each member shows.
     pub members: Vec<MemberCertificate>,
+    /// Why the member that answers refuses its changed files. It still uses the previous ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refusal: Option<String>,
     #[serde(flatten)]
     #[schema(ignore)]
     pub(crate) unknown: Unknown,

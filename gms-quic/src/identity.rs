@@ -60,6 +60,8 @@ pub(crate) struct Material {
     pub(crate) notes: Vec<String>,
     /// The certificates in use, to warn before they expire.
     pub(crate) in_use: Vec<CertificateInfo>,
+    /// The CAs that were outside their validity period.
+    pub(crate) left_out: Vec<CertificateInfo>,
 }
 
 impl Identity {
@@ -87,6 +89,7 @@ fn self_signed(cluster: &str) -> Result<Material, TlsError> {
         secret: cluster.as_bytes().to_vec(),
         notes: Vec::new(),
         in_use: Vec::new(),
+        left_out: Vec::new(),
     })
 }
 
@@ -109,7 +112,12 @@ impl TlsFiles {
         if in_use.first().is_some_and(|own| own.is_ca) {
             return Err(own(TlsFault::IsAuthority));
         }
-        let (roots, trusted, cas) = self.authorities(dates::now(), &mut notes)?;
+        let mut left_out = Vec::new();
+        let (roots, trusted, cas) = self.authorities(dates::now(), &mut left_out)?;
+        notes.extend(left_out.iter().map(|(info, fault)| {
+            let subject = &info.subject;
+            format!("{} {}: the CA {subject:?} is not trusted: {fault}", TlsPart::Ca, self.ca.display())
+        }));
         let has_authority = trusted.iter().any(|root| root.is_ca);
         in_use.extend(trusted);
         self.verify_key_matches(&chain, &key, provider)?;
@@ -134,22 +142,22 @@ impl TlsFiles {
             secret,
             notes,
             in_use,
+            left_out: left_out.into_iter().map(|(info, _)| info).collect(),
         })
     }
 
-    /// Loads the CAs that are valid at `now`, and adds a warning for each other one. Fails if none
-    /// is valid.
+    /// Loads the CAs that are valid at `now`, and adds the others to `left_out`. Fails if none is
+    /// valid.
     //= docs/protocol.md#wr-6
     fn authorities(
         &self,
         now: u64,
-        notes: &mut Vec<String>,
+        left_out: &mut Vec<(CertificateInfo, TlsFault)>,
     ) -> Result<(RootCertStore, Vec<CertificateInfo>, Vec<CertificateDer<'static>>), TlsError> {
         let ca = |fault: TlsFault| fault.of(TlsPart::Ca, &self.ca);
         let certificates = certificates(TlsPart::Ca, &self.ca)?;
         let described = describe(TlsPart::Ca, &self.ca, &certificates)?;
-        let (mut roots, mut trusted, mut left_out) = (RootCertStore::empty(), Vec::new(), Vec::new());
-        let mut cas = Vec::new();
+        let (mut roots, mut trusted, mut cas) = (RootCertStore::empty(), Vec::new(), Vec::new());
         for (certificate, info) in certificates.into_iter().zip(described) {
             match info.fault(now) {
                 Some(fault) => left_out.push((info, fault)),
@@ -162,13 +170,9 @@ impl TlsFiles {
         }
         if trusted.is_empty() {
             // Report the CA with the latest expiry, which is most likely the intended one.
-            let last = left_out.into_iter().max_by_key(|(info, _)| info.not_after);
-            return Err(ca(last.map_or(TlsFault::NoCertificate, |(_, fault)| fault)));
+            let last = left_out.iter().max_by_key(|(info, _)| info.not_after);
+            return Err(ca(last.map_or(TlsFault::NoCertificate, |(_, fault)| fault.clone())));
         }
-        notes.extend(left_out.iter().map(|(info, fault)| {
-            let subject = &info.subject;
-            format!("{} {}: the CA {subject:?} is not trusted: {fault}", TlsPart::Ca, self.ca.display())
-        }));
         Ok((roots, trusted, cas))
     }
 

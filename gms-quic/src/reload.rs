@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use gms_core::transport::CertificateStatus;
 
+use crate::dates;
 use crate::files;
 use crate::identity::Identity;
 use crate::shared::{Shared, lock};
@@ -126,10 +127,15 @@ impl Certificates {
         // Retry rejected files even if they are unchanged, because a certificate may have become
         // valid since.
         let refusal = lock(&self.refusal).clone();
-        if refusal.is_none() && *lock(&self.loaded) == *found {
+        // A CA that was left out may have become valid too, if only because the clock was corrected.
+        let has_new_ca = self.shared.tls().left_out.iter().any(|ca| ca.fault(dates::now()).is_none());
+        if refusal.is_none() && !has_new_ca && *lock(&self.loaded) == *found {
             return;
         }
         match self.reload() {
+            Ok(()) if has_new_ca => {
+                tracing::info!(target: "gms::quic", "a CA has become valid, and is trusted")
+            }
             Ok(()) => {
                 tracing::info!(target: "gms::quic", "the certificate files have changed, and are in use")
             }

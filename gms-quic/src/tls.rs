@@ -50,6 +50,8 @@ pub(crate) struct Tls {
     pub(crate) trust: Option<Trust>,
     /// The certificates in use, to warn before they expire.
     pub(crate) in_use: Vec<CertificateInfo>,
+    /// The CAs that were outside their validity period, to load them once they are valid.
+    pub(crate) left_out: Vec<CertificateInfo>,
 }
 
 impl Tls {
@@ -129,6 +131,7 @@ pub(crate) fn prepare(identity: &Identity, cluster: &str, idle: Duration) -> Res
             credentials: material.credentials,
             trust: material.trust,
             in_use: material.in_use,
+            left_out: material.left_out,
         },
         keys,
     ))

@@ -24,7 +24,13 @@ pub fn certificates(status: &Status, seen: &CertificateStatus) -> Certificates {
         None => vec![row(&status.me)],
     };
     let authorities = seen.authorities.iter().map(certificate).collect();
-    Certificates { me: status.me.name.clone(), authorities, members, unknown: Unknown::default() }
+    Certificates {
+        me: status.me.name.clone(),
+        authorities,
+        members,
+        refusal: seen.refusal.clone(),
+        unknown: Unknown::default(),
+    }
 }
 
 fn certificate(it: &transport::Certificate) -> Certificate {

@@ -146,7 +146,7 @@ pub(crate) fn keys_table(Keys { me, keys, members, .. }: &Keys, paint: Paint) ->
 
 /// The members with their certificates, and the CAs of the one that was asked.
 pub(crate) fn certificates_table(
-    Certificates { me, authorities, members, .. }: &Certificates,
+    Certificates { me, authorities, members, refusal, .. }: &Certificates,
     paint: Paint,
 ) -> String {
     let rows = members.iter().map(|member| {
@@ -167,6 +167,11 @@ pub(crate) fn certificates_table(
             ca.fingerprint, ca.subject, ca.expires_at
         ));
     }
+    lines.extend(
+        refusal
+            .iter()
+            .map(|why| format!("{me} refuses its changed files, and uses the previous ones: {why}")),
+    );
     if members.iter().any(|it| it.certificate.is_none()) {
         lines.push(format!("-: {me} has no connection to that member; ask a seed, or the member itself"));
     }

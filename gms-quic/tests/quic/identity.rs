@@ -163,6 +163,20 @@ async fn renewed_files_reach_the_peers_unasked() {
     assert_eq!(two.certificate_status().unwrap().peers[&addr(&one)], one.certificate_status().unwrap().own);
 }
 
+//= docs/protocol.md#wr-6
+#[gms_lab::test]
+async fn a_ca_is_trusted_once_it_is_valid() {
+    let (dir, ca) = (tempfile::tempdir().unwrap(), authority());
+    let soon = certs::Validity::begins_in(Duration::from_secs(3), Duration::from_secs(86_400));
+    let next = certs::authority("next CA", soon).unwrap();
+    let both = certs::Pem { cert: format!("{}{}", ca.cert, next.cert), key: String::new() };
+    let issue = |dir, by| write(dir, &certs::member(by, CLUSTER, "m", valid()).unwrap(), &both);
+    let one = bind(issue(dir.path(), &ca)).await.unwrap();
+    until_status(&one, |status| status.authorities.len() == 2).await;
+    let other_dir = tempfile::tempdir().unwrap();
+    works_with(&bind(issue(other_dir.path(), &next)).await.unwrap(), &one).await;
+}
+
 #[gms_lab::test]
 async fn a_renewal_keeps_the_connection_to_an_expired_peer() {
     let (dir, other_dir, ca) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap(), authority());
