@@ -61,6 +61,10 @@ words! {
         OtherKey = "other_key",
         /// It refuses this member's certificate, or this member refuses its.
         OtherCertificate = "other_certificate",
+        /// It uses IPv4 and this member can use only IPv6, or the reverse.
+        OtherFamily = "other_family",
+        /// The path to it drops the datagrams that QUIC needs, and carries smaller ones.
+        SmallMtu = "small_mtu",
         /// A process answers there, but is no working part of this cluster.
         Running = "running",
     }

@@ -49,6 +49,27 @@ pub enum Misfit {
     /// The two have no cluster key in common, or only one of them has any.
     #[error("does not have the same cluster key as this member")]
     Key,
+    /// The peer's address is IPv4 and this member can use only IPv6, or the reverse.
+    #[error("uses an IP version (IPv4 or IPv6) over which this member can't reach it")]
+    Family,
+    /// The path to the peer carries small datagrams, but not those that the transport needs.
+    #[error("answers small packets, but the path drops the 1200-byte datagrams that QUIC needs")]
+    Mtu,
+}
+
+impl Misfit {
+    /// What an operator can do if the network is the cause. `None` if a setting is.
+    #[doc(hidden)]
+    pub const fn network_advice(self) -> Option<&'static str> {
+        match self {
+            Self::Family => Some(
+                "give this host an address and a route of that version, or start all members with --bind [::]:PORT and an \
+                 --advertise address of a version that all hosts have",
+            ),
+            Self::Mtu => Some("raise the path's MTU to 1280 or more, or use --transport udp on all members"),
+            Self::Transport | Self::Cluster | Self::Certificate | Self::Key => None,
+        }
+    }
 }
 
 /// The id and name of the member that an event is about. It may have left the view.

@@ -5,21 +5,23 @@
 //! membership change, both members of a pair want to send at once. So the one with the higher
 //! address waits briefly for the other to dial. The protocol limits how many pairs start at a time.
 
+use std::future::pending;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use gms_core::member::canonical;
-use gms_core::transport::{DATAGRAM_BYTES_MAX, Outgoing, SendFailure};
+use gms_core::transport::{DATAGRAM_BYTES_MAX, Incoming, Misfit, Outgoing, SendFailure};
 use gms_core::{Timestamp, clock};
 use quinn::SendDatagramError;
 use tokio::sync::oneshot;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::end::{self, LinkEnd};
-use crate::limits::LARGE_DATAGRAMS_MAX;
+use crate::limits::{LARGE_DATAGRAMS_MAX, SLOW_HANDSHAKE};
 use crate::link::Link;
+use crate::mtu;
 use crate::outbox::QueuedFrame;
 use crate::peers::{Dial, Item, Offered, Peers};
 use crate::report;
@@ -156,6 +158,7 @@ async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
                 Err(_) => Err(SendFailure::TimedOut),
             },
             () = attempt.refused.notified() => Err(SendFailure::Refused),
+            never = explain_slow_handshake(&shared, to) => never,
         }
     };
     match made.await {
@@ -167,7 +170,29 @@ async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
             tracing::trace!(%to, %failure, "no connection was made");
             let lost = shared.peers().dial_failed(clock::now(), to).fail(failure);
             shared.counters.datagrams_unsent.add(lost);
+            // A datagram has no result of its own. A member whose certificate is no longer trusted
+            // would take its seeds for silent.
+            if let (SendFailure::Misfit(misfit), 1..) = (failure, lost) {
+                notify_mismatch(&shared, to, misfit);
+            }
         }
+    }
+}
+
+/// Tests the path to `to` once a handshake has taken long. Never returns.
+async fn explain_slow_handshake<T>(shared: &Shared, to: SocketAddr) -> T {
+    sleep(SLOW_HANDSHAKE).await;
+    if mtu::is_too_small(to).await {
+        report::warn(to, &format!("it {}", Misfit::Mtu));
+        notify_mismatch(shared, to, Misfit::Mtu);
+    }
+    pending().await
+}
+
+/// Tells the protocol why the peer at `at` can't be reached, for its status and errors.
+fn notify_mismatch(shared: &Shared, at: SocketAddr, misfit: Misfit) {
+    if shared.inbox.room().datagrams > 0 {
+        shared.inbox.deliver(&mut vec![Incoming::Misfit { at, misfit }], false);
     }
 }
 

@@ -58,6 +58,7 @@ mod gate;
 mod identity;
 mod limits;
 mod link;
+mod mtu;
 mod naming;
 mod outbox;
 mod peers;

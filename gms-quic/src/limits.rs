@@ -44,6 +44,9 @@ pub(crate) const HANDSHAKES_MAX: usize = 256;
 /// The same limit for one IP address, so that a single host leaves room for others.
 pub(crate) const HANDSHAKES_PER_SOURCE_MAX: usize = 192;
 
+/// After this time, a handshake is slow enough to test whether the path drops large packets.
+pub(crate) const SLOW_HANDSHAKE: Duration = Duration::from_secs(1);
+
 /// The number of addresses in backoff above which expired entries are pruned.
 pub(crate) const BACKOFF_ENTRIES_MAX: usize = 4096;
 

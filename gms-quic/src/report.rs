@@ -73,11 +73,16 @@ pub(crate) fn mismatch(error: &ConnectionError) -> Option<(Misfit, String)> {
 pub(crate) fn failed(counters: &Counters, peer: SocketAddr, error: &ConnectionError) {
     let Some((_, why)) = mismatch(error) else { return };
     counters.frames_dropped.add(1);
+    warn(peer, &why);
+}
+
+/// Logs why there is no connection to `peer`, unless a warning was just logged.
+pub(crate) fn warn(peer: SocketAddr, why: &str) {
     let now = clock::now();
     let Ok(mut logged_at) = LOGGED_AT.lock() else { return };
     if logged_at.is_none_or(|at| now.since(at) >= LOG_INTERVAL) {
         *logged_at = Some(now);
-        tracing::warn!(target: "gms::quic", %peer, "no connection: {}", gms_text::escape(&why));
+        tracing::warn!(target: "gms::quic", %peer, "no connection: {}", gms_text::escape(why));
     }
 }
 

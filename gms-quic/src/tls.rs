@@ -201,7 +201,7 @@ fn incoming_transport(idle: Duration) -> TransportConfig {
 }
 
 /// Returns the common QUIC settings. Keep-alives are off because heartbeats do their job. MTU
-/// discovery is off because it keeps sending probes, and every path carries 1200 bytes.
+/// discovery is off because it keeps sending probes, and QUIC needs 1200 bytes anyway.
 fn transport(idle: Duration, rtt: Duration) -> TransportConfig {
     // A delayed acknowledgement would wake both sides a second time for each heartbeat.
     let mut acknowledge_at_once = AckFrequencyConfig::default();

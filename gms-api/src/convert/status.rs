@@ -136,6 +136,8 @@ pub fn seeds(status: &Status) -> Seeds {
                 SeedAnswer::Unresolved => AnswerKind::Unresolved,
                 SeedAnswer::Misfit(Misfit::Key) => AnswerKind::OtherKey,
                 SeedAnswer::Misfit(Misfit::Certificate) => AnswerKind::OtherCertificate,
+                SeedAnswer::Misfit(Misfit::Family) => AnswerKind::OtherFamily,
+                SeedAnswer::Misfit(Misfit::Mtu) => AnswerKind::SmallMtu,
                 _ => AnswerKind::Running,
             }),
             unknown: Unknown::default(),

@@ -1,5 +1,6 @@
 //! What is wrong with the members and the seeds.
 
+use gms_core::event::Misfit;
 use jiff::Timestamp;
 
 use crate::{AnswerKind, History, MemberStatus, Seeds, State, View, Warning};
@@ -79,7 +80,14 @@ pub(super) fn missing_seeds(view: &View, seeds: &Seeds, is_stuck: bool, problems
             1 => " One more seed may fail.",
             _ => " More seeds may fail.",
         };
-        let next = if seed.kind() == Some(AnswerKind::OtherKey) {
+        let network = match seed.kind() {
+            Some(AnswerKind::OtherFamily) => Misfit::Family.network_advice(),
+            Some(AnswerKind::SmallMtu) => Misfit::Mtu.network_advice(),
+            _ => None,
+        };
+        let next = if let Some(advice) = network {
+            advice.to_owned()
+        } else if seed.kind() == Some(AnswerKind::OtherKey) {
             String::from(
                 "compare `gms key status` at both; give both the same key file, and send them SIGHUP",
             )

@@ -95,6 +95,11 @@ pub fn advice(seeds: &[(SeedName, SeedAnswer)]) -> String {
 
 /// Explains how to fix a configuration mismatch with `seed`.
 fn advice_on_mismatch(seed: &SeedName, response: &SeedAnswer) -> String {
+    if let SeedAnswer::Misfit(misfit) = response
+        && let Some(change) = misfit.network_advice()
+    {
+        return format!("seed {seed} {response}: {change}");
+    }
     let change = match response {
         SeedAnswer::OtherCluster(name) => format!("start this member with the cluster name {name:?}"),
         SeedAnswer::OtherSeeds(_) => {

@@ -264,7 +264,11 @@ impl SeedTable {
 
     /// Notes a configuration mismatch at this address, for the status only.
     pub(crate) fn note_mismatch(&mut self, now: Timestamp, at: SocketAddr, mismatch: Misfit) {
-        for seed in self.seeds.iter_mut().filter(|seed| seed.addr == Some(at) && !seed.is_me()) {
+        // A seed may answer over IPv6, and refer us to a coordinator that advertises IPv4.
+        let refers = |seed: &Seed| mismatch == Misfit::Family && seed.answer == SeedAnswer::Coordinator(at);
+        for seed in
+            self.seeds.iter_mut().filter(|seed| (seed.addr == Some(at) || refers(seed)) && !seed.is_me())
+        {
             seed.mismatch = Some((now, mismatch));
         }
     }

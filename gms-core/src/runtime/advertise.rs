@@ -32,8 +32,8 @@ impl From<SocketAddr> for Advertise {
 
 /// Documentation addresses (RFC 5737, RFC 3849). No network uses them, so they select the default
 /// route.
-const ANYWHERE_V4: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 9);
-const ANYWHERE_V6: SocketAddr =
+pub(super) const ANYWHERE_V4: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 9);
+pub(super) const ANYWHERE_V6: SocketAddr =
     SocketAddr::new(IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)), 9);
 
 /// The endpoint of a member whose transport is bound to `bound`.
@@ -202,7 +202,7 @@ fn lasting_route_to(target: SocketAddr) -> Option<IpAddr> {
 
 /// The source address that the system would use towards `target`. Connecting a datagram socket
 /// sends nothing.
-fn route_to(target: SocketAddr) -> Option<IpAddr> {
+pub(super) fn route_to(target: SocketAddr) -> Option<IpAddr> {
     let any: IpAddr =
         if target.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0)).ok()?;

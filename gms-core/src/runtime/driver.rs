@@ -15,6 +15,7 @@
 //! owning it. Members exchange datagrams, *frames* (stream messages) and auxiliary *notes*.
 
 mod addresses;
+mod family;
 mod loop_timer;
 mod requests;
 
@@ -437,6 +438,7 @@ impl Driver {
                 Completion::FrameFailed { token, to, name, failure } => {
                     self.shared.counters.frames_failed.add_one();
                     self.trace.record(now, &self.me, StepKind::FrameFailed { to, name, failure });
+                    self.note_other_family(now, to);
                     self.handle_input(now, Input::FrameFailed { token, failure });
                 }
                 Completion::WatchEnded { watch, address, report } => {

@@ -133,6 +133,18 @@ async fn a_connection_lasts_as_long_as_its_ca_is_trusted() {
         assert_eq!(one.certificates().reload(), Ok(()));
         until_status(&two, |status| status.peers.is_empty()).await;
         are_strangers(&one, &two).await;
+        // A member that was shut out sends only datagrams, and must learn the cause from them too.
+        let told = until(&two, |i| matches!(i, Incoming::Misfit { misfit: Misfit::Certificate, .. }));
+        let heartbeats = async {
+            loop {
+                two.send(&mut vec![datagram(addr(&one), "heartbeat")]).await.unwrap();
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        };
+        tokio::select! {
+            _ = told => {}
+            never = heartbeats => never,
+        }
         works_with(&open_certified(dir.path(), &next_ca, CLUSTER, CLUSTER).await, &one).await;
     }
 }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use gms_core::transport::{Destination, Incoming, Transport};
+use gms_core::transport::{Destination, Incoming, Misfit, Transport};
 use tokio::net::UdpSocket;
 
 use crate::support::*;
@@ -44,4 +44,26 @@ async fn a_link_survives_a_new_source_port() {
     in_time(two.send_frame(Destination::Address(from), "pong".into(), LONG)).await.unwrap();
     assert_eq!(bytes(&receive_one(&one).await), "pong");
     assert_eq!(two.stats().connections_accepted, 1);
+}
+
+//= docs/protocol.md#wr-6
+#[gms_lab::test]
+async fn a_path_too_narrow_for_quic_is_named() {
+    let (one, narrow) = (open().await, UdpSocket::bind("127.0.0.1:0").await.unwrap());
+    let at = narrow.local_addr().unwrap();
+    // It stands for a member behind an MTU of 1200, which leaves 1172 bytes for a datagram.
+    tokio::spawn(async move {
+        let mut packet = [0; 2048];
+        while let Ok((length, from)) = narrow.recv_from(&mut packet).await {
+            if let Some(answer) =
+                gms_net::strangers::answer_to_udp(&packet[..length]).filter(|_| length <= 1172)
+            {
+                narrow.send_to(&answer, from).await.unwrap();
+            }
+        }
+    });
+    one.send(&mut vec![datagram(at, "ping")]).await.unwrap();
+    assert!(
+        matches!(receive_one(&one).await, Incoming::Misfit { at: peer, misfit: Misfit::Mtu } if peer == at)
+    );
 }

@@ -194,7 +194,7 @@ impl Driver {
     }
 
     /// Whether the member reaches a majority. `Resting` is a new cluster's startup grace period.
-    fn is_in_contact(&self) -> bool {
+    pub(super) fn is_in_contact(&self) -> bool {
         matches!(self.engine.node().state(), State::Member | State::Resting)
     }
 
