@@ -50,6 +50,11 @@ fn certificates_are_demanded_looked_at_and_read_again_at_hangup() {
     members[1].signal(Signal::HUP);
     members[1].wait_log("the certificates in use stay");
     members[1].wait_warning("the certificates in use stay");
+    let table = String::from_utf8(run(&["certs", "status", "--at", &members[1].http]).stdout).unwrap();
+    assert!(
+        table.contains("m2 refuses its changed files") && table.contains("not for this cluster"),
+        "{table}"
+    );
 
     certify(dir.path(), dir.path(), "default");
     for member in &members {
@@ -278,6 +283,15 @@ fn a_member_that_is_left_out_of_a_new_ca_loses_its_rights() {
     // It still runs, so its roles must wait for the end of its lease.
     assert_eq!(view["removals"][0]["evidence"]["verdict"], "silent", "{view}");
     members[2].wait_event("lease_ended");
+    members[2].wait_answer("GET /v1/seeds", |answer| {
+        answer["seeds"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter(|it| it["answer_kind"] == "other_certificate")
+            .count()
+            == 2
+    });
     members[0].wait_answer("GET /v1/view", |view| view["state"] == "member");
 }
 

@@ -86,3 +86,15 @@ fn a_cluster_moves_to_the_other_transport_and_back() {
         members[2].wait_lease();
     }
 }
+
+#[test]
+fn a_joiner_names_the_ip_version_it_lacks() {
+    for transport in ["udp", "quic"] {
+        let join = ["--bind", "127.0.0.1:0", "--http", "off", "--join", "[::1]:9", "--join-timeout", "2s"];
+        let (code, said) = outcome(&[&["run", "--transport", transport][..], &join].concat());
+        assert!(
+            code == 3 && said.contains("uses an IP version") && said.contains("--bind [::]:PORT"),
+            "{said}"
+        );
+    }
+}

@@ -29,6 +29,9 @@ const PAUSE: Duration = Duration::from_secs(5);
 /// The wait for each further place in the ring. A handshake costs the same at any member timeout,
 /// so neither wait depends on that.
 const STEP: Duration = Duration::from_secs(1);
+/// The step for a peer that runs another build, which gets no pause. Releases up to 0.1.4 dial at
+/// about this pace, and their status reports a member that stays silent for two timeouts.
+const OTHER_BUILD_STEP: Duration = Duration::from_millis(100);
 
 /// The peers to which this member sends no heartbeats yet.
 #[derive(Debug)]
@@ -62,10 +65,41 @@ impl PhaseIn {
         self.pending.retain(|id, since| {
             let Some(index) = view.place(id) else { return false };
             let is_connected = facts.contacts.at(index).is_heard(facts.now, facts.timing().member_timeout);
-            let is_early = |places: usize| facts.now < *since + PAUSE + STEP * places as u32;
+            let is_same_build = view.at(index).member.build == facts.me.build;
+            let (pause, step) =
+                if is_same_build { (PAUSE, STEP) } else { (Duration::ZERO, OTHER_BUILD_STEP) };
+            let is_early = |places: usize| facts.now < *since + pause + step * places as u32;
             !is_connected && reach::places_beyond_need(view, me, index).is_some_and(is_early)
         });
         let is_started = |index: &usize| !self.pending.contains_key(&view.at(*index).member.id);
         self.is_under_way().then(|| (0..view.len()).filter(is_started).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{timing, view_with};
+
+    //= docs/protocol.md#lv-15
+    #[test]
+    fn peers_start_in_order_of_their_distance() {
+        // The size of the view, whether its builds are ours, the milliseconds since the join, and
+        // how many members have started. Those are at least 3 seeds, 6 neighbours and ourselves.
+        for (size, is_same_build, since, started) in [
+            (16, true, 0, None),
+            (40, true, 5_999, Some(10)),
+            (40, true, 7_000, Some(14)),
+            (40, true, 22_000, None),
+            (40, false, 200, Some(14)),
+        ] {
+            let (mut facts, mut phase_in) = (Facts::of(view_with(size, 3, timing()), 12), PhaseIn::new());
+            if !is_same_build {
+                facts.me.build = "another".into();
+            }
+            phase_in.update(&facts, 12);
+            facts.now = Timestamp::from_millis(since);
+            assert_eq!(phase_in.update(&facts, 12).map(|it| it.len()), started, "{size} after {since}");
+        }
     }
 }
