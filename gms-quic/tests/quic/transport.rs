@@ -1,14 +1,12 @@
 //! Datagrams, frames and checks over QUIC.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use gms_core::member::Endpoint;
 use gms_core::transport::{
     CheckHandle, DATAGRAM_BYTES_MAX, Destination, FRAME_BYTES_MAX, Incoming, ProbeReply, SendFailure,
     Transport, TransportError,
 };
-use gms_quic::{BindError, Limits, QuicTransport};
+use gms_quic::{BindError, QuicTransport};
 
 use crate::support::*;
 
