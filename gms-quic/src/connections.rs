@@ -182,7 +182,7 @@ async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
 /// Tests the path to `to` once a handshake has taken long. Never returns.
 async fn explain_slow_handshake<T>(shared: &Shared, to: SocketAddr) -> T {
     sleep(SLOW_HANDSHAKE).await;
-    if mtu::is_too_small(to).await {
+    if mtu::is_too_small(shared.source.towards(to), to).await {
         report::warn(to, &format!("it {}", Misfit::Mtu));
         notify_mismatch(shared, to, Misfit::Mtu);
     }

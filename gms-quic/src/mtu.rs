@@ -5,7 +5,7 @@
 //! transport, whatever its size (`gms_net::strangers`). So we send small and large ones, and
 //! compare. The answers are not authenticated, so the result only explains, and decides nothing.
 
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use gms_net::strangers::{DATAGRAM_LEAD, is_from_quic};
@@ -23,11 +23,12 @@ const ANSWER_MAX: Duration = Duration::from_secs(1);
 /// How much later than that a large one may be answered.
 const LATE_MAX: Duration = Duration::from_millis(50);
 
-/// Returns whether the member at `to` answers small datagrams, and no large ones.
+/// Returns whether the member at `to` answers small datagrams, and no large ones. They leave from
+/// `from`, whose port is 0.
 //= docs/protocol.md#wr-6
-pub(crate) async fn is_too_small(to: SocketAddr) -> bool {
+pub(crate) async fn is_too_small(from: SocketAddr, to: SocketAddr) -> bool {
     // The answers all look the same, so each size needs its own socket.
-    let (Ok(small), Ok(large)) = (open(to), open(to)) else { return false };
+    let (Ok(small), Ok(large)) = (open(from), open(from)) else { return false };
     let answers_small = async || {
         small.send_to(&LARGE[..SMALL_BYTES], to).await.is_ok() && is_answered(&small, ANSWER_MAX).await
     };
@@ -47,9 +48,8 @@ pub(crate) async fn is_too_small(to: SocketAddr) -> bool {
     true
 }
 
-fn open(to: SocketAddr) -> std::io::Result<UdpSocket> {
-    let any = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-    let socket = std::net::UdpSocket::bind(SocketAddr::new(any, 0))?;
+fn open(from: SocketAddr) -> std::io::Result<UdpSocket> {
+    let socket = std::net::UdpSocket::bind(from)?;
     // This forbids fragments, as on quinn's own socket, and makes the socket non-blocking.
     UdpSocketState::new((&socket).into())?;
     UdpSocket::from_std(socket)
@@ -69,8 +69,9 @@ mod tests {
     #[tokio::test]
     async fn neither_a_wide_path_nor_silence_counts() {
         let member = crate::QuicTransport::bind("test", "127.0.0.1:0").await.unwrap();
-        assert!(!is_too_small(member.endpoint().addr).await);
+        let from = ([127, 0, 0, 1], 0).into();
+        assert!(!is_too_small(from, member.endpoint().addr).await);
         let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();
-        assert!(!is_too_small(silent.local_addr().unwrap()).await);
+        assert!(!is_too_small(from, silent.local_addr().unwrap()).await);
     }
 }

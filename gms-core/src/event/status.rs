@@ -66,8 +66,8 @@ pub struct MemberRow {
     pub joined_in: ViewId,
     /// The member's health, as the reporting member sees it.
     pub status: MemberStatus,
-    /// Time since the last contact. Zero for this member, and for members of a large view that send
-    /// it no heartbeats.
+    /// Time since the last contact. Zero for this member, and for members that send it no
+    /// heartbeats: in a large view, or soon after a join over QUIC.
     pub silent_for: Duration,
     /// Name of the member that watches it, as the ring says.
     pub watched_by: Option<String>,
