@@ -8,15 +8,56 @@
 extern crate gms_lab;
 
 use std::io::Write as _;
-use std::process::{Command, Output};
+use std::process::Command;
 
 use serde_json::Value;
 
+const PROGRAM: &str = env!("CARGO_BIN_EXE_gms-bench");
 /// Any build fits in here, but a figure in pages, KiB or GiB does not.
 const MEMBER_MIB: std::ops::Range<f64> = 0.5..250.0;
 
-fn gms_bench(words: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_gms-bench")).args(words).output().expect("the program runs")
+/// A working directory, in which `./gms` is this build.
+struct Folder(tempfile::TempDir);
+
+impl Folder {
+    fn new() -> Self {
+        let dir = tempfile::tempdir().expect("a temporary folder");
+        std::os::unix::fs::symlink(PROGRAM, dir.path().join("gms")).expect("a link");
+        Self(dir)
+    }
+
+    /// Runs `gms-bench`, checks its exit code, and returns its standard output and its standard error.
+    #[track_caller]
+    fn run(&self, line: &str, code: i32) -> (String, String) {
+        let run = Command::new(PROGRAM).args(line.split(' ')).current_dir(&self.0).output().expect(line);
+        let [said, complained] =
+            [run.stdout, run.stderr].map(|text| String::from_utf8_lossy(&text).into_owned());
+        assert_eq!(run.status.code(), Some(code), "{line}:\n{said}\n{complained}");
+        (said, complained)
+    }
+
+    fn read(&self, file: &str) -> String {
+        std::fs::read_to_string(self.0.path().join(file)).expect(file)
+    }
+
+    fn json(&self, file: &str) -> Value {
+        self.read(file).parse().expect(file)
+    }
+}
+
+/// Runs a command that must succeed, and returns its standard output.
+#[track_caller]
+fn measure(line: &str) -> String {
+    Folder::new().run(line, 0).0
+}
+
+/// Whether this machine has network namespaces and these programs. If not, it says what is skipped.
+fn can_run(what: &str, programs: &[&str]) -> bool {
+    let missing = programs.iter().find(|program| Command::new(program).arg("-h").output().is_err());
+    let obstacle =
+        gms_lab::Lab::obstacle().or_else(|| missing.map(|program| format!("{program} is missing")));
+    // The test runner swallows what a passing test prints with the macros.
+    obstacle.inspect(|why| drop(writeln!(std::io::stderr(), "\nskipped {what}: {why}"))).is_none()
 }
 
 /// Returns the number in each further cell of the table's row that starts with `row`.
@@ -28,35 +69,15 @@ fn figures(table: &str, row: &str) -> Vec<f64> {
 #[test]
 #[ignore = "a benchmark, left to .ci/run; add --ignored to run it"]
 fn a_killed_member_is_noticed_and_the_report_says_when() {
-    let dir = tempfile::tempdir().unwrap();
-    let out = dir.path().join("new").join("folder");
-    let run = gms_bench(&[
-        "compare",
-        "--peers",
-        "none",
-        "--scenarios",
-        "crash,host-loss",
-        "--members",
-        "3",
-        "--victims",
-        "1",
-        "--member-timeout",
-        "500ms",
-        "--settle",
-        "0s",
-        "--repeats",
-        "2",
-        "--loopback",
-        "--out",
-        out.to_str().unwrap(),
-    ]);
-    let (said, complained) = (String::from_utf8(run.stdout).unwrap(), String::from_utf8(run.stderr).unwrap());
-    assert!(run.status.success(), "{said}\n{complained}");
+    let dir = Folder::new();
+    let line = "compare --peers none --scenarios crash,host-loss --members 3 --victims 1 --member-timeout 500ms \
+        --settle 0s --repeats 2 --loopback --out new/folder";
+    let (said, complained) = dir.run(line, 0);
     assert!(complained.contains("left out: host-loss: --loopback says so"), "{complained}");
-    assert_eq!(said, std::fs::read_to_string(out.join("report.md")).unwrap());
+    assert_eq!(said, dir.read("new/folder/report.md"));
     assert!(said.contains("| gms (T 0.5 s) | ") && said.contains("| gms (QUIC, T 0.5 s) | "), "{said}");
 
-    let report: Value = serde_json::from_slice(&std::fs::read(out.join("report.json")).unwrap()).unwrap();
+    let report = dir.json("new/folder/report.json");
     let runs = report["runs"].as_array().unwrap();
     assert_eq!(runs.len(), 4, "two repetitions over two transports");
     for run in runs {
@@ -65,22 +86,17 @@ fn a_killed_member_is_noticed_and_the_report_says_when() {
         assert!(a.min(b) > 0.0 && noticed["last_s"] == a.max(b), "{run}");
         assert_eq!(noticed["views"], 1, "{run}");
     }
-    assert!(std::fs::read_to_string(out.join("time-to-notice-3.svg")).unwrap().contains("</svg>"));
+    assert!(dir.read("new/folder/time-to-notice-3.svg").contains("</svg>"));
 
     // Reports of two runs become one.
-    let report = out.join("report.json");
-    let (report, both) = (report.to_str().unwrap(), dir.path().join("both"));
-    let rendered = gms_bench(&["render", report, report, "--out", both.to_str().unwrap()]);
-    assert!(rendered.status.success());
-    assert!(String::from_utf8(rendered.stdout).unwrap().contains(" (4) |"));
+    let (both, _) = dir.run("render new/folder/report.json new/folder/report.json --out both", 0);
+    assert!(both.contains(" (4) |"), "{both}");
 }
 
 #[test]
 #[ignore = "a benchmark, left to .ci/run; add --ignored to run it"]
 fn a_job_is_never_done_twice_at_once() {
-    let run = gms_bench(&["takeover", "--all", "--repeats", "1", "--member-timeout", "1s", "--loopback"]);
-    let (said, complained) = (String::from_utf8(run.stdout).unwrap(), String::from_utf8(run.stderr).unwrap());
-    assert!(run.status.success(), "{said}\n{complained}");
+    let said = measure("takeover --all --repeats 1 --member-timeout 1s --loopback");
     for fault in ["kill", "stop", "drain", "leave", "remove", "restart", "freeze", "guardians", "kill-tree"] {
         assert!(said.contains(&format!("| {fault} | 1 | ")), "{said}");
     }
@@ -92,11 +108,9 @@ fn a_job_is_never_done_twice_at_once() {
 #[test]
 #[ignore = "a benchmark, left to .ci/run; add --ignored to run it"]
 fn two_builds_are_measured_in_pairs() {
-    let build = env!("CARGO_BIN_EXE_gms-bench");
-    let flags = ["takeover", "--faults=kill", "--repeats=2", "--member-timeout=1s", "--loopback"];
-    let run = gms_bench(&[&flags[..], &["--gms", build, "--baseline", build]].concat());
-    let (said, complained) = (String::from_utf8(run.stdout).unwrap(), String::from_utf8(run.stderr).unwrap());
-    assert!(run.status.success() && said.contains(" of 2 pairs |"), "{said}\n{complained}");
+    let line = "takeover --faults=kill --repeats=2 --member-timeout=1s --loopback --gms gms --baseline gms";
+    let (said, complained) = Folder::new().run(line, 0);
+    assert!(said.contains(" of 2 pairs |"), "{said}");
     let order: Vec<bool> = complained.lines().map(|line| line.contains("baseline")).collect();
     assert_eq!(order, [false, true, true, false], "{complained}");
 }
@@ -104,14 +118,11 @@ fn two_builds_are_measured_in_pairs() {
 #[test]
 #[ignore = "a benchmark, left to .ci/run; add --ignored to run it"]
 fn a_crowd_is_measured_beside_a_fan_out() {
-    let dir = tempfile::tempdir().unwrap();
-    let flags =
-        "scale --members=10 --peers=none --kills=1 --member-timeout=2s --idle-for=1s --loopback --out";
-    let run = gms_bench(&flags.split(' ').chain(dir.path().to_str()).collect::<Vec<_>>());
-    let (said, complained) = (String::from_utf8(run.stdout).unwrap(), String::from_utf8(run.stderr).unwrap());
-    assert!(run.status.success() && said.contains("a kill / the bare fan-out"), "{said}\n{complained}");
-    let report: Value =
-        serde_json::from_slice(&std::fs::read(dir.path().join("scale.json")).unwrap()).unwrap();
+    let dir = Folder::new();
+    let line =
+        "scale --members=10 --peers=none --kills=1 --member-timeout=2s --idle-for=1s --loopback --out .";
+    let (said, report) = (dir.run(line, 0).0, dir.json("scale.json"));
+    assert!(said.contains("a kill / the bare fan-out"), "{said}");
     for (gms, system) in [(&report["runs"][1], "gms"), (&report["runs"][2], "program")] {
         let faults: Vec<&Value> = gms["noticed_s"].as_array().unwrap().iter().map(|pair| &pair[0]).collect();
         assert_eq!(gms["system"], system);
@@ -127,35 +138,28 @@ fn a_crowd_is_measured_beside_a_fan_out() {
 
 #[test]
 fn a_crowd_that_cannot_form_names_the_cause() {
-    let dir = tempfile::tempdir().unwrap();
     for (flag, code, cause) in
         [("--gms=/bin/true", 1, "all members have ended"), ("--patience=0s", 2, "no time")]
     {
-        let out = dir.path().to_str().unwrap();
-        let run = gms_bench(&["scale", "--members=10", "--tries=1", "--loopback", "--out", out, flag]);
-        assert_eq!(run.status.code(), Some(code), "{run:?}");
-        assert!(String::from_utf8_lossy(&run.stderr).contains(cause), "{run:?}");
+        let (_, complained) =
+            Folder::new().run(&format!("scale --members=10 --tries=1 --loopback {flag}"), code);
+        assert!(complained.contains(cause), "{complained}");
     }
 }
 
 #[test]
 #[ignore = "a benchmark, left to .ci/run; add --ignored to run it"]
 fn a_starved_crowd_is_whole_again() {
-    let dir = tempfile::tempdir().unwrap();
-    let flags = "scale --members=10 --tries=1 --busy=1 --busy-for=1s --member-timeout=2s --loopback --out";
-    let run = gms_bench(&flags.split(' ').chain(dir.path().to_str()).collect::<Vec<_>>());
-    assert!(run.status.success(), "{run:?}");
-    let report: Value =
-        serde_json::from_slice(&std::fs::read(dir.path().join("forming.json")).unwrap()).unwrap();
+    let dir = Folder::new();
+    dir.run("scale --members=10 --tries=1 --busy=1 --busy-for=1s --member-timeout=2s --loopback --out .", 0);
+    let report = dir.json("forming.json");
     assert!(report["runs"][0]["starved"]["whole_again_s"].is_number(), "{report}");
 }
 
 #[test]
 #[ignore = "a benchmark, left to .ci/run; add --ignored to run it"]
 fn kills_are_measured_in_pairs() {
-    let run = gms_bench(&["kills", "--repeats=1", "--baseline", env!("CARGO_BIN_EXE_gms-bench")]);
-    let (said, complained) = (String::from_utf8(run.stdout).unwrap(), String::from_utf8(run.stderr).unwrap());
-    assert!(run.status.success(), "{said}\n{complained}");
+    let said = measure("kills --repeats=1 --baseline gms");
     for row in ["| 1 of 10 | baseline | 1 |", "| 3 of 10 | this build | 1 |"] {
         // One sample is both median and largest. A kill does not wait for the member timeout.
         let ms = figures(&said, row);
@@ -166,12 +170,10 @@ fn kills_are_measured_in_pairs() {
 #[test]
 #[ignore = "a benchmark, left to .ci/run; add --ignored to run it"]
 fn heartbeats_with_a_key_are_counted() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = Folder::new();
     for way in ["received", "sent"] {
-        let out = dir.path().to_str().unwrap();
-        let run = gms_bench(&["limits", "--peers=4", "--repeats=1", "--only", way, "--out", out]);
-        assert!(run.status.success(), "{run:?}");
-        let report: Value = std::fs::read_to_string(dir.path().join("limits.json")).unwrap().parse().unwrap();
+        dir.run(&format!("limits --peers=4 --repeats=1 --only {way} --out ."), 0);
+        let report = dir.json("limits.json");
         let pair = &report[format!("{way}_with_key")][0];
         for side in [&pair[0], &pair[1]] {
             let cpu_each = side["cpu_seconds"].as_f64().unwrap() / side["datagrams"].as_f64().unwrap();
@@ -184,9 +186,7 @@ fn heartbeats_with_a_key_are_counted() {
 #[test]
 #[ignore = "a benchmark, left to .ci/run; add --ignored to run it"]
 fn followers_get_events_while_heartbeats_are_measured() {
-    let run = gms_bench(&["followers", "--followers", "3", "--repeats", "1", "--time", "3s"]);
-    let (said, complained) = (String::from_utf8(run.stdout).unwrap(), String::from_utf8(run.stderr).unwrap());
-    assert!(run.status.success(), "{said}\n{complained}");
+    let said = measure("followers --followers 3 --repeats 1 --time 3s");
     for row in ["| none |", "| 3 |"] {
         // 3 s hold 15 intervals of 200 ms, and a delay does not include its interval.
         let cells = figures(&said, row);
@@ -197,80 +197,91 @@ fn followers_get_events_while_heartbeats_are_measured() {
 #[test]
 #[ignore = "a benchmark, left to .ci/run; add --ignored to run it"]
 fn a_crontab_is_measured_beside_a_baseline() {
-    // The number in this column of each row.
-    let measure = |flags: &str, more: &[&str], column: usize| -> Vec<f64> {
-        let common = ["cron", "--runners=client", "--member-timeout=2s"];
-        let run = gms_bench(&[&common[..], &flags.split(' ').collect::<Vec<_>>(), more].concat());
-        assert!(run.status.success(), "{run:?}");
-        let said = String::from_utf8(run.stdout).unwrap();
-        let cells =
-            said.lines().filter_map(|row| row.strip_prefix("| gms cron --at")?.split(" | ").nth(column));
+    // The number in the third column of each row.
+    let figures = |flags: &str| -> Vec<f64> {
+        let said = measure(&format!("cron --runners=client --member-timeout=2s {flags}"));
+        let cells = said.lines().filter_map(|row| row.strip_prefix("| gms cron --at")?.split(" | ").nth(2));
         cells.map(|cell| cell.split(' ').next().unwrap().parse().unwrap()).collect()
     };
-    let mib =
-        measure("--only=idle --idle=3 --idle-for=200ms --baseline", &[env!("CARGO_BIN_EXE_gms-bench")], 2);
+    let mib = figures("--only=idle --idle=3 --idle-for=200ms --baseline gms");
     assert!(mib.len() == 2 && mib.iter().all(|mib| MEMBER_MIB.contains(mib)), "{mib:?}");
     assert!((0.5..2.0).contains(&(mib[0] / mib[1])), "both rows measure the same build: {mib:?}");
-    if let Some(why) = gms_lab::Lab::obstacle() {
-        // The test runner swallows what a passing test prints with the macros.
-        return writeln!(std::io::stderr(), "\nskipped the bytes of a run: {why}").unwrap();
+    if can_run("the bytes of a run", &[]) {
+        let kb = figures("--only=bytes --among=3 --runs=1");
+        assert!(kb.len() == 1 && kb[0] > 0.0, "{kb:?}");
     }
-    let kb = measure("--only=bytes --among=3 --runs=1", &[], 2);
-    assert!(kb.len() == 1 && kb[0] > 0.0, "{kb:?}");
+}
+
+#[test]
+#[ignore = "a benchmark, left to .ci/run; add --ignored to run it"]
+fn clients_take_more_memory_than_none() {
+    if can_run("clients", &["python3"]) {
+        let said = measure("clients --only=memory --owners=50 --languages");
+        let [none, many] = ["| 0 |", "| 50 |"].map(|row| figures(&said, row)[0]);
+        assert!(MEMBER_MIB.contains(&none) && none < many, "{said}");
+    }
+}
+
+#[test]
+#[ignore = "a benchmark, left to .ci/run; add --ignored to run it"]
+fn a_floating_address_has_one_holder() {
+    if can_run("floating-ip", &["nginx", "keepalived", "curl", "arping"]) {
+        let said = measure("floating-ip --repeats=1");
+        // nginx stops half a second before the next health check, so no system can react sooner.
+        for (row, holders) in [("| GMS |", 1.0), ("| keepalived, priorities 150 and 100 |", 2.0)] {
+            let cells = figures(&said, row);
+            assert!(cells[0] > 250.0 && cells[2] == holders, "{said}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "a benchmark, left to .ci/run; add --ignored to run it"]
+fn a_small_flood_hides_no_death() {
+    // The command itself fails if the death is noticed late, or if the cluster suffers.
+    let said = measure("flood --rate=1000 --connections=10 --member-timeout=2s");
+    let row = said.lines().nth(2).unwrap();
+    assert!((500.0..=1000.0).contains(&figures(row, "|")[0]), "{said}");
+    assert!(said.contains("gms_transport_dropped_total"), "the flood did not arrive: {said}");
 }
 
 #[test]
 #[ignore = "a benchmark, left to .ci/run; add --ignored to run it"]
 fn the_headline_goes_on_after_a_failed_part() {
-    let dir = tempfile::tempdir().unwrap();
-    let gms = dir.path().join("gms");
-    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_gms-bench"), &gms).unwrap();
-    let (gms, out) = (gms.to_str().unwrap(), dir.path().to_str().unwrap());
+    let dir = Folder::new();
+    let out = dir.0.path().to_str().unwrap();
     // Of these two parts, only the first runs the broken baseline.
-    let run = gms_bench(&[
-        "headline",
-        "--quick",
-        "--only=leave,quic",
-        "--baseline=/bin/true",
-        "--gms",
-        gms,
-        "--out",
-        out,
-    ]);
-    assert_eq!(run.status.code(), Some(1), "{run:?}");
-    assert!(run.stderr.ends_with(b"--only leave\n"), "{run:?}");
+    let line = format!("headline --quick --only=leave,quic --baseline=/bin/true --gms {out}/gms --out {out}");
+    let (_, complained) = dir.run(&line, 1);
+    assert!(complained.ends_with("--only leave\n"), "{complained}");
     for (part, has_failed) in [("leave", true), ("quic", false)] {
-        let page = std::fs::read_to_string(dir.path().join(part).with_extension("md")).unwrap();
+        let page = dir.read(&format!("{part}.md"));
         assert_eq!(page.contains("This run failed"), has_failed, "{page}");
         for text in [" commit", " with Linux ", "\ngms-bench scale ", "\n| 10 | gms run | "] {
             assert!(page.contains(text), "{text}: {page}");
         }
-        assert!(!page.contains(out) && dir.path().join(part).with_extension("json").exists(), "{page}");
+        assert!(!page.contains(out) && dir.json(&format!("{part}.json")).is_object(), "{page}");
     }
 }
 
 #[test]
 fn bad_usage_ends_with_2_and_says_what_to_do() {
-    for (words, hint) in [
-        (&["compare", "--members", "10", "--victims", "5"][..], "is not less than half of 10 members"),
-        (&["compare", "--member-timeout", "1ms"], "--member-timeout 1ms is out of bounds: from 100ms to 10m"),
-        (
-            &["takeover", "--member-timeout", "1ms"],
-            "--member-timeout 1ms is out of bounds: from 100ms to 10m",
-        ),
-        (&["compare", "--loopback", "--scenarios", "host-loss"], "none of these scenarios can be run here"),
-        (&["takeover", "--peers", "consul"], "etcd, zookeeper, postgresql, keepalived"),
-        (&["takeover", "--peers", "--faults", "kill"], "cannot be used with"),
-        (&["takeover", "--busy", "2"], "--soak"),
-        (&["nemesis", "--gms", "/"], "not an executable file: name a build of gms"),
-        (&["nemesis", "--older-gms", "/bin/true"], "--durable-schedules"),
-        (&["headline", "--only", "all"], "heartbeats, takeover, detection"),
-        (&["cron", "--runners", "cron"], "add --only due"),
-        (&["render", "/nowhere/report.json", "--out", "/tmp"], "/nowhere/report.json is no report"),
+    for (line, hint) in [
+        ("compare --members 10 --victims 5", "is not less than half of 10 members"),
+        ("compare --member-timeout 1ms", "--member-timeout 1ms is out of bounds: from 100ms to 10m"),
+        ("takeover --member-timeout 1ms", "--member-timeout 1ms is out of bounds: from 100ms to 10m"),
+        ("compare --loopback --scenarios host-loss", "none of these scenarios can be run here"),
+        ("takeover --peers consul", "etcd, zookeeper, postgresql, keepalived"),
+        ("takeover --peers --faults kill", "cannot be used with"),
+        ("takeover --busy 2", "--soak"),
+        ("nemesis --gms /", "not an executable file: name a build of gms"),
+        ("nemesis --older-gms /bin/true", "--durable-schedules"),
+        ("headline --only all", "heartbeats, takeover, detection"),
+        ("cron --runners cron", "add --only due"),
+        ("limits --out /dev/null/report", "name a writable folder"),
+        ("render /nowhere/report.json --out /tmp", "/nowhere/report.json is no report"),
     ] {
-        let run = gms_bench(words);
-        let complained = String::from_utf8(run.stderr).unwrap();
-        assert_eq!(run.status.code(), Some(2), "{words:?}: {complained}");
-        assert!(complained.contains(hint), "{words:?}: {complained}");
+        let (_, complained) = Folder::new().run(line, 2);
+        assert!(complained.contains(hint), "{line}: {complained}");
     }
 }

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use gms_core::config::{AUTO_RECIPIENTS_VIEW_MAX, MEMBER_TIMEOUT_MAX, MEMBER_TIMEOUT_MIN, Timing};
+use proc_macro2::{Delimiter, LineColumn, Span, TokenStream, TokenTree};
 
 /// Most lines of a source file, tests not counted.
 const FILE_LINES_MAX: usize = 800;
@@ -36,10 +37,10 @@ fn source_files_stay_within_their_budget() {
 #[test]
 fn functions_stay_within_their_budget() {
     let over = product_files().flat_map(|file| {
-        functions(&code_only(file.product()))
+        functions(tokens(file.product()))
             .into_iter()
-            .filter(|f| f.lines > FUNCTION_LINES_MAX)
-            .map(|f| format!("{}:{}: {} has {} lines", file.name, f.first_line, f.name, f.lines))
+            .filter(|(_, _, lines)| *lines > FUNCTION_LINES_MAX)
+            .map(|(name, first, lines)| format!("{}:{first}: {name} has {lines} lines", file.name))
             .collect::<Vec<_>>()
     });
     expect_none("functions over the budget of 70 lines: split them", over);
@@ -96,7 +97,7 @@ fn the_pure_part_is_pure() {
     let impure = product_files()
         .filter(|file| file.name.starts_with("gms-core/src/"))
         .filter(|file| !is_outside_the_pure_part(&file.name))
-        .flat_map(|file| hits(&file.name, &code_only(file.product()), BANNED))
+        .flat_map(|file| code_hits(&file, BANNED))
         .filter(|hit| !(LAZY.iter().any(|file| hit.starts_with(file)) && hit.ends_with("OnceLock")));
     expect_none("in the pure part of gms-core (time and chance are arguments; use Vec or BTreeMap)", impure);
 }
@@ -135,12 +136,12 @@ fn planted_faults_are_used_and_never_shipped() {
 fn only_the_codec_sees_bytes_and_only_programs_see_json() {
     let bincode = product_files()
         .filter(|file| !["codec", "wire"].iter().any(|m| is_module(&file.name, "gms-core/src", m)))
-        .flat_map(|file| hits(&file.name, &code_only(file.product()), &["bincode"]));
+        .flat_map(|file| code_hits(&file, &["bincode"]));
     let json = product_files()
         .filter(|file| {
             !["gms-api/", "gms-http/", "gms-cli/", "gms-bench/"].iter().any(|it| file.name.starts_with(it))
         })
-        .flat_map(|file| hits(&file.name, &code_only(file.product()), &["serde_json"]));
+        .flat_map(|file| code_hits(&file, &["serde_json"]));
     expect_none(
         "bincode outside `codec` and `wire`, or JSON outside the HTTP API and the programs",
         bincode.chain(json),
@@ -410,7 +411,7 @@ fn the_reader_of_sources_sees_code_and_nothing_else() {
 #[test]
 fn the_reader_of_functions_counts_their_lines() {
     let text = "fn a() {\n  if x {\n  }\n}\nimpl B {\n  fn b(\n  ) -> u8 {\n    1\n  }\n  fn c();\n  f: fn(u8),\n}\n";
-    let seen: Vec<_> = functions(text).iter().map(|f| (f.name.clone(), f.first_line, f.lines)).collect();
+    let seen = functions(tokens(text));
     assert_eq!(seen, [("a".into(), 1, 4), ("b".into(), 6, 4), ("c".into(), 10, 1)]);
 }
 
@@ -516,6 +517,12 @@ fn expect_none(what: &str, found: impl IntoIterator<Item = String>) {
     assert!(report.is_empty(), "{what}:\n{report}");
 }
 
+/// Places where the product's code has one of `words`. Reading tokens is slow, so it first looks at the text.
+fn code_hits(file: &File, words: &[&str]) -> Vec<String> {
+    let is_mentioned = words.iter().any(|word| file.product().contains(word));
+    if is_mentioned { hits(&file.name, &code_only(file.product()), words) } else { Vec::new() }
+}
+
 /// Places where one of `words` stands as a word of its own.
 fn hits(name: &str, text: &str, words: &[&str]) -> Vec<String> {
     let mut found = Vec::new();
@@ -593,84 +600,62 @@ fn human(duration: Duration) -> String {
     }
 }
 
-/// The text with comments, strings and character literals blanked, line by line as before.
-fn code_only(text: &str) -> String {
-    let chars: Vec<char> = text.chars().collect();
-    let mut out = String::with_capacity(text.len());
-    let mut at = 0;
-    while at < chars.len() {
-        let rest = &chars[at..];
-        let skipped = match rest {
-            ['/', '/', ..] => rest.iter().position(|c| *c == '\n').unwrap_or(rest.len()),
-            ['/', '*', ..] => {
-                rest.windows(2).position(|pair| pair == ['*', '/']).map_or(rest.len(), |p| p + 2)
-            }
-            ['"', ..] => end_of_string(rest),
-            ['r', '"' | '#', ..] if at == 0 || !is_identifier(chars[at - 1]) => end_of_raw_string(rest),
-            ['\'', '\\', _, tail @ ..] => 3 + tail.iter().position(|c| *c == '\'').map_or(0, |p| p + 1),
-            ['\'', _, '\'', ..] => 3,
-            _ => 0,
-        };
-        let end = (at + skipped).min(chars.len());
-        out.extend(chars[at..end].iter().map(|c| if *c == '\n' { '\n' } else { ' ' }));
-        if skipped == 0 {
-            out.push(chars[at]);
-        }
-        at = end.max(at + 1);
-    }
-    out
-}
-
 fn is_identifier(c: char) -> bool {
     c.is_alphanumeric() || c == '_'
 }
 
-/// Length of the string at the start of `text`.
-fn end_of_string(text: &[char]) -> usize {
-    let mut at = 1;
-    while at < text.len() && text[at] != '"' {
-        at += if text[at] == '\\' { 2 } else { 1 };
+fn tokens(text: &str) -> TokenStream {
+    text.parse().unwrap_or_else(|error| panic!("{error} in {text:.200}"))
+}
+
+/// The text with comments and literals blanked. All else keeps its line and column.
+fn code_only(text: &str) -> String {
+    fn place(span: Span, word: &str, lines: &mut [String]) {
+        let LineColumn { line, column } = span.start();
+        let line = &mut lines[line - 1];
+        *line += &(" ".repeat(column.saturating_sub(line.len())) + word);
     }
-    at + 1
-}
-
-/// Length of the raw string at the start of `text`, or 0 if it is no raw string (`r#type` is a name).
-fn end_of_raw_string(text: &[char]) -> usize {
-    let hashes = text[1..].iter().take_while(|c| **c == '#').count();
-    if text.get(1 + hashes) != Some(&'"') {
-        return 0;
-    }
-    let close: Vec<char> = std::iter::once('"').chain(std::iter::repeat_n('#', hashes)).collect();
-    let body = &text[2 + hashes..];
-    let end = body.windows(close.len()).position(|part| part == close.as_slice());
-    end.map_or(text.len(), |at| 2 + hashes + at + close.len())
-}
-
-struct Function {
-    name: String,
-    first_line: usize,
-    lines: usize,
-}
-
-/// The functions of `code`, which has neither comments nor strings, by counting braces.
-fn functions(code: &str) -> Vec<Function> {
-    let lines: Vec<&str> = code.lines().collect();
-    let mut found = Vec::new();
-    for (first, line) in lines.iter().enumerate() {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        let Some(place) = words.iter().position(|word| *word == "fn") else { continue };
-        let name = words.get(place + 1).map_or("", |rest| rest.split(['(', '<']).next().unwrap_or_default());
-        let mut depth = 0;
-        let mut opened = false;
-        for (last, line) in lines.iter().enumerate().skip(first) {
-            opened |= line.contains('{');
-            depth += line.matches('{').count();
-            depth = depth.saturating_sub(line.matches('}').count());
-            if (opened && depth == 0) || (!opened && line.trim_end().ends_with(';')) {
-                let (name, lines) = (name.to_owned(), last + 1 - first);
-                found.push(Function { name, first_line: first + 1, lines });
-                break;
+    fn write(tokens: TokenStream, lines: &mut [String]) {
+        for token in tokens {
+            match token {
+                TokenTree::Literal(_) => {}
+                TokenTree::Group(group) => {
+                    let [open, close] = match group.delimiter() {
+                        Delimiter::Brace => ["{", "}"],
+                        Delimiter::Bracket => ["[", "]"],
+                        _ => ["(", ")"],
+                    };
+                    place(group.span_open(), open, lines);
+                    write(group.stream(), lines);
+                    place(group.span_close(), close, lines);
+                }
+                word => place(word.span(), &word.to_string(), lines),
             }
+        }
+    }
+    let mut lines = vec![String::new(); text.lines().count()];
+    write(tokens(text), &mut lines);
+    lines.join("\n")
+}
+
+/// The name, the first line and the number of lines of each function, also of those inside macros.
+fn functions(tokens: TokenStream) -> Vec<(String, usize, usize)> {
+    let ends_it = |token: &&TokenTree| match token {
+        TokenTree::Group(group) => group.delimiter() == Delimiter::Brace,
+        other => other.to_string() == ";",
+    };
+    let (tokens, mut found) = (Vec::from_iter(tokens), Vec::new());
+    for at in 0..tokens.len() {
+        match &tokens[at..] {
+            [TokenTree::Group(group), ..] => found.extend(functions(group.stream())),
+            [TokenTree::Ident(word), name @ (TokenTree::Ident(_) | TokenTree::Punct(_)), rest @ ..]
+                if word == "fn" =>
+            {
+                let first = word.span().start().line;
+                let last = rest.iter().find(ends_it).map_or(first, |end| end.span().end().line);
+                found.push((name.to_string(), first, last + 1 - first));
+            }
+            _ => {}
         }
     }
     found

@@ -1,43 +1,62 @@
-//! Bar charts of how long it took to notice a fault.
+//! Draws the charts of all reports as SVG.
 //!
-//! Written as text, because a README is read in light and in dark: the style follows the reader's theme.
+//! The text is written directly, so that it can carry a style sheet. With that, a chart follows the
+//! reader's light or dark theme.
 
-use std::fmt::Write as _;
+use super::Spread;
 
-/// Bars under one heading.
+/// Times under one heading, drawn from the top.
 pub(crate) struct Panel {
-    /// The fault.
     pub(crate) title: String,
-    /// Drawn from the top.
-    pub(crate) bars: Vec<Bar>,
+    pub(crate) entries: Vec<Entry>,
 }
 
-/// One system.
-pub(crate) struct Bar {
-    /// The system's name.
+/// The times of one system.
+pub(crate) struct Entry {
     pub(crate) name: String,
-    /// The median.
-    pub(crate) seconds: f64,
-    /// Whether it stands out.
+    /// The least, the median and the largest.
+    pub(crate) seconds: [f64; 3],
+    pub(crate) label: String,
+    /// Whether it is highlighted.
     pub(crate) is_ours: bool,
 }
 
-const MARGIN: usize = 24;
-const PANEL_WIDTH: usize = 560;
-const NAME_WIDTH: usize = 110;
-/// Room for the time behind the longest bar.
-const TIME_WIDTH: usize = 70;
-const HEAD_HEIGHT: usize = 48;
-const TITLE_HEIGHT: usize = 30;
-const BAR_STEP: usize = 26;
-const BAR_HEIGHT: usize = 16;
-const PANEL_GAP: usize = 22;
+impl Entry {
+    /// An entry that is labelled with its median.
+    pub(crate) fn new(name: String, Spread { min, median, max, .. }: Spread, is_ours: bool) -> Self {
+        let label = match median {
+            ..1.0 => format!("{:.0} ms", median * 1e3),
+            ..10.0 => format!("{median:.1} s"),
+            _ => format!("{median:.0} s"),
+        };
+        Self { name, seconds: [min, median, max], label, is_ours }
+    }
+}
+
+/// One point of [`scatter`].
+pub(crate) struct Dot {
+    pub(crate) x: f64,
+    pub(crate) seconds: f64,
+    pub(crate) label: String,
+    /// The name of the line that joins it to others.
+    pub(crate) line: Option<&'static str>,
+    pub(crate) is_ours: bool,
+}
+
+const MARGIN: f64 = 24.0;
+const HEAD_HEIGHT: f64 = 48.0;
+const LINE_HEIGHT: f64 = 24.0;
+/// The width of the longest bar, and of the label behind it.
+const ROOM: f64 = 280.0;
+const LABEL_WIDTH: f64 = 100.0;
 
 /// GitHub's own colours, so that the chart sits in its pages.
-pub(crate) const STYLE: &str = "\
+const STYLE: &str = "\
 text { font: 14px -apple-system, 'Segoe UI', 'Noto Sans', Helvetica, Arial, sans-serif; fill: #1f2328 }
 .head { font-size: 17px; font-weight: 600 }
 .title { font-weight: 600 }
+.small { font-size: 12px; opacity: 0.75 }
+.middle { text-anchor: middle }
 .name { text-anchor: end }
 .card { fill: #ffffff; stroke: #d1d9e0 }
 .other { fill: #afb8c1 }
@@ -52,70 +71,126 @@ text { font: 14px -apple-system, 'Segoe UI', 'Noto Sans', Helvetica, Arial, sans
 }
 ";
 
-/// The chart: all panels on one scale, in two columns if there are more than two.
-pub(crate) fn draw(head: &str, panels: &[Panel]) -> String {
-    let columns = if panels.len() > 2 { 2 } else { 1 };
-    let longest = panels.iter().flat_map(|panel| &panel.bars).map(|bar| bar.seconds).fold(0.0, f64::max);
-    let rows: Vec<&[Panel]> = panels.chunks(columns).collect();
-    let heights: Vec<usize> = rows.iter().map(|row| row.iter().map(height).max().unwrap_or(0)).collect();
-    let width = MARGIN * (columns + 1) + PANEL_WIDTH * columns;
-    let total = HEAD_HEIGHT + heights.iter().map(|height| height + PANEL_GAP).sum::<usize>();
-    let mut svg = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width}\" height=\"{total}\" viewBox=\"0 0 {width} {total}\">\n\
-         <style>\n{STYLE}</style>\n\
-         <rect class=\"card\" x=\"0.5\" y=\"0.5\" width=\"{}\" height=\"{}\" rx=\"6\"/>\n\
-         <text class=\"head\" x=\"{MARGIN}\" y=\"33\">{head}</text>\n",
-        width - 1,
-        total - 1,
-    );
-    let mut top = HEAD_HEIGHT;
-    for (row, height) in rows.iter().zip(&heights) {
-        for (column, panel) in row.iter().enumerate() {
-            let left = MARGIN + column * (PANEL_WIDTH + MARGIN);
-            draw_panel(&mut svg, panel, left, top, longest);
-        }
-        top += height + PANEL_GAP;
-    }
-    svg.push_str("</svg>\n");
-    svg
-}
-
-fn height(panel: &Panel) -> usize {
-    TITLE_HEIGHT + BAR_STEP * panel.bars.len()
-}
-
-fn draw_panel(svg: &mut String, panel: &Panel, left: usize, top: usize, longest: f64) {
-    let zero = left + NAME_WIDTH;
-    let room = (PANEL_WIDTH - NAME_WIDTH - TIME_WIDTH) as f64;
-    let mut add = |line: String| writeln!(svg, "{line}").expect("a string takes everything");
-    add(format!("<text class=\"title\" x=\"{left}\" y=\"{}\">{}</text>", top + 18, panel.title));
-    for (place, bar) in panel.bars.iter().enumerate() {
-        let y = top + TITLE_HEIGHT + place * BAR_STEP;
-        let base = y + 13;
+/// Draws the medians as bars, all on one scale.
+pub(crate) fn bars(head: &str, panels: &[Panel]) -> String {
+    let longest = panels.iter().flat_map(|panel| &panel.entries).map(|it| it.seconds[1]).fold(0.0, f64::max);
+    grid(head, "", panels, &[(0.0, "")], |entry| {
         // A time that is too short for a bar still leaves a mark.
-        let width = (bar.seconds / longest * room).max(2.0);
-        let class = if bar.is_ours { "ours" } else { "other" };
-        let weight = if bar.is_ours { " title" } else { "" };
-        let (name, time) = (&bar.name, short(bar.seconds));
-        add(format!("<text class=\"name{weight}\" x=\"{}\" y=\"{base}\">{name}</text>", zero - 10));
-        add(format!(
-            "<rect class=\"{class}\" x=\"{zero}\" y=\"{y}\" width=\"{width:.1}\" height=\"{BAR_HEIGHT}\"/>"
-        ));
-        let behind = zero as f64 + width + 8.0;
-        add(format!("<text class=\"time{weight}\" x=\"{behind:.1}\" y=\"{base}\">{time}</text>"));
-    }
-    let bottom = top + TITLE_HEIGHT + panel.bars.len() * BAR_STEP - (BAR_STEP - BAR_HEIGHT) + 4;
-    add(format!(
-        "<line class=\"zero\" x1=\"{zero}\" x2=\"{zero}\" y1=\"{}\" y2=\"{bottom}\"/>",
-        top + TITLE_HEIGHT - 4
-    ));
+        let width = (entry.seconds[1] / longest * ROOM).max(2.0);
+        (format!(r#"<rect y="-13" width="{width:.1}" height="16"/>"#), width)
+    })
 }
 
-/// A time to read at a glance.
-fn short(seconds: f64) -> String {
-    match seconds {
-        ..1.0 => format!("{:.0} ms", seconds * 1e3),
-        ..10.0 => format!("{seconds:.1} s"),
-        _ => format!("{seconds:.0} s"),
+/// Draws medians and ranges on a logarithmic scale from 1 ms.
+pub(crate) fn ranges(head: &str, panels: &[Panel], note: &str) -> String {
+    let x = |seconds: f64| (seconds * 1e3).max(1.0).log10() / 5.0 * ROOM;
+    let ticks = [(0.001, "1 ms"), (0.01, "10 ms"), (0.1, "0.1 s"), (1.0, "1 s"), (10.0, "10 s")];
+    let foot = format!("Medians and ranges, on a logarithmic scale. {note}");
+    grid(head, &foot, panels, &ticks.map(|(seconds, label)| (x(seconds), label)), |entry| {
+        let [min, median, max] = entry.seconds.map(x);
+        let range = format!(r#"<rect x="{min:.1}" y="-6" width="{:.1}" height="2"/>"#, max - min);
+        (format!(r#"{range}<circle cx="{median:.1}" cy="-5" r="5"/>"#), max + 2.0)
+    })
+}
+
+/// Lays panels out, in two columns if there are more than two. `mark` returns an entry's shape and its right end.
+fn grid(
+    head: &str,
+    foot: &str,
+    panels: &[Panel],
+    ticks: &[(f64, &str)],
+    mark: impl Fn(&Entry) -> (String, f64),
+) -> String {
+    let columns = if panels.len() > 2 { 2 } else { 1 };
+    let names = panels.iter().flat_map(|panel| &panel.entries).map(|entry| entry.name.len());
+    let name_width = 8.0 * names.max().unwrap_or(0) as f64 + 10.0;
+    let panel_width = name_width + ROOM + LABEL_WIDTH + MARGIN;
+    let (mut svg, mut top) = (String::new(), HEAD_HEIGHT);
+    for row in panels.chunks(columns) {
+        for (column, panel) in row.iter().enumerate() {
+            let left = MARGIN + column as f64 * panel_width;
+            let (zero, mut y) = (left + name_width, top + LINE_HEIGHT);
+            let bottom = y + LINE_HEIGHT * panel.entries.len() as f64 + 8.0;
+            svg += &text("title", left, y - 4.0, &panel.title);
+            svg.extend(ticks.iter().map(|(x, label)| upright_tick(zero + x, y + 6.0, bottom, label)));
+            for entry in &panel.entries {
+                y += LINE_HEIGHT;
+                let (class, weight) = if entry.is_ours { ("ours", "title") } else { ("other", "") };
+                let (shape, end) = mark(entry);
+                svg += &text(&format!("name {weight}"), zero - 10.0, y, &entry.name);
+                svg += &format!("<g class=\"{class}\" transform=\"translate({zero} {y})\">{shape}</g>\n");
+                svg += &text(weight, zero + end + 8.0, y, &entry.label);
+            }
+        }
+        top += LINE_HEIGHT * (row.iter().map(|panel| panel.entries.len()).max().unwrap_or(0) + 2) as f64;
     }
+    card(head, foot, MARGIN + panel_width * columns as f64, top, &svg)
+}
+
+/// Draws times against another quantity, on logarithmic scales.
+pub(crate) fn scatter(head: &str, x_title: &str, mut dots: Vec<Dot>) -> String {
+    dots.sort_by(|a, b| a.line.cmp(&b.line).then(a.x.total_cmp(&b.x)));
+    let (left, right, top, bottom) = (80.0, 900.0, HEAD_HEIGHT, 480.0);
+    let (x, x_ticks) = log_axis(dots.iter().map(|dot| dot.x), left, right);
+    let (y, y_ticks) = log_axis(dots.iter().map(|dot| dot.seconds), bottom, top);
+    let mut svg =
+        String::from_iter(x_ticks.iter().map(|at| upright_tick(x(*at), top, bottom, &at.to_string())));
+    for seconds in y_ticks {
+        svg += &rule(0.3, &[(left, y(seconds)), (right, y(seconds))]);
+        svg += &text("small name", left - 6.0, y(seconds) + 4.0, &format!("{seconds} s"));
+    }
+    for line in dots.chunk_by(|a, b| a.line == b.line) {
+        let points: Vec<_> = line.iter().map(|dot| (x(dot.x), y(dot.seconds))).collect();
+        if let (Some(name), Some((x, y))) = (line[0].line, points.last()) {
+            svg += &(rule(1.0, &points) + &text("title name", *x, y + 22.0, name));
+        }
+        for (dot, (x, y)) in line.iter().zip(points) {
+            let class = if dot.is_ours { "ours" } else { "other" };
+            svg += &format!("<circle class=\"{class}\" cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"5\"/>\n");
+            svg += &text("small", x + 8.0, y - 6.0, &dot.label);
+        }
+    }
+    card(head, &format!("{x_title} Both scales are logarithmic."), right + 60.0, bottom + LINE_HEIGHT, &svg)
+}
+
+/// Returns the position of a value between `from` and `to`, and the round values that lie on the axis.
+fn log_axis(
+    values: impl Iterator<Item = f64> + Clone,
+    from: f64,
+    to: f64,
+) -> (impl Fn(f64) -> f64, Vec<f64>) {
+    let least = (values.clone().fold(f64::INFINITY, f64::min) / 1.5).max(1e-4);
+    let most = values.fold(least, f64::max) * 1.5;
+    // Dividing last keeps 0.05 from printing with a rounding error.
+    let round = (0..12).flat_map(|power| [1.0, 2.0, 5.0].map(|digit| digit * 10_f64.powi(power) / 1e4));
+    let position = move |value: f64| from + (to - from) * (value.max(least) / least).log(most / least);
+    (position, round.filter(|value| (least..most).contains(value)).collect())
+}
+
+fn upright_tick(x: f64, top: f64, bottom: f64, label: &str) -> String {
+    rule(0.3, &[(x, top), (x, bottom)]) + &text("small middle", x, bottom + 14.0, label)
+}
+
+fn rule(opacity: f64, points: &[(f64, f64)]) -> String {
+    let points: String = points.iter().map(|(x, y)| format!("{x:.1},{y:.1} ")).collect();
+    format!("<polyline class=\"zero\" fill=\"none\" opacity=\"{opacity}\" points=\"{points}\"/>\n")
+}
+
+fn text(class: &str, x: f64, y: f64, text: &str) -> String {
+    format!("<text class=\"{class}\" x=\"{x:.1}\" y=\"{y:.1}\">{text}</text>\n")
+}
+
+/// Frames `body`, which ends at `bottom`.
+fn card(head: &str, foot: &str, width: f64, bottom: f64, body: &str) -> String {
+    let height = if foot.is_empty() { bottom } else { bottom + 1.5 * LINE_HEIGHT };
+    // A letter of the small font is about 6 pixels wide.
+    let width = width.max(2.0 * MARGIN + 6.0 * foot.len() as f64);
+    let texts = text("head", MARGIN, 33.0, head) + &text("small", MARGIN, height - 14.0, foot);
+    format!(
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width}\" height=\"{height}\" viewBox=\"0 0 {width} {height}\">\n\
+         <style>\n{STYLE}</style>\n\
+         <rect class=\"card\" x=\"0.5\" y=\"0.5\" width=\"{}\" height=\"{}\" rx=\"6\"/>\n{texts}{body}</svg>\n",
+        width - 1.0,
+        height - 1.0,
+    )
 }

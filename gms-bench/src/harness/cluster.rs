@@ -3,15 +3,19 @@
 
 use std::ffi::OsString;
 use std::net::IpAddr;
+use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
-use std::process::ExitStatus;
+use std::process::{Command, ExitStatus};
 use std::time::{Duration, SystemTime};
 
 use serde_json::Value;
 
 use super::folder::{BENCH, Folder, LINES};
 use super::turns::{Excuse, Turns};
-use super::{Carrier, Failure, Hit, Interrupt, Net, Process, ROLE, Running, Service, name, nanos, now};
+use super::{
+    Carrier, Failure, GMS, Hit, Interrupt, Net, Process, ROLE, Running, Service, myself, name, nanos, now,
+    write_file,
+};
 
 /// How often the program's lines are read. They carry their own times.
 const TICK: Duration = Duration::from_millis(50);
@@ -50,7 +54,7 @@ impl Setup {
         hosts: usize,
         timeout: Duration,
     ) -> Result<Self, Failure> {
-        let (bench, out, transport) = (crate::harness::myself()?, std::env::temp_dir(), Carrier::Udp);
+        let (bench, out, transport) = (myself()?, std::env::temp_dir(), Carrier::Udp);
         Ok(Self { bench, gms, out, hosts, in_lab: false, has_clients: false, transport, timeout })
     }
 }
@@ -115,8 +119,7 @@ impl Cluster {
         for place in 0..cluster.hosts.len() {
             let (common, flags) = (cluster.common_flags(place, seeds), flags(&cluster, place));
             // The events go to a file, so that no reader takes the processor from the members.
-            let script =
-                format!("exec ./{} run --json \"$@\" {flags} >{}.events", crate::harness::GMS, name(place));
+            let script = format!("exec ./{} run --json \"$@\" {flags} >{}.events", GMS, name(place));
             let words = [&["sh".into(), "-c".into(), script, "sh".into()][..], &common].concat();
             cluster.hosts[place].running = Some(cluster.spawn(place, &words, &name(place))?);
         }
@@ -197,12 +200,12 @@ impl Cluster {
     pub(crate) fn launch(&mut self, place: usize, launch: &Launch) -> Result<(), Failure> {
         let mut common = self.common_flags(place, launch.seeds);
         common.push(format!("--http={}", self.http(place)));
-        let lead = [format!("./{}", crate::harness::GMS), "lead".into(), ROLE.into()];
+        let lead = [format!("./{}", GMS), "lead".into(), ROLE.into()];
         let program =
             ["--".into(), format!("./{BENCH}"), "write-lines".into(), LINES.into(), place.to_string()];
         let Launch { variables, flags, program_flags, .. } = launch;
         let words = if self.setup.has_clients {
-            let run = [format!("./{}", crate::harness::GMS), "run".into()];
+            let run = [format!("./{}", GMS), "run".into()];
             let serve = [format!("--socket={}.sock", name(place)), format!("--http-secret={SECRET}")];
             [&["env".into()][..], variables, &run, &common, flags, &serve].concat()
         } else {
@@ -215,6 +218,21 @@ impl Cluster {
     /// Starts a process on a host. It ends with this thread at the latest.
     pub(crate) fn spawn(&self, place: usize, words: &[String], log: &str) -> Result<Running, Failure> {
         self.folder.spawn(self.net.words_at(place, words.iter().map(Into::into).collect()), log)
+    }
+
+    /// Starts a member that reports what it sees. `prepare` says where its output goes.
+    ///
+    /// All such members share one session, and so the processor, as the processes of one service do.
+    pub(crate) fn spawn_reporter(
+        &self,
+        place: usize,
+        words: Vec<OsString>,
+        log: &str,
+        prepare: impl FnOnce(&mut Command) -> &mut Command,
+    ) -> Result<Running, Failure> {
+        // Ctrl-C is for the harness alone, which then ends everything.
+        self.folder
+            .spawn_with(self.net.words_at(place, words), log, |command| prepare(command.process_group(0)))
     }
 
     /// Starts a line of `sh` on a host. Its errors go to the log of this name and place.
@@ -237,10 +255,9 @@ impl Cluster {
 
     /// Writes a file, and makes the folders above it.
     pub(crate) fn write(&self, name: &str, text: &str) -> Result<(), Failure> {
-        let path = self.folder.path().join(name);
-        let made = path.parent().map_or(Ok(()), std::fs::create_dir_all);
-        made.and_then(|()| std::fs::write(&path, text))
-            .map_err(|error| Failure::fault(format!("{} can't be written: {error}", path.display())))
+        // If this fails, so does the write, and that names the file.
+        drop(self.folder.path().join(name).parent().map(std::fs::create_dir_all));
+        write_file(self.folder.path(), name, text)
     }
 
     /// The text of a file, which is empty if the file is missing.
@@ -332,7 +349,7 @@ impl Cluster {
 
     /// Runs a command of `gms` on a host, where it asks that host's member. Returns what it prints.
     pub(crate) fn gms(&self, place: usize, words: &[&str]) -> Result<String, Failure> {
-        let mut all = vec![self.folder.path().join(crate::harness::GMS).into()];
+        let mut all = vec![self.folder.path().join(GMS).into()];
         all.extend(words.iter().map(Into::into));
         let at = self.http(place);
         let mut variables = vec![("GMS_AT", at.as_str())];

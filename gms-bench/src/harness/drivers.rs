@@ -23,7 +23,7 @@ pub(crate) fn build(peers: &[Peer]) -> Result<Option<PathBuf>, Failure> {
 
 /// Builds `gms` as users do. The one inside this program is larger, and its dependencies have more features.
 pub(crate) fn build_gms() -> Result<PathBuf, Failure> {
-    Ok(release("gms-cli", &target(), "--gms")?.join(crate::harness::GMS))
+    Ok(release("gms-cli", &target(), "--gms")?.join(super::GMS))
 }
 
 /// Builds the package in this folder, and returns where its programs are.

@@ -12,7 +12,7 @@ use std::process::{Command, Stdio};
 use rustix::fs::{FallocateFlags, fallocate};
 use tempfile::TempDir;
 
-use super::{Failure, Running};
+use super::{Failure, GMS, Running};
 
 /// The name of this program in the folder.
 pub(crate) const BENCH: &str = "gms-bench";
@@ -27,9 +27,7 @@ pub(crate) struct Folder {
     dir: TempDir,
     /// Held open, so that a build during a long run does not replace what is tested.
     programs: Vec<(PathBuf, File)>,
-    lines: BufReader<File>,
-    /// A line whose end is not there yet.
-    begun: String,
+    lines: Tail,
 }
 
 impl Folder {
@@ -37,13 +35,13 @@ impl Folder {
         std::fs::create_dir_all(parent)?;
         let dir = tempfile::Builder::new().prefix("gms-bench-").tempdir_in(parent.canonicalize()?)?;
         let mut programs = Vec::new();
-        for (name, path) in [(BENCH, bench), (crate::harness::GMS, gms)] {
+        for (name, path) in [(BENCH, bench), (GMS, gms)] {
             let (link, file) = (dir.path().join(name), File::open(path)?);
             symlink(format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd()), &link)?;
             programs.push((link, file));
         }
         let lines = OpenOptions::new().append(true).create(true).read(true).open(dir.path().join(LINES))?;
-        Ok(Self { dir, programs, lines: BufReader::new(lines), begun: String::new() })
+        Ok(Self { dir, programs, lines: Tail::new(lines) })
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -62,12 +60,21 @@ impl Folder {
 
     /// Starts a process in the folder. It ends with this thread at the latest.
     pub(crate) fn spawn(&self, words: Vec<OsString>, log: &str) -> Result<Running, Failure> {
-        let failed = |error: io::Error| Failure::fault(format!("{log} can't be started: {error}"));
-        let log = self.log(&format!("{log}.log")).map_err(failed)?;
-        let mut command = self.command(self.path().join(BENCH).into());
         // Linux shares the processor between sessions, so a busy host or a compiler can't starve the other hosts.
-        command.args(["tethered", "setsid"]).args(words);
-        command.stdout(Stdio::null()).stderr(log).spawn().map(Running).map_err(failed)
+        self.spawn_with([vec!["setsid".into()], words].concat(), log, |command| command.stdout(Stdio::null()))
+    }
+
+    /// The same in this process's session. `prepare` may set the output and the environment.
+    pub(super) fn spawn_with(
+        &self,
+        words: Vec<OsString>,
+        log: &str,
+        prepare: impl FnOnce(&mut Command) -> &mut Command,
+    ) -> Result<Running, Failure> {
+        let failed = |error: io::Error| Failure::fault(format!("{log} can't be started: {error}"));
+        let mut command = self.command(self.path().join(BENCH).into());
+        command.arg("tethered").args(words).stderr(self.log(&format!("{log}.log")).map_err(failed)?);
+        prepare(&mut command).spawn().map(Running).map_err(failed)
     }
 
     /// Runs a command in the folder. Returns what it prints, or why it failed.
@@ -95,34 +102,17 @@ impl Folder {
 
     /// Hands each new line of the programs to `take`.
     pub(crate) fn read_lines(&mut self, take: impl FnMut(&str)) -> Result<(), Failure> {
-        self.try_read_lines(take)
+        self.lines
+            .read(take)
             .map_err(|error| Failure::fault(format!("what the program wrote can't be read: {error}")))
-    }
-
-    fn try_read_lines(&mut self, mut take: impl FnMut(&str)) -> io::Result<()> {
-        // Programs that write without pause must not keep the caller here.
-        let mut left = self.lines.get_ref().metadata()?.len().saturating_sub(self.lines.stream_position()?);
-        while left > 0 {
-            left = left.saturating_sub(self.lines.read_line(&mut self.begun)? as u64);
-            if !self.begun.ends_with('\n') {
-                break;
-            }
-            take(&self.begun);
-            self.begun.clear();
-        }
-        Ok(())
     }
 
     /// Frees the disk space of the lines that have been read. They read as zeros from then on.
     pub(crate) fn discard_read_lines(&mut self) {
-        if let Ok(read) = self.lines.stream_position() {
+        if let Ok(read) = self.lines.file.stream_position() {
+            let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
             // Where the file system can't, the file only stays large.
-            let _ = fallocate(
-                self.lines.get_ref(),
-                FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
-                0,
-                read,
-            );
+            let _ = fallocate(self.lines.file.get_ref(), flags, 0, read);
         }
     }
 }
@@ -131,5 +121,34 @@ impl Drop for Folder {
     fn drop(&mut self) {
         // In a folder that is kept, the links would lead nowhere.
         self.programs.iter().for_each(|(link, _)| drop(std::fs::remove_file(link)));
+    }
+}
+
+/// Reads a file that other processes append to.
+#[derive(Debug)]
+pub(crate) struct Tail {
+    file: BufReader<File>,
+    /// A line whose end is not there yet.
+    begun: String,
+}
+
+impl Tail {
+    pub(crate) fn new(file: File) -> Self {
+        Self { file: BufReader::new(file), begun: String::new() }
+    }
+
+    /// Hands each new, complete line to `take`.
+    pub(crate) fn read(&mut self, mut take: impl FnMut(&str)) -> io::Result<()> {
+        // Programs that write without pause must not keep the caller here.
+        let mut left = self.file.get_ref().metadata()?.len().saturating_sub(self.file.stream_position()?);
+        while left > 0 {
+            left = left.saturating_sub(self.file.read_line(&mut self.begun)? as u64);
+            if !self.begun.ends_with('\n') {
+                break;
+            }
+            take(&self.begun);
+            self.begun.clear();
+        }
+        Ok(())
     }
 }

@@ -1,6 +1,9 @@
-//! On what it was measured.
+//! Describes the machine for reports, and asks for its resources.
 
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::{Deserialize, Serialize};
+
+use super::Failure;
 
 /// The machine and the programs.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -40,4 +43,12 @@ pub(crate) fn free_memory_gib() -> Option<u64> {
     let line = info.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;
     let kib: u64 = line.split_whitespace().next()?.parse().ok()?;
     Some(kib >> 20)
+}
+
+/// Lets this process and its children open as many descriptors as the hard limit allows, and returns that limit.
+pub(crate) fn raise_descriptors() -> Result<u64, Failure> {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })
+        .map_err(|error| Failure::fault(format!("the limit of descriptors can't be raised: {error}")))?;
+    Ok(maximum.unwrap_or(u64::MAX))
 }

@@ -19,6 +19,7 @@ mod line;
 mod machine;
 pub(crate) mod member;
 mod net;
+mod output;
 mod program;
 mod python;
 pub(crate) mod rivals;
@@ -31,18 +32,18 @@ mod tree;
 mod turns;
 mod workers;
 
-use std::io::Write as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
 pub(crate) use cluster::{Cluster, Launch, SECRET, SELDOM, Setup};
 pub(crate) use cost::{Used, process_cpu, thread_cpu};
 pub use failure::Failure;
-pub(crate) use folder::{BENCH, Folder, LINES, RUNS};
+pub(crate) use folder::{BENCH, Folder, LINES, RUNS, Tail};
 pub use interrupt::Interrupt;
 pub use line::{Line, now};
-pub(crate) use machine::{Machine, free_memory_gib};
-pub(crate) use net::Net;
+pub(crate) use machine::{Machine, free_memory_gib, raise_descriptors};
+pub(crate) use net::{Net, lab_obstacle};
+pub(crate) use output::{create_out, print, table, tell, write_file};
 pub(crate) use program::{ProgramArgs, Write, plain_program, write_lines};
 pub(crate) use python::PYTHON;
 pub use python::Python;
@@ -73,17 +74,6 @@ pub fn name(place: usize) -> String {
 pub(crate) fn myself() -> Result<PathBuf, Failure> {
     std::env::current_exe()
         .map_err(|error| Failure::fault(format!("gms-bench can't find its own file: {error}")))
-}
-
-/// Says something to who watches; what can't be written nobody reads.
-pub(crate) fn tell(text: &str) {
-    let _ = writeln!(std::io::stderr(), "{text}");
-}
-
-/// Prints to standard output.
-pub(crate) fn print(text: &str) -> Result<(), Failure> {
-    let failed = |error| Failure::fault(format!("standard output can't be written: {error}"));
-    std::io::stdout().write_all(text.as_bytes()).map_err(failed)
 }
 
 pub(crate) fn nanos(time: Duration) -> u64 {

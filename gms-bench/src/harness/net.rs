@@ -14,6 +14,11 @@ const PORT: u16 = 7946;
 /// How many ports loopback uses in turn, so that what is under way to one cluster does not reach the next.
 const PORTS: u16 = 1000;
 
+/// Returns why the hosts have to share loopback, if they do. `loopback` is the flag of that name.
+pub(crate) fn lab_obstacle(loopback: bool) -> Option<String> {
+    if loopback { Some("--loopback says so".into()) } else { Lab::obstacle() }
+}
+
 /// The network of one cluster.
 #[derive(Debug)]
 pub(crate) enum Net {

@@ -14,8 +14,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::harness::args::program;
 use crate::harness::rivals::{printed, version_of};
-use crate::harness::{Failure, Interrupt, Machine, Peer, Running, drivers, myself, print, tell};
-use crate::measurements::compare;
+use crate::harness::{Failure, Interrupt, Machine, Peer, Running, create_out, drivers, myself, print, tell};
 
 /// A part that takes longer is stuck. The slowest needs half as long.
 const PATIENCE: Duration = Duration::from_secs(8 * 60);
@@ -141,7 +140,7 @@ pub(crate) struct HeadlineArgs {
 }
 
 pub(crate) fn command(args: &HeadlineArgs) -> Result<(), Failure> {
-    compare::create(&args.out)?;
+    create_out(&args.out)?;
     let is_wanted = |part: &&Part| args.only.is_empty() || args.only.iter().any(|name| name == part.name);
     let parts: Vec<&Part> = PARTS.iter().filter(is_wanted).collect();
     let gms = match &args.gms {

@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use super::{HOSTS, Leader, Recipe, Settings, printed, version_of};
-use crate::harness::{Cluster, Failure, ROLE, Running, name};
+use crate::harness::{Cluster, Failure, GMS, ROLE, Running, name};
 
 /// The user and the group that own nothing.
 const NOBODY: u32 = 65534;
@@ -42,11 +42,7 @@ impl Gms {
         // A bare name must not be looked up in PATH.
         let build = Path::new(".").join(build);
         // A baseline may be older than the profile.
-        let has_profile = printed(Command::new(&build).arg0(crate::harness::GMS).args([
-            "lead",
-            "--profile=fast",
-            "--help",
-        ]));
+        let has_profile = printed(Command::new(&build).arg0(GMS).args(["lead", "--profile=fast", "--help"]));
         let tight = if has_profile.is_some() { "--profile fast" } else { "--member-timeout 100ms" };
         Self {
             name,
@@ -75,8 +71,7 @@ impl Recipe for Gms {
     }
 
     fn version(&self) -> Result<String, &'static str> {
-        version_of(Command::new(&self.build).arg0(crate::harness::GMS).arg("--version"))
-            .ok_or("a build of gms")
+        version_of(Command::new(&self.build).arg0(GMS).arg("--version")).ok_or("a build of gms")
     }
 
     fn timeouts(&self) -> String {

@@ -12,7 +12,7 @@ use self::servers::Servers;
 use crate::harness::args::{measured, program};
 use crate::harness::rivals::{HOSTS, Rival, Settings};
 use crate::harness::{
-    Failure, Interrupt, Language, Machine, PYTHON, Python, Spread, WORKERS, Workers, print,
+    Failure, Interrupt, Language, Machine, PYTHON, Python, Spread, WORKERS, Workers, print, table,
 };
 
 /// How many clients lock at once.
@@ -241,7 +241,7 @@ struct Count {
 }
 
 fn heading(columns: &[&str]) -> Result<(), Failure> {
-    print(&format!("\n| {} |\n|{}\n", columns.join(" | "), " --- |".repeat(columns.len())))
+    print(&format!("\n{}", table::<&[String]>(columns, [])))
 }
 
 /// The median, and the range.

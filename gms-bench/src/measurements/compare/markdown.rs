@@ -1,12 +1,9 @@
 //! `report.md`: the tables.
 
-use std::time::Duration;
-
-use super::matching;
 use super::outcome::{Idle, Noticed};
 use super::report::{Cell, Report};
 use super::scenario::Scenario;
-use crate::harness::{Carrier, System, Tuning};
+use crate::harness::{System, table};
 
 /// A run's time for who watches.
 pub(super) fn noticed(noticed: &Noticed) -> String {
@@ -66,16 +63,6 @@ fn how(report: &Report) -> String {
         "`gms`",
         seconds(settings.member_timeout_ms),
     );
-    let gms = Tuning::at(Duration::from_millis(settings.member_timeout_ms));
-    // Settings other than the defaults use one transport, the first of those that were run.
-    let matched = Carrier::ALL.map(|carrier| matching::settings(gms.over(carrier), &report.runs));
-    // A report of several runs has settings of each; what would be matched over all of them was never run.
-    let was_run = |tuning: Tuning| report.runs.iter().any(|run| run.system == System::Gms(tuning));
-    let matched = matched.into_iter().find(|matched| !matched.is_empty()).into_iter().flatten();
-    for (tuning, peer) in matched.filter(|(tuning, _)| was_run(*tuning)) {
-        let line = format!("\n`{}` is set to send as many bytes as {peer}.\n", System::Gms(tuning).name());
-        text.push_str(&line);
-    }
     for note in &report.notes {
         text.push_str(&format!("\nNote: {note}.\n"));
     }
@@ -113,7 +100,7 @@ fn detection(report: &Report, members: usize) -> String {
     };
     let title =
         format!("Fault to the last survivor that sees it, {members} members: median / largest (runs)");
-    table(report, members, &title, &scenarios, |scenario| name(report, scenario), |c, _| cell(c))
+    by_scenario(report, members, &title, &scenarios, |scenario| name(report, scenario), cell)
 }
 
 fn name(report: &Report, scenario: Scenario) -> String {
@@ -140,17 +127,17 @@ fn loss(report: &Report, members: usize) -> String {
         let reports: usize = cell.watched.iter().map(|watched| watched.false_reports).sum();
         format!("{reports} ({})", cell.watched.len())
     };
-    table(report, members, &title, &scenarios, |scenario| scenario.name().to_owned(), |c, _| cell(c))
+    by_scenario(report, members, &title, &scenarios, |scenario| scenario.name().to_owned(), cell)
 }
 
 /// A table with a row for each system and a column for each scenario; empty where nothing was run.
-fn table(
+fn by_scenario(
     report: &Report,
     members: usize,
     title: &str,
     scenarios: &[Scenario],
     head: impl Fn(Scenario) -> String,
-    cell: impl Fn(&Cell, &System) -> String,
+    cell: impl Fn(&Cell) -> String,
 ) -> String {
     let ran = |scenario: &Scenario| {
         report.runs.iter().any(|run| run.members == members && run.scenario == *scenario)
@@ -159,18 +146,13 @@ fn table(
     if scenarios.is_empty() {
         return String::new();
     }
-    let mut rows = vec![row(["system".to_owned()].into_iter().chain(scenarios.iter().copied().map(head)))];
-    rows.push(row((0..=scenarios.len()).map(|_| "---".to_owned())));
-    for system in report.systems(members, &scenarios) {
-        let cells = scenarios.iter().map(|scenario| cell(&report.cell(members, *scenario, &system), &system));
-        rows.push(row([system.name()].into_iter().chain(cells)));
-    }
-    format!("\n## {title}\n\n{}", rows.concat())
-}
-
-fn row(cells: impl Iterator<Item = String>) -> String {
-    let cells: Vec<String> = cells.collect();
-    format!("| {} |\n", cells.join(" | "))
+    let heads: Vec<String> = scenarios.iter().copied().map(head).collect();
+    let heads: Vec<&str> = ["system"].into_iter().chain(heads.iter().map(String::as_str)).collect();
+    let rows = report.systems(members, &scenarios).into_iter().map(|system| {
+        let cells = scenarios.iter().map(|scenario| cell(&report.cell(members, *scenario, &system)));
+        Vec::from_iter([system.name()].into_iter().chain(cells))
+    });
+    format!("\n## {title}\n\n{}", table(&heads, rows))
 }
 
 fn costs(report: &Report, members: usize) -> String {
@@ -178,25 +160,16 @@ fn costs(report: &Report, members: usize) -> String {
     if systems.is_empty() {
         return String::new();
     }
-    let mut text = format!(
-        "\n## Idle, {members} members, per member: medians\n\n| system | CPU ms/s | packets/s | bytes/s | RSS MiB |\n\
-         | --- | --- | --- | --- | --- |\n"
-    );
-    for system in systems {
+    let rows = systems.into_iter().map(|system| {
         let cell = report.cell(members, Scenario::Idle, &system);
-        let show = |value: Option<f64>, digits: usize| {
-            value.map_or_else(|| "–".into(), |value| format!("{value:.digits$}"))
+        let show = |of: fn(&Idle) -> Option<f64>, digits: usize| {
+            cell.cost(of).map_or_else(|| "–".into(), |value| format!("{value:.digits$}"))
         };
-        text.push_str(&row([
-            system.name(),
-            show(cell.cost(|idle| Some(idle.cpu_ms)), 2),
-            show(cell.cost(|idle| idle.packets), 1),
-            show(cell.cost(|idle| idle.bytes), 0),
-            show(cell.cost(|idle| Some(idle.rss_mib)), 1),
-        ]
-        .into_iter()));
-    }
-    text
+        let (cpu, rss) = (show(|idle| Some(idle.cpu_ms), 2), show(|idle| Some(idle.rss_mib), 1));
+        [system.name(), cpu, show(|idle| idle.packets, 1), show(|idle| idle.bytes, 0), rss]
+    });
+    let table = table(&["system", "CPU ms/s", "packets/s", "bytes/s", "RSS MiB"], rows);
+    format!("\n## Idle, {members} members, per member: medians\n\n{table}")
 }
 
 /// One point of the curve.
@@ -230,15 +203,9 @@ fn curve(report: &Report) -> String {
     if points.is_empty() {
         return String::new();
     }
-    let mut text = String::from(
-        "\n## Bytes against time to notice a lost host: medians\n\n| system | bytes/s | host lost |\n| --- | --- | --- |\n",
-    );
-    for point in points {
-        text.push_str(&row(
-            [point.system.name(), format!("{:.0}", point.bytes), time(point.seconds)].into_iter()
-        ));
-    }
-    text
+    let rows = points.iter().map(|it| [it.system.name(), format!("{:.0}", it.bytes), time(it.seconds)]);
+    let table = table(&["system", "bytes/s", "host lost"], rows);
+    format!("\n## Bytes against time to notice a lost host: medians\n\n{table}")
 }
 
 /// Where another system does better than GMS with its defaults.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use super::cluster::{Cluster, seeds_among};
+use super::members::{Members, seeds_among};
 use super::outcome::{Idle, Noticed, Outcome, Watched};
 use super::scenario::Scenario;
 use crate::harness::{Burden, Failure, Interrupt, Line, System, Tools, Used, now};
@@ -50,12 +50,12 @@ pub fn set_up(
     manner: &Manner,
     tools: &Tools,
     interrupt: &Interrupt,
-) -> Result<Cluster, Failure> {
+) -> Result<Members, Failure> {
     let burden = Burden {
         ballast: if scenario.is_heavy() { usize::from(manner.ballast) << 30 } else { 0 },
         hang_timeout: (scenario == Scenario::HangKilled).then_some(HANG_TIMEOUT),
     };
-    let mut cluster = Cluster::start(tools, system, manner.members, burden, manner.in_lab, interrupt)?;
+    let mut cluster = Members::start(tools, system, manner.members, burden, manner.in_lab, interrupt)?;
     cluster.watch(manner.settle)?;
     Ok(cluster)
 }
@@ -67,7 +67,7 @@ pub fn set_up(
 /// The fault can't be done, or the user has seen enough.
 pub fn inflict(
     scenario: Scenario,
-    cluster: &mut Cluster,
+    cluster: &mut Members,
     manner: &Manner,
     chance: &mut fastrand::Rng,
 ) -> Result<Outcome, Failure> {
@@ -87,7 +87,7 @@ pub fn inflict(
 
 /// Takes victims away and waits until no survivor sees them.
 fn fault(
-    cluster: &mut Cluster,
+    cluster: &mut Members,
     scenario: Scenario,
     manner: &Manner,
     chance: &mut fastrand::Rng,
@@ -99,7 +99,7 @@ fn fault(
     match scenario {
         Scenario::HostLoss | Scenario::HostLossSeveral => {
             let hosts: Vec<usize> = victims.iter().map(|place| place + 1).collect();
-            cluster.lab()?.lose_hosts(&hosts)?;
+            cluster.hosts.net.lab()?.lose_hosts(&hosts)?;
         }
         Scenario::Hang | Scenario::HangKilled => cluster.signal(&victims, Signal::STOP)?,
         Scenario::CrashDump => cluster.signal(&victims, Signal::ABORT)?,
@@ -112,7 +112,7 @@ fn fault(
         )));
     }
     let is_noticed = |line: &Line| line.at >= begun && line.members.iter().all(|seen| !gone.contains(seen));
-    let noticed_by = |cluster: &Cluster, place: usize| {
+    let noticed_by = |cluster: &Members, place: usize| {
         cluster.history(place).iter().find(|line| is_noticed(line)).map(|line| line.at - begun)
     };
     cluster.reaches(manner.patience, |cluster| {
@@ -138,7 +138,7 @@ fn views(history: &[Line], begun: u64, ends: impl Fn(&Line) -> bool) -> Option<u
 }
 
 /// Who is taken away.
-fn victims(cluster: &Cluster, scenario: Scenario, manner: &Manner, chance: &mut fastrand::Rng) -> Vec<usize> {
+fn victims(cluster: &Members, scenario: Scenario, manner: &Manner, chance: &mut fastrand::Rng) -> Vec<usize> {
     let last = cluster.history(0).last();
     let in_charge = last.and_then(|line| line.coordinator).and_then(|address| cluster.place(address));
     let in_charge = in_charge.unwrap_or(0);
@@ -167,11 +167,11 @@ fn victims(cluster: &Cluster, scenario: Scenario, manner: &Manner, chance: &mut 
 }
 
 /// Loses packets for a while and counts who is wrongly not seen.
-fn loss(cluster: &mut Cluster, scenario: Scenario, manner: &Manner) -> Result<Watched, Failure> {
+fn loss(cluster: &mut Members, scenario: Scenario, manner: &Manner) -> Result<Watched, Failure> {
     let all: Vec<usize> = (0..cluster.size()).collect();
     let hosts: Vec<usize> = all.iter().map(|place| place + 1).collect();
     let begun = now();
-    let lab = cluster.lab()?;
+    let lab = cluster.hosts.net.lab()?;
     if scenario == Scenario::LossAll {
         lab.lose_from(&hosts, manner.loss_percent)?;
     } else {
@@ -186,10 +186,10 @@ fn loss(cluster: &mut Cluster, scenario: Scenario, manner: &Manner) -> Result<Wa
 }
 
 /// What members cost that do nothing.
-fn idle(cluster: &mut Cluster, manner: &Manner) -> Result<Idle, Failure> {
+fn idle(cluster: &mut Members, manner: &Manner) -> Result<Idle, Failure> {
     let all: Vec<usize> = (0..cluster.size()).collect();
     let begun = now();
-    let used = |cluster: &Cluster| {
+    let used = |cluster: &Members| {
         all.iter().map(|place| Used::of(cluster.process_id(*place))).collect::<Result<Vec<_>, _>>()
     };
     let before = used(cluster)?;
@@ -212,7 +212,7 @@ fn idle(cluster: &mut Cluster, manner: &Manner) -> Result<Idle, Failure> {
 }
 
 /// Each time that one of `observers` stopped seeing one of `living` since `begun`, as the place of the latter.
-fn lost_from_sight(cluster: &Cluster, observers: &[usize], living: &[usize], begun: u64) -> Vec<usize> {
+fn lost_from_sight(cluster: &Members, observers: &[usize], living: &[usize], begun: u64) -> Vec<usize> {
     let mut lost = Vec::new();
     for observer in observers {
         let history = cluster.history(*observer);

@@ -1,13 +1,11 @@
 //! `gms-bench compare`: the same faults on the same machine, interleaved, for GMS and for other systems.
 
 mod charts;
-pub mod cluster;
 mod markdown;
-mod matching;
 pub mod measure;
+pub mod members;
 pub mod outcome;
 mod plan;
-mod process;
 mod report;
 mod running;
 pub mod scenario;
@@ -17,7 +15,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::harness::args::duration;
-use crate::harness::{Carrier, Failure, Interrupt, Peer, Tools, drivers, print, tell};
+use crate::harness::{
+    Carrier, Failure, Interrupt, Peer, Tools, create_out, drivers, myself, print, tell, write_file,
+};
 use outcome::{Outcome, Run};
 use scenario::Scenario;
 
@@ -100,16 +100,14 @@ pub(crate) struct RenderArgs {
 /// `gms-bench compare`
 pub(crate) fn command(args: &CompareArgs) -> Result<(), Failure> {
     let plan = Plan::of(args)?;
-    create(&args.out)?;
+    create_out(&args.out)?;
     for note in &plan.notes {
         tell(note);
     }
-    let bench = std::env::current_exe()
-        .map_err(|error| Failure::fault(format!("this program does not know where it is: {error}")))?;
     let drivers = drivers::build(&plan.peers)?;
     let interrupt = Interrupt::on_signals()?;
     let mut report = Report::new(&plan);
-    let ran = running::run_all(&plan, &Tools { bench, drivers }, &interrupt, &mut report);
+    let ran = running::run_all(&plan, &Tools { bench: myself()?, drivers }, &interrupt, &mut report);
     // What was measured up to an interruption is worth keeping.
     if !report.runs.is_empty() {
         write_out(&report, &args.out)?;
@@ -134,29 +132,18 @@ pub(crate) fn render(args: &RenderArgs) -> Result<(), Failure> {
         all.absorb(more?);
         Ok::<_, Failure>(all)
     })?;
-    create(&args.out)?;
+    create_out(&args.out)?;
     write_out(&report, &args.out)
 }
 
-pub(crate) fn create(dir: &Path) -> Result<(), Failure> {
-    std::fs::create_dir_all(dir).map_err(|error| {
-        Failure::Usage(format!("--out {} can't be made ({error}): name a writable folder", dir.display()))
-    })
-}
-
 fn write_out(report: &Report, dir: &Path) -> Result<(), Failure> {
-    let write = |name: &str, text: &str| {
-        let path = dir.join(name);
-        std::fs::write(&path, text)
-            .map_err(|error| Failure::fault(format!("{} can't be written: {error}", path.display())))
-    };
-    write("report.json", &report.json()?)?;
-    let charts = charts::draw(report)?;
+    write_file(dir, "report.json", &report.json()?)?;
+    let charts = charts::draw(report);
     let names: Vec<&str> = charts.iter().map(|(name, _)| name.as_str()).collect();
     let text = markdown::render(report, &names);
-    write("report.md", &text)?;
+    write_file(dir, "report.md", &text)?;
     for (name, svg) in &charts {
-        write(name, svg)?;
+        write_file(dir, name, svg)?;
     }
     print(&text)?;
     tell(&format!("written to {}: report.json, report.md {}", dir.display(), names.join(" ")));

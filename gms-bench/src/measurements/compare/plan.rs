@@ -3,15 +3,11 @@
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use gms_lab::Lab;
-
-use super::measure;
-use super::measure::Manner;
-use super::outcome::Run;
+use super::CompareArgs;
+use super::measure::{self, Manner};
 use super::scenario::Scenario;
-use super::{CompareArgs, matching};
 use crate::harness::args::check_timeout;
-use crate::harness::{Carrier, Failure, Peer, System, Tuning, free_memory_gib};
+use crate::harness::{Carrier, Failure, Peer, System, Tuning, free_memory_gib, lab_obstacle};
 
 /// Values of T in seconds for the curve, with the derived interval and all members as recipients.
 const CURVE: [f64; 5] = [1.0, 2.0, 3.0, 5.0, 8.0];
@@ -57,7 +53,7 @@ impl Plan {
         check_timeout(args.member_timeout)?;
         let mut notes = Vec::new();
         let peers = peers(args, &mut notes)?;
-        let obstacle = if args.loopback { Some("--loopback says so".to_owned()) } else { Lab::obstacle() };
+        let obstacle = lab_obstacle(args.loopback);
         let wished = args.scenarios.clone().unwrap_or_else(|| Scenario::ALL.to_vec());
         let ordered = Scenario::ALL.into_iter().filter(|scenario| wished.contains(scenario));
         let (scenarios, left_out): (Vec<_>, Vec<_>) =
@@ -105,8 +101,8 @@ impl Plan {
         self.carriers.iter().map(move |carrier| tuning.over(*carrier))
     }
 
-    /// The systems that a scenario is run for, given what was measured before.
-    pub(super) fn systems(&self, scenario: Scenario, runs: &[Run]) -> Vec<System> {
+    /// The systems that a scenario is run for.
+    fn systems(&self, scenario: Scenario) -> Vec<System> {
         let mut systems: Vec<System> = self.gms().map(System::Gms).collect();
         let first = self.carriers.first().copied().unwrap_or_default();
         if scenario == Scenario::Curve {
@@ -114,10 +110,6 @@ impl Plan {
             let full = CURVE.iter().map(|t| Tuning::at(seconds(t)));
             let lean = CURVE_LEAN.iter().map(|t| Tuning::lean(seconds(t)));
             systems.extend(full.chain(lean).map(|tuning| System::Gms(tuning.over(first))));
-        }
-        if scenario.depends_on_traffic() {
-            let matched = self.gms().next().map(|tuning| matching::settings(tuning, runs));
-            systems.extend(matched.into_iter().flatten().map(|(tuning, _)| System::Gms(tuning)));
         }
         systems.extend(self.peers.iter().copied().map(System::Peer));
         // It has no way to be given memory.
@@ -132,44 +124,31 @@ impl Plan {
         systems
     }
 
-    /// Whether this run needs the machine to itself: where milliseconds decide, where members are large, and where clusters would
-    /// share an interface.
-    pub(super) fn is_alone(&self, scenario: Scenario, system: &System) -> bool {
-        !self.manner.in_lab || scenario.is_heavy() || (scenario.is_crash() && system.is_gms())
+    /// Which systems run at once in a repetition.
+    pub(super) fn groups(&self, scenario: Scenario, repeat: usize) -> Vec<Vec<System>> {
+        let mut systems = self.systems(scenario);
+        // No system is always first.
+        let first = repeat % systems.len();
+        systems.rotate_left(first);
+        // A run gets the machine to itself if milliseconds decide, if members are large, or if
+        // clusters would share an interface.
+        let (alone, others): (Vec<_>, Vec<_>) = systems.into_iter().partition(|system| {
+            !self.manner.in_lab || scenario.is_heavy() || (scenario.is_crash() && system.is_gms())
+        });
+        let others = others.chunks((MEMBERS_AT_ONCE / self.manner.members).max(1)).map(<[System]>::to_vec);
+        alone.into_iter().map(|system| vec![system]).chain(others).collect()
     }
 
-    /// How many clusters of others stand at once.
-    pub(super) fn clusters_at_once(&self) -> usize {
-        (MEMBERS_AT_ONCE / self.manner.members).max(1)
-    }
-
-    /// How many runs there are in one repetition, at most: those that are alone, and those side by side.
-    fn runs(&self, scenario: Scenario) -> (usize, usize) {
-        let (own, peers) = (self.carriers.len(), self.peers.len());
-        let settings = if scenario == Scenario::Curve { CURVE.len() + CURVE_LEAN.len() } else { 0 };
-        let is_matched = scenario.depends_on_traffic() && self.scenarios.contains(&Scenario::Idle);
-        let own = own + settings + if is_matched { peers } else { 0 };
-        let are_alone = |is_alone: bool, count: usize| if is_alone { (count, 0) } else { (0, count) };
-        let in_lab = self.manner.in_lab;
-        let (own, peers) = (
-            are_alone(!in_lab || scenario.is_crash(), own),
-            are_alone(!in_lab || scenario.is_heavy(), peers),
-        );
-        (own.0 + peers.0, own.1 + peers.1)
-    }
-
-    /// How many runs there are, at most.
+    /// How many runs there are.
     pub(super) fn count(&self) -> u64 {
-        let runs = self.scenarios.iter().map(|scenario| self.runs(*scenario));
-        let runs: usize = runs.map(|(alone, side_by_side)| alone + side_by_side).sum();
-        (runs * self.repeats) as u64
+        (self.scenarios.iter().map(|scenario| self.systems(*scenario).len()).sum::<usize>() * self.repeats)
+            as u64
     }
 
     /// How long all of it takes, roughly.
     pub(super) fn expected(&self) -> Duration {
         let times = self.scenarios.iter().map(|scenario| {
-            let (alone, side_by_side) = self.runs(*scenario);
-            let turns = alone + side_by_side.div_ceil(self.clusters_at_once());
+            let turns = self.groups(*scenario, 0).len();
             measure::expected(*scenario, &self.manner) * u32::try_from(turns).unwrap_or(u32::MAX)
         });
         times.sum::<Duration>() * u32::try_from(self.repeats).unwrap_or(u32::MAX)

@@ -12,12 +12,11 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use super::markdown;
-use super::measure;
 use super::outcome::{Outcome, Run};
 use super::plan::Plan;
 use super::report::Report;
 use super::scenario::Scenario;
+use super::{markdown, measure};
 use crate::harness::{Failure, Interrupt, System, Tools, tell};
 
 /// Makes all runs. The report has those that were made, also when it ends early.
@@ -31,41 +30,16 @@ pub(super) fn run_all(
     let mut chance = fastrand::Rng::with_seed(plan.seed);
     for repeat in 1..=plan.repeats {
         for scenario in &plan.scenarios {
-            loop {
-                // What idle members cost decides on further settings to measure, also while idle.
-                let is_done = |system: &System| {
-                    let is_it = |run: &Run| {
-                        run.repeat == repeat && run.scenario == *scenario && run.system == *system
-                    };
-                    report.runs.iter().any(is_it)
-                };
-                let mut systems = plan.systems(*scenario, &report.runs);
-                systems.retain(|system| !is_done(system));
-                if systems.is_empty() {
-                    break;
-                }
-                // Nobody is always first.
-                let turn = repeat % systems.len();
-                systems.rotate_left(turn);
-                for group in groups(plan, *scenario, systems) {
-                    let named: Vec<String> = group.iter().map(System::name).collect();
-                    bar.set_message(format!("{} · {}", scenario.name(), named.join(", ")));
-                    let one = Turn { scenario: *scenario, repeat, plan, tools, interrupt, bar: &bar };
-                    report.runs.extend(one.run(group, &mut chance)?);
-                }
+            for group in plan.groups(*scenario, repeat) {
+                let named: Vec<String> = group.iter().map(System::name).collect();
+                bar.set_message(format!("{} · {}", scenario.name(), named.join(", ")));
+                let one = Turn { scenario: *scenario, repeat, plan, tools, interrupt, bar: &bar };
+                report.runs.extend(one.run(group, &mut chance)?);
             }
         }
     }
     bar.finish_and_clear();
     Ok(())
-}
-
-/// Which systems run at once: crashes of GMS, which are noticed within milliseconds, alone.
-fn groups(plan: &Plan, scenario: Scenario, systems: Vec<System>) -> Vec<Vec<System>> {
-    let (alone, others): (Vec<_>, Vec<_>) =
-        systems.into_iter().partition(|system| plan.is_alone(scenario, system));
-    let others = others.chunks(plan.clusters_at_once()).map(<[System]>::to_vec);
-    alone.into_iter().map(|system| vec![system]).chain(others).collect()
 }
 
 /// One scenario for some systems.

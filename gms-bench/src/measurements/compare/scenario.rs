@@ -95,18 +95,4 @@ impl Scenario {
     pub const fn is_several(self) -> bool {
         matches!(self, Self::CrashSeveral | Self::HostLossSeveral)
     }
-
-    /// Whether what GMS sends decides its outcome, so that it is also run with as many bytes as each peer sends.
-    pub const fn depends_on_traffic(self) -> bool {
-        matches!(
-            self,
-            Self::Idle
-                | Self::Hang
-                | Self::HostLoss
-                | Self::HostLossSeveral
-                | Self::Curve
-                | Self::LossAll
-                | Self::LossOne
-        )
-    }
 }

@@ -20,7 +20,7 @@ fn idle(cpu_ms: f64, bytes: f64) -> Idle {
 
 fn report() -> Report {
     let serf = System::Peer(Peer::Serf);
-    let like_serf = System::Gms(Tuning::lean(std::time::Duration::from_millis(3330)));
+    let lean = System::Gms(Tuning::lean(std::time::Duration::from_millis(3330)));
     let run = |scenario, system: &System, repeat, outcome| Run {
         scenario,
         system: system.clone(),
@@ -58,7 +58,7 @@ fn report() -> Report {
             run(Scenario::HostLoss, &serf, 1, Outcome::Noticed(noticed(Some(5.5), None))),
             run(Scenario::Idle, &gms(), 1, Outcome::Idle(idle(0.5, 711.0))),
             run(Scenario::Idle, &serf, 1, Outcome::Idle(idle(1.9, 314.0))),
-            run(Scenario::Idle, &like_serf, 1, Outcome::Idle(idle(0.4, 310.0))),
+            run(Scenario::Idle, &lean, 1, Outcome::Idle(idle(0.4, 310.0))),
             run(
                 Scenario::LossAll,
                 &gms(),
@@ -78,8 +78,6 @@ fn the_report_names_medians_spread_failures_and_where_others_are_better() {
 Made by `gms-bench compare` of GMS 0.1.0 on 2 processors (Some CPU), Linux 6.18, load 0.10 at the start. \
 Each member is a process with a network namespace of its own; clusters stood for 10 s before a fault. \
 Other systems have the defaults that they document for local networks; `gms` means T = 5 s.
-
-`gms (T 3.33 s, interval 1.665 s, recipients 1)` is set to send as many bytes as serf.
 
 Note: left out: serf: no.
 
@@ -128,7 +126,7 @@ fn a_report_is_the_same_after_it_was_written_and_read() {
 
 #[test]
 fn charts_show_every_scenario_that_was_run() {
-    let charts = charts::draw(&report()).unwrap();
+    let charts = charts::draw(&report());
     let names: Vec<&str> = charts.iter().map(|(name, _)| name.as_str()).collect();
     assert_eq!(names, ["at-a-glance-10.svg", "time-to-notice-10.svg"]);
     for (name, svg) in &charts {
@@ -137,6 +135,23 @@ fn charts_show_every_scenario_that_was_run() {
         {
             assert!(svg.contains(label), "{name}: {label}");
         }
+    }
+}
+
+#[test]
+fn the_curve_names_its_lines_and_points() {
+    let mut report = report();
+    report.runs.drain(..6);
+    for run in &mut report.runs {
+        if let Outcome::Idle(idle) = run.outcome {
+            let noticed = noticed(idle.bytes.map(|bytes| 2_000.0 / bytes), None);
+            (run.scenario, run.outcome) = (Scenario::Curve, Outcome::Curve { idle, noticed });
+        }
+    }
+    let (name, svg) = charts::draw(&report).pop().unwrap();
+    assert_eq!(name, "bytes-against-time.svg");
+    for label in [">T 5 s<", ">serf<", "fewest heartbeats", ">500<", ">5 s<"] {
+        assert!(svg.contains(label), "{label}: {svg}");
     }
 }
 

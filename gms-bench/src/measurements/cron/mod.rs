@@ -12,7 +12,7 @@ use gms_lab::Lab;
 use serde_json::Value;
 
 use crate::harness::args::{check_timeout, duration, measured, program};
-use crate::harness::{Failure, Folder, Interrupt, Running, Used, myself, print, tell};
+use crate::harness::{Failure, Folder, Interrupt, Process, Running, Used, myself, print, tell};
 
 /// For each step. A scheduled time may be a minute away.
 const PATIENCE: Duration = Duration::from_secs(180);
@@ -231,7 +231,7 @@ impl<'a> Host<'a> {
     /// The cells of a row.
     fn idle_cost(&self, jobs: u16, time: Duration) -> Result<String, Failure> {
         self.until("not all jobs got an owner", || self.has_settled(jobs).then_some(()))?;
-        let mut all: Vec<_> = self.processes.iter().map(|process| process.0.id()).collect();
+        let all: Vec<_> = self.processes.iter().map(|process| process.0.id()).collect();
         let used = |all: &[u32]| all.iter().map(|pid| Used::of(*pid)).collect::<Result<Vec<_>, _>>();
         let cpu = |used: Vec<Used>| used.iter().map(|it| it.cpu).sum::<u64>();
         let before = cpu(used(&all)?);
@@ -239,15 +239,11 @@ impl<'a> Host<'a> {
         let share = Duration::from_nanos(cpu(used(&all)?).saturating_sub(before)).div_duration_f64(time);
         // A sentinel shares the memory of its member.
         let kib: u64 = used(&all)?.iter().map(|it| it.rss).sum();
-        let mut looked_at = 0;
-        while let Some(pid) = all.get(looked_at) {
-            all.extend(children(*pid));
-            looked_at += 1;
-        }
+        let processes = all.into_iter().filter_map(Process::open).flat_map(Process::tree).count();
         if !self.has_settled(jobs) {
             tell("some jobs lost their owner meanwhile, so the next row is not that of an idle host");
         }
-        Ok(format!("{} | {} MiB | {:.1} %", all.len(), kib >> 10, share * 100.0))
+        Ok(format!("{processes} | {} MiB | {:.1} %", kib >> 10, share * 100.0))
     }
 
     /// Seconds from the scheduled time to the first and the last start, in the first minute that has all jobs.
@@ -261,11 +257,4 @@ impl<'a> Host<'a> {
             Some([all.first()? % 60.0, all.last()? % 60.0])
         })
     }
-}
-
-fn children(pid: u32) -> Vec<u32> {
-    let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
-    let lists: Vec<_> =
-        threads.filter_map(|thread| fs::read_to_string(thread.path().join("children")).ok()).collect();
-    lists.join(" ").split_whitespace().filter_map(|word| word.parse().ok()).collect()
 }

@@ -7,9 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
-
-use crate::harness::{Failure, now};
+use crate::harness::{Failure, now, raise_descriptors};
 
 /// Different datagrams, so that none is a repetition for long.
 const DATAGRAMS: usize = 4096;
@@ -29,8 +27,7 @@ impl Attack {
     /// Attacks `target` with so many datagrams a second and connections at a time.
     pub(super) fn start(target: SocketAddr, rate: u32, connections: usize) -> Result<Self, Failure> {
         let failed = |error: std::io::Error| Failure::fault(format!("the attack can't begin: {error}"));
-        let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).map_err(|error| failed(error.into()))?;
-        setrlimit(Resource::RLIMIT_NOFILE, hard, hard).map_err(|error| failed(error.into()))?;
+        raise_descriptors()?;
         let socket = UdpSocket::bind((target.ip(), 0)).map_err(failed)?;
         socket.connect(target).map_err(failed)?;
         let (is_over, sent) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));

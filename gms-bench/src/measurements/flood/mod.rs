@@ -12,7 +12,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::harness::args::{check_timeout, duration};
-use crate::harness::{Cluster, Failure, Interrupt, Setup, name, nanos, now, print, tell};
+use crate::harness::{Cluster, Failure, Interrupt, Setup, Used, name, nanos, now, print, tell};
 use attack::Attack;
 
 /// Members of the cluster.
@@ -130,8 +130,7 @@ fn metrics(cluster: &Cluster, place: usize) -> String {
 
 /// Memory that the attacked member has in use, in bytes.
 fn memory(cluster: &Cluster) -> u64 {
-    let resident = cluster.member(ATTACKED).and_then(|member| member.status("VmRSS:"));
-    resident.and_then(|text| text.strip_suffix(" kB")?.parse::<u64>().ok()).unwrap_or(0) << 10
+    cluster.member(ATTACKED).and_then(|member| Used::of(member.pid).ok()).map_or(0, |used| used.rss << 10)
 }
 
 /// Whether a view lacks somebody who was not killed, or a member had to stop acting.

@@ -12,13 +12,13 @@ mod receive;
 mod report;
 mod send;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use crate::harness::args::measured;
-use crate::harness::{Failure, Interrupt, print};
+use crate::harness::{Failure, Interrupt, create_out, print, raise_descriptors, write_file};
 
 pub use load::Load;
 pub use receive::Receiver;
@@ -58,12 +58,14 @@ pub(crate) struct LimitsArgs {
 
 /// `gms-bench limits`
 pub(crate) fn command(args: &LimitsArgs) -> Result<(), Failure> {
+    args.out.as_deref().map_or(Ok(()), create_out)?;
     let interrupt = Interrupt::on_signals()?;
     let (report, ended) = measure(args, &interrupt)?;
     if !report.is_empty() {
         print(&report.markdown())?;
         if let Some(dir) = &args.out {
-            write_out(&report, dir)?;
+            write_file(dir, "limits.md", &report.markdown())?;
+            write_file(dir, "limits.json", &report.json()?)?;
         }
     }
     ended
@@ -72,7 +74,13 @@ pub(crate) fn command(args: &LimitsArgs) -> Result<(), Failure> {
 /// What was measured, and why that is not all.
 fn measure(args: &LimitsArgs, interrupt: &Interrupt) -> Result<(LimitsReport, Result<(), Failure>), Failure> {
     let peers = usize::from(args.peers);
-    raise_descriptors(peers)?;
+    // Each peer has a socket.
+    let (needed, allowed) = (peers as u64 + 100, raise_descriptors()?);
+    if allowed < needed {
+        return Err(Failure::fault(format!(
+            "{needed} descriptors are needed and {allowed} allowed: raise the hard limit (ulimit -Hn), or use fewer --peers"
+        )));
+    }
     let mut report = LimitsReport::new(peers);
     let bar = ProgressBar::with_draw_target(Some(args.repeats.into()), ProgressDrawTarget::stderr());
     if let Ok(style) = ProgressStyle::with_template("{wide_bar} {pos}/{len} pairs  {msg}") {
@@ -156,31 +164,4 @@ fn both<T>(
     }
     let first = own(subject)?;
     Ok((bare(subject)?, first))
-}
-
-/// Makes room for a socket for each peer.
-fn raise_descriptors(peers: usize) -> Result<(), Failure> {
-    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-    let needed = peers as u64 + 100;
-    let limit = getrlimit(Resource::Nofile);
-    if limit.current.is_none_or(|current| current >= needed) {
-        return Ok(());
-    }
-    if limit.maximum.is_some_and(|maximum| maximum < needed) {
-        return Err(Failure::fault(format!(
-            "{needed} descriptors are needed and {} allowed: raise the hard limit (ulimit -Hn), or use fewer --peers",
-            limit.maximum.unwrap_or(0)
-        )));
-    }
-    setrlimit(Resource::Nofile, Rlimit { current: Some(needed), maximum: limit.maximum })
-        .map_err(|error| Failure::fault(format!("the limit of descriptors can't be raised: {error}")))
-}
-
-fn write_out(report: &LimitsReport, dir: &Path) -> Result<(), Failure> {
-    let failed = |error: std::io::Error| {
-        Failure::fault(format!("{} can't be written ({error}): name a writable folder", dir.display()))
-    };
-    std::fs::create_dir_all(dir).map_err(failed)?;
-    std::fs::write(dir.join("limits.md"), report.markdown()).map_err(failed)?;
-    std::fs::write(dir.join("limits.json"), report.json()?).map_err(failed)
 }

@@ -1,27 +1,25 @@
 //! A large cluster of processes on a few hosts.
 //!
-//! Unlike a [`Cluster`](crate::measurements::compare::cluster::Cluster), it has no reader thread for each member. Members append to files,
-//! so reporting a death wakes nobody.
+//! Members append their reports to files. A pipe would wake a reader at each death, and that
+//! would take processor time from the members.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fs::File;
-use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::fs::{self, File};
+use std::io;
 use std::net::SocketAddr;
-use std::os::unix::fs::OpenOptionsExt as _;
-use std::os::unix::process::CommandExt as _;
-use std::path::Path;
-use std::process::{Command, Stdio};
+use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, getpriority_process, kill_process, setpriority_process};
-use tempfile::TempDir;
 
 use super::events::Follower;
 use super::member::{credential_flags, credentials};
 use super::tally::{TALLIES, Tally};
 use super::{Contender, Setup};
-use crate::harness::{Burden, CLUSTER, Failure, Net, Peer, Running, System, Used, nanos, now};
+use crate::harness::{
+    self, Burden, CLUSTER, Cluster, Failure, GMS, Peer, Running, System, Tail, Used, nanos, now,
+};
 
 /// The first members are the seeds. Each has a host to itself, whose interface counts its traffic.
 pub(super) const SEEDS: usize = 3;
@@ -56,9 +54,9 @@ pub(super) struct Crowd<'a> {
     setup: &'a Setup,
     // Dropped in this order: processes before their network.
     members: Vec<Running>,
-    net: Net,
-    dir: TempDir,
-    outputs: Vec<Output>,
+    cluster: Cluster,
+    /// The file that all members print their tallies to, and the events of each `gms run`.
+    outputs: Vec<(Tail, Option<Follower>)>,
     /// The wall clock when the boot clock was 0.
     booted: u64,
     pub(super) seen: Vec<Seen>,
@@ -66,87 +64,56 @@ pub(super) struct Crowd<'a> {
     pub(super) lost_at: BTreeMap<usize, u64>,
 }
 
-/// The file that all members print their tallies to, or the events of one `gms run`.
-#[derive(Debug)]
-struct Output {
-    lines: BufReader<File>,
-    /// The start of a line that is still being written.
-    partial: String,
-    follower: Option<Follower>,
-}
-
-impl Output {
-    fn open(path: &Path, follower: Option<Follower>) -> Result<Self, Failure> {
-        Ok(Self {
-            lines: BufReader::new(File::open(path).map_err(failed)?),
-            partial: String::new(),
-            follower,
-        })
-    }
-
-    /// Adds the tallies that are new.
-    fn read(&mut self, booted: u64, tallies: &mut Vec<Tally>) -> Result<(), Box<dyn std::error::Error>> {
-        while self.lines.read_line(&mut self.partial)? > 0 && self.partial.ends_with('\n') {
-            match &mut self.follower {
-                Some(follower) => tallies.extend(follower.read(&self.partial, booted)?.cloned()),
-                None => tallies.push(serde_json::from_str(&self.partial)?),
-            }
-            self.partial.clear();
-        }
-        Ok(())
-    }
-}
-
 impl<'a> Crowd<'a> {
     /// Starts all members as fast as it can, and waits for none.
     pub(super) fn start(setup: &'a Setup, contender: Contender, size: usize) -> Result<Self, Failure> {
-        let dir = tempfile::Builder::new().prefix("gms-bench-").tempdir().map_err(failed)?;
-        let folder = dir.path().to_owned();
-        let create =
-            |name: &str| File::options().append(true).create(true).mode(0o600).open(folder.join(name));
-        let gms = if contender == Contender::Baseline { &setup.args.baseline } else { &setup.args.gms };
-        let gms = gms.as_ref().unwrap_or(&setup.tools.bench).canonicalize().map_err(failed)?;
-        std::os::unix::fs::symlink(gms, folder.join(crate::harness::GMS)).map_err(failed)?;
+        let args = &setup.args;
+        let gms = if contender == Contender::Baseline { &args.baseline } else { &args.gms };
+        let hosts = LONER + 1 + usize::from(args.hosts);
+        let hosts = harness::Setup::on_loopback(gms.clone(), hosts, args.member_timeout)?;
+        let cluster =
+            Cluster::new(harness::Setup { in_lab: setup.in_lab, ..hosts }, setup.interrupt.clone())?;
         for (name, text) in credentials().map_err(|error| Failure::fault(error.to_string()))? {
-            create(name).and_then(|mut file| file.write_all(text.as_bytes())).map_err(failed)?;
+            cluster.write(name, &text)?;
+            fs::set_permissions(cluster.folder.path().join(name), PermissionsExt::from_mode(0o600))
+                .map_err(failed)?;
         }
-        let (out, log) = (create("tallies").map_err(failed)?, create("log").map_err(failed)?);
         let mut crowd = Self {
             setup,
             members: Vec::new(),
-            net: Net::new(LONER + 1 + usize::from(setup.args.hosts), setup.in_lab)?,
-            outputs: vec![Output::open(&folder.join("tallies"), None)?],
-            dir,
+            cluster,
+            outputs: Vec::new(),
             booted: (gms_core::clock::unix_us() * 1000).saturating_sub(now()),
             seen: vec![Seen::default(); size],
             lost_at: BTreeMap::new(),
         };
+        let tallies = crowd.output("tallies", None).map_err(failed)?;
         for place in 0..size {
             setup.interrupt.check()?;
             let out = if contender.is_program() {
                 // Its lines are long, and it may write one in parts.
-                let name = format!("{place}.events");
-                let own = create(&name);
-                crowd.outputs.push(Output::open(&folder.join(name), Some(Follower::default()))?);
-                own
+                crowd.output(&format!("{place}.events"), Some(Follower::default()))
             } else {
-                out.try_clone()
+                tallies.try_clone()
             };
-            let child = Command::new(&setup.tools.bench)
-                .arg("tethered")
-                .args(crowd.net.words_at(crowd.host(place), crowd.words(contender, place)?))
-                .env(TALLIES, "1")
+            let (out, words) = (out.map_err(failed)?, crowd.words(contender, place)?);
+            let member = crowd.cluster.spawn_reporter(crowd.host(place), words, "crowd", |command| {
                 // Older builds would refuse the flag.
-                .envs((!setup.args.evidence).then_some(("GMS_NO_EVIDENCE", "1")))
-                .current_dir(crowd.dir.path())
-                .stdin(Stdio::null())
-                .stdout(out.map_err(failed)?)
-                .stderr(log.try_clone().map_err(failed)?)
-                .process_group(0)
-                .spawn();
-            crowd.members.push(Running(child.map_err(failed)?));
+                command
+                    .env(TALLIES, "1")
+                    .envs((!args.evidence).then_some(("GMS_NO_EVIDENCE", "1")))
+                    .stdout(out)
+            })?;
+            crowd.members.push(member);
         }
         Ok(crowd)
+    }
+
+    /// Makes a file for members to print to, and follows it.
+    fn output(&mut self, name: &str, follower: Option<Follower>) -> io::Result<File> {
+        let file = self.cluster.folder.log(name)?;
+        self.outputs.push((Tail::new(File::open(self.cluster.folder.path().join(name))?), follower));
+        Ok(file)
     }
 
     fn words(&self, contender: Contender, place: usize) -> Result<Vec<OsString>, Failure> {
@@ -159,9 +126,9 @@ impl<'a> Crowd<'a> {
         let seeds: Vec<String> = seeds.iter().map(ToString::to_string).collect();
         let mut words: Vec<OsString> = Vec::new();
         if contender.is_program() {
-            let (gms, name, join) = (crate::harness::GMS, me.port(), seeds.join(","));
+            let (name, join) = (me.port(), seeds.join(","));
             let line = format!(
-                "./{gms} run --json --log=error --http=127.0.0.1:0 --cluster={CLUSTER} --name={name} --bind={me} --join={join}"
+                "./{GMS} run --json --log=error --http=127.0.0.1:0 --cluster={CLUSTER} --name={name} --bind={me} --join={join}"
             );
             words.extend(line.split(' ').map(Into::into));
             words.extend(credential_flags(args.transport).into_iter().map(Into::into));
@@ -181,7 +148,7 @@ impl<'a> Crowd<'a> {
 
     fn address(&self, place: usize) -> SocketAddr {
         let port = FIRST_PORT + u16::try_from(place).expect("--members has a bound");
-        SocketAddr::new(self.net.address(self.host(place)).ip(), port)
+        SocketAddr::new(self.cluster.ip(self.host(place)), port)
     }
 
     /// The places of the members to which nothing was done.
@@ -216,7 +183,7 @@ impl<'a> Crowd<'a> {
     /// Cuts the host of [`LONER`] off.
     pub(super) fn lose_host(&mut self) -> Result<(), Failure> {
         self.lost_at.insert(LONER, now());
-        Ok(self.net.lab()?.lose_hosts(&[LONER + 1])?)
+        Ok(self.cluster.net.lab()?.lose_hosts(&[LONER + 1])?)
     }
 
     /// Waits until `moment` gives a time for every survivor, and returns the latest. `None` if patience runs out first.
@@ -239,13 +206,9 @@ impl<'a> Crowd<'a> {
             self.setup.interrupt.check()?;
             std::thread::sleep(TICK.min(Duration::from_nanos(left)));
         }
-        let mut tallies = Vec::new();
-        for output in &mut self.outputs {
-            let read = output.read(self.booted, &mut tallies);
-            read.map_err(|error| Failure::fault(format!("what a member printed can't be read: {error}")))?;
-        }
-        tallies.iter().for_each(|tally| self.note(tally));
-        let log = std::fs::read_to_string(self.dir.path().join("log")).map_err(failed)?;
+        let read = self.read();
+        read.map_err(|error| Failure::fault(format!("what a member printed can't be read: {error}")))?;
+        let log = self.cluster.text_of("crowd.log");
         let complaint: Vec<&str> = log.lines().take(3).collect();
         if !complaint.is_empty() {
             return Err(Failure::fault(complaint.join("; ")));
@@ -254,6 +217,19 @@ impl<'a> Crowd<'a> {
             return Err(Failure::fault("all members have ended: check that the program is a build of gms"));
         }
         Ok(())
+    }
+
+    fn read(&mut self) -> Result<(), Box<dyn std::error::Error>> {
+        let mut tallies = Vec::new();
+        for (tail, follower) in &mut self.outputs {
+            tail.read(|line| match follower {
+                Some(follower) => {
+                    tallies.extend(follower.read(line, self.booted).map(Option::<&Tally>::cloned).transpose())
+                }
+                None => tallies.push(serde_json::from_str(line).map_err(Into::into)),
+            })?;
+        }
+        tallies.into_iter().try_for_each(|tally| tally.map(|tally| self.note(&tally)))
     }
 
     fn note(&mut self, tally: &Tally) {

@@ -12,12 +12,11 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use gms_lab::Lab;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-
 use crate::harness::args::{check_timeout, duration, program};
-use crate::harness::{Carrier, Failure, Interrupt, Machine, Peer, Tools, drivers, myself, print, tell};
-use crate::measurements::compare;
+use crate::harness::{
+    Carrier, Failure, Interrupt, Machine, Peer, Tools, create_out, drivers, lab_obstacle, myself, print,
+    raise_descriptors, tell, write_file,
+};
 use forming::Try;
 use run::{Fault, Run};
 
@@ -142,15 +141,12 @@ pub(crate) fn command(args: &ScaleArgs) -> Result<(), Failure> {
             "--patience 0s leaves a cluster no time to form: name a longer span".into(),
         ));
     }
-    compare::create(&args.out)?;
-    let obstacle = if args.loopback { Some("--loopback says so".into()) } else { Lab::obstacle() };
+    create_out(&args.out)?;
+    let obstacle = lab_obstacle(args.loopback);
     if let Some(obstacle) = &obstacle {
         tell(&format!("left out: traffic and the lost host: {obstacle}"));
     }
-    // The members inherit it.
-    let limit = getrlimit(Resource::Nofile);
-    setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })
-        .map_err(|error| Failure::fault(format!("the limit of descriptors can't be raised: {error}")))?;
+    raise_descriptors()?;
     let foca = (args.peers == "foca" && args.tries.is_none()).then_some(Peer::Foca);
     let tools = Tools { bench: myself()?, drivers: drivers::build(foca.as_slice())? };
     let setup =
@@ -174,8 +170,8 @@ fn try_forming(setup: &Setup, cases: &[(Contender, usize)]) -> Result<(), Failur
     for (system, members) in cases {
         tell(&format!("try {} of {}: {members} members: {system}", tries.len() + 1, cases.len()));
         tries.push(Try::measure(setup, *system, *members)?);
-        let files = [("json", json(&setup.args, &machine, &tries)), ("md", forming::markdown(&tries))];
-        write_out(&setup.args, "forming", files)?;
+        write_file(&setup.args.out, "forming.json", &json(&setup.args, &machine, &tries))?;
+        write_file(&setup.args.out, "forming.md", &forming::markdown(&tries))?;
     }
     print(&forming::markdown(&tries))?;
     match tries.iter().filter(|each| !each.is_sound()).count() {
@@ -208,8 +204,9 @@ fn measure(setup: &Setup, cases: impl Iterator<Item = (Contender, usize)>) -> Re
             }
         }
         // After each run, so that an interruption loses only one.
-        let (table, chart) = (markdown(&runs), report::chart(&runs));
-        write_out(args, "scale", [("json", json(args, &machine, &runs)), ("md", table), ("svg", chart)])?;
+        write_file(&args.out, "scale.json", &json(args, &machine, &runs))?;
+        write_file(&args.out, "scale.md", &markdown(&runs))?;
+        write_file(&args.out, "scale.svg", &report::chart(&runs))?;
     }
     print(&markdown(&runs))?;
     ended?;
@@ -234,16 +231,4 @@ fn json(args: &ScaleArgs, machine: &Machine, runs: &impl serde::Serialize) -> St
         "runs": runs,
     });
     format!("{json}\n")
-}
-
-fn write_out<const N: usize>(
-    args: &ScaleArgs,
-    name: &str,
-    files: [(&str, String); N],
-) -> Result<(), Failure> {
-    files.into_iter().try_for_each(|(extension, text)| {
-        let path = args.out.join(name).with_extension(extension);
-        std::fs::write(&path, text)
-            .map_err(|error| Failure::fault(format!("{} can't be written: {error}", path.display())))
-    })
 }

@@ -6,8 +6,7 @@ use gms_core::config::AUTO_RECIPIENTS_VIEW_MAX;
 
 use super::Contender;
 use super::run::{Cost, Fault, Run};
-use crate::harness::chart;
-use crate::harness::chart::{Bar, Panel};
+use crate::harness::chart::{self, Entry, Panel};
 
 /// The size for which a seed's cost is estimated.
 const ESTIMATED: usize = 10_000;
@@ -117,16 +116,14 @@ fn estimate(runs: &[Run]) -> Option<Cost> {
 
 /// The time to notice a kill, with a panel for each size.
 pub(super) fn chart(runs: &[Run]) -> String {
-    let bar = |run: &Run| {
-        let seconds = run.spread(Fault::Kill)?.median;
-        Some(Bar { name: run.system.to_string(), seconds, is_ours: run.system.is_ours() })
-    };
+    let bar =
+        |run: &Run| Some(Entry::new(run.system.to_string(), run.spread(Fault::Kill)?, run.system.is_ours()));
     let panel = |runs: &[Run]| Panel {
         title: format!("{} members", runs[0].members),
-        bars: runs.iter().filter_map(bar).collect(),
+        entries: runs.iter().filter_map(bar).collect(),
     };
     let panels: Vec<Panel> = runs.chunk_by(|a, b| a.members == b.members).map(panel).collect();
-    chart::draw("Time until all members know of a kill", &panels)
+    chart::bars("Time until all members know of a kill", &panels)
 }
 
 pub(super) fn time(seconds: f64) -> String {

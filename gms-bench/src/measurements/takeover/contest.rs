@@ -1,6 +1,5 @@
 //! `gms-bench takeover --peers`: the same faults, program and clock for GMS and for other systems.
 
-mod chart;
 mod entrant;
 mod programs;
 mod report;
@@ -16,7 +15,7 @@ use gms_lab::Lab;
 use super::TakeoverArgs;
 use crate::harness::args::duration;
 use crate::harness::rivals::{Gms, Holder, Recipe, Rival, Settings, hosts};
-use crate::harness::{Failure, Interrupt, Machine, myself, print, tell};
+use crate::harness::{Failure, Interrupt, Machine, create_out, myself, print, tell, write_file};
 use entrant::Entrant;
 use report::{Case, Report, Row};
 
@@ -67,7 +66,7 @@ pub(super) fn command(args: &TakeoverArgs) -> Result<(), Failure> {
     if let Some(why) = Lab::obstacle() {
         return Err(Failure::Usage(format!("--peers and --soak can't run here: {why}")));
     }
-    contest.out.as_deref().map_or(Ok(()), crate::measurements::compare::create)?;
+    contest.out.as_deref().map_or(Ok(()), create_out)?;
     let interrupt = Interrupt::on_signals()?;
     let mut report = Report { machine: Machine::here(), left_out: Vec::new(), rows: Vec::new() };
     if let Some(time) = contest.soak {
@@ -169,10 +168,7 @@ fn or_all<'a, T>(named: &'a [T], all: &'a [T]) -> &'a [T] {
 
 fn write_out(report: &Report, out: &Path) -> Result<(), Failure> {
     let json = serde_json::to_string(report).expect("a report has only text and numbers") + "\n";
-    for (ending, text) in [("md", report.markdown()), ("json", json), ("svg", chart::draw(report))] {
-        let path = out.join("takeover").with_extension(ending);
-        std::fs::write(&path, text)
-            .map_err(|error| Failure::fault(format!("{} can't be written: {error}", path.display())))?;
-    }
-    Ok(())
+    write_file(out, "takeover.md", &report.markdown())?;
+    write_file(out, "takeover.json", &json)?;
+    write_file(out, "takeover.svg", &report.chart())
 }

@@ -11,12 +11,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ValueEnum as _;
-use gms_lab::Lab;
 
 pub use fault::Fault;
 
 use crate::harness::args::{check_timeout, duration, program};
-use crate::harness::{Carrier, Cluster, Excuse, Failure, Interrupt, Setup, Spread, myself, print, tell};
+use crate::harness::{
+    Carrier, Cluster, Excuse, Failure, Interrupt, Setup, Spread, lab_obstacle, print, table, tell,
+};
 use contest::ContestArgs;
 use round::{SIZE, round, until_ready};
 
@@ -73,7 +74,7 @@ pub(crate) fn command(args: &TakeoverArgs) -> Result<(), Failure> {
         return contest::command(args);
     }
     check_timeout(args.member_timeout)?;
-    let obstacle = if args.loopback { Some("--loopback says so".to_owned()) } else { Lab::obstacle() };
+    let obstacle = lab_obstacle(args.loopback);
     let mut faults = if args.all { Fault::value_variants().to_vec() } else { args.faults.clone() };
     if let Some(why) = &obstacle
         && faults.contains(&Fault::Partition)
@@ -81,16 +82,8 @@ pub(crate) fn command(args: &TakeoverArgs) -> Result<(), Failure> {
         tell(&format!("left out: partition: {why}"));
         faults.retain(|fault| *fault != Fault::Partition);
     }
-    let setup = Setup {
-        has_clients: false,
-        bench: myself()?,
-        gms: None,
-        out: std::env::temp_dir(),
-        hosts: SIZE,
-        in_lab: obstacle.is_none(),
-        transport: args.transport,
-        timeout: args.member_timeout,
-    };
+    let mut setup = Setup::on_loopback(None, SIZE, args.member_timeout)?;
+    (setup.in_lab, setup.transport) = (obstacle.is_none(), args.transport);
     let interrupt = Interrupt::on_signals()?;
     let mut clusters = Vec::new();
     for gms in std::iter::once(args.gms.clone()).chain(args.baseline.clone().map(Some)) {
@@ -105,7 +98,7 @@ pub(crate) fn command(args: &TakeoverArgs) -> Result<(), Failure> {
         }
     }
     let pairs = if args.baseline.is_some() { pairs_table(&faults, &times) } else { String::new() };
-    print(&format!("{}{pairs}\nNo two programs were at work at once.\n", table(&faults, &times)))
+    print(&format!("{}{pairs}\nNo two programs were at work at once.\n", times_table(&faults, &times)))
 }
 
 fn measure(
@@ -125,52 +118,35 @@ fn measure(
             Failure::Fault(why) => Failure::Fault(format!("{name}  {why}")),
             other => other,
         })?;
-        tell(
-            &pair[build]
-                .map_or_else(|| format!("{name}  no takeover"), |ms| format!("{name}  {} ms", digits(ms))),
-        );
+        tell(&format!("{name}  {}", pair[build].map_or_else(|| "no takeover".into(), millis)));
     }
     Ok(pair)
 }
 
-fn table(faults: &[Fault], times: &[Vec<Pair>]) -> String {
-    let mut text = String::from("| fault | takeovers | median | largest |\n| --- | --- | --- | --- |\n");
-    for (fault, times) in faults.iter().zip(times) {
-        if let Some(Spread { count, median, max, .. }) = Spread::of(times.iter().filter_map(|pair| pair[0])) {
-            text.push_str(&format!(
-                "| {} | {count} | {} ms | {} ms |\n",
-                fault.name(),
-                digits(median),
-                digits(max)
-            ));
-        }
-    }
-    text
+fn times_table(faults: &[Fault], times: &[Vec<Pair>]) -> String {
+    let rows = faults.iter().zip(times).filter_map(|(fault, times)| {
+        let Spread { count, median, max, .. } = Spread::of(times.iter().filter_map(|pair| pair[0]))?;
+        Some([fault.name().into(), count.to_string(), millis(median), millis(max)])
+    });
+    table(&["fault", "takeovers", "median", "largest"], rows)
 }
 
 fn pairs_table(faults: &[Fault], times: &[Vec<Pair>]) -> String {
-    let mut text = String::from(
-        "\n| fault | baseline's median | baseline's largest | median difference | slower than the baseline |\n\
-         | --- | --- | --- | --- | --- |\n",
-    );
-    for (fault, times) in faults.iter().zip(times) {
+    let rows = faults.iter().zip(times).filter_map(|(fault, times)| {
         let differences = || times.iter().filter_map(|pair| Some(pair[0]? - pair[1]?));
-        if let Some(Spread { median, max, .. }) = Spread::of(times.iter().filter_map(|pair| pair[1]))
-            && let Some(Spread { count, median: difference, .. }) = Spread::of(differences())
-        {
-            let (median, max) = (digits(median), digits(max));
-            let (name, slower) = (fault.name(), differences().filter(|ms| *ms > 0.0).count());
-            text.push_str(&format!(
-                "| {name} | {median} ms | {max} ms | {difference:+.1} ms | {slower} of {count} pairs |\n"
-            ));
-        }
-    }
-    text
+        let Spread { median, max, .. } = Spread::of(times.iter().filter_map(|pair| pair[1]))?;
+        let Spread { count, median: difference, .. } = Spread::of(differences())?;
+        let slower = format!("{} of {count} pairs", differences().filter(|ms| *ms > 0.0).count());
+        Some([fault.name().into(), millis(median), millis(max), format!("{difference:+.1} ms"), slower])
+    });
+    let head =
+        ["fault", "baseline's median", "baseline's largest", "median difference", "slower than the baseline"];
+    format!("\n{}", table(&head, rows))
 }
 
 /// Milliseconds, with decimals where they matter.
-fn digits(ms: f64) -> String {
-    if ms < 10.0 { format!("{ms:.2}") } else { format!("{ms:.0}") }
+fn millis(ms: f64) -> String {
+    if ms < 10.0 { format!("{ms:.2} ms") } else { format!("{ms:.0} ms") }
 }
 
 #[cfg(test)]

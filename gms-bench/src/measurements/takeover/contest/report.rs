@@ -5,8 +5,10 @@ use std::time::Duration;
 use clap::ValueEnum as _;
 use serde::Serialize;
 
+use super::OURS;
+use crate::harness::chart::{self, Panel};
 use crate::harness::rivals::Settings;
-use crate::harness::{Machine, Spread};
+use crate::harness::{Machine, Spread, table};
 
 /// How long a takeover is waited for.
 pub(super) const PATIENCE: Duration = Duration::from_secs(40);
@@ -45,7 +47,7 @@ pub(super) struct Cell {
 
 /// Stands for a takeover that never came, so that it counts in the median.
 const NEVER_MS: f64 = f64::MAX;
-pub(super) const LEGEND: &str = "† The old program still ran when the new one began, in at least one round.";
+const LEGEND: &str = "† The old program still ran when the new one began, in at least one round.";
 
 impl Cell {
     /// The median, and the mark of [`LEGEND`].
@@ -101,6 +103,25 @@ impl Report {
         )
     }
 
+    /// A panel for each case. The times span five powers of ten, so the axis is logarithmic.
+    pub(super) fn chart(&self) -> String {
+        let entry = |row: &Row, case| {
+            let cell = row.cell(case)?;
+            let Spread { min, median, max, .. } = cell.spread;
+            let seconds = [min, median, max].map(|ms| (ms / 1e3).min(PATIENCE.as_secs_f64()));
+            Some(chart::Entry { name: row.name(), seconds, label: cell.text(), is_ours: row.system == OURS })
+        };
+        let panel = |case: Case| Panel {
+            title: case.title().into(),
+            entries: self.rows.iter().filter_map(|row| entry(row, case)).collect(),
+        };
+        chart::ranges(
+            "Time until the job runs on another host",
+            &Vec::from_iter(self.cases().map(panel)),
+            LEGEND,
+        )
+    }
+
     fn medians(&self) -> String {
         let text = |row: &Row, case| {
             let Some(cell) = row.cell(case) else { return "–".into() };
@@ -111,8 +132,9 @@ impl Report {
             if is_best { format!("**{}**", cell.text()) } else { cell.text() }
         };
         let head: Vec<&str> = std::iter::once("system").chain(self.cases().map(Case::title)).collect();
-        let line =
-            |row: &Row| std::iter::once(row.name()).chain(self.cases().map(|case| text(row, case))).collect();
+        let line = |row: &Row| {
+            Vec::from_iter(std::iter::once(row.name()).chain(self.cases().map(|case| text(row, case))))
+        };
         table(&head, self.rows.iter().map(line))
     }
 
@@ -125,24 +147,12 @@ impl Report {
                 Case::Freeze if overlaps == 0 => "frozen".into(),
                 _ => format!("{} of {takeovers}", takeovers - overlaps),
             };
-            Some(vec![
-                case.title().into(),
-                row.name(),
-                count.to_string(),
-                time(min),
-                time(median),
-                time(max),
-                stopped,
-            ])
+            let [min, median, max] = [min, median, max].map(time);
+            Some([case.title().into(), row.name(), count.to_string(), min, median, max, stopped])
         };
         let lines = self.cases().flat_map(|case| self.rows.iter().filter_map(move |row| line(case, row)));
         table(&["case", "system", "rounds", "least", "median", "largest", "old program had stopped"], lines)
     }
-}
-
-fn table(head: &[&str], lines: impl Iterator<Item = Vec<String>>) -> String {
-    let body: String = lines.map(|cells| format!("| {} |\n", cells.join(" | "))).collect();
-    format!("| {} |\n|{}\n{body}", head.join(" | "), " --- |".repeat(head.len()))
 }
 
 /// Milliseconds with three digits.
@@ -202,8 +212,12 @@ mod tests {
             row("b", &[None], false),
             row("c", &[], false),
         ];
+        let report = Report { machine: Machine::here(), left_out: Vec::new(), rows };
+        for label in [">3.46 ms<", ">3.00 ms †<", ">none in 40 s<", ">10 s<", LEGEND] {
+            assert!(report.chart().contains(label), "{label}");
+        }
         assert_eq!(
-            Report { machine: Machine::here(), left_out: Vec::new(), rows }.medians(),
+            report.medians(),
             "| system | holder killed |\n| --- | --- |\n| GMS, tight | 3.46 ms |\n| a, tight | **3.00 ms †** |\n\
              | b, tight | none in 40 s |\n| c, tight | – |\n"
         );
