@@ -42,5 +42,3 @@ pub(crate) mod view_transfer;
 mod agreement_props;
 #[cfg(test)]
 mod models;
-#[cfg(test)]
-mod network_tests;

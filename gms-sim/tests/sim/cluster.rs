@@ -1,10 +1,12 @@
 //! A cluster that a test moves by hand, with all invariants and a log of what each host was told.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::time::Duration;
 
 use gms_core::event::StopReason;
+use gms_core::member::ClusterId;
 use gms_core::protocol::message::{FrameBody, Installation};
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::trace::StepKind;
@@ -24,7 +26,8 @@ thread_local! {
 #[derive(Default)]
 struct Log {
     events: Vec<(Host, Event)>,
-    whole_views_by: Vec<Host>,
+    /// The sender and the cluster of each.
+    whole_views: Vec<(Host, ClusterId)>,
 }
 
 #[derive(Debug)]
@@ -39,10 +42,10 @@ impl Observer for Logger {
         let host = look.processes[by].host();
         LOG.with_borrow_mut(|log| match kind {
             StepKind::Event(event) => log.events.push((host, (*event).clone())),
-            StepKind::SentFrame { frame, .. }
-                if matches!(frame.body, FrameBody::Install(Installation::Whole { .. })) =>
-            {
-                log.whole_views_by.push(host);
+            StepKind::SentFrame { frame, .. } => {
+                if let FrameBody::Install(Installation::Whole { view, .. }) = &frame.body {
+                    log.whole_views.push((host, view.cluster()));
+                }
             }
             _ => {}
         });
@@ -91,6 +94,11 @@ pub(crate) fn told(on: Host, name: &str) -> usize {
     events(on).iter().filter(|event| name_of(event) == name).count()
 }
 
+/// The same for all hosts together.
+pub(crate) fn all_told(name: &str) -> usize {
+    LOG.with_borrow(|log| log.events.iter().filter(|(_, event)| name_of(event) == name).count())
+}
+
 fn name_of(event: &Event) -> String {
     format!("{event:?}").split([' ', '(']).next().unwrap_or_default().to_owned()
 }
@@ -101,7 +109,12 @@ pub(crate) fn stop_reason(on: Host) -> Option<StopReason> {
 
 /// The sender of each whole view since the log was cleared.
 pub(crate) fn whole_views_by() -> Vec<Host> {
-    LOG.with_borrow(|log| log.whole_views_by.clone())
+    LOG.with_borrow(|log| log.whole_views.iter().map(|(host, _)| *host).collect())
+}
+
+/// How many clusters sent a whole view. A founder does so at once, but shows its view only after a peer confirms it.
+pub(crate) fn clusters() -> usize {
+    LOG.with_borrow(|log| BTreeSet::from_iter(log.whole_views.iter().map(|(_, cluster)| cluster)).len())
 }
 
 pub(crate) fn seed_name(host: Host) -> SeedName {
@@ -110,6 +123,13 @@ pub(crate) fn seed_name(host: Host) -> SeedName {
 
 pub(crate) fn seed_list(hosts: &[Host]) -> SeedList {
     SeedList::new(hosts.iter().copied().map(seed_name)).expect("few seeds")
+}
+
+/// How many datagrams all members send in `span`.
+pub(crate) fn datagrams_in(world: &mut World, span: Duration) -> u64 {
+    let before = world.metrics().datagrams;
+    world.pass(span);
+    world.metrics().datagrams - before
 }
 
 /// What tests do with a world. A host stands for its newest process.

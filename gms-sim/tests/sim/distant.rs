@@ -9,15 +9,11 @@ use gms_sim::scenario::Transport;
 use gms_sim::{Fault, Scenario, World};
 
 use crate::at;
-use crate::cluster::{Cluster as _, REMOVAL, T, begin, formed, plain, told};
+use crate::cluster::{Cluster as _, REMOVAL, T, all_told, begin, formed, plain, told};
 use crate::sweep::{Sweep, short_or_full};
 
 const MEMBERS: usize = 33;
 const INTERVAL: Duration = Duration::from_millis(200);
-
-fn all_told(name: &str) -> usize {
-    (0..MEMBERS).map(|host| told(host, name)).sum()
-}
 
 /// The host of the member at a place in the ring.
 fn host_at(world: &World, place: usize) -> Host {

@@ -6,29 +6,18 @@ use std::time::Duration;
 use gms_sim::network::{Host, Link, StreamMode};
 use gms_sim::{Fault, Scenario, World};
 
-use crate::cluster::{Cluster as _, REMOVAL, T, begin, clear_log, formed, plain, told};
+use crate::cluster::{Cluster as _, REMOVAL, T, all_told, begin, clear_log, datagrams_in, formed, plain};
 use crate::sweep::{Sweep, short_or_full};
 
 const MEMBERS: usize = 135;
 const SEEDS: Range<Host> = 0..3;
-
-fn all_told(name: &str) -> usize {
-    (0..MEMBERS).map(|host| told(host, name)).sum()
-}
-
-/// How many datagrams all members send in T.
-fn datagrams(world: &mut World) -> u64 {
-    let before = world.metrics().datagrams;
-    world.pass(T);
-    world.metrics().datagrams - before
-}
 
 #[test]
 //= docs/protocol.md#lv-10
 fn seeds_answer_heartbeats_and_send_no_more_for_it() {
     let mut world = formed(1, MEMBERS, 3);
     world.pass(T);
-    let sent = datagrams(&mut world);
+    let sent = datagrams_in(&mut world, T);
     assert!(sent <= 5 * 9 * MEMBERS as u64, "{sent} datagrams in five intervals");
     // An echo that waits for a seed's round would leave as little as 0.6 T.
     world.each(SEEDS, |host| Fault::Stop { host });
@@ -52,10 +41,10 @@ fn a_lossy_network_costs_nobody_the_lease() {
 //= docs/protocol.md#lv-11
 fn stalled_seeds_come_back_to_a_quiet_cluster() {
     let mut world = formed(2, MEMBERS, 3);
-    let idle = datagrams(&mut world);
+    let idle = datagrams_in(&mut world, T);
     world.each(SEEDS, |host| Fault::Stop { host });
     world.inflict(Fault::Down { host: 50 });
-    let most = (0..3).map(|_| datagrams(&mut world)).max().unwrap();
+    let most = (0..3).map(|_| datagrams_in(&mut world, T)).max().unwrap();
     assert!(most < idle, "{most} datagrams in T without the seeds, and {idle} with them");
     world.each(SEEDS, |host| Fault::Continue { host });
     world.wait(T + REMOVAL, |world| world.see(SEEDS, MEMBERS - 1));

@@ -11,7 +11,7 @@ use gms_sim::network::{Host, StreamMode};
 use gms_sim::{Fault, Scenario, World};
 
 use crate::cluster::{
-    Cluster as _, REMOVAL, T, begin, clear_log, events, formed, plain, told, whole_views_by,
+    Cluster as _, REMOVAL, T, begin, clear_log, datagrams_in, events, formed, plain, told, whole_views_by,
 };
 use crate::sweep::short_or_full;
 
@@ -302,13 +302,6 @@ fn in_order(seed: u64, members: usize) -> World {
     assert!(!whole_views_by().contains(&0), "the coordinator gave a joiner its view");
     clear_log();
     world
-}
-
-/// How many datagrams all members send in `span`.
-fn datagrams_in(world: &mut World, span: Duration) -> u64 {
-    let before = world.metrics().datagrams;
-    world.pass(span);
-    world.metrics().datagrams - before
 }
 
 #[test]

@@ -31,6 +31,7 @@ mod sick;
 mod signs;
 mod smoke;
 mod spread;
+mod starting;
 mod stopped;
 mod sweep;
 mod upgrades;

@@ -1,0 +1,162 @@
+//! Processes that start at about the same time on a lossy network must end in one cluster.
+//!
+//! A link's loss also delays its streams. A second seed may then found before it gets the first
+//! one's view. That is safe, but it would spoil the count of foundings, so only datagrams are lost.
+
+use std::collections::BTreeSet;
+use std::ops::{Range, RangeBounds};
+use std::time::Duration;
+
+use fastrand::Rng;
+use gms_sim::network::{Host, Link, StreamMode};
+use gms_sim::{Fault, Scenario, World};
+
+use crate::T;
+use crate::cluster::{Cluster as _, clusters, empty, whole_views_by};
+use crate::sweep::in_parallel;
+
+/// How long datagrams all pass or are all lost.
+const SLICE: Duration = Duration::from_millis(10);
+
+struct Startup {
+    world: World,
+    rng: Rng,
+    link: Link,
+    /// The share of slices in which datagrams are lost, and in which streams hang.
+    loss: [f64; 2],
+    /// The faults that are yet to come, each with its time in milliseconds.
+    faults: Vec<(u64, Fault)>,
+    elapsed: Duration,
+}
+
+/// Runs a test for 200 random seeds, on hosts where nothing runs yet.
+fn each_startup(members: usize, seeds: usize, test: impl Fn(u64, &mut Startup) + Sync) {
+    in_parallel(&Vec::from_iter(0..200), |&seed| {
+        let world = empty(Scenario { seed, members, seeds, ..Scenario::default() });
+        let (rng, link) = (Rng::with_seed(seed), Link { tail_chance: 1.0, tail: SLICE, ..Link::default() });
+        let (faults, elapsed) = Default::default();
+        test(seed, &mut Startup { world, rng, link, loss: [0.1, 0.0], faults, elapsed });
+    });
+}
+
+impl Startup {
+    /// Plans a start of each host at a random one of these milliseconds.
+    fn start(&mut self, hosts: impl Iterator<Item = Host>, within: Range<u64>) {
+        self.faults.extend(hosts.map(|host| (self.rng.u64(within.clone()), Fault::Start { host })));
+    }
+
+    /// Runs until `holds`, which also learns whether all faults have happened. `limit` counts from the beginning.
+    #[track_caller]
+    fn run(&mut self, limit: Duration, holds: impl Fn(&World, bool) -> bool) {
+        let Self { world, rng, faults, .. } = self;
+        faults.sort_by_key(|(at, _)| *at);
+        while self.elapsed < limit {
+            let due = faults.partition_point(|(at, _)| Duration::from_millis(*at) <= self.elapsed);
+            faults.drain(..due).for_each(|(_, fault)| world.inflict(fault));
+            // No datagram fits into one byte.
+            let mtu = (rng.f64() < self.loss[0]).then_some(1);
+            let streams = if rng.f64() < self.loss[1] { StreamMode::Hang } else { StreamMode::Work };
+            world.inflict(Fault::Links { link: Link { mtu, streams, ..self.link.clone() } });
+            self.elapsed += SLICE;
+            if world.run_until(world.now() + SLICE, |world| holds(world, faults.is_empty())) {
+                return;
+            }
+        }
+        world.wait(Duration::ZERO, |world| holds(world, faults.is_empty()));
+    }
+
+    /// One cluster must stand within so many seconds, and then take in all that run.
+    #[track_caller]
+    fn agree(&mut self, seconds: u64, foundings: impl RangeBounds<usize>) {
+        self.run(Duration::from_secs(seconds), |world, is_calm| is_calm && has_one_cluster(world));
+        let count = clusters();
+        assert!(foundings.contains(&count), "seed {}: {count} foundings", self.world.scenario().seed);
+        self.world.inflict(Fault::Links { link: Link::default() });
+        self.world.wait(T * 10, |world| world.is_in_one_view(world.up().count()));
+    }
+}
+
+/// Whether a majority of the seeds is in one cluster, and no process is in another.
+fn has_one_cluster(world: &World) -> bool {
+    let (seeds, members) = (world.scenario().seeds, || world.up().filter(|it| it.view().is_some()));
+    let clusters: BTreeSet<_> = members().filter_map(|it| Some(it.view()?.cluster())).collect();
+    clusters.len() == 1 && members().filter(|it| it.host() < seeds).count() > seeds / 2
+}
+
+#[test]
+//= docs/protocol.md#st-5
+fn twelve_that_start_together_have_one_founder() {
+    each_startup(12, 3, |_, startup| {
+        startup.start(0..12, 0..50);
+        startup.agree(3, 1..=1);
+    });
+}
+
+#[test]
+fn two_of_three_seeds_found_without_the_third() {
+    each_startup(12, 3, |seed, startup| {
+        startup.start((0..12).filter(|host| *host as u64 != seed % 3), 0..50);
+        startup.agree(3, 1..=1);
+    });
+}
+
+#[test]
+fn seeds_may_start_last() {
+    each_startup(8, 3, |_, startup| {
+        startup.start(3..8, 0..50);
+        startup.start(0..3, 5_000..5_300);
+        startup.agree(9, 1..=1);
+    });
+}
+
+/// Both ends of the link may found with the third seed. That serves one of them, and the other gives up.
+#[test]
+fn one_broken_link_leaves_one_cluster() {
+    each_startup(3, 3, |seed, startup| {
+        let (one, other) = [(0, 1), (0, 2), (1, 2)][seed as usize % 3];
+        startup.world.cut(one, [other]);
+        startup.start(0..3, 0..50);
+        startup.agree(10, 1..=2);
+    });
+}
+
+#[test]
+fn another_process_founds_after_a_dead_founder() {
+    each_startup(6, 3, |seed, startup| {
+        startup.start(0..6, 0..50);
+        startup.run(T, |_, _| clusters() > 0);
+        let (host, is_sent) = (whole_views_by()[0], seed % 2 == 1);
+        if !is_sent {
+            // The first view is already under way, so the links have to swallow it.
+            let link = Link { streams: StreamMode::Hang, ..Link::default() };
+            startup.world.each(0..3, |to| Fault::Link { from: host, to, link: link.clone() });
+        }
+        startup.world.inflict(Fault::Crash { host });
+        startup.agree(12, if is_sent { 1..=2 } else { 2..=2 });
+    });
+}
+
+#[test]
+fn restarted_seeds_agree_soon() {
+    each_startup(5, 3, |_, startup| {
+        startup.loss = [0.3, 0.0];
+        startup.start(0..5, 0..50);
+        for _ in 0..3 {
+            let (host, at) = (startup.rng.usize(0..3), startup.rng.u64(1..4_000));
+            startup.faults.push((at, Fault::Crash { host }));
+            startup.start(host..host + 1, at + 1..at + 500);
+        }
+        startup.agree(25, 1..);
+    });
+}
+
+#[test]
+fn seeds_agree_on_a_slow_and_lossy_network() {
+    for seeds in [3, 5] {
+        each_startup(seeds, seeds, |seed, startup| {
+            (startup.loss, startup.link.tail) = ([0.3, 0.2], Duration::from_millis(400));
+            startup.start(0..seeds, 0..if seed % 3 == 0 { 50 } else { 3_000 });
+            startup.agree(60, 1..);
+        });
+    }
+}
