@@ -1,12 +1,12 @@
 //! Who may command a member that has `--operators`, and how commands find the package's member.
 
 use std::process::Stdio;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::support::{DEADLINE, Guard, Member, finish, gms, outcome, run};
+use crate::support::{Guard, Member, finish, gms, outcome, printed, run, until, wait_until};
 
 /// A group that the tests' user is not in. As the members' own user, it is an operator all the same.
 const GROUP: &str = "64999";
@@ -21,12 +21,6 @@ fn start(dir: &TempDir, name: &str, join: &[&str], operators: &str) -> (Member, 
     (member, format!("unix:{socket}"))
 }
 
-fn printed(args: &[&str]) -> String {
-    let output = run(args);
-    assert!(output.status.success(), "{args:?}: {output:?}");
-    String::from_utf8(output.stdout).unwrap()
-}
-
 fn outcome_of_show(at: &str) -> String {
     let output = run(&["jobs", "show", "job", "--at", at]);
     String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
@@ -34,15 +28,10 @@ fn outcome_of_show(at: &str) -> String {
 
 /// Posts until the answer has this status. A busy machine may cost a member its lease for a moment.
 fn post_until(member: &Member, path: &str, body: &Value, status: u16) -> Value {
-    let deadline = Instant::now() + DEADLINE;
-    loop {
-        let answer = member.http(&format!("POST {path}"), &body.to_string());
-        if answer.0 == status {
-            return answer.1;
-        }
-        assert!(answer.0 == 503 && Instant::now() < deadline, "{path} {body}: {answer:?}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    let ask = || member.http(&format!("POST {path}"), &body.to_string());
+    let answer = until(path, ask, |answer| answer.0 == status || answer.0 != 503);
+    assert_eq!(answer.0, status, "{path} {body}: {answer:?}");
+    answer.1
 }
 
 #[test]
@@ -58,21 +47,19 @@ fn the_port_has_no_way_to_an_operators_job() {
     );
     let lead = ["lead", "job", "--at", &at_a, "--schedule", SCHEDULE, "--", "echo", "private"];
     let mut job = Guard(gms(&lead).stdout(Stdio::null()).spawn().unwrap());
-    let (deadline, mut claim) = (Instant::now() + DEADLINE, (200, json!({ "turns": [] })));
-    while claim.0 == 200 {
-        assert!(Instant::now() < deadline, "the stranger keeps its claim");
+    let mut claim = (200, json!({ "turns": [] }));
+    wait_until("the stranger loses its claim", || {
         std::thread::sleep(Duration::from_millis(20));
         claim = b.http(&renew, &json!({ "turns": claim.1["turns"] }).to_string());
-    }
+        claim.0 != 200
+    });
     b.wait_answer("GET /v1/roles/job", |role| role["owner"] == "a" && role["job"]["progress"].is_object());
     printed(&["roles", "run", "job", "--wait", "--at", &at_b]);
     b.wait_answer("GET /v1/roles/job/runs", |runs| runs["runs"][0]["claimant"] == "operator");
     assert!(printed(&["roles", "logs", "job", "--at", &at_b]).contains("private"));
-    while !outcome_of_show(&at_b).contains("echo private") {
-        assert!(Instant::now() < deadline + DEADLINE, "an operator sees no command");
-    }
+    until("the command", || outcome_of_show(&at_b), |said| said.contains("echo private"));
 
-    let kept = b.http("GET /v1/roles/job/runs", "").1["runs"][0].clone();
+    let kept = b.get("/v1/roles/job/runs")["runs"][0].clone();
     let all_is_refused = || {
         let shards = json!({ "shards": "job", "count": 2 });
         for member in [&a, &b] {

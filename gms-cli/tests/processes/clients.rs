@@ -9,42 +9,38 @@ use gms_lab::send_signal;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::support::{DEADLINE, Guard, Member, cluster, free_addr, gms, outcome, run, seeds};
-
-fn stdout(args: &[&str]) -> String {
-    let output = run(args);
-    assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap()
-}
+use crate::support::{DEADLINE, Guard, Member, cluster, free_addr, gms, outcome, printed, seeds, until};
 
 #[test]
 fn members_and_view_show_the_cluster() {
     let members = cluster(3);
     let at = &members[1].http;
-    let table = stdout(&["members", "--at", at]);
+    let table = printed(&["members", "--at", at]);
     assert_eq!(table.lines().count(), 4, "{table}");
     let list: Value =
-        serde_json::from_str(&stdout(&["members", "--at", at, "--json", "--name", "m[12]"])).unwrap();
+        serde_json::from_str(&printed(&["members", "--at", at, "--json", "--name", "m[12]"])).unwrap();
     assert_eq!(list.as_array().unwrap().len(), 2);
-    let suspects = stdout(&["members", "--at", at, "--json", "--status", "suspect"]);
+    let suspects = printed(&["members", "--at", at, "--json", "--status", "suspect"]);
     assert_eq!(suspects, "[]\n");
-    let view: Value = serde_json::from_str(&stdout(&["view", "--at", at, "--json"])).unwrap();
+    let view: Value = serde_json::from_str(&printed(&["view", "--at", at, "--json"])).unwrap();
     assert_eq!((&view["me"], &view["state"]), (&"m2".into(), &"member".into()));
     assert_eq!(view["quorum"]["may_lose"], 1, "{view}");
-    assert!(stdout(&["view", "--at", at]).contains("seeds        3 of 3 reachable, 2 needed, 1 may be lost"));
+    assert!(
+        printed(&["view", "--at", at]).contains("seeds        3 of 3 reachable, 2 needed, 1 may be lost")
+    );
 }
 
 #[test]
 fn commands_reach_the_cluster() {
     let mut members = cluster(3);
     let at = members[0].http.clone();
-    assert_eq!(stdout(&["check", "m2", "--at", &at]), "m2: alive\n");
+    assert_eq!(printed(&["check", "m2", "--at", &at]), "m2: alive\n");
     let (code, said) = outcome(&["check", "m9", "--at", &at]);
     assert_eq!((code, said.as_str()), (1, "gms: there is no member \"m9\"; members are: m1, m2, m3\n"));
-    stdout(&["suspect", "m2", "--reason", "answers no queries", "--at", &at]);
+    printed(&["suspect", "m2", "--reason", "answers no queries", "--at", &at]);
     assert_eq!(members[0].wait_event("member_suspected")["note"], "answers no queries");
     members[0].wait_event("member_cleared");
-    stdout(&["suspect", "m2", "--at", &at]);
+    printed(&["suspect", "m2", "--at", &at]);
     members[0].wait_event("member_cleared");
     let (code, warning) = outcome(&["remove", "m3", "--reason", "scrapped", "--at", &at]);
     assert!(code == 0 && warning.contains("m3 will join again as a new member"), "{warning}");
@@ -54,7 +50,7 @@ fn commands_reach_the_cluster() {
     // Without it, the next one to leave would take the majority with it.
     members[0].wait_gone("joined", "m3");
     let at = members[1].http.clone();
-    assert_eq!(stdout(&["leave", "--at", &at]), "left\n");
+    assert_eq!(printed(&["leave", "--at", &at]), "left\n");
     members[0].wait_gone("left", "m2");
     assert_eq!(members[1].ended(), Some(0));
 }
@@ -76,7 +72,7 @@ fn a_member_without_its_majority_makes_clients_end_with_six() {
 fn a_member_alone_starts_before_it_joins() {
     let mut member = Member::start("m1", &[]);
     member.wait_event("joined");
-    let told = stdout(&["why", "m1", "--at", &member.http]);
+    let told = printed(&["why", "m1", "--at", &member.http]);
     let (started, joined) = (told.find("m1 started"), told.find("m1 joined"));
     assert!(started.is_some() && started < joined, "{told}");
 }
@@ -166,13 +162,13 @@ fn a_reader_that_never_reads_holds_neither_the_member_nor_its_end() {
 fn seeds_are_listed_added_and_removed_one_at_a_time() {
     let mut members = cluster(3);
     let (at, old) = (members[0].http.clone(), seeds(&members));
-    assert!(stdout(&["seeds", "--at", &at]).contains("in contact"));
+    assert!(printed(&["seeds", "--at", &at]).contains("in contact"));
     let addr = free_addr();
     let (code, said) = outcome(&["seeds", "add", "nowhere:0", "--at", &at]);
     assert!(code == 2 && said.contains("HOST:PORT"), "{said}");
     let mut fourth = Member::start_at("m4", &addr, &[&format!("{old},{addr}")], &[]);
     fourth.wait_lease();
-    let said = stdout(&["seeds", "add", &addr, "--at", &at]);
+    let said = printed(&["seeds", "add", &addr, "--at", &at]);
     assert!(said.contains("Now restart the members") && said.contains(&addr), "{said}");
     let (code, said) = outcome(&["seeds", "remove", &members[2].addr, "--at", &at]);
     assert!(code == 1 && said.contains("started with another --join"), "{said}");
@@ -190,11 +186,12 @@ fn a_survivor_goes_on_without_seeds_that_are_lost_for_good() {
     drop(members);
     let mut survivor = survivor;
     survivor.wait_event("isolated");
-    let deadline = std::time::Instant::now() + DEADLINE;
-    while !stdout(&["recover", "--at", &at]).contains(&format!("--lost {lost}")) {
-        assert!(std::time::Instant::now() < deadline, "the lost seeds are not named");
-    }
-    stdout(&["recover", "--lost", &lost, "--at", &at]);
+    until(
+        "the lost seeds",
+        || printed(&["recover", "--at", &at]),
+        |it| it.contains(&format!("--lost {lost}")),
+    );
+    printed(&["recover", "--lost", &lost, "--at", &at]);
     survivor.wait_event("excluded");
     survivor.wait_event("lease_started");
 }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use crate::support::{DEADLINE, Member, cluster, cluster_with, coordinator, seeds};
+use crate::support::{Member, cluster, cluster_with, coordinator, seeds, until};
 
 #[test]
 fn a_killed_member_is_removed_from_the_survivors_view_with_evidence() {
@@ -24,13 +24,13 @@ fn evidence_that_is_not_printed_can_still_be_asked_for() {
     members[2].signal(Signal::KILL);
     for member in &mut members[..2] {
         assert_eq!(member.wait_gone("crashed", "m3").get("removals"), None);
-        let (_, history) = member.http("GET /v1/history?events=100", "");
+        let history = member.get("/v1/history?events=100");
         for list in ["views", "events"] {
             let view = history[list].as_array().unwrap().iter().find(|it| it["crashed"][0] == "m3").unwrap();
             let checker = &view["removals"][0]["evidence"]["checker"];
             assert!(checker == "m1" || checker == "m2", "{view}");
         }
-        let (_, story) = member.http("GET /v1/explain/m3", "");
+        let story = member.get("/v1/explain/m3");
         assert!(story["summary"].as_str().unwrap().starts_with("m3 was removed because"), "{story}");
     }
 }
@@ -108,7 +108,7 @@ fn a_restart_on_the_same_address_replaces_its_predecessor_in_one_view() {
     let mut again = Member::start_at("m3", &addr, &[&seeds(&members)], &[]);
     again.wait_view(&["m1", "m2", "m3"]);
     members[0].wait_gone("crashed", "m3");
-    let (_, view) = members[0].http("GET /v1/view", "");
+    let view = members[0].get("/v1/view");
     let entries = view["members"].as_array().unwrap();
     assert_eq!(entries.iter().filter(|m| m["addr"] == addr.as_str()).count(), 1, "{view}");
 }
@@ -141,7 +141,7 @@ fn a_second_signal_ends_a_member_that_is_still_leaving() {
 
 /// Kills these members and starts them again at once; all must be in one cluster afterwards, with a larger token.
 fn restart(members: &mut [Member], which: &[usize]) {
-    let token = members[0].http("GET /v1/view", "").1["token"].as_u64().unwrap();
+    let token = members[0].get("/v1/view")["token"].as_u64().unwrap();
     let seeds = seeds(members);
     for n in which {
         members[*n].signal(Signal::KILL);
@@ -152,21 +152,14 @@ fn restart(members: &mut [Member], which: &[usize]) {
         members[*n] = Member::start_at(&name, &addr, &[&seeds], &[]);
     }
     let is_whole = |members: &[Member]| {
-        let views: Vec<_> = members.iter().map(|member| member.http("GET /v1/view", "").1).collect();
+        let views: Vec<_> = members.iter().map(|member| member.get("/v1/view")).collect();
         let is_one = |key: &str| views.iter().all(|view| view[key] == views[0][key]);
         let all = views.iter().all(|view| view["members"].as_array().unwrap().len() == members.len());
         let is_ready = views.iter().all(|view| view["state"] == "member");
         (all && is_ready && is_one("cluster_id") && is_one("token"))
             .then(|| views[0]["token"].as_u64().unwrap())
     };
-    let deadline = Instant::now() + DEADLINE;
-    let after = loop {
-        if let Some(token) = is_whole(members) {
-            break token;
-        }
-        assert!(Instant::now() < deadline, "the members did not come together again");
-        std::thread::sleep(Duration::from_millis(20));
-    };
+    let after = until("one cluster again", || is_whole(members), Option::is_some).unwrap();
     assert!(after > token, "the token went from {token} to {after}");
 }
 
@@ -208,6 +201,6 @@ fn a_member_that_rejoins_learns_who_died_meanwhile() {
     frozen.wait_event("rejoined");
     let view = frozen.wait_event("view_installed");
     assert!(view["gone"].to_string().contains("m3"), "{view}");
-    let (_, own_story) = frozen.http("GET /v1/explain/m2", "");
+    let own_story = frozen.get("/v1/explain/m2");
     assert!(!own_story.to_string().contains("was gone"), "{own_story}");
 }

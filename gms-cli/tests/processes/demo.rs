@@ -4,11 +4,10 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Output, Stdio};
 use std::sync::{Mutex, PoisonError};
 
-use gms_lab::send_signal;
-use rustix::process::{Pid, Signal};
+use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::support::{Guard, gms, outcome};
+use crate::support::{Guard, gms, outcome, wait_until};
 
 /// One demo at a time: each starts a whole cluster at once, and the traces of its members keep the processor busy.
 fn run(args: &[&str]) -> Output {
@@ -151,17 +150,13 @@ fn interrupted_by(signal: Signal) {
     let first = lines.next().unwrap().unwrap();
     let members = children(demo.0.id());
     assert_eq!(members.len(), 3, "{first}");
-    send_signal(Pid::from_child(&demo.0), signal).unwrap();
+    demo.signal(signal);
     demo.ended();
-    let deadline = std::time::Instant::now() + crate::support::DEADLINE;
     let runs = |pid: &i32| {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
         !stat.is_empty() && !stat.contains(") Z ")
     };
-    while members.iter().any(runs) {
-        assert!(std::time::Instant::now() < deadline, "members outlive their demo");
-        std::thread::sleep(std::time::Duration::from_millis(5));
-    }
+    wait_until("the members end with their demo", || !members.iter().any(runs));
 }
 
 #[test]

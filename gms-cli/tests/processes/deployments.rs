@@ -5,13 +5,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use gms_lab::send_signal;
-use rustix::process::{Pid, Signal};
+use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::advice;
 use crate::lead::wait_until;
-use crate::support::{Guard, Member, free_addr, gms, outcome};
+use crate::support::{Guard, Hosts, Member, gms, outcome};
 
 /// `GMS_DEPLOYMENTS=100` makes it long enough to judge the members' memory.
 #[test]
@@ -73,7 +72,7 @@ fn a_typo_a_reboot_and_a_deletion_spare_other_jobs() {
 
     // A slow reboot may outlast a period, but then the cluster counts that.
     let runs = site.runs();
-    let progress = site.members[0].http("GET /v1/roles/kept", "").1["job"]["progress"].take();
+    let progress = site.members[0].get("/v1/roles/kept")["job"]["progress"].take();
     let counted = progress["missed"].as_i64().unwrap() + progress["interrupted"].as_i64().unwrap();
     let due = (runs.last().unwrap() - runs.first().unwrap()) / 5 + 1;
     assert!(progress["gap"].is_null() && runs.len() as i64 + counted >= due, "{runs:?} {progress}");
@@ -121,30 +120,21 @@ fn cron(path: &Path, member: &Member) -> Guard {
 struct Site {
     crons: [Option<Guard>; 3],
     members: Vec<Member>,
-    addrs: [String; 3],
-    dir: tempfile::TempDir,
+    hosts: Hosts,
 }
 
 impl Site {
     fn start() -> Self {
-        let (addrs, dir) = ([free_addr(), free_addr(), free_addr()], tempfile::tempdir().unwrap());
-        let mut site = Self { crons: [None, None, None], members: Vec::new(), addrs, dir };
+        let mut site = Self { crons: [None, None, None], members: Vec::new(), hosts: Hosts::new(3) };
         (0..3).for_each(|n| fs::create_dir_all(site.folder(n)).unwrap());
         site.start_members();
         site
     }
 
     fn start_members(&mut self) {
-        for (n, addr) in self.addrs.iter().enumerate() {
-            let name = format!("m{n}");
-            let mut run = gms(&["run", "--name", &name, "--bind", addr, "--join", &self.addrs.join(",")]);
-            run.args(
-                "--durable-schedules --member-timeout 3s --http 127.0.0.1:0 --json --log error".split(' '),
-            );
-            self.members.push(Member::spawn(
-                &name,
-                run.arg("--state-dir").arg(self.dir.path().join("state").join(&name)),
-            ));
+        for n in 0..3 {
+            let flags = format!("--durable-schedules --member-timeout 3s --log error --state-dir state/m{n}");
+            self.members.push(Member::spawn(&format!("m{n}"), self.hosts.member(gms(&["run"]), n, &flags)));
         }
         self.members.iter_mut().for_each(Member::wait_lease);
     }
@@ -163,7 +153,7 @@ impl Site {
 
     fn stop_cron(&mut self, n: usize) {
         if let Some(mut cron) = self.crons[n].take() {
-            send_signal(Pid::from_child(&cron.0), Signal::TERM).unwrap();
+            cron.signal(Signal::TERM);
             assert!(cron.ended().success());
         }
     }
@@ -174,12 +164,12 @@ impl Site {
     }
 
     fn folder(&self, n: usize) -> PathBuf {
-        self.dir.path().join(format!("{n}/cron.d"))
+        self.hosts.dir.path().join(format!("{n}/cron.d"))
     }
 
     fn write(&self, n: usize, file: &str, lines: &str) {
-        let draft = self.dir.path().join("draft");
-        fs::write(&draft, format!("HOME={}\nMAILTO=\"\"\n{lines}", self.dir.path().display())).unwrap();
+        let draft = self.hosts.dir.path().join("draft");
+        fs::write(&draft, format!("HOME={}\nMAILTO=\"\"\n{lines}", self.hosts.dir.path().display())).unwrap();
         fs::rename(draft, self.folder(n).join(file)).unwrap();
     }
 
@@ -198,7 +188,7 @@ impl Site {
 
     /// The scheduled times that have run, in seconds.
     fn runs(&self) -> BTreeSet<i64> {
-        let runs = fs::read_to_string(self.dir.path().join("runs")).unwrap_or_default();
+        let runs = fs::read_to_string(self.hosts.dir.path().join("runs")).unwrap_or_default();
         runs.lines().map(|time| time.parse::<jiff::Timestamp>().unwrap().as_second()).collect()
     }
 
@@ -214,7 +204,7 @@ impl Site {
                 .parse::<u64>()
                 .unwrap()
         });
-        [memory.sum(), bytes(&self.dir.path().join("state")) >> 10]
+        [memory.sum(), bytes(&self.hosts.dir.path().join("state")) >> 10]
     }
 }
 

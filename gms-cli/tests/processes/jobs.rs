@@ -1,6 +1,6 @@
 //! What operators see of jobs. The library reports each trouble at the moment that a test chooses.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use gms_core::roles::{Outcome, Planner, Report, Step, Unfit};
 use gms_core::{Gms, RoleOptions, Turn, clock};
@@ -9,7 +9,7 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use crate::advice::follow;
-use crate::support::{DEADLINE, Member, build, free_addr, gms, released, run};
+use crate::support::{DEADLINE, Member, build, free_addr, gms, released, run, until};
 
 /// A host that asks for the job `web`.
 pub(crate) fn host(name: &str, seed: &Member) -> Member {
@@ -33,16 +33,11 @@ pub(crate) fn seed(name: &str, more: &[&str]) -> Member {
 #[track_caller]
 pub(crate) fn expect(at: &str, line: &str, code: i32, text: &str) -> String {
     let args: Vec<&str> = line.split(' ').chain(["--at", at]).collect();
-    let deadline = Instant::now() + DEADLINE;
-    loop {
+    let ask = || {
         let output = run(&args);
-        let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        if output.status.code() == Some(code) && said.contains(text) {
-            return said;
-        }
-        assert!(Instant::now() < deadline, "gms {line} does not say {text:?} ({}):\n{said}", output.status);
-        std::thread::sleep(Duration::from_millis(50));
-    }
+        (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    };
+    until(&format!("gms {line} says {text:?}"), ask, |said| said.0 == Some(code) && said.1.contains(text)).1
 }
 
 async fn expect_metric(at: &str, line: &str) {
@@ -186,7 +181,7 @@ fn a_new_cluster_is_discovered_and_starting() {
         Member::spawn(name, command.args(["--http", "127.0.0.1:0", "--json", "--member-timeout", "1m"]))
     };
     let first = start("m1", &seeds[0]);
-    assert_eq!(first.http("GET /v1/sd", "").1[0]["targets"], json!([first.http]));
+    assert_eq!(first.get("/v1/sd")[0]["targets"], json!([first.http]));
     let _second = start("m2", &seeds[1]);
     expect(&first.http, "status", 1, "starting: ");
 }

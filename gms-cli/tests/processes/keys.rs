@@ -50,7 +50,7 @@ fn reload(members: &[Member]) {
 fn wait_for_one_key(members: &[Member]) {
     for member in members {
         loop {
-            let (_, keys) = member.http("GET /v1/keys", "");
+            let keys = member.get("/v1/keys");
             let rows = keys["members"].as_array().unwrap();
             if rows.len() == members.len() && rows.iter().all(|row| row["key"] == keys["keys"][0]) {
                 break;
@@ -66,7 +66,7 @@ fn assert_calm(members: &mut [Member], last: &str) {
         let view = member
             .wait(|event| event["joined"].as_array().is_some_and(|names| names.iter().any(|n| n == last)));
         assert_eq!(view["crashed"], Value::Array(Vec::new()), "{view}");
-        assert_eq!(view["view"], member.http("GET /v1/view", "").1["view"]);
+        assert_eq!(view["view"], member.get("/v1/view")["view"]);
     }
 }
 
@@ -95,7 +95,7 @@ fn who_has_another_key_or_none_is_told_and_stays_out() {
         );
     }
     members[0].wait_log("refused a process that uses");
-    let (_, status) = members[0].http("GET /v1/keys", "");
+    let status = members[0].get("/v1/keys");
     assert!(status["dropped"]["other_key"].as_u64() > Some(0), "{status}");
     let open = Member::start("o1", &[]);
     let (code, said) = outcome(&[&join[..], &["--join", &open.addr, "--key", &right]].concat());

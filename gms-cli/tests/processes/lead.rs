@@ -30,71 +30,37 @@ mod watched;
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
-use std::time::{Duration, Instant};
 
 use gms_lab::send_signal;
 use rustix::process::{Pid, Signal};
 
-use super::support::{DEADLINE, Guard, free_addr, gms, outcome};
+pub(crate) use crate::support::wait_until;
+use crate::support::{Guard, Hosts, Member, free_addr, gms, outcome, until};
 
 /// A program that writes who it is every few milliseconds, until it is told to stop.
-const PROGRAM: &str =
-    r#"trap 'exit 0' TERM; while :; do echo "$GMS_TOKEN $WHO" >> "$OUT"; sleep 0.005; done"#;
+const PROGRAM: &str = r#"trap 'exit 0' TERM; while :; do echo "$GMS_TOKEN $WHO" >> out; sleep 0.005; done"#;
 
 struct Cluster {
-    dir: tempfile::TempDir,
-    seeds: [String; 3],
-    http: [String; 3],
-    members: BTreeMap<usize, Guard>,
+    members: BTreeMap<usize, Member>,
+    hosts: Hosts,
 }
 
 impl Cluster {
     fn start() -> Self {
-        let addresses = || [free_addr(), free_addr(), free_addr()];
-        let (seeds, http) = (addresses(), addresses());
-        let mut cluster = Self { dir: tempfile::tempdir().unwrap(), seeds, http, members: BTreeMap::new() };
+        let mut cluster = Self { members: BTreeMap::new(), hosts: Hosts::new(3) };
         (0..3).for_each(|n| cluster.add(n));
         cluster
     }
 
     fn add(&mut self, n: usize) {
-        let (name, join) = (format!("m{n}"), self.seeds.join(","));
-        let mut command =
-            gms(&["lead", "job", "--name", &name, "--member-timeout", "1s", "--http", &self.http[n]]);
-        command.args(["--bind", &self.seeds[n], "--join", &join, "--", "sh", "-c", PROGRAM]);
-        command.env("WHO", n.to_string()).env("OUT", self.dir.path().join("out"));
-        let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        self.members.insert(n, Guard(child));
-    }
-
-    /// Each turn that has written, and by whom.
-    fn turns(&self) -> Vec<(u64, usize)> {
-        let Ok(file) = std::fs::File::open(self.dir.path().join("out")) else { return Vec::new() };
-        let lines = BufReader::new(file).lines().map_while(Result::ok);
-        let turn = |line: String| {
-            let (token, who) = line.split_once(' ')?;
-            Some((token.parse().ok()?, who.parse().ok()?))
-        };
-        let mut turns: Vec<(u64, usize)> = lines.filter_map(turn).collect();
-        turns.dedup();
-        turns
+        let mut lead = self.hosts.member(gms(&["lead", "job"]), n, "--member-timeout 1s --log error");
+        lead.args(["--", "sh", "-c", PROGRAM]).env("WHO", n.to_string());
+        self.members.insert(n, Member::spawn(&format!("m{n}"), lead));
     }
 
     /// Waits for the turn after the first `known` ones. Returns who has it.
     fn next_owner(&self, known: usize) -> usize {
-        let deadline = Instant::now() + DEADLINE;
-        loop {
-            if let Some((_, who)) = self.turns().get(known) {
-                return *who;
-            }
-            assert!(Instant::now() < deadline, "nobody runs the program: {:?}", self.turns());
-            std::thread::sleep(Duration::from_millis(5));
-        }
-    }
-
-    fn signal(&self, n: usize, signal: Signal) {
-        let pid = i32::try_from(self.members[&n].0.id()).ok().and_then(Pid::from_raw).unwrap();
-        send_signal(pid, signal).unwrap();
+        until("the next turn", || self.hosts.turns(), |turns| turns.len() > known)[known].1
     }
 }
 
@@ -102,14 +68,14 @@ impl Cluster {
 fn the_program_runs_on_one_member_at_a_time() {
     let mut cluster = Cluster::start();
     let killed = cluster.next_owner(0);
-    cluster.signal(killed, Signal::KILL);
+    cluster.members[&killed].signal(Signal::KILL);
     let stopped = cluster.next_owner(1);
     assert_ne!(stopped, killed);
     cluster.add(killed);
-    cluster.signal(stopped, Signal::TERM);
-    assert_eq!(cluster.members.remove(&stopped).unwrap().ended().code(), Some(0));
+    cluster.members[&stopped].signal(Signal::TERM);
+    assert_eq!(cluster.members.remove(&stopped).unwrap().ended(), Some(0));
     assert_ne!(cluster.next_owner(2), stopped);
-    let tokens: Vec<u64> = cluster.turns().into_iter().map(|(token, _)| token).collect();
+    let tokens: Vec<u64> = cluster.hosts.turns().into_iter().map(|(token, _)| token).collect();
     assert!(tokens.is_sorted(), "two programs ran at the same time: {tokens:?}");
 }
 
@@ -165,14 +131,6 @@ fn any_two_watchers_may_fail() {
     }
 }
 
-pub(crate) fn wait_until(what: &str, done: impl Fn() -> bool) {
-    let deadline = Instant::now() + DEADLINE;
-    while !done() {
-        assert!(Instant::now() < deadline, "waited in vain until {what}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
-}
-
 fn pid(text: &str) -> Pid {
     Pid::from_raw(text.parse().unwrap()).unwrap()
 }
@@ -207,19 +165,19 @@ fn the_program_moves_to_the_member_that_an_operator_names() {
     let cluster = Cluster::start();
     let owner = cluster.next_owner(0);
     let to = (owner + 1) % 3;
-    let order = ["roles", "move", "job", "--to", &format!("m{to}"), "--at", &cluster.http[(owner + 2) % 3]];
-    let deadline = Instant::now() + DEADLINE;
+    let order = [
+        "roles",
+        "move",
+        "job",
+        "--to",
+        &format!("m{to}"),
+        "--at",
+        &cluster.members[&((owner + 2) % 3)].http,
+    ];
     // The others may join after the first has begun.
-    loop {
-        let (code, why) = outcome(&order);
-        if code == 0 {
-            break;
-        }
-        assert!(Instant::now() < deadline, "{why}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    until("the move", || outcome(&order), |(code, _)| *code == 0);
     assert_eq!(cluster.next_owner(1), to);
-    let tokens: Vec<u64> = cluster.turns().into_iter().map(|(token, _)| token).collect();
+    let tokens: Vec<u64> = cluster.hosts.turns().into_iter().map(|(token, _)| token).collect();
     assert!(tokens.is_sorted(), "two programs ran at the same time: {tokens:?}");
 }
 

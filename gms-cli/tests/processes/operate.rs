@@ -3,30 +3,20 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::process::Signal;
 use tempfile::TempDir;
 
 use crate::advice::follow;
 use crate::jobs::expect;
-use crate::support::{DEADLINE, MEMBER_TIMEOUT, Member, free_addr, gms, outcome};
+use crate::support::{DEADLINE, MEMBER_TIMEOUT, Member, free_addr, gms, outcome, until, wait_until};
 
 /// `gms lead backup` as the member `a`. The flags follow.
 fn lead(schedule: &str) -> Command {
-    gms(&[
-        "lead",
-        "backup",
-        "--name",
-        "a",
-        "--http",
-        "127.0.0.1:0",
-        "--json",
-        "--log",
-        "error",
-        "--schedule",
-        schedule,
-    ])
+    let mut lead = gms(&["lead", "backup", "--schedule", schedule]);
+    lead.args(["--name", "a", "--http", "127.0.0.1:0", "--json", "--log", "error"]);
+    lead
 }
 
 /// A lone host whose job runs the shell script `job` in its folder.
@@ -99,8 +89,8 @@ fn a_failure_is_acknowledged_or_run_again() {
 async fn a_request_that_the_owner_ignores_is_reported() {
     let site = Site::start("@yearly", &[]);
     let (member, at) = (&site.member, &site.member.http);
-    let schedule = member.http("GET /v1/roles/backup", "").1["job"]["schedule"].take();
-    let cluster = member.http("GET /v1/view", "").1["cluster"].take();
+    let schedule = member.get("/v1/roles/backup")["job"]["schedule"].take();
+    let cluster = member.get("/v1/view")["cluster"].take();
     let transport = gms_udp::UdpTransport::bind("127.0.0.1:0").await.unwrap();
     let builder = gms_core::Gms::builder(cluster.as_str().unwrap()).name("old").join([member.addr.as_str()]);
     let (old, _events) = builder.start(transport).await.unwrap();
@@ -173,11 +163,7 @@ fn a_gap_shows_until_it_is_acknowledged() {
         since.is_some_and(|since| role["job"]["progress"]["gap"]["until_ms"] == since.as_millisecond())
     });
     wait_gap(&host, 1.0);
-    let deadline = Instant::now() + DEADLINE;
-    while !fs::read_to_string(&notices).unwrap().contains("gap 20") {
-        assert!(Instant::now() < deadline, "the hook has not heard of the gap");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    wait_until("the hook hears of the gap", || fs::read_to_string(&notices).unwrap().contains("gap 20"));
     let history = expect(&at, "history --last 1000", 0, "backup may not have run from 20");
     let ends: Vec<_> = history.split("ended its run of ").skip(1).map(|rest| &rest[..20]).collect();
     assert_eq!(ends.len(), BTreeSet::from_iter(&ends).len(), "{history}");
@@ -188,9 +174,5 @@ fn a_gap_shows_until_it_is_acknowledged() {
 
 /// On a busy machine the member loses its lease for moments, and then reports no jobs.
 fn wait_gap(member: &Member, expected: f64) {
-    let deadline = Instant::now() + DEADLINE;
-    while metric(member, "gap") != Some(expected) {
-        assert!(Instant::now() < deadline, "gms_job_gap is not {expected}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    until("gms_job_gap", || metric(member, "gap"), |gap| *gap == Some(expected));
 }

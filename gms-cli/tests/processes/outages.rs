@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::Value;
 
-use crate::support::{DEADLINE, Member, build, free_addr, gms, outcome, released};
+use crate::support::{Hosts, Member, build, gms, outcome, released, wait_until};
 
 const DURABLE: &str = "--durable-schedules";
 const JOB: &str = "GET /v1/roles/job";
@@ -74,8 +74,7 @@ fn durable_schedules_need_a_state_directory() {
 
 /// Seeds with one job, which is due once at `due` and then not for an hour.
 struct Site {
-    dir: tempfile::TempDir,
-    seeds: Vec<String>,
+    hosts: Hosts,
     flag: &'static str,
     due: u64,
     period: u64,
@@ -89,8 +88,7 @@ impl Site {
             let has_period =
                 |due: u64| Some((due, (3_600..86_400).find(|period| due.is_multiple_of(*period))?));
             let (due, period) = (now().as_secs() + lead..).find_map(has_period).unwrap();
-            let seeds = (0..hosts).map(|_| free_addr()).collect();
-            let site = Self { dir: tempfile::tempdir().unwrap(), seeds, flag, due, period };
+            let site = Self { hosts: Hosts::new(hosts), flag, due, period };
             let members = site.start();
             members[0].wait_answer(JOB, |job| site.is_next(job, 0) || site.is_next(job, 1));
             let is_set = site.is_next(&members[0].http(JOB, "").1, 0);
@@ -110,44 +108,23 @@ impl Site {
             String::from_utf8_lossy(&fs::read(self.state(host).join(file)).unwrap_or_default())
                 .contains("@every")
         };
-        let deadline = now() + DEADLINE;
-        while !["memo.a", "memo.b"].into_iter().all(has_it) {
-            assert!(now() < deadline, "m{host} stores no schedule");
-            std::thread::sleep(Duration::from_millis(10));
-        }
+        wait_until("the schedule is stored", || ["memo.a", "memo.b"].into_iter().all(has_it));
     }
 
     fn copy(&self) -> Self {
-        let copy = Self { dir: tempfile::tempdir().unwrap(), seeds: self.seeds.clone(), ..*self };
+        let copy = Self { hosts: Hosts { addrs: self.hosts.addrs.clone(), ..Hosts::new(0) }, ..*self };
         let status = Command::new("cp").arg("-r").args([self.state(0), copy.state(0)]).status();
         assert!(status.unwrap().success());
         copy
     }
 
     fn state(&self, host: usize) -> PathBuf {
-        self.dir.path().join(format!("m{host}"))
+        self.hosts.path(&format!("m{host}"))
     }
 
-    fn member(&self, mut command: Command, host: usize) -> Command {
-        command.args([
-            "--name",
-            &format!("m{host}"),
-            "--bind",
-            &self.seeds[host],
-            "--join",
-            &self.seeds.join(","),
-        ]);
-        command.args([
-            "--member-timeout",
-            "1s",
-            "--http",
-            "127.0.0.1:0",
-            "--json",
-            "--log",
-            "warn,gms::schedule=info",
-        ]);
-        command.arg("--state-dir").arg(self.state(host)).current_dir(self.dir.path());
-        command
+    fn member(&self, command: Command, host: usize) -> Command {
+        let flags = format!("--member-timeout 1s --log warn,gms::schedule=info --state-dir m{host}");
+        self.hosts.member(command, host, &flags)
     }
 
     fn start(&self) -> Vec<Member> {
@@ -159,7 +136,7 @@ impl Site {
                 lead.args(["--", "sh", "-c", "echo $GMS_SCHEDULED_AT >> runs"]),
             )
         };
-        (0..self.seeds.len()).map(start).collect()
+        (0..self.hosts.addrs.len()).map(start).collect()
     }
 
     /// Whether the job's next run is so many periods after `due`.
@@ -170,10 +147,10 @@ impl Site {
 
     /// How often the time `due` has run. No other may have.
     fn runs(&self) -> usize {
-        let runs = fs::read_to_string(self.dir.path().join("runs")).unwrap_or_default();
+        let runs = self.hosts.lines("runs");
         let due = UNIX_EPOCH + Duration::from_secs(self.due);
-        assert!(runs.lines().all(|time| humantime::parse_rfc3339(time) == Ok(due)), "{runs}");
-        runs.lines().count()
+        assert!(runs.iter().all(|time| humantime::parse_rfc3339(time) == Ok(due)), "{runs:?}");
+        runs.len()
     }
 
     #[track_caller]

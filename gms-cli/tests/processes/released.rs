@@ -14,13 +14,11 @@ mod record;
 mod rolling;
 mod schedules;
 
-use std::fmt::Debug;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::support::{DEADLINE, Member, finish, gms};
+use crate::support::{Member, gms, stdout, until};
 
 /// The folders of what the releases wrote. Each has the name of its commit.
 const V0_1_0: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/bd52e3c");
@@ -72,27 +70,6 @@ fn command(line: &str) -> Command {
 /// A member without seeds, on free ports.
 fn alone(flags: &str) -> Command {
     command(&format!("run --name a --bind 127.0.0.1:0 --http 127.0.0.1:0 --json --log warn {flags}"))
-}
-
-/// The output of a command that must succeed.
-fn stdout(command: &mut Command) -> String {
-    let output = finish(command);
-    assert!(output.status.success(), "{command:?}: {output:?}");
-    String::from_utf8(output.stdout).unwrap()
-}
-
-/// Repeats `ask` until its answer is the awaited one.
-#[track_caller]
-fn until<T: Debug>(what: &str, mut ask: impl FnMut() -> T, is_awaited: impl Fn(&T) -> bool) -> T {
-    let deadline = Instant::now() + DEADLINE;
-    loop {
-        let answer = ask();
-        if is_awaited(&answer) {
-            return answer;
-        }
-        assert!(Instant::now() < deadline, "{what}: the last answer was {answer:?}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
 }
 
 /// Waits until `member` may act in a view of `size` members.

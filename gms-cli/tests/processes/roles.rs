@@ -28,11 +28,11 @@ fn an_isolated_owner_claims_no_role() {
     other.signal(Signal::STOP);
     owner.wait_answer("GET /v1/view", |view| view["state"] == "isolated");
 
-    let (_, role) = owner.http("GET /v1/roles/job", "");
+    let role = owner.get("/v1/roles/job");
     let said = ["owner", "addr", "token", "state", "stale", "last_owner"].map(|field| &role[field]);
     assert_eq!(json!(said), json!([null, null, null, "unknown", true, "m1"]));
     for path in ["roles", "view", "members/m1"] {
-        assert_eq!(owner.http(&format!("GET /v1/{path}"), "").1["stale"], true, "{path}");
+        assert_eq!(owner.get(&format!("/v1/{path}"))["stale"], true, "{path}");
     }
     assert!(printed("roles", &owner).contains("(unknown, was m1)"));
     for command in ["roles", "view", "members"] {
@@ -70,7 +70,7 @@ fn status_reports_a_stuck_move() {
     let program = owner.wait_log("at work").rsplit(' ').next().unwrap().parse().ok().and_then(Pid::from_raw);
     let _next = lead("job", "m2", "127.0.0.1:0", &seed);
     owner.wait_answer("GET /v1/roles/job", |role| role["candidates"] == json!(["m1", "m2"]));
-    let listed = |query| owner.http(&format!("GET /v1/roles{query}"), "").1["roles"][0].clone();
+    let listed = |query| owner.get(&format!("/v1/roles{query}"))["roles"][0].clone();
     let (whole, brief) = (listed(""), listed("?candidates=false"));
     assert_eq!((&whole["candidates"], &brief["candidates"]), (&json!(["m1", "m2"]), &json!([])));
     assert_eq!((&brief["owner"], &brief["job"]["candidates"]), (&json!("m1"), &json!([])));

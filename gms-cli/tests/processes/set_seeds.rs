@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::advice::follow;
 use crate::lead::wait_until;
-use crate::support::{Guard, Member, build, finish, free_addr, gms, outcome, released};
+use crate::support::{Guard, Member, build, finish, free_addr, gms, outcome, released, stdout};
 
 /// Hosts 0 to 4, each with an address and a state directory.
 struct Site {
@@ -46,14 +46,8 @@ impl Site {
     }
 
     fn configure(&self, mut command: Command, host: usize, join: &[usize]) -> Command {
-        command.args([
-            "--name",
-            &format!("h{host}"),
-            "--bind",
-            &self.addrs[host],
-            "--join",
-            &self.list(join),
-        ]);
+        let (addr, join) = (&self.addrs[host], self.list(join));
+        command.args(["--name", &format!("h{host}"), "--bind", addr, "--join", &join]);
         command.args(["--http", "127.0.0.1:0", "--json", "--log", "error", "--member-timeout", "2s"]);
         command.env("GMS_STATE_DIR", self.state(host)).current_dir(self.dir.path());
         command
@@ -76,8 +70,7 @@ impl Site {
     }
 
     fn set(&self, at: usize, seeds: &[usize]) {
-        let output = finish(&mut self.setting(at, &self.list(seeds), "50s"));
-        assert!(output.status.success(), "{output:?}");
+        stdout(&mut self.setting(at, &self.list(seeds), "50s"));
         self.wait_one_cluster(seeds);
     }
 
@@ -94,7 +87,7 @@ impl Site {
                 let rows = answer["seeds"].as_array().into_iter().flatten();
                 rows.map(|seed| json!([seed["name"], seed["member"]])).eq(wanted.iter().cloned())
             });
-            ids.insert(member.http("GET /v1/view", "").1["cluster_id"].to_string());
+            ids.insert(member.get("/v1/view")["cluster_id"].to_string());
         }
         assert_eq!(ids.len(), 1);
     }
@@ -135,11 +128,8 @@ fn one_host_grows_to_five_without_a_break() {
     for (host, warning) in [(0, "--join is out of date"), (4, "which this member takes over")] {
         let mut doctor = gms(&["doctor", "--bind", &site.addrs[host], "--join", &site.list(&[0])]);
         doctor.args(["--name", &format!("h{host}"), "--http", "off"]).env("GMS_STATE_DIR", site.state(host));
-        let output = finish(&mut doctor);
-        assert!(
-            output.status.success() && String::from_utf8_lossy(&output.stdout).contains(warning),
-            "{output:?}"
-        );
+        let said = stdout(&mut doctor);
+        assert!(said.contains(warning), "{said}");
     }
     // One has the list to come, and one a copy of the first settings.
     site.start(&[3], &ALL);
@@ -163,7 +153,7 @@ fn seeds_are_replaced_and_removed_ones_return() {
     let mut site = Site::running(&ALL, &[0, 1, 2]);
     site.set(0, &[0, 1, 2]);
     site.assert_one_run();
-    let dead = usize::from(site.members[&0].http("GET /v1/roles/job", "").1["owner"] == "h0");
+    let dead = usize::from(site.members[&0].get("/v1/roles/job")["owner"] == "h0");
     site.kill(&[dead]);
     site.set(2, &[2, 3, 4]);
     site.start(&[dead], &[0, 1, 2]);

@@ -3,11 +3,10 @@
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::process::Stdio;
 
-use gms_lab::send_signal;
-use rustix::process::{Pid, Signal};
+use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::support::{Guard, gms, outcome, run};
+use crate::support::{Guard, gms, outcome, run, wait_until};
 
 /// Flags of a small cluster.
 const SMALL: [&str; 7] = ["simulate", "--members", "5", "--member-timeout", "1s", "--for", "15s"];
@@ -245,13 +244,9 @@ fn interrupted(more: &[&str]) -> String {
     let trace = file.display().to_string();
     let args = [&["simulate", "--members", "5", "--for", "900h", "--trace", &trace], more].concat();
     let mut child = Guard(gms(&args).stdout(Stdio::piped()).spawn().unwrap());
-    let deadline = std::time::Instant::now() + crate::support::DEADLINE;
     // It runs, and watches for signals, once there is something in the trace.
-    while std::fs::metadata(&file).map_or(0, |meta| meta.len()) == 0 {
-        assert!(std::time::Instant::now() < deadline, "nothing is traced");
-        std::thread::sleep(std::time::Duration::from_millis(5));
-    }
-    send_signal(Pid::from_child(&child.0), Signal::INT).unwrap();
+    wait_until("something is traced", || file.metadata().is_ok_and(|meta| meta.len() > 0));
+    child.signal(Signal::INT);
     let line = BufReader::new(child.0.stdout.take().unwrap()).lines().next().unwrap().unwrap();
     assert_eq!(child.ended().code(), Some(130));
     line

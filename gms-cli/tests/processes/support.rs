@@ -1,8 +1,10 @@
 //! Processes under test: started on free ports, followed by their events, killed when dropped.
 
 use std::borrow::BorrowMut;
+use std::fmt::Debug;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
+use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
@@ -69,21 +71,106 @@ pub(crate) fn outcome(args: &[&str]) -> (i32, String) {
     (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
+/// The output of a command that must succeed.
+#[track_caller]
+pub(crate) fn stdout(command: &mut Command) -> String {
+    let output = finish(command);
+    assert!(output.status.success(), "{command:?}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// The same for the program with these arguments.
+#[track_caller]
+pub(crate) fn printed(args: &[&str]) -> String {
+    stdout(&mut gms(args))
+}
+
+/// Repeats `ask` until its answer is the awaited one.
+#[track_caller]
+pub(crate) fn until<T: Debug>(what: &str, ask: impl FnMut() -> T, is_awaited: impl Fn(&T) -> bool) -> T {
+    poll(Duration::from_millis(50), what, ask, is_awaited)
+}
+
+/// Waits for something that is cheap to check.
+#[track_caller]
+pub(crate) fn wait_until(what: &str, done: impl FnMut() -> bool) {
+    poll(Duration::from_millis(5), what, done, |done| *done);
+}
+
+#[track_caller]
+fn poll<T: Debug>(
+    pause: Duration,
+    what: &str,
+    mut ask: impl FnMut() -> T,
+    is_awaited: impl Fn(&T) -> bool,
+) -> T {
+    let deadline = Instant::now() + DEADLINE;
+    loop {
+        let answer = ask();
+        if is_awaited(&answer) {
+            return answer;
+        }
+        assert!(Instant::now() < deadline, "waited in vain ({what}); the last answer was {answer:?}");
+        std::thread::sleep(pause);
+    }
+}
+
+/// Hosts `m0`, `m1`, … that keep their addresses and a common folder when their members restart.
+pub(crate) struct Hosts {
+    pub(crate) addrs: Vec<String>,
+    pub(crate) dir: tempfile::TempDir,
+}
+
+impl Hosts {
+    pub(crate) fn new(count: usize) -> Self {
+        Self { addrs: (0..count).map(|_| free_addr()).collect(), dir: tempfile::tempdir().unwrap() }
+    }
+
+    /// Adds `flags`, and those that make `command` the member of host `n` for [`Member::spawn`].
+    /// All hosts are seeds, unless `flags` has `--join`.
+    pub(crate) fn member(&self, mut command: Command, n: usize, flags: &str) -> Command {
+        let mut line = format!("--name m{n} --bind {} --http 127.0.0.1:0 --json {flags}", self.addrs[n]);
+        if !flags.contains("--join ") {
+            line += &format!(" --join {}", self.addrs.join(","));
+        }
+        command.args(line.split_whitespace()).current_dir(&self.dir);
+        command
+    }
+
+    pub(crate) fn path(&self, file: &str) -> PathBuf {
+        self.dir.path().join(file)
+    }
+
+    /// The complete lines of a file, which may be missing.
+    pub(crate) fn lines(&self, file: &str) -> Vec<String> {
+        let text = std::fs::read_to_string(self.path(file)).unwrap_or_default();
+        text.split_inclusive('\n').filter_map(|line| Some(line.strip_suffix('\n')?.into())).collect()
+    }
+
+    /// The token and the host of each stretch of work. Programs append both to the file `out`.
+    pub(crate) fn turns(&self) -> Vec<(u64, usize)> {
+        let turn = |line: &String| {
+            line.split_once(' ').map(|(token, n)| (token.parse().unwrap(), n.parse().unwrap()))
+        };
+        let mut turns: Vec<_> = self.lines("out").iter().filter_map(turn).collect();
+        turns.dedup();
+        turns
+    }
+}
+
 /// A process that does not outlive its test.
 pub(crate) struct Guard(pub(crate) Child);
 
 impl Guard {
     /// Waits for its end.
     pub(crate) fn ended(&mut self) -> std::process::ExitStatus {
-        let deadline = Instant::now() + DEADLINE;
-        loop {
-            if let Some(status) = self.0.try_wait().unwrap() {
-                return status;
-            }
-            assert!(Instant::now() < deadline, "the process did not end");
-            // Nothing tells the end of a child that can be waited for with a deadline.
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        // Nothing tells the end of a child that can be waited for with a deadline.
+        wait_until("the process ends", || self.0.try_wait().unwrap().is_some());
+        self.0.wait().unwrap()
+    }
+
+    pub(crate) fn signal(&self, signal: Signal) {
+        send_signal(Pid::from_child(&self.0), signal).unwrap();
     }
 }
 
@@ -242,7 +329,7 @@ impl Member {
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        send_signal(Pid::from_child(&self.process.0), signal).unwrap();
+        self.process.signal(signal);
     }
 
     /// Exit code.
@@ -264,17 +351,15 @@ impl Member {
         (status, serde_json::from_str(&body).unwrap_or(Value::Null))
     }
 
+    /// The answer to a `GET`, whatever its status.
+    pub(crate) fn get(&self, path: &str) -> Value {
+        self.http(&format!("GET {path}"), "").1
+    }
+
     /// Repeats a request until `is` holds for the answer.
+    #[track_caller]
     pub(crate) fn wait_answer(&self, request: &str, is: impl Fn(&Value) -> bool) {
-        let deadline = Instant::now() + DEADLINE;
-        loop {
-            let (_, answer) = self.http(request, "");
-            if is(&answer) {
-                return;
-            }
-            assert!(Instant::now() < deadline, "{} still answers {request} with {answer}", self.name);
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        until(&format!("{request} at {}", self.name), || self.http(request, "").1, is);
     }
 
     /// Waits for a warning with this text, and checks that `gms status` reports it.
@@ -340,6 +425,6 @@ pub(crate) fn seeds(members: &[Member]) -> String {
 
 /// The place of the coordinator, as the first member sees it.
 pub(crate) fn coordinator(members: &[Member]) -> usize {
-    let (_, view) = members[0].http("GET /v1/view", "");
+    let view = members[0].get("/v1/view");
     members.iter().position(|member| view["coordinator"] == member.name.as_str()).unwrap()
 }

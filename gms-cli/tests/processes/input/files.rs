@@ -136,7 +136,7 @@ fn damaged_lines_are_reported_and_the_rest_kept() {
     let member = folder.member("--history-file history.jsonl");
     member.wait_log(report);
     let stored: serde_json::Value = serde_json::from_str(&folder.read("answers.json")).unwrap();
-    let (_, history) = member.http("GET /v1/history", "");
+    let history = member.get("/v1/history");
     for (at, view) in stored["/v1/history"]["views"].as_array().unwrap().iter().enumerate() {
         assert_eq!(history["views"][at]["at"], view["at"]);
     }

@@ -18,7 +18,7 @@ fn lists_take_the_separators_that_people_type() {
         {
             command.args(["--tag", "a=1, b=x y,", "--log", &format!("warn{separator}gms=error{separator}")]);
             let member = Member::spawn("a", command);
-            let (_, config) = member.http("GET /v1/config", "");
+            let config = member.get("/v1/config");
             assert_eq!((&config["join"], &config["tags"]), (&json!(seeds), &json!({ "a": "1", "b": "x y" })));
             says(
                 folder

@@ -2,7 +2,7 @@
 
 use rustix::process::Signal;
 
-use super::host::{Host, signal};
+use super::host::Host;
 use super::is_running;
 use super::scene::{Files as _, expect_end};
 
@@ -27,7 +27,7 @@ fn drain_moves_all_jobs_of_a_host() {
     host.program(3);
     host.member.wait_answer("GET /v1/roles/x", |role| role["published"] == "there:80");
     assert_eq!(active(), [503, 200]);
-    signal(&there[0], Signal::TERM);
+    there[0].signal(Signal::TERM);
     assert_eq!(there[0].ended().code(), Some(143));
 }
 
@@ -48,7 +48,7 @@ fn a_job_outlives_restarts_of_its_member() {
     assert_eq!(other.ended(), Some(0));
     assert!(!is_running(second) && !host.dir().join("b.sock").exists());
     host.expect("gms lock -n x true", 0, "");
-    signal(&job, Signal::TERM);
+    job.signal(Signal::TERM);
     assert_eq!(job.ended().code(), Some(0));
 }
 

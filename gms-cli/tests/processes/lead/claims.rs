@@ -6,7 +6,7 @@ use std::os::unix::net::UnixStream;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::host::{Host, signal};
+use super::host::Host;
 use super::scene::{Files as _, works};
 use super::wait_until;
 
@@ -42,7 +42,7 @@ fn an_opening_may_renew_its_own_offers() {
     let claim = take(json!({ "lock": "x", "try": true }));
     assert!(claim["turns"][0]["valid_for_ms"].as_u64() > Some(0), "{claim}");
     assert_eq!(take(json!({ "lock": "x", "wait_ms": 0 }))["turns"], json!([]));
-    assert_eq!(host.member.http("GET /v1/roles/x/active", "").1["token"], claim["turns"][0]["token"]);
+    assert_eq!(host.member.get("/v1/roles/x/active")["token"], claim["turns"][0]["token"]);
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn proof_needs_the_process_and_its_connection_gone() {
         let (_, claim) = open(&host, &json!({ "lock": case.to_string(), "try": true, "proof": proof["id"] }));
         post(&host, &claim, "renew");
         if is_killed {
-            signal(&client, Signal::KILL);
+            client.signal(Signal::KILL);
             client.ended();
         }
         let wait = format!("GET /v1/claims/{}?after=1000&wait_ms=200", claim["id"].as_str().unwrap());

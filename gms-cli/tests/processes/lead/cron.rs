@@ -6,7 +6,7 @@ use std::fs;
 use gms_lab::send_signal;
 use rustix::process::{Pid, Signal};
 
-use super::host::{Host, signal};
+use super::host::Host;
 use super::scene::{Files as _, WORK, expect_end, works};
 use super::{is_running, only_child, pid, wait_until};
 use crate::support::Guard;
@@ -44,7 +44,7 @@ fn each_time_runs_on_one_host() {
     let runs = host.read("runs");
     assert_eq!(runs.lines().collect::<BTreeSet<_>>().len(), runs.lines().count(), "{runs}");
     wait_for_status(&host, |status| status.contains("healthy"));
-    hosts.iter().for_each(|cron| signal(cron, Signal::TERM));
+    hosts.iter().for_each(|cron| cron.signal(Signal::TERM));
     assert!(hosts.iter_mut().all(|cron| cron.ended().success()));
 }
 
@@ -92,7 +92,7 @@ fn a_killed_gms_cron_leaves_no_overlap() {
                 let first = start(&host, "b");
                 let old = [0, 1].map(|nth| host.program(nth).0);
                 let _second = start(&host, "c");
-                signal(&first, Signal::KILL);
+                first.signal(Signal::KILL);
                 host.program(3);
                 assert!(!old.into_iter().any(is_running) && !host.dir().join("overlap").exists());
             });
@@ -207,7 +207,7 @@ fn output_goes_to_mailto() {
     assert!(mail.contains("\nSubject: Cron <"), "{mail}");
     fs::remove_file(host.dir().join("mail")).unwrap();
     host.wait_for("mail", "err");
-    signal(&cron, Signal::TERM);
+    cron.signal(Signal::TERM);
     assert!(cron.ended().success());
     assert_eq!(host.read("unwanted"), "");
 }

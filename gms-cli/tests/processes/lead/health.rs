@@ -4,7 +4,7 @@ use std::path::Path;
 
 use rustix::process::Signal;
 
-use super::host::{Host, both_ways, signal};
+use super::host::{Host, both_ways};
 use super::scene::{Files as _, expect_end};
 use super::{is_running, wait_until};
 
@@ -54,7 +54,7 @@ fn a_hanging_check_fails_and_leaves_nothing() {
     wait_until("not even a zombie is left", || !Path::new(&format!("/proc/{check}")).exists());
     let patient = host.spawn(&format!("{lead} --health-timeout 1h -- touch ran"));
     let (check, _) = host.program(1);
-    signal(&patient, Signal::TERM);
+    patient.signal(Signal::TERM);
     expect_end(check);
     assert!(!host.dir().join("ran").exists());
 }
@@ -65,7 +65,7 @@ fn a_hanging_check_dies_with_gms() {
         let flags = r#"--health-cmd 'GMS_TOKEN=0 sh -c "$WORK" & wait' --health-timeout 1h"#;
         let job = host.spawn(&format!("{} {flags} -- true", lead("b")));
         let (check, _) = host.program(0);
-        signal(&job, Signal::KILL);
+        job.signal(Signal::KILL);
         expect_end(check);
     });
 }

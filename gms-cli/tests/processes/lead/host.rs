@@ -5,9 +5,6 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use gms_lab::send_signal;
-use rustix::process::{Pid, Signal};
-
 use super::scene::{Files, WORK};
 use crate::support::{Guard, Member, build, finish, free_addr, gms};
 
@@ -99,21 +96,10 @@ pub(super) fn both_ways(test: impl Fn(&Host, &dyn Fn(&str) -> String) + Sync) {
     });
 }
 
-pub(super) fn signal(process: &Guard, signal: Signal) {
-    send_signal(Pid::from_child(&process.0), signal).unwrap();
-}
-
 fn member(dir: &Path, name: &str, timeout: Duration, flags: &[&str]) -> Member {
     let mut command =
         gms(&["run", "--name", name, "--bind", &free_addr(), "--http", "127.0.0.1:0", "--json"]);
-    command.args([
-        "--log",
-        "warn",
-        "--member-timeout",
-        &format!("{timeout:?}"),
-        "--socket",
-        &format!("{name}.sock"),
-    ]);
+    command.args(format!("--log warn --member-timeout {timeout:?} --socket {name}.sock").split(' '));
     let mut member = Member::spawn(name, command.args(flags).current_dir(dir));
     member.wait_lease();
     member

@@ -8,7 +8,7 @@ use std::time::Instant;
 use gms_lab::send_signal;
 use rustix::process::{Pid, Signal};
 
-use super::host::{Host, T, signal};
+use super::host::{Host, T};
 use super::renewals::proxy;
 use super::scene::{Files as _, expect_end};
 use super::{is_running, only_child, wait_until};
@@ -44,7 +44,7 @@ fn operators_and_waiters_learn_who_holds_it() {
     host.expect("gms lock -n --verbose x true", 1, &who);
     let mut waiter = host.spawn("gms lock --verbose x true");
     host.wait_for("log", "still waiting: \"x\" is held at ");
-    signal(&holder, Signal::TERM);
+    holder.signal(Signal::TERM);
     holder.ended();
     assert!(waiter.ended().success());
     crate::jobs::expect(&host.member.http, "why x", 1, "a lock leaves no trace once it is released");
@@ -63,7 +63,7 @@ fn a_held_lock_differs_from_an_outage() {
     }
     let mut waiter = host.spawn(HOLD);
     wait_until("it waits", || only_child(Pid::from_child(&waiter.0)).is_some());
-    signal(&waiter, Signal::INT);
+    waiter.signal(Signal::INT);
     assert_eq!(waiter.ended().signal(), Some(2));
 }
 
@@ -86,9 +86,9 @@ fn a_suspended_waiter_queues_again() {
     };
     let before = wakes();
     wait_until("the waiter asks again", || wakes() > before + 4);
-    signal(&waiter, Signal::STOP);
+    waiter.signal(Signal::STOP);
     host.member.wait_answer("GET /v1/roles/x", |lock| lock["candidates"][1].is_null());
-    signal(&waiter, Signal::CONT);
+    waiter.signal(Signal::CONT);
     host.expect("rm go", 0, "");
     assert_eq!(waiter.ended().code(), Some(0));
 }
@@ -152,10 +152,10 @@ fn signals_reach_the_whole_program() {
     {
         // As `systemctl kill` does.
         send_signal(only_child(Pid::from_child(&holder.0)).unwrap(), sent).unwrap();
-        signal(&holder, sent);
+        holder.signal(sent);
         host.wait_for("log", name);
     }
-    signal(&holder, Signal::TERM);
+    holder.signal(Signal::TERM);
     assert_eq!(holder.ended().code(), Some(143));
     assert!(host.read("log").contains("finished"));
     host.expect("gms lock -n x true", 0, "");
@@ -191,9 +191,9 @@ fn a_lost_lock_ends_the_program() {
     assert!(!is_running(first));
     assert_eq!(holder.ended().code(), Some(75));
 
-    signal(&next, Signal::STOP);
+    next.signal(Signal::STOP);
     expect_end(second);
-    signal(&next, Signal::CONT);
+    next.signal(Signal::CONT);
     assert_eq!(next.ended().code(), Some(75));
 }
 
@@ -205,7 +205,7 @@ fn a_killed_holder_waits_only_for_its_program() {
     let holder = host.spawn(r#"gms lock x sh -c "trap 'sleep 0.3; exit' TERM; $WORK""#);
     let (first, _) = host.program(0);
     let _next = host.spawn(HOLD);
-    signal(&holder, Signal::KILL);
+    holder.signal(Signal::KILL);
     let killed = Instant::now();
     host.program(1);
     assert!(!is_running(first));

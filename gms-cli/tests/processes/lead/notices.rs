@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::host::{Host, both_ways, signal};
+use super::host::{Host, both_ways};
 use super::runs::{PROGRAM, progress};
 use super::scene::Files as _;
 use super::schedules::{journal, once_soon, runs};
@@ -47,7 +47,7 @@ fn a_notice_outlasts_its_sender() {
     };
     let first = lead("unix:b.sock", r#"eval "$WORK""#);
     wait_until("it sends", || !host.read("starts").is_empty());
-    signal(&first, Signal::KILL);
+    first.signal(Signal::KILL);
     host.expect("rm go", 0, "");
     // The first try fails.
     let _second = lead("unix:a.sock", &format!("test -e tried && {NOTE}; code=$?; touch tried; exit $code"));
@@ -134,7 +134,7 @@ fn owners_and_members_mix_with_release_0_1_2() {
 fn skip_a_time(host: &Host, lead: &dyn Fn(&str) -> String) -> (Timestamp, Guard) {
     let mut first = host.spawn(&lead("b"));
     let due: Timestamp = journal(host, "next")["scheduled_at"].as_str().unwrap().parse().unwrap();
-    signal(&first, Signal::TERM);
+    first.signal(Signal::TERM);
     first.ended();
     wait_until("it is too late", || Timestamp::now().as_millisecond() > due.as_millisecond() + 1000);
     let second = host.spawn(&lead("c"));

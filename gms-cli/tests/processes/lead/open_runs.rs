@@ -5,7 +5,7 @@ use std::fs;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::host::{Host, both_ways, signal};
+use super::host::{Host, both_ways};
 use super::runs::progress;
 use super::scene::Files as _;
 use super::{is_running, wait_until};
@@ -49,7 +49,7 @@ fn a_stop_outlasts_the_runs_host() {
     run(&host);
     host.expect("gms roles stop x", 0, "won't repeat it");
     host.wait_for("told", "yes");
-    signal(&first, Signal::KILL);
+    first.signal(Signal::KILL);
     let _second = host.spawn("gms lead x --at $GMS_AT --schedule @yearly -- sh job");
     expect_cancelled(&host);
 }
@@ -85,7 +85,7 @@ fn a_run_that_died_is_listed() {
     let first = start(&host, &lead, r#"test $GMS_ATTEMPT != 1 || { echo begun; eval "$WORK"; }"#);
     run(&host);
     wait_until("the output is on disk", || host.expect("cat state/runs/*; true", 0, "").contains("begun"));
-    signal(&first, Signal::KILL);
+    first.signal(Signal::KILL);
     let _second = host.spawn("gms lead x --at $GMS_AT --schedule @yearly -- sh job");
     host.member.wait_answer("GET /v1/roles/x/runs", |all| all["runs"][0]["exit_code"] == 0);
     let logs = host.expect("gms roles logs x", 0, " on b, manual: was interrupted after ");
@@ -117,7 +117,7 @@ fn a_trusted_exit_code_covers_no_background_work() {
     let script = r#"(while kill -0 $$; do sleep 0.05; done; eval "$WORK") &"#;
     let job = start(&host, "gms lead x --at $GMS_AT --trust-exit-code --wait-for-background", script);
     run(&host);
-    signal(&job, Signal::TERM);
+    job.signal(Signal::TERM);
     assert_eq!(ended(&host)["outcome"], "stopped");
 }
 
@@ -137,7 +137,7 @@ fn a_line_waits_and_names_its_success_codes() {
     let run = ended(&host);
     assert!(host.expect("gms roles logs x", 0, "succeeded with code 24").contains("\nlate\n"));
     let took_ms = run["ended_ms"].as_u64().unwrap() - run["started_ms"].as_u64().unwrap();
-    assert_eq!(host.member.http("GET /v1/roles/x", "").1["job"]["results"][0]["duration_ms"], took_ms);
+    assert_eq!(host.member.get("/v1/roles/x")["job"]["results"][0]["duration_ms"], took_ms);
 }
 
 /// Starts a host of the job `x`, which runs only when it is asked to.
@@ -157,7 +157,7 @@ fn run(host: &Host) {
 
 fn ended(host: &Host) -> Value {
     host.member.wait_answer("GET /v1/roles/x/runs", |all| all["runs"][0].is_object());
-    host.member.http("GET /v1/roles/x/runs", "").1["runs"][0].take()
+    host.member.get("/v1/roles/x/runs")["runs"][0].take()
 }
 
 fn expect_cancelled(host: &Host) {

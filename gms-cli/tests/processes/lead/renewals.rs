@@ -11,7 +11,7 @@ use gms_lab::send_signal;
 use rustix::process::{Pid, Signal};
 
 use super::cron::write;
-use super::host::{Host, T, signal};
+use super::host::{Host, T};
 use super::scene::{Files as _, WORK};
 use super::watched::shelved;
 use super::{children, is_running, wait_until};
@@ -145,7 +145,7 @@ fn a_job_that_has_left_its_group_does_not_pass_for_dead() {
     host.expect("gms roles run other --wait", 0, "");
     let (guardians, killed) = ([outer, children(outer)[0]], Instant::now());
     for sent in [Signal::STOP, Signal::KILL] {
-        signal(&cron, sent);
+        cron.signal(sent);
         guardians.iter().for_each(|guardian| _ = send_signal(*guardian, sent));
     }
     wait_until("the turn has ended", || host.member.http("GET /v1/roles/x/active", "").0 != 200);

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::host::{Host, both_ways, signal};
+use super::host::{Host, both_ways};
 use super::scene::{Files as _, expect_end};
 use super::schedules::{journal, once_soon, runs};
 use super::wait_until;
@@ -39,7 +39,7 @@ fn a_program_may_write_after_gms_died() {
     let program = PROGRAM.replace("exit 0", "echo bye; echo yes > cleaned; exit");
     let job = host.spawn(&format!("gms lead x --at $GMS_AT --schedule '@every 1s' {program}"));
     let (program, _) = host.program(0);
-    signal(&job, Signal::KILL);
+    job.signal(Signal::KILL);
     expect_end(program);
     assert_eq!(host.read("cleaned"), "yes\n");
 }
@@ -79,7 +79,7 @@ fn a_stopped_run_may_finish_unsignalled() {
     both_ways(|host, lead| {
         let mut job = host.spawn(&format!("{} {} --finish-timeout 1h {PROGRAM}", lead("b"), once_soon()));
         host.program(0);
-        signal(&job, Signal::TERM);
+        job.signal(Signal::TERM);
         host.wait_for("log", "the run gets 1h to finish");
         host.expect("gms roles --json", 0, r#""finished":0"#);
         host.expect("rm go", 0, "");
@@ -94,7 +94,7 @@ fn a_trusted_exit_code_ends_the_run() {
         let flags = "--finish-timeout 10ms --trust-exit-code";
         let mut job = host.spawn(&format!("{} {} {flags} {PROGRAM}", lead("b"), once_soon()));
         host.program(0);
-        signal(&job, Signal::TERM);
+        job.signal(Signal::TERM);
         assert!(job.ended().success());
         expect_success(host);
     });
@@ -142,7 +142,7 @@ fn a_planned_stop_costs_no_attempt() {
         let start = |name| host.spawn(&format!("{} {schedule} --no-retry {PROGRAM}", lead(name)));
         let mut first = start("b");
         host.program(0);
-        signal(&first, Signal::TERM);
+        first.signal(Signal::TERM);
         assert!(first.ended().success());
         assert_eq!(journal(host, "ended")["outcome"], "stopped");
         let _second = start("c");

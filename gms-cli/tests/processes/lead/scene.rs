@@ -5,7 +5,6 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use gms_lab::send_signal;
 use rustix::process::{Pid, Signal};
 
 use super::{is_running, only_child, pid, wait_until};
@@ -76,7 +75,7 @@ impl Scene {
     }
 
     fn signal_others(&self, signal: Signal) {
-        self.members[1..].iter().for_each(|other| send_signal(Pid::from_child(&other.0), signal).unwrap());
+        self.members[1..].iter().for_each(|other| other.signal(signal));
     }
 }
 

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use rustix::process::{Pid, Signal};
 use serde_json::Value;
 
-use super::host::{Host, T, both_ways, signal};
+use super::host::{Host, T, both_ways};
 use super::scene::{Files as _, expect_end};
 use super::{only_child, wait_until};
 use crate::support::free_addr;
@@ -55,7 +55,7 @@ fn an_interrupted_run_is_tried_three_times() {
         let _ended = [(0, "b"), (1, "c")].map(|(nth, name)| {
             let job = start(name);
             host.program(nth);
-            signal(&job, Signal::KILL);
+            job.signal(Signal::KILL);
             job
         });
         let last = start("d");
@@ -76,11 +76,11 @@ fn a_run_that_handles_the_stop_repeats() {
     let lead = format!("gms lead x --at $GMS_AT {} {program}", once_soon());
     let first = host.spawn(&lead);
     let (program, _) = host.program(0);
-    [Signal::STOP, Signal::TERM].into_iter().for_each(|sent| signal(&first, sent));
+    [Signal::STOP, Signal::TERM].into_iter().for_each(|sent| first.signal(sent));
     let inner_guardian = only_child(Pid::from_child(&first.0)).and_then(only_child).unwrap();
     send_signal(program, Signal::TERM).unwrap();
     expect_end(inner_guardian);
-    signal(&first, Signal::CONT);
+    first.signal(Signal::CONT);
     let _second = host.spawn(&lead);
     assert_eq!(runs(&host, 2)[1].1, 2);
 }
@@ -159,7 +159,7 @@ fn the_readmes_backup_runs_each_time_once() {
         host.spawn(&format!("env {settings} HOST={n} GMS_NAME={n} GMS_BIND={} {cron}", seeds[n]))
     });
     let finished = second(journal(&host, "finished")["scheduled_at"].as_str().unwrap());
-    signal(&hosts[host.read("owner").lines().last().unwrap().parse::<usize>().unwrap()], Signal::KILL);
+    hosts[host.read("owner").lines().last().unwrap().parse::<usize>().unwrap()].signal(Signal::KILL);
     let before = runs(&host, 1).len();
     let runs = runs(&host, before + 2);
     assert_eq!(runs.iter().collect::<BTreeSet<_>>().len(), runs.len(), "{runs:?}");

@@ -57,7 +57,7 @@ fn a_session_tells_each_change_once() {
         last = renew(&after(&last));
         assert_eq!(json!([last["valid_for_ms"], last["claims"], last["ended"]]), json!([2000, [], []]));
     }
-    assert_eq!(host.member.http("GET /v1/roles/y/active", "").1["token"], y["turns"][0]["token"]);
+    assert_eq!(host.member.get("/v1/roles/y/active")["token"], y["turns"][0]["token"]);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use gms_lab::send_signal;
 use rustix::process::Signal;
 
-use super::host::{Host, both_ways, signal};
+use super::host::{Host, both_ways};
 use super::pid;
 use super::scene::{Files as _, expect_end};
 use crate::jobs::expect;
@@ -33,12 +33,12 @@ fn signals_reach_the_program() {
         for (sent, name) in
             [(Signal::HUP, "HUP"), (Signal::QUIT, "QUIT"), (Signal::USR1, "USR1"), (Signal::USR2, "USR2")]
         {
-            signal(&job, sent);
+            job.signal(sent);
             host.wait_for("log", &format!("got {name}"));
         }
         send_signal(worker, Signal::STOP).unwrap();
         host.wait_for("log", &format!("kill -CONT {worker}"));
-        signal(&job, Signal::TERM);
+        job.signal(Signal::TERM);
         assert_eq!(job.ended().code(), Some(143));
         assert!(host.read("log").contains("worker done"));
     });
@@ -74,8 +74,8 @@ fn a_member_keeps_sighup_to_itself() {
     let mut job =
         host.spawn(&format!(r#"{} --exit -- sh -c "trap 'exit 7' USR1; $WORK""#, host.lead_as_member("b")));
     host.program(0);
-    signal(&job, Signal::HUP);
-    signal(&job, Signal::USR1);
+    job.signal(Signal::HUP);
+    job.signal(Signal::USR1);
     assert_eq!(job.ended().code(), Some(7));
 }
 

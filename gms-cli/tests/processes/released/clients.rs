@@ -69,7 +69,7 @@ fn job_unit(dir: &Path) -> Command {
 
 impl Tour {
     fn job(&mut self, dir: &Path) {
-        let role = || self.member.http("GET /v1/roles/report", "").1;
+        let role = || self.member.get("/v1/roles/report");
         let role = until("a run", role, |role| role["job"]["progress"]["last"]["exit_code"] == 0);
         assert_eq!(role["job"]["schedule"], "@every 1s", "{role}");
         self.record.add_json("GET /v1/roles/report", &role);
@@ -91,10 +91,7 @@ impl Tour {
         let turns = json!({ "turns": claim["turns"] });
         let renewed = self.post(&format!("{path}/renew"), &turns, 200);
         assert!(renewed["turns"][0]["valid_for_ms"].is_u64(), "{renewed}");
-        assert_eq!(
-            self.member.http("GET /v1/roles/migrate/active", "").1["token"],
-            claim["turns"][0]["token"]
-        );
+        assert_eq!(self.member.get("/v1/roles/migrate/active")["token"], claim["turns"][0]["token"]);
         assert_eq!(self.post("/v1/claims", &json!({ "lock": "migrate", "try": true }), 409)["code"], "held");
         self.post(&format!("{path}/release"), &turns, 200);
         self.post(&format!("{path}/renew"), &turns, 410);

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::PathBuf;
 
 use rustix::process::Signal;
 use serde_json::Value;
 
 use super::rolling::CURRENT;
 use super::{stdout, until, wait_ready};
-use crate::support::{Member, build, free_addr, released};
+use crate::support::{Hosts, Member, build, released};
 
 /// The first job has a derived name. The test pauses the second, and runs it by hand.
 const JOBS: &str = "MAILTO=\"\"
@@ -44,16 +43,15 @@ fn there_and_back(variable: &str, version: u64) {
     site.wait_wire_version(version);
     (0..3).for_each(|n| site.replace(n, old));
 
-    let ticks = site.ticks();
+    let ticks = site.hosts.lines("ticks");
     assert!(ticks.is_sorted_by(|a, b| a < b), "a time ran twice as the same attempt: {ticks:?}");
     assert!(ticks.iter().all(|tick| tick.ends_with(&site.ticker)), "the job has two names: {ticks:?}");
 }
 
 struct Site {
     members: Vec<Member>,
-    addrs: [String; 3],
+    hosts: Hosts,
     crontab: tempfile::NamedTempFile,
-    dir: tempfile::TempDir,
     /// The derived name.
     ticker: String,
     /// The progress of that job, and of `held`, after the last step.
@@ -66,17 +64,16 @@ impl Site {
     fn start(program: &str) -> Self {
         let mut site = Self {
             members: Vec::new(),
-            addrs: [free_addr(), free_addr(), free_addr()],
+            hosts: Hosts::new(3),
             crontab: tempfile::NamedTempFile::new().unwrap(),
-            dir: tempfile::tempdir().unwrap(),
             ticker: String::new(),
             progress: [Value::Null, Value::Null],
             runs: BTreeSet::new(),
         };
-        fs::write(&site.crontab, format!("HOME={}\n{JOBS}", site.dir.path().display())).unwrap();
+        fs::write(&site.crontab, format!("HOME={}\n{JOBS}", site.hosts.dir.path().display())).unwrap();
         site.members = (0..3).map(|n| site.spawn(n, program)).collect();
         site.members.iter().for_each(|member| wait_ready(member, 3));
-        let ticks = until("a run", || site.ticks(), |ticks| !ticks.is_empty());
+        let ticks = until("a run", || site.hosts.lines("ticks"), |ticks| !ticks.is_empty());
         site.ticker = ticks[0].rsplit(' ').next().unwrap().into();
         until("a pause", || site.members[0].http("POST /v1/roles/held/pause", ""), |answer| answer.0 == 200);
         site.progress =
@@ -86,11 +83,9 @@ impl Site {
     }
 
     fn spawn(&self, n: usize, program: &str) -> Member {
-        let name = format!("m{n}");
-        let mut cron = build(program, &["cron", "--name", &name, "--bind", &self.addrs[n], "--join"]);
-        cron.arg(self.addrs.join(",")).arg(self.crontab.path()).arg("--state-dir").arg(self.state(n));
-        cron.args("--durable-schedules --member-timeout 3s --time-zone UTC --crontab-name all".split(' '));
-        Member::spawn(&name, cron.args("--http 127.0.0.1:0 --json --log error".split(' ')))
+        let flags = "--durable-schedules --member-timeout 3s --time-zone UTC --crontab-name all --log error";
+        let (name, mut cron) = (format!("m{n}"), self.hosts.member(build(program, &["cron"]), n, flags));
+        Member::spawn(&name, cron.arg(self.crontab.path()).arg("--state-dir").arg(self.hosts.path(&name)))
     }
 
     fn replace(&mut self, n: usize, program: &str) {
@@ -132,14 +127,14 @@ impl Site {
         let runs = [0, 1, 2].map(|asked| until("the kept runs", || self.kept_runs(asked), is_whole));
         // A member writes a run to its disk a moment later, and a kill would lose it.
         for (member, output) in runs[0].difference(&self.runs) {
-            let folder = self.dir.path().join(member).join("runs");
+            let folder = self.hosts.path(member).join("runs");
             let files = || fs::read_dir(&folder).into_iter().flatten().flatten().map(|file| file.path());
             let has_it = |file| fs::read_to_string(file).is_ok_and(|text| text.contains(output.trim()));
             until("the run's file", || files().any(has_it), |is_there| *is_there);
         }
         [self.runs, ..] = runs;
         // Each host reports the checksum of its crontab as a candidate for this role.
-        let hosts = || self.members[n].http("GET /v1/roles/crontab:all", "").1["job"]["candidates"].take();
+        let hosts = || self.members[n].get("/v1/roles/crontab:all")["job"]["candidates"].take();
         let agree = |hosts: &Value| {
             (0..3).all(|n| hosts[n]["detail"].is_string() && hosts[n]["detail"] == hosts[0]["detail"])
         };
@@ -149,8 +144,7 @@ impl Site {
     fn run_by_hand(&self, n: usize) {
         let (member, body) = (&self.members[n], format!(r#"{{"to": "m{n}"}}"#));
         // The move is refused if the member has the job already.
-        let ask =
-            || (member.http("POST /v1/roles/held/move", &body), member.http("GET /v1/roles/held", "").1);
+        let ask = || (member.http("POST /v1/roles/held/move", &body), member.get("/v1/roles/held"));
         until("a handover", ask, |(_, role)| {
             role["owner"] == member.name.as_str() && role["state"] == "owned"
         });
@@ -161,7 +155,7 @@ impl Site {
 
     fn kept_runs(&self, asked: usize) -> BTreeSet<(String, String)> {
         let member = &self.members[asked];
-        let mut list = member.http("GET /v1/roles/held/runs", "").1;
+        let mut list = member.get("/v1/roles/held/runs");
         let fetch = |run: &Value| {
             let request = serde_json::json!({ "member": run["member"], "id": run["id"] }).to_string();
             let answer = member.http("POST /v1/roles/held/output", &request).1;
@@ -171,17 +165,7 @@ impl Site {
     }
 
     fn progress(&self) -> [Value; 2] {
-        let job = |name| self.members[0].http(&format!("GET /v1/roles/{name}"), "").1;
+        let job = |name| self.members[0].get(&format!("/v1/roles/{name}"));
         [&self.ticker, "held"].map(|name| job(name)["job"]["progress"].take())
-    }
-
-    /// The time, the attempt and the name of each run of the first job.
-    fn ticks(&self) -> Vec<String> {
-        let text = fs::read_to_string(self.dir.path().join("ticks")).unwrap_or_default();
-        text.lines().map(Into::into).collect()
-    }
-
-    fn state(&self, n: usize) -> PathBuf {
-        self.dir.path().join(format!("m{n}"))
     }
 }

@@ -27,7 +27,7 @@ fn carry_over(release: &str) {
     assert!(member.wait_event("joined")["token"].as_u64().unwrap() > stored);
     let answers = recorded_json(release, "answers.json");
     for (route, answer) in answers.as_object().unwrap() {
-        assert_kept(route, answer, &member.http(&format!("GET {route}"), "").1);
+        assert_kept(route, answer, &member.get(route));
     }
 }
 
@@ -41,7 +41,7 @@ fn stored_seeds_win(file: &str) {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("seeds"), file).unwrap();
     let member = Member::spawn("a", alone("--cluster stored --state-dir").arg(dir.path()));
-    let seeds = member.http("GET /v1/seeds", "").1;
+    let seeds = member.get("/v1/seeds");
     let names: Vec<_> = seeds["seeds"].as_array().unwrap().iter().map(|seed| &seed["name"]).collect();
     assert_eq!(names, ["127.0.0.1:11001", "127.0.0.1:11002", "127.0.0.1:11003"]);
     // A member that waits for the others has decided nothing, so the stamp stays too.
@@ -66,11 +66,11 @@ fn state_opens(release: &str) {
     // There is no token file and no member timeout here, so both come from the memo.
     let stored: u64 = recorded(release, "token").trim().parse().unwrap();
     assert!(member.wait_event("joined")["token"].as_u64().unwrap() > stored);
-    let job = |name: &str| member.http(&format!("GET /v1/roles/{name}"), "").1["job"].take();
+    let job = |name: &str| member.get(&format!("/v1/roles/{name}"))["job"].take();
     until("the schedules", || job("tick"), |job| job["progress"].is_object());
     let answers = recorded_json(release, "state.json");
     for (route, answer) in answers["GET"].as_object().unwrap() {
-        assert_kept(route, answer, &member.http(&format!("GET {route}"), "").1);
+        assert_kept(route, answer, &member.get(route));
     }
     for (name, outputs) in answers["outputs"].as_object().unwrap() {
         for output in outputs.as_array().unwrap() {
@@ -94,7 +94,7 @@ fn a_kept_result_closes_its_run() {
     for release in since(V0_1_4) {
         // The memo has this run as open. Its result is only among those appended to the memo.
         let (_dir, member) = open_state(release);
-        let progress = || member.http("GET /v1/roles/kept", "").1["job"]["progress"].take();
+        let progress = || member.get("/v1/roles/kept")["job"]["progress"].take();
         let closed = until("the result", progress, |progress| progress["last"].is_object());
         let last = json!({ "attempt": 1, "outcome": "exited", "exit_code": 0 });
         assert_kept("kept", &json!({ "running": null, "last": last }), &closed);

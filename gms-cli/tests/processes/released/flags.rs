@@ -106,7 +106,7 @@ fn http_token_still_guards_writes() {
     for mut member in [by_flag, by_variable] {
         member.wait_event("joined");
         assert_eq!(member.http("POST /v1/leave", "").0, 401);
-        assert_eq!(member.http("GET /v1/config", "").1["http_token"], "token");
+        assert_eq!(member.get("/v1/config")["http_token"], "token");
         let tag = || command(&format!("tag set zone=a --at {}", member.http));
         stdout(tag().args(["--http-token", "token"]));
         stdout(tag().env("GMS_HTTP_TOKEN", "token"));

@@ -53,10 +53,10 @@ fn start(seeds: &[String], verb: &str, name: &str, bind: &str, more: &str) -> Me
 
 impl Tour {
     fn read(&mut self) {
-        until("an owner", || self.a.http("GET /v1/roles/job", "").1, |role| role["state"] == "owned");
+        until("an owner", || self.a.get("/v1/roles/job"), |role| role["state"] == "owned");
         // If the others founded the cluster without `a`, it has nothing to tell of `b` before this.
         self.ask("check b", 0);
-        until("a story", || self.a.http("GET /v1/explain/b", "").1, |why| why["story"][0].is_object());
+        until("a story", || self.a.get("/v1/explain/b"), |why| why["story"][0].is_object());
         for route in
             "view members/b seeds roles roles/job explain/b history?views=9 sd keys config".split(' ')
         {
@@ -108,7 +108,7 @@ impl Tour {
         self.a.wait_gone("crashed", "c");
         self.ask("status --json", 1);
         self.http("POST /v1/seeds", &json!({ "remove": c.addr, "confirm": [c.addr] }), 202);
-        until("two seeds", || self.a.http("GET /v1/view", "").1, |view| view["quorum"]["seeds"] == 2);
+        until("two seeds", || self.a.get("/v1/view"), |view| view["quorum"]["seeds"] == 2);
         b.signal(Signal::KILL);
         self.event("isolated");
         self.ask("status --json", 2);

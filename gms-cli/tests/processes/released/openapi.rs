@@ -8,7 +8,7 @@ use crate::support::Member;
 
 #[test]
 fn the_openapi_document_only_grows() {
-    let document = Member::spawn("a", alone("")).http("GET /v1/openapi.json", "").1;
+    let document = Member::spawn("a", alone("")).get("/v1/openapi.json");
     let mut record = Record::default();
     for part in [&document["paths"], &document["components"]["schemas"]] {
         for (source, value) in part.as_object().unwrap() {

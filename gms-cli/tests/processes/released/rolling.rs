@@ -3,12 +3,11 @@
 //! Variables such as `GMS_RELEASED_0_1_4` hold the absolute path of each release. `GMS_RELEASED` is 0.1.2.
 //! `scripts/released.sh` builds them.
 
-use gms_lab::send_signal;
-use rustix::process::{Pid, Signal};
+use rustix::process::Signal;
 use serde_json::Value;
 
 use super::{V0_1_1, stdout, until, wait_ready};
-use crate::support::{Guard, Member, build, free_addr, released};
+use crate::support::{Guard, Hosts, Member, build, released};
 
 pub(super) const CURRENT: &str = env!("CARGO_BIN_EXE_gms");
 /// Logs its token and its host. It works on for a moment after SIGTERM, so a handover that does not wait overlaps.
@@ -93,7 +92,7 @@ fn up_and_down(old: &str, seeds: usize, order: [usize; 3]) {
     let mut schedulers: Vec<Guard> = (0..3).map(|n| cluster.offer_schedule(n, old)).collect();
     cluster.wait_for_work();
     let mut restart = |cluster: &mut Cluster, n: usize, program: &str| {
-        send_signal(Pid::from_child(&schedulers[n].0), Signal::TERM).unwrap();
+        schedulers[n].signal(Signal::TERM);
         assert!(schedulers[n].ended().success());
         cluster.members[n].signal(Signal::TERM);
         assert_eq!(cluster.members[n].ended(), Some(0));
@@ -104,8 +103,7 @@ fn up_and_down(old: &str, seeds: usize, order: [usize; 3]) {
     };
     // A founding gives the list another stamp, and a leave that times out on a busy machine can cause one.
     let stored_seeds = |cluster: &Cluster| {
-        let text = std::fs::read_to_string(cluster.dir.path().join("m0.state/seeds")).ok()?;
-        text.lines().find(|line| line.starts_with("seeds ")).map(str::to_owned)
+        cluster.hosts.lines("m0.state/seeds").into_iter().find(|line| line.starts_with("seeds "))
     };
     let stored = until("stored seeds", || stored_seeds(&cluster), Option::is_some);
     order.into_iter().for_each(|n| restart(&mut cluster, n, CURRENT));
@@ -115,7 +113,7 @@ fn up_and_down(old: &str, seeds: usize, order: [usize; 3]) {
     order.into_iter().rev().for_each(|n| restart(&mut cluster, n, old));
 
     assert_eq!(stored_seeds(&cluster), stored, "a build has changed the stored seeds");
-    let (turns, runs) = (cluster.turns(), cluster.runs());
+    let (turns, runs) = (cluster.hosts.turns(), cluster.hosts.lines("runs"));
     assert!(turns.is_sorted_by(|a, b| a.0 < b.0), "two programs worked at once: {turns:?}");
     assert!(runs.is_sorted_by(|a, b| a < b), "a time ran twice as the same attempt: {runs:?}");
 }
@@ -156,7 +154,7 @@ fn there_and_back(variable: &str, version: u64, transport: &'static str) {
     }
 
     assert_eq!(cluster.view(0)["cluster_id"], id, "the cluster was founded again");
-    let turns = cluster.turns();
+    let turns = cluster.hosts.turns();
     assert!(turns.is_sorted_by(|a, b| a.0 < b.0), "two programs worked at once: {turns:?}");
 }
 
@@ -169,63 +167,46 @@ fn agree(one: &Value, other: &Value) -> bool {
 
 struct Cluster {
     members: Vec<Member>,
-    addrs: [String; 3],
-    /// So many of the first hosts are seeds.
+    hosts: Hosts,
+    /// The number of hosts that are seeds.
     seeds: usize,
     transport: &'static str,
     stores_seeds: bool,
-    dir: tempfile::TempDir,
 }
 
 impl Cluster {
     fn start(program: &str, transport: &'static str, stores_seeds: bool, seeds: usize) -> Self {
-        let addrs = [free_addr(), free_addr(), free_addr()];
-        let mut cluster = Self {
-            members: Vec::new(),
-            addrs,
-            seeds,
-            transport,
-            stores_seeds,
-            dir: tempfile::tempdir().unwrap(),
-        };
+        let mut cluster = Self { members: Vec::new(), hosts: Hosts::new(3), seeds, transport, stores_seeds };
         cluster.members = (0..3).map(|n| cluster.spawn(n, program)).collect();
         cluster.members.iter().for_each(|member| wait_ready(member, 3));
         cluster
     }
 
     fn spawn(&self, n: usize, program: &str) -> Member {
-        let name = format!("m{n}");
-        let mut lead = build(program, &["lead", "job", "--name", &name, "--member-timeout", "3s", "--json"]);
-        lead.args([
-            "--bind",
-            &self.addrs[n],
-            "--join",
-            &self.addrs[..self.seeds].join(","),
-            "--http",
-            "127.0.0.1:0",
-        ]);
+        let (name, join) = (format!("m{n}"), self.hosts.addrs[..self.seeds].join(","));
+        let flags = format!("--join {join} --member-timeout 3s --log error {}", self.transport);
+        let mut lead = self.hosts.member(build(program, &["lead", "job"]), n, &flags);
         // Each build opens the files that the other one left.
-        lead.arg("--token-file").arg(self.dir.path().join(format!("{name}.token")));
-        lead.arg("--history-file").arg(self.dir.path().join(format!("{name}.history")));
+        lead.arg("--token-file").arg(self.hosts.path(&format!("{name}.token")));
+        lead.arg("--history-file").arg(self.hosts.path(&format!("{name}.history")));
         if self.stores_seeds {
-            lead.arg("--state-dir").arg(self.dir.path().join(format!("{name}.state")));
+            lead.arg("--state-dir").arg(self.hosts.path(&format!("{name}.state")));
             // Release 0.1.2 does not know the variable, and would refuse the flag.
             lead.env("GMS_DURABLE_SCHEDULES", "true");
         }
-        lead.args(self.transport.split(' ')).args(["--log", "error", "--", "sh", "-c", JOB]);
-        lead.current_dir(V0_1_1).env("WHO", n.to_string()).env("OUT", self.dir.path().join("out"));
-        Member::spawn(&name, lead)
+        lead.current_dir(V0_1_1).env("WHO", n.to_string()).env("OUT", self.hosts.path("out"));
+        Member::spawn(&name, lead.args(["--", "sh", "-c", JOB]))
     }
 
     /// Ends member `n` while it runs the job, and starts it again as `program`.
     fn replace(&mut self, n: usize, signal: Signal, program: &str) {
         let body = format!(r#"{{"to": "m{n}"}}"#);
         // The move is refused if the member has the job already.
-        let ask = || (self.members[n].http("POST /v1/roles/job/move", &body), self.turns());
+        let ask = || (self.members[n].http("POST /v1/roles/job/move", &body), self.hosts.turns());
         until("a handover", ask, |(_, turns)| turns.last().is_some_and(|turn| turn.1 == n));
         self.members[n].signal(signal);
         assert_eq!(self.members[n].ended(), (signal == Signal::TERM).then_some(0));
-        until("a takeover", || self.turns(), |turns| turns.last().is_some_and(|turn| turn.1 != n));
+        until("a takeover", || self.hosts.turns(), |turns| turns.last().is_some_and(|turn| turn.1 != n));
         self.members[n] = self.spawn(n, program);
         self.members.iter().for_each(|member| wait_ready(member, 3));
     }
@@ -236,37 +217,26 @@ impl Cluster {
             build(program, &["lead", "report", "--schedule", "@every 1s", "--log", "error", "--at"]);
         let mut client = Guard(lead.arg(&self.members[0].http).args(["--", "true"]).spawn().unwrap());
         until("a run", || self.progress(), |progress| progress["finished"].as_u64() > Some(finished));
-        send_signal(Pid::from_child(&client.0), Signal::TERM).unwrap();
+        client.signal(Signal::TERM);
         assert!(client.ended().success());
-        let job = || self.members[0].http("GET /v1/roles/report", "").1;
+        let job = || self.members[0].get("/v1/roles/report");
         until("a job without an owner", job, |job| job["owner"].is_null() && job["job"].is_object());
         self.progress()
     }
 
     fn offer_schedule(&self, n: usize, program: &str) -> Guard {
         let mut lead = build(program, &["lead", "tick", "--schedule", "@every 1s", "--log", "error", "--at"]);
-        lead.arg(&self.members[n].http).args([
-            "--",
-            "sh",
-            "-c",
-            "echo $GMS_SCHEDULED_AT $GMS_ATTEMPT >> runs",
-        ]);
-        Guard(lead.current_dir(self.dir.path()).spawn().unwrap())
+        lead.arg(&self.members[n].http).current_dir(&self.hosts.dir);
+        Guard(lead.args(["--", "sh", "-c", "echo $GMS_SCHEDULED_AT $GMS_ATTEMPT >> runs"]).spawn().unwrap())
     }
 
     /// Waits until the service has worked, and the schedule of [`Self::offer_schedule`] has run.
     fn wait_for_work(&self) {
-        let sizes =
-            || ["out", "runs"].map(|file| self.dir.path().join(file).metadata().map_or(0, |it| it.len()));
+        let sizes = || ["out", "runs"].map(|file| self.hosts.path(file).metadata().map_or(0, |it| it.len()));
         let before = sizes();
         until("work on both jobs", sizes, |now| now[0] > before[0] && now[1] > before[1]);
         let has_all = |job: &Value| job["candidates"].as_array().is_some_and(|all| all.len() == 3);
-        until("three candidates", || self.members[0].http("GET /v1/roles/tick", "").1, has_all);
-    }
-
-    /// The time and the attempt of each of those runs.
-    fn runs(&self) -> Vec<String> {
-        std::fs::read_to_string(self.dir.path().join("runs")).unwrap().lines().map(Into::into).collect()
+        until("three candidates", || self.members[0].get("/v1/roles/tick"), has_all);
     }
 
     fn continue_schedule(&self, program: &str, before: &Value) -> Value {
@@ -275,7 +245,7 @@ impl Cluster {
     }
 
     fn progress(&self) -> Value {
-        self.members[0].http("GET /v1/roles/report", "").1["job"]["progress"].take()
+        self.members[0].get("/v1/roles/report")["job"]["progress"].take()
     }
 
     fn ask(&self, program: &str, n: usize, line: &str) {
@@ -283,22 +253,12 @@ impl Cluster {
     }
 
     fn view(&self, n: usize) -> Value {
-        self.members[n].http("GET /v1/view", "").1
+        self.members[n].get("/v1/view")
     }
 
     fn wait_wire_version(&self, version: u64) {
         for n in 0..3 {
             until("the wire version", || self.view(n), |view| view["wire_version"] == version);
         }
-    }
-
-    /// The token and the host of each stretch of work, in the order of the writes.
-    fn turns(&self) -> Vec<(u64, usize)> {
-        let log = std::fs::read_to_string(self.dir.path().join("out")).unwrap_or_default();
-        let lines = log.split_inclusive('\n').filter_map(|line| line.strip_suffix('\n')?.split_once(' '));
-        let mut turns: Vec<_> =
-            lines.map(|(token, n)| (token.parse().unwrap(), n.parse().unwrap())).collect();
-        turns.dedup();
-        turns
     }
 }

@@ -84,7 +84,7 @@ impl Tour {
 
     fn runs(&mut self) {
         let has_run = |runs: &Value| runs["runs"][0].is_object();
-        until("a kept run", || self.member.http("GET /v1/roles/good/runs", "").1, has_run);
+        until("a kept run", || self.member.get("/v1/roles/good/runs"), has_run);
         let mut runs = self.http("GET /v1/roles/good/runs", &Value::Null, 200);
         let run = runs["runs"][0].take();
         self.http("POST /v1/roles/good/output", &json!({ "member": "a", "id": run["id"] }), 200);
@@ -95,7 +95,7 @@ impl Tour {
     }
 
     fn job(&self, name: &str) -> Value {
-        self.member.http(&format!("GET /v1/roles/{name}"), "").1["job"].take()
+        self.member.get(&format!("/v1/roles/{name}"))["job"].take()
     }
 
     fn http(&mut self, request: &str, body: &Value, status: u16) -> Value {
