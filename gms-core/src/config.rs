@@ -286,14 +286,20 @@ impl Config {
     /// may be added later.
     ///
     /// The pods of a `StatefulSet` share one template, so each names the seat `NAME.SERVICE`, even
-    /// if it is no seed. If the list spells that member in another way, the seat is a mistake.
+    /// if it is no seed. The seat is a mistake if no seed is of that service, or if the list spells
+    /// that member in another way.
     //= docs/protocol.md#st-19
     pub(crate) fn validate_for(&self, member: &str, stores_seeds: bool) -> Result<(), ConfigError> {
         let is_named = |seed: &SeedName| seed.host_and_port().0.split('.').next() == Some(member);
+        let service = |seed: &SeedName| {
+            let (host, port) = seed.host_and_port();
+            (host.split_once('.').map(|(_, domain)| domain.to_owned()), port)
+        };
+        let names = self.seeds.names();
+        let has_sibling = |seat: &SeedName| names.iter().any(|seed| service(seed) == service(seat));
         let is_spare = stores_seeds
-            && self.seat.as_ref().is_some_and(is_named)
-            && !self.seeds.is_empty()
-            && !self.seeds.names().iter().any(is_named);
+            && self.seat.as_ref().is_some_and(|seat| is_named(seat) && has_sibling(seat))
+            && !names.iter().any(is_named);
         if is_spare { Self { seat: None, ..self.clone() }.validate() } else { self.validate() }
     }
 
@@ -486,6 +492,7 @@ mod tests {
             ("gms-3", "gms-3.gms", true, true),
             ("gms-3", "gms-3.gms", false, false),
             ("gms-3", "gms-4.gms", true, false),
+            ("web1", "web1.example.com", true, false),
             ("gms-0", "gms-0.gms:7791", true, false),
         ] {
             let config = Config { seeds: seeds.clone(), seat: Some(name(seat)), ..Config::new("test") };

@@ -364,11 +364,9 @@ impl Builder {
         let seeds = setup.stored_seeds.as_ref().unwrap_or(&configured).names();
         // On a wildcard address, the member advertises the interface that leads to the seeds.
         let follows_routes = self.advertise.is_none() && bound.addr.ip().is_unspecified();
-        let mut found = if follows_routes { resolve::resolve_once(seeds, &lookup) } else { Vec::new() };
         let last_addresses = state_dir.as_ref().map(|dir| dir.last_addresses.clone());
-        if let Some(last) = last_addresses.as_ref().filter(|_| found.len() < seeds.len()) {
-            found.extend(seeds.iter().filter_map(|name| last.of(name)));
-        }
+        let last_of = |name: &SeedName| last_addresses.as_ref()?.of(name);
+        let found = if follows_routes { resolve::resolve_once(seeds, &lookup, last_of) } else { Vec::new() };
         let network = self.network.filter(|_| self.advertise.is_none());
         setup.endpoint = match &network {
             Some(network) => advertise::on_network(bound, network, &found)?[0],

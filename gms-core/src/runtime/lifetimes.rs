@@ -64,11 +64,12 @@ impl Lifetimes {
         self.0.iter().any(|entry| entry.ip == ip && entry.flags & TENTATIVE != 0)
     }
 
-    /// Returns the address to use in place of the kernel's choice `ip`: the most lasting one of the
+    /// Returns the kernel's choice `ip`, or if that is short-lived, the most lasting address of the
     /// same interface.
     //= docs/protocol.md#wr-23
     pub(super) fn most_lasting(&self, ip: IpAddr) -> IpAddr {
-        let Some(chosen) = self.0.iter().find(|entry| entry.ip == ip) else { return ip };
+        // A lasting choice stays: a configured address beside it may be a service's, and move away.
+        let Some(chosen) = self.0.iter().find(|it| it.ip == ip && it.is_short_lived()) else { return ip };
         let in_subnet = |it: &Entry| (it.ip.to_bits() ^ chosen.ip.to_bits()).leading_zeros() >= chosen.prefix;
         let is_usable = |it: &&Entry| {
             it.interface == chosen.interface
@@ -105,7 +106,7 @@ mod tests {
             ("fd00::7", "fd00::1", "temporary"),
             ("fd00::6", "fd00::1", "deprecated"),
             ("fd00::1", "fd00::1", "the best of its subnet"),
-            ("fd01::2", "fd01::1", "leased"),
+            ("fd01::2", "fd01::2", "leased, beside a configured one"),
             ("fd02::7", "fd01::1", "alone in its subnet"),
             ("fd03::7", "fd03::7", "alone on its interface"),
             ("fe80::1", "fe80::1", "link-local"),

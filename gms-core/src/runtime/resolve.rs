@@ -47,24 +47,33 @@ pub(super) fn ipv4_first_lookup() -> Lookup {
 }
 
 /// Resolves all seeds once, in parallel. Blocks for at most [`FIRST_WAIT`].
-pub(super) fn resolve_once(seeds: &[SeedName], lookup: &Lookup) -> Vec<SocketAddr> {
+///
+/// A name that does not resolve gets the address that `fallback` has for it.
+pub(super) fn resolve_once(
+    seeds: &[SeedName],
+    lookup: &Lookup,
+    fallback: impl Fn(&SeedName) -> Option<SocketAddr>,
+) -> Vec<SocketAddr> {
     let (done, results) = std_mpsc::channel();
     let mut found: Vec<SocketAddr> = seeds.iter().filter_map(SeedName::address).collect();
-    for name in seeds.iter().filter(|name| name.address().is_none()) {
+    let mut unresolved: Vec<&SeedName> = seeds.iter().filter(|name| name.address().is_none()).collect();
+    for &name in &unresolved {
         let (name, lookup, done) = (name.clone(), Arc::clone(lookup), done.clone());
         let task = move || {
             let (host, port) = name.host_and_port();
             // Sending fails only if the caller has timed out.
-            let _ = done.send(lookup(host, port).unwrap_or_default());
+            let _ = done.send((lookup(host, port).unwrap_or_default(), name));
         };
         // If the thread can't start, the name counts as unresolved.
         drop(std::thread::Builder::new().name("gms-first-seed".into()).spawn(task));
     }
     drop(done);
     let until = clock::now() + FIRST_WAIT;
-    while let Ok(addresses) = results.recv_timeout(until.since(clock::now())) {
+    while let Ok((addresses, name)) = results.recv_timeout(until.since(clock::now())) {
+        unresolved.retain(|other| **other != name || addresses.is_empty());
         found.extend(addresses);
     }
+    found.extend(unresolved.into_iter().filter_map(fallback));
     found
 }
 
@@ -329,6 +338,8 @@ mod tests {
             _ => Err(io::Error::other("no such name")),
         });
         let seeds = ["h:1", "nowhere:1", "10.0.0.1:1"].map(name);
-        assert_eq!(resolve_once(&seeds, &lookup), [addr("10.0.0.1:1"), addr("10.0.0.2:1")]);
+        assert_eq!(resolve_once(&seeds, &lookup, |_| None), [addr("10.0.0.1:1"), addr("10.0.0.2:1")]);
+        let with_fallback = resolve_once(&seeds, &lookup, |_| Some(addr("10.0.0.3:1")));
+        assert_eq!(with_fallback, ["10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1"].map(addr));
     }
 }

@@ -58,7 +58,7 @@ impl Gms {
 
 fn look_up(name: SeedName) -> oneshot::Receiver<Vec<SocketAddr>> {
     let (done, found) = oneshot::channel();
-    let task = move || done.send(resolve::resolve_once(&[name], &resolve::system_lookup()));
+    let task = move || done.send(resolve::resolve_once(&[name], &resolve::system_lookup(), |_| None));
     // Without a thread, the name counts as one that does not resolve.
     drop(std::thread::Builder::new().name("gms-new-seed".into()).spawn(task));
     found

@@ -49,6 +49,8 @@ pub(super) struct Addresses {
     is_first: bool,
     /// The address from which the transport sends, if the host has the member's address.
     source: Option<IpAddr>,
+    /// Whether the member was out of contact at the last check.
+    was_out: bool,
     /// The last warning, so that the log has it once.
     warning: String,
 }
@@ -64,6 +66,7 @@ impl Addresses {
             has_moved: false,
             is_first: true,
             source: None,
+            was_out: true,
             warning: String::new(),
         }
     }
@@ -96,12 +99,14 @@ impl Driver {
         let stale = self.names_to_refresh(now);
         stale.iter().for_each(|name| self.resolver.look_up(name));
         self.addresses.is_urgent = !stale.is_empty();
-        if !self.is_in_contact() {
+        let is_out = !self.is_in_contact();
+        if is_out {
             self.warn_of_other_family();
-            // An address from the settings may come late, or go.
-            if self.update_source() {
-                self.transport.reconnect();
-            }
+        }
+        // An address from the settings may come late, or go. Its coming may be what brought contact.
+        let was_out = std::mem::replace(&mut self.addresses.was_out, is_out);
+        if (is_out || was_out) && self.update_source() {
+            self.transport.reconnect();
         }
     }
 
