@@ -91,14 +91,14 @@ async fn serve(shared: &Arc<Shared>, incoming: Incoming, serial: u64, cut: &Arc<
     }
     if is_check(&connection) {
         tokio::select! {
-            () = check::serve(shared, &connection) => {}
+            () = check::serve(shared, from, &connection) => {}
             () = cut.notified() => shared.counters.cut(DropReason::TooManyConnections),
         }
         connection.close(CloseCode::Finished.code(), b"");
     } else {
         // The client sends no message until we confirm that we have accepted it.
         streams::send_welcome(&connection).await;
-        let link = Link::new(serial, connection, false, Arc::clone(cut));
+        let link = Link::new(serial, from, connection, false, Arc::clone(cut));
         connections::serve(shared, Arc::new(link), tls).await;
     }
 }

@@ -13,7 +13,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use gms_core::member::canonical;
 use gms_core::transport::{DropReason, Incoming, ProbeReply};
 use gms_net::fault::Fault;
 use quinn::{
@@ -127,7 +126,7 @@ fn fault_reply(fault: Fault, connecting: bool) -> ProbeReply {
 /// itself, because a hung member must not look alive.
 //= docs/protocol.md#fd-22
 //= docs/protocol.md#wr-6
-pub(crate) async fn serve(shared: &Shared, connection: &Connection) {
+pub(crate) async fn serve(shared: &Shared, from: SocketAddr, connection: &Connection) {
     let request = async {
         let (response, mut request) = connection.accept_bi().await.ok()?;
         let bytes = request.read_to_end(CHECK_BYTES_MAX).await.ok()?;
@@ -142,7 +141,6 @@ pub(crate) async fn serve(shared: &Shared, connection: &Connection) {
     };
     shared.room_for_check().await;
     let (handle, response) = shared.add_check();
-    let from = canonical(connection.remote_address());
     shared.inbox.deliver(&mut vec![Incoming::Check { from, handle, bytes }], false);
     let answered = tokio::select! {
         answered = timeout(shared.limits.unanswered_check, response) => answered,

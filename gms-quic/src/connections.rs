@@ -163,7 +163,7 @@ async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
     };
     match made.await {
         Ok(connection) => {
-            let link = Link::new(shared.new_serial(), connection, true, Arc::default());
+            let link = Link::new(shared.new_serial(), to, connection, true, Arc::default());
             serve(&shared, Arc::new(link), tls).await;
         }
         Err(failure) => {

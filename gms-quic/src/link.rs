@@ -49,14 +49,22 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    pub(crate) fn new(serial: u64, connection: Connection, dialled: bool, cut: Arc<Notify>) -> Self {
+    /// `peer` is the address of the handshake. The connection's own address won't do, because any
+    /// later packet can change it, even before the new path is validated.
+    pub(crate) fn new(
+        serial: u64,
+        peer: SocketAddr,
+        connection: Connection,
+        dialled: bool,
+        cut: Arc<Notify>,
+    ) -> Self {
         let mut rank = [0; 16];
         if connection.export_keying_material(&mut rank, b"gms link", b"").is_err() {
             tracing::debug!("a connection has no rank");
         }
         Self {
             serial,
-            peer: canonical(connection.remote_address()),
+            peer: canonical(peer),
             tcp: Arc::new(TcpAccess::of(&connection)),
             connection,
             dialled,

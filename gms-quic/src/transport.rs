@@ -465,7 +465,7 @@ mod tests {
         two.identify(member);
         connections::link_to(&one.shared, at).await.unwrap();
         let connection = one.shared.connect(at).unwrap().await.unwrap();
-        let rival = Arc::new(Link::new(one.shared.new_serial(), connection, true, Arc::default()));
+        let rival = Arc::new(Link::new(one.shared.new_serial(), at, connection, true, Arc::default()));
         one.shared.peers().link(clock::now(), &rival, Duration::ZERO);
         one.shared.peers().unlink(&rival);
         assert_eq!(one.open_watch(at, member).await.handshake(), Ok(()));
