@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -102,12 +102,15 @@ enum Line {
     Other { host: usize, text: String },
 }
 
+/// Makes the command that runs the member of a host. The member must print its events as JSON.
+type Launch = dyn Fn(&Lab, usize) -> Command;
+
 /// A cluster with one member on each host, `h1`, `h2`, …; its processes end when it is dropped.
 pub(crate) struct Cluster {
     /// The network below.
     pub(crate) lab: Lab,
     members: Vec<Child>,
-    member_timeout: String,
+    launch: Box<Launch>,
     /// For members that start later.
     send: Sender<Line>,
     lines: Receiver<Line>,
@@ -118,15 +121,24 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     /// A cluster of `size` members, all of them seeds, in one view and able to act.
-    pub(crate) fn start(size: usize, member_timeout: &str) -> Self {
+    pub(crate) fn start(size: usize, member_timeout: &'static str) -> Self {
         let lab = Lab::new(size).expect("the network is made");
-        let (send, lines) = channel();
-        let members = lab.hosts().map(|host| spawn(&lab, host, member_timeout, &send)).collect();
-        let (member_timeout, history) = (member_timeout.to_owned(), Vec::new());
-        let mut cluster = Self { lab, members, member_timeout, send, lines, history, chatter: Vec::new() };
+        let mut cluster = Self::launch(lab, move |lab, host| {
+            let mut command = lab.command_on(host, Path::new(env!("CARGO_BIN_EXE_gms")));
+            command.args(["run", "--json", "--name", &name(host), "--insecure"]);
+            command.args(["--member-timeout", member_timeout]).args(lab.address_flags(host, size));
+            command
+        });
         cluster.until_all_act();
         cluster.until_whole();
         cluster
+    }
+
+    /// Starts a member on each host, and waits for nothing.
+    pub(crate) fn launch(lab: Lab, launch: impl Fn(&Lab, usize) -> Command + 'static) -> Self {
+        let (send, lines) = channel();
+        let members = lab.hosts().map(|host| spawn(launch(&lab, host), host, &send)).collect();
+        Self { lab, members, launch: Box::new(launch), send, lines, history: Vec::new(), chatter: Vec::new() }
     }
 
     /// The names of the members on these hosts.
@@ -165,13 +177,16 @@ impl Cluster {
 
     /// Kills the members on these hosts at once, and starts them again.
     pub(crate) fn restart(&mut self, hosts: &[usize]) {
-        for host in hosts {
-            self.members[host - 1].kill().expect("it runs");
-        }
+        hosts.iter().for_each(|host| self.kill(*host));
         for host in hosts {
             self.members[host - 1].wait().expect("it was killed");
-            self.members[host - 1] = spawn(&self.lab, *host, &self.member_timeout, &self.send);
+            self.lab.reboot(*host).expect("the network changes");
+            self.members[host - 1] = spawn((self.launch)(&self.lab, *host), *host, &self.send);
         }
+    }
+
+    pub(crate) fn kill(&mut self, host: usize) {
+        self.members[host - 1].kill().expect("it runs");
     }
 
     /// Fails the test if members of two clusters could act at one moment.
@@ -266,7 +281,8 @@ impl Cluster {
         true
     }
 
-    fn fail(&self, what: &str) -> ! {
+    /// Fails the test, and shows what the members said last.
+    pub(crate) fn fail(&self, what: &str) -> ! {
         let tail = |lines: Vec<String>| lines[lines.len().saturating_sub(80)..].join("\n  ");
         let events = tail(self.history.iter().map(|r| format!("{r:?}")).collect());
         let chatter = tail(self.chatter.clone());
@@ -296,13 +312,8 @@ fn name(host: usize) -> String {
     format!("h{host}")
 }
 
-fn spawn(lab: &Lab, host: usize, member_timeout: &str, lines: &Sender<Line>) -> Child {
-    let address = |host| format!("{}:7790", Lab::ip_of(host));
-    let seeds: Vec<String> = lab.hosts().map(address).collect();
-    let mut child = lab
-        .command_on(host, Path::new(env!("CARGO_BIN_EXE_gms")))
-        .args(["run", "--json", "--name", &name(host), "--bind", &address(host), "--join", &seeds.join(",")])
-        .args(["--insecure", "--member-timeout", member_timeout, "--http", "127.0.0.1:7780", "--log", "info"])
+fn spawn(mut command: Command, host: usize, lines: &Sender<Line>) -> Child {
+    let mut child = command
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())

@@ -11,6 +11,7 @@ extern crate gms_lab;
 mod addresses;
 mod cluster;
 mod floating_ip;
+mod networks;
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
