@@ -11,7 +11,7 @@
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 
-PARTS="builds peers api fuzz nemesis sweeps artifacts releases models"
+PARTS="builds peers api networks fuzz nemesis sweeps artifacts releases models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -51,6 +51,12 @@ api() {
     step 20m "api: Rust" scripts/released.sh api
 }
 
+networks() {
+    is_root || { not_here "networks: all" "needs root" && return; }
+    compile
+    test_step 15m "networks: all" gms-cli/netns -- --ignored networks:: --test-threads 3
+}
+
 # `cargo test` replays the corpora.
 fuzz() {
     local fuzz=(env CARGO_PROFILE_RELEASE_OPT_LEVEL=1 CARGO_PROFILE_RELEASE_DEBUG=0 "FUZZ_SEED=$seed" scripts/fuzz.sh)
@@ -65,7 +71,7 @@ fuzz() {
     python_step 10m "fuzz: schemathesis" env GMS="$gms" "FUZZ_SEED=$seed" scripts/schemathesis.sh
 }
 
-# Each run has its own namespaces, and mostly waits.
+# Each run has its own namespaces, and mostly waits. Seeds that follow each other draw different networks.
 nemesis() {
     local service=('An owner within .* under faults' --for "${budget}s")
     local crontab=('The newest due time' --durable-schedules 8 --member-timeout 3s --for "${budget}s")

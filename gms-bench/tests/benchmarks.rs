@@ -275,6 +275,8 @@ fn bad_usage_ends_with_2_and_says_what_to_do() {
         ("takeover --peers --faults kill", "cannot be used with"),
         ("takeover --busy 2", "--soak"),
         ("nemesis --gms /", "not an executable file: name a build of gms"),
+        ("nemesis --network moon", "plain, second-address"),
+        ("nemesis --clients --network small-mtu", "only in the plain network"),
         ("nemesis --older-gms /bin/true", "--durable-schedules"),
         ("headline --only all", "heartbeats, takeover, detection"),
         ("cron --runners cron", "add --only due"),

@@ -13,7 +13,7 @@ use gms_bench::nemesis::{
     self, Check, Claim, Fault, HOSTS, Links, Nemesis, Options, PROXIED, PathFault, Round, Route, SEEDS, Step,
     Worker, Workload,
 };
-use gms_lab::{Firewall, Packets};
+use gms_lab::{Firewall, Network, Packets};
 
 #[test]
 #[ignore = "needs root, ip and nft"]
@@ -196,6 +196,7 @@ fn launch(transport: Carrier, clients: Option<Python>) -> Nemesis {
         has_schedule: false,
         out: std::env::temp_dir(),
         transport,
+        network: Network::Plain,
         member_timeout: Duration::from_secs(2),
         seed: 1,
         shows_progress: false,

@@ -182,12 +182,17 @@ impl Cluster {
     }
 
     /// The name, the address and the seeds of a member. Those beyond the last host share it.
-    pub(crate) fn member_flags(&self, member: usize, seeds: usize) -> [String; 3] {
+    pub(crate) fn member_flags(&self, member: usize, seeds: usize) -> Vec<String> {
+        if let Net::Lab(lab) = &self.net
+            && lab.network() != gms_lab::Network::Plain
+        {
+            return [vec![format!("--name={}", name(member))], lab.address_flags(member + 1, seeds)].concat();
+        }
         let place = member.min(self.hosts.len() - 1);
         let port = usize::from(self.net.address(place).port()) + member - place;
         let join: Vec<String> = (0..seeds).map(|seed| self.net.address(seed).to_string()).collect();
         let (name, ip, join) = (name(member), self.ip(place), join.join(","));
-        [format!("--name={name}"), format!("--bind={ip}:{port}"), format!("--join={join}")]
+        vec![format!("--name={name}"), format!("--bind={ip}:{port}"), format!("--join={join}")]
     }
 
     fn common_flags(&self, place: usize, seeds: usize) -> Vec<String> {

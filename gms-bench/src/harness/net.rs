@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::atomic::{AtomicU16, Ordering};
 
-use gms_lab::Lab;
+use gms_lab::{Lab, Network};
 
 use super::Failure;
 
@@ -42,10 +42,15 @@ impl Net {
         Ok(Self::Loopback { port: PORT + count % PORTS })
     }
 
+    /// Turns new namespaces into this kind of network.
+    pub(crate) fn set_network(&mut self, network: Network) -> Result<(), Failure> {
+        Ok(self.lab()?.set_network(network, PORT)?)
+    }
+
     /// Where the member at this place, from 0, listens.
     pub(crate) fn address(&self, place: usize) -> SocketAddr {
         match self {
-            Self::Lab(_) => SocketAddr::from((Lab::ip_of(place + 1), PORT)),
+            Self::Lab(lab) => SocketAddr::new(lab.listed_addr(place + 1).ip(), PORT),
             Self::Loopback { port } => {
                 // Runs at the same time don't meet: each process has 127.x.y.0/24 of its own, nearly.
                 let [high, low] = u16::try_from(std::process::id() % (1 << 15)).unwrap_or(0).to_be_bytes();

@@ -70,13 +70,15 @@ impl Hosts {
             has_schedule,
             out,
             transport,
+            network,
             member_timeout: t,
             seed,
             shows_progress,
         } = options.clone();
         let has_clients = clients.is_some();
         let setup = Setup { bench, gms, out, hosts: HOSTS, in_lab: true, has_clients, transport, timeout: t };
-        let cluster = Cluster::new(setup, interrupt)?;
+        let mut cluster = Cluster::new(setup, interrupt)?;
+        cluster.net.set_network(network)?;
         if let Some(python) = clients {
             // A build without clients would fail in every round.
             cluster.gms(0, &["lock", "--help"])?;
@@ -120,8 +122,10 @@ impl Hosts {
     }
 
     pub(super) fn start_proxy(&mut self, place: usize) -> Result<(), Failure> {
-        let listen = format!("TCP4-LISTEN:{PROXY_PORT},fork,reuseaddr,nodelay,backlog=128");
-        let words = ["socat".into(), listen, format!("TCP4:{},nodelay", self.cluster.net.address(place))];
+        let member = self.cluster.net.lab()?.local_addr(place + 1);
+        let tcp = if member.is_ipv4() { "TCP4" } else { "TCP6" };
+        let listen = format!("{tcp}-LISTEN:{PROXY_PORT},fork,reuseaddr,nodelay,backlog=128");
+        let words = ["socat".into(), listen, format!("{tcp}:{member},nodelay")];
         self.proxies[place] =
             Some(Proxy(self.cluster.spawn(place, &words, &format!("proxy-{}", name(place)))?));
         Ok(())

@@ -31,8 +31,9 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
+use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use fastrand::Rng;
-use gms_lab::Lab;
+use gms_lab::{Lab, Network};
 
 pub use fault::{Fault, Links, PathFault, Round, Step};
 pub use play::Nemesis;
@@ -50,6 +51,16 @@ pub const SEEDS: usize = 3;
 /// The places whose TCP port is published by a user-space proxy: one seed and one other host.
 pub const PROXIED: [usize; 2] = [2, 4];
 
+/// The networks that a seed draws from. In the lab's others, GMS can't promise to recover from every fault.
+const NETWORKS: [Network; 6] = [
+    Network::Plain,
+    Network::SecondAddress,
+    Network::TemporaryAddresses,
+    Network::SmallMtu,
+    Network::SilentMtu,
+    Network::RebindingNat,
+];
+
 /// What is tested, and how.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -65,12 +76,22 @@ pub struct Options {
     pub out: PathBuf,
     /// What carries the messages.
     pub transport: Carrier,
+    /// The network of the whole run.
+    pub network: Network,
     /// T
     pub member_timeout: Duration,
     /// Clock offsets and the programs' times to stop are drawn from this.
     pub seed: u64,
     /// Whether the journal goes to standard error, too.
     pub shows_progress: bool,
+}
+
+impl Options {
+    /// How a report begins.
+    fn title(&self) -> String {
+        let Self { seed, transport, network, member_timeout: t, .. } = self;
+        format!("Seed {seed}, {}, network {}, T = {t:?}", transport.text(), network.name())
+    }
 }
 
 const EXAMPLES: &str = "Examples:
@@ -81,8 +102,9 @@ const EXAMPLES: &str = "Examples:
   gms-bench nemesis --gms old/gms --seed 7 --first-round 12 --for 1s
 
 Five hosts in network namespaces run gms lead. That needs root, ip, nft, socat and libfaketime.
-The seed fixes the faults of each round, but not the timing of the processes. A run goes on after
-a finding and keeps all logs and traces. Times are seconds of the boot clock, as in the traces.
+The seed fixes the network and the faults of each round, but not the timing of the processes. A run
+goes on after a finding and keeps all logs and traces. Times are seconds of the boot clock, as in
+the traces.
 Exit codes: 0 nothing found, 1 a finding or a fault, 2 bad usage or something missing,
 130 interrupted.";
 
@@ -125,12 +147,33 @@ pub(crate) struct NemesisArgs {
     /// What carries the messages; here UDP has a key and QUIC has certificates
     #[arg(long, value_enum, default_value = "udp", hide_possible_values = true, value_name = "udp|quic")]
     transport: Carrier,
+    /// The network of the whole run. Default: drawn from the seed, or plain with --clients or --older-gms
+    #[arg(long, value_name = "NAME")]
+    #[arg(value_parser = PossibleValuesParser::new(NETWORKS.map(Network::name)).map(network_called))]
+    network: Option<Network>,
     /// Member timeout of GMS
     #[arg(long, default_value = "2s", value_parser = duration)]
     member_timeout: Duration,
     /// Where the folder with logs and traces is made. Default: the folder for temporary files
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
+}
+
+fn network_called(name: String) -> Network {
+    NETWORKS.into_iter().find(|network| network.name() == name).expect("clap allows only these names")
+}
+
+fn choose_network(args: &NemesisArgs, seed: u64) -> Result<Network, Failure> {
+    // Older builds fail in some networks. So do clients' connections, which the judge takes to be sound.
+    let needs_plain = args.clients || args.older_gms.is_some();
+    // This takes no number from the seed's generator, so a seed has the same faults in every network.
+    let drawn = if needs_plain { Network::Plain } else { NETWORKS[(seed % NETWORKS.len() as u64) as usize] };
+    match args.network.unwrap_or(drawn) {
+        network if args.clients && network != Network::Plain => {
+            Err(Failure::Usage("--clients works only in the plain network: leave --network out".into()))
+        }
+        network => Ok(network),
+    }
 }
 
 /// Why the nemesis can't run here, or `None` if it can.
@@ -144,6 +187,8 @@ pub fn obstacle() -> Option<String> {
 /// `gms-bench nemesis`
 pub(crate) fn command(args: &NemesisArgs) -> Result<(), Failure> {
     check_timeout(args.member_timeout)?;
+    let seed = args.seed.unwrap_or_else(|| now() / 1000 % 1_000_000);
+    let network = choose_network(args, seed)?;
     if let Some(why) = obstacle().or_else(|| args.durable_schedules.and_then(|_| outages::obstacle())) {
         return Err(Failure::Usage(format!("the nemesis can't run here: {why}")));
     }
@@ -155,7 +200,8 @@ pub(crate) fn command(args: &NemesisArgs) -> Result<(), Failure> {
         out: args.out.clone().unwrap_or_else(std::env::temp_dir),
         transport: args.transport,
         member_timeout: args.member_timeout,
-        seed: args.seed.unwrap_or_else(|| now() / 1000 % 1_000_000),
+        network,
+        seed,
         shows_progress: true,
     };
     let interrupt = Interrupt::on_signals()?;
@@ -169,9 +215,9 @@ pub(crate) fn command(args: &NemesisArgs) -> Result<(), Failure> {
     if report.findings().is_empty() {
         return Ok(());
     }
-    let seed = options.seed;
+    let network = network.name();
     Err(Failure::fault(format!(
-        "promises were broken: repeat a round with --seed {seed} --first-round NUMBER"
+        "promises were broken: repeat a round with --seed {seed} --network {network} --first-round NUMBER"
     )))
 }
 

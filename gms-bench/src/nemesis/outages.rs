@@ -60,8 +60,7 @@ impl Outages {
         let t = options.member_timeout;
         let mut report = Report::default();
         report.has_calendar = true;
-        let (seed, transport) = (options.seed, options.transport.text());
-        report.title = format!("Seed {seed}, {transport}, T = {t:?}, {jobs} durable schedules");
+        report.title = format!("{}, {jobs} durable schedules", options.title());
         let site = Site::new(options, jobs.into(), older, interrupt)?;
         report.drawable =
             [&plan::KINDS[..], &["resume", "forget"], &site::KINDS, &crontab::OPTIONS, &calendar::KINDS]
@@ -89,6 +88,7 @@ impl Outages {
         self.report.round = number;
         self.site.note(&format!("round {number}: {round:?}"));
         round.kinds().iter().for_each(|kind| self.report.count(kind));
+        self.site.cluster.net.lab()?.disturb()?;
         self.install(round.versions)?;
         self.set_hardships(&round)?;
         self.admit_older_member()?;

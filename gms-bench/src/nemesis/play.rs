@@ -56,7 +56,7 @@ impl Nemesis {
             report.drawable.extend(Fault::CLIENT_KINDS);
         }
         let clients = if hosts.has_clients { ", with clients" } else { "" };
-        report.title = format!("Seed {}, {}, T = {t:?}{clients}", options.seed, options.transport.text());
+        report.title = options.title() + clients;
         hosts.note(&format!("{}, in {}", report.title, hosts.cluster.folder.path().display()));
         let (record, stalls) = (Record::new(nanos(t), SEEDS, now()), Stalls::watch()?);
         let mut nemesis =
@@ -144,6 +144,7 @@ impl Nemesis {
     }
 
     fn run_steps(&mut self, round: &Round) -> Result<(), Failure> {
+        self.hosts.cluster.net.lab()?.disturb()?;
         let steps = || round.steps.iter().enumerate();
         let starts = steps().map(|(index, step)| (self.after(step.from), index, Some(&step.fault)));
         let ends = steps().filter_map(|(index, step)| Some((self.after(step.until?), index, None)));

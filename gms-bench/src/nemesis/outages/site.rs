@@ -71,7 +71,8 @@ impl Site {
         let Options { bench, gms, out, transport, member_timeout: timeout, .. } = options.clone();
         let setup =
             Setup { bench, gms, out, hosts: ALL.len(), in_lab: true, has_clients: false, transport, timeout };
-        let cluster = Cluster::new(setup, interrupt)?;
+        let mut cluster = Cluster::new(setup, interrupt)?;
+        cluster.net.set_network(options.network)?;
         cluster.write("job.sh", PROGRAM)?;
         std::fs::create_dir(cluster.folder.path().join("troubles")).map_err(failed)?;
         let host = |place| {
