@@ -191,6 +191,8 @@ pub struct Engine {
     /// The last cluster's timing, or the configured one before the first join.
     timing: Timing,
     has_joined: bool,
+    /// Whether the tags changed before this incarnation had a view. It joins with the old ones.
+    has_unsent_tags: bool,
 }
 
 impl Engine {
@@ -256,6 +258,7 @@ impl Engine {
             rejoin_at: None,
             leave_by: None,
             has_joined: false,
+            has_unsent_tags: false,
         })
     }
 
@@ -324,7 +327,10 @@ impl Engine {
     /// Records a command's effect for later incarnations, and responds to it if no node is running.
     fn note_command(&mut self, now: Timestamp, command: &Command) {
         match command {
-            Command::SetTags(tags) => self.setup.tags.clone_from(tags),
+            Command::SetTags(tags) => {
+                self.setup.tags.clone_from(tags);
+                self.has_unsent_tags = self.node.view().is_none();
+            }
             Command::Drain(drains) => self.setup.drains = *drains,
             Command::LimitWire(limit) => self.setup.wire_limit = *limit,
             Command::Check { token, .. } if !self.is_running() => {
@@ -387,6 +393,9 @@ impl Engine {
     /// Updates claims, the snapshot and pending job commands. Call it once after each batch of
     /// inputs.
     pub fn advance(&mut self, now: Timestamp) {
+        if self.has_unsent_tags && self.node.view().is_some() {
+            self.handle(now, Input::Command(Command::SetTags(self.setup.tags.clone())));
+        }
         self.clients.advance(now, &mut self.node);
         self.lags.follow(now, self.node.view().map(Arc::as_ref));
         // Any input may have decided a view, and runs of durable schedules wait for this write.

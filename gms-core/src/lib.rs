@@ -132,10 +132,10 @@ pub use roles::RoleOptions;
 #[cfg(feature = "runtime")]
 #[doc(inline)]
 pub use runtime::{
-    Advertise, Builder, ClientClaim, CommandError, EventStream, ForgetError, Gms, Histogram, JobError,
-    JobResult, JoinError, Lease, Measured, MemberChange, MemberStream, MoveError, Network, NetworkError,
-    OrderError, Reporter, Role, RoleError, SeedsError, Shards, StampedEvent, StartError, Stats, Turn,
-    Watchdog, metrics, trace,
+    Advertise, Builder, ClientClaim, CommandError, Departure, EventStream, ForgetError, Gms, Histogram,
+    JobError, JobResult, JoinError, Lease, Measured, MemberChange, MemberStream, MoveError, Network,
+    NetworkError, OrderError, Reporter, Role, RoleError, SeedsError, Shards, StampedEvent, StartError, Stats,
+    Turn, Watchdog, metrics, trace,
 };
 #[cfg(feature = "runtime")]
 #[doc(hidden)]

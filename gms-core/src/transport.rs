@@ -159,6 +159,12 @@ pub struct TransportStats {
 /// Moves datagrams, frames and checks between processes.
 ///
 /// All methods take `&self` and may be called at the same time; one task receives.
+///
+/// A member calls them on its own thread, in a single-threaded Tokio runtime with I/O and timers.
+/// They may open Tokio's sockets and spawn tasks, but must not block. The exceptions are
+/// [`stats`](Self::stats), [`certificate_status`](Self::certificate_status) and `Drop`, which may
+/// run on any thread, and [`hand_over_io`](Self::hand_over_io), which runs before the runtime
+/// exists. If the member can't start, the caller's task runs [`close`](Self::close).
 #[async_trait]
 pub trait Transport: Send + Sync + 'static {
     /// Where peers reach this transport.
@@ -264,6 +270,15 @@ pub trait Transport: Send + Sync + 'static {
         None
     }
 
+    /// Returns whether the methods may use Tokio's sockets on the member's thread. The default is
+    /// `true`.
+    ///
+    /// A transport that does all I/O elsewhere can return `false`. The member then needs fewer
+    /// descriptors and system calls.
+    fn needs_io_driver(&self) -> bool {
+        true
+    }
+
     /// Schedules `task` on each of the transport's own threads that carry messages, without waiting
     /// for it.
     ///
@@ -349,6 +364,10 @@ impl Transport for Box<dyn Transport> {
 
     fn hand_over_io(&self) -> Option<Pin<Box<dyn Future<Output = ()> + Send>>> {
         (**self).hand_over_io()
+    }
+
+    fn needs_io_driver(&self) -> bool {
+        (**self).needs_io_driver()
     }
 
     fn run_on_threads(&self, task: fn()) {

@@ -416,6 +416,10 @@ impl Transport for QuicTransport {
         self.certificates.status()
     }
 
+    fn needs_io_driver(&self) -> bool {
+        false
+    }
+
     fn stats(&self) -> TransportStats {
         self.shared.counters.stats()
     }

@@ -54,7 +54,7 @@ async fn store(addr: &str) -> Result<(), Box<dyn Error>> {
 async fn worker(store: &str, bind: &str, seeds: &str) -> Result<(), Box<dyn Error>> {
     let transport = UdpTransport::bind(bind).await?;
     let (gms, _events) = Gms::builder("fenced").name(bind).join(seeds.split(',')).start(transport).await?;
-    // `Role::run` would cancel the late write that this example is meant to show.
+    // `Role::serve` would cancel the late write that this example is meant to show.
     let mut role = gms.role("writer")?;
     while let Some(turn) = role.next().await {
         while !turn.should_stop() {

@@ -31,7 +31,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let (gms, _events) =
         Gms::builder("jobs").name(bind.as_str()).join(seeds.split(',')).start(transport).await?;
     let options = RoleOptions::new().schedule(format!("@every {seconds}s"));
-    gms.role_with("report", options)?.run(GRACE, |turn| keep_the_schedule(turn, seconds * 1000)).await?;
+    gms.role_with("report", options)?.serve(GRACE, |turn| keep_the_schedule(turn, seconds * 1000)).await?;
     Ok(())
 }
 

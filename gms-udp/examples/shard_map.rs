@@ -40,7 +40,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         }
     });
     let job = |shard, turn| serve(shard, turn, Path::new(folder).join(shard.to_string()));
-    gms.shards("shards", SHARDS)?.run(GRACE, job).await?;
+    gms.shards("shards", SHARDS)?.serve(GRACE, job).await?;
     Ok(())
 }
 

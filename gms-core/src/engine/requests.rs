@@ -63,7 +63,10 @@ impl Engine {
         member: &MemberId,
         command: Command,
     ) -> Result<(), CommandError> {
-        self.can_command(member)?;
+        // New tags wait until the member can publish them, which a leaving one never will.
+        if self.is_leaving() || !matches!(command, Command::SetTags(_)) {
+            self.can_command(member)?;
+        }
         //= docs/protocol.md#st-2
         // Reject a removal that would leave the cluster without a majority.
         let is_needed = || self.node.view().is_some_and(|view| !view.is_majority(|id| id != member));

@@ -323,7 +323,8 @@ impl Builder {
         alarm::start();
         let io = transport.hand_over_io();
         let mut runtime = tokio::runtime::Builder::new_current_thread();
-        if io.is_some() {
+        let has_sockets = io.is_some() || transport.needs_io_driver();
+        if has_sockets {
             runtime.enable_io();
         }
         let kept = Arc::clone(&transport);
@@ -335,7 +336,9 @@ impl Builder {
             Ok((runtime, driver, gms, events)) => {
                 // If the caller is gone, the handle is dropped here and the member leaves.
                 let _ = ready.send(Ok((gms, events)));
-                let has_sockets = io.map(|io| runtime.spawn(io)).is_some();
+                if let Some(io) = io {
+                    runtime.spawn(io);
+                }
                 // Spawn the driver as a task, so that it runs right after the socket reader,
                 // without a system call in between.
                 if let Err(error) = runtime.block_on(runtime.spawn(driver.run(has_sockets))) {

@@ -41,6 +41,7 @@ use crate::runtime::effects::{Completion, Effects};
 use crate::runtime::errors::StartError;
 use crate::runtime::events::{EventSink, EventStream};
 use crate::runtime::handle::Gms;
+use crate::runtime::members::MemberList;
 use crate::runtime::network::Network;
 use crate::runtime::priority::SeedPriority;
 use crate::runtime::questions::Questions;
@@ -89,6 +90,7 @@ pub(super) struct Driver {
     /// The view in the last `ViewInstalled` event.
     installed: Option<Arc<View>>,
     views: watch::Sender<Option<Arc<View>>>,
+    members: watch::Sender<MemberList>,
     events: EventSink,
     trace: Tracer,
     resolver: Resolver,
@@ -151,7 +153,9 @@ impl Driver {
         let stream = events.subscriptions().subscribe();
         let me = Arc::new(me);
         let (views, seen) = watch::channel(None);
-        let shared = Shared::new(Arc::clone(&me), events.subscriptions(), Arc::clone(&transport), seen);
+        let (members, listed) = watch::channel(MemberList::default());
+        let shared =
+            Shared::new(Arc::clone(&me), events.subscriptions(), Arc::clone(&transport), seen, listed);
         let shared = Arc::new(shared);
         shared.counters.incarnations.add_one();
         let (sender, requests) = mpsc::unbounded_channel();
@@ -169,6 +173,7 @@ impl Driver {
             other_names: 0,
             installed: None,
             views,
+            members,
             events,
             trace,
             resolver,
@@ -484,12 +489,20 @@ impl Driver {
 
     fn show(&self, published: Published) {
         let view = published.view.clone();
+        // Between two views, the member list waits for the events that say why members went.
+        if view.is_none() || self.shared.published().view.is_none() {
+            self.list_members(&published);
+        }
         self.shared.publish(published);
         self.views.send_if_modified(|seen| {
             let is_other = seen.as_ref().map(Arc::as_ptr) != view.as_ref().map(Arc::as_ptr);
             *seen = view;
             is_other
         });
+    }
+
+    fn list_members(&self, published: &Published) {
+        self.members.send_if_modified(|list| list.follow(published.view.as_ref(), published.state));
     }
 
     /// Carries out the engine's outputs, in their order; datagrams leave in one batch.
@@ -504,6 +517,7 @@ impl Driver {
         std::mem::take(&mut self.granted).into_values().for_each(deliver);
         self.shared.kill_timer.renew(std::mem::take(&mut self.turns_changed));
         self.effects.flush().await?;
+        self.list_members(&self.shared.published());
         if self.engine.is_running() && self.engine.node().is_stopped() && self.ended.is_none() {
             // The node stopped without `Output::Ended`. Don't leave the application waiting.
             self.node_ended(now, StopReason::Aborted);
@@ -614,6 +628,7 @@ impl Driver {
             Event::RoleAcquired { role, token } => {
                 self.granted.remove(&(role.clone(), *token)).into_iter().for_each(deliver)
             }
+            Event::ViewInstalled(change) => self.members.send_modify(|list| list.record_departures(change)),
             Event::Joined { view } | Event::Rejoined { view } => {
                 let (taken, limit) = (self.engine.clients().own_roles(), names_max(Some(view), &self.me.id));
                 if taken > limit {

@@ -101,6 +101,9 @@ impl Gms {
 
     /// Returns a stream of the present members, and then of each addition, update and removal.
     ///
+    /// It also says when the list is [stale](crate::MemberChange::Stale), and
+    /// [why a member went](MemberStream::departure).
+    ///
     /// # Examples
     ///
     /// ```
@@ -118,7 +121,7 @@ impl Gms {
     /// # }
     /// ```
     pub fn watch_members(&self) -> MemberStream {
-        MemberStream::new(self.watch_view())
+        MemberStream::new(self.inner.shared.members.clone())
     }
 
     /// Returns the member's current state. Never blocks.
@@ -239,9 +242,11 @@ impl Gms {
 
     /// Replaces all tags of this member. They appear in a later view.
     ///
+    /// A member that is joining or cut off publishes them as soon as it can.
+    ///
     /// # Errors
     ///
-    /// Fails if the tags are invalid, or if this member can't make requests now.
+    /// Fails if the tags are invalid, or if this member is leaving or has stopped.
     pub async fn set_tags(&self, tags: Vec<(String, String)>) -> Result<(), CommandError> {
         let me = self.me();
         let record = Member { tags: tags.clone(), ..Member::clone(&me) };
@@ -268,7 +273,7 @@ impl Gms {
     ///
     /// # Errors
     ///
-    /// Fails if this member can't make requests now.
+    /// Fails if this member is leaving or has stopped.
     pub async fn remove_tag(&self, key: impl Into<String>) -> Result<(), CommandError> {
         self.change_tags(Vec::new(), vec![key.into()]).await.map(drop)
     }
@@ -358,7 +363,8 @@ impl Gms {
     ///
     /// This takes little more than the [leave timeout](crate::Builder::leave_timeout) at worst, and
     /// 5 s more if the state directory hangs. Drop your turns first, or their roles wait for 1.25
-    /// member timeouts.
+    /// member timeouts. Jobs are cancelled at once: [`shut_down`](Self::shut_down) lets them
+    /// finish.
     pub async fn leave(&self) -> StopReason {
         self.inner.requests.send(Request::Leave);
         self.stopped().await

@@ -1,7 +1,8 @@
 //! The member list as a stream of additions, updates and removals.
 //!
 //! It compares the newest view (the agreed member list) with the last one that the reader saw.
-//! Unlike the event stream, it has no buffer that could overflow.
+//! Unlike the event stream, it has no buffer that could overflow. A view does not say why members
+//! went, so the event loop publishes the latest departures with it.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -12,8 +13,13 @@ use std::task::{Context, Poll, ready};
 use futures_core::Stream;
 use tokio::sync::watch;
 
-use crate::member::Member;
+use crate::event::{State, ViewChange};
+use crate::evidence::Evidence;
+use crate::member::{Member, MemberId};
 use crate::view::View;
+
+/// How many departures a reader may be behind before their reasons are lost.
+const DEPARTURES_MAX: usize = 1024;
 
 /// One change to the member list, from a [`MemberStream`].
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -24,8 +30,77 @@ pub enum MemberChange {
     /// This member's `tags`, `seat` (its vote) or `drains` have changed. Roles and locks cause no
     /// update.
     Updated(Arc<Member>),
-    /// This member is no longer in the list.
+    /// This member is no longer in the list. [`MemberStream::departure`] says why.
     Removed(Arc<Member>),
+    /// The reader's member has lost contact with the majority of the seeds (the voting members).
+    /// The list may keep dead members and lack new ones, until [`Current`](Self::Current).
+    Stale,
+    /// The reader's member is in contact again, so the list is no longer [`Stale`](Self::Stale).
+    Current,
+}
+
+/// Why a member was [removed](MemberChange::Removed) from the list.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Departure {
+    /// It left gracefully.
+    Left,
+    /// The failure detector removed it, on this evidence.
+    Crashed(Arc<Evidence>),
+    /// An operator removed it, for this reason.
+    Expelled(String),
+    /// The reader's own member is out of the cluster, so its list is empty. The other member may
+    /// well be alive.
+    NotInCluster,
+    /// The reader's member missed the view that removed it, or the reader is over 1024 departures
+    /// behind.
+    Unknown,
+}
+
+/// What the event loop publishes for member streams.
+#[derive(Clone, Debug, Default)]
+pub(super) struct MemberList {
+    pub(super) view: Option<Arc<View>>,
+    is_stale: bool,
+    /// The newest comes first.
+    departures: Arc<VecDeque<(MemberId, Departure)>>,
+}
+
+impl MemberList {
+    /// Remembers why members went. Call it before [`follow`](Self::follow) removes them.
+    pub(super) fn record_departures(&mut self, change: &ViewChange) {
+        let left = change.left.iter().map(|it| (it.id, Departure::Left));
+        let crashed =
+            change.crashed.iter().map(|it| (it.member.id, Departure::Crashed(Arc::clone(&it.evidence))));
+        let expelled =
+            change.expelled.iter().map(|it| (it.member.id, Departure::Expelled(it.reason.clone())));
+        for departure in left.chain(crashed).chain(expelled) {
+            let departures = Arc::make_mut(&mut self.departures);
+            departures.truncate(DEPARTURES_MAX - 1);
+            departures.push_front(departure);
+        }
+    }
+
+    /// Takes over the member's view and state. Returns whether the list has changed.
+    pub(super) fn follow(&mut self, view: Option<&Arc<View>>, state: State) -> bool {
+        let is_stale = match state {
+            State::Isolated => true,
+            State::Member | State::Resting => false,
+            // Leaving or rejoining makes no stale list current.
+            _ => self.is_stale,
+        };
+        let has_changed =
+            is_stale != self.is_stale || view.map(Arc::as_ptr) != self.view.as_ref().map(Arc::as_ptr);
+        if has_changed {
+            (self.view, self.is_stale) = (view.cloned(), is_stale);
+        }
+        has_changed
+    }
+
+    fn departure(&self, member: MemberId) -> Departure {
+        let unrecorded = if self.view.is_some() { Departure::Unknown } else { Departure::NotInCluster };
+        self.departures.iter().find(|(id, _)| *id == member).map_or(unrecorded, |(_, why)| why.clone())
+    }
 }
 
 /// The changes to the member list, from [`Gms::watch_members`](crate::Gms::watch_members). Call
@@ -38,23 +113,23 @@ pub enum MemberChange {
 /// again, so you can keep members by id, name or address.
 pub struct MemberStream {
     /// What the reader knows once it has taken all of `unread`.
-    known: Option<Arc<View>>,
+    known: MemberList,
     unread: VecDeque<MemberChange>,
-    waiting: Option<NextViews>,
+    waiting: Option<NextLists>,
 }
 
-type Views = watch::Receiver<Option<Arc<View>>>;
-type NextViews = Pin<Box<dyn Future<Output = Option<Views>> + Send + Sync>>;
+type Lists = watch::Receiver<MemberList>;
+type NextLists = Pin<Box<dyn Future<Output = Option<Lists>> + Send + Sync>>;
 
-/// Waits for another view. A receiver can't be polled, so this future owns it and hands it back.
-fn wait(mut views: Views) -> NextViews {
-    Box::pin(async move { views.changed().await.is_ok().then_some(views) })
+/// Waits for another list. A receiver can't be polled, so this future owns it and hands it back.
+fn wait(mut lists: Lists) -> NextLists {
+    Box::pin(async move { lists.changed().await.is_ok().then_some(lists) })
 }
 
 impl MemberStream {
-    pub(super) fn new(mut views: Views) -> Self {
-        views.mark_changed();
-        Self { known: None, unread: VecDeque::new(), waiting: Some(wait(views)) }
+    pub(super) fn new(mut lists: Lists) -> Self {
+        lists.mark_changed();
+        Self { known: MemberList::default(), unread: VecDeque::new(), waiting: Some(wait(lists)) }
     }
 
     /// The next change, or `None` once the member has stopped. This method is cancel safe.
@@ -62,8 +137,14 @@ impl MemberStream {
         poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
     }
 
-    fn move_to(&mut self, view: Option<Arc<View>>) {
-        let (old, new) = (self.known.as_deref(), view.as_deref());
+    /// Returns why `member` went. Call it when the stream has reported it as
+    /// [`Removed`](MemberChange::Removed), before you take the next change.
+    pub fn departure(&self, member: &Member) -> Departure {
+        self.known.departure(member.id)
+    }
+
+    fn move_to(&mut self, list: MemberList) {
+        let (old, new) = (self.known.view.as_deref(), list.view.as_deref());
         for member in unshared(old, new) {
             if !new.is_some_and(|new| new.contains(&member.id)) {
                 self.unread.push_back(MemberChange::Removed(member));
@@ -76,7 +157,10 @@ impl MemberStream {
                 Some(_) => {}
             }
         }
-        self.known = view;
+        if list.is_stale != self.known.is_stale {
+            self.unread.push_back(if list.is_stale { MemberChange::Stale } else { MemberChange::Current });
+        }
+        self.known = list;
     }
 }
 
@@ -101,10 +185,13 @@ impl Stream for MemberStream {
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<MemberChange>> {
         while self.unread.is_empty() {
             let Some(waiting) = &mut self.waiting else { break };
-            let mut views = ready!(waiting.as_mut().poll(context));
-            let view = views.as_mut().and_then(|views| views.borrow_and_update().clone());
-            self.move_to(view);
-            self.waiting = views.map(wait);
+            let mut lists = ready!(waiting.as_mut().poll(context));
+            let list = match &mut lists {
+                Some(lists) => lists.borrow_and_update().clone(),
+                None => MemberList { view: None, ..self.known.clone() },
+            };
+            self.move_to(list);
+            self.waiting = lists.map(wait);
         }
         Poll::Ready(self.unread.pop_front())
     }

@@ -44,6 +44,7 @@ mod resolve;
 mod role;
 mod seeds;
 mod shared;
+mod shutdown;
 mod state_dir;
 mod stats;
 #[cfg(test)]
@@ -65,7 +66,7 @@ pub use events::{EventStream, StampedEvent};
 pub use handle::Gms;
 pub use lease::Lease;
 pub use measures::{Histogram, Measured};
-pub use members::{MemberChange, MemberStream};
+pub use members::{Departure, MemberChange, MemberStream};
 pub use network::{Network, NetworkError};
 #[doc(hidden)]
 pub use questions::{AskError, Question};

@@ -1,8 +1,8 @@
 //! The application's API for roles: jobs that one member of the cluster runs at a time.
 //!
 //! A [`Role`] makes this member a candidate, and yields a [`Turn`] for each term of ownership.
-//! [`Shards`] does the same for a group of numbered roles. Their `run` methods also supervise the
-//! job, and always cancel it before they release its turn.
+//! [`Shards`] does the same for a group of numbered roles. Their `serve` and `run` methods also
+//! supervise the job, and always cancel it before they release its turn.
 //!
 //! The cluster picks each role's owner from its candidates, and records it in the *view*, the state
 //! on which the *seeds* (the voting members) agree. Each turn has a fencing *token*. Internally, a
@@ -19,6 +19,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 use crate::clients::{ClaimError, ClaimRequest};
+use crate::clock;
 use crate::engine::{ClaimCall, ClaimRelease, CommandError, ForgetError, MoveError, OrderError};
 use crate::event::StopReason;
 use crate::member::MemberId;
@@ -32,10 +33,13 @@ use crate::runtime::request::{ClaimHandle, Grants, Request};
 use crate::runtime::shared::Shared;
 use crate::runtime::turn::Turn;
 
+/// The shortest time between two starts of a job that returns early. Each turn costs views.
+const RESTART_INTERVAL: Duration = Duration::from_millis(100);
+
 impl Gms {
     /// Makes this member a candidate for a role: a job that one member does at a time.
     ///
-    /// Pass the job to [`Role::run`], or call [`Role::next`] to handle each turn yourself.
+    /// Pass the job to [`Role::serve`], or call [`Role::next`] to handle each turn yourself.
     ///
     /// # Examples
     ///
@@ -76,7 +80,7 @@ impl Gms {
     /// so on.
     ///
     /// The cluster spreads these shards evenly over the members that ask for them, and moves them
-    /// as members come and go. Pass a job to [`Shards::run`], or call [`Shards::next`] to handle
+    /// as members come and go. Pass a job to [`Shards::serve`], or call [`Shards::next`] to handle
     /// each turn yourself.
     ///
     /// # Examples
@@ -290,12 +294,16 @@ impl Role {
         Reporter(Arc::downgrade(&self.claim))
     }
 
-    /// Runs `job` once in each turn of this member, until the member leaves.
+    /// Runs `job` once in each turn of this member, until the member leaves. The clients in other
+    /// languages have the same life cycle.
     ///
     /// - When the turn ends, this cancels the job at once, by dropping its future.
     /// - When the cluster [asks for a handover](Turn::handover_asked), the job has `grace` to
     ///   return before it is cancelled. The next owner then starts.
-    /// - If the job returns `Ok` earlier, this member keeps the role for the rest of the turn.
+    /// - If the job fails once it [should stop](Turn::should_stop), this logs the error, and the
+    ///   member stays a candidate.
+    /// - If the job returns `Ok` earlier, this releases the turn. The job starts again at most ten
+    ///   times a second.
     ///
     /// Cancelling a job doesn't stop tasks or threads that it spawned. Give each a clone of the
     /// turn: a handover waits until all clones are dropped.
@@ -307,7 +315,7 @@ impl Role {
     /// # async fn compact_one_file(_: gms_core::Token) -> std::io::Result<()> { Ok(()) }
     /// # async fn run(gms: gms_core::Gms) -> Result<(), gms_core::JobError> {
     /// let grace = Duration::from_secs(10);
-    /// gms.role("compactor")?.run(grace, |turn| async move {
+    /// gms.role("compactor")?.serve(grace, |turn| async move {
     ///     while !turn.should_stop() {
     ///         compact_one_file(turn.token()).await?;
     ///     }
@@ -318,22 +326,43 @@ impl Role {
     ///
     /// # Errors
     ///
-    /// Fails if the job fails, or if the member stops without leaving. The member is then no longer
-    /// a candidate, so another one takes over. The same holds if the job panics.
+    /// Fails if the job fails before it should stop, or if the member stops without leaving. The
+    /// member is then no longer a candidate, so another one takes over. The same holds if the job
+    /// panics.
     ///
     /// # Cancel safety
     ///
     /// Dropping the future cancels the job, and only then gives up the role.
-    pub async fn run<F>(
-        mut self,
-        grace: Duration,
-        mut job: impl FnMut(Arc<Turn>) -> F,
-    ) -> Result<(), JobError>
+    pub async fn serve<F>(self, grace: Duration, job: impl FnMut(Arc<Turn>) -> F) -> Result<(), JobError>
     where
         F: Future<Output = JobResult>,
     {
+        self.supervise(LifeCycle::Serve, grace, job).await
+    }
+
+    /// Like [`serve`](Self::serve), with two differences.
+    ///
+    /// - Every error of the job ends the candidacy, even during a handover.
+    /// - If the job returns `Ok` early, this member keeps the role for the rest of the turn.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the job fails, or if the member stops without leaving.
+    pub async fn run<F>(self, grace: Duration, job: impl FnMut(Arc<Turn>) -> F) -> Result<(), JobError>
+    where
+        F: Future<Output = JobResult>,
+    {
+        self.supervise(LifeCycle::Run, grace, job).await
+    }
+
+    async fn supervise<F: Future<Output = JobResult>>(
+        mut self,
+        cycle: LifeCycle,
+        grace: Duration,
+        mut job: impl FnMut(Arc<Turn>) -> F,
+    ) -> Result<(), JobError> {
         while let Some(turn) = self.next().await {
-            SupervisedJob::new(turn, &mut job).supervise(grace).await?;
+            SupervisedJob::new(turn, &mut job).supervise(cycle, grace).await?;
         }
         stopped(&self.claim.shared).await
     }
@@ -376,11 +405,12 @@ impl Shards {
 
     /// Runs `job` for each shard that this member owns, until the member leaves.
     ///
-    /// Each job gets its shard's number, runs as a Tokio task, and ends as [`Role::run`] describes.
+    /// Each job gets its shard's number, runs as a Tokio task, and ends as [`Role::serve`]
+    /// describes.
     ///
     /// # Errors
     ///
-    /// Fails like [`Role::run`], or if the cluster uses a different number of shards. It first
+    /// Fails like [`Role::serve`], or if the cluster uses a different number of shards. It first
     /// cancels the remaining jobs, so all shards of this member move to others.
     ///
     /// # Panics
@@ -390,8 +420,28 @@ impl Shards {
     /// # Cancel safety
     ///
     /// Dropping the future aborts all jobs. Each shard passes on once its job is dropped.
-    pub async fn run<F>(
+    pub async fn serve<F>(self, grace: Duration, job: impl FnMut(u16, Arc<Turn>) -> F) -> Result<(), JobError>
+    where
+        F: Future<Output = JobResult> + Send + 'static,
+    {
+        self.supervise(LifeCycle::Serve, grace, job).await
+    }
+
+    /// Like [`serve`](Self::serve), but each job ends as [`Role::run`] describes.
+    ///
+    /// # Errors
+    ///
+    /// Fails like `serve`, and also if a job fails during a handover.
+    pub async fn run<F>(self, grace: Duration, job: impl FnMut(u16, Arc<Turn>) -> F) -> Result<(), JobError>
+    where
+        F: Future<Output = JobResult> + Send + 'static,
+    {
+        self.supervise(LifeCycle::Run, grace, job).await
+    }
+
+    async fn supervise<F>(
         mut self,
+        cycle: LifeCycle,
         grace: Duration,
         mut job: impl FnMut(u16, Arc<Turn>) -> F,
     ) -> Result<(), JobError>
@@ -412,7 +462,7 @@ impl Shards {
                 },
                 next = self.next() => match next {
                     Ok(Some((shard, turn))) => {
-                        jobs.spawn(SupervisedJob::new(turn, |turn| job(shard, turn)).supervise(grace));
+                        jobs.spawn(SupervisedJob::new(turn, |turn| job(shard, turn)).supervise(cycle, grace));
                     }
                     Ok(None) => break stopped(&self.0.claim.shared).await,
                     Err(error) => break Err(error.into()),
@@ -451,10 +501,10 @@ impl Reporter {
     }
 }
 
-/// What a job returns to [`Role::run`] or [`Shards::run`].
+/// What a job returns to [`Role::serve`], [`Shards::serve`] or their `run` forms.
 pub type JobResult = Result<(), Box<dyn Error + Send + Sync>>;
 
-/// An error returned by [`Role::run`] and [`Shards::run`].
+/// An error returned by [`Role::serve`], [`Shards::serve`] and their `run` forms.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum JobError {
@@ -475,6 +525,13 @@ pub enum JobError {
     Role(#[from] RoleError),
 }
 
+/// Which method supervises a job. They differ in what follows when the job returns.
+#[derive(Clone, Copy)]
+enum LifeCycle {
+    Serve,
+    Run,
+}
+
 /// The application's work in one turn.
 struct SupervisedJob<F> {
     // Fields drop in this order, so the work has stopped before the next owner may start.
@@ -489,13 +546,24 @@ impl<F: Future<Output = JobResult>> SupervisedJob<F> {
     }
 
     /// Drives the work, and returns when the turn should be given up.
-    async fn supervise(mut self, grace: Duration) -> Result<(), JobError> {
+    async fn supervise(mut self, cycle: LifeCycle, grace: Duration) -> Result<(), JobError> {
         let Self { work, turn } = &mut self;
         let mut finished = pin!(async {
-            work.await.map_err(|error| JobError::Failed { role: turn.role().to_owned(), error })?;
-            // Keep the role. Otherwise a short job would run on one member after another without
-            // pause.
-            turn.handover_asked().await;
+            let started = clock::now();
+            match (work.await, cycle) {
+                (Err(error), LifeCycle::Serve) if turn.should_stop() => {
+                    let error = error.to_string();
+                    tracing::warn!(target: "gms::failed_while_stopping", role = turn.role(), error = %gms_text::escape(&error));
+                }
+                (Err(error), _) => return Err(JobError::Failed { role: turn.role().to_owned(), error }),
+                // Keep the role for a while. Otherwise a short job would run on one member after
+                // another without pause.
+                (Ok(()), LifeCycle::Run) => turn.handover_asked().await,
+                (Ok(()), LifeCycle::Serve) => tokio::select! {
+                    () = turn.handover_asked() => {}
+                    () = alarm::sleep((started + RESTART_INTERVAL).since(clock::now())) => {}
+                },
+            }
             Ok(())
         });
         // When a frozen process resumes, the job may wake before the timer that ends its turn. So
@@ -519,7 +587,7 @@ impl<F: Future<Output = JobResult>> SupervisedJob<F> {
     }
 }
 
-/// Turns the reason why the member stopped into the result of `run`.
+/// Turns the reason why the member stopped into the result of `serve` or `run`.
 async fn stopped(shared: &Shared) -> Result<(), JobError> {
     match shared.wait_for(|published| published.stopped.clone()).await {
         StopReason::Left | StopReason::LeaveTimedOut => Ok(()),

@@ -22,6 +22,7 @@ use crate::runtime::alarm;
 use crate::runtime::errors::RoleError;
 use crate::runtime::events::Subscriptions;
 use crate::runtime::kill_timer::{KillTimer, LeaseWindow};
+use crate::runtime::members::MemberList;
 use crate::runtime::stats::Counters;
 use crate::seat_clocks::owners_time;
 use crate::time::WallClock;
@@ -84,6 +85,7 @@ pub(super) struct Shared {
     /// Signals each new view. The loop owns the sender, so the channel closes when the member
     /// stops.
     views: watch::Receiver<Option<Arc<View>>>,
+    pub(super) members: watch::Receiver<MemberList>,
     names: Mutex<Names>,
     pub(super) counters: Counters,
     pub(super) kill_timer: KillTimer,
@@ -97,6 +99,7 @@ impl Shared {
         subscriptions: Arc<Subscriptions>,
         transport: Arc<dyn Transport>,
         views: watch::Receiver<Option<Arc<View>>>,
+        members: watch::Receiver<MemberList>,
     ) -> Self {
         let published = Published {
             me,
@@ -110,6 +113,7 @@ impl Shared {
             published: ArcSwap::from_pointee(published),
             changes: watch::Sender::new(()),
             views,
+            members,
             names: Mutex::default(),
             counters: Counters::default(),
             kill_timer: KillTimer::default(),

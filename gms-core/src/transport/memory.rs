@@ -271,6 +271,10 @@ impl Transport for MemoryTransport {
         }
     }
 
+    fn needs_io_driver(&self) -> bool {
+        false
+    }
+
     fn stats(&self) -> TransportStats {
         self.inbox.state().stats
     }

@@ -1,4 +1,4 @@
-//! Jobs under `Role::run` and `Shards::run`.
+//! Jobs under `serve` and `run`, and a shutdown that waits for them.
 
 use std::future::pending;
 use std::sync::{Arc, Weak};
@@ -80,6 +80,75 @@ async fn a_failed_job_gives_up_its_role() {
     jobs.next().await.result.send(Err("disk full".into())).unwrap();
     assert_eq!(jobs.error().await.to_string(), "the job of \"job\" failed: disk full");
     until_unowned(&gms).await;
+}
+
+#[gms_lab::test]
+async fn only_serve_forgives_a_failure_while_stopping() {
+    let gms = alone().await;
+    let (mut run, mut served) = (Jobs::of_role(&gms, Duration::MAX), Jobs::served(&gms));
+    let jobs = [run.next().await, served.next().await, served.next().await];
+    gms.drain().await.unwrap();
+    for job in jobs {
+        soon(job.turn().handover_asked()).await;
+        job.result.send(Err("interrupted".into())).unwrap();
+    }
+    assert!(matches!(run.error().await, JobError::Failed { .. }));
+    until_unowned(&gms).await;
+    gms.undrain().await.unwrap();
+    let (again, _other) = (served.next().await, served.next().await);
+    again.result.send(Err("disk full".into())).unwrap();
+    assert!(served.error().await.to_string().ends_with("disk full"));
+}
+
+#[gms_lab::test]
+async fn serve_restarts_a_short_job_slowly() {
+    let gms = alone().await;
+    let (sender, mut starts) = mpsc::unbounded_channel();
+    let job = move |_| std::future::ready(sender.send(clock::now()).map_err(Into::into));
+    tokio::spawn(gms.role("job").unwrap().serve(Duration::MAX, job));
+    let (first, second) = (soon(starts.recv()).await.unwrap(), soon(starts.recv()).await.unwrap());
+    assert!(second.since(first) >= Duration::from_millis(100));
+}
+
+#[gms_lab::test]
+async fn a_joint_shutdown_lets_the_job_finish() {
+    let [owner, m1, m2] = three(&MemoryNetwork::new()).await.map(|member| member.gms);
+    let mut jobs = Jobs::of_role(&owner, Duration::MAX);
+    let mut job = jobs.next().await;
+    let (mut views, idle) = (owner.watch_view(), [&m1, &m2].map(|gms| gms.me().id));
+    let others = [m1, m2].map(shut_down);
+    // The owner gets its signal last.
+    let stays = |view: &crate::View| idle.iter().any(|id| view.member(id).is_some_and(|it| !it.drains));
+    soon(views.wait_for(|view| !view.as_deref().is_some_and(stays))).await.unwrap();
+    let last = shut_down(owner);
+    // The job outlasts any lease that the others have granted so far.
+    assert!(timeout(Duration::from_millis(1500), job.result.closed()).await.is_err());
+    assert!(job.turn().should_stop());
+    job.result.send(Ok(())).unwrap();
+    for member in others.into_iter().chain([last]) {
+        soon(member).await.unwrap();
+    }
+    soon(jobs.run).await.unwrap().unwrap();
+}
+
+#[gms_lab::test]
+async fn a_shutdown_waits_for_nothing_that_stays() {
+    let [owner, m1, m2] = three(&MemoryNetwork::new()).await.map(|member| member.gms);
+    let mut jobs = Jobs::of_role(&owner, Duration::MAX);
+    let _job = jobs.next().await;
+    // The second seed is needed, but the owner is not stopping. The owner then has no majority.
+    for member in [m1, m2, owner] {
+        soon(shut_down(member)).await.unwrap();
+    }
+}
+
+#[gms_lab::test]
+async fn a_shutdown_ends_with_its_grace() {
+    let gms = alone().await;
+    let mut jobs = Jobs::of_role(&gms, Duration::MAX);
+    let mut job = jobs.next().await;
+    assert_eq!(soon(gms.shut_down(A_WHILE)).await, StopReason::Left);
+    soon(job.result.closed()).await;
 }
 
 #[gms_lab::test]
@@ -192,6 +261,15 @@ impl Jobs {
         Self { run: tokio::spawn(run), started }
     }
 
+    /// One role and one shard under `serve`.
+    fn served(gms: &Gms) -> Self {
+        let (sender, started) = mpsc::unbounded_channel();
+        let start = move |turn| job(turn, sender.clone());
+        let role = gms.role("served").unwrap().serve(Duration::MAX, start.clone());
+        let shards = gms.shards("tenants", 1).unwrap().serve(Duration::MAX, move |_, turn| start(turn));
+        Self { run: tokio::spawn(async { tokio::try_join!(role, shards).map(drop) }), started }
+    }
+
     async fn next(&mut self) -> Started {
         soon(self.started.recv()).await.unwrap()
     }
@@ -220,6 +298,10 @@ async fn start(network: &MemoryNetwork, n: u8) -> Gms {
 
 async fn alone() -> Gms {
     start(&MemoryNetwork::new(), 0).await
+}
+
+fn shut_down(gms: Gms) -> JoinHandle<StopReason> {
+    tokio::spawn(async move { gms.shut_down(Duration::MAX).await })
 }
 
 async fn until_unowned(gms: &Gms) {

@@ -10,11 +10,12 @@ use proptest::prelude::*;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::cluster::{LONG, three};
-use crate::event::{Event, ExclusionCause, ViewChange};
+use super::cluster::{LONG, builder, start, three};
+use crate::event::{Event, ExclusionCause, State, ViewChange};
 use crate::member::{ClusterId, Member, MemberId, RecordFault};
 use crate::runtime::events::EventSink;
-use crate::runtime::{CommandError, EventStream, Gms, MemberChange, MemberStream};
+use crate::runtime::members::MemberList;
+use crate::runtime::{CommandError, Departure, EventStream, Gms, MemberChange, MemberStream};
 use crate::testing::{addr, first_view, id, leave, member, timing, view_with};
 use crate::token::Token;
 use crate::transport::Transport;
@@ -86,6 +87,7 @@ impl Reader {
                     let old = self.records.insert(it.name.clone(), Arc::clone(&it)).unwrap();
                     assert!(old.id == it.id && old.tags != it.tags);
                 }
+                other => panic!("{other:?} without an isolation"),
             }
         }
     }
@@ -95,14 +97,14 @@ impl Reader {
 struct Publisher {
     cluster: Arc<View>,
     installed: Option<Arc<View>>,
-    views: watch::Sender<Option<Arc<View>>>,
+    views: watch::Sender<MemberList>,
     sink: EventSink,
     readers: Vec<Reader>,
 }
 
 impl Publisher {
     fn take(&mut self, step: Step, fresh: u8) {
-        let (old, is_in) = (Arc::clone(&self.cluster), self.views.borrow().is_some());
+        let (old, is_in) = (Arc::clone(&self.cluster), self.views.borrow().view.is_some());
         let named = |n: u8| old.by_name(&format!("m{n}"));
         let mut change = Change::empty(&old, id(0));
         match step {
@@ -115,9 +117,9 @@ impl Publisher {
                 let tags = vec![("k".into(), value.to_string())];
                 Arc::new(Member { tags, version: it.version + 1, ..it.clone() })
             })),
-            Step::Exclude => drop(self.views.send_replace(None)),
+            Step::Exclude => self.views.send_modify(|list| list.view = None),
             Step::Found => {
-                self.views.send_replace(None);
+                self.views.send_modify(|list| list.view = None);
                 self.cluster = Arc::new(first_view(ClusterId::from_bytes([fresh; 16]), 1, timing()));
             }
             Step::Rejoin if is_in => {}
@@ -144,7 +146,7 @@ impl Publisher {
 
     fn install(&mut self, change: ViewChange) {
         self.installed = Some(Arc::clone(&change.view));
-        self.views.send_replace(self.installed.clone());
+        self.views.send_modify(|list| list.view = self.installed.clone());
         self.sink.publish(Event::ViewInstalled(Arc::new(change)));
     }
 }
@@ -152,13 +154,13 @@ impl Publisher {
 proptest! {
     #[test]
     fn both_streams_add_up_to_the_view(size in 1..100_u8, steps in prop::collection::vec(step(), 0..60)) {
-        let (cluster, views) = (Arc::new(view_with(size, 1, timing())), watch::Sender::new(None));
+        let (cluster, views) = (Arc::new(view_with(size, 1, timing())), watch::Sender::default());
         let sink = EventSink::new("m0", 4);
         let mut publisher = Publisher { cluster, installed: None, views, sink, readers: Vec::new() };
         for (step, fresh) in [Step::Subscribe, Step::Rejoin].into_iter().chain(steps).zip(100..) {
             publisher.take(step, fresh);
         }
-        let view = publisher.views.borrow().clone();
+        let view = publisher.views.borrow().view.clone();
         let records = view.iter().flat_map(|view| view.records());
         let expected: BTreeMap<_, _> = records.map(|it| (it.id, &it.tags)).collect();
         for reader in &mut publisher.readers {
@@ -204,8 +206,76 @@ async fn the_member_stream_ends_with_an_empty_list() {
     let (me, mut changes) = (gms.me(), gms.watch_members());
     assert_eq!(timeout(LONG, changes.next()).await, Ok(Some(MemberChange::Added(Arc::clone(&me)))));
     gms.abort();
-    assert_eq!(timeout(LONG, changes.next()).await, Ok(Some(MemberChange::Removed(me))));
+    assert_eq!(timeout(LONG, changes.next()).await, Ok(Some(MemberChange::Removed(Arc::clone(&me)))));
+    assert_eq!(changes.departure(&me), Departure::NotInCluster);
     assert_eq!(timeout(LONG, changes.next()).await, Ok(None));
+}
+
+/// Reads on until `pick` returns a value.
+async fn until<T>(changes: &mut MemberStream, pick: impl Fn(MemberChange) -> Option<T>) -> T {
+    loop {
+        if let Some(found) = pick(timeout(LONG, changes.next()).await.unwrap().unwrap()) {
+            return found;
+        }
+    }
+}
+
+#[gms_lab::test]
+async fn tags_wait_until_the_member_can_publish() {
+    let network = MemoryNetwork::new();
+    let (gms, _events) = builder(1).start(network.bind(addr(1))).await.unwrap();
+    gms.set_tags(vec![("early".into(), "1".into())]).await.unwrap();
+    gms.set_tag("joining", "1").await.unwrap();
+    let m0 = start(&network, 0, builder(0)).await;
+    let has_tags = |count| {
+        move |view: &Option<Arc<View>>| {
+            view.as_ref().and_then(|view| view.by_name("m1")).is_some_and(|m1| m1.tags.len() == count)
+        }
+    };
+    timeout(LONG, m0.gms.watch_view().wait_for(has_tags(2))).await.unwrap().unwrap();
+
+    network.isolate(&[addr(1)]);
+    until(&mut gms.watch_members(), |change| (change == MemberChange::Stale).then_some(())).await;
+    gms.set_tag("isolated", "1").await.unwrap();
+    network.heal();
+    timeout(LONG, m0.gms.watch_view().wait_for(has_tags(3))).await.unwrap().unwrap();
+}
+
+#[gms_lab::test]
+async fn the_list_is_stale_without_a_majority() {
+    let network = MemoryNetwork::new();
+    let [m0, _m1, _m2] = three(&network).await;
+    let mut changes = m0.gms.watch_members();
+    network.isolate(&[addr(0)]);
+    until(&mut changes, |change| (change == MemberChange::Stale).then_some(())).await;
+    assert_eq!(m0.gms.state(), State::Isolated);
+    network.heal();
+    until(&mut changes, |change| (change == MemberChange::Current).then_some(())).await;
+}
+
+#[gms_lab::test]
+async fn a_slow_reader_learns_why_members_went() {
+    let network = MemoryNetwork::new();
+    let mut members = Vec::new();
+    for n in 0..4 {
+        members.push(start(&network, n, builder(n).rejoin(false)).await.gms);
+    }
+    let (mut changes, mut views) = (members[0].watch_members(), members[0].watch_view());
+    until(&mut changes, |change| matches!(change, MemberChange::Added(it) if it.name == "m3").then_some(()))
+        .await;
+    members[1].leave().await;
+    members[2].abort();
+    members[0].remove(members[3].me().id, "too old").await.unwrap();
+    timeout(LONG, views.wait_for(|view| view.as_ref().unwrap().len() == 1)).await.unwrap().unwrap();
+    for _ in 1..4 {
+        let removed = |change| if let MemberChange::Removed(it) = change { Some(it) } else { None };
+        let member = until(&mut changes, removed).await;
+        match (member.name.as_str(), changes.departure(&member)) {
+            ("m1", Departure::Left) | ("m2", Departure::Crashed(_)) => {}
+            ("m3", Departure::Expelled(reason)) => assert_eq!(reason, "too old"),
+            other => panic!("{other:?}"),
+        }
+    }
 }
 
 #[test]

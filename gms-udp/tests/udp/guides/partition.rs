@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 async fn billing(gms: Gms, database: UnboundedSender<(SocketAddr, Token)>) -> Result<(), JobError> {
     let (me, database) = (gms.me().endpoint.addr, &database);
     gms.role("billing")?
-        .run(Duration::ZERO, |turn| async move {
+        .serve(Duration::ZERO, |turn| async move {
             loop {
                 database.send((me, turn.token()))?;
                 sleep(Duration::from_millis(5)).await;
