@@ -1,7 +1,5 @@
 //! Addresses: IPv6, and one transport for both families.
 
-#![allow(clippy::print_stderr, reason = "whoever reads the tests' output must see what did not run")]
-
 use std::net::{Ipv6Addr, SocketAddr, UdpSocket};
 
 use gms_core::transport::{Incoming, ProbeReply, Transport as _};
@@ -10,10 +8,10 @@ use crate::Kind;
 use crate::tools::*;
 
 /// Says so on stderr where there is no IPv6.
-fn has_ipv6() -> bool {
+fn has_ipv6(case: &str) -> bool {
     let has = UdpSocket::bind((Ipv6Addr::LOCALHOST, 0)).is_ok();
     if !has {
-        eprintln!("did not run: no IPv6 here");
+        did_not_run(case, "this host has no IPv6");
     }
     has
 }
@@ -24,7 +22,7 @@ async fn open_at<K: Kind>(kind: &K, at: &str) -> K::Transport {
 
 /// Everything goes over IPv6; a check of nobody is refused.
 pub async fn ipv6(kind: &impl Kind) {
-    if !has_ipv6() {
+    if !has_ipv6("addresses::ipv6") {
         return;
     }
     let (one, two) = (open_at(kind, "[::1]:0").await, open_at(kind, "[::1]:0").await);
@@ -37,7 +35,7 @@ pub async fn ipv6(kind: &impl Kind) {
 
 /// One that is open for both families talks with those of either; IPv4 addresses are what they are to everybody else.
 pub async fn both_families(kind: &impl Kind) {
-    if !has_ipv6() {
+    if !has_ipv6("addresses::both_families") {
         return;
     }
     let both = open_at(kind, "[::]:0").await;

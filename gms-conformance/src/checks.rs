@@ -45,7 +45,11 @@ pub async fn accepted_but_silent(kind: &impl Kind) {
 /// Whoever answers what no member answers is no answer, and no sign that nobody is there; afterwards checks are as before.
 pub async fn garbage(kind: &impl Kind) {
     let (one, two) = (kind.open().await, kind.open().await);
-    for babbler in kind.babblers().await {
+    let babblers = kind.babblers().await;
+    if babblers.is_empty() {
+        did_not_run("checks::garbage", "Kind::babblers returns none");
+    }
+    for babbler in babblers {
         let reply = in_time(one.probe(babbler.addr, "who?".into(), LONG)).await;
         assert_eq!(reply, ProbeReply::Garbage, "{babbler:?}");
     }

@@ -3,27 +3,32 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use gms_core::transport::{Destination, FRAME_BYTES_MAX, Incoming, SendFailure, Transport as _};
+use gms_core::transport::{Destination, FRAME_BYTES_MAX, Incoming, SendFailure, Transport};
 
 use crate::Kind;
 use crate::tools::*;
 
 /// Frames to one destination arrive in the order in which they were sent.
 pub async fn order(kind: &impl Kind) {
-    let (one, two) = (Arc::new(kind.open().await), kind.open().await);
-    let tasks: Vec<_> = (0..300_u32)
+    in_order(&Arc::new(kind.open().await), &kind.open().await, 300).await;
+}
+
+/// Sends `count` frames at once, checks their order, and returns the first.
+pub(crate) async fn in_order(one: &Arc<impl Transport>, two: &impl Transport, count: u32) -> Incoming {
+    let tasks: Vec<_> = (0..count)
         .map(|i| {
-            let (one, to) = (Arc::clone(&one), to(&two));
+            let (one, to) = (Arc::clone(one), to(two));
             tokio::spawn(async move { one.send_frame(to, i.to_be_bytes().to_vec().into(), LONG).await })
         })
         .collect();
-    let arrived = receive(&two, 300).await;
+    let mut arrived = receive(two, count as usize).await;
     let numbers: Vec<u32> =
         arrived.iter().map(|i| u32::from_be_bytes(bytes(i)[..].try_into().unwrap())).collect();
-    assert_eq!(numbers, (0..300).collect::<Vec<_>>());
+    assert_eq!(numbers, (0..count).collect::<Vec<_>>());
     for task in tasks {
         assert_eq!(in_time(task).await.unwrap(), Ok(()));
     }
+    arrived.swap_remove(0)
 }
 
 /// The largest frame arrives whole.

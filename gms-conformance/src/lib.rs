@@ -12,6 +12,9 @@
 //! gms_conformance::suite!(Mine);
 //! ```
 //!
+//! Some cases need more of a [`Kind`], such as a process to kill. A case that can't run passes, and
+//! prints `did not run` with its name and the reason.
+//!
 //! A case panics where the transport does something else. Time decides nothing but how long a failing case takes: what must
 //! come is waited for half a minute, and what must not come is asked for after what was sent later has arrived.
 
@@ -22,8 +25,11 @@ pub mod addresses;
 pub mod checks;
 pub mod datagrams;
 pub mod frames;
+pub mod members;
 pub mod proof_of_death;
 mod proxy;
+#[doc(hidden)]
+pub mod strict;
 pub mod tools;
 pub mod victim;
 pub mod watches;
@@ -52,7 +58,7 @@ pub trait Kind: Send + Sync {
         self.open_at(None).await
     }
 
-    /// Starts a process with one, which a case stops or kills. Default: none, and those cases have nothing to do.
+    /// Starts a process with one, which a case stops or kills. Default: none, and those cases do not run.
     fn victim(&self) -> Option<Victim> {
         None
     }
@@ -74,8 +80,8 @@ pub trait Kind: Send + Sync {
         None
     }
 
-    /// Those who listen where a member is expected, and answer what no member answers. Default: nobody, and the case has
-    /// nothing to do.
+    /// Those who listen where a member is expected, and answer what no member answers. Default: nobody, and the case does
+    /// not run.
     async fn babblers(&self) -> Vec<Babbler> {
         Vec::new()
     }
@@ -114,6 +120,7 @@ macro_rules! suite {
         $crate::suite!($kind; proof_of_death: killed, nobody_there, other_incarnation, closed, proxy_dies, shared);
         $crate::suite!($kind; addresses: ipv6, both_families);
         $crate::suite!($kind; whole: flood, close_while_busy, many_peers, giving_up_loses_nothing);
+        $crate::suite!($kind; members: cluster);
     };
     ($kind:expr; $group:ident: $($case:ident),+) => {
         mod $group {

@@ -6,18 +6,22 @@ use gms_core::MemberId;
 use gms_core::transport::{NoProof, Transport, Watch, WatchEnd, WatchReport};
 
 use crate::tools::*;
-use crate::victim::MEMBER;
+use crate::victim::{MEMBER, victim_for};
 use crate::{Kind, proxy};
 
 /// What [`Kind::open_sharing`] must call with each accepted watch connection.
 #[cfg(unix)]
 pub type Share = Box<dyn Fn(std::os::fd::BorrowedFd<'_>) -> std::io::Result<()> + Send + Sync>;
 
+const NO_PROOF: &str = "Kind::proves_deaths is false";
+
 /// A direct connection to a process that is killed proves its death.
 pub async fn killed(kind: &impl Kind) {
-    let Some(victim) = kind.victim() else { return };
+    let Some(victim) = victim_for(kind, "proof_of_death::killed") else { return };
     let one = kind.open().await;
-    let Some(watch) = open(kind, &one, victim.addr, Ok(())).await else { return };
+    let Some(watch) = open(kind, &one, victim.addr, Ok(())).await else {
+        return did_not_run("proof_of_death::killed", NO_PROOF);
+    };
     victim.kill();
     assert_eq!(in_time(watch.ended()).await, WatchReport::proved());
 }
@@ -51,7 +55,7 @@ pub async fn closed(kind: &impl Kind) {
 pub async fn proxy_dies(kind: &impl Kind) {
     // Another kind's addresses may not be those of sockets.
     if !kind.proves_deaths() {
-        return;
+        return did_not_run("proof_of_death::proxy_dies", NO_PROOF);
     }
     let (one, two) = (kind.open().await, kind.open().await);
     two.identify(MEMBER);
@@ -64,15 +68,21 @@ pub async fn proxy_dies(kind: &impl Kind) {
 /// A connection is shared before the handshake ends, and proves nothing if sharing fails. A
 /// living transport that sheds it resets it, although a copy is open.
 pub async fn shared(kind: &impl Kind) {
+    #[cfg(not(unix))]
+    did_not_run("proof_of_death::shared", "it needs Unix");
     #[cfg(unix)]
     {
         let (sender, copies) = std::sync::mpsc::channel();
         let share: Share =
             Box::new(move |fd| sender.send(fd.try_clone_to_owned()?).map_err(std::io::Error::other));
-        let Some(two) = kind.open_sharing(share).await else { return };
+        let Some(two) = kind.open_sharing(share).await else {
+            return did_not_run("proof_of_death::shared", "Kind::open_sharing returns none");
+        };
         two.identify(MEMBER);
         let one = kind.open().await;
-        let Some(watch) = open(kind, &one, check_addr(&two), Ok(())).await else { return };
+        let Some(watch) = open(kind, &one, check_addr(&two), Ok(())).await else {
+            return did_not_run("proof_of_death::shared", NO_PROOF);
+        };
         let copy = std::net::TcpStream::from(copies.try_recv().unwrap());
         // This sends nothing. The transport reads end of file, and sheds the connection.
         copy.shutdown(std::net::Shutdown::Read).unwrap();

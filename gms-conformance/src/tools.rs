@@ -3,6 +3,7 @@
 //! All of these fail the test, by a panic, where what they wait for does not come.
 
 use std::future::Future;
+use std::io::Write as _;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
@@ -82,6 +83,12 @@ pub fn bytes(incoming: &Incoming) -> &Bytes {
             bytes
         }
     }
+}
+
+/// Reports that a case could not run.
+pub(crate) fn did_not_run(case: &str, why: &str) {
+    // The test harness hides what `eprintln!` prints in a test that passes.
+    let _ = std::io::stderr().write_all(format!("did not run {case}: {why}\n").as_bytes());
 }
 
 /// Whether it is a datagram of these bytes.

@@ -7,7 +7,8 @@ use std::process::{Child, Command, Stdio};
 use gms_core::MemberId;
 use gms_core::transport::{Incoming, Transport};
 
-use crate::tools::addr;
+use crate::Kind;
+use crate::tools::{addr, did_not_run};
 
 /// Set for the process: what the starter has to say to it.
 const WORD: &str = "GMS_TEST_VICTIM";
@@ -116,6 +117,15 @@ impl Drop for Victim {
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
+}
+
+/// Starts the process that `case` stops or kills, or reports that there is none.
+pub(crate) fn victim_for(kind: &impl Kind, case: &str) -> Option<Victim> {
+    let victim = kind.victim();
+    if victim.is_none() {
+        did_not_run(case, "Kind::victim starts no process");
+    }
+    victim
 }
 
 /// In the test that [`Victim::start`] names: what the starter has to say. `None` where it runs like any other test, and has

@@ -7,7 +7,7 @@ use gms_core::transport::{Destination, Incoming, ProbeReply, Transport as _, Wat
 
 use crate::Kind;
 use crate::tools::*;
-use crate::victim::ANSWER;
+use crate::victim::{ANSWER, victim_for};
 
 /// Datagrams to a killed process of which one must bring its death to light, long before its silence does.
 const HEARTBEATS_MAX: usize = 10;
@@ -26,7 +26,10 @@ pub async fn goodbye(kind: &impl Kind) {
 /// A killed process shows at the latest with the next datagram to it: the watch breaks, or the datagram comes back. Nothing of
 /// it looks like a goodbye, the check is refused, and others are served.
 pub async fn crash(kind: &impl Kind) {
-    let Some(victim) = kind.victim().filter(|_| kind.sees_crashes()) else { return };
+    if !kind.sees_crashes() {
+        return did_not_run("watches::crash", "Kind::sees_crashes is false");
+    }
+    let Some(victim) = victim_for(kind, "watches::crash") else { return };
     let (one, two) = (kind.open().await, kind.open().await);
     let mut watch = pin!(one.watch(victim.addr));
     in_time(async {
@@ -67,7 +70,7 @@ pub async fn crash(kind: &impl Kind) {
 /// Silence is no sign: a process that is stopped ends no watch, sends nothing back, and lets checks run out of time. When it goes
 /// on, it is what it was.
 pub async fn silence(kind: &impl Kind) {
-    let Some(victim) = kind.victim() else { return };
+    let Some(victim) = victim_for(kind, "watches::silence") else { return };
     let (one, two) = (kind.open().await, kind.open().await);
     let mut watch = pin!(one.watch(victim.addr));
     let check = one.probe(victim.addr, "who?".into(), LONG);
@@ -76,7 +79,7 @@ pub async fn silence(kind: &impl Kind) {
         reply = in_time(check) => assert_eq!(reply, ProbeReply::Answer(ANSWER.into())),
     }
     if !victim.stop() {
-        return;
+        return did_not_run("watches::silence", "this system can't stop a process");
     }
     one.send(&mut vec![datagram(victim.addr, "heartbeat")]).await.unwrap();
     let silent = async {

@@ -104,4 +104,9 @@ fn raise_descriptors() {
     }
 }
 
+//= docs/protocol.md#fd-22
+//= docs/protocol.md#fd-29
+//= docs/protocol.md#wr-1
+//= docs/protocol.md#wr-6
 gms_conformance::suite!(Quic);
+gms_conformance::suite!(Quic; strict: bounds, refusals, one_answer, one_connection);

@@ -111,17 +111,23 @@ fn raise_descriptors() {
     }
 }
 
+//= docs/protocol.md#fd-22
+//= docs/protocol.md#fd-29
+//= docs/protocol.md#wr-1
 mod plain {
     use super::*;
     gms_conformance::suite!(PLAIN);
+    gms_conformance::suite!(PLAIN; strict: bounds, refusals, one_answer, one_connection);
 }
 
 mod keyed {
     use super::*;
     gms_conformance::suite!(KEYED);
+    gms_conformance::suite!(KEYED; strict: bounds, refusals, one_answer, one_connection);
 }
 
 mod handed_over {
     use super::*;
     gms_conformance::suite!(HANDED_OVER);
+    gms_conformance::suite!(HANDED_OVER; strict: bounds, refusals, one_answer, one_connection);
 }

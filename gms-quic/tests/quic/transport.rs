@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use gms_core::transport::{
-    CheckHandle, DATAGRAM_BYTES_MAX, Destination, FRAME_BYTES_MAX, Incoming, ProbeReply, SendFailure,
-    Transport, TransportError,
+    DATAGRAM_BYTES_MAX, Destination, Incoming, ProbeReply, SendFailure, Transport, TransportError,
 };
 use gms_quic::{BindError, QuicTransport};
 
@@ -55,55 +54,6 @@ async fn both_families_are_spoken() {
 }
 
 #[gms_lab::test]
-async fn frames_to_one_destination_arrive_in_order() {
-    let (one, two) = (Arc::new(open().await), open().await);
-    let tasks: Vec<_> = (0..500_u32)
-        .map(|i| {
-            let (one, to) = (Arc::clone(&one), to(&two));
-            tokio::spawn(async move { one.send_frame(to, i.to_be_bytes().to_vec().into(), LONG).await })
-        })
-        .collect();
-    let arrived = receive(&two, 500).await;
-    let numbers: Vec<u32> =
-        arrived.iter().map(|i| u32::from_be_bytes(bytes(i)[..].try_into().unwrap())).collect();
-    assert_eq!(numbers, (0..500).collect::<Vec<_>>());
-    for task in tasks {
-        assert_eq!(task.await.unwrap(), Ok(()));
-    }
-}
-
-//= docs/protocol.md#wr-1
-#[gms_lab::test]
-async fn the_largest_frame_arrives_and_a_larger_one_is_not_taken() {
-    let (one, two) = (open().await, open().await);
-    let largest: bytes::Bytes = (0..FRAME_BYTES_MAX).map(|i| i as u8).collect();
-    let (sent, arrived) =
-        in_time(async { tokio::join!(one.send_frame(to(&two), largest.clone(), LONG), receive_one(&two)) })
-            .await;
-    assert_eq!(sent, Ok(()));
-    assert!(*bytes(&arrived) == largest, "the frame's bytes differ");
-    let failure = one.send_frame(to(&two), vec![0; FRAME_BYTES_MAX + 1].into(), LONG).await;
-    assert_eq!(failure, Err(SendFailure::NotQueued));
-}
-
-#[gms_lab::test]
-async fn an_answer_goes_back_on_the_connection_of_the_frame() {
-    let (one, two) = (open().await, open().await);
-    in_time(one.send_frame(to(&two), "question".into(), LONG)).await.unwrap();
-    let Incoming::Frame { reply, .. } = receive_one(&two).await else { panic!() };
-    in_time(two.send_frame(Destination::Reply(reply), "answer".into(), LONG)).await.unwrap();
-    let Incoming::Frame { from, bytes, .. } = receive_one(&one).await else { panic!() };
-    assert_eq!((from, &bytes[..]), (addr(&two), &b"answer"[..]));
-    in_time(one.close()).await;
-    let gone = async {
-        while two.send_frame(Destination::Reply(reply), "late".into(), LONG).await.is_ok() {
-            tokio::task::yield_now().await;
-        }
-    };
-    in_time(gone).await;
-}
-
-#[gms_lab::test]
 async fn a_reader_that_is_behind_loses_no_frame() {
     const FRAME: usize = 64 << 10;
     let one = Arc::new(open().await);
@@ -126,33 +76,6 @@ async fn a_reader_that_is_behind_loses_no_frame() {
     for task in tasks {
         assert_eq!(in_time(task).await.unwrap(), Ok(()));
     }
-}
-
-#[gms_lab::test]
-async fn a_frame_to_nobody_is_refused() {
-    let (one, nobody) = (open().await, nobody());
-    for _ in 0..3 {
-        let failure = in_time(one.send_frame(Destination::Address(nobody), "x".into(), LONG)).await;
-        assert_eq!(failure, Err(SendFailure::Refused));
-    }
-}
-
-//= docs/protocol.md#fd-22
-//= docs/protocol.md#wr-6
-#[gms_lab::test]
-async fn a_check_is_answered_by_the_reader_and_by_nobody_else() {
-    let (one, two) = (open().await, open().await);
-    let first = one.probe(addr(&two), "who?".into(), LONG);
-    let asked = tokio::select! {
-        asked = receive_one(&two) => asked,
-        reply = first => panic!("{reply:?} without the reader"),
-    };
-    let Incoming::Check { handle: gone, .. } = asked else { panic!("{asked:?}") };
-    two.answer_check(gone, "late".into()).await;
-    two.answer_check(CheckHandle(1 << 40), "unknown".into()).await;
-    assert_eq!(ask(&one, &two, "who?").await, ProbeReply::Answer("a".into()));
-    let silent = in_time(one.probe(addr(&two), "who?".into(), SHORT)).await;
-    assert_eq!(silent, ProbeReply::TimedOut);
 }
 
 //= docs/protocol.md#fd-21
@@ -180,14 +103,6 @@ async fn a_socket_that_nobody_reads_is_silence_and_no_refusal() {
         packets += 1;
     }
     assert!(packets >= 2, "{packets}: a lost first packet would not be made up for");
-}
-
-#[gms_lab::test]
-async fn a_question_out_of_bounds_is_a_local_fault() {
-    let (one, two) = (open().await, open().await);
-    for question in [vec![], vec![1; gms_quic::CHECK_BYTES_MAX + 1]] {
-        assert_eq!(one.probe(addr(&two), question.into(), LONG).await, ProbeReply::LocalFault);
-    }
 }
 
 #[gms_lab::test]

@@ -31,18 +31,6 @@ async fn held(watch: &mut (impl Future<Output = WatchEnd> + Unpin), transport: &
     .await;
 }
 
-//= docs/protocol.md#fd-29
-#[gms_lab::test]
-async fn a_transport_that_is_closed_in_order_says_goodbye() {
-    let (watcher, watched) = (open().await, open().await);
-    let mut watch = Box::pin(watcher.watch(addr(&watched)));
-    held(&mut watch, &watched).await;
-    works_with(&watcher, &watched).await;
-    in_time(watched.close()).await;
-    assert_eq!(in_time(watch).await, WatchEnd::Goodbye);
-    assert_eq!(in_time(watcher.watch(addr(&watched))).await, WatchEnd::Refused);
-}
-
 /// A member whose TCP port another program has.
 async fn open_without_tcp() -> (QuicTransport, std::net::TcpListener) {
     let other = std::net::TcpListener::bind("127.0.0.1:0").unwrap();

@@ -31,43 +31,6 @@ async fn block(
 }
 
 #[gms_lab::test]
-async fn frames_to_one_destination_arrive_in_order() {
-    let (one, two) = (Arc::new(open().await), open().await);
-    let tasks: Vec<_> = (0..1000_u32)
-        .map(|i| {
-            let (one, to) = (Arc::clone(&one), to(&two));
-            tokio::spawn(async move { one.send_frame(to, i.to_be_bytes().to_vec().into(), LONG).await })
-        })
-        .collect();
-    let numbers: Vec<u32> = receive(&two, 1000)
-        .await
-        .iter()
-        .map(|i| u32::from_be_bytes(bytes(i)[..].try_into().unwrap()))
-        .collect();
-    assert_eq!(numbers, (0..1000).collect::<Vec<_>>());
-    for task in tasks {
-        assert_eq!(task.await.unwrap(), Ok(()));
-    }
-    assert_eq!((one.stats().frames_sent, two.stats().frames_received), (1000, 1000));
-    assert_eq!(two.stats().connections_accepted, 1, "one connection carries them all");
-}
-
-//= docs/protocol.md#wr-1
-#[gms_lab::test]
-async fn the_largest_frame_arrives_and_a_larger_one_is_not_taken() {
-    let (one, two) = (open().await, open().await);
-    let largest: Bytes = (0..FRAME_BYTES_MAX).map(|i| i as u8).collect();
-    let (sent, arrived) =
-        in_time(async { tokio::join!(one.send_frame(to(&two), largest.clone(), LONG), receive_one(&two)) })
-            .await;
-    assert_eq!(sent, Ok(()));
-    assert!(*bytes(&arrived) == largest, "the frame's bytes differ");
-    for bad in [Bytes::from(vec![0; FRAME_BYTES_MAX + 1]), Bytes::new()] {
-        assert_eq!(one.send_frame(to(&two), bad, LONG).await, Err(SendFailure::NotQueued));
-    }
-}
-
-#[gms_lab::test]
 async fn a_length_that_no_frame_has_cuts_the_connection() {
     let transport = open().await;
     for length in [0, u32::try_from(FRAME_BYTES_MAX).unwrap() + 1, u32::MAX] {
@@ -78,23 +41,6 @@ async fn a_length_that_no_frame_has_cuts_the_connection() {
     }
     assert_eq!((transport.stats().frames_dropped, transport.stats().connections_cut), (3, 3));
     works(&transport).await;
-}
-
-#[gms_lab::test]
-async fn an_answer_goes_back_on_the_connection_of_the_frame() {
-    let (one, two) = (open().await, open().await);
-    in_time(one.send_frame(to(&two), "question".into(), LONG)).await.unwrap();
-    let Incoming::Frame { reply, .. } = receive_one(&two).await else { panic!() };
-    in_time(two.send_frame(Destination::Reply(reply), "answer".into(), LONG)).await.unwrap();
-    let Incoming::Frame { from, reply, bytes, .. } = receive_one(&one).await else { panic!() };
-    assert_eq!((from, &bytes[..]), (addr(&two), &b"answer"[..]));
-    in_time(one.send_frame(Destination::Reply(reply), "thanks".into(), LONG)).await.unwrap();
-    assert_eq!(bytes_of(&receive_one(&two).await), "thanks");
-    assert_eq!((one.stats().connections_accepted, two.stats().connections_accepted), (0, 1));
-}
-
-fn bytes_of(incoming: &Incoming) -> &Bytes {
-    bytes(incoming)
 }
 
 #[gms_lab::test]
@@ -209,15 +155,6 @@ async fn a_pooled_connection_that_the_peer_closed_costs_no_frame() {
         in_time(one.send_frame(Destination::Address(raw_addr), vec![i].into(), LONG)).await.unwrap();
         let mut connection = accept(&listener).await;
         assert_eq!(read_exact(&mut connection, 6).await, [b'F', 0, 0, 0, 1, i]);
-    }
-}
-
-#[gms_lab::test]
-async fn a_frame_to_nobody_is_refused() {
-    let (one, nobody) = (open().await, nobody());
-    for _ in 0..3 {
-        let failure = in_time(one.send_frame(Destination::Address(nobody), "x".into(), LONG)).await;
-        assert_eq!(failure, Err(SendFailure::Refused));
     }
 }
 

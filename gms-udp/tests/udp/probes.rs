@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use gms_core::transport::{CheckHandle, Incoming, ProbeReply, Transport};
+use gms_core::transport::{ProbeReply, Transport};
 use gms_udp::CHECK_BYTES_MAX;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
@@ -22,30 +22,6 @@ async fn probe_raw<F: Future<Output = TcpStream>>(serve: impl FnOnce(TcpStream) 
     let (reply, _open) =
         in_time(async { tokio::join!(transport.probe(raw_addr, "who?".into(), LONG), served) }).await;
     reply
-}
-
-//= docs/protocol.md#fd-22
-#[gms_lab::test]
-async fn a_check_is_answered_by_the_reader_and_by_nobody_else() {
-    let (one, two) = (open().await, open().await);
-    let first = one.probe(addr(&two), "who?".into(), LONG);
-    let asked = tokio::select! {
-        asked = receive_one(&two) => asked,
-        reply = first => panic!("{reply:?} without the reader"),
-    };
-    // The first asker has gone; a handle that nobody waits for is ignored.
-    let Incoming::Check { handle: gone, .. } = asked else { panic!("{asked:?}") };
-    let answering = async {
-        let Incoming::Check { from, handle, bytes } = receive_one(&two).await else { panic!() };
-        assert_eq!((from.ip(), &bytes[..]), (addr(&one).ip(), &b"who?"[..]));
-        two.answer_check(gone, "late".into()).await;
-        two.answer_check(CheckHandle(1 << 40), "unknown".into()).await;
-        two.answer_check(handle, "me".into()).await;
-        two.answer_check(handle, "twice".into()).await;
-    };
-    let (reply, ()) =
-        in_time(async { tokio::join!(one.probe(addr(&two), "who?".into(), LONG), answering) }).await;
-    assert_eq!(reply, ProbeReply::Answer("me".into()));
 }
 
 //= docs/protocol.md#fd-21
@@ -143,14 +119,6 @@ async fn giving_up_on_a_probe_closes_its_connection() {
     read_exact(&mut stream, 9).await;
     drop(probe);
     assert_eq!(read_to_end(&mut stream).await, b"");
-}
-
-#[gms_lab::test]
-async fn a_question_out_of_bounds_is_a_local_fault() {
-    let (one, two) = (open().await, open().await);
-    for question in [vec![], vec![1; CHECK_BYTES_MAX + 1]] {
-        assert_eq!(one.probe(addr(&two), question.into(), LONG).await, ProbeReply::LocalFault);
-    }
 }
 
 //= docs/protocol.md#wr-4

@@ -63,18 +63,6 @@ async fn a_datagram_to_a_killed_process_is_reported_as_unreachable() {
     works(&transport).await;
 }
 
-//= docs/protocol.md#fd-29
-#[gms_lab::test]
-async fn a_transport_that_is_closed_in_order_says_goodbye() {
-    let (watcher, watched) = (open().await, open().await);
-    let mut watch = Box::pin(watcher.watch(addr(&watched)));
-    held(&mut watch, &watched).await;
-    // What comes after it on the same listener is served after it.
-    works(&watched).await;
-    in_time(watched.close()).await;
-    assert_eq!(in_time(watch).await, WatchEnd::Goodbye);
-}
-
 #[gms_lab::test]
 async fn a_watch_of_nobody_is_refused() {
     let (watcher, nobody) = (open().await, nobody());
