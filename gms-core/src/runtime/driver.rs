@@ -147,13 +147,11 @@ impl Driver {
         setup.turn_key.0 = random()?;
         setup.needs_handshakes = transport.needs_handshakes();
         let engine = Engine::new(now, setup, id, rng.u64(..)).map_err(StartError::of)?;
-        let me = engine.record().clone();
+        let me = Arc::new(engine.record().clone());
         transport.identify(me.id);
         let events = EventSink::new(&me.name, event_capacity);
         let stream = events.subscriptions().subscribe();
-        let me = Arc::new(me);
-        let (views, seen) = watch::channel(None);
-        let (members, listed) = watch::channel(MemberList::default());
+        let ((views, seen), (members, listed)) = (watch::channel(None), watch::channel(Default::default()));
         let shared =
             Shared::new(Arc::clone(&me), events.subscriptions(), Arc::clone(&transport), seen, listed);
         let shared = Arc::new(shared);
