@@ -52,7 +52,10 @@ impl Gms {
             _ = views.wait_for(|view| view.as_deref().is_none_or(all_drain)) => {}
             () = alarm::sleep(view.timing().member_timeout / 4) => {}
         }
-        let is_busy = |view: &View| dependants(view, me).any(|owner| owner.drains || owner.id == me);
+        // A view from before our own drain can't tell whether the cluster needs our vote.
+        let is_busy = |view: &View| {
+            !drains(view, &me) || dependants(view, me).any(|owner| owner.drains || owner.id == me)
+        };
         // An error says that the member has stopped.
         let _ = views.wait_for(|view| !view.as_deref().is_some_and(is_busy)).await;
     }

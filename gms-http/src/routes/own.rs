@@ -3,7 +3,8 @@
 use axum::http::StatusCode;
 use gms_api::convert::{self, variant_name};
 use gms_api::{Config, Left, LimitAccepted, LimitRequest, MemberAccepted, TagsAccepted, TagsRequest};
-use gms_core::event::StopReason;
+use gms_core::CommandError;
+use gms_core::event::{State, StopReason};
 use gms_core::roles::{RoleMark, label};
 use gms_core::wire::WireVersion;
 
@@ -50,9 +51,13 @@ pub(super) async fn change_tags(call: Call<TagsRequest>) -> Result<TagsAccepted,
     if set.is_empty() && remove.is_empty() {
         return Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, format!("no tag is named: {SHAPE}")));
     }
-    let me = call.app.status().await?.me;
+    let status = call.app.status().await?;
+    // The member would keep the tags for later, but a script takes success to mean that others get them.
+    if !matches!(status.state, State::Member | State::Resting) {
+        return Err(CommandError::NotNow.into());
+    }
     let tags = call.app.control.change_tags(set.into_iter().collect(), remove).await?;
-    Ok(convert::tags_accepted(me.name, tags.into_iter().collect()))
+    Ok(convert::tags_accepted(status.me.name, tags.into_iter().collect()))
 }
 
 pub(super) async fn limit_wire_version(call: Call<LimitRequest>) -> Result<LimitAccepted, Problem> {
