@@ -54,11 +54,22 @@ fn connects(from: IpAddr, to: IpAddr) -> bool {
 
 /// The addresses of a seed; none if its name does not resolve in time.
 pub(crate) async fn look_up(seed: &str, patience: Duration) -> Vec<SocketAddr> {
-    let Ok(name) = SeedName::parse(seed) else { return Vec::new() };
+    try_look_up(seed, patience).await.unwrap_or_default()
+}
+
+/// The same, but `None` if DNS does not answer, and no addresses if it knows no such name.
+pub(crate) async fn try_look_up(seed: &str, patience: Duration) -> Option<Vec<SocketAddr>> {
+    let Ok(name) = SeedName::parse(seed) else { return Some(Vec::new()) };
     if let Some(address) = name.address() {
-        return vec![canonical(address)];
+        return Some(vec![canonical(address)]);
     }
     let found =
         tokio::time::timeout(patience, off_the_runtime(move || name.as_str().to_socket_addrs())).await;
-    found.ok().flatten().and_then(Result::ok).into_iter().flatten().map(canonical).collect()
+    match found.ok()?? {
+        // The standard library gives only the text of EAI_AGAIN. These are glibc's and musl's.
+        Err(error) if ["Temporary failure", "Try again"].iter().any(|it| error.to_string().contains(it)) => {
+            None
+        }
+        found => Some(found.into_iter().flatten().map(canonical).collect()),
+    }
 }

@@ -1,5 +1,6 @@
 //! Addresses that come late or change, names that lag behind, IPv6 alone, and what commands say of a cut.
 
+mod doctor;
 mod embedded;
 mod site;
 

@@ -57,6 +57,21 @@ pub(super) fn on_network(
     Ok(ips.into_iter().map(|ip| choose(bound, Some(Advertise { ip, port }), &[])).collect())
 }
 
+/// Chooses the address as a starting member does, for `gms doctor`. `seeds` has the addresses of
+/// each name. Also returns the source for [`Transport::send_from`](crate::Transport::send_from).
+#[doc(hidden)]
+pub fn choose_address(
+    bound: SocketAddr,
+    advertise: Option<Advertise>,
+    seeds: impl Iterator<Item = Vec<SocketAddr>>,
+    prefers_ipv4: bool,
+) -> (SocketAddr, Option<IpAddr>) {
+    let seeds: Vec<_> =
+        seeds.flat_map(|found| if prefers_ipv4 { prefer_ipv4(found) } else { found }).collect();
+    let addr = choose(Endpoint::single(bound), advertise, &seeds).addr;
+    (addr, is_local(addr).then(|| addr.ip()))
+}
+
 /// Returns the addresses of `seeds` that lead to a transport on the wildcard `bound`, best first.
 //= docs/protocol.md#wr-23
 fn listed_ips(bound: SocketAddr, seeds: &[SocketAddr]) -> Vec<IpAddr> {

@@ -56,7 +56,7 @@ mod watchdog;
 mod watchdog_state;
 
 pub use crate::io::{CommandError, ForgetError, MoveError, OrderError, SeedsError};
-pub use advertise::Advertise;
+pub use advertise::{Advertise, choose_address};
 pub use builder::Builder;
 pub use client::ClientClaim;
 #[doc(hidden)]

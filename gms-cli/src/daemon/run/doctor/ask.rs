@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::try_join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use gms_core::member::MemberId;
 use gms_core::protocol::codec::{decode_datagram, decode_frame, encode_datagram, encode_frame};
@@ -20,13 +21,16 @@ use super::access;
 use crate::args::RunArgs;
 
 /// How long answers may take: twice the longest round trip on earth, and a few lost packets.
-const PATIENCE: Duration = Duration::from_secs(3);
+pub(super) const PATIENCE: Duration = Duration::from_secs(3);
 /// How often a datagram is sent again.
-const AGAIN: Duration = Duration::from_millis(300);
+pub(super) const AGAIN: Duration = Duration::from_millis(300);
 /// Zeros of the small question. It must be as long as its answer, or nobody answers.
 const SMALL_PADDING: usize = 250;
 /// What is left out of the largest question for its own fields.
 const LENGTHS: usize = 4;
+/// Questions in a burst on a connection. They fill whole packets, and so do their answers.
+const BURST: usize = 48;
+const BURST_QUEUED_IN: Duration = Duration::from_millis(20);
 /// The low bits of a question's time say which one it is.
 const TAG_BITS: u32 = 8;
 
@@ -43,6 +47,8 @@ pub(super) struct Heard {
     pub(super) large: bool,
     /// Whether it answered on a connection.
     pub(super) stream: bool,
+    /// Whether it answered a burst on that connection.
+    pub(super) burst: bool,
     /// Why there was no connection.
     pub(super) failure: Option<SendFailure>,
 }
@@ -53,12 +59,12 @@ impl Heard {
         self.info.is_none() && !self.is_refused()
     }
 
-    const fn is_refused(&self) -> bool {
+    pub(super) const fn is_refused(&self) -> bool {
         matches!(self.failure, Some(SendFailure::Refused | SendFailure::Misfit(_)))
     }
 
     const fn is_complete(&self) -> bool {
-        self.is_refused() || self.small && self.large && self.stream
+        self.is_refused() || self.small && self.large && self.stream && self.burst
     }
 }
 
@@ -66,7 +72,7 @@ impl Heard {
 #[derive(Debug)]
 pub(super) struct Question {
     cluster_name: String,
-    asker: MemberId,
+    pub(super) asker: MemberId,
     /// The seeds that this member is given.
     pub(super) seeds: SeedList,
 }
@@ -77,6 +83,8 @@ enum Way {
     Small,
     Large,
     Stream,
+    /// The last question of a burst.
+    Burst,
 }
 
 impl Question {
@@ -88,7 +96,7 @@ impl Question {
         Ok(Self { cluster_name: cluster.to_owned(), asker: MemberId::from_bytes(id), seeds })
     }
 
-    fn head(&self) -> Head {
+    pub(super) fn head(&self) -> Head {
         Head { sender: self.asker.short(), ..Head::default() }
     }
 
@@ -113,11 +121,11 @@ impl Question {
         }
     }
 
-    fn frame(&self, number: usize) -> Bytes {
+    fn frame(&self, way: Way, number: usize) -> Bytes {
         let body = FrameBody::FindCoordinator {
             cluster_name: self.cluster_name.clone(),
             asker: self.asker,
-            asked: asked(Way::Stream, number),
+            asked: asked(way, number),
             seeds: self.seeds.clone(),
         };
         let mut bytes = Vec::new();
@@ -134,19 +142,21 @@ fn asked(way: Way, number: usize) -> Asked {
 /// Asks at all addresses, and returns what each answered.
 pub(super) async fn ask(transport: &dyn Transport, question: &Question, to: &[SocketAddr]) -> Vec<Heard> {
     let mut heard = vec![Heard::default(); to.len()];
-    let mut frames: FuturesUnordered<_> = (0..to.len())
-        .map(|n| async move {
-            let sent = transport.send_frame(Destination::Address(to[n]), question.frame(n), PATIENCE).await;
-            (n, sent.err())
-        })
-        .collect();
+    let send_frames = async |n: usize, count: usize, last: Way| {
+        let frame = |i| question.frame(if i == count { last } else { Way::Stream }, n);
+        let sends =
+            (1..=count).map(|i| transport.send_frame(Destination::Address(to[n]), frame(i), PATIENCE));
+        (n, try_join_all(sends).await.err())
+    };
+    let mut quiet: Vec<usize> = (0..to.len()).collect();
+    let mut frames: FuturesUnordered<_> = quiet.iter().map(|n| send_frames(*n, 1, Way::Stream)).collect();
     let mut again = tokio::time::interval(AGAIN);
     let end = tokio::time::sleep(PATIENCE);
     tokio::pin!(end);
     let mut incoming = Vec::new();
     while !heard.iter().all(Heard::is_complete) {
         tokio::select! {
-            Some((n, failure)) = frames.next() => heard[n].failure = failure.or(heard[n].failure),
+            Some((n, failure)) = frames.next() => heard[n].failure = heard[n].failure.or(failure),
             _ = again.tick() => {
                 let datagram = |way| move |n: usize| Outgoing { to: to[n], bytes: question.datagram(way, n) };
                 let both = (0..to.len()).map(datagram(Way::Small)).chain((0..to.len()).map(datagram(Way::Large)));
@@ -158,6 +168,14 @@ pub(super) async fn ask(transport: &dyn Transport, question: &Question, to: &[So
                     break;
                 }
                 incoming.drain(..).for_each(|it| note(&mut heard, to, it));
+                // A burst waits for the first answer, which could get lost in a large packet with it.
+                for n in quiet.extract_if(.., |n| heard[*n].stream) {
+                    // The transport shares the runtime's only worker. Hold that while the burst is
+                    // queued, or it may send each question in a packet of its own.
+                    tokio::spawn(async { std::thread::sleep(BURST_QUEUED_IN) });
+                    frames.push(send_frames(n, BURST, Way::Burst));
+                    end.as_mut().reset(tokio::time::Instant::now() + PATIENCE);
+                }
             }
             () = &mut end => break,
         }
@@ -221,7 +239,8 @@ fn note(heard: &mut [Heard], to: &[SocketAddr], incoming: Incoming) {
     match tag & 3 {
         tag if tag == Way::Small as u64 => heard.small = true,
         tag if tag == Way::Large as u64 => heard.large = true,
-        _ => heard.stream = true,
+        tag if tag == Way::Stream as u64 => heard.stream = true,
+        _ => heard.burst = true,
     }
     heard.info = Some(info);
 }
@@ -240,9 +259,11 @@ pub(super) fn explain_misfit(args: &RunArgs, misfit: Misfit) -> (String, &'stati
             return ("needs a certificate, and gms doctor was given none".into(), next);
         }
         Misfit::Key => "give both the same key file (--key), and send SIGHUP to members that run",
-        Misfit::Certificate => "have both certificates signed by the same CA, for the same --cluster",
+        Misfit::Certificate => {
+            "give both valid certificates of one CA, for the same --cluster; replacing a CA revokes its certificates"
+        }
         Misfit::Transport => "give both the same --transport",
-        _ => "give both the same --cluster",
+        _ => misfit.network_advice().unwrap_or("give both the same --cluster"),
     };
     (misfit.to_string(), next)
 }

@@ -8,7 +8,8 @@ use gms_core::view::View;
 
 use super::ask::Heard;
 use super::here::Here;
-use super::seeds::Seed;
+use super::member::Running;
+use super::seeds::{Seat, Seed};
 use super::{Finding, Grade, settings};
 use crate::args::RunArgs;
 use crate::exit::Failure;
@@ -31,6 +32,16 @@ pub(super) fn witness(
 pub(super) fn unseen(at: SocketAddr) -> Finding {
     let what = format!("{at} did not show its view, so name, seat and timing were not checked");
     Finding::new(Grade::Note, "cluster", what, "upgrade that member, or try again")
+}
+
+/// The place of `seed` in `view`, unless the cluster has no such seed.
+pub(super) fn seat(seed: &Seed, view: &View, running: Option<&Running<'_>>) -> Option<Seat> {
+    let mut seats = view.seeds().names().iter().zip(view.holders());
+    Some(match seats.find(|(name, _)| name.as_str() == seed.name)?.1 {
+        None => Seat::Vacant,
+        Some(holder) if running.is_some_and(|member| member.hears(&holder.name)) => Seat::Heard,
+        Some(_) => Seat::Held,
+    })
 }
 
 /// Compares the settings with `view`. `running` is the answer of the member on this host.

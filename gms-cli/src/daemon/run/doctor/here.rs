@@ -3,10 +3,11 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use gms_core::protocol::message::ClusterInfo;
-use gms_core::transport::SendFailure;
+use gms_core::runtime::choose_address;
+use gms_core::transport::{SendFailure, Transport};
 
 use super::ask::{Heard, explain_misfit};
-use super::{Finding, Grade, http};
+use super::{Finding, Grade, Opened, binding, http};
 use crate::args::RunArgs;
 use crate::exit::Failure;
 use crate::network;
@@ -16,10 +17,37 @@ use crate::network;
 pub(super) struct Here<'a> {
     pub(super) args: &'a RunArgs,
     pub(super) bind: SocketAddr,
-    pub(super) advertise: Option<gms_core::Advertise>,
+    /// Where the others reach it.
+    pub(super) advertised: SocketAddr,
+    /// Where it sends from, if this host has that address.
+    source: Option<IpAddr>,
 }
 
-impl Here<'_> {
+impl<'a> Here<'a> {
+    /// Chooses the addresses as a member does that has `found` its seeds' addresses.
+    pub(super) async fn new(args: &'a RunArgs, found: &[Option<Vec<SocketAddr>>]) -> Result<Self, Failure> {
+        let (bind, advertise) = tokio::try_join!(binding::choose(args), binding::advertised(args))?;
+        let seeds = found.iter().flatten().cloned();
+        let (advertised, source) = choose_address(bind, advertise, seeds, args.bind.is_none());
+        Ok(Self { args, bind, advertised, source })
+    }
+
+    /// Opens a transport at `port`, which sends from the member's address.
+    pub(super) async fn open(self, port: u16) -> Result<Box<dyn Transport>, Failure> {
+        let mut bind = self.bind;
+        bind.set_port(port);
+        let transport = Opened::open(self.args, bind).await?.into_transport();
+        transport.send_from(self.source);
+        drop(transport.hand_over_io().map(tokio::spawn));
+        Ok(transport)
+    }
+
+    /// Opens the member's port, and closes it again.
+    pub(super) async fn try_port(self) -> Result<(), Failure> {
+        self.open(self.bind.port()).await?.close().await;
+        Ok(())
+    }
+
     /// Where this host reaches the member.
     pub(super) fn reachable(self) -> SocketAddr {
         match self.bind.ip() {
@@ -32,12 +60,11 @@ impl Here<'_> {
     /// Whether `addr` leads to the member.
     pub(super) fn is_at(self, addr: SocketAddr) -> bool {
         let (ip, port) = (self.bind.ip(), self.bind.port());
-        let advertised = self.advertise.map(|it| SocketAddr::new(it.ip, it.port.unwrap_or(port)));
         // Many hosts resolve their own name to loopback.
         let is_this_host = addr.ip() == ip
             || addr.ip().is_loopback() && !ip.is_loopback()
             || ip.is_unspecified() && self.speaks(addr) && network::is_own(addr.ip());
-        advertised == Some(addr) || addr.port() == port && is_this_host
+        addr == self.advertised || addr.port() == port && is_this_host
     }
 
     /// Whether the member's socket speaks the family of `addr`.

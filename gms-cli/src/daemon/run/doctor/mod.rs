@@ -3,14 +3,14 @@
 mod ask;
 mod cluster;
 mod here;
+mod inbound;
 mod machine;
+mod member;
+mod path;
 mod rights;
 mod seeds;
 mod takeover;
 
-use std::net::SocketAddr;
-
-use gms_core::transport::Transport;
 use serde_json::{Value, json};
 
 use super::transport::Opened;
@@ -21,9 +21,6 @@ use crate::args::settings::{Settings, is_packaged};
 use crate::exit::{Code, Failure};
 use crate::render::{Paint, Tone};
 use crate::{output, package};
-
-use ask::{Question, ask, ask_for_view};
-use here::Here;
 
 /// How bad a finding is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, strum::IntoStaticStr)]
@@ -102,7 +99,7 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
             Failure::fault(format!("no threads can be started ({error}): raise this process's limits"))
         })?;
         let looked = match &private {
-            None => runtime.block_on(look_around(&settings::with_stored_seeds(args)?)),
+            None => runtime.block_on(path::look(&settings::with_stored_seeds(args)?)),
             Some((why, next)) => Ok(runtime.block_on(look_from_outside(args, why, next))),
         };
         // A name server that hangs may not hold the end.
@@ -143,66 +140,6 @@ async fn look_from_outside(args: &RunArgs, why: &str, next: &str) -> Vec<Finding
     });
     findings.extend(rights::judge(args, view.map(rights::of_answer).unwrap_or_default()));
     findings
-}
-
-/// Everything that needs the network.
-async fn look_around(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
-    let question =
-        Question::new(&args.cluster, &args.join).map_err(|error| Failure::usage(error.to_string()))?;
-    let here = Here { args, bind: binding::choose(args).await?, advertise: binding::advertised(args).await? };
-    let taken = match open(args, here.bind).await {
-        Ok(transport) => {
-            transport.close().await;
-            None
-        }
-        Err(failure) => Some(failure),
-    };
-    // Questions leave from another port: members may take a process that speaks from this one for a replacement.
-    let mut elsewhere = here.bind;
-    elsewhere.set_port(0);
-    let transport = open(args, elsewhere).await?;
-    let seeds = seeds::resolve(here).await;
-    let mut addresses: Vec<_> = seeds.iter().filter_map(seeds::Seed::address).collect();
-    let others = addresses.len();
-    // A name that is this member's only by --seat may lead to another process, which holds that seat.
-    let claimed = seeds.iter().filter(|seed| seed.is_here).filter_map(|seed| seed.found.first().copied());
-    addresses.extend(claimed.filter(|addr| !here.is_at(*addr)));
-    addresses.push(here.reachable());
-    let mut heard = ask(&*transport, &question, &addresses).await;
-    let witness = cluster::witness(args, &addresses, &heard);
-    let own_port = heard.pop().unwrap_or_default();
-    heard.truncate(others);
-    let mut findings = vec![here.port(taken, &own_port)];
-    let running = own_port.info.as_ref();
-    findings.extend(running.map(|info| here.member(info)));
-    let takeover = takeover::look(&*transport, &addresses, &heard).await;
-    findings.extend(if seeds.is_empty() {
-        vec![seeds::none(running)]
-    } else {
-        seeds::judge(args, &question, &seeds, heard)
-    });
-    let mut members = Vec::new();
-    if let Some((at, info)) = witness {
-        findings.extend(match ask_for_view(&*transport, &question, at, &info).await {
-            Some(view) => {
-                members = rights::of_view(&view);
-                cluster::judge(here, running, &seeds, &view)?
-            }
-            None => vec![cluster::unseen(at)],
-        });
-    }
-    transport.close().await;
-    findings.extend(takeover);
-    // Without the key, no member answers over the protocol. These flags then say nothing about the one that runs here.
-    if members.is_empty() {
-        members = rights::ask_member(args).await.map(rights::of_answer).unwrap_or_default();
-    }
-    findings.extend(rights::judge(args, members));
-    Ok(findings)
-}
-
-async fn open(args: &RunArgs, bind: SocketAddr) -> Result<Box<dyn Transport>, Failure> {
-    Ok(Opened::open(args, bind).await?.into_transport())
 }
 
 #[cfg(test)]

@@ -1,18 +1,14 @@
 //! Who can command the cluster's jobs. One open member is enough, because every member takes orders for all jobs.
 
-use std::time::Duration;
-
 use gms_core::member::Access;
 use gms_core::view::View;
 
-use super::{Finding, Grade, settings};
-use crate::args::{At, HttpAddr, RunArgs, Secret};
+use super::{Finding, Grade, member, settings};
+use crate::args::RunArgs;
 use crate::daemon::operators;
-use crate::remote;
 
 const ABOUT: &str = "operators";
 const NEXT: &str = "set --operators GROUP there; the package has GMS_OPERATORS=gms-admin in /etc/default/gms";
-const ANSWERS_IN: Duration = Duration::from_secs(3);
 
 /// Each member's name, and who can command it if it says so.
 pub(super) type Members = Vec<(String, Option<Access>)>;
@@ -23,10 +19,7 @@ pub(super) fn of_view(view: &View) -> Members {
 
 /// Asks the member of this host, for a user who may not read the key.
 pub(super) async fn ask_member(args: &RunArgs) -> Option<gms_api::View> {
-    let socket = args.outside.socket.iter().map(|path| format!("unix:{}", path.display()));
-    let port = if let HttpAddr::At(addr) = args.outside.http { Some(addr.to_string()) } else { None };
-    let at = At { at: socket.chain(port).collect::<Vec<_>>().join(","), timeout: ANSWERS_IN, http_ca: None };
-    remote::client(&at, &Secret { http_secret: None }).ok()?.view().await.ok()
+    member::client(args)?.view().await.ok()
 }
 
 pub(super) fn of_answer(view: gms_api::View) -> Members {

@@ -14,13 +14,13 @@ use super::{Finding, Grade, settings};
 use crate::args::{RunArgs, TransportName};
 use crate::network;
 
-/// How long a name may take to resolve.
-const LOOKUP: Duration = Duration::from_secs(3);
+/// How long a name may take to resolve. The resolver asks the second name server after 5 s.
+const LOOKUP: Duration = Duration::from_secs(6);
 /// Largest difference of two clocks that nobody needs to know of.
 const CLOCKS_DIFFER_US: u64 = 1_000_000;
 
 /// A seed, and where it is.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct Seed {
     pub(super) name: String,
     /// Of the family that members use.
@@ -29,20 +29,55 @@ pub(super) struct Seed {
     pub(super) is_here: bool,
     /// Why nothing can be sent there.
     pub(super) obstacle: Option<Finding>,
+    /// Whether it also has an IPv4 address, to which this host has no route.
+    pub(super) has_unrouted_ipv4: bool,
+    /// What the cluster knows of it, if one runs.
+    pub(super) seat: Option<Seat>,
+}
+
+/// A seed's place in the running cluster.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Seat {
+    Vacant,
+    Held,
+    /// Held by a member whose packets reach the member on this host.
+    Heard,
 }
 
 impl Seed {
+    /// Whether it is a member of the running cluster.
+    pub(super) const fn is_held(&self) -> bool {
+        matches!(self.seat, Some(Seat::Held | Seat::Heard))
+    }
+
     /// Where it is asked, unless it is this member itself.
     pub(super) fn address(&self) -> Option<SocketAddr> {
         self.found.first().copied().filter(|_| !self.is_here && self.obstacle.is_none())
     }
 }
 
-/// Looks all names up.
-pub(super) async fn resolve(here: Here<'_>) -> Vec<Seed> {
-    let names = &here.args.join;
-    let found = join_all(names.iter().map(|name| network::look_up(name, LOOKUP))).await;
-    names.iter().zip(found).map(|(name, found)| locate(here, name, found)).collect()
+/// Looks all names up. An entry is `None` if DNS does not answer.
+pub(super) async fn look_up(args: &RunArgs) -> Vec<Option<Vec<SocketAddr>>> {
+    join_all(args.join.iter().map(|name| network::try_look_up(name, LOOKUP))).await
+}
+
+/// Makes seeds of what [`look_up`] has found.
+pub(super) fn locate_all(here: Here<'_>, found: Vec<Option<Vec<SocketAddr>>>) -> Vec<Seed> {
+    let seed = |(name, found): (&String, Option<_>)| match found {
+        Some(found) => locate(here, name, found),
+        None => {
+            let what = "its name does not resolve, because DNS does not answer";
+            let next = "repair DNS (see /etc/resolv.conf), or add the name to /etc/hosts";
+            let obstacle = Some(Finding::new(Grade::Problem, format!("seed {name}"), what, next));
+            Seed { obstacle, ..locate(here, name, Vec::new()) }
+        }
+    };
+    let mut seeds: Vec<Seed> = here.args.join.iter().zip(found).map(seed).collect();
+    // If even this host's name has such an address, the whole network may lack IPv4.
+    if seeds.iter().any(|seed| seed.is_here && seed.has_unrouted_ipv4) {
+        seeds.iter_mut().for_each(|seed| seed.has_unrouted_ipv4 = false);
+    }
+    seeds
 }
 
 fn locate(here: Here<'_>, name: &str, mut found: Vec<SocketAddr>) -> Seed {
@@ -50,6 +85,7 @@ fn locate(here: Here<'_>, name: &str, mut found: Vec<SocketAddr>) -> Seed {
         // The member prefers IPv4 then.
         found.sort_by_key(SocketAddr::is_ipv6);
     }
+    let has_unrouted_ipv4 = found.iter().any(|addr| addr.is_ipv4() && !network::has_route(addr.ip()));
     let best = found.iter().copied().min_by_key(|addr| (!here.speaks(*addr), !network::has_route(addr.ip())));
     found.retain(|addr| best.is_some_and(|best| best.is_ipv4() == addr.is_ipv4()));
     found.sort_unstable();
@@ -57,7 +93,7 @@ fn locate(here: Here<'_>, name: &str, mut found: Vec<SocketAddr>) -> Seed {
     let is_here =
         here.args.member.seat.as_deref() == Some(name) || found.iter().any(|addr| here.is_at(*addr));
     let obstacle = best.filter(|_| !is_here).and_then(|addr| obstacle(here, name, addr));
-    Seed { name: name.to_owned(), found, is_here, obstacle }
+    Seed { name: name.to_owned(), found, is_here, obstacle, has_unrouted_ipv4, seat: None }
 }
 
 fn obstacle(here: Here<'_>, name: &str, addr: SocketAddr) -> Option<Finding> {
@@ -129,7 +165,7 @@ pub(super) fn judge(args: &RunArgs, question: &Question, seeds: &[Seed], heard: 
     let mut up = 0;
     for seed in seeds {
         let heard = seed.address().and_then(|_| heard.next());
-        let answer = heard.map(|heard| (heard.info.is_some(), answer(args, question, &seed.name, &heard)));
+        let answer = heard.map(|heard| (heard.info.is_some(), answer(args, question, seed, &heard)));
         let is_one_of_us = |(is_up, finding): &(bool, Finding)| *is_up && finding.grade != Grade::Problem;
         up += usize::from(seed.is_here || answer.as_ref().is_some_and(is_one_of_us));
         findings.extend(name(seed));
@@ -161,6 +197,7 @@ pub(super) fn judge(args: &RunArgs, question: &Question, seeds: &[Seed], heard: 
 fn name(seed: &Seed) -> Option<Finding> {
     let about = format!("seed {}", seed.name);
     match seed.found.as_slice() {
+        [] if seed.obstacle.is_some() => None,
         [] => Some(Finding::new(
             Grade::Problem,
             about,
@@ -179,7 +216,8 @@ fn name(seed: &Seed) -> Option<Finding> {
 }
 
 /// What a seed answered.
-fn answer(args: &RunArgs, question: &Question, name: &str, heard: &Heard) -> Finding {
+fn answer(args: &RunArgs, question: &Question, seed: &Seed, heard: &Heard) -> Finding {
+    let name = &seed.name;
     let about = format!("seed {name}");
     let problem = |what: String, next: String| Finding::new(Grade::Problem, about.clone(), what, next);
     let port = name.rsplit_once(':').map_or("7790", |(_, port)| port);
@@ -188,19 +226,7 @@ fn answer(args: &RunArgs, question: &Question, name: &str, heard: &Heard) -> Fin
         let (what, next) = explain_misfit(args, misfit);
         return problem(what, next.into());
     }
-    let Some(info) = &heard.info else {
-        return if heard.failure == Some(SendFailure::Refused) {
-            Finding::new(
-                Grade::Note,
-                about,
-                "no member runs there yet",
-                format!("start the member at {name}"),
-            )
-        } else {
-            let next = format!("start its machine, or open port {port} for {protocols} between the two");
-            Finding::new(Grade::Warning, about, "does not answer", next)
-        };
-    };
+    let Some(info) = &heard.info else { return no_answer(seed, heard, port, protocols) };
     if info.cluster_name != args.cluster {
         let what = format!("belongs to the cluster {}", info.cluster_name);
         return problem(what, String::from("give both the same --cluster, or name another seed"));
@@ -210,12 +236,12 @@ fn answer(args: &RunArgs, question: &Question, name: &str, heard: &Heard) -> Fin
     }
     let closed = |works: &str, fails: &str| {
         let what = format!("answers over {works}, but not over {fails}");
-        problem(what, format!("open port {port} for {fails} between the two"))
+        problem(what, format!("open port {port} for {fails} in each firewall between the two, both ways"))
     };
     match (heard.small, heard.large, heard.stream) {
         (false, false, true) if args.transport == TransportName::Udp => return closed("TCP", "UDP"),
         (true, _, false) if args.transport == TransportName::Udp => return closed("UDP", "TCP"),
-        (true, false, _) => {
+        (true, large, _) if !large || heard.stream && !heard.burst => {
             return problem(
                 String::from("small packets arrive, but large ones get lost"),
                 String::from("raise the MTU on the way to 1280 or more; tunnels and VPNs often lower it"),
@@ -227,6 +253,10 @@ fn answer(args: &RunArgs, question: &Question, name: &str, heard: &Heard) -> Fin
         let seconds = heard.clock_ahead_us.unsigned_abs() / 1_000_000;
         let what = format!("answers, but its clock differs from this one by {seconds} s");
         return Finding::new(Grade::Warning, about, what, "synchronise the clocks, with chrony for example");
+    }
+    if seed.seat == Some(Seat::Vacant) && info.membership.is_none() {
+        let what = format!("answers over {protocols}, but has not joined the running cluster");
+        return Finding::new(Grade::Warning, about, what, "run gms doctor on that host");
     }
     Finding::ok(
         about,
@@ -240,4 +270,30 @@ fn answer(args: &RunArgs, question: &Question, name: &str, heard: &Heard) -> Fin
             None => format!("answers over {protocols}; it is in no cluster yet"),
         },
     )
+}
+
+/// Why a seed has not answered at `port`.
+fn no_answer(seed: &Seed, heard: &Heard, port: &str, protocols: &str) -> Finding {
+    let name = &seed.name;
+    let about = format!("seed {name}");
+    let problem = |what: String, next: String| Finding::new(Grade::Problem, about.clone(), what, next);
+    let open = |way: &str| format!("open port {port} for {protocols} in each firewall {way}");
+    let is_refused = heard.failure == Some(SendFailure::Refused);
+    if seed.seat == Some(Seat::Heard) {
+        let what = "its packets arrive here, but this host's packets don't arrive there";
+        problem(what.into(), open("from this host to that one"))
+    } else if seed.seat == Some(Seat::Held) {
+        let what = "runs in the cluster, but packets between it and this host are blocked";
+        problem(what.into(), open("between the two, both ways"))
+    } else if is_refused && seed.has_unrouted_ipv4 && seed.found[0].is_ipv6() {
+        problem(
+            "refuses IPv6, and this host has only IPv6; seeds whose names have both use IPv4".into(),
+            "give this host an IPv4 address, or list only IPv6 addresses in --join on all hosts".into(),
+        )
+    } else if is_refused {
+        Finding::new(Grade::Note, about, "no member runs there yet", format!("start the member at {name}"))
+    } else {
+        let next = format!("start its machine, or {}", open("between the two"));
+        Finding::new(Grade::Warning, about, "does not answer", next)
+    }
 }

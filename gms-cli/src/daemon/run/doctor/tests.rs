@@ -6,7 +6,7 @@ use gms_core::protocol::message::{Asked, ClusterInfo};
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::transport::{Misfit, SendFailure};
 
-use super::ask::Heard;
+use super::ask::{Heard, Question};
 use super::*;
 use crate::args::{Cli, Command};
 
@@ -33,7 +33,7 @@ fn heard(cluster: &str, join: &str) -> Heard {
         lease_left: std::time::Duration::ZERO,
         membership: None,
     };
-    Heard { info: Some(info), small: true, large: true, stream: true, ..Heard::default() }
+    Heard { info: Some(info), small: true, large: true, stream: true, burst: true, ..Heard::default() }
 }
 
 /// The verdict on the only seed asked.
@@ -41,8 +41,7 @@ fn said(heard: Heard) -> (Grade, String) {
     let seed = seeds::Seed {
         name: "10.0.0.2:7790".into(),
         found: vec!["10.0.0.2:7790".parse().unwrap()],
-        is_here: false,
-        obstacle: None,
+        ..seeds::Seed::default()
     };
     let args = args();
     let question = Question::new(&args.cluster, &args.join).unwrap();
@@ -71,6 +70,11 @@ fn each_answer_has_its_verdict() {
         ),
         (
             Heard { large: false, ..well.clone() },
+            Grade::Problem,
+            "small packets arrive, but large ones get lost",
+        ),
+        (
+            Heard { burst: false, ..well.clone() },
             Grade::Problem,
             "small packets arrive, but large ones get lost",
         ),

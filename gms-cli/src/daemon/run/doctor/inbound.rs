@@ -1,0 +1,198 @@
+//! Tests whether the cluster can reach this host at the address that its member advertises.
+//!
+//! An answer proves little about that, because firewalls and NATs let answers through. Only the
+//! coordinator contacts a stranger by itself: it sends each joiner a datagram and opens a new
+//! connection to it. So the doctor asks to join, and notes which of the two arrive. It never answers
+//! on that connection, so the coordinator drops the request without a view or an event.
+//!
+//! If a member holds the port, both go to that member. The coordinator drops the request in silence
+//! when another process answers the connection, and rejects it when none does.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use gms_core::member::{Endpoint, Member};
+use gms_core::protocol::codec::{decode_datagram, decode_frame, encode_datagram, encode_frame};
+use gms_core::protocol::message::{
+    Answers, ClusterInfo, Datagram, DatagramBody, Frame, FrameBody, Head, JoinRefusal,
+};
+use gms_core::transport::{Destination, Incoming, Outgoing, Transport};
+use tokio::time::{interval, sleep};
+
+use super::ask::{AGAIN, PATIENCE, Question};
+use super::{Finding, Grade};
+use crate::args::{RunArgs, TransportName};
+use crate::network;
+
+const ABOUT: &str = "inbound";
+
+/// What came of a request to join.
+#[derive(Debug, Default)]
+struct Trial {
+    /// Whether the coordinator got the request.
+    is_sent: bool,
+    datagram: bool,
+    connection: bool,
+    /// The coordinator's rejection or redirection, which ends its tests.
+    response: Option<FrameBody>,
+}
+
+/// The request to join a cluster, and the transport that sends it.
+#[derive(Clone, Copy)]
+pub(super) struct Inbound<'a> {
+    pub(super) args: &'a RunArgs,
+    pub(super) transport: &'a dyn Transport,
+    pub(super) question: &'a Question,
+    /// The answer of a member of that cluster.
+    pub(super) cluster: &'a ClusterInfo,
+}
+
+impl Inbound<'_> {
+    /// Tests the path to `at`, which should lead to the transport.
+    pub(super) async fn test(self, at: SocketAddr) -> Finding {
+        let trial = self.ask_to_join(at, PATIENCE, true).await;
+        match trial.response {
+            _ if trial.datagram && trial.connection => {
+                Finding::ok(ABOUT, format!("the cluster reaches this host at {at}"))
+            }
+            _ if !trial.is_sent => self.unreachable_coordinator(),
+            None | Some(FrameBody::JoinRefused { reason: JoinRefusal::Unreachable(_) }) => {
+                blocked(self.args, at, trial.datagram, trial.connection)
+            }
+            Some(FrameBody::JoinRefused { reason }) => unchecked(&reason.to_string(), "try again"),
+            Some(_) => unchecked("the coordinator has changed", "try again"),
+        }
+    }
+
+    /// Finds out what is missing at `at`, where the cluster can't reach the member that runs here.
+    /// `patience` must exceed the time after which the coordinator gives up.
+    pub(super) async fn explain(self, at: SocketAddr, patience: Option<Duration>) -> Finding {
+        let Some(patience) = patience else { return blocked(self.args, at, false, false) };
+        let trial = self.ask_to_join(at, patience, false).await;
+        // If the member answers the connection and still can't join, it gets no datagrams.
+        blocked(self.args, at, false, trial.is_sent && trial.response.is_none())
+    }
+
+    async fn ask_to_join(self, at: SocketAddr, patience: Duration, holds_port: bool) -> Trial {
+        let mut trial = Trial::default();
+        let coordinator = Destination::Address(self.coordinator());
+        let join = async || self.transport.send_frame(coordinator, self.join(at), PATIENCE).await.is_ok();
+        trial.is_sent = join().await;
+        let (mut again, end) = (interval(AGAIN), sleep(patience));
+        again.reset();
+        tokio::pin!(end);
+        let (mut incoming, mut heartbeats) = (Vec::new(), Vec::new());
+        while trial.is_sent && trial.response.is_none() && !(trial.datagram && trial.connection) {
+            tokio::select! {
+                // A joiner that connects from another address than it advertises gets one datagram
+                // for each request, and no connection until it has answered one.
+                _ = again.tick(), if holds_port => if trial.datagram {
+                    drop(self.transport.send(&mut heartbeats).await);
+                } else {
+                    join().await;
+                },
+                Ok(()) = self.transport.receive(&mut incoming) => {
+                    incoming.drain(..).for_each(|it| heartbeats.extend(self.note(&mut trial, it)));
+                }
+                () = &mut end => break,
+            }
+        }
+        trial
+    }
+
+    fn coordinator(self) -> SocketAddr {
+        self.cluster.membership.as_ref().expect("a witness is a member").endpoint.check_addr
+    }
+
+    /// The request. It claims no seat and has a name of its own, so it clashes with no member.
+    fn join(self, at: SocketAddr) -> Bytes {
+        let id = self.question.asker;
+        let body = FrameBody::Join {
+            cluster_name: self.cluster.cluster_name.clone(),
+            member: Box::new(Member::new(id, format!("gms-doctor-{id}"), Endpoint::single(at))),
+            timing: gms_core::config::TimingOverrides::default(),
+            seeds: self.cluster.seeds.clone(),
+        };
+        let mut bytes = Vec::new();
+        drop(encode_frame(&Frame { head: self.question.head(), body }, &mut bytes));
+        bytes.into()
+    }
+
+    /// Records what has arrived. Returns the answer to the coordinator's datagram.
+    fn note(self, trial: &mut Trial, incoming: Incoming) -> Option<Outgoing> {
+        match incoming {
+            Incoming::Check { .. } => trial.connection = true,
+            Incoming::Frame { bytes, .. } => match decode_frame(&bytes).ok()?.body {
+                // A redirection has no time of asking, unlike a late answer to a question.
+                FrameBody::Coordinator(info) if info.asked.0 != 0 => {}
+                body @ (FrameBody::Coordinator(_) | FrameBody::JoinRefused { .. }) => {
+                    trial.response = Some(body);
+                }
+                _ => {}
+            },
+            Incoming::Datagram { from, bytes, .. } => {
+                let Datagram { head, body } = decode_datagram(&bytes).ok()?;
+                let DatagramBody::HeartbeatRequest { request, .. } = body else { return None };
+                trial.datagram = true;
+                let head = Head { cluster: head.cluster, recipient: head.sender, ..self.question.head() };
+                let body = DatagramBody::Heartbeat { answers: Answers::Request(request) };
+                let mut bytes = Vec::new();
+                encode_datagram(&Datagram { head, body }, &mut bytes).ok()?;
+                return Some(Outgoing { to: from, bytes: bytes.into() });
+            }
+            _ => {}
+        }
+        None
+    }
+
+    fn unreachable_coordinator(self) -> Finding {
+        let what = format!("advertises {}, which this host can't reach", self.coordinator());
+        let next = "give this host a way to that address, or correct --advertise there";
+        Finding::new(Grade::Problem, "coordinator", what, next)
+    }
+}
+
+/// Says why the test did not run.
+pub(super) fn unchecked(why: &str, next: &str) -> Finding {
+    Finding::new(Grade::Note, ABOUT, format!("the path to this host was not checked: {why}"), next)
+}
+
+/// Names the cause, given which of the coordinator's two tests arrive at `at`.
+fn blocked(args: &RunArgs, at: SocketAddr, datagram: bool, connection: bool) -> Finding {
+    let (what, protocols) = match (datagram, connection) {
+        // Each new connection comes from a new port, so it gets a new entry in the NAT. Datagrams
+        // keep their ports, and so they keep alive the entry that leads to the old inner address.
+        (false, true) if !network::is_own(at.ip()) => {
+            let what = format!(
+                "the cluster's new connections arrive at {at}, but its datagrams don't: a NAT probably \
+                 keeps old UDP entries, which lead to a former inner address"
+            );
+            let next = format!("{}, and check that it forwards UDP", delete_entries(at));
+            return Finding::new(Grade::Problem, ABOUT, what, next);
+        }
+        (false, true) => (format!("the cluster's UDP datagrams don't arrive at {at}"), "UDP"),
+        (true, _) if args.transport == TransportName::Quic => {
+            (format!("the cluster can't open QUIC connections to {at}"), "UDP")
+        }
+        (true, _) => (format!("the cluster can't open TCP connections to {at}"), "TCP"),
+        (false, false) => (format!("the cluster can't reach {at}"), "UDP and TCP"),
+    };
+    let what = format!("{what}, although this host reaches the cluster");
+    Finding::new(Grade::Problem, ABOUT, what, let_in(at, protocols))
+}
+
+/// Says how to let these protocols reach the member at `at`.
+pub(super) fn let_in(at: SocketAddr, protocols: &str) -> String {
+    let port = at.port();
+    if network::is_own(at.ip()) {
+        return format!("open this host's port {port} for {protocols} in each firewall, for any source port");
+    }
+    let forward =
+        format!("correct --advertise, or let the NAT and its firewall pass port {port} for {protocols}");
+    if protocols == "TCP" { forward } else { format!("{forward}; then {}", delete_entries(at)) }
+}
+
+fn delete_entries(at: SocketAddr) -> String {
+    format!("run `conntrack -D -p udp --orig-port-dst {}` on the host that does the NAT", at.port())
+}

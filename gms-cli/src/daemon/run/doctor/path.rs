@@ -1,0 +1,164 @@
+//! The checks that need the network, in their order.
+//!
+//! The doctor sends from the member's address, but first from another port. That finds most faults,
+//! and disturbs no member. If it finds none, the member's own port remains to be tested. The doctor
+//! takes that port if it is free, and otherwise asks the member that holds it.
+
+use futures_util::future::OptionFuture;
+use gms_core::config::Timing;
+use gms_core::protocol::message::ClusterInfo;
+use gms_core::transport::Transport;
+use gms_core::view::View;
+
+use super::ask::{Heard, Question, ask, ask_for_view};
+use super::here::Here;
+use super::inbound::{Inbound, let_in, unchecked};
+use super::member::Running;
+use super::seeds::{self, Seed};
+use super::{Finding, Grade, cluster, rights, settings, takeover};
+use crate::args::RunArgs;
+use crate::exit::Failure;
+
+/// Runs them all.
+pub(super) async fn look(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
+    let question =
+        Question::new(&args.cluster, &args.join).map_err(|error| Failure::usage(error.to_string()))?;
+    let found = seeds::look_up(args).await;
+    let here = Here::new(args, &found).await?;
+    let mut seeds = seeds::locate_all(here, found);
+    let taken = here.try_port().await.err();
+    let is_free = taken.is_none();
+
+    let transport = here.open(0).await?;
+    let mut addresses: Vec<_> = seeds.iter().filter_map(Seed::address).collect();
+    let others = addresses.len();
+    // A name that is this member's only by --seat may lead to another process, which holds that seat.
+    let claimed = seeds.iter().filter(|seed| seed.is_here).filter_map(|seed| seed.found.first().copied());
+    addresses.extend(claimed.filter(|addr| !here.is_at(*addr)));
+    addresses.push(here.reachable());
+    let mut heard = ask(&*transport, &question, &addresses).await;
+    let witness = cluster::witness(args, &addresses, &heard);
+    let own_port = heard.pop().unwrap_or_default();
+    heard.truncate(others);
+    let running = OptionFuture::from(own_port.info.clone().map(|info| Running::new(here, info))).await;
+    let view = witness.as_ref().map(|(at, info)| ask_for_view(&*transport, &question, *at, info));
+    let view = OptionFuture::from(view).await.flatten();
+    for seed in &mut seeds {
+        seed.seat = view.as_ref().and_then(|view| cluster::seat(seed, view, running.as_ref()));
+    }
+
+    let mut findings = vec![here.port(taken, &own_port)];
+    findings.extend(if seeds.is_empty() {
+        vec![seeds::none(own_port.info.as_ref())]
+    } else {
+        seeds::judge(args, &question, &seeds, heard.clone())
+    });
+    findings.extend(match (&witness, &view) {
+        (_, Some(view)) => cluster::judge(here, own_port.info.as_ref(), &seeds, view)?,
+        (Some((at, _)), None) => vec![cluster::unseen(*at)],
+        (None, None) => Vec::new(),
+    });
+    findings.extend(takeover::look(&*transport, &addresses, &heard).await);
+
+    // A known fault would fail the remaining tests too, under a wrong name.
+    let is_sound = findings.iter().all(|it| it.grade != Grade::Problem);
+    let asked = seeds.iter().filter(|seed| seed.address().is_some()).zip(&heard);
+    let answering = asked.filter(|(_, heard)| is_sound && heard.info.is_some()).collect();
+    let cluster = witness.as_ref().map(|(_, info)| info).filter(|_| is_sound);
+    let port = OwnPort { here, question: &question, answering, cluster, view: view.as_ref() };
+    if let Some(member) = running {
+        findings.splice(1..1, port.ask_holder(member, &*transport, &seeds).await);
+    } else if is_free && !port.answering.is_empty() {
+        findings.extend(port.take().await);
+    }
+    transport.close().await;
+
+    // Without the key, no member answers over the protocol. These flags then say nothing about the one that runs here.
+    let members = match &view {
+        Some(view) => rights::of_view(view),
+        None => rights::ask_member(args).await.map(rights::of_answer).unwrap_or_default(),
+    };
+    findings.extend(rights::judge(args, members));
+    Ok(findings)
+}
+
+/// Tests the member's own port against what another port has got.
+struct OwnPort<'a> {
+    here: Here<'a>,
+    question: &'a Question,
+    /// The seeds that have answered there.
+    answering: Vec<(&'a Seed, &'a Heard)>,
+    /// The answer of a member in contact, if a cluster runs.
+    cluster: Option<&'a ClusterInfo>,
+    view: Option<&'a View>,
+}
+
+impl OwnPort<'_> {
+    /// Asks the member that holds the port.
+    async fn ask_holder(
+        &self,
+        mut member: Running<'_>,
+        transport: &dyn Transport,
+        seeds: &[Seed],
+    ) -> Vec<Finding> {
+        let answering: Vec<_> = self.answering.iter().map(|(seed, _)| *seed).collect();
+        let mut problems = member.broken_links(&answering).await;
+        let up = answering.len() + usize::from(seeds.iter().any(|seed| seed.is_here));
+        let should_join = self.cluster.is_some() || !answering.is_empty() && up > seeds.len() / 2;
+        if problems.is_empty() && should_join {
+            let timeout = self.view.map(|view| view.timing().member_timeout);
+            let timeout = timeout.or_else(|| settings::member_timeout(self.here.args));
+            let timeout = timeout.unwrap_or_else(|| Timing::default().member_timeout);
+            problems.extend(
+                member.await_join((transport, self.question), self.inbound(transport), timeout).await,
+            );
+        }
+        [member.state(), problems].concat()
+    }
+
+    /// Repeats the questions from the free port, and lets the cluster contact that port.
+    ///
+    /// No member can start meanwhile, so this asks only the seeds that have answered. On a sound
+    /// network it takes a few round trips.
+    async fn take(&self) -> Vec<Finding> {
+        let mut at = self.here.advertised;
+        // The cluster needs to find this port closed, to learn that the member has died.
+        if self.view.is_some_and(|view| view.records().any(|member| member.endpoint.addr == at)) {
+            return vec![unchecked(&format!("the cluster lists a member at {at}"), "try again")];
+        }
+        let Ok(transport) = self.here.open(self.here.bind.port()).await else {
+            return vec![unchecked("another process has just taken the port", "try again")];
+        };
+        if at.port() == 0 {
+            at.set_port(transport.endpoint().addr.port());
+        }
+        let addresses: Vec<_> = self.answering.iter().filter_map(|(seed, _)| seed.address()).collect();
+        let mut findings = Vec::new();
+        for ((seed, before), now) in
+            self.answering.iter().zip(ask(&*transport, self.question, &addresses).await)
+        {
+            // A seed that refuses has stopped meanwhile.
+            if before.small && !now.small && !now.is_refused() {
+                let what = format!("its UDP answers arrive at other ports of this host, but not at {at}");
+                findings.push(Finding::new(
+                    Grade::Problem,
+                    format!("seed {}", seed.name),
+                    what,
+                    let_in(at, "UDP"),
+                ));
+            }
+        }
+        if findings.is_empty() {
+            findings.push(match self.inbound(&*transport) {
+                Some(inbound) => inbound.test(at).await,
+                None => unchecked("no cluster runs yet", "start this member, and run gms doctor again"),
+            });
+        }
+        transport.close().await;
+        findings
+    }
+
+    fn inbound<'a>(&'a self, transport: &'a dyn Transport) -> Option<Inbound<'a>> {
+        Some(Inbound { args: self.here.args, transport, question: self.question, cluster: self.cluster? })
+    }
+}
