@@ -1,6 +1,7 @@
-//! The lab's kinds of [`Network`], over both transports.
+//! Each [`Network`] of the lab, over both transports.
 //!
-//! Where hosts can exchange small packets, a cluster must form and keep its job running.
+//! Where hosts can exchange small packets, a cluster must form and keep its job running. Elsewhere
+//! `gms doctor` must fail, and name the cause.
 //!
 //! h1 and h2 compete for a job. h3 is only a seed, and is the host that a network singles out.
 
@@ -52,6 +53,46 @@ fn works_while_a_nat_rebinds() {
 #[ignore = "needs root, ip and nft"]
 fn works_while_dns_is_silent() {
     in_network(Network::SilentDns, Site::works);
+}
+
+#[test]
+#[ignore = "needs root, ip and nft"]
+fn doctor_names_a_tiny_mtu() {
+    in_network(Network::TinyMtu, |mut site| {
+        if site.transport == "udp" {
+            // Its streams and most of its datagrams fit.
+            site.form();
+            site.until_doctor(Some("small packets arrive, but large ones get lost"));
+        } else {
+            site.until_doctor(Some("the path drops the 1200-byte datagrams"));
+        }
+    });
+}
+
+#[test]
+#[ignore = "needs root, ip and nft"]
+fn doctor_names_a_stale_nat() {
+    in_network(Network::StaleNat, |mut site| {
+        site.form();
+        let turn = site.until_turn();
+        site.restart_seed();
+        site.until_doctor(Some("a NAT probably keeps old UDP entries"));
+        site.assert_turn_lasts(turn);
+    });
+}
+
+#[test]
+#[ignore = "needs root, ip and nft"]
+fn doctor_names_a_blocked_direction() {
+    in_network(Network::BlockedInbound, |mut site| {
+        let turn = site.until_turn();
+        // Over QUIC, the answers to the member's own questions come to that port too.
+        site.until_doctor(Some(match site.transport {
+            "udp" => "the cluster can't reach 10.214.77.3:7790",
+            _ => "gets no answers from seed 10.214.77.1:7790, although other ports of this host do",
+        }));
+        site.assert_turn_lasts(turn);
+    });
 }
 
 /// Runs `test` over both transports at once.
