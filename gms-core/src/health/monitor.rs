@@ -381,6 +381,11 @@ impl Health {
         self.peers.is_suspect(id)
     }
 
+    /// Whether others have vouched for `id`, although this member does not hear it.
+    pub(crate) fn is_doubtful(&self, id: &MemberId) -> bool {
+        self.peers.is_doubtful(id)
+    }
+
     /// Returns the status of `id`, as this member sees it.
     pub(crate) fn status_of(&self, id: &MemberId) -> MemberStatus {
         let peer = self.peers.of(id);

@@ -347,8 +347,11 @@ impl<'a> Assigner<'a> {
         // is sure to get the view.
         let waited = self.tracker.waiting_since().map(|since| self.facts.now.since(since));
         // The same holds if other members' leases may depend on a voter that this change removes.
-        let is_shaky = role.is_some_and(|role| role.owner == Owner::Blocked)
-            && self.facts.view.office().any(|holder| self.change.evicts(&holder.id));
+        // A dead voter has long stopped renewing them, but one behind a cut has not.
+        let is_blocked = role.is_some_and(|role| role.owner == Owner::Blocked);
+        let may_renew = |id: &MemberId| is_blocked || self.tracker.voters_behind_cuts.contains(id);
+        let is_shaky =
+            self.facts.view.office().any(|voter| self.change.evicts(&voter.id) && may_renew(&voter.id));
         let is_late = last.is_some() && (is_shaky || waited > Some(self.facts.timing().reaction_time()));
         let preference = |m: &Member| {
             let (shards, roles) = loads.of(name, m.id);

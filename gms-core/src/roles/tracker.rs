@@ -33,6 +33,8 @@ pub(crate) struct RoleTracker {
     pub(crate) absences: Absences,
     pub(crate) restorer: Restorer,
     pub(super) steadiness: Steadiness,
+    /// The voters that other members hear, and this one does not.
+    pub(crate) voters_behind_cuts: Vec<MemberId>,
     /// When the recent views were installed, oldest first.
     recent: Vec<(ViewId, Timestamp)>,
     /// The newest view that was installed R ago or earlier.

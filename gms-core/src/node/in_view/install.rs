@@ -243,6 +243,8 @@ impl InView {
             return;
         }
         let health = &self.health;
+        self.roles.voters_behind_cuts =
+            self.facts.view.office().map(|voter| voter.id).filter(|id| health.is_doubtful(id)).collect();
         let agenda = Agenda {
             requests: &self.requests,
             verdicts: &health.verdicts().collect::<Vec<_>>(),
