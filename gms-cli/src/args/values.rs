@@ -206,7 +206,7 @@ impl<T> Place<T> {
 /// Parses `IP:PORT`, an interface or a subnet.
 pub(crate) fn bind(text: &str) -> Result<Place<SocketAddr>, String> {
     text.parse().map(Place::At).or_else(|_| text.parse().map(Place::On)).map_err(|_| {
-        String::from("not an address: write IP:PORT, an interface or a subnet, such as 0.0.0.0:7790, eth1 or 10.0.0.0/24; port 0 picks one")
+        String::from("not an address: write IP:PORT, an interface or a subnet, such as 0.0.0.0:7790, eth1 or 10.0.0.0/24; a port is at most 65535, and port 0 picks one")
     })
 }
 

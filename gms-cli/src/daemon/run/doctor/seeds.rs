@@ -277,7 +277,9 @@ fn no_answer(seed: &Seed, heard: &Heard, port: &str, protocols: &str) -> Finding
     let name = &seed.name;
     let about = format!("seed {name}");
     let problem = |what: String, next: String| Finding::new(Grade::Problem, about.clone(), what, next);
-    let open = |way: &str| format!("open port {port} for {protocols} in each firewall {way}");
+    // QUIC's first packets are large, so to QUIC a narrow path can look like a closed port.
+    let mtu = if protocols == "UDP" { ", or raise the path's MTU to 1280" } else { "" };
+    let open = |way: &str| format!("open port {port} for {protocols} in each firewall {way}{mtu}");
     let is_refused = heard.failure == Some(SendFailure::Refused);
     if seed.seat == Some(Seat::Heard) {
         let what = "its packets arrive here, but this host's packets don't arrive there";
