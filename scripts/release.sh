@@ -43,7 +43,8 @@ export PATH=$tools/bin:$PATH PIP_DISABLE_PIP_VERSION_CHECK=1
 pip install --quiet cargo-zigbuild==0.24.0 ziglang==0.17.0
 
 triple=$(rustc --print host-tuple)
-cargo zigbuild --release --locked -p gms-cli --target "$triple.$glibc" --target-dir "$target"
+# Fat LTO makes the program a little faster and smaller. It adds minutes to each link, so `--release` alone has thin LTO.
+CARGO_PROFILE_RELEASE_LTO=fat cargo zigbuild --release --locked -p gms-cli --target "$triple.$glibc" --target-dir "$target"
 program=$target/$triple/release/gms
 newest=$(objdump -T "$program" | grep -o 'GLIBC_[0-9.]*' | sort -V | tail -1)
 dpkg --compare-versions "${newest#GLIBC_}" le $glibc || fail "the program needs $newest instead of glibc $glibc"
