@@ -251,6 +251,8 @@ impl Drop for EventLoop {
         if !std::thread::panicking() {
             self.streams.close();
         }
+        // A child process that is just starting has a copy of the listener, which would go on accepting.
+        let _ = socket2::SockRef::from(&self.listener).shutdown(std::net::Shutdown::Both);
     }
 }
 
