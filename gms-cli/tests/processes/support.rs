@@ -166,7 +166,8 @@ impl Guard {
     pub(crate) fn ended(&mut self) -> std::process::ExitStatus {
         // Nothing tells the end of a child that can be waited for with a deadline.
         wait_until("the process ends", || self.0.try_wait().unwrap().is_some());
-        self.0.wait().unwrap()
+        // `wait` would close its input, which a child of that process may still read.
+        self.0.try_wait().unwrap().expect("it has ended")
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
