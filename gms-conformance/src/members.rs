@@ -39,6 +39,8 @@ pub async fn cluster(kind: &impl Kind) {
     let next = running(&members[1..], "replace a dead owner", standby.next()).await.expect(RUNS);
     assert!(next.token() > turn.token());
     drop(next);
+    // A candidate could get another turn, and the shutdown would wait for its release.
+    drop(standby);
     in_time(async { tokio::join!(two.shut_down(LONG * 2), three.shut_down(LONG * 2)) }).await;
 }
 
