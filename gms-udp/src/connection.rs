@@ -330,11 +330,19 @@ impl Connection {
         let before = iteration.budget;
         let is_frames = matches!(self.purpose, Purpose::Frames);
         let Self { crypto, stream, .. } = self;
+        // Frames that wait together share packets. `gms doctor` relies on this to get large ones.
+        let is_batch = self.outbox.len() > 1;
+        if is_batch {
+            socket::set_cork(stream, true);
+        }
         let written = self.outbox.write(SealingWriter { crypto, stream }, &mut iteration.budget, || {
             if is_frames {
                 counters.frames_sent.add(1);
             }
         });
+        if is_batch {
+            socket::set_cork(stream, false);
+        }
         if iteration.budget < before {
             self.active_at = iteration.now;
         }

@@ -96,6 +96,10 @@ impl Outbox {
         self.queue.is_empty()
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.queue.len()
+    }
+
     /// Queues a frame, or gives it back when the queue is full. One frame always fits an empty
     /// queue.
     pub(crate) fn push(&mut self, frame: QueuedFrame, limits: &Limits) -> Result<(), QueuedFrame> {

@@ -67,6 +67,14 @@ pub(crate) fn set_nodelay(stream: &TcpStream) {
     let _ = stream.set_nodelay(true);
 }
 
+/// Sets `TCP_CORK` where it exists: the kernel sends only full segments until it is cleared.
+pub(crate) fn set_cork(stream: &TcpStream, is_on: bool) {
+    #[cfg(any(target_os = "linux", target_os = "android"))]
+    let _ = SockRef::from(stream).set_tcp_cork(is_on);
+    #[cfg(not(any(target_os = "linux", target_os = "android")))]
+    let _ = (stream, is_on);
+}
+
 /// Sets `TCP_USER_TIMEOUT` where it exists. Outgoing liveness probes don't use it, because their
 /// caller sets the deadline.
 pub(crate) fn set_user_timeout(stream: &TcpStream) {

@@ -100,6 +100,9 @@ fn large_packets_are_tested_in_each_direction() {
     on_sites(3, [V4, V4], |mut site| {
         site.start_pair();
         for (host, other) in [(1, 3), (3, 1)] {
+            // Otherwise the kernel often joins small writes, and hides that GMS sends no large packet.
+            site.shell(other, "echo 0 >/proc/sys/net/ipv4/tcp_autocorking");
+            site.shell(other, "ip route replace 10.214.78.0/24 dev eth0 initcwnd 100");
             site.drop_at(other, "tcp dport 1");
             site.drop_at(host, &format!("ip saddr 10.214.78.{other} ip length > 1000"));
             site.diagnose(

@@ -30,7 +30,6 @@ const SMALL_PADDING: usize = 250;
 const LENGTHS: usize = 4;
 /// Questions in a burst on a connection. They fill whole packets, and so do their answers.
 const BURST: usize = 48;
-const BURST_QUEUED_IN: Duration = Duration::from_millis(20);
 /// The low bits of a question's time say which one it is.
 const TAG_BITS: u32 = 8;
 
@@ -170,9 +169,6 @@ pub(super) async fn ask(transport: &dyn Transport, question: &Question, to: &[So
                 incoming.drain(..).for_each(|it| note(&mut heard, to, it));
                 // A burst waits for the first answer, which could get lost in a large packet with it.
                 for n in quiet.extract_if(.., |n| heard[*n].stream) {
-                    // The transport shares the runtime's only worker. Hold that while the burst is
-                    // queued, or it may send each question in a packet of its own.
-                    tokio::spawn(async { std::thread::sleep(BURST_QUEUED_IN) });
                     frames.push(send_frames(n, BURST, Way::Burst));
                     end.as_mut().reset(tokio::time::Instant::now() + PATIENCE);
                 }

@@ -94,9 +94,10 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
     }
     findings.extend(operators::group(&args.outside).err().map(|it| Finding::failure("settings", it)));
     let looked = settings::validate(args).and_then(|()| {
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
+        // On one thread, the transport can't send a part of a burst before all of it is queued.
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| {
-            Failure::fault(format!("no threads can be started ({error}): raise this process's limits"))
+            Failure::fault(format!("no runtime can be started ({error}): raise this process's limits"))
         })?;
         let looked = match &private {
             None => runtime.block_on(path::look(&settings::with_stored_seeds(args)?)),

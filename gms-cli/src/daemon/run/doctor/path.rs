@@ -64,7 +64,7 @@ pub(super) async fn look(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
     let is_sound = findings.iter().all(|it| it.grade != Grade::Problem);
     let asked = seeds.iter().filter(|seed| seed.address().is_some()).zip(&heard);
     let answering = asked.filter(|(_, heard)| is_sound && heard.info.is_some()).collect();
-    let cluster = witness.as_ref().map(|(_, info)| info).filter(|_| is_sound);
+    let cluster = if is_sound { witness.as_ref().map(|(_, info)| info) } else { None };
     let port = OwnPort { here, question: &question, answering, cluster, view: view.as_ref() };
     if let Some(member) = running {
         findings.splice(1..1, port.ask_holder(member, &*transport, &seeds).await);
