@@ -7,7 +7,7 @@ use fastrand::Rng;
 use rustix::process::Signal;
 
 use super::report::{Check, Report, Verdict};
-use super::{Claim, Fault, PathFault, Route, Worker, Workload, ledger};
+use super::{Claim, Fault, PathFault, Route, Worker, Workload, workload};
 use crate::harness::{
     BENCH, Cluster, Excuse, Failure, Hit, LINES, PYTHON, Process, ROLE, SECRET, Service, name, nanos, now,
 };
@@ -176,8 +176,8 @@ impl Client {
         let mut words: Vec<String> =
             format!("env GMS_HTTP_SECRET={SECRET} {line}").split_whitespace().map(Into::into).collect();
         if workload.claim == Claim::Schedule {
-            words.splice(1..1, ledger::VARIABLES.map(Into::into));
-            words.push(ledger::run_length(rng));
+            words.splice(1..1, workload::VARIABLES.map(Into::into));
+            words.push(workload::run_length(rng));
         }
         words
     }

@@ -1,7 +1,5 @@
 //! The hosts' service manager: starts members and proxies, and starts them again.
 
-use std::fs::File;
-use std::io::Write as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -9,11 +7,12 @@ use fastrand::Rng;
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::clients::Client;
+use super::journal::Journal;
 use super::report::{Check, Report, Verdict};
 use super::secrets::Secrets;
 use super::usage::Usage;
-use super::{Fault, HOSTS, Options, PROXIED, SEEDS, ledger, wall_clock};
-use crate::harness::{Cluster, Failure, Interrupt, Launch, Running, SECRET, Setup, name, nanos, now, tell};
+use super::{Fault, HOSTS, Options, PROXIED, SEEDS, wall_clock, workload};
+use crate::harness::{Cluster, Failure, Interrupt, Launch, Running, SECRET, name, nanos, now};
 
 /// Where a proxy listens.
 const PROXY_PORT: u16 = 7000;
@@ -37,8 +36,7 @@ pub(super) struct Hosts {
     pub(super) t: Duration,
     launches: u32,
     rng: Rng,
-    journal: File,
-    shows_progress: bool,
+    pub(super) journal: Journal,
 }
 
 /// One process of a member.
@@ -63,45 +61,27 @@ pub(super) struct Proxy(Running);
 
 impl Hosts {
     pub(super) fn new(options: &Options, interrupt: Interrupt) -> Result<Self, Failure> {
-        let Options {
-            bench,
-            gms,
-            clients,
-            has_schedule,
-            out,
-            transport,
-            network,
-            member_timeout: t,
-            seed,
-            shows_progress,
-        } = options.clone();
-        let has_clients = clients.is_some();
-        let setup = Setup { bench, gms, out, hosts: HOSTS, in_lab: true, has_clients, transport, timeout: t };
-        let mut cluster = Cluster::new(setup, interrupt)?;
-        cluster.net.set_network(network)?;
-        if let Some(python) = clients {
+        let (cluster, secrets, journal) = options.set_up(HOSTS, interrupt)?;
+        if let Some(python) = &options.clients {
             // A build without clients would fail in every round.
             cluster.gms(0, &["lock", "--help"])?;
             python.install(&cluster.folder)?;
             cluster.write(SECRET, "known-only-in-these-namespaces")?;
         }
-        let journal = cluster.folder.log("journal");
         let mut hosts = Self {
-            journal: journal
-                .map_err(|error| Failure::fault(format!("the journal can't be written: {error}")))?,
-            secrets: Secrets::create(&cluster, transport)?,
+            journal,
+            secrets,
             clients: Vec::new(),
-            has_clients,
-            has_schedule,
+            has_clients: options.clients.is_some(),
+            has_schedule: options.has_schedule,
             proxies: Default::default(),
             cluster,
             lives: Default::default(),
             seeds: SEEDS,
             faults: Vec::new(),
-            t,
+            t: options.member_timeout,
             launches: 0,
-            rng: Rng::with_seed(seed),
-            shows_progress,
+            rng: Rng::with_seed(options.seed),
         };
         for place in PROXIED {
             let port = hosts.cluster.net.address(place).port();
@@ -109,16 +89,6 @@ impl Hosts {
             hosts.start_proxy(place)?;
         }
         Ok(hosts)
-    }
-
-    /// Writes a line to the journal, and shows it.
-    pub(super) fn note(&self, text: &str) {
-        let line = format!("{:.3}  {text}", now() as f64 / 1e9);
-        // The report does not depend on the journal.
-        drop(writeln!(&self.journal, "{line}"));
-        if self.shows_progress {
-            tell(&line);
-        }
     }
 
     pub(super) fn start_proxy(&mut self, place: usize) -> Result<(), Failure> {
@@ -140,7 +110,7 @@ impl Hosts {
                 life.usage.judge(&name(place), report);
                 if !life.is_ending {
                     let ended = format!("{} ended by itself ({status})", name(place));
-                    self.note(&format!("  {ended}"));
+                    self.journal.note(&format!("  {ended}"));
                     // Its predecessor's guardians may hold the port, or its files may have changed while it read them.
                     let could_not_start = !life.has_joined && matches!(status.code(), Some(1..=3));
                     let exempt = Verdict::Exempt("a new member gave up with an error, and was started again");
@@ -188,8 +158,8 @@ impl Hosts {
             program_flags: vec!["--period=10ms".into(), format!("--linger={linger}ms")],
         };
         if self.has_schedule && !self.has_clients {
-            launch.variables.extend(ledger::VARIABLES.map(Into::into));
-            launch.program_flags.push(ledger::run_length(&mut self.rng));
+            launch.variables.extend(workload::VARIABLES.map(Into::into));
+            launch.program_flags.push(workload::run_length(&mut self.rng));
         }
         self.cluster.launch(place, &launch)?;
         let pid = self.cluster.member(place).map_or(0, |member| member.pid);
@@ -202,7 +172,7 @@ impl Hosts {
             program_kills: 0,
             undrain_at: None,
         });
-        self.note(&format!("  start {}: clock {offset:+.3} s{program}, {trace}", name(place)));
+        self.journal.note(&format!("  start {}: clock {offset:+.3} s{program}, {trace}", name(place)));
         Ok(())
     }
 }

@@ -27,7 +27,7 @@ impl Hosts {
             Fault::Client(place, hits) => client_at(&mut self.clients, *place)?.signal(hits),
             _ => {}
         }
-        self.note(&format!("  + {fault}"));
+        self.journal.note(&format!("  + {fault}"));
         self.faults.push((step, fault.clone()));
         for (place, life) in self.lives.iter_mut().enumerate() {
             life.iter_mut().for_each(|life| life.is_ending |= fault.ends(place));
@@ -60,14 +60,14 @@ impl Hosts {
         }
         // Under faults a member may refuse a command. One that timed out may still take effect, so it stays on record.
         report.count(&format!("{}{}", fault.kind(), if answer.is_ok() { "" } else { " (unconfirmed)" }));
-        answer.unwrap_or_else(|why| self.note(&format!("    {why}")));
+        answer.unwrap_or_else(|why| self.journal.note(&format!("    {why}")));
         Ok(())
     }
 
     pub(super) fn heal(&mut self, step: usize) -> Result<(), Failure> {
         let Some(index) = self.faults.iter().position(|(of, _)| *of == step) else { return Ok(()) };
         let (_, fault) = self.faults.remove(index);
-        self.note(&format!("  - {fault}"));
+        self.journal.note(&format!("  - {fault}"));
         match fault {
             Fault::Signal(place, _) => self.cluster.thaw(place, Excuse::Nothing)?,
             Fault::Client(place, _) => client_at(&mut self.clients, place)?.thaw(&mut self.cluster)?,

@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use super::conditions::Conditions;
 use super::report::{CLIENTS, Check, INTACT, RECOVERING, Report, Verdict};
+use super::stalls::STALLED;
 use super::{Claim, Fault, HOSTS, PathFault, SEEDS, Workload};
 use crate::harness::{Hit, Stint, name};
 
@@ -14,7 +15,6 @@ use crate::harness::{Hit, Stint, name};
 const BRIEF: u64 = 55;
 /// From a member's turn to its program's first line, three processes have to start.
 const PROGRAM_START: u64 = 100_000_000;
-const STALLED: &str = "the machine stalled";
 
 /// A time in which the faults don't change.
 #[derive(Clone, Debug)]

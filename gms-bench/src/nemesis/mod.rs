@@ -13,14 +13,13 @@ mod conditions;
 mod fault;
 mod hosts;
 mod inflict;
+mod journal;
 mod judge;
-mod ledger;
 mod outages;
 mod plan;
 mod play;
 pub(crate) mod relay;
 mod report;
-mod run_log;
 mod secrets;
 mod stalls;
 mod usage;
@@ -40,9 +39,13 @@ pub use play::Nemesis;
 pub use report::{Check, Report};
 pub use workload::{Claim, Route, Worker, Workload};
 
+use self::journal::Journal;
 use self::outages::Outages;
+use self::secrets::Secrets;
 use crate::harness::args::{check_timeout, duration, program};
-use crate::harness::{Carrier, Failure, Interrupt, Language, Python, Workers, myself, now, print, tell};
+use crate::harness::{
+    Carrier, Cluster, Failure, Interrupt, Language, Python, Setup, Workers, myself, now, print, tell,
+};
 
 /// How many hosts there are.
 pub const HOSTS: usize = 5;
@@ -50,6 +53,8 @@ pub const HOSTS: usize = 5;
 pub const SEEDS: usize = 3;
 /// The places whose TCP port is published by a user-space proxy: one seed and one other host.
 pub const PROXIED: [usize; 2] = [2, 4];
+/// Keeps other work on the machine from delaying the members, which need little of it.
+const NICENESS: i32 = -10;
 
 /// The networks that a seed draws from. In the lab's others, GMS can't promise to recover from every fault.
 const NETWORKS: [Network; 6] = [
@@ -91,6 +96,21 @@ impl Options {
     fn title(&self) -> String {
         let Self { seed, transport, network, member_timeout: t, .. } = self;
         format!("Seed {seed}, {}, network {}, T = {t:?}", transport.text(), network.name())
+    }
+
+    /// Makes so many hosts, with their network and their keys. No member runs yet.
+    fn set_up(&self, hosts: usize, interrupt: Interrupt) -> Result<(Cluster, Secrets, Journal), Failure> {
+        // Threads and processes inherit it. Where it is refused, there are only more stalls.
+        let _ = rustix::process::setpriority_process(None, NICENESS);
+        let Self { bench, gms, out, transport, member_timeout: timeout, .. } = self.clone();
+        let has_clients = self.clients.is_some();
+        let setup = Setup { bench, gms, out, hosts, in_lab: true, has_clients, transport, timeout };
+        let mut cluster = Cluster::new(setup, interrupt)?;
+        cluster.net.set_network(self.network)?;
+        let secrets = Secrets::create(&cluster, transport)?;
+        let file = cluster.folder.log("journal");
+        let file = file.map_err(|error| Failure::fault(format!("the journal can't be written: {error}")))?;
+        Ok((cluster, secrets, Journal { file, is_shown: self.shows_progress, findings: 0 }))
     }
 }
 

@@ -14,7 +14,8 @@ mod site;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use self::calendar::{Calendar, Span};
+pub(super) use self::calendar::Calendar;
+use self::calendar::Span;
 use self::plan::{ALL, Outage, Round};
 use self::site::Site;
 use super::Options;
@@ -45,7 +46,6 @@ pub(super) struct Outages {
     stalls: Stalls,
     t: Duration,
     limit: Duration,
-    noted_findings: usize,
 }
 
 impl Outages {
@@ -56,7 +56,6 @@ impl Outages {
         older: Option<PathBuf>,
         interrupt: Interrupt,
     ) -> Result<Self, Failure> {
-        let _ = rustix::process::setpriority_process(None, super::play::NICENESS);
         let t = options.member_timeout;
         let mut report = Report::default();
         report.has_calendar = true;
@@ -67,14 +66,14 @@ impl Outages {
                 .concat();
         let policies = &site.crontab.policies;
         policies.iter().flat_map(|policy| policy.options()).for_each(|(option, _)| report.count(option));
-        site.note(&format!("{}, in {}", report.title, site.cluster.folder.path().display()));
+        site.journal.note(&format!("{}, in {}", report.title, site.cluster.folder.path().display()));
         let wall = Duration::from_micros(gms_core::clock::unix_us());
         let mut calendar = Calendar::new(policies, nanos(wall).saturating_sub(now()), nanos(t * 3));
         calendar.is_hurried = t < CALM_TIMEOUT;
         // Status accepts up to T.
         calendar.lag = nanos(t.min(CALM_TIMEOUT) / 3);
         let limit = t * CATCHING_UP + WITHOUT_A_FLAG + START_OF_A_JOB * jobs.into() + crontab::LONGEST_RUN;
-        let mut this = Self { site, calendar, report, stalls: Stalls::watch()?, t, limit, noted_findings: 0 };
+        let mut this = Self { site, calendar, report, stalls: Stalls::watch()?, t, limit };
         this.until_whole()?;
         // A new schedule begins 1.25 T after it got its owner.
         this.wait(2.0)?;
@@ -86,7 +85,7 @@ impl Outages {
     pub(super) fn play(&mut self, seed: u64, number: u64) -> Result<(), Failure> {
         let round = plan::draw(seed, number, self.site.crontab.jobs(), self.site.older.is_some());
         self.report.round = number;
-        self.site.note(&format!("round {number}: {round:?}"));
+        self.site.journal.note(&format!("round {number}: {round:?}"));
         round.kinds().iter().for_each(|kind| self.report.count(kind));
         self.site.cluster.net.lab()?.disturb()?;
         self.install(round.versions)?;
@@ -126,7 +125,7 @@ impl Outages {
         }
         self.note_findings();
         self.report.writes = self.calendar.writes;
-        self.report.stalled = self.stalls.so_far().iter().map(|stall| stall.end - stall.start).sum();
+        self.report.stalled = self.stalls.since(0);
         self.report
     }
 
@@ -151,7 +150,7 @@ impl Outages {
     }
 
     pub(super) fn note_progress(&self, progress: &str) {
-        self.site.note(&format!("{progress}, findings: {}", self.report.findings().len()));
+        self.site.journal.note(&format!("{progress}, findings: {}", self.report.findings().len()));
     }
 
     /// Hardships alone are no outage, so the calendar excuses nothing for them.
@@ -166,7 +165,7 @@ impl Outages {
     }
 
     fn inflict(&mut self, round: &Round) -> Result<(), Failure> {
-        self.site.note(&format!("  {:?}", round.outage));
+        self.site.journal.note(&format!("  {:?}", round.outage));
         if round.drained().is_some_and(|host| round.outage.victims().contains(&host)) {
             self.calendar.undrain(now());
         }
@@ -223,7 +222,7 @@ impl Outages {
         if self.calendar.hung_at > since {
             self.report.add(Check::CatchUp, Verdict::Exempt("the part of a wait in which a run hung"));
         }
-        self.site.note(&format!("  {} jobs behind after {waited:.1} T", late.len()));
+        self.site.journal.note(&format!("  {} jobs behind after {waited:.1} T", late.len()));
         Ok(())
     }
 
@@ -264,11 +263,6 @@ impl Outages {
     }
 
     fn note_findings(&mut self) {
-        while let Some(finding) = self.report.findings().get(self.noted_findings) {
-            self.site.note(&format!("FOUND in {finding}"));
-            self.noted_findings += 1;
-            self.site.cluster.folder.keep();
-            self.report.kept = Some(self.site.cluster.folder.path().into());
-        }
+        self.site.journal.note_findings(&mut self.report, &mut self.site.cluster.folder);
     }
 }

@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use super::hosts::{Hosts, Life};
 use super::judge::{Judge, Phase, Record};
-use super::ledger::{Ledger, PERIOD};
+use super::outages::Calendar;
 use super::report::{Check, Report, Verdict};
 use super::stalls::Stalls;
+use super::workload::PERIOD;
 use super::{Fault, HOSTS, Options, Round, SEEDS, Workload};
 use crate::harness::{Failure, Interrupt, name, nanos, now};
 
@@ -22,8 +23,6 @@ const STRAGGLING: f64 = 4.0;
 const STUCK: f64 = 30.0;
 /// How often ended members are started again.
 const TICK: Duration = Duration::from_millis(100);
-/// Keeps other work on the machine from delaying the members, which need little of it.
-pub(super) const NICENESS: i32 = -10;
 
 /// A running cluster and its judge. Dropping it ends all processes and removes the network.
 #[derive(Debug)]
@@ -34,9 +33,8 @@ pub struct Nemesis {
     record: Record,
     report: Report,
     stalls: Stalls,
-    /// How many of the stints and findings the journal has.
+    /// How many of the stints the journal has.
     noted_stints: usize,
-    noted_findings: usize,
 }
 
 impl Nemesis {
@@ -46,8 +44,6 @@ impl Nemesis {
     ///
     /// The hosts can't be set up ([`super::obstacle`]), the cluster does not form, or the user interrupts.
     pub fn start(options: &Options, interrupt: Interrupt) -> Result<Self, Failure> {
-        // Threads and processes inherit it. Where it is refused, there are only more stalls.
-        let _ = rustix::process::setpriority_process(None, NICENESS);
         let (hosts, t) = (Hosts::new(options, interrupt)?, options.member_timeout);
         let mut report = Report::default();
         (report.has_clients, report.has_schedule) = (hosts.has_clients, hosts.has_schedule);
@@ -57,10 +53,9 @@ impl Nemesis {
         }
         let clients = if hosts.has_clients { ", with clients" } else { "" };
         report.title = options.title() + clients;
-        hosts.note(&format!("{}, in {}", report.title, hosts.cluster.folder.path().display()));
+        hosts.journal.note(&format!("{}, in {}", report.title, hosts.cluster.folder.path().display()));
         let (record, stalls) = (Record::new(nanos(t), SEEDS, now()), Stalls::watch()?);
-        let mut nemesis =
-            Self { hosts, workload: None, record, report, stalls, noted_stints: 0, noted_findings: 0 };
+        let mut nemesis = Self { hosts, workload: None, record, report, stalls, noted_stints: 0 };
         nemesis.start_over()?;
         Ok(nemesis)
     }
@@ -84,7 +79,7 @@ impl Nemesis {
         };
         let played = begun.and_then(|()| self.run_steps(round)).and_then(|()| self.recover());
         if matches!(played, Err(Failure::Fault(_))) {
-            self.keep_traces();
+            self.report.keep(&mut self.hosts.cluster.folder);
         }
         played
     }
@@ -107,19 +102,16 @@ impl Nemesis {
             life.iter().for_each(|life| life.usage.judge(&name(place), &mut self.report));
         }
         if self.hosts.has_schedule {
-            match Ledger::read(self.hosts.cluster.folder.path()) {
-                Ok(ledger) => ledger.judge(&mut self.report),
-                Err(error) => self.report.add_finding(&format!("the runs can't be judged: {error}")),
-            }
+            Calendar::judge_in_memory(self.hosts.cluster.folder.path(), &mut self.report);
         }
         self.note_news();
         self.report.writes = self.hosts.cluster.turns.writes;
-        self.report.stalled = self.stalls.so_far().iter().map(|stall| stall.end - stall.start).sum();
+        self.report.stalled = self.stalls.since(0);
         self.report
     }
 
     pub(super) fn note(&self, text: &str) {
-        self.hosts.note(text);
+        self.hosts.journal.note(text);
     }
 
     /// Moves the job to where the round expects it. The judge takes that for a round of its own.
@@ -334,7 +326,7 @@ impl Nemesis {
         (self.noted_stints..self.hosts.cluster.turns.stints.len()).for_each(|stint| self.count_turn(stint));
         for stint in &self.hosts.cluster.turns.stints[self.noted_stints..] {
             let (since, ms) = (stint.first as f64 / 1e9, stint.held_up / 1_000_000);
-            self.hosts.note(&format!(
+            self.hosts.journal.note(&format!(
                 "  {} works since {since:.3}, token {}, held up for {ms} ms",
                 name(stint.place),
                 stint.token
@@ -344,15 +336,6 @@ impl Nemesis {
             self.noted_stints += 1;
         }
         self.hosts.cluster.turns.take_findings().iter().for_each(|finding| self.report.add_finding(finding));
-        while let Some(finding) = self.report.findings().get(self.noted_findings) {
-            self.note(&format!("FOUND in {finding}"));
-            self.noted_findings += 1;
-            self.keep_traces();
-        }
-    }
-
-    fn keep_traces(&mut self) {
-        self.hosts.cluster.folder.keep();
-        self.report.kept = Some(self.hosts.cluster.folder.path().into());
+        self.hosts.journal.note_findings(&mut self.report, &mut self.hosts.cluster.folder);
     }
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use strum::IntoEnumIterator as _;
 
-use crate::harness::Writes;
+use crate::harness::{Folder, Writes};
 
 /// An owner is due within so many T while a majority and a candidate have been intact since the round began.
 pub(super) const INTACT: u64 = 3;
@@ -107,7 +107,7 @@ pub struct Report {
     pub(super) writes: Writes,
     /// How long the machine stalled in all, in nanoseconds.
     pub(super) stalled: u64,
-    pub(super) kept: Option<PathBuf>,
+    kept: Option<PathBuf>,
     tallies: BTreeMap<Check, Tally>,
     /// The check of hooks. [`Check`] is released, and can't grow.
     notices: Tally,
@@ -160,6 +160,12 @@ impl Report {
         if let Some(finding) = self.notices.add(verdict) {
             self.add_finding(&finding);
         }
+    }
+
+    /// Lets the logs and traces outlast the run.
+    pub(super) fn keep(&mut self, folder: &mut Folder) {
+        folder.keep();
+        self.kept = Some(folder.path().into());
     }
 
     fn never_drawn(&self) -> String {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::harness::{Failure, nanos, now};
 
+pub(super) const STALLED: &str = "the machine stalled";
 /// The thread sleeps so long. Waking later than that once more is a stall.
 const NAP: Duration = Duration::from_millis(20);
 
@@ -34,5 +35,10 @@ impl Stalls {
 
     pub(super) fn so_far(&self) -> Vec<Range<u64>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// For how many nanoseconds the machine has stalled since this moment.
+    pub(super) fn since(&self, start: u64) -> u64 {
+        self.so_far().iter().map(|stall| stall.end.saturating_sub(stall.start.max(start))).sum()
     }
 }

@@ -1,9 +1,21 @@
-//! Which clients do the work in a round, and how they reach their members.
+//! The work of a round: its schedule, which clients do it, and how they reach their members.
+
+use std::time::Duration;
 
 use fastrand::Rng;
 
 use super::{HOSTS, SEEDS};
 use crate::harness::Language;
+
+/// The time between two runs of a scheduled job.
+pub(super) const PERIOD: Duration = Duration::from_secs(2);
+/// The variables that give `gms lead` that schedule, and a log that the calendar can read.
+pub(super) const VARIABLES: [&str; 2] = ["GMS_SCHEDULE=@every 2s", "GMS_LOG_FORMAT=json"];
+
+/// The flag that ends a run by itself. Some runs outlast the next scheduled time.
+pub(super) fn run_length(rng: &mut Rng) -> String {
+    format!("--for={}ms", [100, 1000, 1900, 3000][rng.usize(..4)])
+}
 
 /// The clients of one round. All want the same name.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -5,21 +5,23 @@
 //! since 1970, and everything else on the boot clock.
 
 mod accounts;
+mod in_memory;
 mod notices;
 mod orders;
+mod run_log;
 mod timetable;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::{Duration, UNIX_EPOCH};
 
 use self::notices::Notice;
 use self::orders::Orders;
+use self::run_log::{Fields, Logged};
 use self::timetable::{Edit, Timetable};
 use super::crontab::{LONGEST_RUN, Policy, RUN_TIMEOUT, START_WITHIN, STOP_TIMEOUT, period, role};
 use crate::harness::{Writes, nanos};
 use crate::nemesis::report::{Check, Report, Verdict};
-use crate::nemesis::run_log::{self, Fields, Logged};
 
 const SECOND: u64 = 1_000_000_000;
 /// How exactly a line says when it was written, with room for a clock that is being adjusted.
@@ -51,7 +53,7 @@ pub(super) enum Cause {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Calendar {
+pub(in crate::nemesis) struct Calendar {
     jobs: BTreeMap<String, Job>,
     /// The wall clock when the boot clock was 0.
     booted: u64,
@@ -91,6 +93,8 @@ struct Job {
     began_at: u64,
     orders: Orders,
     notices: Vec<Notice>,
+    /// For each founding without a record of the job, the last time that the new cluster leaves out.
+    foundings: BTreeSet<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -101,16 +105,21 @@ struct Slot {
     noticed_at: Option<u64>,
     /// The attempt that a notice names, or 0. Its program may never have begun.
     noticed_attempt: u32,
-    /// The lowest attempt that was logged as finished.
-    logged_finished: Option<u32>,
+    /// A new owner logs the newest result again.
+    results: BTreeSet<Outcome>,
     /// The attempts that were logged as failed, with a retry to come.
     logged_retries: Vec<u32>,
-    is_logged_success: bool,
-    is_logged_interrupted: bool,
-    is_logged_missed: bool,
 }
 
-#[derive(Debug)]
+/// The result of a time, as a host has logged it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Outcome {
+    Finished { attempt: u32, has_succeeded: bool },
+    Interrupted { attempt: u32 },
+    Missed,
+}
+
+#[derive(Debug, Default)]
 struct Attempt {
     number: u32,
     host: String,
@@ -278,17 +287,12 @@ impl Calendar {
         is_manual: bool,
         (edition, host): (u64, &str),
     ) -> Followed {
-        let (job, (token, time, attempt)) = (self.jobs.get_mut(role)?, run);
-        let (slot, before) = (job.slots.entry(time).or_default(), job.newest);
-        (job.newest, job.began_at, slot.is_manual) = (run, at, is_manual);
-        slot.attempts.push(Attempt {
-            number: attempt,
-            host: host.into(),
-            began: at,
-            last_line: at,
-            hangs: false,
-            end: None,
-        });
+        let (job, time) = (self.jobs.get_mut(role)?, run.1);
+        let order = job.begin(
+            run,
+            is_manual,
+            Attempt { host: host.into(), began: at, last_line: at, ..Attempt::default() },
+        );
         // A notice of missed times may have named this run before it began.
         job.match_notices();
         let manual_runs = job.slots.values().filter(|slot| slot.is_manual).count();
@@ -298,9 +302,6 @@ impl Calendar {
         let is_slow = self.slow_clock.as_ref().is_some_and(|(slow, since)| slow == host && *since < at);
         let is_early_there = is_slow && self.booted + at + PRECISION < time + self.lag;
         let faults = [
-            (token < before.0, "has a smaller token than the run before"),
-            (time < before.1, "goes back to an earlier time"),
-            (time == before.1 && attempt <= before.2, "repeats a time without a higher attempt"),
             (is_manual && manual_runs > job.orders.requests, "is a manual run that nobody asked for"),
             (
                 !is_manual && job.orders.forbid(time.saturating_sub(self.booted)),
@@ -308,12 +309,11 @@ impl Calendar {
             ),
             (is_outdated, "comes from an old crontab"),
             (is_drained, "comes from a drained host"),
-            (!is_manual && !job.timetable.has(time), "has a time that is not in the schedule"),
             (self.booted + at + PRECISION < time, "began before its time"),
             (!is_manual && is_early_there, "began before its time by its host's clock"),
             (!is_manual && job.policy.has_start_within && is_late, "began later than start-within allows"),
         ];
-        Some(faults.iter().find(|(is_there, _)| *is_there).map_or(Ok(()), |(_, fault)| Err(*fault)))
+        Some(order.and_then(|()| first_of(&faults)))
     }
 
     /// Takes a line of the log of the hosts, any number of times. Most are about other things.
@@ -321,18 +321,18 @@ impl Calendar {
         let Fields { role, logged } = run_log::read(line)?;
         match logged {
             Logged::Finished { scheduled_at, attempt, code } => {
-                let slot = self.slot(&role, &scheduled_at)?;
-                slot.logged_finished =
-                    Some(slot.logged_finished.map_or(attempt, |lowest| lowest.min(attempt)));
-                slot.is_logged_success |= code == Some(0);
+                let outcome = Outcome::Finished { attempt, has_succeeded: code == Some(0) };
+                self.slot(&role, &scheduled_at)?.results.insert(outcome);
             }
             Logged::Retry { scheduled_at, attempt } => {
                 self.slot(&role, &scheduled_at)?.logged_retries.push(attempt)
             }
-            Logged::Interrupted { scheduled_at, .. } => {
-                self.slot(&role, &scheduled_at)?.is_logged_interrupted = true;
+            Logged::Interrupted { scheduled_at, attempt } => {
+                self.slot(&role, &scheduled_at)?.results.insert(Outcome::Interrupted { attempt });
             }
-            Logged::Skipped { scheduled_at } => self.slot(&role, &scheduled_at)?.is_logged_missed = true,
+            Logged::Skipped { scheduled_at } => {
+                _ = self.slot(&role, &scheduled_at)?.results.insert(Outcome::Missed)
+            }
             Logged::Missed { before, count } => {
                 let (job, mut time) = (self.jobs.get_mut(&role)?, slot_of(&before)?);
                 let mut left = count;
@@ -343,11 +343,11 @@ impl Calendar {
                     if slot.attempt() > 0 && job.timetable.is_optional(job.timetable.after(time), 0) {
                         break;
                     }
-                    slot.is_logged_missed = true;
+                    slot.results.insert(Outcome::Missed);
                     left -= u64::from(!job.timetable.is_optional(time, 0));
                 }
             }
-            Logged::Unknown { .. } => {}
+            Logged::Unknown { until } => _ = self.jobs.get_mut(&role)?.foundings.insert(slot_of(&until)?),
         }
         Some(())
     }
@@ -429,6 +429,20 @@ impl Calendar {
 }
 
 impl Job {
+    /// Notes the start of a run, and checks that it may follow the one before.
+    fn begin(&mut self, run: (u64, u64, u32), is_manual: bool, attempt: Attempt) -> Result<(), &'static str> {
+        let (token, time, number) = run;
+        let (slot, before) = (self.slots.entry(time).or_default(), self.newest);
+        (self.newest, self.began_at, slot.is_manual) = (run, attempt.began, is_manual);
+        slot.attempts.push(Attempt { number, ..attempt });
+        first_of(&[
+            (token < before.0, "has a smaller token than the run before"),
+            (time < before.1, "goes back to an earlier time"),
+            (time == before.1 && number <= before.2, "repeats a time without a higher attempt"),
+            (!is_manual && !self.timetable.has(time), "has a time that is not in the schedule"),
+        ])
+    }
+
     fn follow_work(&mut self, at: u64, what: &str, run: (u64, u64, u32), report: &mut Report) -> Followed {
         let attempt = self.slots.get_mut(&run.1)?.attempts.iter_mut().rfind(|it| it.number == run.2)?;
         attempt.last_line = at;
@@ -482,8 +496,22 @@ impl Slot {
     }
 
     /// Whether GMS has said that it did not finish.
-    const fn is_named(&self) -> bool {
-        self.is_logged_missed || self.is_logged_interrupted || self.noticed_at.is_some()
+    fn is_named(&self) -> bool {
+        self.noticed_at.is_some() || self.results.iter().any(|it| !matches!(it, Outcome::Finished { .. }))
+    }
+
+    /// Whether the runs that began bear out the logged results.
+    fn check_results(&self, has_succeeded: bool) -> Result<(), &'static str> {
+        self.results.iter().try_for_each(|result| match *result {
+            Outcome::Finished { attempt, .. } if attempt < self.attempt() => {
+                Err("ran again after it was reported as finished")
+            }
+            Outcome::Finished { has_succeeded: true, .. } if !has_succeeded => {
+                Err("was reported as a success, but did not finish")
+            }
+            Outcome::Missed if self.attempt() > 0 => Err("was reported as missed, but began"),
+            _ => Ok(()),
+        })
     }
 
     fn is_over(&self) -> bool {
@@ -503,8 +531,13 @@ impl Attempt {
     }
 }
 
+/// The first of these faults that is there.
+fn first_of(faults: &[(bool, &'static str)]) -> Result<(), &'static str> {
+    faults.iter().find(|(is_there, _)| *is_there).map_or(Ok(()), |(_, fault)| Err(*fault))
+}
+
 fn slot_of(time: &str) -> Option<u64> {
-    run_log::since_1970(time).map(nanos)
+    humantime::parse_rfc3339(time).ok()?.duration_since(UNIX_EPOCH).ok().map(nanos)
 }
 
 fn describe(role: &str, slot: u64) -> String {

@@ -162,7 +162,7 @@ impl Outages {
 
     /// A planned restart of one host of a whole site.
     pub(super) fn restart(&mut self, place: usize, reason: &str) -> Result<(), Failure> {
-        self.site.note(&format!("  {} restarts for {reason}", name(place)));
+        self.site.journal.note(&format!("  {} restarts for {reason}", name(place)));
         let start = now();
         self.site.restart(place)?;
         self.until_whole()?;
@@ -180,7 +180,7 @@ impl Outages {
     }
 
     fn command(&self, host: usize, words: &[&str]) -> Result<(), Failure> {
-        self.site.note(&format!("  {}: gms {}", name(host), words.join(" ")));
+        self.site.journal.note(&format!("  {}: gms {}", name(host), words.join(" ")));
         self.site.cluster.gms(host, words).map(drop)
     }
 
@@ -191,7 +191,7 @@ impl Outages {
     ) -> Result<Range<u64>, Failure> {
         let start = now();
         while let Err(refusal) = give(self) {
-            self.site.note(&format!("  {refusal}"));
+            self.site.journal.note(&format!("  {refusal}"));
             if now() > self.deadline(start) {
                 self.report.add(Check::Orders, Verdict::Broken(refusal.to_string()));
                 return Err(self.site.cluster.give_up(&refusal.to_string()));

@@ -1,7 +1,6 @@
 //! Three hosts that run `gms cron`, as their member or as its client, with a disk and a wall clock each.
 
-use std::fs::File;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
@@ -11,7 +10,8 @@ use rustix::process::Signal;
 use super::crontab::{Crontab, PROGRAM, role};
 use super::disk::Disk;
 use super::plan::{ALL, PACKAGED, Round, Versions};
-use crate::harness::{Cluster, Failure, Interrupt, SELDOM, Service, Setup, name, nanos, now, tell};
+use crate::harness::{Cluster, Failure, Interrupt, SELDOM, Service, name, nanos, now};
+use crate::nemesis::journal::Journal;
 use crate::nemesis::report::{Check, Report, Verdict};
 use crate::nemesis::secrets::Secrets;
 use crate::nemesis::{Options, wall_clock};
@@ -36,7 +36,7 @@ pub(super) struct Site {
     pub(super) versions: Versions,
     favourite: Option<usize>,
     options: Options,
-    journal: File,
+    pub(super) journal: Journal,
 }
 
 #[derive(Debug)]
@@ -68,11 +68,7 @@ impl Site {
         older: Option<PathBuf>,
         interrupt: Interrupt,
     ) -> Result<Self, Failure> {
-        let Options { bench, gms, out, transport, member_timeout: timeout, .. } = options.clone();
-        let setup =
-            Setup { bench, gms, out, hosts: ALL.len(), in_lab: true, has_clients: false, transport, timeout };
-        let mut cluster = Cluster::new(setup, interrupt)?;
-        cluster.net.set_network(options.network)?;
+        let (cluster, secrets, journal) = options.set_up(ALL.len(), interrupt)?;
         cluster.write("job.sh", PROGRAM)?;
         std::fs::create_dir(cluster.folder.path().join("troubles")).map_err(failed)?;
         let host = |place| {
@@ -84,11 +80,10 @@ impl Site {
                 has_state_dir: true,
                 disk,
                 start_at: Some(0),
-                timeout: Some(timeout),
+                timeout: Some(options.member_timeout),
             })
         };
         let hosts = ALL.into_iter().map(host).collect::<io::Result<_>>().map_err(failed)?;
-        let (secrets, journal) = (Secrets::create(&cluster, transport)?, cluster.folder.log("journal"));
         let older = older.map(std::path::absolute).transpose().map_err(failed)?;
         let version = older.as_ref().map(|gms| Command::new(gms).arg("--version").output());
         let version = version.transpose().map_err(failed)?;
@@ -102,23 +97,13 @@ impl Site {
             versions: Versions::default(),
             favourite: None,
             options: options.clone(),
-            journal: journal.map_err(failed)?,
+            journal,
         };
         for place in ALL {
             site.set_clock(place, 0.0)?;
             site.write_crontab(place, "")?;
         }
         Ok(site)
-    }
-
-    /// Writes a line to the journal, and shows it.
-    pub(super) fn note(&self, text: &str) {
-        let line = format!("{:.3}  {text}", now() as f64 / 1e9);
-        // The report does not depend on the journal.
-        drop(writeln!(&self.journal, "{line}"));
-        if self.options.shows_progress {
-            tell(&line);
-        }
     }
 
     /// What the hosts have logged.
@@ -335,7 +320,7 @@ impl Site {
             notes.push(format!("  {ended}"));
             report.add(Check::Whole, excuse.map_or(Verdict::Broken(ended), Verdict::Exempt));
         }
-        notes.iter().for_each(|note| self.note(note));
+        notes.iter().for_each(|note| self.journal.note(note));
     }
 
     fn cron(&self, place: usize, report: &mut Report) -> Vec<String> {

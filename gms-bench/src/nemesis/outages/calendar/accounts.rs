@@ -1,12 +1,13 @@
 //! Says what became of one time, and whether the job's options and the outages allowed that.
 
-use super::{Attempt, Calendar, Cause, End, Job, PRECISION, SECOND, Slot};
+use super::{Attempt, Calendar, Cause, End, Job, Outcome, PRECISION, SECOND, Slot};
 use crate::harness::nanos;
 use crate::nemesis::outages::crontab::{LONGEST_RUN, RETRY_DELAY, START_WITHIN};
 
 // Every excuse has its own line in the report.
 const OLDER_BUILD: &str = "a known fault of release 0.1.3, while a host ran the older build";
 const MET_SIGTERM: &str = "a run that ended as it got SIGTERM, with no finish-timeout or trust-exit-code";
+const LOST_IN_AN_OUTAGE: &str = "a run that ended near an unplanned outage, and ran again";
 const LOST_WITH_ITS_HOST: &str =
     "a run that ended as all hosts stopped, whose host lost its directory or stayed down";
 const TIME_STEPPED: &str = "a retry during an outage that was early by less than a slow clock's error";
@@ -19,15 +20,7 @@ pub(super) type Account = Result<(&'static str, Option<&'static str>), &'static 
 
 impl Calendar {
     pub(super) fn account_for(&self, job: &Job, time: u64, slot: &Slot) -> Account {
-        if slot.logged_finished.is_some_and(|attempt| attempt < slot.attempt()) {
-            return Err("ran again after it was reported as finished");
-        }
-        if slot.is_logged_missed && slot.attempt() > 0 {
-            return Err("was reported as missed, but began");
-        }
-        if slot.is_logged_success && !slot.has_succeeded() {
-            return Err("was reported as a success, but did not finish");
-        }
+        slot.check_results(slot.has_succeeded())?;
         let excuse = self.check_attempts(job, slot)?;
         let (kind, other) = match slot.attempts.last() {
             Some(last) if slot.success().is_some_and(|first| first.number < last.number) => {
@@ -37,7 +30,7 @@ impl Calendar {
                 (if last.number == 1 { "finished" } else { "retried" }, None)
             }
             Some(last) if last.has_failed(job.policy) => self.account_for_failure(job, time, slot, last)?,
-            _ if slot.logged_finished.is_some() => {
+            _ if slot.results.iter().any(|it| matches!(it, Outcome::Finished { .. })) => {
                 return Err("was reported as finished, but did not finish");
             }
             _ => self.account_for_loss(job, time, slot)?,
@@ -54,12 +47,14 @@ impl Calendar {
             let is_planned = causes.iter().any(|cause| *cause != Cause::Fault);
             let outlasts_a_stop = (policy.has_finish_timeout || policy.trusts_exit_code) && !attempt.hangs;
             if attempt.end == Some(End::Success) {
-                // Its host may have died before anybody knew of the end.
-                if next.is_some() && !causes.contains(&Cause::Fault) {
+                if next.is_some() {
                     // GMS believes no exit code that it reads after its signal.
                     let met_sigterm =
                         self.outages.iter().any(|stop| stop.time.start.abs_diff(at) < SECOND / 2);
-                    excuse = Some(if met_sigterm && !outlasts_a_stop {
+                    excuse = Some(if causes.contains(&Cause::Fault) {
+                        // Its host may have died before anybody knew of the end.
+                        LOST_IN_AN_OUTAGE
+                    } else if met_sigterm && !outlasts_a_stop {
                         MET_SIGTERM
                     } else if self.was_lost_in_a_stop(attempt) {
                         LOST_WITH_ITS_HOST
@@ -160,7 +155,8 @@ impl Calendar {
             };
         }
         let granted = slot.attempt().max(slot.noticed_attempt);
-        let kind = if granted > 0 || slot.is_logged_interrupted { "interrupted" } else { "missed" };
+        let is_interrupted = slot.results.iter().any(|it| matches!(it, Outcome::Interrupted { .. }));
+        let kind = if granted > 0 || is_interrupted { "interrupted" } else { "missed" };
         let is_held_up_until = |limit: u64| {
             (ready > due && limit <= ready + self.slack)
                 || self.is_in_outage(ready + nanos(LONGEST_RUN), limit)

@@ -342,6 +342,8 @@ fn a_run_that_met_sigterm_may_repeat() {
     let story =
         Story { lines: &[&FIRST, &RETRY], outage: Some((7, 9, Cause::StopOfAll)), ..Story::with(|_| {}) };
     story.is_excused("a run that ended as it got SIGTERM");
+    Story { outage: Some((7, 9, Cause::Fault)), ..story }
+        .is_excused("a run that ended near an unplanned outage");
     Story { policy: Policy { trusts_exit_code: true, ..story.policy }, ..story }.breaks("ran again");
 }
 

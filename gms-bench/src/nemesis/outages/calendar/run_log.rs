@@ -1,7 +1,5 @@
 //! What `gms lead` and `gms cron` log about scheduled times.
 
-use std::time::{Duration, UNIX_EPOCH};
-
 use serde::Deserialize;
 
 #[derive(Deserialize)]
@@ -31,8 +29,4 @@ pub(super) enum Logged {
 /// `None` for the many lines that are about other things.
 pub(super) fn read(line: &str) -> Option<Fields> {
     serde_json::from_str::<Line>(line).ok().map(|line| line.fields)
-}
-
-pub(super) fn since_1970(time: &str) -> Option<Duration> {
-    humantime::parse_rfc3339(time).ok()?.duration_since(UNIX_EPOCH).ok()
 }

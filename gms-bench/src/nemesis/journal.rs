@@ -1,0 +1,36 @@
+//! The story of a run, line by line: what the nemesis did, and what it found.
+
+use std::fs::File;
+use std::io::Write as _;
+
+use super::report::Report;
+use crate::harness::{Folder, now, tell};
+
+#[derive(Debug)]
+pub(super) struct Journal {
+    pub(super) file: File,
+    /// Whether each line goes to standard error, too.
+    pub(super) is_shown: bool,
+    /// How many of the report's findings it has.
+    pub(super) findings: usize,
+}
+
+impl Journal {
+    pub(super) fn note(&self, text: &str) {
+        let line = format!("{:.3}  {text}", now() as f64 / 1e9);
+        // The report does not depend on the journal.
+        drop(writeln!(&self.file, "{line}"));
+        if self.is_shown {
+            tell(&line);
+        }
+    }
+
+    /// Writes the new findings, and keeps the folder with their evidence.
+    pub(super) fn note_findings(&mut self, report: &mut Report, folder: &mut Folder) {
+        while let Some(finding) = report.findings().get(self.findings) {
+            self.note(&format!("FOUND in {finding}"));
+            self.findings += 1;
+            report.keep(folder);
+        }
+    }
+}
