@@ -75,6 +75,8 @@ fuzz() {
 nemesis() {
     local service=('An owner within .* under faults' --for "${budget}s")
     local crontab=('The newest due time' --durable-schedules 8 --member-timeout 3s --for "${budget}s")
+    local status=('After a yes of --without' --status --for "${budget}s")
+    local copies=('A job runs if most hosts' --crontabs --for "${budget}s")
     is_root || { not_here "nemesis: all" "needs root" && return; }
     compile
     released 0.1.3 GMS_RELEASED_0_1_3
@@ -85,6 +87,9 @@ nemesis() {
     beside nemesis_step "nemesis: a crontab over quic" "${crontab[@]}" --seed $((seed + 3)) --transport quic
     beside nemesis_step "nemesis: with 0.1.3" "${crontab[@]}" --seed $((seed + 4)) --older-gms "$GMS_RELEASED_0_1_3"
     beside nemesis_step "nemesis: with 0.1.4" "${crontab[@]}" --seed $((seed + 5)) --older-gms "$GMS_RELEASED_0_1_4"
+    beside nemesis_step "nemesis: status over udp" "${status[@]}" --seed $((seed + 6))
+    beside nemesis_step "nemesis: status over quic" "${status[@]}" --seed $((seed + 7)) --transport quic
+    beside nemesis_step "nemesis: copies of a crontab" "${copies[@]}" --seed $((seed + 8))
     together
 }
 

@@ -278,6 +278,8 @@ fn bad_usage_ends_with_2_and_says_what_to_do() {
         ("nemesis --network moon", "plain, second-address"),
         ("nemesis --clients --network small-mtu", "only in the plain network"),
         ("nemesis --older-gms /bin/true", "--durable-schedules"),
+        ("nemesis --status --crontabs", "cannot be used with"),
+        ("nemesis --durable-schedules 8 --clients", "cannot be used with"),
         ("headline --only all", "heartbeats, takeover, detection"),
         ("cron --runners cron", "add --only due"),
         ("limits --out /dev/null/report", "name a writable folder"),

@@ -8,6 +8,7 @@
 //! shows who worked when, whatever the members believe.
 
 pub(crate) mod args;
+pub(crate) mod cgroup;
 pub(crate) mod chart;
 mod cluster;
 mod cost;

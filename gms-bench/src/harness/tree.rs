@@ -65,10 +65,12 @@ impl Process {
         std::fs::read_link(format!("/proc/{}/exe", self.pid)).ok()
     }
 
-    /// Whether it has a handler for SIGHUP.
-    pub(crate) fn catches_hangup(&self) -> bool {
+    /// Sends SIGHUP, if it has a handler. That would kill a member that has only just started, and has yet to read its files.
+    pub(crate) fn reload(&self) {
         let mask = self.status("SigCgt:").and_then(|mask| u64::from_str_radix(&mask, 16).ok());
-        mask.is_some_and(|mask| mask & 1 != 0)
+        if mask.is_some_and(|mask| mask & 1 != 0) {
+            self.signal(Signal::HUP);
+        }
     }
 
     /// How many nanoseconds this program and its guardians have waited for a processor so far.

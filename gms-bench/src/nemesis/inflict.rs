@@ -43,7 +43,10 @@ impl Hosts {
             Fault::Drain(place) => answer = self.ask(place, &["drain"]),
             Fault::Move(to) => answer = self.move_job(to, record),
             Fault::KillProxy(place) => self.proxies[place] = None,
-            Fault::RotateKeys => self.secrets.rotate(&self.cluster)?,
+            Fault::RotateKeys => {
+                self.secrets.rotate(&self.cluster, None)?;
+                (0..HOSTS).filter_map(|place| self.cluster.member(place)).for_each(|member| member.reload());
+            }
             Fault::ChangeSeeds => {
                 let seed = self.cluster.net.address(SEEDS).to_string();
                 let verb = if self.seeds == SEEDS { "add" } else { "remove" };

@@ -6,7 +6,7 @@
 //! follows from the programs' lines alone, and what was promised follows from the faults alone. T is the member timeout.
 //!
 //! With `--clients`, the hosts run `gms run`, and the clients of each round's [`Workload`] do the work. With `--durable-schedules`,
-//! `outages` plays other rounds on three hosts.
+//! `--status` or `--crontabs`, `outages` plays other rounds on three hosts.
 
 mod clients;
 mod conditions;
@@ -30,6 +30,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
+use clap::ArgGroup;
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use fastrand::Rng;
 use gms_lab::{Lab, Network};
@@ -40,7 +41,7 @@ pub use report::{Check, Report};
 pub use workload::{Claim, Route, Worker, Workload};
 
 use self::journal::Journal;
-use self::outages::Outages;
+use self::outages::{Mode, Outages};
 use self::secrets::Secrets;
 use crate::harness::args::{check_timeout, duration, program};
 use crate::harness::{
@@ -119,6 +120,8 @@ const EXAMPLES: &str = "Examples:
   gms-bench nemesis --for 1h --clients
   gms-bench nemesis --for 1h --schedule
   gms-bench nemesis --for 1h --durable-schedules 100 --member-timeout 5s
+  gms-bench nemesis --for 20m --status
+  gms-bench nemesis --for 20m --crontabs
   gms-bench nemesis --gms old/gms --seed 7 --first-round 12 --for 1s
 
 Five hosts in network namespaces run gms lead. That needs root, ip, nft, socat and libfaketime.
@@ -130,7 +133,7 @@ Exit codes: 0 nothing found, 1 a finding or a fault, 2 bad usage or something mi
 
 /// `gms-bench nemesis`
 #[derive(Clone, Debug, clap::Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, group = ArgGroup::new("site").conflicts_with_all(["clients", "schedule"]))]
 pub(crate) struct NemesisArgs {
     /// How long to begin new rounds
     #[arg(long = "for", default_value = "2m", value_parser = duration)]
@@ -158,11 +161,17 @@ pub(crate) struct NemesisArgs {
     schedule: bool,
     /// Run this many durable schedules on three hosts, under restarts, power cuts, full and lost disks, wrong clocks,
     /// failing and hung runs, an operator's commands and edits of the crontab. Also needs e2fsprogs and loop devices
-    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["clients", "schedule"])]
+    #[arg(long, value_name = "NUMBER", group = "site")]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
     durable_schedules: Option<u16>,
+    /// On those three hosts, judge gms status and --without under cuts, missed keys, CPU limits and missing programs
+    #[arg(long, group = "site")]
+    status: bool,
+    /// On those three hosts, judge which jobs run while hosts edit their crontabs, get older ones, and get new names
+    #[arg(long, group = "site")]
+    crontabs: bool,
     /// An older build of gms, from 0.1.3 on. One host changes between the two builds
-    #[arg(long, value_name = "PATH", value_parser = program, requires = "durable_schedules")]
+    #[arg(long, value_name = "PATH", value_parser = program, requires = "durable_schedules", conflicts_with_all = ["status", "crontabs"])]
     older_gms: Option<PathBuf>,
     /// What carries the messages; here UDP has a key and QUIC has certificates
     #[arg(long, value_enum, default_value = "udp", hide_possible_values = true, value_name = "udp|quic")]
@@ -209,7 +218,9 @@ pub(crate) fn command(args: &NemesisArgs) -> Result<(), Failure> {
     check_timeout(args.member_timeout)?;
     let seed = args.seed.unwrap_or_else(|| now() / 1000 % 1_000_000);
     let network = choose_network(args, seed)?;
-    if let Some(why) = obstacle().or_else(|| args.durable_schedules.and_then(|_| outages::obstacle())) {
+    let probes = args.status.then_some(Mode::Status).or_else(|| args.crontabs.then_some(Mode::Copies));
+    let mode = args.durable_schedules.map(Mode::Schedules).or(probes);
+    if let Some(why) = obstacle().or_else(|| mode.and_then(|_| outages::obstacle())) {
         return Err(Failure::Usage(format!("the nemesis can't run here: {why}")));
     }
     let options = Options {
@@ -226,8 +237,8 @@ pub(crate) fn command(args: &NemesisArgs) -> Result<(), Failure> {
     };
     let interrupt = Interrupt::on_signals()?;
     // A run that breaks off still reports what it has seen.
-    let (report, ended) = match args.durable_schedules {
-        Some(jobs) => play_outages(&options, args, jobs, interrupt)?,
+    let (report, ended) = match mode {
+        Some(mode) => play_outages(&options, args, mode, interrupt)?,
         None => play_rounds(&options, args, interrupt)?,
     };
     print(&report.to_string())?;
@@ -253,8 +264,7 @@ fn play_rounds(options: &Options, args: &NemesisArgs, interrupt: Interrupt) -> R
     let ended = each_round(args, |number, progress| {
         let mut round = draw(seed, number);
         round.workload = round.workload.map(|drawn| if args.schedule { drawn.scheduled() } else { drawn });
-        // Without the fork, the numbers of neighbouring rounds are related.
-        let mut rng = Rng::with_seed(seed.rotate_left(32) ^ number).fork();
+        let mut rng = dice(seed, number);
         round.workload = round.workload.map(|drawn| drawn.in_languages(&workers.languages, &mut rng));
         nemesis.play(&round)?;
         nemesis.note(&format!("{}, findings: {}", progress(), nemesis.report().findings().len()));
@@ -266,14 +276,20 @@ fn play_rounds(options: &Options, args: &NemesisArgs, interrupt: Interrupt) -> R
 fn play_outages(
     options: &Options,
     args: &NemesisArgs,
-    jobs: u16,
+    mode: Mode,
     interrupt: Interrupt,
 ) -> Result<Played, Failure> {
-    let mut outages = Outages::start(options, jobs, args.older_gms.clone(), interrupt)?;
+    let mut outages = Outages::start(options, mode, args.older_gms.clone(), interrupt)?;
     let ended = each_round(args, |number, progress| {
         outages.play(options.seed, number).inspect(|()| outages.note_progress(&progress()))
     });
     Ok((outages.finish(ended.is_err()), ended))
+}
+
+/// The random numbers of one round.
+fn dice(seed: u64, number: u64) -> Rng {
+    // Seeds that differ in few bits give related numbers. Without the fork, some rounds would never follow others.
+    Rng::with_seed(seed.rotate_left(32) ^ number).fork()
 }
 
 /// Plays rounds until the time is up. `play` gets a round's number, and a function that says how much time has passed.

@@ -3,13 +3,18 @@
 //! Three seeds run `gms cron`, with or without `--at`, and have a disk and a wall clock each. A round sets its hardships,
 //! gives an operator's orders, goes through one outage, and waits until every job has caught up. The [`Calendar`] says
 //! what should have run.
+//!
+//! The same site also serves `--status` ([`status`]) and `--crontabs` ([`copies`]), which bring their own jobs.
 
 mod calendar;
+mod copies;
 mod crontab;
 mod disk;
 mod operator;
 mod plan;
+mod probe;
 mod site;
+mod status;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -17,7 +22,7 @@ use std::time::Duration;
 pub(super) use self::calendar::Calendar;
 use self::calendar::Span;
 use self::plan::{ALL, Outage, Round};
-use self::site::Site;
+use self::site::{Site, UNITS};
 use super::Options;
 use super::report::{Check, Report, Verdict};
 use super::stalls::Stalls;
@@ -37,10 +42,20 @@ const CALM_TIMEOUT: Duration = Duration::from_secs(3);
 const CLOCK_SETTLES: Duration = Duration::from_secs(2);
 const TICK: Duration = Duration::from_millis(200);
 
+/// The kind of rounds that a site goes through.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Mode {
+    /// With so many jobs.
+    Schedules(u16),
+    Status,
+    Copies,
+}
+
 /// A running site and its judge. Dropping it ends all processes.
 #[derive(Debug)]
 pub(super) struct Outages {
     site: Site,
+    mode: Mode,
     calendar: Calendar,
     report: Report,
     stalls: Stalls,
@@ -49,21 +64,28 @@ pub(super) struct Outages {
 }
 
 impl Outages {
-    /// Starts the site with so many jobs, and waits until each has an owner.
+    /// Starts the site, and waits until each job has an owner.
     pub(super) fn start(
         options: &Options,
-        jobs: u16,
+        mode: Mode,
         older: Option<PathBuf>,
         interrupt: Interrupt,
     ) -> Result<Self, Failure> {
         let t = options.member_timeout;
         let mut report = Report::default();
-        report.has_calendar = true;
-        report.title = format!("{}, {jobs} durable schedules", options.title());
+        let (jobs, subject, drawable) = match mode {
+            Mode::Schedules(jobs) => {
+                report.has_calendar = true;
+                let faults = Vec::from_iter(plan::draw(0, 0, 1, false).kinds().map(|(kind, _)| kind));
+                let kinds =
+                    [&faults[..], &["resume", "forget"], &site::KINDS, &crontab::OPTIONS, &calendar::KINDS];
+                (jobs, format!("{jobs} durable schedules"), kinds.concat())
+            }
+            Mode::Status => (0, "status".into(), status::announce(&mut report)),
+            Mode::Copies => (0, "copies of a crontab".into(), copies::announce(&mut report)),
+        };
+        (report.title, report.drawable) = (format!("{}, {subject}", options.title()), drawable);
         let site = Site::new(options, jobs.into(), older, interrupt)?;
-        report.drawable =
-            [&plan::KINDS[..], &["resume", "forget"], &site::KINDS, &crontab::OPTIONS, &calendar::KINDS]
-                .concat();
         let policies = &site.crontab.policies;
         policies.iter().flat_map(|policy| policy.options()).for_each(|(option, _)| report.count(option));
         site.journal.note(&format!("{}, in {}", report.title, site.cluster.folder.path().display()));
@@ -73,21 +95,35 @@ impl Outages {
         // Status accepts up to T.
         calendar.lag = nanos(t.min(CALM_TIMEOUT) / 3);
         let limit = t * CATCHING_UP + WITHOUT_A_FLAG + START_OF_A_JOB * jobs.into() + crontab::LONGEST_RUN;
-        let mut this = Self { site, calendar, report, stalls: Stalls::watch()?, t, limit };
+        let mut this = Self { site, mode, calendar, report, stalls: Stalls::watch()?, t, limit };
         this.until_whole()?;
         // A new schedule begins 1.25 T after it got its owner.
         this.wait(2.0)?;
         this.calendar.begin(now());
+        if mode == Mode::Status {
+            this.start_jobs()?;
+        }
         Ok(this)
     }
 
     /// Plays the round with this number.
     pub(super) fn play(&mut self, seed: u64, number: u64) -> Result<(), Failure> {
-        let round = plan::draw(seed, number, self.site.crontab.jobs(), self.site.older.is_some());
         self.report.round = number;
-        self.site.journal.note(&format!("round {number}: {round:?}"));
-        round.kinds().iter().for_each(|kind| self.report.count(kind));
+        self.report.count("round");
         self.site.cluster.net.lab()?.disturb()?;
+        match self.mode {
+            Mode::Schedules(jobs) => {
+                self.play_outage(plan::draw(seed, number, jobs.into(), self.site.older.is_some()))
+            }
+            Mode::Status => self.play_status(seed, number),
+            Mode::Copies => self.play_copies(seed, number),
+        }
+    }
+
+    fn play_outage(&mut self, round: Round) -> Result<(), Failure> {
+        let number = self.report.round;
+        self.site.journal.note(&format!("round {number}: {round:?}"));
+        round.kinds().for_each(|(kind, count)| (0..count).for_each(|_| self.report.count(kind)));
         self.install(round.versions)?;
         self.set_hardships(&round)?;
         self.admit_older_member()?;
@@ -170,7 +206,7 @@ impl Outages {
             self.calendar.undrain(now());
         }
         match round.outage {
-            Outage::Restart | Outage::Stop(_) => self.site.stop(round.outage.victims())?,
+            Outage::Restart | Outage::Stop(_) => self.site.stop(round.outage.victims(), UNITS)?,
             Outage::KillMembers(ref places) => places.iter().for_each(|place| self.site.kill_member(*place)),
             Outage::KillClients(ref places) => places.iter().for_each(|place| self.site.kill_client(*place)),
             Outage::Kill(ref places) => places.iter().for_each(|place| self.site.kill(*place)),

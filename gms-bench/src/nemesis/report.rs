@@ -111,6 +111,8 @@ pub struct Report {
     tallies: BTreeMap<Check, Tally>,
     /// The check of hooks. [`Check`] is released, and can't grow.
     notices: Tally,
+    /// The checks of a run that probes status or the copies of a crontab, by their titles.
+    probes: BTreeMap<&'static str, Tally>,
     findings: Vec<String>,
 }
 
@@ -135,8 +137,9 @@ impl Report {
         self.tallies.get(&check).map_or(0, |tally| tally.exempt.values().sum())
     }
 
-    const fn applies(&self, check: Check) -> bool {
+    fn applies(&self, check: Check) -> bool {
         match check {
+            _ if !self.probes.is_empty() => check == Check::Whole,
             Check::CatchUp | Check::Orders => self.has_calendar,
             _ if self.has_calendar => matches!(check, Check::Whole | Check::Schedule),
             Check::Clients => self.has_clients,
@@ -160,6 +163,35 @@ impl Report {
         if let Some(finding) = self.notices.add(verdict) {
             self.add_finding(&finding);
         }
+    }
+
+    /// Makes this the report of a run with these checks. It lists them even if they judge nothing.
+    pub(super) fn set_probes(&mut self, titles: &[&'static str]) {
+        self.probes = titles.iter().map(|title| (*title, Tally::default())).collect();
+    }
+
+    pub(super) fn add_probe(&mut self, title: &'static str, verdict: Verdict) {
+        if let Some(finding) = self.probes.entry(title).or_default().add(verdict) {
+            self.add_finding(&finding);
+        }
+    }
+
+    fn write_writes(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Writes { in_turn, excused, wrong, refused } = self.writes;
+        writeln!(f, "One program at a time, and tokens only grow\n  {in_turn} writes held, {wrong} broken")?;
+        writeln!(
+            f,
+            "  nothing is excused under gms lead, gms lock or a schedule, whatever was frozen or killed"
+        )?;
+        if self.has_clients && !self.has_schedule {
+            let why =
+                "one write after each freeze of a program that holds its turn itself, if it had asked before";
+            writeln!(f, "  {excused} excused: {why}")?;
+        }
+        if !self.has_calendar {
+            writeln!(f, "  a store that checks tokens refused {refused} of {} late writes", excused + wrong)?;
+        }
+        Ok(())
     }
 
     /// Lets the logs and traces outlast the run.
@@ -216,20 +248,10 @@ impl fmt::Display for Report {
         writeln!(f, "{}\nDone: {}", self.title, done.join(", "))?;
         writeln!(f, "Never drawn: {}", self.never_drawn())?;
         writeln!(f, "The machine stalled for {} ms in all.\n", self.stalled / 1_000_000)?;
-        let Writes { in_turn, excused, wrong, refused } = self.writes;
-        writeln!(f, "One program at a time, and tokens only grow\n  {in_turn} writes held, {wrong} broken")?;
-        writeln!(
-            f,
-            "  nothing is excused under gms lead, gms lock or a schedule, whatever was frozen or killed"
-        )?;
-        if self.has_clients && !self.has_schedule {
-            let why =
-                "one write after each freeze of a program that holds its turn itself, if it had asked before";
-            writeln!(f, "  {excused} excused: {why}")?;
+        if self.probes.is_empty() {
+            self.write_writes(f)?;
         }
-        if !self.has_calendar {
-            writeln!(f, "  a store that checks tokens refused {refused} of {} late writes", excused + wrong)?;
-        }
+        self.probes.iter().try_for_each(|(title, tally)| tally.write(f, title, ""))?;
         for check in Check::iter().filter(|check| self.applies(*check)) {
             let tally = self.tallies.get(&check).cloned().unwrap_or_default();
             let (title, worst) = check.describe(tally.worst, if self.has_clients { CLIENTS } else { 0 });

@@ -2,11 +2,10 @@
 
 use std::io::Write as _;
 
-use rustix::process::Signal;
 use tempfile::NamedTempFile;
 
 use super::{HOSTS, wall_clock};
-use crate::harness::{Carrier, Cluster, Failure, Process, name};
+use crate::harness::{Carrier, Cluster, Failure, name};
 
 /// The files that the members read. Each generation is made once, by the build under test, in a folder of its own.
 #[derive(Debug)]
@@ -20,36 +19,31 @@ impl Secrets {
     pub(super) fn create(cluster: &Cluster, transport: Carrier) -> Result<Self, Failure> {
         let secrets = Self { transport, steps: 0 };
         secrets.generate(cluster, 0)?;
-        secrets.install(cluster, &[0])?;
+        secrets.install(cluster, &[0], None)?;
         Ok(secrets)
     }
 
     pub(super) fn flags(&self, place: usize) -> Vec<String> {
         let name = name(place);
         match self.transport {
-            Carrier::Udp => vec!["--key=gms.key".into()],
+            Carrier::Udp => vec![format!("--key={name}-gms.key")],
             Carrier::Quic | Carrier::QuicTcp => vec![
-                "--tls-ca=ca.pem".into(),
+                format!("--tls-ca={name}-ca.pem"),
                 format!("--tls-cert={name}.pem"),
                 format!("--tls-key={name}.key"),
             ],
         }
     }
 
-    /// Takes the next step on all hosts: accept the new generation, use it, drop the old one.
-    pub(super) fn rotate(&mut self, cluster: &Cluster) -> Result<(), Failure> {
-        let (old, new) = (self.steps / 3, self.steps / 3 + 1);
-        match self.steps % 3 {
-            0 => self.generate(cluster, new).and_then(|()| self.install(cluster, &[old, new]))?,
-            1 => self.install(cluster, &[new, old])?,
-            _ => self.install(cluster, &[new])?,
+    /// Takes the next step on all hosts but `missed`: accept the new generation, use it, drop the old one.
+    /// The members then need SIGHUP.
+    pub(super) fn rotate(&mut self, cluster: &Cluster, missed: Option<usize>) -> Result<(), Failure> {
+        let (old, new, step) = (self.steps / 3, self.steps / 3 + 1, self.steps % 3);
+        if step == 0 {
+            self.generate(cluster, new)?;
         }
         self.steps += 1;
-        // SIGHUP would kill a member that has only just started. That one has yet to read the files anyway.
-        for member in (0..HOSTS).filter_map(|place| cluster.member(place)).filter(Process::catches_hangup) {
-            member.signal(Signal::HUP);
-        }
-        Ok(())
+        self.install(cluster, [&[old, new][..], &[new, old], &[new]][step], missed)
     }
 
     fn generate(&self, cluster: &Cluster, generation: usize) -> Result<(), Failure> {
@@ -74,22 +68,31 @@ impl Secrets {
     }
 
     /// Members are to use the first of these generations, and to accept all of them.
-    fn install(&self, cluster: &Cluster, generations: &[usize]) -> Result<(), Failure> {
+    fn install(
+        &self,
+        cluster: &Cluster,
+        generations: &[usize],
+        missed: Option<usize>,
+    ) -> Result<(), Failure> {
         let dir = cluster.folder.path();
-        let join = |file: &str, generations: &[usize]| {
+        let join = |file: &str, generations: &[usize], prefix: &str| {
             let mut joined = NamedTempFile::new_in(dir)?;
             for generation in generations {
                 joined.write_all(&std::fs::read(dir.join(format!("secrets/{generation}/{file}")))?)?;
             }
-            joined.persist(dir.join(file))?;
+            joined.persist(dir.join(format!("{prefix}{file}")))?;
             Ok(())
         };
-        if self.transport == Carrier::Udp {
-            return join("gms.key", generations).map_err(failed);
-        }
-        let mut own = (0..HOSTS).flat_map(|place| [".pem", ".key"].map(|end| name(place) + end));
-        own.try_for_each(|file| join(&file, &generations[..1])).map_err(failed)?;
-        join("ca.pem", generations).map_err(failed)
+        let install = |host: String| {
+            if self.transport == Carrier::Udp {
+                return join("gms.key", generations, &format!("{host}-"));
+            }
+            ["pem", "key"]
+                .iter()
+                .try_for_each(|end| join(&format!("{host}.{end}"), &generations[..1], ""))?;
+            join("ca.pem", generations, &format!("{host}-"))
+        };
+        (0..HOSTS).filter(|place| Some(*place) != missed).map(name).try_for_each(install).map_err(failed)
     }
 }
 

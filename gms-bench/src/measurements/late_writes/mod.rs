@@ -3,7 +3,6 @@
 //! The program has 20 children that write without pause to a file that checks no token. Most of a round is a wait for a
 //! timeout, so each system runs in several clusters at once.
 
-mod freezer;
 mod judge;
 mod rounds;
 
@@ -16,9 +15,9 @@ use clap::ValueEnum as _;
 use gms_lab::Lab;
 
 use crate::harness::args::{check_timeout, duration, program};
+use crate::harness::cgroup::{Cgroup, Version};
 use crate::harness::rivals::{Gms, Holder, Recipe, Rival, Settings};
 use crate::harness::{Failure, Interrupt, myself, print, tell};
-use freezer::{Freezer, Version};
 use rounds::Rounds;
 
 /// Keeps other work on the machine from ending turns with such short timeouts.
@@ -167,7 +166,7 @@ pub(crate) fn command(args: &LateWritesArgs) -> Result<(), Failure> {
 fn possible_ways(args: &LateWritesArgs) -> Result<(Vec<Way>, Vec<Version>), Failure> {
     let (mut ways, mut versions) = (Vec::new(), Vec::new());
     for way in Way::value_variants().iter().filter(|way| args.ways.is_empty() || args.ways.contains(way)) {
-        match way.freezer().map(Freezer::new).transpose() {
+        match way.freezer().map(Cgroup::freezer).transpose() {
             Ok(probe) => {
                 ways.push(*way);
                 versions.extend(probe.map(|freezer| freezer.version));

@@ -9,9 +9,9 @@ use fastrand::Rng;
 use rustix::fs::{CWD, Mode, mkfifoat};
 use rustix::process::{Pid, Signal, getpriority_process, setpriority_process};
 
-use super::freezer::{Freezer, Version};
 use super::judge::{CHILDREN, Judge, Run};
 use super::{Entry, LateWritesArgs, Way};
+use crate::harness::cgroup::{Cgroup, Version};
 use crate::harness::rivals::{HOSTS, Recipe, hosts};
 use crate::harness::{Cluster, Failure, Interrupt, Process, Running, Service, nanos, now, tell};
 
@@ -33,7 +33,7 @@ pub(super) struct Rounds<'a> {
     // Dropped in this order: processes before their cgroups, and those before the network.
     clients: [Service; HOSTS],
     servers: Vec<Running>,
-    freezers: Vec<Freezer>,
+    freezers: Vec<Cgroup>,
     cluster: Cluster,
     recipe: Box<dyn Recipe>,
     judge: Judge,
@@ -82,7 +82,7 @@ impl<'a> Rounds<'a> {
         let (mut cluster, recipe) = (hosts(entry.build(), interrupt)?, entry.recipe(args));
         let freezers: Vec<_> = versions
             .iter()
-            .map(|version| Freezer::new(*version))
+            .map(|version| Cgroup::freezer(*version))
             .collect::<Result<_, _>>()
             .map_err(failed)?;
         cluster.cgroups = freezers.iter().map(|freezer| freezer.root.clone()).collect();

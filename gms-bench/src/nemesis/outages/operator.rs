@@ -175,11 +175,11 @@ impl Outages {
         Ok(())
     }
 
-    fn order(&mut self, host: usize, words: &[&str]) -> Result<Range<u64>, Failure> {
+    pub(super) fn order(&mut self, host: usize, words: &[&str]) -> Result<Range<u64>, Failure> {
         self.until_confirmed(|this| this.command(host, words))
     }
 
-    fn command(&self, host: usize, words: &[&str]) -> Result<(), Failure> {
+    pub(super) fn command(&self, host: usize, words: &[&str]) -> Result<(), Failure> {
         self.site.journal.note(&format!("  {}: gms {}", name(host), words.join(" ")));
         self.site.cluster.gms(host, words).map(drop)
     }

@@ -3,45 +3,12 @@
 use fastrand::Rng;
 
 use super::calendar::Cause;
+use crate::nemesis::dice;
 
 /// The places of all hosts.
 pub(super) const ALL: [usize; 3] = [0, 1, 2];
 /// This host always runs `gms run` and `gms cron --at`, as the package does.
 pub(super) const PACKAGED: usize = 0;
-/// All that [`Round::kinds`] can name.
-pub(super) const KINDS: [&str; 31] = [
-    "restart of all hosts",
-    "restart of one host",
-    "kill of 1 of 3 hosts",
-    "kill of 2 of 3 hosts",
-    "kill of 3 of 3 hosts",
-    "power cut of 1 of 3 hosts",
-    "power cut of 2 of 3 hosts",
-    "power cut of 3 of 3 hosts",
-    "two cuts in a row",
-    "kill of members alone",
-    "kill of clients alone",
-    "full disks",
-    "wrong clock",
-    "slow clock",
-    "lost directory",
-    "host without a directory",
-    "different timing flags",
-    "host that stays down",
-    "older member",
-    "older client",
-    "changed schedule",
-    "removed line",
-    "restart with another file",
-    "host with a stale file",
-    "manual run",
-    "pause",
-    "ack",
-    "move",
-    "drain",
-    "spoiled crontab",
-    "reload",
-];
 
 /// What takes hosts away. Hosts are given by their places.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -188,44 +155,47 @@ impl Round {
         (self.timing[one]? != self.timing[other]?).then_some(one)
     }
 
-    /// The names of its faults, for the report.
-    pub(super) fn kinds(&self) -> Vec<String> {
-        let outage = match &self.outage {
-            Outage::Restart => "restart of all hosts".into(),
-            Outage::Stop(_) => "restart of one host".into(),
-            Outage::KillMembers(_) => "kill of members alone".into(),
-            Outage::KillClients(_) => "kill of clients alone".into(),
-            Outage::Kill(places) => format!("kill of {} of 3 hosts", places.len()),
-            Outage::PowerCut(places) => format!("power cut of {} of 3 hosts", places.len()),
-            Outage::Cuts(..) => "two cuts in a row".into(),
-        };
-        let others = [
-            ("round", true),
+    /// Every kind of fault that the report knows, and how often this round has it.
+    pub(super) fn kinds(&self) -> impl Iterator<Item = (&'static str, usize)> + use<> {
+        let (outage, change) = (&self.outage, self.change);
+        let killed = if let Outage::Kill(places) = outage { places.len() } else { 0 };
+        let unpowered = if let Outage::PowerCut(places) = outage { places.len() } else { 0 };
+        let faults = [
+            ("restart of all hosts", *outage == Outage::Restart),
+            ("restart of one host", matches!(outage, Outage::Stop(_))),
+            ("kill of 1 of 3 hosts", killed == 1),
+            ("kill of 2 of 3 hosts", killed == 2),
+            ("kill of 3 of 3 hosts", killed == 3),
+            ("power cut of 1 of 3 hosts", unpowered == 1),
+            ("power cut of 2 of 3 hosts", unpowered == 2),
+            ("power cut of 3 of 3 hosts", unpowered == 3),
+            ("two cuts in a row", matches!(outage, Outage::Cuts(..))),
+            ("kill of members alone", matches!(outage, Outage::KillMembers(_))),
+            ("kill of clients alone", matches!(outage, Outage::KillClients(_))),
             ("full disks", !self.full_disks.is_empty()),
             ("wrong clock", self.wrong_clock.is_some()),
             ("slow clock", self.slow_clock.is_some()),
             ("lost directory", self.lost_directory.is_some()),
+            ("host without a directory", self.is_diskless),
             ("different timing flags", self.timing.iter().any(Option::is_some)),
             ("host that stays down", self.stays_down.is_some()),
-            ("host without a directory", self.is_diskless),
             ("older member", self.versions.has_older_member),
             ("older client", self.versions.has_older_client),
-            ("changed schedule", self.change.is_some_and(|change| !change.removes)),
-            ("removed line", self.change.is_some_and(|change| change.removes)),
-            ("restart with another file", self.change.is_some_and(|change| change.is_at_restart)),
-            ("host with a stale file", self.change.is_some_and(|change| change.stale.is_some())),
+            ("changed schedule", change.is_some_and(|change| !change.removes)),
+            ("removed line", change.is_some_and(|change| change.removes)),
+            ("restart with another file", change.is_some_and(|change| change.is_at_restart)),
+            ("host with a stale file", change.is_some_and(|change| change.stale.is_some())),
         ];
-        let orders = self.orders.iter().map(|order| match order {
-            Order::Run { .. } => "manual run",
-            Order::Pause { .. } => "pause",
-            Order::Ack { .. } => "ack",
-            Order::Move { .. } => "move",
-            Order::Drain(_) => "drain",
-            Order::Spoil(_) => "spoiled crontab",
-            Order::Edit(_) => "reload",
-        });
-        let others = others.iter().filter(|(_, is_drawn)| *is_drawn).map(|(kind, _)| *kind);
-        others.chain(orders).map(Into::into).chain([outage]).collect()
+        let count = |is_it: fn(&&Order) -> bool| self.orders.iter().filter(is_it).count();
+        faults.into_iter().map(|(kind, is_drawn)| (kind, is_drawn.into())).chain([
+            ("manual run", count(|order| matches!(order, Order::Run { .. }))),
+            ("pause", count(|order| matches!(order, Order::Pause { .. }))),
+            ("ack", count(|order| matches!(order, Order::Ack { .. }))),
+            ("move", count(|order| matches!(order, Order::Move { .. }))),
+            ("drain", count(|order| matches!(order, Order::Drain(_)))),
+            ("spoiled crontab", count(|order| matches!(order, Order::Spoil(_)))),
+            ("reload", count(|order| matches!(order, Order::Edit(_)))),
+        ])
     }
 }
 
@@ -252,8 +222,7 @@ fn draw_outage(rng: &mut Rng, places: [usize; 3]) -> (Outage, usize) {
 
 /// The round with this number, for so many jobs. It depends on no other round.
 pub(super) fn draw(seed: u64, number: u64, jobs: usize, has_older: bool) -> Round {
-    // Seeds that differ in few bits give related numbers. Without the fork, some rounds would never follow others.
-    let mut rng = Rng::with_seed(seed.rotate_left(32) ^ number).fork();
+    let mut rng = dice(seed, number);
     let mut places = ALL;
     rng.shuffle(&mut places);
     let (outage, down) = draw_outage(&mut rng, places);
@@ -353,9 +322,9 @@ mod tests {
 
     #[test]
     fn the_rounds_have_just_the_kinds_that_the_report_knows() {
-        let kinds: BTreeSet<String> =
-            (1..=200).flat_map(|number| draw(1, number, 8, number % 2 == 0).kinds()).collect();
-        assert_eq!(kinds, KINDS.into_iter().chain(["round"]).map(String::from).collect());
+        let kinds = || (1..=200).flat_map(|number| draw(1, number, 8, number % 2 == 0).kinds());
+        let drawn: BTreeSet<_> = kinds().filter(|(_, count)| *count > 0).map(|(kind, _)| kind).collect();
+        assert_eq!(drawn, kinds().map(|(kind, _)| kind).collect());
     }
 
     #[test]

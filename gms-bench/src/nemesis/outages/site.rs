@@ -1,6 +1,7 @@
-//! Three hosts that run `gms cron`, as their member or as its client, with a disk and a wall clock each.
+//! Three hosts that run `gms cron`, as their member or as its client, with a name, a disk and a wall clock each.
 
 use std::io;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use rustix::process::Signal;
 use super::crontab::{Crontab, PROGRAM, role};
 use super::disk::Disk;
 use super::plan::{ALL, PACKAGED, Round, Versions};
-use crate::harness::{Cluster, Failure, Interrupt, SELDOM, Service, name, nanos, now};
+use crate::harness::{Cluster, Failure, Interrupt, Process, SELDOM, Service, name, nanos, now};
 use crate::nemesis::journal::Journal;
 use crate::nemesis::report::{Check, Report, Verdict};
 use crate::nemesis::secrets::Secrets;
@@ -18,6 +19,15 @@ use crate::nemesis::{Options, wall_clock};
 
 /// What the report counts at the start of a process.
 pub(super) const KINDS: [&str; 3] = ["start of gms cron --at", "start of gms cron as a member", "priority"];
+/// The units of a host, in the order in which it stops them. Without a client, the member runs the crontab.
+pub(super) const SERVICE: usize = 0;
+pub(super) const CLIENT: usize = 1;
+pub(super) const MEMBER: usize = 2;
+pub(super) const UNITS: Range<usize> = SERVICE..MEMBER + 1;
+/// The job that [`SERVICE`] runs under `gms lead --at`.
+pub(super) const WEB: &str = "web";
+/// Gives a process its host's name, and its host's programs in `bin`.
+const ENTER_HOST: &str = r#"echo "$0" >/proc/sys/kernel/hostname; mount --bind "$1" bin; shift; exec "$@""#;
 /// The exit code of a member that a cluster has refused.
 const REFUSED: i32 = 3;
 /// A member that has ended by itself is started again after this time.
@@ -26,9 +36,10 @@ const RESTART_AFTER: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct Site {
     // Dropped in this order: processes before their network.
-    hosts: Vec<Host>,
+    pub(super) hosts: Vec<Host>,
     pub(super) cluster: Cluster,
     secrets: Secrets,
+    pub(super) crontab_name: String,
     pub(super) crontab: Crontab,
     pub(super) older: Option<PathBuf>,
     /// That release lacks wire version 4, and has known faults. Later ones get no exemption.
@@ -40,9 +51,11 @@ pub(super) struct Site {
 }
 
 #[derive(Debug)]
-struct Host {
-    client: Option<Daemon>,
-    member: Option<Daemon>,
+pub(super) struct Host {
+    daemons: [Option<Daemon>; UNITS.end],
+    /// The host name of its next processes. Its member keeps the first one.
+    pub(super) name: String,
+    pub(super) has_service: bool,
     has_client: bool,
     has_state_dir: bool,
     disk: Disk,
@@ -70,13 +83,17 @@ impl Site {
     ) -> Result<Self, Failure> {
         let (cluster, secrets, journal) = options.set_up(ALL.len(), interrupt)?;
         cluster.write("job.sh", PROGRAM)?;
-        std::fs::create_dir(cluster.folder.path().join("troubles")).map_err(failed)?;
+        let make = |folder: &str| std::fs::create_dir(cluster.folder.path().join(folder));
+        make("troubles").and_then(|()| make("bin")).map_err(failed)?;
         let host = |place| {
+            make(&programs(place))?;
             let disk = Disk::format(&cluster.folder.path().join(format!("disk-{}", name(place))))?;
             Ok(Host {
-                client: None,
-                member: None,
-                has_client: place < 2,
+                daemons: Default::default(),
+                name: name(place),
+                has_service: false,
+                // The probes stop `gms cron` apart from its member.
+                has_client: place < 2 || jobs == 0,
                 has_state_dir: true,
                 disk,
                 start_at: Some(0),
@@ -91,6 +108,7 @@ impl Site {
             hosts,
             cluster,
             secrets,
+            crontab_name: "jobs".into(),
             crontab: Crontab::draw(options.seed, jobs),
             older,
             older_is_0_1_3: version.is_some_and(|version| version.stdout.starts_with(b"gms 0.1.3")),
@@ -102,13 +120,14 @@ impl Site {
         for place in ALL {
             site.set_clock(place, 0.0)?;
             site.write_crontab(place, "")?;
+            site.set_program(place, true)?;
         }
         Ok(site)
     }
 
     /// What the hosts have logged.
     pub(super) fn logs(&self) -> String {
-        let logs = ALL.into_iter().flat_map(|place| [name(place), client_log(place)]);
+        let logs = ALL.into_iter().flat_map(|place| [MEMBER, CLIENT].map(|unit| log(place, unit)));
         logs.map(|log| self.cluster.text_of(&format!("{log}.log")) + "\n").collect()
     }
 
@@ -158,6 +177,29 @@ impl Site {
         self.replace(&crontab(place), &(self.crontab.text(self.cluster.folder.path()) + last_line))
     }
 
+    /// The path of a shell of which each host has its own copy.
+    pub(super) fn program(&self) -> String {
+        format!("{}/bin/sh", self.cluster.folder.path().display())
+    }
+
+    /// Installs that program on a host, or removes it.
+    pub(super) fn set_program(&self, place: usize, is_there: bool) -> Result<(), Failure> {
+        let link = self.cluster.folder.path().join(programs(place)).join("sh");
+        match (link.exists(), is_there) {
+            (false, true) => std::os::unix::fs::symlink("/bin/sh", link).map_err(failed),
+            (true, false) => std::fs::remove_file(link).map_err(failed),
+            _ => Ok(()),
+        }
+    }
+
+    /// Takes the next step of a change of the keys on all hosts but `missed`.
+    pub(super) fn rotate_keys(&mut self, missed: Option<usize>) -> Result<(), Failure> {
+        self.secrets.rotate(&self.cluster, missed)?;
+        let members = self.hosts.iter().filter_map(|host| host.daemons[MEMBER].as_ref()?.service.main());
+        members.for_each(|member| member.reload());
+        Ok(())
+    }
+
     /// Nobody may read half a file.
     pub(super) fn replace(&self, file: &str, text: &str) -> Result<(), Failure> {
         self.cluster.write("new", text)?;
@@ -177,7 +219,7 @@ impl Site {
         self.set_timing(round.timing);
         self.favourite = round.favourite;
         for (place, host) in self.hosts.iter_mut().enumerate() {
-            if host.member.is_none() && host.client.is_none() {
+            if host.daemons().next().is_none() {
                 host.has_client = round.has_client[place];
                 host.has_state_dir = !round.is_diskless || round.lost_directory != Some(place);
             }
@@ -207,20 +249,20 @@ impl Site {
         // Neither process may have the time to react to the end of the other.
         self.freeze(&[place]);
         let host = &mut self.hosts[place];
-        (host.client, host.member, host.start_at) = (None, None, None);
+        (host.daemons, host.start_at) = Default::default();
     }
 
     /// Kills a host's member, and no other process. It stays down until [`Self::boot`].
     pub(super) fn kill_member(&mut self, place: usize) {
         let host = &mut self.hosts[place];
-        host.member.take().into_iter().for_each(Daemon::kill_alone);
+        host.daemons[MEMBER].take().into_iter().for_each(Daemon::kill_alone);
         host.start_at = None;
     }
 
     /// The same for its `gms cron`.
     pub(super) fn kill_client(&mut self, place: usize) {
         let host = &mut self.hosts[place];
-        host.client.take().or_else(|| host.member.take()).into_iter().for_each(Daemon::kill_alone);
+        host.daemons[CLIENT..].iter_mut().find_map(Option::take).into_iter().for_each(Daemon::kill_alone);
         host.start_at = None;
     }
 
@@ -235,22 +277,26 @@ impl Site {
         Ok(())
     }
 
-    /// Stops hosts as a service manager would: first the client, and then its member.
-    pub(super) fn stop(&mut self, places: &[usize]) -> Result<(), Failure> {
-        let stop_next = |host: &Host| host.daemons().take(1).for_each(|daemon| daemon.signal(Signal::TERM));
+    /// Stops these units as a service manager would, each after the one before. They stay down until [`Self::boot`].
+    pub(super) fn stop(&mut self, places: &[usize], units: Range<usize>) -> Result<(), Failure> {
+        let next = |host: &Host| units.clone().find(|unit| host.daemons[*unit].is_some());
+        let stop_next = |host: &Host| {
+            host.daemons[units.clone()].iter().flatten().take(1).for_each(|it| it.signal(Signal::TERM));
+        };
         places.iter().for_each(|place| stop_next(&self.hosts[*place]));
         self.cluster.wait_for("gms did not end after SIGTERM", SELDOM, |_| {
             for &place in places {
                 let host = &mut self.hosts[place];
-                if host.client.take_if(|client| client.service.reap().is_some()).is_some() {
+                host.start_at = None;
+                if next(host)
+                    .and_then(|unit| host.daemons[unit].take_if(|it| it.service.reap().is_some()))
+                    .is_some()
+                {
                     stop_next(host);
                 }
-                host.member.take_if(|member| member.service.reap().is_some());
             }
-            Ok(places.iter().all(|place| self.hosts[*place].daemons().next().is_none()).then_some(()))
-        })?;
-        places.iter().for_each(|place| self.kill(*place));
-        Ok(())
+            Ok(places.iter().all(|place| next(&self.hosts[*place]).is_none()).then_some(()))
+        })
     }
 
     fn freeze(&self, places: &[usize]) {
@@ -260,7 +306,7 @@ impl Site {
 
     /// Restarts a host, with a state directory.
     pub(super) fn restart(&mut self, place: usize) -> Result<(), Failure> {
-        self.stop(&[place])?;
+        self.stop(&[place], UNITS)?;
         self.hosts[place].has_state_dir = true;
         self.boot(place);
         Ok(())
@@ -286,25 +332,31 @@ impl Site {
         let [as_client, as_member, _] = KINDS;
         for place in ALL {
             self.reap(place, report);
-            let Host { start_at, has_client, .. } = self.hosts[place];
+            let Host { start_at, has_client, has_service, .. } = self.hosts[place];
             if start_at.is_none_or(|at| now() < at) {
                 continue;
             }
-            if self.hosts[place].member.is_none() {
+            if self.hosts[place].daemons[MEMBER].is_none() {
                 let command = if has_client {
                     vec!["run".into(), format!("--socket={}.sock", name(place))]
                 } else {
                     report.count(as_member);
                     self.cron(place, report)
                 };
-                self.hosts[place].member = Some(self.launch_member(place, command)?);
+                self.hosts[place].daemons[MEMBER] = Some(self.launch_member(place, command)?);
             }
-            if has_client && self.hosts[place].client.is_none() {
+            let at = format!("--at=unix:{}.sock", name(place));
+            if has_client && self.hosts[place].daemons[CLIENT].is_none() {
                 report.count(as_client);
                 let mut command = self.cron(place, report);
-                command.push(format!("--at=unix:{}.sock", name(place)));
+                command.push(at.clone());
                 let is_older = place == PACKAGED && self.versions.has_older_client;
-                self.hosts[place].client = Some(self.launch(place, is_older, command, &client_log(place))?);
+                self.hosts[place].daemons[CLIENT] = Some(self.launch(place, is_older, command, CLIENT)?);
+            }
+            if has_service && self.hosts[place].daemons[SERVICE].is_none() {
+                let work = format!("while echo >>ran-{WEB}; do sleep 0.5; done");
+                let command = ["lead", WEB, &at, "--", &self.program(), "-c", &work].map(Into::into).into();
+                self.hosts[place].daemons[SERVICE] = Some(self.launch(place, false, command, SERVICE)?);
             }
         }
         Ok(())
@@ -312,11 +364,11 @@ impl Site {
 
     fn reap(&mut self, place: usize, report: &mut Report) {
         let (host, mut notes) = (&mut self.hosts[place], Vec::new());
-        for (daemon, name) in [(&mut host.member, name(place)), (&mut host.client, client_log(place))] {
+        for (unit, daemon) in host.daemons.iter_mut().enumerate() {
             let Some(status) = daemon.as_mut().and_then(|daemon| daemon.service.reap()) else { continue };
             let excuse = daemon.take().and_then(|it| it.excuse).filter(|_| status.code() == Some(REFUSED));
             host.start_at = host.start_at.map(|_| now() + nanos(RESTART_AFTER));
-            let ended = format!("{name} ended by itself ({status})");
+            let ended = format!("{} ended by itself ({status})", log(place, unit));
             notes.push(format!("  {ended}"));
             report.add(Check::Whole, excuse.map_or(Verdict::Broken(ended), Verdict::Exempt));
         }
@@ -324,7 +376,7 @@ impl Site {
     }
 
     fn cron(&self, place: usize, report: &mut Report) -> Vec<String> {
-        let mut words = vec!["cron".into(), crontab(place), "--crontab-name=jobs".into()];
+        let mut words = vec!["cron".into(), crontab(place), format!("--crontab-name={}", self.crontab_name)];
         if self.favourite == Some(place) {
             report.count("priority");
             words.push("--priority=1".into());
@@ -345,7 +397,7 @@ impl Site {
         words.extend(host.timeout.map(|timeout| format!("--member-timeout={}ms", timeout.as_millis())));
         words.extend(self.cluster.member_flags(place, ALL.len()));
         words.extend(self.secrets.flags(place));
-        let mut member = self.launch(place, is_older, words, &name(place))?;
+        let mut member = self.launch(place, is_older, words, MEMBER)?;
         if host.timeout.is_some() {
             member.excuse = Some("a member with another timeout was refused, and started again");
         } else if is_older {
@@ -359,27 +411,31 @@ impl Site {
         place: usize,
         is_older: bool,
         command: Vec<String>,
-        log: &str,
+        unit: usize,
     ) -> Result<Daemon, Failure> {
         let folder = self.cluster.folder.path();
-        let mut words = self.hosts[place].disk.enter(folder).to_vec();
-        words.push("env".into());
+        let host = &self.hosts[place];
+        let mut words = host.disk.enter(folder).to_vec();
+        words.extend(["unshare", "--uts", "--mount", "sh", "-ec", ENTER_HOST, &host.name].map(String::from));
+        words.extend([programs(place), "env".into(), "GMS_LOG_FORMAT=json".into()]);
         words.extend(wall_clock::set_by(&folder.join(clock(place))));
         words.push(match &self.older {
             Some(older) if is_older => older.display().to_string(),
             _ => format!("./{}", crate::harness::GMS),
         });
         words.extend(command);
-        words.push("--log-format=json".into());
-        let running = self.cluster.spawn(place, &words, log)?;
+        let running = self.cluster.spawn(place, &words, &log(place, unit))?;
         Ok(Daemon { pid: running.0.id(), service: Service::new(running), excuse: None })
     }
 }
 
 impl Host {
-    /// The client comes first.
     fn daemons(&self) -> impl Iterator<Item = &Daemon> {
-        self.client.iter().chain(&self.member)
+        self.daemons.iter().flatten()
+    }
+
+    pub(super) fn processes(&self) -> impl Iterator<Item = Process> {
+        self.daemons().filter_map(|daemon| daemon.service.main()).flat_map(Process::tree)
     }
 }
 
@@ -409,8 +465,12 @@ fn find(roles: &serde_json::Value, job: usize) -> Option<&serde_json::Value> {
     roles["roles"].as_array()?.iter().find(|role| role["role"] == name)
 }
 
-fn client_log(place: usize) -> String {
-    format!("{}-cron", name(place))
+fn log(place: usize, unit: usize) -> String {
+    name(place) + ["-service", "-cron", ""][unit]
+}
+
+fn programs(place: usize) -> String {
+    format!("bin-{}", name(place))
 }
 
 fn crontab(place: usize) -> String {
