@@ -44,7 +44,7 @@ pub use interrupt::Interrupt;
 pub use line::{Line, now};
 pub(crate) use machine::{Machine, free_memory_gib, raise_descriptors};
 pub(crate) use net::{Net, lab_obstacle};
-pub(crate) use output::{create_out, print, table, tell, write_file};
+pub(crate) use output::{create_out, print, table, tell, write_file, write_json};
 pub(crate) use program::{ProgramArgs, Write, plain_program, write_lines};
 pub(crate) use python::PYTHON;
 pub use python::Python;

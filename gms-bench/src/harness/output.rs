@@ -29,6 +29,11 @@ pub(crate) fn write_file(dir: &Path, name: &str, text: &str) -> Result<(), Failu
         .map_err(|error| Failure::fault(format!("{} can't be written: {error}", path.display())))
 }
 
+pub(crate) fn write_json(dir: &Path, name: &str, report: &impl serde::Serialize) -> Result<(), Failure> {
+    let failed = |error| Failure::fault(format!("the report can't be written as JSON: {error}"));
+    write_file(dir, name, &(serde_json::to_string_pretty(report).map_err(failed)? + "\n"))
+}
+
 /// A table in Markdown.
 pub(crate) fn table<R: AsRef<[String]>>(head: &[&str], rows: impl IntoIterator<Item = R>) -> String {
     let body: String =

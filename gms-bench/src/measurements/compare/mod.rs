@@ -17,6 +17,7 @@ use std::time::Duration;
 use crate::harness::args::duration;
 use crate::harness::{
     Carrier, Failure, Interrupt, Peer, Tools, create_out, drivers, myself, print, tell, write_file,
+    write_json,
 };
 use outcome::{Outcome, Run};
 use scenario::Scenario;
@@ -137,7 +138,7 @@ pub(crate) fn render(args: &RenderArgs) -> Result<(), Failure> {
 }
 
 fn write_out(report: &Report, dir: &Path) -> Result<(), Failure> {
-    write_file(dir, "report.json", &report.json()?)?;
+    write_json(dir, "report.json", report)?;
     let charts = charts::draw(report);
     let names: Vec<&str> = charts.iter().map(|(name, _)| name.as_str()).collect();
     let text = markdown::render(report, &names);

@@ -1,5 +1,6 @@
 //! All runs, as they are kept in `report.json`, and what they amount to.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
@@ -91,12 +92,6 @@ impl Report {
         Ok(report)
     }
 
-    /// The text of `report.json`.
-    pub(super) fn json(&self) -> Result<String, Failure> {
-        let failed = |error| Failure::fault(format!("the report can't be written as JSON: {error}"));
-        serde_json::to_string_pretty(self).map(|text| text + "\n").map_err(failed)
-    }
-
     /// Takes in the runs of another report; what differs in its settings is noted.
     pub(super) fn absorb(&mut self, other: Self) {
         if other.machine.processor != self.machine.processor {
@@ -112,11 +107,8 @@ impl Report {
     }
 
     /// The sizes of clusters that were run, smallest first.
-    pub(super) fn sizes(&self) -> Vec<usize> {
-        let mut sizes: Vec<usize> = self.runs.iter().map(|run| run.members).collect();
-        sizes.sort_unstable();
-        sizes.dedup();
-        sizes
+    pub(super) fn sizes(&self) -> BTreeSet<usize> {
+        self.runs.iter().map(|run| run.members).collect()
     }
 
     /// The systems that were run in clusters of this size, in these scenarios: GMS first, then by name.

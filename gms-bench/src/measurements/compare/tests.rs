@@ -117,9 +117,10 @@ Note: left out: serf: no.
 fn a_report_is_the_same_after_it_was_written_and_read() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("report.json");
-    std::fs::write(&path, report().json().unwrap()).unwrap();
+    let json = serde_json::to_string_pretty(&report()).unwrap();
+    std::fs::write(&path, &json).unwrap();
     assert_eq!(Report::read(&path).unwrap(), report());
-    std::fs::write(&path, report().json().unwrap().replace("\"format\": 1", "\"format\": 9")).unwrap();
+    std::fs::write(&path, json.replace("\"format\": 1", "\"format\": 9")).unwrap();
     let refusal = Report::read(&path).unwrap_err().to_string();
     assert!(refusal.ends_with("is no report: its form 9 is not the 1 of this version"), "{refusal}");
 }

@@ -18,7 +18,7 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use crate::harness::args::measured;
-use crate::harness::{Failure, Interrupt, create_out, print, raise_descriptors, write_file};
+use crate::harness::{Failure, Interrupt, create_out, print, raise_descriptors, write_file, write_json};
 
 pub use load::Load;
 pub use receive::Receiver;
@@ -65,7 +65,7 @@ pub(crate) fn command(args: &LimitsArgs) -> Result<(), Failure> {
         print(&report.markdown())?;
         if let Some(dir) = &args.out {
             write_file(dir, "limits.md", &report.markdown())?;
-            write_file(dir, "limits.json", &report.json()?)?;
+            write_json(dir, "limits.json", &report)?;
         }
     }
     ended

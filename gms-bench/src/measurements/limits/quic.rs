@@ -97,12 +97,7 @@ impl Window {
         self.pump(now() + nanos(WARM_UP), &mut round).await.map_err(failed)?;
         let (begun, cpu, before) = (now(), process_cpu(), self.taken());
         self.pump(begun + nanos(time), &mut round).await.map_err(failed)?;
-        let (ended, cpu_ended, after) = (now(), process_cpu(), self.taken());
-        Ok(Rate {
-            datagrams: after - before,
-            seconds: (ended - begun) as f64 / 1e9,
-            cpu_seconds: (cpu_ended - cpu) as f64 / 1e9,
-        })
+        Ok(Rate::of_nanos(self.taken() - before, now() - begun, process_cpu() - cpu))
     }
 }
 

@@ -151,12 +151,7 @@ impl Receiver {
         read_until(now() + nanos(WARM_UP))?;
         let (begun, cpu) = (now(), thread_cpu());
         let datagrams = read_until(begun + nanos(time))?;
-        let (ended, cpu_ended) = (now(), thread_cpu());
-        Ok(Rate {
-            datagrams,
-            seconds: (ended - begun) as f64 / 1e9,
-            cpu_seconds: (cpu_ended - cpu) as f64 / 1e9,
-        })
+        Ok(Rate::of_nanos(datagrams, now() - begun, thread_cpu() - cpu))
     }
 
     /// A whole member: the transport, the codec and the node that records, on one thread.
@@ -189,7 +184,7 @@ impl Receiver {
                 return Err(Failure::fault("the node did not record the heartbeats that it got"));
             }
             let spent = (cpu_ended - cpu).saturating_sub(load_ended - load_cpu);
-            Ok(Rate { datagrams, seconds: (ended - begun) as f64 / 1e9, cpu_seconds: spent as f64 / 1e9 })
+            Ok(Rate::of_nanos(datagrams, ended - begun, spent))
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::harness::{Failure, Spread, median_interval};
+use crate::harness::{Spread, median_interval};
 
 /// Peers over QUIC: more would measure how a machine switches between threads.
 pub(super) const QUIC_PEERS: usize = 8;
@@ -29,6 +29,10 @@ pub struct Rate {
 }
 
 impl Rate {
+    pub(super) fn of_nanos(datagrams: u64, time: u64, cpu: u64) -> Self {
+        Self { datagrams, seconds: time as f64 / 1e9, cpu_seconds: cpu as f64 / 1e9 }
+    }
+
     /// Datagrams per second.
     pub fn per_second(&self) -> f64 {
         self.datagrams as f64 / self.seconds
@@ -89,12 +93,6 @@ impl LimitsReport {
         [&self.received, &self.sent, &self.quic].iter().all(|pairs| pairs.is_empty())
     }
 
-    /// For programs.
-    pub(crate) fn json(&self) -> Result<String, Failure> {
-        let failed = |error| Failure::fault(format!("the report can't be written as JSON: {error}"));
-        serde_json::to_string_pretty(self).map(|text| text + "\n").map_err(failed)
-    }
-
     /// For people.
     pub fn markdown(&self) -> String {
         let mut text = format!(
@@ -104,31 +102,14 @@ impl LimitsReport {
              | --- | --- | --- | --- | --- | --- | --- | --- | --- |\n",
             self.peers, self.window, QUIC_PEERS,
         );
-        text.push_str(&row(
-            "received, decoded and recorded",
-            &self.received,
-            &self.batched.received,
-            RECEIVED_MIN,
-        ));
-        text.push_str(&row("encoded and sent to distinct peers", &self.sent, &self.batched.sent, SENT_MIN));
-        text.push_str(&row(
-            "received with a key",
-            &self.received_with_key,
-            &self.batched.received_with_key,
-            WITH_KEY_MIN,
-        ));
-        text.push_str(&row(
-            "sent with a key",
-            &self.sent_with_key,
-            &self.batched.sent_with_key,
-            WITH_KEY_MIN,
-        ));
-        text.push_str(&row(
-            "over QUIC: encoded, sent, received, decoded; beside quinn",
-            &self.quic,
-            &[],
-            QUIC_MIN,
-        ));
+        let Batched { received, sent, received_with_key, sent_with_key } = &self.batched;
+        text.extend([
+            row("received, decoded and recorded", &self.received, received, RECEIVED_MIN),
+            row("encoded and sent to distinct peers", &self.sent, sent, SENT_MIN),
+            row("received with a key", &self.received_with_key, received_with_key, WITH_KEY_MIN),
+            row("sent with a key", &self.sent_with_key, sent_with_key, WITH_KEY_MIN),
+            row("over QUIC: encoded, sent, received, decoded; beside quinn", &self.quic, &[], QUIC_MIN),
+        ]);
         if let Some(spread) = Spread::of(self.codec_ns.iter().copied()) {
             let held = |is_held: bool| if is_held { "yes" } else { "**no**" };
             text.push_str(&format!(
