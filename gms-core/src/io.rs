@@ -515,7 +515,7 @@ pub enum ForgetError {
 #[non_exhaustive]
 pub enum OrderError {
     /// The cluster knows no schedule for this role.
-    #[error("{0:?} is no scheduled job, or has not had an owner yet: see `gms roles`")]
+    #[error("{0:?} is no scheduled job, or has not had an owner yet: see `gms jobs`")]
     NoSchedule(String),
     /// The cluster uses an older wire version, because of the member with this name.
     #[error("this needs wire version 3, but {0} speaks only an older one: upgrade it, or lift its limit")]
@@ -530,7 +530,7 @@ pub enum OrderError {
     Busy,
     /// The cluster has not committed or stored the command in time. It may still do so.
     #[error(
-        "the cluster has not confirmed the request, and may still carry it out: see `gms status` and `gms roles`"
+        "the cluster has not confirmed the request, and may still carry it out: see `gms status` and `gms jobs`"
     )]
     Unconfirmed,
     /// This member can't make the request in its current state.

@@ -30,6 +30,8 @@ pub(crate) mod testing;
 mod tracker;
 mod turns;
 
+#[doc(hidden)]
+pub use crate::model::candidacy::Trouble;
 pub use crate::model::candidacy::{Candidacy, Report, Unfit};
 #[doc(hidden)]
 pub use crate::model::job::AnyOrder;

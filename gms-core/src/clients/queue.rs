@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::io::RoleCommand;
 use crate::node::Node;
-use crate::roles::{MOVES_MAX, RequestOptions};
+use crate::roles::{MOVES_MAX, RequestOptions, Trouble};
 use crate::time::Timestamp;
 
 use super::claim::{Claim, is_wanted_elsewhere};
@@ -66,6 +66,7 @@ impl Queue {
                 claim.leases.is_empty(),
                 candidacy.report.unfit.is_some(),
                 !claim.is_eligible(schedule),
+                candidacy.report.trouble() == Some(Trouble::NoProgram),
                 Reverse(candidacy.priority),
             )
         });

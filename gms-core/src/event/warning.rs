@@ -29,7 +29,8 @@ pub enum Warning {
     },
     /// A seed's name now resolves both to this member and to another process.
     SharedSeedName(SharedSeedName),
-    /// An owner has kept a role for three member timeouts after it was asked to hand it over.
+    /// An owner has kept a role for three member timeouts after it was asked to hand it over. The
+    /// wait for a scheduled run or for the holder of a lock does not count.
     #[non_exhaustive]
     StuckHandover {
         /// The role's name.

@@ -37,7 +37,7 @@ pub struct Candidacy {
     pub report: Report,
 }
 
-/// How a candidate and its program are doing. Only `unfit` affects who gets the role.
+/// How a candidate and its program are doing. Only `unfit` keeps it from the role.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Report {
@@ -77,6 +77,36 @@ impl Unfit {
     }
 }
 
+/// What `gms` has found wrong on a job's host, the worst first.
+///
+/// It travels as the start of [`Report::detail`], so older members pass it on and show it too.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Trouble {
+    /// The job's program is missing, or is not executable.
+    NoProgram,
+    /// The program was stopped because its turn ran out of time.
+    Lapse,
+    /// The program of `on-failure`, or `sendmail`, is missing.
+    NoAlarm,
+    /// The last try of `on-failure` has failed.
+    Notice,
+    /// The last try of `sendmail` has failed.
+    Mail,
+}
+
+impl Trouble {
+    /// Returns how its detail begins. Other releases read these words, so they can't change.
+    pub const fn words(self) -> &'static str {
+        match self {
+            Self::NoProgram => "its program can't be started",
+            Self::Lapse => "its turn lapsed: ",
+            Self::NoAlarm => "there is no program for ",
+            Self::Notice => "its on-failure ",
+            Self::Mail => "its sendmail ",
+        }
+    }
+}
+
 impl Candidacy {
     /// The default: a candidate without options.
     pub(crate) const BARE: Self = Self {
@@ -103,6 +133,14 @@ impl Candidacy {
 }
 
 impl Report {
+    /// Returns the trouble that its detail names.
+    #[doc(hidden)]
+    pub fn trouble(&self) -> Option<Trouble> {
+        let detail = self.detail.as_ref()?;
+        let all = [Trouble::NoProgram, Trouble::Lapse, Trouble::NoAlarm, Trouble::Notice, Trouble::Mail];
+        all.into_iter().find(|trouble| detail.starts_with(trouble.words()))
+    }
+
     /// Returns the cause to record if the candidate gives its role up now.
     pub(crate) fn cause(&self) -> Option<Cause> {
         match self.unfit {

@@ -14,7 +14,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::member::{Member, MemberId};
-use crate::model::candidacy::Candidacy;
+use crate::model::candidacy::{Candidacy, Trouble};
 use crate::model::refusals::ScheduleConflict;
 use crate::model::request::shard_of;
 use crate::view::View;
@@ -29,6 +29,10 @@ const UNFIT_HOLDS_FOR: u32 = 12;
 /// How good a candidate is. The largest wins, field by field.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Merit {
+    /// A host without the program would fail a scheduled run. It stays eligible, so that the failure
+    /// is recorded and notified if no host has the program.
+    //= docs/protocol.md#ro-14
+    has_program: bool,
     /// A scheduled program on a host with a wrong clock would name and expire its files by that
     /// clock.
     //= docs/protocol.md#sc-13
@@ -38,7 +42,7 @@ pub(super) struct Merit {
 
 impl Merit {
     /// The merit of a candidate without options.
-    pub(super) const PLAIN: Self = Self { has_right_clock: true, priority: 0 };
+    pub(super) const PLAIN: Self = Self { has_program: true, has_right_clock: true, priority: 0 };
 }
 
 /// All candidates that request one role as a job, and not as a lock or a shard.
@@ -148,15 +152,17 @@ impl<'a> Ranking<'a> {
             self.schedule.is_some() && holder.is_some_and(|(_, candidacy)| candidacy.schedule.is_none());
         self.eligible().filter_map(move |candidate| {
             let ((id, candidacy), merit) = (candidate, self.merit(candidate));
-            let has_better_clock =
-                merit.has_right_clock && !to_beat.has_right_clock && !candidacy.report.failing;
-            (lacks_schedule || has_better_clock || candidacy.preempts && merit > to_beat)
+            let has_better_host = !candidacy.report.failing
+                && (merit.has_program, merit.has_right_clock)
+                    > (to_beat.has_program, to_beat.has_right_clock);
+            (lacks_schedule || has_better_host || candidacy.preempts && merit > to_beat)
                 .then_some((*id, merit))
         })
     }
 
     fn merit(&self, (id, candidacy): &(MemberId, &Candidacy)) -> Merit {
         Merit {
+            has_program: self.schedule.is_none() || candidacy.report.trouble() != Some(Trouble::NoProgram),
             has_right_clock: self.schedule.is_none() || !self.wrong_clocks.contains(id),
             priority: candidacy.priority,
         }

@@ -43,7 +43,9 @@ impl Gms {
         self.leave().await
     }
 
-    async fn drain_and_wait(&self) {
+    /// The wait of [`Self::shut_down`], without its limits.
+    #[doc(hidden)]
+    pub async fn drain_and_wait(&self) {
         let (Ok(()), Some(view)) = (self.drain().await, self.view()) else { return };
         let (me, mut views) = (self.me().id, self.watch_view());
         // Signals reach the members at slightly different times.

@@ -92,7 +92,7 @@ impl Warnings {
     /// Records a new view's pending handovers, and logs the wrong clocks that it newly reports.
     pub(super) fn handle_view(&mut self, now: Timestamp, view: &View) {
         let known = std::mem::take(&mut self.handovers);
-        for role in view.handovers() {
+        for role in view.handovers().filter(|role| !view.lets_work_finish(role)) {
             let turn = (role.name.clone(), view.turn_token(role));
             let since = known.get(&turn).copied().unwrap_or(now);
             self.handovers.insert(turn, since);

@@ -7,6 +7,7 @@
 //! A host that only waits has not shown that its program works. So only a long turn without a
 //! failure resets the backoff.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use super::context::Context;
 use super::io::Event;
 use super::spec::JobSpec;
 use crate::model::crontab::CrontabReport;
-use crate::roles::{Report, Unfit};
+use crate::roles::{Report, Trouble, Unfit};
 use crate::time::Timestamp;
 
 /// The first pause. It doubles each time: a program that fails on all hosts keeps moving between
@@ -23,8 +24,10 @@ const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// After this long without a failure, the program no longer counts as failing.
 const CALM: Duration = Duration::from_secs(60);
-/// This many failures in a row make a program count as failing.
+/// This many failures or lapsed turns in a row make a program count as failing.
 const FAILURES_MAX: u32 = 3;
+/// For how many member timeouts a lapsed turn is reported.
+const LAPSE_TIMEOUTS: u32 = 12;
 
 #[derive(Debug, Default)]
 pub(super) struct Fitness {
@@ -36,6 +39,10 @@ pub(super) struct Fitness {
     pub(super) is_suspended: bool,
     /// Whether the last run left its work to a background process.
     pub(super) has_daemonized: bool,
+    /// Each with its whole detail.
+    troubles: BTreeMap<Trouble, String>,
+    lapses: u32,
+    lapse_shown_until: Option<Timestamp>,
     is_failing: bool,
     failures: u32,
     restarts: u32,
@@ -65,13 +72,17 @@ impl Fitness {
 
     pub(super) fn report(&self) -> Report {
         let pausing = self.pause_ends.map(|_| Unfit::Pausing);
+        let trouble = self.troubles.values().next();
         let (unfit, detail) = match (&self.unhealthy, &self.detail) {
             (Some(why), _) => (Some(Unfit::Unhealthy), Some(why.clone())),
             _ if self.has_daemonized => (pausing, Some("the program put itself into the background".into())),
             (None, Some(Ok(text) | Err(text))) => (pausing, Some(text.clone())),
-            (None, None) => (pausing, None),
+            (None, None) => (pausing, trouble.cloned()),
         };
-        let failing = self.is_failing || matches!(self.detail, Some(Err(_)));
+        let failing = self.is_failing
+            || matches!(self.detail, Some(Err(_)))
+            || self.troubles.contains_key(&Trouble::NoProgram)
+            || self.troubles.contains_key(&Trouble::Lapse) && self.lapses >= FAILURES_MAX;
         Report {
             unfit,
             detail,
@@ -81,6 +92,20 @@ impl Fitness {
             stopped: self.is_suspended,
             crontab: self.crontab.clone(),
         }
+    }
+
+    pub(super) fn set_trouble(&mut self, trouble: Trouble, words: Option<&str>) {
+        match words {
+            Some(words) => self.troubles.insert(trouble, format!("{}{words}", trouble.words())),
+            None => self.troubles.remove(&trouble),
+        };
+    }
+
+    /// A lapse starts no backoff, because the fault may lie with the network or with other hosts.
+    pub(super) fn count_lapse(&mut self, now: Timestamp, member_timeout: Duration, why: &str) {
+        self.lapses = self.lapses.saturating_add(1);
+        self.lapse_shown_until = Some(now + member_timeout * LAPSE_TIMEOUTS);
+        self.set_trouble(Trouble::Lapse, Some(why));
     }
 
     pub(super) fn start_turn(&mut self, now: Timestamp) {
@@ -98,6 +123,7 @@ impl Fitness {
         self.last_pause = (self.last_pause * 2).clamp(PAUSE_MIN, PAUSE_MAX);
         self.pause_ends = Some(cx.now + self.last_pause);
         cx.log(Event::Backoff(code, self.last_pause));
+        self.set_trouble(Trouble::Lapse, None);
         self.failures = if code == 0 && !self.has_daemonized { 0 } else { self.failures.saturating_add(1) };
         self.is_failing = self.failures >= FAILURES_MAX;
         (self.restarts, self.last_exit) = (self.restarts.saturating_add(1), Some(code));
@@ -111,11 +137,14 @@ impl Fitness {
 
     pub(super) fn advance(&mut self, cx: &mut Context, has_turn: bool) {
         self.pause_ends.take_if(|at| cx.is_due(*at));
+        if self.lapse_shown_until.take_if(|at| cx.is_due(*at)).is_some() {
+            self.set_trouble(Trouble::Lapse, None);
+        }
         if self.calm_at.take_if(|at| cx.is_due(*at)).is_some() {
             (self.is_failing, self.has_daemonized) = (false, false);
             // A host that has only waited has not shown that it does better.
             if has_turn {
-                (self.failures, self.last_pause) = (0, Duration::ZERO);
+                (self.failures, self.lapses, self.last_pause) = (0, 0, Duration::ZERO);
             }
         }
     }

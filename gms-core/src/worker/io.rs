@@ -11,7 +11,7 @@ use super::calls::{Answer, JobId, Obstacle, Request, Status};
 use super::spec::JobSpec;
 use crate::clients::ClaimId;
 use crate::model::crontab::CrontabReport;
-use crate::roles::{Notice, Outcome, Progress, Run};
+use crate::roles::{Notice, Outcome, Progress, Run, Trouble};
 use crate::time::Timestamp;
 use crate::token::Token;
 
@@ -55,6 +55,11 @@ pub enum JobInput {
     Health(Result<(), String>),
     /// The text for the health report if there is no other trouble. An error counts as failing.
     Detail(Result<String, String>),
+    /// The driver has found this trouble, and these words complete its detail. `None` ends it.
+    Trouble(Trouble, Option<String>),
+    /// The program was stopped for this reason, because its turn ran out of time. This comes just
+    /// before `Ended`.
+    Lapsed(&'static str),
     /// Whether a signal has suspended a process of the program.
     Suspended(bool),
     /// The program left work in the background, and the driver has killed it. This comes just

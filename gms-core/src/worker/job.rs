@@ -91,6 +91,11 @@ impl WorkerJob {
             JobInput::Crontab(report) => self.fitness.crontab = Some(report.into()),
             JobInput::Health(verdict) => self.fitness.unhealthy = verdict.err(),
             JobInput::Detail(detail) => self.fitness.detail = Some(detail),
+            JobInput::Trouble(trouble, words) => self.fitness.set_trouble(trouble, words.as_deref()),
+            JobInput::Lapsed(why) => {
+                let claim = self.candidate.claim.as_ref().expect("a program runs only in a turn");
+                self.fitness.count_lapse(cx.now, claim.member_timeout(), why);
+            }
             JobInput::Suspended(is_suspended) => self.fitness.is_suspended = is_suspended,
             JobInput::Daemonized => self.is_daemonizing = true,
             JobInput::Ended(ended) => {

@@ -5,7 +5,7 @@ use super::*;
 use crate::evidence::{Accusation, Evidence, Reason, Verdict};
 use crate::model::request::{Kind, Requests, RoleRequest};
 use crate::roles::testing::Fixture;
-use crate::roles::{Candidacy, RoleWish, job_rows};
+use crate::roles::{Candidacy, RoleWish, Trouble, job_rows};
 use crate::testing::id;
 use crate::view::{Crashed, Expelled};
 use crate::wire::WireVersion;
@@ -263,6 +263,23 @@ fn priorities_hold_while_a_lock_waits_for_the_name() {
     assert_eq!(test.owner("job"), id(2));
     give_up(&mut test);
     assert_eq!(test.owner("job"), id(3), "the lock has its turn all the same");
+}
+
+#[test]
+//= docs/protocol.md#ro-14
+fn a_host_without_the_program_comes_last() {
+    let mut test = four();
+    test.hear(10_000, None);
+    let mut lacking = Candidacy { priority: 9, ..scheduled("daily") };
+    (lacking.report.failing, lacking.report.detail) = (true, Some(Trouble::NoProgram.words().into()));
+    (0..4).for_each(|n| describe(&mut test, n, lacking.clone()));
+    decide_with_state(&mut test, Fixture::empty);
+    let owner = test.owner("job");
+    assert_eq!(test.assign(&test.empty()), [], "no host is better");
+    let good = if owner == id(1) { 2 } else { 1 };
+    describe(&mut test, good, scheduled("daily"));
+    decide_with_state(&mut test, Fixture::empty);
+    assert_eq!(test.facts.view.role("job").unwrap().to, Some(id(good)));
 }
 
 #[test]

@@ -131,11 +131,15 @@ impl Turns {
         // Up to `WISHES_MAX` crontab roles are exempt from the trimming below. Their details are
         // the only way for status reports to show an error in a crontab file.
         let mut crontabs = 0..WISHES_MAX;
+        // Jobs with a trouble on their host get the places that the crontabs leave.
+        let mut troubled =
+            wishes.iter().filter(|wish| wish.role.starts_with(CRONTAB_PREFIX)).count()..WISHES_MAX;
         for (index, all) in &described {
             // A view must fit into one message. So with many requests, keep only two candidates for
             // each, without their descriptive texts.
             let is_crowded = described.len() > WISHES_MAX
-                && !(wishes[*index].role.starts_with(CRONTAB_PREFIX) && crontabs.next().is_some());
+                && !(wishes[*index].role.starts_with(CRONTAB_PREFIX) && crontabs.next().is_some())
+                && !(all.iter().any(|it| it.report.trouble().is_some()) && troubled.next().is_some());
             let mut candidates = all[..if is_crowded { all.len().min(2) } else { all.len() }].to_vec();
             if is_crowded {
                 candidates
