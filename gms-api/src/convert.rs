@@ -13,6 +13,7 @@ mod removals;
 mod replies;
 mod status;
 
+pub use crate::event::sentence::doubt;
 pub use crate::values::whole_millis;
 pub use candidates::{read_entry, read_report};
 pub use certificates::certificates;

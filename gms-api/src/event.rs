@@ -2,7 +2,7 @@
 
 pub(crate) mod kind;
 pub(crate) mod parts;
-mod sentence;
+pub(crate) mod sentence;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

@@ -101,7 +101,7 @@ impl Health {
         let is_stuck = cluster::standing(view, &mut problems);
         let is_new = view.state == State::Resting;
         // A missing seed threatens all jobs, so it comes first.
-        cluster::missing_seeds(view, seeds, is_stuck, &mut problems);
+        cluster::missing_seeds(view, seeds, history, is_stuck, &mut problems);
         if !is_new {
             problems.extend(job_problems(roles));
         }
@@ -157,7 +157,7 @@ fn job_problems(roles: &Roles) -> Vec<Warning> {
         // Members of release 0.1.1, which send no `stale`, don't judge their jobs.
         if role.stale.is_none() && matches!(role.state, RoleState::Free | RoleState::Blocked) {
             let what = format!("{} has no owner.", label(&role.role));
-            problems.push(Warning::new("job_ownerless", what, "gms roles"));
+            problems.push(Warning::new("job_ownerless", what, "gms jobs"));
         }
         // The shards of a group repeat each other.
         for found in role.job.iter().flat_map(|job| &job.problems).filter(|it| said.insert(&it.what)) {

@@ -97,13 +97,18 @@ fn ask_systemd() -> Option<String> {
     properties.lines().any(|line| line == "LoadState=loaded").then_some(properties)
 }
 
+/// Returns the file of the member's unit, if this host has one.
+pub(crate) fn unit_file() -> Option<PathBuf> {
+    let units = ["/etc", "/usr/lib", "/lib"].map(|root| Path::new(root).join("systemd/system").join(UNIT));
+    units.into_iter().find(|unit| unit.exists())
+}
+
 /// Returns the package's own variables, for a host without a running systemd, such as an image.
 fn shipped_variables() -> Result<Vec<Variable>, Failure> {
-    let units = ["/etc", "/usr/lib", "/lib"].map(|root| Path::new(root).join("systemd/system").join(UNIT));
     let mut all = Vec::new();
-    if let Some(unit) = units.iter().find(|unit| unit.exists()) {
+    if let Some(unit) = unit_file() {
         output::warn("systemctl can't show gms.service, so any changes to that unit are left out");
-        all.extend(SHIPPED.map(|(name, value)| Variable::new(name, value, unit)));
+        all.extend(SHIPPED.map(|(name, value)| Variable::new(name, value, &unit)));
     }
     all.extend(variables_in(Path::new(DEFAULTS))?);
     Ok(all)

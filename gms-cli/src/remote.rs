@@ -147,6 +147,29 @@ fn with_ca(client: Client, at: &At) -> Result<Client, Failure> {
     client.with_ca(pem.as_bytes()).map_err(|_| wrong("holds no certificate: name a PEM file with one"))
 }
 
+/// Whether the member lacks the route. A new member's 404 has a code.
+pub(crate) fn is_too_old(error: &Error) -> bool {
+    matches!(&error.kind, ErrorKind::Refused(problem) if problem.status == 404 && problem.code.is_none())
+}
+
+/// The failure of a request that an older member may be unable to `serve`.
+pub(crate) fn failure(error: Error, serve: &str) -> Failure {
+    if is_too_old(&error) {
+        return Failure::fault(format!("the member at {} is too old to {serve}: upgrade it", error.address));
+    }
+    error.into()
+}
+
+/// Beside the package's unit, `gms run` would found a cluster of its own, and take the unit's ports.
+fn how_to_start(at: &str) -> &'static str {
+    let is_local = *at == package_socket() || *at == *network::default_http();
+    match package::unit_file() {
+        Some(_) if is_local => "start it with systemctl start gms (journalctl -u gms says why it stopped)",
+        Some(_) => "start it with systemctl start gms on its host",
+        None => "start one with gms run",
+    }
+}
+
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let at = &error.address;
@@ -158,8 +181,9 @@ impl From<Error> for Failure {
                 )
             }
             ErrorKind::Unreachable(why) => format!(
-                "no member answers at {at} ({}): start one with gms run, or name the address of a running one with --at",
-                if why.kind() == ConnectionRefused { "connection refused".into() } else { why.to_string() }
+                "no member answers at {at} ({}): {}, or name the address of a running one with --at",
+                if why.kind() == ConnectionRefused { "connection refused".into() } else { why.to_string() },
+                how_to_start(at)
             ),
             ErrorKind::Untrusted(why) => format!(
                 "{at} can't be trusted ({why}): name the CA of its certificate with --http-ca, and ask for a name that \

@@ -17,7 +17,7 @@ use gms_core::{
     AskError, ClaimError, ClientClaim, ClientSession, CommandError, ForgetError, Gms, MoveError, OrderError,
     SeedsError, Stats, Token,
 };
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// How long a member that is told to leave waits for the end of its work: longer than `--stop-timeout` unless that was changed.
 const HANDOVER_MAX: Duration = Duration::from_secs(15);
@@ -193,33 +193,34 @@ impl Control for Gms {
 
 /// Lets others take over the roles of this member first. Otherwise they wait until it can't be at work any more.
 ///
-/// Scheduled runs get `runs_max` to finish.
+/// A seed whose vote the cluster needs also stays for the clients of members that stop with it. Scheduled runs get
+/// `runs_max` to finish.
 pub async fn hand_over(gms: &Gms, runs_max: Duration) {
-    let me = gms.me().id;
-    let owns_any =
-        |view: &Option<Arc<View>>| view.as_ref().is_some_and(|view| view.roles_of(me).next().is_some());
+    let (me, lease, mut views) = (gms.me().id, gms.lease(), gms.watch_view());
+    let owns_any = |view: &View| view.roles_of(me).next().is_some();
+    let has_clients = |view: &View| view.roles().iter().any(|role| view.is_client_turn(&role.name));
+    if !gms.view().is_some_and(|view| owns_any(&view) || view.is_holder(&me) && has_clients(&view)) {
+        return;
+    }
     let runs_any = |view: &Option<Arc<View>>| {
         let Some(view) = view else { return false };
-        let mut own = view.roles_of(me);
-        own.any(|role| view.role_mark(&role.name).and_then(|mark| mark.progress?.running).is_some())
+        let waits_for_others = !owns_any(view);
+        let mut awaited = view.handovers().filter(|role| waits_for_others || role.member() == Some(me));
+        awaited.any(|role| view.role_mark(&role.name).and_then(|mark| mark.progress?.running).is_some())
     };
-    let mut views = gms.watch_view();
-    let is_owner = owns_any(&views.borrow());
-    let lease = gms.lease();
-    if is_owner && gms.drain().await.is_ok() {
-        let handed_over = async {
-            // If work takes longer, it ends with the member.
-            let _ = timeout(HANDOVER_MAX, views.wait_for(|view| !owns_any(view))).await;
-            if runs_any(&views.borrow()) {
-                let _ = timeout(runs_max, views.wait_for(|view| !runs_any(view))).await;
-                // Its owner may have a notice to send.
-                let _ = timeout(HANDOVER_MAX, views.wait_for(|view| !owns_any(view))).await;
-            }
-        };
-        tokio::select! {
-            () = handed_over => {}
-            // Without a majority, no view will show the handover.
-            () = lease.ended() => {}
+    let out_of_time = async {
+        // If work takes longer, it ends with the member.
+        sleep(HANDOVER_MAX).await;
+        if runs_any(&views.borrow()) {
+            let _ = timeout(runs_max, views.wait_for(|view| !runs_any(view))).await;
+            // Its owner may have a notice to send.
+            sleep(HANDOVER_MAX).await;
         }
+    };
+    tokio::select! {
+        () = gms.drain_and_wait() => {}
+        () = out_of_time => {}
+        // Without a majority, no view will show the handover.
+        () = lease.ended() => {}
     }
 }

@@ -11,6 +11,7 @@ use gms_core::roles::{Candidacy, Failover, JobState, JobStatus, Owner, RoleMark,
 use gms_core::view::View;
 
 pub use changes::job_changes;
+pub(super) use words::argument;
 
 use super::variant_name;
 use crate::values::Unknown;

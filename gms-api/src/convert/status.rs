@@ -2,9 +2,10 @@
 
 use gms_core::config::{self, HeartbeatRecipients};
 use gms_core::event::{self, MemberRow, Misfit, SeedAnswer, SeedRow, Status};
-use gms_core::roles::Failover;
+use gms_core::roles::{Failover, label};
 use gms_core::{Timestamp, view};
 
+use super::jobs::argument;
 use super::{micros, variant_name};
 use crate::values::{Unknown, whole_millis};
 use crate::{
@@ -12,12 +13,14 @@ use crate::{
 };
 
 const IN_MEMORY: &str = "in_memory";
+/// How many waiting handovers get a note.
+const WAITS_SHOWN: usize = 5;
 
 /// The whole status. `cluster` is the configured name, which a process has before it is in a view.
 pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View {
     let (view, quorum) = (status.view.as_deref(), &status.quorum);
     let seat = |seed: &SeedRow| Seat { name: seed.name.to_string(), member: seed.member.clone() };
-    let warning = |it: &event::Warning| warning(variant_name(it), &format!("{it}."), it.advice());
+    let warning = |it: &event::Warning| warning(variant_name(it), &format!("{it}."), &advice(it));
     View {
         cluster: cluster.into(),
         cluster_id: view.map(|v| v.cluster().to_string()),
@@ -59,6 +62,38 @@ pub fn warning(kind: &str, what: &str, next: &str) -> Warning {
     Warning::new(kind, what, next)
 }
 
+/// The warning's own advice, with the folder or the job that it concerns.
+fn advice(warning: &event::Warning) -> String {
+    let general = warning.advice();
+    match warning {
+        event::Warning::SeedsNotStored(why) | event::Warning::MemoNotStored(why) => {
+            // The reason reads `FILE: ERROR`.
+            let Some((folder, _)) = why.rsplit_once(": ").and_then(|(file, _)| file.rsplit_once('/')) else {
+                return general.into();
+            };
+            let is_full = why.contains("No space left") || why.contains("uota exceeded");
+            let cure = if is_full { "free space in" } else { "let the member write to" };
+            general.replace("repair --state-dir", &format!("{cure} {folder}"))
+        }
+        event::Warning::ScheduleInFuture { role, .. } => general.replace("NAME", &argument(role)),
+        _ => general.into(),
+    }
+}
+
+/// Notes on the handovers that wait by design.
+fn planned_waits(view: &view::View) -> impl Iterator<Item = Warning> {
+    view.handovers().filter(|role| view.lets_work_finish(role)).take(WAITS_SHOWN).filter_map(|role| {
+        let (owner, name) = (&view.member(&role.member()?)?.name, label(&role.name));
+        let (what, next) = if view.is_lock(&role.name) {
+            (format!("the holder of the lock {name} to finish"), "end that program".into())
+        } else {
+            let stop = format!("end the run with gms jobs stop {}", argument(&role.name));
+            (format!("the run of {name} to end, and then hands the job over"), stop)
+        };
+        Some(warning("handover_waits", &format!("{owner} waits for {what}."), &format!("wait, or {next}")))
+    })
+}
+
 fn notes(status: &Status) -> Vec<Warning> {
     let mut notes = Vec::new();
     if status.quorum.seeds_total == 2 {
@@ -74,6 +109,9 @@ fn notes(status: &Status) -> Vec<Warning> {
             what,
             "start the seeds with --state-dir and --durable-schedules",
         ));
+    }
+    if !status.is_stale() {
+        notes.extend(status.view.iter().flat_map(|view| planned_waits(view)));
     }
     notes
 }

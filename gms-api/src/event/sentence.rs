@@ -51,8 +51,8 @@ impl EventKind {
                 format!("{by} suspects {member}: {}", suspicion(reason, *silent_for_ms, note.as_deref()))
             }
             Self::MemberCleared { member, by } => format!("{member} is alive, says {by}"),
-            Self::TakeoverWaits { member, reason, .. } => {
-                format!("the roles of {member} wait, because its death is not proved: {reason}")
+            Self::TakeoverWaits { member, cause, reason, .. } => {
+                format!("the jobs of {member} wait, in case they are still running{}", doubt(cause, reason))
             }
             Self::FinalCheckStarted { member, reason } => {
                 format!("final check of {member} begins: {}", words(reason.as_str()))
@@ -80,6 +80,11 @@ impl EventKind {
 /// Strangers choose some of the words, and a terminal must not obey them.
 pub(super) fn printable(text: &str) -> String {
     gms_text::escape(text).into_owned()
+}
+
+/// Ends the sentence about a takeover that waits. With clients that is usual, and needs no explanation.
+pub fn doubt(cause: &str, reason: &str) -> String {
+    if cause == "client" { String::new() } else { format!(": {reason}") }
 }
 
 fn waiting(seeds: &[SeedReply], why: &str) -> String {

@@ -68,7 +68,13 @@ pub(super) fn standing(view: &View, problems: &mut Vec<Warning>) -> bool {
     true
 }
 
-pub(super) fn missing_seeds(view: &View, seeds: &Seeds, is_stuck: bool, problems: &mut Vec<Warning>) {
+pub(super) fn missing_seeds(
+    view: &View,
+    seeds: &Seeds,
+    history: &History,
+    is_stuck: bool,
+    problems: &mut Vec<Warning>,
+) {
     let may_lose = view.quorum.may_lose;
     for seed in seeds.seeds.iter().filter(|seed| !seed.reachable && seed.waits != Some(true)) {
         let name = &seed.name;
@@ -89,7 +95,7 @@ pub(super) fn missing_seeds(view: &View, seeds: &Seeds, is_stuck: bool, problems
             advice.to_owned()
         } else if seed.kind() == Some(AnswerKind::OtherKey) {
             String::from(
-                "compare `gms key status` at both; give both the same key file, and send them SIGHUP",
+                "compare `gms key status` at both; give both the same key file, and run systemctl reload gms or send SIGHUP",
             )
         } else if seed.kind() == Some(AnswerKind::OtherCertificate) {
             String::from(
@@ -110,6 +116,9 @@ pub(super) fn missing_seeds(view: &View, seeds: &Seeds, is_stuck: bool, problems
         let what = format!("Seed {name}{holder} {answer}.{left}");
         problems.push(if seed.misfit {
             Warning::new("seed_misfit", what, next)
+        } else if view.state == State::Joining && history.views.is_empty() {
+            // This may be the first host of a new cluster, which has nothing to recover.
+            Warning::new("seed_missing", what, next)
         } else {
             let way = if is_stuck { "gms recover" } else { "gms seeds set" };
             Warning::new("seed_missing", what, format!("{next}; if it is gone for good, use {way}"))

@@ -2,6 +2,7 @@
 
 /// Each needs a row in `docs/reference/problems.md`, and a test that follows its advice.
 pub const PROBLEM_CODES: &[&str] = &[
+    "alarm_failing",
     "authority_expiring",
     "candidate_failing",
     "candidate_unhealthy",
@@ -30,6 +31,7 @@ pub const PROBLEM_CODES: &[&str] = &[
     "other_seeds",
     "outdated_seeds",
     "packet_loss",
+    "program_missing",
     "reload_refused",
     "run_overdue",
     "runs_missed",
@@ -47,6 +49,7 @@ pub const PROBLEM_CODES: &[&str] = &[
     "standby_lost",
     "stuck_handover",
     "timing_not_stored",
+    "turns_lapsing",
     "unused_seeds",
     "wrong_clock",
 ];

@@ -157,7 +157,7 @@ fn old_members_show_jobs_without_an_owner() {
     let role = |name, state| json!({ "role": name, "state": state });
     let roles = json!([role("a", "owned"), role("b", "free"), { "state": "free", "lock": true }]);
     let problems = with_roles(view("member"), seeds(), roles).problems;
-    assert_eq!(problems, [Warning::new("job_ownerless", "b has no owner.", "gms roles")]);
+    assert_eq!(problems, [Warning::new("job_ownerless", "b has no owner.", "gms jobs")]);
 }
 
 #[test]
@@ -180,4 +180,12 @@ fn nobody_is_told_to_start_a_seed_that_runs() {
         problems[1].contains("-> check that UDP and TCP pass both ways between c:1 and a"),
         "{problems:?}"
     );
+}
+
+#[test]
+fn only_a_cluster_that_existed_is_recovered() {
+    let mut seeds = seeds();
+    seeds["seeds"][2]["reachable"] = json!(false);
+    let advises = |history| judged(&view("joining"), &seeds, &history).1.concat().contains("gms recover");
+    assert!(!advises(json!({})) && advises(json!({ "views": [{ "joined": ["a"] }] })));
 }

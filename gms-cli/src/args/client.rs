@@ -95,7 +95,7 @@ pub(crate) struct EventsArgs {
     /// Print this many past events, and end
     #[arg(long, value_name = "N")]
     pub(crate) last: Option<usize>,
-    /// Print JSON, one event per line
+    /// Print JSON, one event per line, and also the views that only runs and locks cause
     #[arg(long, env = "GMS_JSON", value_parser = BoolishValueParser::new())]
     pub(crate) json: bool,
     #[command(flatten)]

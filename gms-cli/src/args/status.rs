@@ -102,7 +102,7 @@ Each member tells what it saw. Ask orders-3 itself about its pauses.";
 #[command(after_help = WHY_EXAMPLES)]
 pub(crate) struct WhyArgs {
     /// Name or id of a member, or else of a job; either may be gone
-    #[arg(value_name = "MEMBER", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(value_name = "JOB|HOST", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) member: String,
     /// Explain the job, even if a member has the same name
     #[arg(long)]
@@ -129,7 +129,7 @@ pub(crate) struct HistoryArgs {
     /// Number of changes to show
     #[arg(long, value_name = "N", default_value = "20")]
     pub(crate) last: usize,
-    /// Show every view, as --json does: also successful runs, and new candidates, tags or seeds
+    /// Also show the starts and successes of runs; only --json shows every view
     #[arg(long)]
     pub(crate) all: bool,
     /// Print JSON

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use gms_api::JobState;
 use gms_api::client::Client;
+use gms_api::groups::{self, Row};
 use gms_core::clock;
 use gms_core::roles::label;
 
@@ -20,7 +22,7 @@ pub(crate) fn command(args: &DrainWaitArgs) -> Result<Code, Failure> {
         output::one_line(&format!("{name} has no work left, and gets none until gms undrain or a restart"))?;
     } else {
         output::one_line(&format!(
-            "{name} hands its roles over and gets no new ones; gms roles shows who has them"
+            "{name} hands its jobs over and gets no new ones; gms jobs shows who has them"
         ))?;
     }
     Ok(Code::Success)
@@ -36,12 +38,13 @@ fn wait(name: &str, at: &At) -> Result<(), Failure> {
         let is_stale = roles.stale == Some(true);
         if is_drained && !is_stale {
             let own = roles.roles.iter().filter(|role| role.owner.as_deref() == Some(name));
-            let left: Vec<_> = own.map(|role| label(&role.role).to_string()).collect();
-            if left.is_empty() {
+            if own.clone().next().is_none() {
                 return Ok(());
             }
-            if left != told {
-                output::one_line(&format!("{name} still works on {}", words::names(&left)))?;
+            let left: Vec<_> =
+                groups::fold(&own.cloned().collect::<Vec<_>>()).iter().filter_map(awaited).collect();
+            if left != told && !left.is_empty() {
+                output::one_line(&format!("{name} waits for {}", words::names(&left)))?;
                 told = left;
             }
             known_at = clock::now();
@@ -53,5 +56,17 @@ fn wait(name: &str, at: &At) -> Result<(), Failure> {
             }));
         }
         std::thread::sleep(LOOK_AGAIN);
+    }
+}
+
+/// What a drain waits for in this job. One between two runs moves at once.
+fn awaited(row: &Row<'_>) -> Option<String> {
+    let name = label(row.group.as_ref().map_or(&row.worst.role, |(group, _)| group));
+    match &row.worst.job {
+        _ if row.worst.lock == Some(true) => Some(format!("the holder of the lock {name}")),
+        Some(job) if job.schedule.is_some() => {
+            (job.state == JobState::Running).then(|| format!("the run of {name}"))
+        }
+        _ => Some(format!("{name} to stop")),
     }
 }

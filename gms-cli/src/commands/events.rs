@@ -7,21 +7,28 @@ use gms_api::client::{Blocking, Client, ErrorKind, Events};
 
 use crate::args::EventsArgs;
 use crate::exit::{Code, Failure};
-use crate::render::{event_line, show};
+use crate::render::{event_line, keep_news, show};
 use crate::{output, remote};
 
 /// First and longest wait before a broken connection is tried again.
 const RETRY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
+/// How many past events `--last` searches for news.
+const PAST_EVENTS: usize = 1024;
 
 pub(crate) fn command(args: &EventsArgs) -> Result<Code, Failure> {
     let member = remote::reader(&args.at)?;
     let print = |event: &Event| output::line(&show(event, args.json, event_line));
+    let shown = |mut event: Event| (args.json || keep_news(&mut event.kind)).then_some(event);
     if let Some(last) = args.last {
-        member.ask(async |client| client.history(0, last).await)?.events.iter().try_for_each(print)?;
+        // Most past events may be routine.
+        let asked = if args.json { last } else { last.max(PAST_EVENTS) };
+        let past = member.ask(async |client| client.history(0, asked).await)?.events;
+        let past: Vec<_> = past.into_iter().filter_map(shown).collect();
+        past[past.len().saturating_sub(last)..].iter().try_for_each(print)?;
         return Ok(Code::Success);
     }
     follow(&member, None, &|news| match news {
-        News::Told(event) => print(event),
+        News::Told(event) => shown(event.clone()).iter().try_for_each(print),
         News::Broke => {
             output::complain(&format!("the connection to {} broke; trying again", args.at.at));
             Ok(())

@@ -99,10 +99,5 @@ fn heading(run: &PastRun) -> String {
 }
 
 fn failure(error: Error) -> Failure {
-    match &error.kind {
-        ErrorKind::Refused(problem) if problem.status == 404 && problem.code.is_none() => {
-            Failure::fault(format!("the member at {} is too old to keep runs: upgrade it", error.address))
-        }
-        _ => error.into(),
-    }
+    remote::failure(error, "keep runs")
 }

@@ -38,7 +38,10 @@ fn is_unknown(error: &Error) -> bool {
 /// `gms history`: who came and went, and where jobs moved.
 pub(crate) fn history(args: &HistoryArgs) -> Result<Code, Failure> {
     let mut views = remote::reader(&args.at)?.ask(async |client| client.history(VIEWS, 0).await)?.views;
-    views.retain(|view| args.all || args.json || !view.changes.is_routine() || !view.commands.is_empty());
+    views.retain(|view| {
+        let is_wanted = !view.changes.is_routine() || args.all && !view.changes.jobs.is_empty();
+        args.json || is_wanted || !view.commands.is_empty()
+    });
     output::line(&show(&views[views.len().saturating_sub(args.last)..], args.json, history_text))?;
     Ok(Code::Success)
 }

@@ -6,7 +6,7 @@ mod show;
 mod standbys;
 
 use gms_api::Roles;
-use gms_api::client::{Client, Error, ErrorKind};
+use gms_api::client::{Client, Error};
 use gms_core::roles::label;
 
 use crate::args::{RolesArgs, RolesCommand};
@@ -54,11 +54,5 @@ pub(crate) fn command(
 
 /// Explains the failure of a route that old members lack. A new member's 404 has a code.
 pub(super) fn job_failure(error: Error) -> Failure {
-    match &error.kind {
-        ErrorKind::Refused(problem) if problem.status == 404 && problem.code.is_none() => {
-            let at = &error.address;
-            Failure::fault(format!("the member at {at} is too old to remember jobs: upgrade it"))
-        }
-        _ => error.into(),
-    }
+    remote::failure(error, "remember jobs")
 }

@@ -7,6 +7,7 @@ use gms_core::clock;
 use super::watch::watch;
 use crate::args::StatusArgs;
 use crate::exit::{Code, Failure};
+use crate::remote::is_too_old;
 use crate::render::{health_text, outage_text, show};
 use crate::{output, remote};
 
@@ -64,11 +65,6 @@ fn ask_outage(member: &Blocking, host: &str) -> Result<Outage, Failure> {
         }
         _ => no_answer(error),
     })
-}
-
-/// Whether the member lacks the route. A new member's 404 has a code.
-fn is_too_old(error: &Error) -> bool {
-    matches!(&error.kind, ErrorKind::Refused(problem) if problem.status == 404 && problem.code.is_none())
 }
 
 pub(super) fn no_answer(error: Error) -> Failure {

@@ -1,10 +1,16 @@
 //! Finds out why a program can't start. The kernel says "no such file" also of a script whose interpreter is missing.
 
 use std::fs::File;
-use std::io::Read as _;
+use std::io::{ErrorKind, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use crate::crontab::shell;
+
+/// Commands that need no file.
+const BUILTINS: &str = ". alias builtin case cd command declare echo eval exec exit export false for function getopts \
+                        hash if kill let mapfile printf pushd pwd read readonly set shift shopt source test time trap \
+                        true type typeset ulimit umask unset until wait while";
 /// How much of a script's first line the kernel reads.
 const HEAD_BYTES: u64 = 256;
 
@@ -15,6 +21,36 @@ pub(crate) fn check(program: &Path) -> Result<(), String> {
         None => Some("name an executable file".into()),
     };
     mistake.map_or(Ok(()), |mistake| Err(format!("{} can't be run: {mistake}", program.display())))
+}
+
+/// The same for the first program of a shell command, as far as its text tells. `path` is the command's `PATH`.
+pub(super) fn check_script(script: &str, path: Option<&str>) -> Result<(), String> {
+    let masked = shell::masked(script);
+    let Some(program) = shell::commands(&masked).next().map(|words| words[0]) else { return Ok(()) };
+    if !program.chars().all(|c| c.is_alphanumeric() || "-_./".contains(c))
+        || shell::is_among(BUILTINS, program)
+    {
+        return Ok(());
+    }
+    // The job's user may be allowed to look where this process is not, as on NFS.
+    let is_hidden =
+        |file: &Path| file.metadata().is_err_and(|error| error.kind() == ErrorKind::PermissionDenied);
+    if program.contains('/') {
+        return if program.starts_with('/') && !is_hidden(program.as_ref()) {
+            check(program.as_ref())
+        } else {
+            Ok(())
+        };
+    }
+    // The command may set its own PATH, or define a function.
+    let (Some(path), false) = (path, masked.contains("PATH=") || masked.contains("()")) else {
+        return Ok(());
+    };
+    let mut files = std::env::split_paths(path).map(|folder| folder.join(program));
+    if files.any(|file| file.is_relative() || file.is_file() || is_hidden(&file)) {
+        return Ok(());
+    }
+    Err(format!("{program} is no program in {path}: set PATH above the line"))
 }
 
 /// The executable file, where the system looks for it.

@@ -17,6 +17,7 @@ mod mail;
 mod member;
 mod notices;
 mod older;
+mod programs;
 mod runner;
 mod story;
 mod task;

@@ -1,12 +1,21 @@
 //! One readable line per event.
 
-use gms_api::{Event, EventKind as Kind};
+use gms_api::{CRONTAB_PREFIX, Event, EventKind as Kind};
 
 use super::{Paint, Tone};
 
 /// The event with its time in front, as log lines have it.
 pub(crate) fn event_line(event: &Event, paint: Paint) -> String {
     format!("{} {}", paint.dim(&event.at), paint.tone(event_tone(event), &event.sentence()))
+}
+
+/// Removes from an event what people need not read, and returns whether anything is left.
+///
+/// Each run and each lock takes two views or more, which would push out all other events.
+pub(crate) fn keep_news(kind: &mut Kind) -> bool {
+    let Kind::ViewInstalled { changes, .. } = kind else { return true };
+    changes.jobs.retain(|job| !job.is_routine() && !job.role.starts_with(CRONTAB_PREFIX));
+    !changes.is_routine()
 }
 
 /// Whether the event is good news.

@@ -73,11 +73,22 @@ pub(crate) fn job_text(role: &Role, all: &Definitions, now: Timestamp) -> String
 
 fn job_cells(row: &Row<'_>, now: Timestamp) -> [String; JOB_HEADINGS.len()] {
     let [name, host, _, state, _, result, next, _, schedule, ..] = row_cells(row, now);
+    if let Some(time) = running_for(row.worst, now) {
+        let result = if result == "-" { result } else { format!("{result} before") };
+        return [name, state, host, format!("{time} so far"), result, next, schedule];
+    }
     let last = row.worst.job.as_ref().and_then(|job| job.results.last()).map(|run| {
         let began = crate::schedule::timestamp(run.started_ms.unwrap_or(run.slot_ms));
         format!("{} ago", span(now.duration_since(began).as_secs()))
     });
     [name, state, host, last.unwrap_or_else(|| "-".into()), result, next, schedule]
+}
+
+/// For how long the present scheduled run has been going, if there is one.
+fn running_for(role: &Role, now: Timestamp) -> Option<String> {
+    let job = role.job.as_ref().filter(|job| job.state == JobState::Running)?;
+    let began = crate::schedule::timestamp(job.progress.as_ref()?.running.as_ref()?.started_ms?);
+    Some(span(now.duration_since(began).as_secs()))
 }
 
 /// Shortens cells until the table fits.
@@ -104,7 +115,7 @@ pub(crate) fn roles_table(roles: &Roles, now: Timestamp, paint: Paint) -> String
     if roles.roles.iter().all(Role::is_crontab) && roles.stale != Some(true) {
         return String::from("no member wants a role");
     }
-    let rows = role_rows::<{ HEADINGS.len() }>(&roles.roles, now);
+    let rows = role_rows(&roles.roles, HEADINGS.map(String::from), |row| row_cells(row, now));
     let mut out = paint.dim(&rows[0].0);
     out.extend(rows[1..].iter().map(|(line, tone)| format!("\n{}", paint.tone(*tone, line))));
     let locks = roles.roles.iter().filter(|role| role.lock == Some(true) && role.published.is_some());
@@ -115,11 +126,24 @@ pub(crate) fn roles_table(roles: &Roles, now: Timestamp, paint: Paint) -> String
     out + &stale_note(roles.stale, paint)
 }
 
-/// The headings and a line for each role, with the first `N` columns.
-pub(crate) fn role_rows<const N: usize>(roles: &[Role], now: Timestamp) -> Vec<(String, Tone)> {
+/// The jobs of `gms top`: the columns of `gms roles` that fit a terminal.
+pub(crate) fn top_rows(roles: &[Role], now: Timestamp) -> Vec<(String, Tone)> {
+    let headings = std::array::from_fn(|n| if n == 0 { JOB_HEADINGS[0] } else { HEADINGS[n] }.into());
+    role_rows(roles, headings, |row| {
+        let [name, owner, since, mut state, restarts, result, next, ..] = row_cells(row, now);
+        state.extend(running_for(row.worst, now).map(|time| format!(" {time}")));
+        [name, owner, since, state, restarts, result, next]
+    })
+}
+
+/// The headings, and a line for each role.
+fn role_rows<const N: usize>(
+    roles: &[Role],
+    headings: [String; N],
+    cells: impl Fn(&Row<'_>) -> [String; N],
+) -> Vec<(String, Tone)> {
     let roles = groups::fold(roles);
-    let all = std::iter::once(HEADINGS.map(String::from)).chain(roles.iter().map(|row| row_cells(row, now)));
-    let rows: Vec<[String; N]> = all.map(|row| std::array::from_fn(|n| row[n].clone())).collect();
+    let rows: Vec<_> = std::iter::once(headings).chain(roles.iter().map(cells)).collect();
     let tones = roles.iter().map(|row| tone(row.worst));
     aligned(&rows).into_iter().zip(std::iter::once(Tone::Plain).chain(tones)).collect()
 }
@@ -165,7 +189,9 @@ fn cells(role: &Role, now: Timestamp) -> [String; HEADINGS.len()] {
         job.map(|job| job.restarts.to_string()),
         job.and_then(last_result),
         job.and_then(|job| next_run(job, now)),
-        job.and_then(|job| job.results.last()?.duration_ms).map(words::took),
+        running_for(role, now)
+            .map(|time| format!("{time} so far"))
+            .or_else(|| job?.results.last()?.duration_ms.map(words::took)),
         job.and_then(|job| job.schedule.clone()),
         role.token.map(|token| token.to_string()),
         (!candidates.is_empty()).then(|| candidates.join(", ")),

@@ -40,15 +40,10 @@ fn told(
 pub(crate) fn history_text(views: &[PastView], paint: Paint) -> String {
     let mut out = paint.dim(&format!("{:27}  {:>6}  {:>7}  CHANGE", "AT", "VIEW", "MEMBERS"));
     for view in views {
-        out.push_str(&format!(
-            "\n{:27}  {:>6}  {:>7}  {}",
-            view.at,
-            view.view,
-            view.size,
-            change(&view.changes)
-        ));
-        for command in &view.commands {
-            out.push_str(&format!("\n{:27}  {:>6}  {:>7}  {}", command.at, "", "", command.text));
+        let commands = view.commands.iter().map(|command| (&command.at, command.text.clone()));
+        let lines = std::iter::once((&view.at, change(&view.changes))).chain(commands);
+        for (at, text) in lines.filter(|(_, text)| !text.is_empty()) {
+            out.push_str(&format!("\n{at:27}  {:>6}  {:>7}  {text}", view.view, view.size));
         }
     }
     out
@@ -69,5 +64,5 @@ fn change(changes: &Changes) -> String {
     }));
     parts.extend(changes.gone.iter().map(|name| format!("{name} was gone")));
     parts.extend(changes.job_sentences());
-    if parts.is_empty() { String::from("roles, tags or seeds changed") } else { parts.join("; ") }
+    parts.join("; ")
 }

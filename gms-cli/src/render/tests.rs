@@ -248,3 +248,11 @@ fn a_group_is_one_row_with_its_worst_state() {
         "{table}"
     );
 }
+
+#[test]
+fn top_shows_how_long_a_run_has_taken() {
+    let job = json!({ "state": "running", "progress": { "running": { "started_ms": 60_000 } } });
+    let rows =
+        top_rows(&[sample(json!({ "role": "x", "job": job }))], "1970-01-01T03:06:00Z".parse().unwrap());
+    assert!(rows[1].0.contains("  running 3h05m  "), "{rows:?}");
+}

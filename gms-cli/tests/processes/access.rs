@@ -182,7 +182,7 @@ fn only_operators_command_jobs_and_read_their_output() {
         refuses 'is the job of the user gms-job' other gms lead its --at 127.0.0.1:7780 -- true
         refuses 'only operators' job gms roles pause its
         refuses 'exited with 3' admin gms roles run its --wait
-        says 'hands its roles over' admin gms drain
+        says 'hands its jobs over' admin gms drain
         soon trouble cat /run/out/notice
         says 'on a as gms-job' admin gms roles logs its
         refuses 'only operators' job gms roles logs its

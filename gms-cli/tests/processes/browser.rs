@@ -194,6 +194,7 @@ fn a_job_is_operated_from_a_phone() {
     // The table is redrawn while the run goes on.
     browser.wait_text("runs", &format!("{button}.textContent === 'Follow' && !{button}.click()"));
     browser.wait_text("output", "text.includes('begun')");
+    browser.wait_text("facts", "text.includes('Running for')");
     site.script("");
     browser.wait_text("output", "text.includes('later')");
     browser.click("#stop");

@@ -26,5 +26,8 @@ fn a_member_starts_on_a_full_disk() {
         let mut member = Member::spawn("a", unshare(&format!("{fill} 2> /dev/null\n{run} {flags}")));
         member.wait_lease();
         member.wait_log(warning);
+        if flags.contains("--state-dir") {
+            member.wait_answer("GET /v1/status", |health| health.to_string().contains("free space in /"));
+        }
     }
 }

@@ -141,7 +141,7 @@ async fn late_missed_and_failed_runs_are_reported() {
 
     timeout(DEADLINE, start_run(&turn, &mut planner, &slots[..3])).await.unwrap();
     turn.propose(planner.finish(Outcome::TimedOut).unwrap());
-    assert!(expect(&at, "status", 1, "Z (timed out).").contains("backup missed 2 runs"));
+    assert!(expect(&at, "status", 1, " ago on app (timed out).").contains("backup missed 2 runs"));
     expect_metric(&at, r#"gms_job_missed_runs_total{role="backup"} 2"#).await;
 
     timeout(DEADLINE, start_run(&turn, &mut planner, &slots)).await.unwrap();

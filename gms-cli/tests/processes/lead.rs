@@ -24,6 +24,7 @@ mod schedules;
 mod sessions;
 mod standby;
 mod supervised;
+mod troubles;
 mod users;
 mod watched;
 

@@ -65,7 +65,7 @@ fn a_failure_is_acknowledged_or_run_again() {
     site.order("roles run other", 1, "is no scheduled job");
     site.script("sleep 0.2; exit 3");
     site.order("roles run backup --wait", 3, "backup exited with 3 after ");
-    expect(at, "status", 1, "backup failed its manual run of ");
+    assert!(expect(at, "status", 1, " s ago on ").contains("(exit 3)."));
     assert!(metric(member, "last_duration_seconds") >= Some(0.2));
     assert_eq!(metric(member, "last_success_timestamp_seconds"), None);
 

@@ -32,7 +32,7 @@ fn expect_cause(seed: &mut Member, cause: &str, words: &str) {
     assert_eq!(seed.wait_event("takeover_waits")["cause"], cause);
     seed.wait_answer("GET /v1/explain/owner", |story| story.to_string().contains(words));
     let story = said(&["why", "owner", "--at", &seed.http]);
-    assert!(story.contains("Its roles had to wait") && story.contains(words), "{story}");
+    assert!(story.contains("Its jobs waited") && story.contains(words), "{story}");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use gms_api::{Changes, Event, EventKind as Kind, Evidence};
+use gms_api::{Changes, Event, EventKind as Kind, Evidence, convert};
 use jiff::Timestamp;
 
 use super::evidence;
@@ -74,7 +74,8 @@ fn sentence(name: &str, event: &Event) -> Option<String> {
         }
         Kind::Excluded { view, .. } => format!("{name} learned that it is not in view {view}."),
         Kind::TakeoverWaits { watcher, cause, reason, .. } => {
-            let said = format!("Its roles had to wait, because its death was not proved: {reason}.");
+            let said =
+                format!("Its jobs waited, in case they were still running{}.", convert::doubt(cause, reason));
             if cause != "unreported" || watcher == me {
                 return Some(said);
             }

@@ -28,7 +28,7 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<JobStory, Proble
     story.summary = match &roles[..] {
         [] if past.is_empty() => {
             let detail = format!(
-                "{me} knows no job {name:?}, and a lock leaves no trace once it is released: gms roles lists both"
+                "{me} knows no job {name:?}, and a lock leaves no trace once it is released: gms jobs lists the jobs"
             );
             return Err(Problem::new(StatusCode::NOT_FOUND, detail).with_code("unknown_role"));
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use gms_core::event::ViewChange;
 use gms_core::member::Member;
-use gms_core::roles::{Cause, JobStatus, Outcome, Progress, Report, Run, Unfit, label};
+use gms_core::roles::{Cause, JobStatus, Outcome, Progress, Report, Run, Trouble, Unfit, label};
 use gms_core::view::View;
 
 use super::words;
@@ -131,7 +131,8 @@ impl Teller<'_> {
             (None, None) => return,
         };
         if let Some((cause, from)) = cause.zip(from.as_ref()) {
-            text.push_str(&format!(", because {}", words::reason(cause, from)));
+            let why = self.trouble_behind(cause, from).unwrap_or_else(|| words::reason(cause, from));
+            text.push_str(&format!(", because {why}"));
         }
         let cause = cause.map(|cause| cause.code().into());
         let open = self.job.mark.as_ref().and_then(super::open_run);
@@ -139,6 +140,20 @@ impl Teller<'_> {
         let lost_run =
             lost_run.map(|run| Box::new(PastRun { outcome: Outcome::Interrupted.code().into(), ..run }));
         self.list.push(JobChange { from, cause, lost_run, ..self.entry(Kind::Owner, text) });
+    }
+
+    /// What the former owner's host says about the end of its turn. It knows more than the view's cause.
+    fn trouble_behind(&self, cause: Cause, from: &str) -> Option<String> {
+        let mut own = self.job.candidacies.iter().filter(|(member, _)| member.name == from);
+        own.find_map(|(_, it)| match (it.report.trouble()?, cause) {
+            (Trouble::Lapse, Cause::Released | Cause::Failed | Cause::Unreachable) => {
+                it.report.detail.clone()
+            }
+            (Trouble::NoProgram, Cause::Preempted | Cause::Failed) => {
+                Some(format!("{from} lacks its program"))
+            }
+            _ => None,
+        })
     }
 
     fn schedule(&mut self, old: &JobStatus<'_>, is_restored: bool) {
@@ -249,12 +264,20 @@ impl Teller<'_> {
             let (host, troubled) =
                 (words::host(member, candidacy), words::host_in_trouble(member, candidacy));
             let is_unhealthy = |report: &Report| report.unfit == Some(Unfit::Unhealthy);
+            let trouble = now.trouble();
             let check = format!("the health check of {name}");
             let news = [
                 (is_unhealthy(now) && !is_unhealthy(before), format!("{check} failed on {troubled}")),
                 (is_unhealthy(before) && !is_unhealthy(now), format!("{check} passed on {host}")),
                 (now.restarts > before.restarts, format!("the program of {name} ended on {troubled}")),
-                (now.failing && !before.failing, format!("{name} kept failing on {host}")),
+                (
+                    now.failing && !before.failing && trouble.is_none(),
+                    format!("{name} kept failing on {host}"),
+                ),
+                (
+                    trouble.is_some() && trouble != before.trouble(),
+                    format!("{name} had trouble on {host}: {}", now.detail.as_deref().unwrap_or_default()),
+                ),
                 (now.stopped && !before.stopped, format!("{name} was suspended on {host}")),
                 (before.stopped && !now.stopped, format!("{name} was no longer suspended on {host}")),
             ];

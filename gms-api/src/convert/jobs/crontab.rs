@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use gms_core::roles::{JobState, JobStatus, label};
+use gms_core::roles::{Candidacy, JobState, JobStatus, label};
 
 use super::words;
 use crate::Warning;
@@ -33,11 +33,28 @@ pub(super) fn line_problem(role: &str, job: &JobStatus<'_>) -> Option<Warning> {
     Some(Warning { kind: kind.into(), what: format!("{} {what}.", label(role)), next: next.into() })
 }
 
+/// What is wrong with a host's copy, and the flags and paths with which `gms cron` checks it, if the host has sent them.
+fn mistake(candidacy: &Candidacy) -> Option<(&str, Option<&str>)> {
+    let detail = candidacy.report.detail.as_deref().filter(|_| candidacy.report.failing)?;
+    Some(detail.split_once("; --check ").map_or((detail, None), |(what, words)| (what, Some(words))))
+}
+
+/// Names the line that is wrong in every copy, if there is one.
+pub(super) fn common_mistake(name: &str, job: &JobStatus<'_>) -> Option<String> {
+    let mut all = job.candidacies.iter().map(|(_, it)| Some(mistake(it)?.0));
+    let first = all.next()??;
+    let (file, what) = first.split_once(": ").unwrap_or((name, first));
+    let line = what.strip_suffix(" is wrong").filter(|_| !file.contains("such as"))?;
+    all.all(|other| other == Some(first)).then(|| format!("{line} of {file} is wrong on all hosts"))
+}
+
 pub(super) fn problems(name: &str, job: &JobStatus<'_>) -> Vec<Warning> {
     let (mut versions, mut refusals) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
     for (member, candidacy) in &job.candidacies {
         match &candidacy.report.detail {
-            Some(_) if candidacy.report.failing => refusals.push(words::host_in_trouble(member, candidacy)),
+            Some(_) if let Some((what, _)) = mistake(candidacy) => {
+                refusals.push(format!("{} ({what})", words::host(member, candidacy)));
+            }
             Some(version) => versions.entry(version).or_default().push(words::host(member, candidacy)),
             None => {}
         }
@@ -49,11 +66,11 @@ pub(super) fn problems(name: &str, job: &JobStatus<'_>) -> Vec<Warning> {
         let hosts = words::some(refusals.into_iter());
         let what =
             format!("The crontab {name:?} has a mistake on {hosts}, so not all of it is in force there.");
-        add(
-            "crontab_refused",
-            what,
-            "run gms cron --check FILE there, with --system if its lines name users, and correct the file",
-        );
+        let next = match job.candidacies.iter().find_map(|(_, it)| mistake(it)?.1) {
+            Some(words) => format!("run gms cron --check {words} there, and correct the file"),
+            None => "read the log of gms cron there, and correct the file".into(),
+        };
+        add("crontab_refused", what, &next);
     }
     if versions.len() > 1 {
         let each = versions
@@ -67,8 +84,10 @@ pub(super) fn problems(name: &str, job: &JobStatus<'_>) -> Vec<Warning> {
         );
     }
     if job.candidacies.is_empty() {
-        let next =
-            format!("start gms cron, or run gms jobs forget {}", words::argument(&format!("crontab:{name}")));
+        let next = format!(
+            "start gms cron (with the package: systemctl start gms-cron), or run gms jobs forget {}",
+            words::argument(&format!("crontab:{name}"))
+        );
         add("job_ownerless", format!("No host runs the crontab {name:?}."), &next);
     }
     found

@@ -1,6 +1,8 @@
 //! What is wrong with a job. The member says it, so that `gms status` and the dashboard agree.
 
-use gms_core::roles::{Candidacy, JobState, JobStatus, Outcome, Progress, ScheduleConflict, Unfit, label};
+use gms_core::roles::{
+    Candidacy, Cause, JobState, JobStatus, Outcome, Progress, ScheduleConflict, Trouble, Unfit, label,
+};
 use gms_core::view::View;
 
 use super::{crontab, words};
@@ -24,12 +26,13 @@ pub(super) fn of(view: &View, role: &str, job: &JobStatus<'_>, now_ms: u64) -> V
     let argument = words::argument(group.unwrap_or(role));
     let why = format!("gms why --role {argument}");
     let mut found = Problems { name, argument, why, list: Vec::new() };
-    found.state(job);
+    found.state(view, job);
+    found.troubles(job);
     found.list.extend(crontab::line_problem(role, job));
     found.candidates(view, role, job);
     if let Some(progress) = job.progress() {
         let patience = whole_millis(view.timing().member_timeout * OVERDUE_TIMEOUTS);
-        found.past(progress);
+        found.past(job, progress, now_ms);
         found.schedule(job, progress, now_ms, patience);
     }
     found.list
@@ -43,7 +46,7 @@ struct Problems {
 }
 
 impl Problems {
-    fn state(&mut self, job: &JobStatus<'_>) {
+    fn state(&mut self, view: &View, job: &JobStatus<'_>) {
         let Self { name, argument, why, list } = self;
         let ownerless = |because: &str, next: &str| {
             warning("job_ownerless", &format!("{name} has no owner: {because}"), next)
@@ -62,6 +65,9 @@ impl Problems {
                 ownerless(&format!("the health check fails on {}", hosts(job, is_unhealthy)), REPAIR)
             }
             JobState::Drained => ownerless("its candidates are drained", "run gms undrain on one of them"),
+            JobState::Orphaned if let Some(mistake) = wrong_line(view, job) => {
+                warning("job_ownerless", &format!("{name} does not run: {mistake}"), "correct the crontab")
+            }
             JobState::Orphaned => {
                 let last =
                     job.mark.as_ref().and_then(|it| Some(words::reason(it.cause?, it.last_owner.as_ref()?)));
@@ -78,11 +84,44 @@ impl Problems {
                 "send its program SIGCONT",
             ),
             JobState::Failing if job.progress().is_none() || job.owner.is_none() => {
-                let hosts = hosts(job, |it| it.report.failing || it.report.unfit == Some(Unfit::Pausing));
+                let hosts = hosts(job, |it| {
+                    (it.report.failing || it.report.unfit == Some(Unfit::Pausing)) && !is_explained(it)
+                });
+                // `troubles` names the others, with their cause.
+                if hosts.is_empty() {
+                    return;
+                }
                 warning("job_failing", &format!("{name} is failing on {hosts}"), MEND_PROGRAM)
             }
             _ => return,
         });
+    }
+
+    /// What the job's hosts have found wrong with themselves.
+    fn troubles(&mut self, job: &JobStatus<'_>) {
+        let Self { name, argument, list, .. } = self;
+        let having = |trouble| hosts(job, |it| it.report.failing && it.report.trouble() == Some(trouble));
+        let (lacking, lapsing) = (having(Trouble::NoProgram), having(Trouble::Lapse));
+        if !lacking.is_empty() {
+            let next = format!(
+                "install the program there, and make it executable; gms jobs show {argument} names it"
+            );
+            list.push(warning("program_missing", &format!("{name} can't run on {lacking}"), &next));
+        }
+        if !lapsing.is_empty() {
+            let next = "if gms got no CPU time, raise or remove the job's CPU limit; if not, repair that host's network";
+            list.push(warning("turns_lapsing", &format!("{name} keeps being stopped on {lapsing}"), next));
+        }
+        let broken =
+            job.candidacies.iter().filter(|(member, it)| !member.drains && words::has_broken_alarm(it));
+        let broken = words::some(broken.filter_map(|(member, it)| {
+            Some(format!("{} ({})", words::host(member, it), it.report.detail.as_ref()?))
+        }));
+        if !broken.is_empty() {
+            let next =
+                "repair that command there; then run systemctl reload gms-cron, or restart the job's gms";
+            list.push(warning("alarm_failing", &format!("The alarm of {name} fails on {broken}"), next));
+        }
     }
 
     /// Hosts that could not take over.
@@ -98,9 +137,11 @@ impl Problems {
             let what = format!("The health check of {name} fails on {unhealthy}");
             list.push(warning("candidate_unhealthy", &what, REPAIR));
         }
-        let failing = hosts(job, |it| it.report.failing);
+        let failing = hosts(job, |it| it.report.failing && !is_explained(it));
         if !failing.is_empty() && job.state != JobState::Failing {
-            let what = format!("{name} has just failed repeatedly on {failing}");
+            // Among very many jobs, a report may have lost the detail that names its trouble.
+            let how = if job.restarts() == 0 { "does not work" } else { "has just failed repeatedly" };
+            let what = format!("{name} {how} on {failing}");
             list.push(warning("candidate_failing", &what, MEND_PROGRAM));
         }
         let mut conflicts = job
@@ -108,14 +149,25 @@ impl Problems {
             .iter()
             .filter_map(|(member, it)| Some((member, it, conflict(view, role, job, it)?)));
         if let Some((member, candidacy, conflict)) = conflicts.next() {
-            let what =
-                format!("{name} can't run on {}, because of its schedule", words::host(member, candidacy));
-            list.push(warning("other_schedule", &what, &conflict.to_string()));
+            let host = words::host(member, candidacy);
+            let (what, next) = match other_zone(&conflict) {
+                // All jobs of the host get the same words, so that readers drop the repeats.
+                Some((own, usual)) => (
+                    format!("{host}'s time zone is {own}; the others use {usual}"),
+                    format!(
+                        "run timedatectl set-timezone {usual} there, or correct its CRON_TZ or --time-zone"
+                    ),
+                ),
+                None => {
+                    (format!("{name} can't run on {host}, because of its schedule"), conflict.to_string())
+                }
+            };
+            list.push(warning("other_schedule", &what, &next));
         }
     }
 
     /// What has gone wrong, until a good run or an acknowledgement.
-    fn past(&mut self, progress: Progress) {
+    fn past(&mut self, job: &JobStatus<'_>, progress: Progress, now_ms: u64) {
         let Self { name, argument, why, list } = self;
         let mend = format!("gms jobs run {argument}, or accept it with gms jobs ack {argument}");
         if let Some(gap) = progress.gap {
@@ -138,7 +190,14 @@ impl Problems {
                 list.push(warning("job_failing", &what, &mend));
             }
             Some((run, outcome)) => {
-                let what = format!("{name} failed {} ({})", words::run(run), words::outcome(outcome));
+                // A cluster with old members does not know when a run ended.
+                let when = if run.ended_ms > 0 { words::ago(run.ended_ms, now_ms) } else { words::run(run) };
+                let place = match job.mark.as_ref().and_then(|mark| mark.ran_on.as_ref()) {
+                    // That is the host of the newest run, which may be a later one.
+                    Some(host) if progress.running.is_none() => format!(" on {host}"),
+                    _ => String::new(),
+                };
+                let what = format!("{name} failed {when}{place} ({})", words::outcome(outcome));
                 list.push(warning("job_failing", &what, &format!("gms jobs logs {argument}; then {mend}")));
             }
             None => {}
@@ -217,6 +276,32 @@ pub(super) fn conflict(
     let is_odd = schedule != job.mark.as_ref().and_then(|mark| mark.schedule.as_deref())
         || schedule.is_none() && job.candidacies.iter().any(|(_, other)| other.schedule.is_some());
     if is_odd { view.schedule_conflict(role, schedule) } else { None }
+}
+
+/// The candidate's time zone and the usual one, if its schedule differs in nothing else.
+fn other_zone(conflict: &ScheduleConflict) -> Option<(&str, &str)> {
+    let ScheduleConflict::Differs { asked: Some(asked), there: Some(there), .. } = conflict else {
+        return None;
+    };
+    let ((times, own), (usual_times, usual)) = (asked.rsplit_once(' ')?, there.rsplit_once(' ')?);
+    // A library's schedule may be any text, and the advice is meant to be pasted.
+    let is_zone = |word: &str| word == "UTC" || word.contains('/') && word.starts_with(char::is_uppercase);
+    (times == usual_times && is_zone(own) && is_zone(usual) && words::argument(usual) == usual)
+        .then_some((own, usual))
+}
+
+/// The mistake that has probably cost a scheduled job its last host.
+fn wrong_line(view: &View, job: &JobStatus<'_>) -> Option<String> {
+    job.mark.as_ref().filter(|mark| mark.schedule.is_some() && mark.cause == Some(Cause::Released))?;
+    let mut crontabs =
+        view.roles().iter().filter_map(|role| Some((role, role.name.strip_prefix(CRONTAB_PREFIX)?)));
+    crontabs.find_map(|(role, name)| crontab::common_mistake(name, &view.job(&role.name)))
+}
+
+/// Whether [`Problems::troubles`] says why the candidate fails.
+fn is_explained(candidacy: &Candidacy) -> bool {
+    candidacy.report.failing
+        && matches!(candidacy.report.trouble(), Some(Trouble::NoProgram | Trouble::Lapse))
 }
 
 fn is_unhealthy(candidacy: &Candidacy) -> bool {

@@ -1,7 +1,7 @@
 //! Parts of the sentences about jobs.
 
 use gms_core::member::Member;
-use gms_core::roles::{Candidacy, Cause, Gap, Outcome, Run, Unfit};
+use gms_core::roles::{Candidacy, Cause, Gap, Outcome, Run, Trouble, Unfit};
 
 use crate::JobResult;
 
@@ -27,8 +27,24 @@ pub(super) fn host_in_trouble(member: &Member, candidacy: &Candidacy) -> String 
             .filter(|_| report.unfit != Some(Unfit::Unhealthy) && !report.stopped)
             .map(|code| format!("exit {code}"))
     };
-    let detail = report.detail.clone().or_else(exit).map(|detail| format!(" ({detail})"));
+    // A broken alarm has a problem of its own, and explains no other.
+    let detail = if has_broken_alarm(candidacy) { None } else { report.detail.clone() };
+    let detail = detail.or_else(exit).map(|detail| format!(" ({detail})"));
     host(member, candidacy) + &detail.unwrap_or_default()
+}
+
+pub(super) fn has_broken_alarm(candidacy: &Candidacy) -> bool {
+    matches!(candidacy.report.trouble(), Some(Trouble::NoAlarm | Trouble::Notice | Trouble::Mail))
+}
+
+/// How long ago something happened: `3 s ago`, `5 min ago`.
+pub(super) fn ago(then_ms: u64, now_ms: u64) -> String {
+    match now_ms.saturating_sub(then_ms) / 1000 {
+        seconds @ ..120 => format!("{seconds} s ago"),
+        seconds @ ..7200 => format!("{} min ago", seconds / 60),
+        seconds @ ..172_800 => format!("{} h ago", seconds / 3600),
+        seconds => format!("{} days ago", seconds / 86_400),
+    }
 }
 
 pub(super) fn outcome(outcome: Outcome) -> String {
@@ -88,7 +104,7 @@ pub(super) fn reason(cause: Cause, owner: &str) -> String {
 }
 
 /// A name that can be pasted at the end of a command.
-pub(super) fn argument(name: &str) -> String {
+pub(in crate::convert) fn argument(name: &str) -> String {
     let is_plain = name.chars().all(|c| c.is_alphanumeric() || "-_./:@".contains(c));
     let word = if is_plain { name.into() } else { format!("'{}'", name.replace('\'', r"'\''")) };
     if name.starts_with('-') { format!("-- {word}") } else { word }

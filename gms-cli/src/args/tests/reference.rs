@@ -138,7 +138,7 @@ fn row(arg: &Arg) -> String {
         }
     }
     let variable = arg.get_env().map(|name| format!("`{}` ", name.display())).unwrap_or_default();
-    format!("| `{}` | {variable}| {} |\n", words.join(" "), meaning.replace('|', "\\|"))
+    format!("| `{}` | {variable}| {} |\n", words.join(" ").replace('|', "\\|"), meaning.replace('|', "\\|"))
 }
 
 /// Joins the paragraphs of a help text into one line.

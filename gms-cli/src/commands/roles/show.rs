@@ -1,7 +1,5 @@
 //! `gms jobs show`: one job, and what each of its hosts runs for it.
 
-use gms_api::client::ErrorKind;
-
 use crate::args::OrderArgs;
 use crate::exit::{Code, Failure};
 use crate::render::{job_text, json, show};
@@ -9,13 +7,9 @@ use crate::{output, remote};
 
 pub(super) fn command(args: &OrderArgs, as_json: bool) -> Result<Code, Failure> {
     let member = remote::writer(&args.at, &args.secret)?;
-    let all =
-        member.ask(async |client| client.show_role(&args.role).await).map_err(|error| match &error.kind {
-            ErrorKind::Refused(problem) if problem.status == 404 && problem.code.is_none() => Failure::fault(
-                format!("the member at {} is too old to show commands: upgrade it", error.address),
-            ),
-            _ => error.into(),
-        })?;
+    let all = member
+        .ask(async |client| client.show_role(&args.role).await)
+        .map_err(|error| remote::failure(error, "show commands"))?;
     output::line(&if as_json {
         json(&all)
     } else {

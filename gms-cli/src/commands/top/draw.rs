@@ -7,14 +7,12 @@ use ratatui::text::Line;
 use unicode_width::UnicodeWidthStr as _;
 
 use super::screen::{LISTS, Screen};
-use crate::render::{Tone, aligned, event_tone, member_status, role_rows};
+use crate::render::{Tone, aligned, event_tone, member_status, top_rows};
 
 /// Lines of each list that are shown before the chosen one gets the rest: its title, two rows and a gap.
 const LIST_LINES_MIN: usize = 4;
 /// Longest name that is shown whole.
 const NAME_COLUMNS_MAX: usize = 20;
-/// The columns of `gms roles` that fit a terminal: all up to the next run.
-const ROLE_COLUMNS: usize = 7;
 
 const HELP: &str = "\
 gms top shows the cluster as one member sees it.
@@ -22,7 +20,7 @@ gms top shows the cluster as one member sees it.
   up, down        Scroll the list marked with >
   PgUp, PgDn      Scroll by ten rows
   Home, End       Go to the first or the last row
-  left, right     Choose another list: roles, members or events
+  left, right     Choose another list: jobs, members or events
   q, Ctrl-C       Quit
   ?               Show this help; any key closes it
 
@@ -184,12 +182,12 @@ fn short(name: &str) -> String {
 
 /// The roles with their owners, under a title.
 fn roles(roles: &Roles) -> Vec<Row> {
-    let none = if roles.stale == Some(true) { "ROLES: unknown" } else { "ROLES: nobody wants one" };
+    let none = if roles.stale == Some(true) { "JOBS: unknown" } else { "JOBS: none" };
     let roles = &roles.roles;
     if roles.iter().all(gms_api::Role::is_crontab) {
         return vec![(String::from(none), Tone::Plain)];
     }
-    role_rows::<ROLE_COLUMNS>(roles, jiff::Timestamp::now())
+    top_rows(roles, jiff::Timestamp::now())
 }
 
 /// What happened, under a title.

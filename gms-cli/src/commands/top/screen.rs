@@ -3,10 +3,11 @@
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 
-use gms_api::{Event, EventKind};
+use gms_api::Event;
 use ratatui::crossterm::event::KeyCode;
 
 use super::feed::{News, State};
+use crate::render::keep_news;
 
 /// Events that are kept.
 const EVENTS_MAX: usize = 300;
@@ -14,7 +15,7 @@ const EVENTS_MAX: usize = 300;
 const PAGE: usize = 10;
 
 /// The lists on the screen, from top to bottom.
-pub(super) const LISTS: [&str; 3] = ["roles", "members", "events"];
+pub(super) const LISTS: [&str; 3] = ["jobs", "members", "events"];
 
 /// Everything that is drawn.
 #[derive(Debug)]
@@ -58,11 +59,11 @@ impl Screen {
         match news {
             News::State(state) => (self.state, self.silent) = (*state, None),
             News::Silent(why) => self.silent = Some(why),
-            // A frequent schedule would push out all other events.
-            News::Event(event) if is_routine(&event) => {}
-            News::Event(event) => {
-                self.events.push_front(*event);
-                self.events.truncate(EVENTS_MAX);
+            News::Event(mut event) => {
+                if keep_news(&mut event.kind) {
+                    self.events.push_front(*event);
+                    self.events.truncate(EVENTS_MAX);
+                }
             }
             News::Key(key) => return self.press(key),
             News::Resized => {}
@@ -94,8 +95,4 @@ impl Screen {
         }
         ControlFlow::Continue(())
     }
-}
-
-fn is_routine(event: &Event) -> bool {
-    matches!(&event.kind, EventKind::ViewInstalled { changes, .. } if !changes.jobs.is_empty() && changes.is_routine())
 }

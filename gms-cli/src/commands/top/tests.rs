@@ -37,7 +37,8 @@ fn troubled() -> Screen {
     let members = [member("a", "c", "alive"), member("b", "a", "checking"), member("c", "b", "alive")];
     let mut screen = Screen::new("127.0.0.1:7780".into(), state(&members), false);
     for event in [
-        json!({ "at": "2026-01-02T03:04:05.000000Z", "event": "view_installed", "view": 7, "members": ["a", "b", "c"], "coordinator": "a" }),
+        json!({ "at": "2026-01-02T03:04:05.000000Z", "event": "view_installed", "view": 7, "members": ["a", "b", "c"], "coordinator": "a", "joined": ["c"] }),
+        json!({ "at": "2026-01-02T03:04:06.000000Z", "event": "view_installed", "view": 8, "members": ["a", "b", "c"], "coordinator": "a" }),
         json!({ "at": "2026-01-02T03:05:06.000000Z", "event": "member_suspected", "member": "b", "by": "a",
             "reason": "silent", "silent_for_ms": 6250 }),
     ] {
@@ -71,7 +72,7 @@ degraded: cluster orders, view 7, 3 members, coordinator a
 b may have failed: it is being checked, after 216 ms of silence.
 → wait for the result, which gms why b explains
 
-> ROLE    OWNER           SINCE  STATE  RESTARTS  LAST RESULT  NEXT RUN
+> JOB     OWNER           SINCE  STATE  RESTARTS  LAST RESULT  NEXT RUN
   backup  b (moves to a)  -      owned  -         -            -
   mail    (nobody)        -      free   -         -            -
 
@@ -82,7 +83,7 @@ b may have failed: it is being checked, after 216 ms of silence.
 
   EVENTS
   03:05:06  a suspects b: silent for 6250 ms
-  03:04:05  view 7: a, b, c (coordinator a)
+  03:04:05  view 7: a, b, c (coordinator a); joined: c
 
 
 

@@ -9,9 +9,6 @@ use crate::daemon::{executable, outside};
 /// What the crontabs of packages run to look after their own host.
 const HOUSEKEEPING: &str = "cron.hourly cron.daily cron.weekly cron.monthly anacron logrotate e2scrub_all fstrim \
                             checkarray debian-sa1 sa1 sessionclean updatedb unattended-upgrade ntpdate";
-/// Commands that need no file.
-const BUILTINS: &str = ". alias case cd command declare echo eval exec exit export false for hash if kill let printf \
-                        pushd pwd read set shopt source test time trap true type ulimit umask unset until wait while";
 
 /// Those that follow from the text of the command.
 pub(super) fn of_command(task: &Task) -> impl Iterator<Item = &'static str> {
@@ -51,21 +48,19 @@ pub(super) fn of_command(task: &Task) -> impl Iterator<Item = &'static str> {
     rules.into_iter().filter(|(applies, _)| *applies).map(|(_, doubt)| doubt).chain(outside::warning(command))
 }
 
-/// About the job's folder and first program. Only `--check` looks, because their file system may hang.
+/// About the job's folder and programs. Only `--check` looks here, because their file system may hang.
 pub(super) fn of_files(task: &Task) -> Option<String> {
     if task.entry.variable("HOME").is_some_and(|home| !Path::new(home).is_dir()) {
         return Some("its HOME is no folder on this host, so it starts in /: correct HOME".into());
     }
-    let masked = shell::masked(&task.entry.command);
-    let words = shell::commands(&masked).next()?;
-    let is_plain = words[0].chars().all(|c| c.is_alphanumeric() || "-_./".contains(c));
-    let program = Some(words[0]).filter(|word| is_plain && !is_among(BUILTINS, word))?;
-    if program.contains('/') {
-        return program.starts_with('/').then(|| executable::check(program.as_ref()).err())?;
-    }
-    let path = task.variables().remove("PATH").filter(|_| !masked.contains("PATH="))?;
-    let is_found = std::env::split_paths(&path).any(|folder| folder.join(program).is_file());
-    let or =
-        if task.entry.user.is_none() && words.len() > 1 { ", or add --system if it is a user" } else { "" };
-    (!is_found).then(|| format!("{program} is no program in {path}: set PATH above the line{or}"))
+    let path = task.search_path();
+    let of = |script: &str| executable::check_script(script, path.as_deref()).err();
+    let Some(why) = of(&task.entry.command) else {
+        return Some(format!(
+            "on-failure will fail, because {}",
+            of(task.entry.options.on_failure.as_ref()?)?
+        ));
+    };
+    let may_be_user = task.entry.user.is_none() && task.entry.command.contains(' ') && !why.starts_with('/');
+    Some(if may_be_user { why + ", or add --system if it is a user" } else { why })
 }

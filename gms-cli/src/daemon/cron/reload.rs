@@ -12,6 +12,7 @@ use tokio::sync::watch;
 
 use super::load::{Loaded, load};
 use super::paths::{self, Listing};
+use super::zone;
 use crate::args::CronArgs;
 use crate::daemon::jobs::{FileState, Roster, Task, no_thread};
 use crate::exit::Failure;
@@ -22,6 +23,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 /// The pause before a retry is at least this many times as long as the last reading took.
 const RETRY_FACTOR: u32 = 10;
+/// The cluster keeps this much of what is wrong with a crontab.
+const DETAIL_BYTES_MAX: usize = 100;
 
 /// Reads the files. The receiver gets each later version.
 pub(super) fn start(args: &CronArgs) -> Result<watch::Receiver<Roster>, Failure> {
@@ -35,7 +38,8 @@ pub(super) fn start(args: &CronArgs) -> Result<watch::Receiver<Roster>, Failure>
         return Err(loaded.failure());
     }
     let mut mistakes = loaded.mistakes.clone();
-    let (sender, rosters) = watch::channel(if is_strict { loaded.roster } else { good_part(loaded) });
+    let first = if is_strict { loaded.roster } else { good_part(loaded) };
+    let (sender, rosters) = watch::channel(tell_how_to_check(args, first));
     let (args, mut is_due, mut retry_at) = (args.clone(), false, clock::now() + RETRY_AFTER);
     let follow = move || {
         while !sender.is_closed() {
@@ -43,12 +47,13 @@ pub(super) fn start(args: &CronArgs) -> Result<watch::Receiver<Roster>, Failure>
             let (before, began) = (std::mem::replace(&mut seen, stamps(&args)), clock::now());
             is_due |= is_asked.swap(false, Ordering::Relaxed) || seen != before;
             if seen == before && (is_due || !mistakes.is_empty() && began >= retry_at) {
+                zone::forget();
                 let (loaded, old) = (load(&args), sender.borrow().clone());
                 retry_at = clock::now() + RETRY_AFTER.max(clock::now().since(began) * RETRY_FACTOR);
                 if stamps(&args) == seen && (is_due || loaded.mistakes != mistakes) {
                     (is_due, mistakes) = (false, loaded.mistakes.clone());
                     let new = if is_strict { all_or_nothing(loaded, &old) } else { good_part(loaded) };
-                    sender.send_replace(warn_of_renaming(&old, new));
+                    sender.send_replace(warn_of_renaming(&old, tell_how_to_check(&args, new)));
                 }
             }
         }
@@ -67,7 +72,24 @@ fn stamps(args: &CronArgs) -> Vec<(Vec<Stamp>, Option<Listing>)> {
         Ok(listing) => (listing.crontabs.iter().map(|file| stamp(file)).collect(), Some(listing)),
         Err(_) => (vec![stamp(path)], None),
     };
-    args.paths().map(of_source).collect()
+    // The times of the jobs also depend on the host's zone.
+    args.paths().map(of_source).chain([(vec![stamp(zone::LOCALTIME.as_ref())], None)]).collect()
+}
+
+/// Adds the rest of the command `gms cron --check` to a mistake, so that status can advise the whole of it.
+fn tell_how_to_check(args: &CronArgs, mut roster: Roster) -> Roster {
+    if let Some(mistake) = &mut roster.mistake {
+        let paths =
+            args.paths().filter(|path| path.exists()).filter_map(|path| std::path::absolute(path).ok());
+        let paths: Vec<_> =
+            paths.filter_map(|path| Some(shlex::try_quote(path.to_str()?).ok()?.into_owned())).collect();
+        let whole =
+            format!("{mistake}; --check {}{}", if args.system { "--system " } else { "" }, paths.join(" "));
+        if whole.len() <= DETAIL_BYTES_MAX && !paths.is_empty() {
+            *mistake = whole;
+        }
+    }
+    roster
 }
 
 /// It remembers no earlier version, so a reload and a restart give the same jobs.

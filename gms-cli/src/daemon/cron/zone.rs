@@ -6,8 +6,14 @@ use jiff::tz::TimeZone;
 
 use crate::schedule;
 
-const LOCALTIME: &str = "/etc/localtime";
+pub(super) const LOCALTIME: &str = "/etc/localtime";
 const SEASON_MS: u64 = 91 * 24 * 3_600_000;
+
+/// Makes the next look read the files again. The library would keep their content for five minutes.
+pub(super) fn forget() {
+    jiff::tz::db().reset();
+    jiff::tz::reset_system_time_zone_cache();
+}
 
 pub(super) fn of_host() -> Result<TimeZone, String> {
     let Ok(zone) = TimeZone::try_system() else { return Ok(TimeZone::UTC) };

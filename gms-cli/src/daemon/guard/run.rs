@@ -76,6 +76,9 @@ pub(crate) async fn once(
     let ended = run.follow(guardians, permission, told).await;
     job.caller.set_program(None);
     job.watches.end_run();
+    if let Some(why) = run.lapse {
+        (turn.tell)(JobInput::Lapsed(why));
+    }
     if run.had_leftovers {
         (turn.tell)(JobInput::Daemonized);
     }
@@ -99,6 +102,11 @@ struct Run<'a> {
     has_missed_deadline: bool,
     /// Since when the program is to end, however long the turn lasts.
     stop_began: Option<Timestamp>,
+    /// Why the program was stopped, if its turn ran out of time.
+    lapse: Option<&'static str>,
+    woke_at: Timestamp,
+    /// When this thread last woke up far too late.
+    stalled_at: Option<Timestamp>,
     timed_out: bool,
     had_leftovers: bool,
 }
@@ -115,6 +123,9 @@ impl<'a> Run<'a> {
             deadline: Timestamp::FAR_FUTURE,
             has_missed_deadline: false,
             stop_began: None,
+            lapse: None,
+            woke_at: clock::now(),
+            stalled_at: None,
             timed_out: false,
             had_leftovers: false,
         }
@@ -147,7 +158,13 @@ impl<'a> Run<'a> {
                 status = guardians.outer.wait(), if outer_status.is_none() => {
                     (outer_status, outer_was_frozen) = (Some(status), guardians.missed_renewals()[1]);
                 }
-                () = &mut told, if self.stop_began.is_none() => self.stop_began = Some(clock::now()),
+                () = &mut told, if self.stop_began.is_none() => {
+                    // The worker may hear of the turn's end before a guardian reports it.
+                    if (self.turn.remaining)() <= t / 5 {
+                        self.stop_for_lapse();
+                    }
+                    self.stop_began.get_or_insert_with(clock::now);
+                }
                 () = &mut time_is_up, if self.stop_began.is_none() => {
                     tracing::warn!(role = job.role, "the run has reached --run-timeout: gms stops the program");
                     (self.stop_began, self.timed_out) = (Some(clock::now()), true);
@@ -193,7 +210,7 @@ impl<'a> Run<'a> {
                 "gms was frozen or starved until the program's time ran out, so the kernel killed the program"
             );
             // That is not the program's failure.
-            self.stop_began.get_or_insert(now);
+            self.stop_for_lapse();
         }
         Ok((own_code.unwrap_or_else(|| guardian::code_of(status)), own_code.is_some()))
     }
@@ -202,7 +219,7 @@ impl<'a> Run<'a> {
     /// Returns it, and when it was made.
     fn permission(&mut self) -> (Timestamp, Permission) {
         // The clock comes first: a member that is frozen between these two lines must not add that time to the lease.
-        let now = clock::now();
+        let now = self.wake_up();
         let remaining = (self.turn.remaining)();
         let [term_at, kill_at] = [5, 10].map(|part| now + remaining.saturating_sub(self.t / part));
         // A turn can end without warning. Even then the guardians get their time before the kernel kills them.
@@ -218,9 +235,28 @@ impl<'a> Run<'a> {
         });
         if now >= kill_at {
             // Frozen guardians report nothing.
-            self.stop_began.get_or_insert(now);
+            self.stop_for_lapse();
         }
         (now, permission)
+    }
+
+    /// Notes that the turn ran out of time, unless the program was being stopped anyway.
+    fn stop_for_lapse(&mut self) {
+        if self.stop_began.is_none() {
+            let now = self.wake_up();
+            let was_starved = self.stalled_at.is_some_and(|at| now.since(at) <= self.t);
+            let why = if was_starved { "gms got no CPU time" } else { "the cluster did not renew it" };
+            (self.stop_began, self.lapse) = (Some(now), Some(why));
+        }
+    }
+
+    /// Returns the time, and notes a stall. A run never sleeps for longer than T/20.
+    fn wake_up(&mut self) -> Timestamp {
+        let now = clock::now();
+        if now.since(std::mem::replace(&mut self.woke_at, now)) > self.t / 5 {
+            self.stalled_at = Some(now);
+        }
+        now
     }
 
     fn take_notices(&mut self, links: &[ToGuardian]) {
@@ -248,7 +284,7 @@ impl<'a> Run<'a> {
             // A stop that a guardian has begun is finished, even if the lease comes back.
             Notice::Stop if self.stop_began.is_none() => {
                 tracing::warn!(role = self.job.role, "the lease was not renewed in time: gms stops the program");
-                self.stop_began = Some(clock::now());
+                self.stop_for_lapse();
             }
             Notice::Ready | Notice::Stray | Notice::Stop | Notice::Leftovers => {}
         }

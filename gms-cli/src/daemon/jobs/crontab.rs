@@ -90,6 +90,7 @@ impl Crontab {
             let task = &tasks[&name];
             if let Some(line) = self.lines.get_mut(&name).filter(|line| line.job.adopt(task)) {
                 driver.tell(line.id, JobInput::Crontab(report.clone()));
+                driver.refresh(line.id);
                 line.report = report;
             } else {
                 let mut job = self.parent.of_line(task, self.mailer.clone());

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gms_api::RunOutput;
+use gms_core::roles::Trouble;
 use gms_core::worker::{Call, Finish, Input, JobId, JobInput, JobOutput, Members, Output, Request, Worker};
 use gms_core::{Timestamp, clock};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -13,9 +14,10 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
 
 use super::health::Checker;
-use super::job::Job;
+use super::job::{Job, Kind};
 use super::journal::Journal;
 use super::member::Source;
+use super::programs::{self, Lookout};
 use super::runner::{Command, Order, Runner};
 use super::thread::no_thread;
 use super::{Inputs, notices};
@@ -42,6 +44,8 @@ pub(super) struct Driver {
     /// The runners and hooks, which end before the process does.
     tasks: JoinSet<()>,
     checker: Checker,
+    /// A lock has none, because its program starts at once.
+    lookout: Option<Lookout>,
 }
 
 /// What the driver keeps for one job.
@@ -74,6 +78,10 @@ impl Driver {
             source,
             stops: main.program.caller.stops(),
             checker: Checker::start(MAIN, &main, &inputs).map_err(no_thread)?,
+            lookout: match main.kind {
+                Kind::Lock(_) => None,
+                _ => Some(programs::start(inputs.clone()).map_err(no_thread)?),
+            },
             main: Arc::new(main),
             prepared: Some(prepared),
             finish: None,
@@ -111,6 +119,23 @@ impl Driver {
             Handle { job, journal, commands, deadline: None, keep_running: None, failed, notice: None },
         );
         self.handle(Input::Add(id, spec));
+        self.look_for_programs(id);
+    }
+
+    fn look_for_programs(&self, id: JobId) {
+        if let Some((lookout, handle)) = self.lookout.as_ref().zip(self.jobs.get(&id))
+            && !handle.job.is_crontab()
+        {
+            let _ = lookout.send((id, Arc::downgrade(&handle.job)));
+        }
+    }
+
+    /// Forgets a job's failed alarms and looks for its programs, as a restart would.
+    pub(super) fn refresh(&mut self, id: JobId) {
+        for trouble in [Trouble::Notice, Trouble::Mail] {
+            self.tell(id, JobInput::Trouble(trouble, None));
+        }
+        self.look_for_programs(id);
     }
 
     pub(super) fn tell(&mut self, id: JobId, input: JobInput) {
@@ -188,6 +213,8 @@ impl Driver {
                 let (member, inputs) = (self.source.member(place), self.inputs.clone());
                 handle.notice = Some(self.tasks.spawn(async move {
                     let result = notices::deliver(&job, notice, failed, &member).await;
+                    let _ =
+                        inputs.send(Input::Job(id, JobInput::Trouble(Trouble::Notice, result.clone().err())));
                     let _ = inputs.send(Input::Job(id, JobInput::Notified(result)));
                 }));
             }

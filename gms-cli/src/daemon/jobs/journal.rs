@@ -30,7 +30,7 @@ impl Journal {
     pub(super) fn new(job: Arc<Job>, is_member: bool) -> Self {
         if let Some(scheduled) = job.scheduled() {
             // Only the cluster knows the next run: a new one leaves its first times out, and the job may be paused.
-            info!(target: TARGET, role = job.spec.name, schedule = scheduled.schedule.text(), routine = Empty, "this host waits for the job; gms roles shows its next run");
+            info!(target: TARGET, role = job.spec.name, schedule = scheduled.schedule.text(), routine = Empty, "this host waits for the job; gms jobs shows its next run");
             if !job.spec.is_in_crontab {
                 story::waits(&job.spec.name, &scheduled.schedule);
             }

@@ -7,9 +7,12 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use gms_api::PastRun;
+use gms_core::roles::Trouble;
+use gms_core::worker::{Input, JobId, JobInput};
 use gms_text::escape;
 use tokio::sync::mpsc;
 
+use super::Inputs;
 use super::task::Task;
 use crate::crontab::JOBS_MAX;
 use crate::daemon::guard::in_memory;
@@ -27,6 +30,8 @@ struct Mail {
     from: Option<String>,
     /// The output keeps its bytes, because `CONTENT_TYPE` may name any encoding.
     text: Vec<u8>,
+    /// The job that learns whether `sendmail` worked.
+    job: (JobId, Inputs),
 }
 
 impl Mailer {
@@ -37,8 +42,8 @@ impl Mailer {
         (Self(sender), mails.for_each_concurrent(SENDERS_MAX, Mail::deliver))
     }
 
-    pub(super) fn post(&self, task: Arc<Task>, run: &PastRun, output: &[u8]) {
-        if let Some(Err(refused)) = Mail::about(task, run, output).map(|mail| self.0.try_send(mail)) {
+    pub(super) fn post(&self, task: Arc<Task>, run: &PastRun, output: &[u8], job: (JobId, Inputs)) {
+        if let Some(Err(refused)) = Mail::about(task, run, output, job).map(|mail| self.0.try_send(mail)) {
             let task = refused.into_inner().task;
             tracing::error!(
                 role = task.entry.name,
@@ -49,7 +54,7 @@ impl Mailer {
 }
 
 impl Mail {
-    fn about(task: Arc<Task>, run: &PastRun, output: &[u8]) -> Option<Self> {
+    fn about(task: Arc<Task>, run: &PastRun, output: &[u8], job: (JobId, Inputs)) -> Option<Self> {
         let (entry, user) = (&task.entry, &task.account.name);
         let setting = |name: &str| {
             // cronie expands variables in addresses.
@@ -97,13 +102,18 @@ impl Mail {
         let cut = (run.output_bytes > output.len() as u64)
             .then(|| format!("[This is the end of {} bytes of output.]\n", run.output_bytes));
         let head = format!("{}\n\n{}", headers.join("\n"), cut.unwrap_or_default());
-        Some(Self { task, from, text: [head.as_bytes(), output].concat() })
+        Some(Self { task, from, text: [head.as_bytes(), output].concat(), job })
     }
 
     async fn deliver(self) {
-        if let Err(error) = self.send().await {
+        let (failure, (id, inputs)) = (self.send().await.err(), &self.job);
+        if let Some(error) = &failure {
             let (role, sendmail) = (&self.task.entry.name, self.task.sendmail.display());
             tracing::error!(role, %error, "{sendmail} did not take the run's output: gms jobs logs has it");
+        }
+        if self.task.asks_for_mail() {
+            let why = failure.map(|error| error.to_string());
+            let _ = inputs.send(Input::Job(*id, JobInput::Trouble(Trouble::Mail, why)));
         }
     }
 

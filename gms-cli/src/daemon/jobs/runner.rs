@@ -140,7 +140,12 @@ impl Runner {
         journal::ended_here(role, &kept.run);
         let RunEnd::Finished(outcome) = end else { return };
         if let Some(line) = &scheduled.line {
-            line.mailer.post(Arc::clone(&line.task.borrow()), &kept.run, &output);
+            line.mailer.post(
+                Arc::clone(&line.task.borrow()),
+                &kept.run,
+                &output,
+                (self.id, self.inputs.clone()),
+            );
         }
         let needs_notice = outcome != Outcome::Exited(0) && scheduled.on_failure.is_some();
         self.failed.send_replace(needs_notice.then_some(kept));

@@ -103,6 +103,14 @@ impl Task {
         all
     }
 
+    /// Where the shell looks for the command's programs, unless a file of the user's may change that.
+    pub(crate) fn search_path(&self) -> Option<String> {
+        let mut variables = self.variables();
+        let reads_file = variables.contains_key("BASH_ENV")
+            || self.entry.variable("SHELL").is_some_and(|it| it.ends_with("zsh"));
+        if reads_file { None } else { variables.remove("PATH") }
+    }
+
     /// Whether somebody has set up mail for it. If not, a host without `sendmail` is no fault.
     pub(crate) fn asks_for_mail(&self) -> bool {
         let to = self.entry.variable("MAILTO");

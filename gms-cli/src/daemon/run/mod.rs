@@ -230,9 +230,10 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
         recorder.started(started_at, http.as_ref().map(|port| port.addr), args.outside.socket.as_deref());
     let config = http::config(&args, bind, &gms.me());
     let (socket, socket_file) = socket.unzip();
-    let extras = http::extras(config, keys, operators, files.reload_at(hangup));
+    let remarks = files.reload_at(hangup);
+    let extras = http::extras(config, keys, operators, remarks.subscribe());
     let servers = http::serve(http, socket, &recorder, options, extras)?;
-    let pump = Pump::start(&args.outside, recorder, &started, own_key.clone(), job.is_some())?;
+    let pump = Pump::start(&args.outside, recorder, &started, own_key.clone(), job.is_some(), remarks)?;
     if args.outside.notify_early {
         service::tell_ready(&started);
     }
@@ -347,8 +348,12 @@ async fn follow(
 /// Asks clients to hand over first. Otherwise their roles would wait until their time has run out.
 async fn leave(gms: &Gms) {
     let me = gms.me().id;
-    let lends = gms.view().is_some_and(|view| view.roles_of(me).any(|role| view.is_client_turn(&role.name)));
-    if lends {
+    // The clients of other members may need this seed's vote.
+    let serves_clients = gms.view().is_some_and(|view| {
+        let mut served = view.roles().iter().filter(|role| view.is_holder(&me) || role.member() == Some(me));
+        served.any(|role| view.is_client_turn(&role.name))
+    });
+    if serves_clients {
         gms_http::daemon::hand_over(gms, RUNS_MAX).await;
     }
     gms.leave().await;

@@ -4,8 +4,10 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use gms_api::convert::warning;
+use gms_http::daemon::Remarks;
 use tokio::process::Command;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
 use crate::daemon::guard::reap_own_group;
@@ -28,13 +30,19 @@ pub(super) struct OnEvent {
 
 impl OnEvent {
     /// Starts running `program` for what is pushed. Needs a runtime around it.
-    pub(super) fn start(program: PathBuf) -> Self {
+    pub(super) fn start(program: PathBuf, remarks: watch::Sender<Remarks>) -> Self {
         let (queue, mut events) = mpsc::channel::<String>(QUEUE_EVENTS);
         let runner = tokio::spawn(async move {
             while let Some(event) = events.recv().await {
-                if let Err(Failed { why, .. }) = run(&program, &event).await {
+                let problem = run(&program, &event).await.err().map(|Failed { why, .. }| {
                     tracing::warn!(program = %program.display(), error = %why, "on-event program failed");
-                }
+                    let next = "repair it; the next event tries it again, and a reload clears this";
+                    warning("alarm_failing", &format!("The program of --on-event {why}."), next)
+                });
+                remarks.send_modify(|remarks| {
+                    remarks.warnings.retain(|it| it.kind != "alarm_failing");
+                    remarks.warnings.extend(problem);
+                });
                 reap_own_group();
             }
         });

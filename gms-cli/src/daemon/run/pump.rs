@@ -4,9 +4,10 @@
 use std::io;
 use std::time::Duration;
 
-use gms_api::{CRONTAB_PREFIX, Event, EventKind, JobChangeKind};
+use gms_api::{Event, EventKind, JobChangeKind};
 use gms_core::StampedEvent;
-use gms_http::daemon::{LineSink, Lines as _, Recorder};
+use gms_http::daemon::{LineSink, Lines as _, Recorder, Remarks};
+use tokio::sync::watch;
 
 use super::access::OwnKey;
 use super::on_event::OnEvent;
@@ -15,7 +16,7 @@ use crate::args::OutsideArgs;
 use crate::daemon::logging;
 use crate::exit::Failure;
 use crate::output;
-use crate::render::{Paint, Tone, event_tone, json};
+use crate::render::{Paint, Tone, event_tone, json, keep_news};
 
 /// Lines that wait for stdout.
 const QUEUE_LINES: usize = 1024;
@@ -40,6 +41,7 @@ impl Pump {
         started: &Event,
         own_key: OwnKey,
         has_program: bool,
+        remarks: watch::Sender<Remarks>,
     ) -> Result<Self, Failure> {
         let lost: fn(u64) -> String = if args.json {
             |missed| format!("{{\"event\":\"lagged\",\"missed\":{missed}}}\n")
@@ -57,7 +59,7 @@ impl Pump {
             has_program,
             stdout,
             recorder,
-            on_event: args.on_event.clone().map(OnEvent::start),
+            on_event: args.on_event.clone().map(|program| OnEvent::start(program, remarks)),
             own_key,
         };
         pump.print(started, &json(started));
@@ -109,18 +111,15 @@ impl Pump {
 /// What people need to know of an event. A process with jobs logs its own runs itself.
 fn sentence(event: &Event, has_program: bool) -> Option<String> {
     let mut kind = event.kind.clone();
-    let is_news = match &mut kind {
-        // Each run and each lock takes two views or more.
-        EventKind::ViewInstalled { changes, .. } => {
-            changes.jobs.retain(|job| {
-                let is_failure = matches!(job.change, JobChangeKind::RunFailed | JobChangeKind::RunRetries);
-                !(job.is_routine() || job.role.starts_with(CRONTAB_PREFIX) || has_program && is_failure)
-            });
-            !changes.is_routine()
+    match &mut kind {
+        EventKind::ViewInstalled { changes, .. } if has_program => {
+            changes
+                .jobs
+                .retain(|job| !matches!(job.change, JobChangeKind::RunFailed | JobChangeKind::RunRetries));
         }
         // The views say where each job went, and why.
-        EventKind::RoleAcquired(_) | EventKind::RoleLost(_) | EventKind::HandoverAsked(_) => false,
-        _ => true,
-    };
-    is_news.then(|| kind.sentence())
+        EventKind::RoleAcquired(_) | EventKind::RoleLost(_) | EventKind::HandoverAsked(_) => return None,
+        _ => {}
+    }
+    keep_news(&mut kind).then(|| kind.sentence())
 }

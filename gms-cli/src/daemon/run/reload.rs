@@ -30,9 +30,10 @@ impl Files {
         Self { secrets, outside: args.outside.clone(), settings }
     }
 
-    /// Reads them at each SIGHUP. The receiver has the remarks on the last time.
-    pub(super) fn reload_at(self, mut hangup: Signal) -> watch::Receiver<Remarks> {
-        let (files, (sender, remarks)) = (Arc::new(self), watch::channel(Remarks::default()));
+    /// Reads them at each SIGHUP. The channel has the remarks on the last time.
+    pub(super) fn reload_at(self, mut hangup: Signal) -> watch::Sender<Remarks> {
+        let (files, remarks) = (Arc::new(self), watch::Sender::default());
+        let sender = remarks.clone();
         tokio::spawn(async move {
             while hangup.recv().await.is_some() {
                 let files = Arc::clone(&files);

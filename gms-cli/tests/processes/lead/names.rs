@@ -3,7 +3,7 @@
 use super::host::Host;
 
 /// Runs the script with a hosts file that it may change, no DNS, and an empty `/run/gms`.
-fn with_own_mounts(host: &Host, script: &str, text: &str) {
+pub(super) fn with_own_mounts(host: &Host, script: &str, text: &str) {
     let mounts = "mount -t tmpfs none /run; mkdir /run/gms; touch /run/hosts; echo 'hosts: files' > /run/nss
         mount --bind /run/hosts /etc/hosts; mount --bind /run/nss /etc/nsswitch.conf";
     gms_lab::require(&["unshare", "-rm", "sh", "-ec", mounts]);
@@ -39,5 +39,5 @@ fn a_refused_write_goes_to_the_socket_of_the_same_member() {
         gms lock x --at {b} true
         gms drain --at {b}"
     );
-    with_own_mounts(&host, &script, "b hands its roles over");
+    with_own_mounts(&host, &script, "b hands its jobs over");
 }

@@ -119,7 +119,7 @@ fn drain_and_leave_wait_for_a_run() {
     let _job = host.spawn(&format!("gms lead x --at unix:b.sock --schedule '@every 1s' {PROGRAM}"));
     host.program(0);
     let mut drain = host.spawn("gms drain --wait --at unix:b.sock");
-    host.wait_for("log", "b still works on x");
+    host.wait_for("log", "b waits for the run of x");
     host.expect("rm go", 0, "");
     assert!(drain.ended().success());
     assert_eq!(progress(&host)["running"], Value::Null);

@@ -205,9 +205,9 @@ function drawChosen() {
 
 function happened(event) {
   const parts = ["joined", "left", "crashed", "expelled", "gone"].filter((how) => event[how]?.length).map((how) => `${how}: ${event[how].join(", ")}`);
-  const jobs = (event.jobs ?? []).filter((job) => !["run_started", "run_succeeded"].includes(job.change));
-  // A frequent schedule would push out all other events.
-  if (event.jobs && !jobs.length && !parts.length) return;
+  const jobs = (event.jobs ?? []).filter((job) => !["run_started", "run_succeeded"].includes(job.change) && !isCrontab(job));
+  // Each run and each lock takes two views or more, which would push out all other events.
+  if (event.event === "view_installed" && !jobs.length && !parts.length) return;
   const line = node("li", {}, node("time", { datetime: event.at }, clock(event.at)), event.text ?? event.event.replaceAll("_", " "));
   $("events").prepend(line);
   if ($("events").childElementCount > LINES_MAX) $("events").lastElementChild.remove();
@@ -215,7 +215,7 @@ function happened(event) {
   parts.push(...jobs.slice(0, MOVES_SHOWN).map((job) => job.text));
   if (jobs.length > MOVES_SHOWN) parts.push(`${jobs.length - MOVES_SHOWN} more about jobs`);
   $("views").prepend(node("tr", {}, node("td", { class: "number" }, String(event.view)), node("td", {}, clock(event.at)),
-    node("td", { class: "wrap" }, parts.join("; ") || "candidates, tags or seeds changed")));
+    node("td", { class: "wrap" }, parts.join("; "))));
   if ($("views").childElementCount > LINES_MAX) $("views").lastElementChild.remove();
   for (const how of ["left", "crashed", "expelled"]) {
     for (const name of event[how]) gone.set(name, { name, how, at: Date.parse(event.at) });

@@ -60,6 +60,7 @@ function facts(role) {
     ["Owner", role && (role.owner ?? (role.stale ? "unknown" : "nobody"))],
     ["Published", role?.published],
     ["Schedule", job?.schedule],
+    ["Running for", runningFor(job)],
     ["Paused since", time(progress.paused_ms)],
     ["Run requested", time(progress.requested_ms)],
     ["Next attempt", time(progress.retry?.at_ms)],

@@ -53,6 +53,12 @@ function lastResult({ progress, last_result: result }) {
   return result && result + (progress?.acknowledged && result !== "ok" ? " (acknowledged)" : "");
 }
 
+// For how long the present scheduled run has been going, if there is one.
+function runningFor(job) {
+  const began = job?.state === "running" && job.progress?.running?.started_ms;
+  return began ? span(memberNow() - began) : null;
+}
+
 function nextRun({ progress, next_run: next }) {
   if (progress?.requested_ms || progress?.paused_ms) return progress.requested_ms ? "requested" : "paused";
   const left = (progress?.retry?.at_ms ?? Date.parse(next)) - memberNow();
@@ -89,7 +95,7 @@ function jobRow(role) {
     cell(job?.since && `${span(memberNow() - Date.parse(job.since))} ago`, { title: job?.since }),
     cell(job && String(job.restarts)),
     cell(job && lastResult(job)),
-    cell(duration === null ? null : took(duration)),
+    cell(runningFor(job) ? `${runningFor(job)} so far` : duration === null ? null : took(duration)),
     cell(job && nextRun(job), { title: job?.next_run && `${job.next_run} (${job.schedule})` }),
     node("td", { class: "wrap" }, ...candidates.flatMap((one) => [", ", one]).slice(1)));
 }
