@@ -213,6 +213,10 @@ faults! {
     WitnessBlocksRuns,
     /// ro-17: status does not count the hosts of a job.
     StandbysUncounted,
+    /// ro-17: a service that had a standby is forgotten when its last host stops on purpose.
+    StoppedServicesVanish,
+    /// Status ignores the broken links that members report.
+    CutsUncounted,
     /// sc-9: a durable run starts before a majority has synced it.
     RunsDontWaitForDisks,
 }

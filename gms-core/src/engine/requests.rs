@@ -151,7 +151,9 @@ impl Engine {
     pub fn forget_role(&mut self, role: String) -> Result<Duration, ForgetError> {
         self.can_command(&self.record.id)?;
         let view = self.node.view().ok_or(CommandError::NotNow)?;
-        if !view.can_forget(&role) {
+        // This member's last candidate may have gone a moment ago.
+        let withdrawn = (!self.node.turns().requests(&role)).then_some(self.record.id);
+        if !view.can_forget_without(&role, withdrawn) {
             let is_unknown = view.candidacies(&role).is_empty();
             return Err(if is_unknown { ForgetError::Unknown(role) } else { ForgetError::Wanted(role) });
         }

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use crate::facts::Facts;
 use crate::member::{Member, MemberId, is_name};
+use crate::model::crontab::CRONTAB_PREFIX;
 use crate::model::job::{AnyOrder, Cause, Class, JobUpdate, Progress, RoleMark};
 use crate::model::request::ROLES_MAX;
 use crate::time::Timestamp;
@@ -30,7 +31,7 @@ use super::crontabs;
 use super::ranking::Ranking;
 use super::restore::Restorer;
 
-/// Most jobs that are remembered after their last candidate crashed.
+/// Most jobs without a schedule that are remembered after their last candidate has gone.
 const ORPHANS_MAX: usize = 256;
 
 /// What a change and its records say about one role.
@@ -40,6 +41,8 @@ struct JobInputs<'a> {
     updates: BTreeMap<MemberId, JobUpdate>,
     /// The members that stop asking for it.
     quitters: Vec<MemberId>,
+    /// Whether it is a service that had a standby in the previous cluster.
+    is_inherited: bool,
 }
 
 /// Returns the rows that `change` needs to update the jobs and their durability setting ("terms").
@@ -50,11 +53,11 @@ pub(crate) fn job_rows(
     restorer: &Restorer,
     moves: &[Move],
 ) -> Vec<RoleChange> {
-    let (view, mut jobs) = (&facts.view, update_jobs(facts, change, moves));
-    let mut terms = view.terms();
-    if let Some((restored, inherited)) =
-        restorer.restored(facts, next_token(view), facts.schedules_start_ms())
-    {
+    let view = &facts.view;
+    let restored = restorer.restored(facts, next_token(view), facts.schedules_start_ms());
+    let services = if restored.is_some() { restorer.services() } else { Vec::new() };
+    let (mut jobs, mut terms) = (update_jobs(facts, change, moves, &services), view.terms());
+    if let Some((restored, inherited)) = restored {
         // The sort is stable, so an inherited crontab takes the place of a new one.
         jobs.splice(..0, restorer.crontabs());
         jobs.sort_by(|one, other| one.role.cmp(&other.role));
@@ -80,7 +83,7 @@ fn next_token(view: &View) -> Token {
 }
 
 //= docs/protocol.md#ro-15
-fn update_jobs(facts: &Facts, change: &Change, moves: &[Move]) -> Vec<JobChange> {
+fn update_jobs(facts: &Facts, change: &Change, moves: &[Move], inherited: &[&str]) -> Vec<JobChange> {
     let view = &facts.view;
     let mut new_records = change.updated.iter().chain(&change.joined);
     if !view.has(Feature::Jobs) || new_records.any(|m| !m.supports(Feature::Jobs)) {
@@ -91,6 +94,7 @@ fn update_jobs(facts: &Facts, change: &Change, moves: &[Move]) -> Vec<JobChange>
     for role in &change.roles {
         all.entry(&role.role).or_default().change = Some(role);
     }
+    inherited.iter().for_each(|role| all.entry(role).or_default().is_inherited = true);
     let mut records = Vec::new();
     for old in view.records() {
         let new = view.member_after(change, &old.id);
@@ -159,7 +163,11 @@ impl NextJobs<'_> {
         let named = inputs.change.and_then(|change| change.owner);
         let starts = self.records.iter().any(|m| named == Some(Owner::Member(m.id)) && is_job(m));
         let new = || RoleMark { since_ms: clock_ms(self.facts), ..RoleMark::default() };
-        let mut mark = view.role_mark(role).or_else(|| (starts || is_orphaned).then(new))?;
+        // A service may lose its hosts before any of them was fit to run it.
+        let loses_standby =
+            || !inputs.quitters.is_empty() && view.has_standby(role) && !view.is_dropped(role);
+        let needs_mark = || starts || is_orphaned || inputs.is_inherited || loses_standby();
+        let mut mark = view.role_mark(role).or_else(|| needs_mark().then(new))?;
         mark.progress = mark.progress.map(|old| self.take_late_result(old, role, inputs).unwrap_or(old));
         if let Some(owner) = view.owner_record(role).filter(is_job) {
             // The result comes first, so the next owner never sees a finished run as running.
@@ -185,12 +193,15 @@ impl NextJobs<'_> {
             self.start_turn(&mut mark, role);
         }
         let forgets = inputs.updates.values().any(|update| update.forgets_standbys);
-        mark.had_standby = mark.had_standby && !forgets || view.has_standby(role);
+        mark.had_standby = (mark.had_standby || inputs.is_inherited) && !forgets || view.has_standby(role);
         let class = match mark.schedule {
             _ if !is_wanted && inputs.updates.values().any(|update| update.forget) => return None,
             Some(_) => Class::Schedule,
             None if is_wanted => Class::Job,
             None if is_orphaned || inputs.quitters.is_empty() => Class::Orphan,
+            // Its last host may have stopped on purpose, but so does each host in a bad deployment.
+            //= docs/protocol.md#ro-17
+            None if is_kept_service(role, &mark) => Class::Orphan,
             None => return None,
         };
         Some((class, mark))
@@ -319,6 +330,12 @@ impl NextJobs<'_> {
     fn token(&self) -> Token {
         next_token(&self.facts.view)
     }
+}
+
+/// Whether a job without a schedule stays until an operator forgets it.
+fn is_kept_service(role: &str, mark: &RoleMark) -> bool {
+    planted!(StoppedServicesVanish => return false);
+    mark.had_standby && !role.starts_with(CRONTAB_PREFIX)
 }
 
 /// Forgets the jobs that don't fit, and the oldest jobs without a candidate. A view would reject a

@@ -178,6 +178,14 @@ impl Restorer {
         newest.into_iter().flat_map(|snapshot| &snapshot.rows).filter_map(|row| JobChange::read_crontab(row))
     }
 
+    /// Returns the services that had a standby, from the newest snapshot.
+    //= docs/protocol.md#ro-17
+    pub(super) fn services(&self) -> Vec<&str> {
+        let newest = self.snapshots.values().flatten().max_by_key(|snapshot| snapshot.rank());
+        let rows = newest.into_iter().flat_map(|snapshot| &snapshot.rows);
+        rows.filter_map(|row| JobChange::read_service(row)).collect()
+    }
+
     /// Returns the restored jobs and their durability setting (`Terms`), or `None` while waiting.
     /// `token` belongs to the view that will hold them. `from_ms` is when a schedule created now
     /// would start, if the voters' clocks agree on that.

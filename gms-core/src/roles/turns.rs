@@ -418,6 +418,11 @@ impl Turns {
         self.update(role).is_orphaned = true;
     }
 
+    /// Whether this member wants a role. The view may not show that yet.
+    pub(crate) fn requests(&self, role: &str) -> bool {
+        self.requested.contains_key(role)
+    }
+
     /// Asks the cluster to drop the stored state of a role that no member requests.
     pub(crate) fn forget(&mut self, role: &str) {
         self.update(role).forget = true;
@@ -462,7 +467,8 @@ impl Turns {
             update.order.take_if(|order| Some(*order) == sent);
             update.ended.take_if(|(ended, _)| Some(*ended) != turn);
             update.is_orphaned &= !self.requested.contains_key(role) && me.job_index(role).is_some();
-            update.forget = update.forget && view.can_forget(role);
+            let withdrawn = (!self.requested.contains_key(role)).then_some(me.id);
+            update.forget = update.forget && view.can_forget_without(role, withdrawn);
             update.forgets_standbys = update.forgets_standbys && view.has_lost_standbys(role);
             *update != JobUpdate::default()
         });

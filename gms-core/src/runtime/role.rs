@@ -212,8 +212,7 @@ impl Gms {
         self.control_job(role, order).await
     }
 
-    /// Deletes the [stored state](crate::View::role_marks) of a scheduled or crashed job that has
-    /// no candidates.
+    /// Deletes the [stored state](crate::View::role_marks) of a job that has no candidates.
     ///
     /// # Errors
     ///
@@ -222,8 +221,9 @@ impl Gms {
     pub async fn forget_role(&self, role: impl Into<String>) -> Result<(), ForgetError> {
         let (role, (_, requests), mut views) = (role.into(), self.parts(), self.watch_view());
         let timeout = requests.request(|reply| Request::ForgetRole { role: role.clone(), reply }).await??;
+        let me = Some(self.me().id);
         tokio::select! {
-            _ = views.wait_for(|view| view.as_ref().is_none_or(|view| !view.can_forget(&role))) => {}
+            _ = views.wait_for(|view| view.as_ref().is_none_or(|view| !view.can_forget_without(&role, me))) => {}
             () = alarm::sleep(timeout) => {}
         }
         let view =

@@ -148,6 +148,13 @@ impl JobChange {
         Some(Self { role: role.into(), state: Some((Class::Orphan, mark)) })
     }
 
+    /// Decodes the name in a row from a previous cluster's snapshot, if it is a service's that had a
+    /// standby.
+    pub(crate) fn read_service(row: &str) -> Option<&str> {
+        let (role, class, mark) = v2::read_job_row(row, true);
+        (class != Class::Schedule && mark?.had_standby && !role.starts_with(CRONTAB_PREFIX)).then_some(role)
+    }
+
     fn row(&self, has_fields: bool) -> Option<String> {
         self.state.as_ref().map(|(class, mark)| v2::job_row(&self.role, *class, mark, has_fields))
     }
@@ -256,9 +263,16 @@ impl View {
 
     /// Whether the job has stored state, but no member requests it.
     pub(crate) fn can_forget(&self, role: &str) -> bool {
+        self.can_forget_without(role, None)
+    }
+
+    /// The same, once the request of the member `withdrawn` has left the view.
+    pub(crate) fn can_forget_without(&self, role: &str, withdrawn: Option<MemberId>) -> bool {
         is_name(role)
             && self.remembered_job(role).is_some()
-            && self.records_having(Having::Roles).all(|m| m.job_index(role).is_none())
+            && self
+                .records_having(Having::Roles)
+                .all(|m| m.job_index(role).is_none() || Some(m.id) == withdrawn)
     }
 
     pub(crate) fn room_for_schedules(&self) -> usize {
@@ -294,11 +308,11 @@ impl View {
         old.into_iter().chain([RoleChange::owner(v2::terms_row(terms), Owner::Blocked)]).collect()
     }
 
-    /// Returns the encoded schedules and crontabs, for a snapshot.
+    /// Returns the encoded schedules, crontabs and services that had a standby, for a snapshot.
     pub(crate) fn schedule_rows(&self) -> impl Iterator<Item = &str> {
         let jobs = self.remembered_jobs().zip(self.roles.iter());
-        let is_crontab = |job: &StoredJob| job.mark.as_ref().is_some_and(|mark| mark.versions.is_some());
-        jobs.filter(move |(job, _)| job.class == Class::Schedule || is_crontab(job))
+        let is_kept = |mark: &RoleMark| mark.versions.is_some() || mark.had_standby;
+        jobs.filter(move |(job, _)| job.class == Class::Schedule || job.mark.as_ref().is_some_and(is_kept))
             .map(|(_, row)| row.name.as_str())
     }
 

@@ -239,7 +239,18 @@ impl WorkerJob {
         assert_eq!(self.program, Program::Idle, "a turn is given up only after its work has stopped");
         (self.has_turn, self.scheduler) = (false, None);
         match next {
-            AfterTurn::Finish(finish) => self.finish = Some(finish),
+            AfterTurn::Finish(finish) => {
+                // A program that has done its work is no lost service. One request is enough: if
+                // another host still has the job, that host asks when its own program has ended.
+                //= docs/protocol.md#ro-17
+                if matches!((&self.spec.kind, &finish), (JobKind::Service, Finish::Exited(0)))
+                    && self.finish.is_none()
+                    && let Some(claim) = &self.candidate.claim
+                {
+                    self.removal = Some((FORGET_ROUNDS * cx.members.len() + claim.member, cx.now));
+                }
+                self.finish = Some(finish);
+            }
             _ if self.finish.is_some() => {}
             AfterTurn::Wait => {}
             AfterTurn::StepAside => self.fitness.step_aside(cx.now),

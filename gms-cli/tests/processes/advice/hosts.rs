@@ -8,7 +8,7 @@ use rustix::process::Signal;
 
 use super::{follow, wait};
 use crate::jobs::{expect, host, seed};
-use crate::support::{Guard, Member, build, cluster, finish, free_addr, gms, run};
+use crate::support::{Guard, Member, build, cluster, finish, free_addr, gms, run, seeds};
 
 /// Waits until status has this text and no problem. On a busy machine, datagrams that are read late count as lost.
 #[track_caller]
@@ -80,6 +80,42 @@ fn a_service_is_left_on_one_host() {
     wait(at, "it is healthy", |_, metrics| {
         metrics.contains("\ngms_healthy 1") && metrics.contains("\ngms_jobs_on_one_host 1")
     });
+}
+
+#[test]
+//= docs/protocol.md#ro-17
+fn a_stopped_service_is_missed_through_restarts() {
+    let (dir, addr) = (tempfile::tempdir().unwrap(), free_addr());
+    let start = || Member::start_at("seed", &addr, &[&addr], &["--state-dir", dir.path().to_str().unwrap()]);
+    let stop = |mut member: Member| (member.signal(Signal::TERM), member.ended());
+    let seed = start();
+    let _ = [host("h1", &seed), host("h2", &seed)].map(stop);
+    expect(&seed.http, "status", 1, "no candidate is left");
+    stop(seed);
+    let seed = start();
+    let at = &seed.http;
+    follow(at, "job_ownerless", "gms jobs forget web", || expect(at, "jobs forget web", 0, ""));
+}
+
+#[test]
+//= docs/protocol.md#ro-17
+fn programs_that_end_as_planned_are_not_missed() {
+    let (members, dir) = (cluster(2), tempfile::tempdir().unwrap());
+    let (at, seeds) = (&members[0].http, seeds(&members));
+    let member = |name| vec!["--name", name, "--join", &seeds, "--bind", "127.0.0.1:0", "--http", "off"];
+    let clients = [0, 1].map(|n| vec!["--at", &members[n].http]);
+    for (job, ways) in [("a", clients), ("b", ["h1", "h2"].map(member))] {
+        let script = format!("until [ -e {job} ]; do sleep 0.05; done");
+        let mut both = ways.map(|way| {
+            let args =
+                [&["lead", job, "--exit", "--log", "off"][..], &way, &["--", "sh", "-c", &script]].concat();
+            Guard(gms(&args).current_dir(&dir).spawn().unwrap())
+        });
+        members[0].wait_answer(&format!("GET /v1/roles/{job}"), |role| role["candidates"][1].is_string());
+        fs::write(dir.path().join(job), "").unwrap();
+        assert!(both.iter_mut().all(|it| it.ended().success()));
+        wait(at, "the job is gone", |health, _| health.jobs.is_empty());
+    }
 }
 
 #[test]
