@@ -12,13 +12,14 @@ mod names;
 mod removals;
 mod replies;
 mod status;
+mod survey;
 
 pub use crate::event::sentence::doubt;
 pub use crate::values::whole_millis;
 pub use candidates::{read_entry, read_report};
 pub use certificates::certificates;
 pub use events::{brief_view, event, event_kind, lagged, stamp, started};
-pub use health::{health, outage};
+pub use health::{LocalState, health};
 pub use jobs::{job_changes, open_run, owners, role, roles};
 pub use names::Names;
 pub use removals::Removals;
@@ -27,6 +28,7 @@ pub use replies::{
     problem, ready, renewal, seeds_step, tags_accepted,
 };
 pub use status::{member, seeds, timing, view, warning};
+pub use survey::{SMALL_CLUSTER, Survey};
 
 /// Returns a variant's name as JSON has it.
 pub fn variant_name(variant: impl Into<&'static str>) -> &'static str {

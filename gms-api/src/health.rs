@@ -2,7 +2,7 @@
 //!
 //! It reads the API's own types, so that `gms` can also judge a member that is too old to do so itself.
 
-mod cluster;
+pub(crate) mod cluster;
 pub(crate) mod codes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -91,6 +91,9 @@ pub struct Outage {
     pub moves: Vec<String>,
     /// Whether the member that answers is out of contact, and so can't tell.
     pub stale: bool,
+    /// The members and links that the answer does not rely on, and what could not be checked.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<Warning>,
 }
 
 impl Health {

@@ -117,6 +117,7 @@ pub struct Quorum {
     /// Seeds in contact.
     pub reachable: usize,
     /// Hosts that may still fail. A seed counts only if its disk, clock and certificate would serve the jobs.
+    /// Only `/v1/status` also counts the links between other members.
     pub may_lose: usize,
 }
 

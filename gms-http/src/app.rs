@@ -1,5 +1,7 @@
 //! What the handlers share, and what each listener allows.
 
+mod survey;
+
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +19,7 @@ use crate::control::Control;
 use crate::lookups::Lookups;
 use crate::problem::Problem;
 use crate::runs::RunKeeper;
+pub(crate) use survey::{Age, Surveys};
 
 /// The largest request body: a reason is a sentence.
 pub(crate) const BODY_BYTES_MAX: usize = 16 << 10;
@@ -33,6 +36,7 @@ pub(crate) struct App {
     pub(crate) backlog: Backlog,
     pub(crate) archive: Archive,
     pub(crate) runs: RunKeeper,
+    pub(crate) surveys: Surveys,
     pub(crate) claims: Claims,
     pub(crate) proofs: Proofs,
     pub(crate) extras: Extras,

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
 
-use gms_api::{Grade, Health, PROBLEM_CODES, View, convert};
+use gms_api::convert::LocalState;
+use gms_api::{Grade, Health, PROBLEM_CODES};
 use gms_core::event::Status;
 use gms_core::metrics::{Kind, Metric, Metrics, Value};
 use gms_core::{Stats, clock};
@@ -12,10 +13,13 @@ use crate::app::App;
 use crate::problem::Problem;
 
 impl App {
-    /// The member's status, and the same with all warnings as the API shows it.
-    pub(crate) async fn view(&self) -> Result<(Status, View), Problem> {
+    /// All that this member knows without asking another.
+    pub(crate) async fn local_state(&self) -> Result<LocalState, Problem> {
         let (warnings, status) = (self.warnings().await?, self.status().await?);
-        let mut view = convert::view(&self.cluster, &status, &warnings);
+        let mut local = LocalState::new(&self.cluster, status, warnings, clock::unix_us() / 1000);
+        local.history = self.archive.turnover();
+        local.keys = self.extras.keys.iter().flat_map(|keys| keys.own()).collect();
+        let view = &mut local.view;
         if let Some(remarks) = self.extras.remarks.as_ref().map(|it| it.borrow().clone()) {
             view.warnings.get_or_insert_default().extend(remarks.warnings);
             view.notes.extend(remarks.notes);
@@ -25,18 +29,7 @@ impl App {
             .certificate_status()
             .and_then(|it| it.own.expires_at.duration_since(UNIX_EPOCH).ok());
         view.certificate_expires = end.map(|end| end.as_secs());
-        Ok((status, view))
-    }
-
-    pub(crate) fn health(&self, status: &Status, view: &View) -> Health {
-        let now_ms = clock::unix_us() / 1000;
-        Health::of(
-            view,
-            &convert::seeds(status),
-            &convert::owners(status, now_ms),
-            &self.archive.turnover(),
-            now_ms,
-        )
+        Ok(local)
     }
 }
 
@@ -62,7 +55,7 @@ pub fn metrics(stats: &Stats, status: &Status, health: &Health, certificate_expi
     gauge(
         "gms_hosts_spare",
         "",
-        "Hosts that may fail, counting the seeds' disks, clocks and certificates.",
+        "Hosts that may fail, counting the seeds' links, disks, clocks and certificates.",
         &[("", health.quorum.may_lose as u64)],
     );
     gauge(

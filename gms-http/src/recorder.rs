@@ -1,9 +1,10 @@
 //! Turns a member's events into those of the API, and keeps them for its readers.
 
+use std::any::Any;
 use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, SystemTime};
 
@@ -32,6 +33,8 @@ pub struct Recorder {
     pub(crate) backlog: Backlog,
     pub(crate) archive: Archive,
     runs: RunKeeper,
+    /// Keeps the state of the routes alive in `gms`.
+    pub(crate) app: OnceLock<Arc<dyn Any + Send + Sync>>,
     names: Names,
     /// The view of the last event, which the next one is compared with.
     view: Option<Arc<View>>,
@@ -56,6 +59,7 @@ impl Recorder {
             archive: options.archive.clone(),
             runs: RunKeeper::new(Arc::new(gms.clone()), &gms.me(), options.runs.clone())
                 .with_archive(options.archive.clone()),
+            app: OnceLock::new(),
             names,
             view: None,
             members: None,

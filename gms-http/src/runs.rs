@@ -9,10 +9,12 @@ mod store;
 mod unfinished;
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use axum::http::StatusCode;
+use gms_api::convert::SMALL_CLUSTER;
 use gms_api::{OutputRequest, PastRun, RunOutput, Runs};
 use gms_core::member::{Member, MemberId};
 use gms_core::roles::label;
@@ -35,9 +37,8 @@ pub(crate) use unfinished::add_lost;
 
 /// How long a host of the job may take to answer.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
-/// Up to this size, the other members are asked too: they may have had the job before.
-const SMALL_CLUSTER: usize = 16;
-/// Those may have no HTTP interface, and never answer.
+/// In a small cluster, the other members are asked too: they may have had the job before. An older
+/// one without an HTTP interface never answers.
 const OTHERS_MAX: Duration = Duration::from_millis(500);
 /// Anyone may ask for a list, so it must not cause questions without bound.
 const ASKED_MAX: usize = 64;
@@ -47,7 +48,11 @@ const CLAIMS_ASKING_MAX: usize = 8;
 /// What one member asks another. The answer is JSON too.
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "snake_case")]
-enum Question {
+pub(crate) enum Question {
+    /// The member's part of the verdict.
+    Report,
+    /// All members' parts, from the collector of a large cluster.
+    Survey,
     /// An operator at the member `at` has given up a member that had failed.
     Removed { member: String, at: String },
     Runs {
@@ -68,6 +73,21 @@ enum Question {
     Owners { names: Vec<(String, Option<String>)> },
 }
 
+impl Question {
+    pub(crate) fn bytes(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("all keys are text")
+    }
+}
+
+/// Answers the questions about the verdict.
+#[async_trait]
+pub(crate) trait Surveyed: Send + Sync {
+    /// This member's report. A member whose loop is stuck has none.
+    async fn report(&self) -> Option<Vec<u8>>;
+    /// This member's last survey, or nothing if that is too old.
+    fn share_survey(self: Arc<Self>) -> Vec<u8>;
+}
+
 /// A member's access to the runs of the whole cluster.
 #[derive(Clone)]
 pub struct RunKeeper {
@@ -79,6 +99,7 @@ pub struct RunKeeper {
     register: Arc<Register>,
     asking: Arc<Semaphore>,
     catalog: definitions::Catalog,
+    pub(crate) surveyed: Arc<OnceLock<Weak<dyn Surveyed>>>,
 }
 
 impl RunKeeper {
@@ -93,6 +114,7 @@ impl RunKeeper {
             register: Arc::default(),
             asking,
             catalog: definitions::Catalog::default(),
+            surveyed: Arc::default(),
         }
     }
 
@@ -129,14 +151,24 @@ impl RunKeeper {
         let (store, mut questions) = (self.store.clone(), gms.questions());
         let (register, views, is_guarded) =
             (Arc::clone(&self.register), gms.watch_view(), self.has_operators);
-        let archive = self.archive.clone();
-        let catalog = self.catalog.clone();
+        let (archive, catalog, surveyed) =
+            (self.archive.clone(), self.catalog.clone(), Arc::clone(&self.surveyed));
         async move {
             while let Some(question) = questions.recv().await {
                 let view = views.borrow().clone();
                 let may_read = !is_guarded
                     || view.is_some_and(|view| view.member(&question.from).is_some_and(has_operators));
+                let app = surveyed.get().and_then(Weak::upgrade);
                 let answer = match serde_json::from_slice(&question.bytes) {
+                    Ok(Question::Report) => {
+                        tokio::spawn(async move {
+                            let report =
+                                if let Some(app) = app { app.report().await } else { Some(Vec::new()) };
+                            report.map(|it| question.answer(it))
+                        });
+                        continue;
+                    }
+                    Ok(Question::Survey) => Ok(app.map(Surveyed::share_survey).unwrap_or_default()),
                     Ok(Question::Runs { role, with_running }) => {
                         let mut runs = store.list(&role);
                         runs.retain(|run| with_running || !run.is_running());
@@ -237,15 +269,15 @@ impl RunKeeper {
         Ok(timeout(ANSWER_MAX, self.control.status()).await.map_err(|_| Problem::stuck())??.view)
     }
 
-    async fn ask<T: DeserializeOwned>(
+    pub(crate) async fn ask<T: DeserializeOwned>(
         &self,
         id: MemberId,
         question: &Question,
         time: Duration,
     ) -> Result<T, AskError> {
-        let question = serde_json::to_vec(question).expect("all keys are text");
         // An answer that makes no sense is as good as none.
-        serde_json::from_slice(&self.control.ask(id, question, time).await?).map_err(|_| AskError::TimedOut)
+        serde_json::from_slice(&self.control.ask(id, question.bytes(), time).await?)
+            .map_err(|_| AskError::TimedOut)
     }
 }
 

@@ -2,13 +2,13 @@
 
 use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
 use std::os::unix::net::UnixListener;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
 
 use axum::Router;
 use gms_core::{EventStream, Gms};
 
-use crate::app::{Access, App, Extras, Limits, Writes};
+use crate::app::{Access, App, Extras, Limits, Surveys, Writes};
 use crate::claims::{Claims, Proofs};
 use crate::error::Error;
 use crate::lookups::Lookups;
@@ -37,7 +37,7 @@ pub fn serve(
 ) -> Result<Server, Error> {
     let listener = TcpListener::bind(address).map_err(Error::Listen)?;
     let (app, recorder) = recording(gms, events, listener.local_addr().ok(), &options)?;
-    let mut server = listen(listener, Arc::new(app), options)?;
+    let mut server = listen(listener, app, options)?;
     server.recorder = Some(recorder);
     Ok(server)
 }
@@ -64,7 +64,7 @@ pub fn serve(
 /// Fails if no thread can be started.
 pub fn router<S>(gms: &Gms, events: EventStream, options: Options) -> Result<Router<S>, Error> {
     let (app, _) = recording(gms, events, None, &options)?;
-    Ok(routes::mountable(Arc::new(app), Access::new(None, options.secret), &Limits::default()).with_state(()))
+    Ok(routes::mountable(app, Access::new(None, options.secret), &Limits::default()).with_state(()))
 }
 
 /// Like [`serve`], for a caller that feeds the recorder itself.
@@ -75,7 +75,9 @@ pub fn serve_recorded(
     options: Options,
     extras: Extras,
 ) -> Result<Vec<Serving>, Error> {
-    let app = Arc::new(app(recorder, extras));
+    let app = shared(app(recorder, extras));
+    // A member without listeners still answers the others.
+    recorder.app.get_or_init(|| Arc::clone(&app) as _);
     let secret = options.secret.clone();
     let server = port.map(|port| listen(port, Arc::clone(&app), options)).transpose()?;
     let port = server.as_ref().map(|server| server.local_addr().port());
@@ -95,11 +97,18 @@ fn recording(
     events: EventStream,
     http: Option<SocketAddr>,
     options: &Options,
-) -> Result<(App, JoinHandle<()>), Error> {
+) -> Result<(Arc<App>, JoinHandle<()>), Error> {
     let recorder = Recorder::new(gms, options);
     let app = app(&recorder, Extras::default());
     let (wanted, thread) = recorder.spawn(events, http).map_err(Error::Start)?;
-    Ok((App { _recording: Some(wanted), ..app }, thread))
+    Ok((shared(App { _recording: Some(wanted), ..app }), thread))
+}
+
+/// Lets the other members' surveys reach the app for as long as it lives.
+fn shared(app: App) -> Arc<App> {
+    let app = Arc::new(app);
+    app.runs.surveyed.get_or_init(|| Arc::downgrade(&app) as Weak<App>);
+    app
 }
 
 fn app(recorder: &Recorder, extras: Extras) -> App {
@@ -110,6 +119,7 @@ fn app(recorder: &Recorder, extras: Extras) -> App {
         backlog: recorder.backlog.clone(),
         archive: recorder.archive.clone(),
         runs: recorder.runs(),
+        surveys: Surveys::default(),
         extras,
         claims: Claims::default(),
         proofs: Proofs::default(),

@@ -18,7 +18,7 @@ use gms_core::{
 };
 use serde_json::json;
 
-use crate::app::{App, Extras};
+use crate::app::{App, Extras, Surveys};
 use crate::archive::Archive;
 use crate::backlog::Backlog;
 use crate::claims::{Claims, Proofs};
@@ -176,6 +176,7 @@ pub(crate) fn app(state: State) -> (App, Asked) {
     let app = App {
         runs: RunKeeper::new(Arc::clone(&control), &alone().me, Store::default()),
         control,
+        surveys: Surveys::default(),
         lookups: Lookups::default(),
         cluster: "test".into(),
         backlog: Backlog::new("m1", 4, 0),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fastrand::Rng;
+use gms_api::convert::LocalState;
 use gms_core::config::{Config, Timing};
 use gms_core::engine::{Engine, Input, Setup};
 use gms_core::event::StopReason;
@@ -187,18 +188,18 @@ impl Process {
         self.node().status(self.clock.local(now))
     }
 
-    /// What `gms status` says there at the world's `now`.
+    /// What `gms status` finds there at the world's `now`, without asking other members.
     #[doc(hidden)]
     pub fn health(&self, now: Timestamp) -> gms_api::Health {
         let (local, now_ms) = (self.clock.local(now), self.clock.unix_us(now) / 1_000);
         gms_api::convert::health(&self.node().status(local), &self.engine.warnings(local), now_ms)
     }
 
-    /// What `gms status --without` says there.
-    #[doc(hidden)]
-    pub fn outage(&self, now: Timestamp, host: &str) -> Option<gms_api::Outage> {
-        let local = self.clock.local(now);
-        gms_api::convert::outage(&self.node().status(local), &self.engine.warnings(local), host)
+    /// This member's part of the verdict.
+    pub(crate) fn local_state(&self, now: Timestamp) -> LocalState {
+        let (warnings, now_ms) =
+            (self.engine.warnings(self.clock.local(now)), self.clock.unix_us(now) / 1_000);
+        LocalState::new(&self.engine.setup().config.cluster_name, self.status(now), warnings, now_ms)
     }
 
     /// The seed list that it was started with.

@@ -1,47 +1,134 @@
-//! The verdict on a member's own status, and what the loss of a host would stop.
+//! The verdict on a cluster, and what the loss of a host would stop.
 
-use gms_core::event::{Status, Warning};
+use gms_core::event::{self, Status};
 use gms_core::roles::{Failover, Majority};
 
-use super::jobs::owners;
+use super::jobs::owners_by;
 use super::status::{seeds, view};
+use super::survey::{Findings, Report, Survey};
 use super::variant_name;
-use crate::{CRONTAB_PREFIX, Health, History, Outage};
+use crate::health::cluster;
+use crate::{CRONTAB_PREFIX, Health, History, Member, Outage, State, View, Warning};
 
-/// The verdict of a member that keeps no history, at this Unix time.
-pub fn health(status: &Status, warnings: &[Warning], now_ms: u64) -> Health {
-    let cluster = status.view.as_deref().map_or("", |view| view.cluster_name());
-    Health::of(
-        &view(cluster, status, warnings),
-        &seeds(status),
-        &owners(status, now_ms),
-        &History::default(),
-        now_ms,
-    )
+/// The warnings that each member derives from the view, so that no report needs them.
+const KNOWN_TO_ALL: [&str; 8] = [
+    "cluster_full",
+    "schedule_in_future",
+    "schedules_not_stored",
+    "schedules_wait",
+    "seeds_lag",
+    "similar_roles",
+    "stuck_handover",
+    "wrong_clock",
+];
+/// Most problems, and most unheard members, in a report.
+const REPORTED_MAX: usize = 16;
+/// The loss at which a lease can't rely on a link.
+const USELESS_LOSS: f64 = 0.4;
+
+/// All that one member knows without asking another.
+#[derive(Debug)]
+pub struct LocalState {
+    /// Its account of itself.
+    pub status: Status,
+    warnings: Vec<event::Warning>,
+    /// The same as the API shows it. Each warning added here reaches every member's verdict.
+    pub view: View,
+    /// Who came and went.
+    pub history: History,
+    /// The fingerprints of its cluster keys. It sends with the first.
+    pub keys: Vec<String>,
+    now_ms: u64,
 }
 
-/// What would stop without `host`, if the cluster knows it.
-pub fn outage(status: &Status, warnings: &[Warning], host: &str) -> Option<Outage> {
-    let found = Failover::of(status, warnings).without(host)?;
-    let jobs = |names: &[String]| {
-        let jobs = names.iter().filter(|name| !name.starts_with(CRONTAB_PREFIX));
-        let view = status.view.as_deref();
-        let mut jobs: Vec<String> =
-            jobs.map(|name| view.and_then(|it| it.group_of(name)).unwrap_or(name).into()).collect();
-        jobs.dedup();
-        jobs
-    };
-    let stops = jobs(&found.stops);
-    Some(Outage {
-        host: host.into(),
-        exit_code: match found.lost {
-            Some(Majority::Contact | Majority::Certificates) => 2,
-            _ => u8::from(!stops.is_empty()),
-        },
-        has_member: found.has_member,
-        lost_majority: found.lost.map(|majority| variant_name(majority).into()),
-        stops,
-        moves: jobs(&found.moves),
-        stale: status.is_stale(),
-    })
+impl LocalState {
+    /// The state at this Unix time, without history and keys.
+    pub fn new(cluster: &str, status: Status, warnings: Vec<event::Warning>, now_ms: u64) -> Self {
+        let view = view(cluster, &status, &warnings);
+        Self { status, warnings, view, history: History::default(), keys: Vec::new(), now_ms }
+    }
+
+    /// The reply to another member's survey.
+    pub fn reply(&self) -> Vec<u8> {
+        serde_json::to_vec(&self.report()).expect("all keys are text")
+    }
+
+    /// The cluster's verdict.
+    pub fn health(&self, survey: &Survey) -> Health {
+        let (failover, found) = self.analyse(survey);
+        let mut view = self.view.clone();
+        view.quorum.may_lose = failover.spare_hosts();
+        // The members of a new cluster may still be on their way.
+        let links = if view.state == State::Member { found.links } else { Vec::new() };
+        view.warnings.get_or_insert_default().extend(links.into_iter().chain(found.problems));
+        view.notes.extend(found.unchecked);
+        let roles = owners_by(&self.status, &failover, self.now_ms);
+        Health::of(&view, &seeds(&self.status), &roles, &self.history, self.now_ms)
+    }
+
+    /// What would stop without `host`, if the cluster knows it.
+    pub fn outage(&self, survey: &Survey, host: &str) -> Option<Outage> {
+        let (failover, Findings { links, unchecked, .. }) = self.analyse(survey);
+        let found = failover.without(host)?;
+        let jobs = |names: &[String]| {
+            let jobs = names.iter().filter(|name| !name.starts_with(CRONTAB_PREFIX));
+            let view = self.status.view.as_deref();
+            let mut jobs: Vec<String> =
+                jobs.map(|name| view.and_then(|it| it.group_of(name)).unwrap_or(name).into()).collect();
+            jobs.dedup();
+            jobs
+        };
+        let stops = jobs(&found.stops);
+        Some(Outage {
+            host: host.into(),
+            exit_code: match found.lost {
+                Some(Majority::Contact | Majority::Certificates) => 2,
+                _ => u8::from(!stops.is_empty()),
+            },
+            has_member: found.has_member,
+            lost_majority: found.lost.map(|majority| variant_name(majority).into()),
+            stops,
+            moves: jobs(&found.moves),
+            stale: self.status.is_stale(),
+            notes: links.into_iter().chain(unchecked).collect(),
+        })
+    }
+
+    fn analyse(&self, survey: &Survey) -> (Failover<'_>, Findings) {
+        let mut failover = Failover::of(&self.status, &self.warnings);
+        // A member that keeps failing is in the view most of the time, but does no work there.
+        for (name, _) in cluster::flapping(&self.view, &self.history, self.now_ms) {
+            let rows = self.status.members.iter().filter(|row| row.member.name == name);
+            rows.for_each(|row| failover.add_absent(row.member.id));
+        }
+        let found = survey.read(&self.status, &self.report(), &mut failover);
+        (failover, found)
+    }
+
+    fn report(&self) -> Report {
+        let view = &self.view;
+        let is_local = |it: &&Warning| !KNOWN_TO_ALL.contains(&it.kind.as_str());
+        let mut problems: Vec<_> = view.warnings.iter().flatten().filter(is_local).cloned().collect();
+        cluster::missing_members(view, &self.history, self.now_ms, &mut problems);
+        problems.extend(view.members.iter().filter_map(|member| cluster::packet_loss(view, member)));
+        problems.truncate(REPORTED_MAX);
+        // Leases need only the links that end at a seed. Three lost heartbeats in a row are no chance.
+        let is_seed = view.members.iter().any(|it| it.name == view.me && it.seed.is_some());
+        let patience = (self.status.timing.heartbeat_interval * 13 / 4).as_millis();
+        let is_unheard = |it: &&Member| {
+            (is_seed || it.seed.is_some())
+                && (u128::from(it.silent_for_ms) > patience || it.loss_in >= USELESS_LOSS)
+        };
+        let mut unheard: Vec<_> = view.members.iter().filter(is_unheard).collect();
+        unheard.sort_by_key(|it| it.seed.is_none());
+        let unheard = unheard.iter().take(REPORTED_MAX).map(|it| it.name.clone()).collect();
+        Report { state: view.state.clone(), unheard, problems, keys: self.keys.clone() }
+    }
+}
+
+/// The problems that a member finds without its history, and without asking another.
+pub fn health(status: &Status, warnings: &[event::Warning], now_ms: u64) -> Health {
+    let view = view(status.view.as_deref().map_or("", |view| view.cluster_name()), status, warnings);
+    let roles = owners_by(status, &Failover::of(status, warnings), now_ms);
+    Health::of(&view, &seeds(status), &roles, &History::default(), now_ms)
 }

@@ -11,7 +11,7 @@ use gms_core::roles::{Candidacy, Failover, JobState, JobStatus, Owner, RoleMark,
 use gms_core::view::View;
 
 pub use changes::job_changes;
-pub(super) use words::argument;
+pub(super) use words::{argument, some};
 
 use super::variant_name;
 use crate::values::Unknown;
@@ -28,12 +28,16 @@ pub fn roles(status: &Status, now_ms: u64) -> Roles {
 
 /// The same without candidates. Each shard would list every member that shares its group.
 pub fn owners(status: &Status, now_ms: u64) -> Roles {
+    owners_by(status, &Failover::of(status, &[]), now_ms)
+}
+
+/// The same, with `failover` to tell which standbys count.
+pub(super) fn owners_by(status: &Status, failover: &Failover<'_>, now_ms: u64) -> Roles {
     let is_stale = status.is_stale();
     let roles = status.view.iter().flat_map(|view| {
         let mut names = view.job_names();
         names.extend(view.roles().iter().map(|role| role.name.clone()));
-        let failover = Failover::of(status, &[]);
-        names.into_iter().map(move |name| row(status, view, &failover, &name, now_ms))
+        names.into_iter().map(move |name| row(status, view, failover, &name, now_ms))
     });
     Roles { roles: roles.collect(), stale: Some(is_stale), unknown: Unknown::default() }
 }

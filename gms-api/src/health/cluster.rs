@@ -1,14 +1,20 @@
 //! What is wrong with the members and the seeds.
 
+use std::collections::BTreeMap;
+
 use gms_core::event::Misfit;
 use jiff::Timestamp;
 
-use crate::{AnswerKind, History, MemberStatus, Seeds, State, View, Warning};
+use crate::values::whole_millis;
+use crate::{AnswerKind, History, Member, MemberStatus, Seeds, State, View, Warning};
 
 /// Loss at which a link is a problem: the same as for the event `link_degraded`.
 const BAD_LOSS: f64 = 0.2;
 /// How long a failed member that has not come back is a problem, in seconds. Later, it counts as given up.
 const MISSED_FOR: u64 = 3600;
+/// A member flaps if it has failed this often within `FLAPS_WITHIN` member timeouts.
+const FLAPS: usize = 3;
+const FLAPS_WITHIN: u32 = 12;
 
 /// Where the member asked stands. Returns whether it can't act for the cluster.
 pub(super) fn standing(view: &View, problems: &mut Vec<Warning>) -> bool {
@@ -130,8 +136,26 @@ fn check_ports(others: &str, me: &str) -> String {
     format!("check that UDP and TCP pass both ways between {others} and {me}")
 }
 
-/// Members that were removed as failed a short time ago, and are not back.
-pub(super) fn missing_members(view: &View, history: &History, now_ms: u64, problems: &mut Vec<Warning>) {
+/// Returns the members that keep failing and coming back, each with the number of its recent failures.
+pub(crate) fn flapping<'a>(view: &View, history: &'a History, now_ms: u64) -> BTreeMap<&'a str, usize> {
+    let span = whole_millis(view.timing.member_timeout_ms.to_duration() * FLAPS_WITHIN);
+    let is_recent = |at: Timestamp| now_ms.saturating_add_signed(-at.as_millisecond()) < span;
+    let recent = history.views.iter().rev().take_while(|past| past.at.parse().is_ok_and(is_recent));
+    let mut failures = BTreeMap::new();
+    recent
+        .flat_map(|past| &past.changes.crashed)
+        .for_each(|name| *failures.entry(name.as_str()).or_default() += 1);
+    failures.retain(|name, count| *count >= FLAPS && view.members.iter().any(|member| member.name == *name));
+    failures
+}
+
+/// Members that were removed as failed a short time ago, and are not back or keep failing.
+pub(crate) fn missing_members(view: &View, history: &History, now_ms: u64, problems: &mut Vec<Warning>) {
+    for (name, count) in flapping(view, history, now_ms) {
+        let what = format!("{name} keeps failing and coming back: {count} times in a short while.");
+        let next = format!("gms why {name}; then run gms doctor on its host, and repair what that finds");
+        problems.push(Warning::new("member_flapping", what, next));
+    }
     let mut missing: Vec<(&str, u64)> = Vec::new();
     for past in &history.views {
         let Ok(at) = past.at.parse::<Timestamp>() else { continue };
@@ -154,6 +178,14 @@ pub(super) fn missing_members(view: &View, history: &History, now_ms: u64, probl
             next,
         ));
     }
+}
+
+pub(crate) fn packet_loss(view: &View, member: &Member) -> Option<Warning> {
+    let (name, from, to) = (&member.name, member.loss_in * 100.0, member.loss_out * 100.0);
+    (member.loss_in.max(member.loss_out) >= BAD_LOSS).then(|| {
+        let what = format!("Packets get lost: {from:.0} % from {name}, {to:.0} % to {name}.");
+        Warning::new("packet_loss", what, format!("repair the network between {} and {name}", view.me))
+    })
 }
 
 pub(super) fn members(view: &View, seeds: &Seeds, problems: &mut Vec<Warning>) {
@@ -179,15 +211,9 @@ pub(super) fn members(view: &View, seeds: &Seeds, problems: &mut Vec<Warning>) {
                 format!("wait for the result, which gms why {name} explains"),
             ));
         }
-        let (from, to) = (member.loss_in, member.loss_out);
         // What another key makes unreadable counts as lost.
-        if from.max(to) >= BAD_LOSS && !is_misfit(name) {
-            let (from, to) = (from * 100.0, to * 100.0);
-            problems.push(Warning::new(
-                "packet_loss",
-                format!("Packets get lost: {from:.0} % from {name}, {to:.0} % to {name}."),
-                format!("repair the network between {} and {name}", view.me),
-            ));
+        if !is_misfit(name) {
+            problems.extend(packet_loss(view, member));
         }
     }
     for name in &seeds.outdated {

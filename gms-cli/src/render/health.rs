@@ -80,13 +80,14 @@ pub(crate) fn outage_text(outage: &Outage, paint: Paint) -> String {
             "certificates" => "have valid certificates",
             "disks" => "store the schedules",
             "clocks" => "have right clocks",
-            _ => "are in contact",
+            _ => "are in contact with each other",
         };
         let next = "repair what gms status names, or add seeds on other hosts";
         out.push_str(&advice(&format!("Too few of the other seeds {lack}."), next, paint));
     } else if !outage.stops.is_empty() {
         out.push_str(&advice("No other host can run them now.", "start, undrain or repair a standby", paint));
     }
+    out.extend(outage.notes.iter().map(|it| advice(&format!("Note: {}", it.what), &it.next, paint)));
     if !outage.has_member {
         let next =
             "the members that its clients use count as lost seeds; if one runs there, ask for its name";

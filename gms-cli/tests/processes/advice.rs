@@ -2,6 +2,7 @@
 
 mod hosts;
 mod simulated;
+mod surveys;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -16,8 +17,12 @@ use crate::support::DEADLINE;
 #[test]
 fn every_problem_is_listed_documented_and_mended() {
     let listed: BTreeSet<String> = PROBLEM_CODES.iter().map(|code| (*code).into()).collect();
-    let sources = ["gms-api/src/health/cluster.rs", "gms-api/src/convert/jobs"].map(read).concat();
+    let sources = ["health/cluster.rs", "convert/jobs", "convert/survey.rs"]
+        .map(|it| read(format!("gms-api/src/{it}")))
+        .concat();
     let mut made = found(r#"(?:(?:warning|problem|add|Warning::new)\(\s*|kind: )"([a-z_]+)""#, &sources);
+    // A note is no problem.
+    made.remove("not_checked");
     let warnings = read("gms-core/src/event/warning.rs");
     let word = Regex::new(r"\B[A-Z]").unwrap();
     let variants = found(r"(?m)^    ([A-Z]\w+)[ (,]", &warnings);

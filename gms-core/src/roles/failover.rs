@@ -8,6 +8,9 @@
 //! majority. Each configured *seed* address has one vote, its *seat*. The member that currently
 //! casts that vote is the seat's *holder*.
 //!
+//! A majority is of no use unless its seeds reach each other, and a job's host needs them too. One
+//! member sees only its own links, so the caller adds what the others report.
+//!
 //! Members that share an IP address count as one host. A client names its host in its label. On
 //! loopback, where people try a cluster out, each member counts as a host.
 
@@ -56,6 +59,10 @@ pub struct Failover<'a> {
     warnings: &'a [Warning],
     /// The members whose status is not `Alive`. Their candidates don't count as replacements.
     doubted: BTreeSet<MemberId>,
+    /// The members that can't vote or work now, or did not say that they can.
+    absent: BTreeSet<MemberId>,
+    /// The links that fail in either direction. Each is listed both ways.
+    cuts: BTreeSet<(MemberId, MemberId)>,
 }
 
 /// Where a candidate runs. It depends on its member, and a client also depends on the host in its
@@ -77,13 +84,36 @@ impl<'a> Failover<'a> {
     /// Builds the analysis from a member's status. `warnings` affect only the majorities.
     pub fn of(status: &'a Status, warnings: &'a [Warning]) -> Self {
         let doubted = status.members.iter().filter(|row| row.status != MemberStatus::Alive);
-        Self { status, warnings, doubted: doubted.map(|row| row.member.id).collect() }
+        let doubted = doubted.map(|row| row.member.id).collect();
+        Self { status, warnings, doubted, absent: BTreeSet::new(), cuts: BTreeSet::new() }
+    }
+
+    /// Counts a member neither as a voter nor as a standby.
+    #[doc(hidden)]
+    pub fn add_absent(&mut self, member: MemberId) {
+        self.doubted.insert(member);
+        self.absent.insert(member);
+    }
+
+    /// Records that the link between two members fails.
+    #[doc(hidden)]
+    pub fn add_cut(&mut self, one: MemberId, other: MemberId) {
+        self.cuts.extend([(one, other), (other, one)]);
     }
 
     /// How many hosts may fail before any majority is lost.
     pub fn spare_hosts(&self) -> usize {
+        let Some(view) = self.view() else { return 0 };
+        let voters: Vec<_> = self.voters(view).map(|(_, voter)| voter).collect();
+        // A job's host that lacks one seed may need all the others. An absent standby needs none.
+        let matters =
+            |host: &Member| !self.absent.contains(&host.id) || view.roles_of(host.id).next().is_some();
+        if view.job_hosts().any(|host| self.is_cut_off(host, &voters) && matters(host)) {
+            return 0;
+        }
         // For each condition, keep removing the host with the most votes while a majority remains.
-        let spare = |(_, mut seeds): (_, Vec<&Member>)| {
+        let spare = |(_, seeds): (_, Vec<&'a Member>)| {
+            let mut seeds = self.connected(&seeds);
             let lose_worst_host = || {
                 let seats = |one: &&Member| seeds.iter().filter(|other| share_host(one, other)).count();
                 let worst = seeds.iter().copied().max_by_key(seats)?;
@@ -92,7 +122,7 @@ impl<'a> Failover<'a> {
             };
             std::iter::from_fn(lose_worst_host).count()
         };
-        self.view().and_then(|view| self.majorities(view).map(spare).min()).unwrap_or(0)
+        self.majorities(view).map(spare).min().unwrap_or(0)
     }
 
     /// Returns the host on which all usable candidates for the job depend, if there is one.
@@ -128,10 +158,15 @@ impl<'a> Failover<'a> {
         if seat.is_none() && host.member.is_none() && serving.is_empty() {
             return None;
         }
-        let is_lost = |seeds: &[&Member]| {
-            let left = seeds.iter().filter(|seed| !host.runs(seed) && !serving.contains(&seed.id));
-            left.count() < self.status.quorum.seeds_needed
+        let stays = |seed: &&Member| !host.runs(seed) && !serving.contains(&seed.id);
+        let is_lost = |seeds: &[&'a Member]| {
+            let left: Vec<_> = seeds.iter().copied().filter(stays).collect();
+            self.connected(&left).len() < self.status.quorum.seeds_needed
         };
+        let (left, gone): (Vec<_>, Vec<_>) = self.voters(view).map(|(_, voter)| voter).partition(stays);
+        // A candidate that lacks one of the remaining seeds may depend on the vote that is lost.
+        let falls =
+            |site: Site<'_>| host.carries(site) || !gone.is_empty() && self.is_cut_off(site.member, &left);
         let lost = self.majorities(view).find(|(_, seeds)| is_lost(seeds)).map(|(majority, _)| majority);
         let mut outage = Outage { lost, has_member: host.member.is_some(), ..Outage::default() };
         for job in jobs {
@@ -140,13 +175,13 @@ impl<'a> Failover<'a> {
                 matches!(majority, Majority::Contact | Majority::Certificates)
                     || view.job_state(&job).is_some_and(|mark| mark.schedule.is_some())
             });
-            // The job has a candidate on this host, and no usable one elsewhere. The candidate here
-            // need not be usable: if its host is drained for maintenance, the job waits for it.
-            let lacks_host = self.fit(view, &job).all(|site| host.carries(site))
-                && sites(view, &job).any(|(site, _)| host.carries(site));
+            // The job loses a candidate, and has no other usable one. The lost candidate need not be
+            // usable: if its host is drained for maintenance, the job waits for it.
+            let lacks_host =
+                self.fit(view, &job).all(falls) && sites(view, &job).any(|(site, _)| falls(site));
             if lacks_majority || lacks_host {
                 outage.stops.push(job);
-            } else if owner(view, &job).is_some_and(|site| host.carries(site)) {
+            } else if owner(view, &job).is_some_and(falls) {
                 outage.moves.push(job);
             }
         }
@@ -164,11 +199,29 @@ impl<'a> Failover<'a> {
             .into_iter()
             .chain(for_schedules.into_iter().flatten());
         all.map(move |majority| {
-            let seats = self.status.seeds.iter().zip(view.holders()).filter(|(seed, _)| seed.is_reachable);
-            let good =
-                seats.filter_map(|(seed, holder)| holder.filter(|it| !self.fails(majority, &seed.name, it)));
-            (majority, good.collect())
+            let good = self.voters(view).filter(|(seed, voter)| !self.fails(majority, seed, voter));
+            (majority, good.map(|(_, voter)| voter).collect())
         })
+    }
+
+    /// The seats whose holders can vote now.
+    fn voters(&self, view: &'a View) -> impl Iterator<Item = (&'a SeedName, &'a Member)> {
+        let seats = self.status.seeds.iter().zip(view.holders()).filter(|(seed, _)| seed.is_reachable);
+        let held = seats.filter_map(|(seed, holder)| Some((&seed.name, holder?)));
+        held.filter(|(_, holder)| !self.absent.contains(&holder.id))
+    }
+
+    /// Drops one end of each broken link, so that all remaining seeds reach each other.
+    fn connected(&self, seeds: &[&'a Member]) -> Vec<&'a Member> {
+        let kept = (0..seeds.len()).filter(|at| !self.is_cut_off(seeds[*at], &seeds[at + 1..]));
+        kept.map(|at| seeds[at]).collect()
+    }
+
+    /// Whether `member` lacks any of these seeds. A majority is not enough: the missing seed may
+    /// become the coordinator, which each run needs.
+    fn is_cut_off(&self, member: &Member, seeds: &[&Member]) -> bool {
+        planted!(CutsUncounted => return false);
+        self.absent.contains(&member.id) || seeds.iter().any(|seed| self.cuts.contains(&(member.id, seed.id)))
     }
 
     /// Whether this voter is known to fail the condition.
@@ -218,6 +271,13 @@ impl<'a> NamedHost<'a> {
 }
 
 impl View {
+    /// Returns the members that have a candidate for any job.
+    #[doc(hidden)]
+    pub fn job_hosts(&self) -> impl Iterator<Item = &Member> {
+        let has_job = |member: &&Member| (0..member.roles.len()).any(|wish| !member.kind_at(wish).is_lock);
+        self.records_having(Having::Roles).filter(has_job)
+    }
+
     /// Whether the job has a standby, that is, candidates on at least two hosts. Always `false` if
     /// the cluster's message format predates `Feature::Memos`, and so can't store the answer.
     //= docs/protocol.md#ro-17

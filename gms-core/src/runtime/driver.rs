@@ -563,7 +563,7 @@ impl Driver {
                 self.effects.send_datagram_on_stream(to, &datagram, deadline);
             }
             // A request or response from another member's application.
-            Output::Told { from, body } => self.questions.handle_note(from, body),
+            Output::Told { from, body } => self.receive_note(now, from, body),
             other => self.perform_non_message(now, other),
         }
     }

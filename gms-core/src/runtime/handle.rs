@@ -404,7 +404,7 @@ impl Gms {
     }
 
     /// Sends a request to the application of `member`, which may be this one, and waits for the
-    /// response. The request may arrive twice.
+    /// response. The request may arrive twice. The response is empty if that application takes none.
     ///
     /// # Errors
     ///

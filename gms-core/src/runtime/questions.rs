@@ -105,9 +105,13 @@ impl Questions {
         NoteBody::Ask { id: self.last_id, bytes }
     }
 
-    /// Delivers a request or response. Drops it if it has no receiver, or the queue is full.
-    pub(super) fn handle_note(&mut self, from: MemberId, body: NoteBody) {
-        match (body, &self.inbox) {
+    /// Delivers a request or response. Drops it if the queue is full.
+    ///
+    /// Returns an empty response if the application takes no requests. Silence would look like a
+    /// hung member.
+    pub(super) fn handle_note(&mut self, from: MemberId, body: NoteBody) -> Option<NoteBody> {
+        match (body, self.inbox.as_ref().filter(|QuestionInbox(queue, _)| !queue.is_closed())) {
+            (NoteBody::Ask { id, .. }, None) => return Some(NoteBody::Answer { id, bytes: Vec::new() }),
             (NoteBody::Ask { id, bytes }, Some(QuestionInbox(queue, send_note)))
                 if bytes.len() <= BYTES_MAX =>
             {
@@ -118,5 +122,6 @@ impl Questions {
             }
             _ => {}
         }
+        None
     }
 }

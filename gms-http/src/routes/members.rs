@@ -13,7 +13,7 @@ use crate::problem::Problem;
 const REASON_BYTES_MAX: usize = 512;
 
 pub(super) async fn view(Call { app, .. }: Call) -> Result<View, Problem> {
-    Ok(app.view().await?.1)
+    Ok(app.local_state().await?.view)
 }
 
 pub(super) async fn one(call: Call) -> Result<Member, Problem> {

@@ -9,6 +9,7 @@ use gms_api::{Health, Healthy, Outage, Ready, Target, routes};
 use gms_core::event::State;
 
 use super::call::Call;
+use crate::app::Age;
 use crate::problem::Problem;
 
 /// The text format that all versions of Prometheus read.
@@ -32,13 +33,14 @@ pub(super) async fn ready(call: Call) -> Result<Ready, Problem> {
 }
 
 pub(super) async fn status(Call { app, .. }: Call) -> Result<Health, Problem> {
-    let (status, view) = app.view().await?;
-    Ok(app.health(&status, &view))
+    // The survey comes first. It may wait for a member that leaves the view meanwhile.
+    let survey = app.survey(Age::Seconds).await?;
+    Ok(app.local_state().await?.health(&survey))
 }
 
 pub(super) async fn outage(Call { app, name, .. }: Call) -> Result<Outage, Problem> {
-    let (warnings, status) = (app.warnings().await?, app.status().await?);
-    convert::outage(&status, &warnings, &name).ok_or_else(|| {
+    let survey = app.survey(Age::New).await?;
+    app.local_state().await?.outage(&survey, &name).ok_or_else(|| {
         let detail =
             format!("no member, seed or client is called {name:?}: gms members lists those that run");
         Problem::new(StatusCode::NOT_FOUND, detail).with_code("unknown_host")
@@ -48,10 +50,9 @@ pub(super) async fn outage(Call { app, name, .. }: Call) -> Result<Outage, Probl
 pub(super) async fn metrics(
     Call { app, .. }: Call,
 ) -> Result<([(HeaderName, &'static str); 1], String), Problem> {
-    let (status, view) = app.view().await?;
-    let health = app.health(&status, &view);
-    let text =
-        crate::health::metrics(&app.control.stats(), &status, &health, view.certificate_expires).to_string();
+    let (survey, local) = (app.survey(Age::Minutes).await?, app.local_state().await?);
+    let (health, expires) = (local.health(&survey), local.view.certificate_expires);
+    let text = crate::health::metrics(&app.control.stats(), &local.status, &health, expires).to_string();
     Ok(([(header::CONTENT_TYPE, TEXT_FORMAT)], text))
 }
 

@@ -70,6 +70,7 @@ impl World {
             newest: None,
             events: 0,
             events_at_now: 0,
+            replies: BTreeMap::new(),
             scenario,
         };
         world.note_calm();

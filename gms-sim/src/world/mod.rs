@@ -9,6 +9,7 @@ mod roles;
 mod send;
 mod show;
 mod start;
+mod survey;
 mod watches;
 mod workers;
 
@@ -19,6 +20,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use gms_core::engine::{Input, Output};
+use gms_core::member::MemberId;
 use gms_core::protocol::output::{FrameToken, WatchId};
 use gms_core::trace::TraceSink;
 use gms_core::{Timestamp, Token, View};
@@ -161,6 +163,8 @@ pub struct World {
     plans: u64,
     /// For each claim, by its id: the client that made it.
     claimants: Vec<usize>,
+    /// The replies to surveys, by the survey's number and their sender.
+    replies: BTreeMap<(u64, MemberId), Vec<u8>>,
     truth: Truth,
     metrics: Metrics,
     draws: Draws,

@@ -72,6 +72,7 @@ impl World {
                 self.pass_news(from, id, state)
             }
             Output::Claim(id, state) => self.tell_client(id, state),
+            Output::Told { from: sender, body } => self.hear(from, sender, body),
             Output::Ended(reason) => self.end_incarnation(from, &reason),
             // A leaver that needs the engine to stop it has broken an invariant.
             Output::CommandDone { .. } | Output::Stopped(_) => {}

@@ -23,7 +23,7 @@ const LAST_WRITES: Duration = Duration::from_secs(5);
 /// What outlasts the processes of a host.
 #[derive(Debug, Default)]
 pub(super) struct Installation {
-    wire_limit: Option<WireVersion>,
+    pub(super) wire_limit: Option<WireVersion>,
     /// Its own timing, in place of the scenario's.
     timing: Option<TimingOverrides>,
     /// How long a write takes. `None` without a state directory.

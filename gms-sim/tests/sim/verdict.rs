@@ -2,6 +2,8 @@
 //!
 //! A site of unequal hosts has to become healthy, and is then damaged. If status still says that a host may fail, that
 //! host dies, and the jobs have to go on. After the repairs, the site has to become healthy again.
+//!
+//! On other days the damage only grows, and the verdict must not improve with it.
 
 mod site;
 
@@ -12,13 +14,18 @@ use fastrand::Rng;
 use gms_api::{Grade, Health};
 use gms_core::protocol::planted::{Planted, plant};
 use gms_sim::network::Host;
-use gms_sim::{Fault, World};
+use gms_sim::{Fault, Process, World};
 
 use self::site::{Damage, PERIOD, Site, T};
 use crate::sweep::{Sweep, in_parallel, short_or_full};
 
 /// The planted faults that only these days find.
-pub(crate) const PLANTED: [Planted; 2] = [Planted::WitnessBlocksRuns, Planted::StandbysUncounted];
+pub(crate) const PLANTED: [Planted; 4] = [
+    Planted::WitnessBlocksRuns,
+    Planted::StandbysUncounted,
+    Planted::CutsUncounted,
+    Planted::StoppedServicesVanish,
+];
 
 /// How long status may need to see damage, in T. A hung disk shows only 3 T after the next run has begun.
 const NOTICES_IN: u32 = PERIOD + 4;
@@ -28,12 +35,13 @@ const GOES_ON_IN: u32 = PERIOD + 4;
 const HEALS_IN: u32 = 2 * PERIOD + 12;
 
 const BROKEN_WORD: &str = "stood still, though status said it would go on";
+const IMPROVED: &str = "is worse off, and the verdict has improved";
 const KILLED: &str = "a host was killed";
 
 #[test]
 fn jobs_go_on_where_status_says_so() {
-    let days = Sweep { fixed: 0..short_or_full(8, 1_000), percent: 6 }
-        .run(|seed| (seed, play(seed).unwrap_or_else(|failure| panic!("{failure}"))));
+    let days = Sweep { fixed: 0..short_or_full(8, 1_000), percent: 4 }
+        .run(|seed| (seed, play(seed, Day::take_at_word).unwrap_or_else(|failure| panic!("{failure}"))));
     let mut counts = BTreeMap::from([(KILLED, 0)]);
     days.iter().flat_map(|(_, seen)| seen).for_each(|what| *counts.entry(what).or_default() += 1);
     eprintln!("{} days: {counts:#?}", days.len());
@@ -45,26 +53,37 @@ fn jobs_go_on_where_status_says_so() {
 }
 
 #[test]
-fn a_false_promise_is_caught() {
-    let found = in_parallel(&PLANTED, |fault| {
-        let _planted = plant(&[*fault]);
-        (0..100).find(|seed| play(*seed).is_err_and(|failure| failure.contains(BROKEN_WORD)))
-    });
-    eprintln!("first seeds for {PLANTED:?}: {found:?}");
-    for seed in found {
-        assert_eq!(play(seed.expect("a day finds each fault")).err(), None, "nothing is planted");
-    }
+fn losing_more_never_improves_the_verdict() {
+    Sweep { fixed: 0..short_or_full(8, 1_000), percent: 2 }
+        .run(|seed| play(seed, Day::lose_more).unwrap_or_else(|failure| panic!("{failure}")));
 }
 
+#[test]
+fn a_false_promise_is_caught() {
+    in_parallel(&PLANTED, |fault| {
+        let (plot, complaint): (Plot, _) = match fault {
+            Planted::StoppedServicesVanish => (Day::lose_more, IMPROVED),
+            _ => (Day::take_at_word, BROKEN_WORD),
+        };
+        let planted = plant(&[*fault]);
+        let found = (0..200).find(|seed| play(*seed, plot).is_err_and(|failure| failure.contains(complaint)));
+        drop(planted);
+        eprintln!("first seed for {fault:?}: {found:?}");
+        assert_eq!(play(found.expect("a day finds each fault"), plot).err(), None, "nothing is planted");
+    });
+}
+
+/// What happens once the site is healthy.
+type Plot = fn(&mut Day) -> Result<(), String>;
+
 /// Returns what the day has tried, or else what went wrong.
-fn play(seed: u64) -> Result<Vec<&'static str>, String> {
+fn play(seed: u64, plot: Plot) -> Result<Vec<&'static str>, String> {
     let mut rng = Rng::with_seed(seed).fork();
     let site = Site::draw(&mut rng);
-    let damage: Vec<_> = (0..rng.u8(..=2)).map(|_| site.draw_damage(&mut rng)).collect();
     // The other sweeps run the invariants, which would make these days several times as slow.
     let world = World::new(site.scenario(seed), Vec::new()).expect("a valid scenario");
-    let mut day = Day { seen: site.kinds(), site, damage, world, rng };
-    match day.pass() {
+    let mut day = Day { seen: site.kinds(), site, damage: Vec::new(), world, rng };
+    match day.become_healthy().map_err(|text| format!("new: {text}")).and_then(|()| plot(&mut day)) {
         Ok(()) => Ok(day.seen),
         Err(text) => Err(format!(
             "seed {seed}, after {:?}: {text}\n  {:?}\n  {:?}",
@@ -84,37 +103,90 @@ struct Day {
 }
 
 impl Day {
-    fn pass(&mut self) -> Result<(), String> {
-        self.become_healthy().map_err(|text| format!("new: {text}"))?;
-        for (host, damage) in self.damage.clone() {
-            self.inflict(self.site.cause(host, damage));
+    fn take_at_word(&mut self) -> Result<(), String> {
+        for _ in 0..self.rng.u8(..=2) {
+            self.add_damage();
             self.world.run_for(T.mul_f64(self.rng.f64()));
         }
         let wait = if self.damage.is_empty() { (T * PERIOD).mul_f64(self.rng.f64()) } else { T * NOTICES_IN };
         self.world.run_for(wait);
         self.kill_if_allowed()?;
+        self.inflict(self.site.upgrade());
         for (host, damage) in self.damage.clone() {
             self.inflict(self.site.repair(host, damage));
         }
-        self.become_healthy().map_err(|text| format!("repaired: {text}"))?;
-        // Naming every job would keep the promise too.
-        let (said, real) = (self.verdicts().remove(0).one_host, self.site.jobs_on_one_host());
-        if said == real { Ok(()) } else { Err(format!("status has {said:?} on one host, and not {real:?}")) }
+        self.become_healthy().map_err(|text| format!("repaired: {text}"))
+    }
+
+    /// Status may need time to notice a loss, but must not turn healthy meanwhile either.
+    fn lose_more(&mut self) -> Result<(), String> {
+        let left =
+            |day: &Self| day.site.jobs().map(|job| day.site.hosts_left(job, &day.damage)).collect::<Vec<_>>();
+        let is_healthy = |it: &Health| it.health == Grade::Healthy;
+        for _ in 0..6 {
+            let (was_degraded, before) = (!self.verdicts().iter().any(is_healthy), left(self));
+            self.add_damage();
+            let after = self.site.jobs().zip(left(self)).zip(before);
+            let mut worse = after.filter(|((job, left), before)| {
+                left < before && self.site.is_missed(*job, *left, &self.damage)
+            });
+            let worse = worse.next().map(|((job, _), _)| job);
+            for _ in 0..NOTICES_IN {
+                self.world.run_for(T);
+                if was_degraded
+                    && let Some(job) = worse
+                    && let Some(health) = self.verdicts().into_iter().find(is_healthy)
+                {
+                    return Err(format!("job-{job} {IMPROVED}: {}", describe(&health)));
+                }
+            }
+            self.expect_dead_jobs_named()?;
+        }
+        Ok(())
+    }
+
+    /// One job's problem keeps the verdict degraded, and would hide that another job has vanished.
+    fn expect_dead_jobs_named(&mut self) -> Result<(), String> {
+        for health in self.verdicts().iter().filter(|it| it.health == Grade::Degraded) {
+            let is_dead = |job: &u8| {
+                self.site.hosts_left(*job, &self.damage) == 0 && self.site.is_missed(*job, 0, &self.damage)
+            };
+            // A damaged network may keep the news of a job's end from the view.
+            let names = |job: &u8| {
+                self.damage.iter().any(|(_, it)| it.is_in_network())
+                    || health.problems.iter().any(|it| it.what.contains(&format!("job-{job}")))
+            };
+            if let Some(job) = self.site.jobs().filter(is_dead).find(|job| !names(job)) {
+                return Err(format!("job-{job} {IMPROVED}: {}", describe(health)));
+            }
+        }
+        Ok(())
+    }
+
+    fn add_damage(&mut self) {
+        let (host, damage) = self.site.draw_damage(&mut self.rng);
+        self.damage.push((host, damage));
+        self.inflict(self.site.cause(host, damage));
     }
 
     fn inflict(&mut self, faults: Vec<Fault>) {
         faults.into_iter().for_each(|fault| self.world.inflict(fault));
     }
 
-    fn verdicts(&self) -> Vec<Health> {
-        self.world.up().map(|process| process.health(self.world.now())).collect()
+    fn hosts_up(&self) -> Vec<Host> {
+        self.world.up().map(Process::host).collect()
+    }
+
+    fn verdicts(&mut self) -> Vec<Health> {
+        let surveys = self.hosts_up().into_iter().filter_map(|host| self.world.survey(host));
+        surveys.map(|(local, survey)| local.health(&survey)).collect()
     }
 
     /// Looks twice in each T, and returns the last complaint if the time runs out.
     fn wait_for(
         &mut self,
         limit: Duration,
-        check: impl Fn(&Self) -> Result<(), String>,
+        check: impl Fn(&mut Self) -> Result<(), String>,
     ) -> Result<(), String> {
         let deadline = self.world.now() + limit;
         loop {
@@ -133,23 +205,35 @@ impl Day {
             if let Some(job) = day.site.jobs().find(|job| !day.world.has_worked_since(*job, since)) {
                 return Err(format!("job-{job} does not run"));
             }
-            let is_right = |it: &Health| {
-                (&it.health, it.members, it.quorum.may_lose)
-                    == (&Grade::Healthy, day.site.hosts(), (day.site.seeds - 1) / 2)
-            };
+            // Naming every job as having one host would keep the promise too.
+            let right =
+                (&Grade::Healthy, day.site.hosts(), (day.site.seeds - 1) / 2, &day.site.jobs_on_one_host());
+            let is_right = |it: &Health| (&it.health, it.members, it.quorum.may_lose, &it.one_host) == right;
             day.verdicts().iter().find(|it| !is_right(it)).map_or(Ok(()), |it| Err(describe(it)))
         })
     }
 
     /// Asks any member. Both its summary and `--without` are promises.
     fn kill_if_allowed(&mut self) -> Result<(), String> {
-        let (now, mut up) = (self.world.now(), self.world.up().collect::<Vec<_>>());
-        let Some(asked) = self.rng.choice(up.iter().copied()) else { return Ok(()) };
-        let health = asked.health(now);
+        let mut up = self.hosts_up();
+        let asked = self.rng.choice(up.iter().copied()).and_then(|host| self.world.survey(host));
+        let Some((asked, survey)) = asked else { return Ok(()) };
+        let (now, health) = (self.world.now(), asked.health(&survey));
+        let mut ownerless = Vec::new();
+        if self.damage.iter().any(|(_, it)| it.is_in_network()) {
+            // A job's hosts may be cut off. Status promises nothing for a job that it names as having none.
+            ownerless.extend(health.problems.iter().filter(|it| it.what.contains("no candidate is left")));
+            if health.notes.iter().any(|it| it.kind == "not_checked") {
+                self.seen.push("status could not check a damaged network");
+                return Ok(());
+            }
+            self.seen.push("status checked a damaged network");
+        }
         let (jobs, dead): (Vec<u8>, _) =
-            self.site.jobs().partition(|job| self.site.has_host(*job, &self.damage));
-        // A service that was stopped on purpose is forgotten.
-        if health.health == Grade::Healthy && dead.iter().any(|job| self.site.is_scheduled(*job)) {
+            self.site.jobs().partition(|job| self.site.hosts_left(*job, &self.damage) > 0);
+        if health.health == Grade::Healthy
+            && dead.iter().any(|job| self.site.is_missed(*job, 0, &self.damage))
+        {
             return Err(format!("no host can run one of the jobs {dead:?}, but {}", describe(&health)));
         }
         if health.health == Grade::Healthy && self.site.has_lost_a_last_standby(&self.damage) {
@@ -158,18 +242,17 @@ impl Day {
         self.rng.shuffle(&mut up);
         if self.rng.u8(..4) > 0 {
             // The loss of a sound host with jobs hurts most.
-            up.sort_by_key(|it| {
-                self.site.is_witness(it.host()) || self.damage.iter().any(|(host, _)| *host == it.host())
-            });
+            up.sort_by_key(|it| self.site.is_witness(*it) || self.damage.iter().any(|(host, _)| host == it));
         }
-        let outages = up.iter().map(|it| (it.host(), asked.outage(now, &it.member().name)));
+        let outages = up.iter().map(|host| (*host, asked.outage(&survey, &format!("m{host}"))));
         let mut promises = outages.map(|(host, outage)| {
             let goes_on = |job: &u8| {
                 let role = format!("job-{job}");
                 health.quorum.may_lose > 0 && health.one_host.get(&role) != Some(&format!("m{host}"))
                     || outage.as_ref().is_some_and(|it| it.exit_code < 2 && !it.stops.contains(&role))
             };
-            (host, jobs.iter().copied().filter(goes_on).collect::<Vec<_>>())
+            let has_host = |job: &u8| !ownerless.iter().any(|it| it.what.starts_with(&format!("job-{job} ")));
+            (host, jobs.iter().copied().filter(has_host).filter(goes_on).collect::<Vec<_>>())
         });
         let Some((victim, promised)) = promises.find(|(_, promised)| !promised.is_empty()) else {
             self.seen.push("status allowed no death");

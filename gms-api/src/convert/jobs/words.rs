@@ -111,7 +111,7 @@ pub(in crate::convert) fn argument(name: &str) -> String {
 }
 
 /// The first few items, because a job can have a thousand candidates.
-pub(super) fn some(mut items: impl Iterator<Item = String>) -> String {
+pub(in crate::convert) fn some(mut items: impl Iterator<Item = String>) -> String {
     let first = items.by_ref().take(5).collect::<Vec<_>>().join(", ");
     match items.count() {
         0 => first,

@@ -18,6 +18,8 @@ const RARELY: Duration = Duration::from_secs(60);
 struct Site {
     world: World,
     asked: Host,
+    /// Whether status asks the other members, which takes time if one is silent.
+    asks_others: bool,
 }
 
 impl Site {
@@ -28,7 +30,7 @@ impl Site {
     fn with(member_timeout: Duration, faults: Vec<Fault>, checks: Vec<Box<dyn Observer>>) -> Self {
         let faults = faults.into_iter().map(|fault| Step { at: Duration::ZERO, fault }).collect();
         let scenario = Scenario { members: 4, member_timeout, faults, ..Scenario::default() };
-        let mut site = Self { world: World::new(scenario, checks).unwrap(), asked: 0 };
+        let mut site = Self { world: World::new(scenario, checks).unwrap(), asked: 0, asks_others: true };
         site.world.run_for(member_timeout * 4);
         site.wait("it is healthy", MENDS_IN, |site| site.health().health == Grade::Healthy);
         site
@@ -38,12 +40,15 @@ impl Site {
         self.world.processes().iter().rfind(|process| process.host() == self.asked).unwrap()
     }
 
-    fn health(&self) -> Health {
-        self.process().health(self.world.now())
+    fn health(&mut self) -> Health {
+        let survey = if self.asks_others { self.world.survey(self.asked) } else { None };
+        survey
+            .map_or_else(|| self.process().health(self.world.now()), |(local, survey)| local.health(&survey))
     }
 
-    fn without(&self, host: &str) -> Outage {
-        self.process().outage(self.world.now(), host).unwrap()
+    fn without(&mut self, host: &str) -> Outage {
+        let (local, survey) = self.world.survey(self.asked).unwrap();
+        local.outage(&survey, host).unwrap()
     }
 
     fn progress(&self) -> Progress {
@@ -55,7 +60,7 @@ impl Site {
     }
 
     #[track_caller]
-    fn wait(&mut self, what: &str, timeouts: u32, is: impl Fn(&Self) -> bool) {
+    fn wait(&mut self, what: &str, timeouts: u32, is: impl Fn(&mut Self) -> bool) {
         for _ in 0..timeouts * 20 {
             if is(self) {
                 return;
@@ -68,8 +73,9 @@ impl Site {
 
     #[track_caller]
     fn follow(&mut self, code: &str, advice: &str, mend: impl FnOnce(&mut Self)) {
-        let shows =
-            |site: &Self| site.health().problems.iter().any(|it| it.kind == code && it.next.contains(advice));
+        let shows = |site: &mut Self| {
+            site.health().problems.iter().any(|it| it.kind == code && it.next.contains(advice))
+        };
         self.wait(&format!("{code} advises {advice:?}"), 200, shows);
         mend(self);
         self.wait(&format!("{code} is gone"), MENDS_IN, |site| super::is_clear(&site.health(), code));
@@ -160,7 +166,6 @@ fn a_broken_disk_leaves_no_host_to_spare() {
 #[test]
 fn a_full_disk_is_repaired() {
     let mut site = Site::new(job(&[0], T * 2));
-    site.asked = 2;
     site.apply([disks(&[2]), vec![Fault::FullDisk { host: 2, on: true }, restart(2)]].concat());
     site.follow("seeds_not_stored", "repair --state-dir", |site| {
         site.follow("memo_not_stored", "repair --state-dir", |site| {
@@ -223,6 +228,7 @@ fn members_come_and_go() {
     site.follow("leaving", "ask another member", |site| site.asked = 0);
     site.world.run_for(T * 3);
     site.asked = site.health().coordinator.unwrap()[1..].parse().unwrap();
+    site.asks_others = false;
     site.apply([Fault::Stop { host: (site.asked + 1) % 3 }]);
     site.follow("member_suspected", "wait", |_| ());
 }
@@ -250,6 +256,17 @@ fn bad_links_are_repaired() {
     );
     broken(Fault::Cut { from: 3, to: 0 }).follow("member_silent", "packets get lost", heal);
     broken(Fault::Streams { host: 0, mode: StreamMode::Break }).follow("one_channel", "TCP and UDP", heal);
+}
+
+#[test]
+fn a_cut_between_two_others_leaves_no_spare() {
+    let mut site = Site::new(job(&[0, 1, 2], T * 2));
+    site.apply([Fault::Cut { from: 1, to: 2 }]);
+    site.follow("link_broken", "between m2 and m1", |site| {
+        assert_eq!(site.health().quorum.may_lose, 0);
+        assert_eq!(["m0", "m1", "m2", "m3"].map(|host| site.without(host).exit_code), [2, 0, 0, 0]);
+        site.apply([Fault::Heal]);
+    });
 }
 
 #[test]
@@ -298,11 +315,11 @@ fn missed_times_are_accepted() {
 //= docs/protocol.md#ro-17
 fn a_standby_that_cannot_take_over_is_none() {
     let mut site = Site::new(job(&[0], RARELY));
-    let expect_one_host = |site: &Site| {
+    let expect_one_host = |site: &mut Site| {
         assert_eq!(site.health().one_host.get("job-0").map(String::as_str), Some("m0"));
         assert_eq!((site.without("m0").exit_code, site.without("m1").exit_code), (1, 0));
     };
-    expect_one_host(&site);
+    expect_one_host(&mut site);
     site.apply(job(&[1], RARELY * 2));
     site.follow("other_schedule", "schedule", |site| {
         expect_one_host(site);
@@ -317,7 +334,7 @@ fn a_standby_that_cannot_take_over_is_none() {
     assert_eq!((site.without("m0").moves, site.health().one_host.len()), (vec!["job-0".into()], 0));
     site.apply([Fault::Drain { host: 1, on: true }]);
     site.world.run_for(T);
-    expect_one_host(&site);
+    expect_one_host(&mut site);
 
     site.apply([Fault::Crash { host: 1 }]);
     site.world.run_for(T * 3);

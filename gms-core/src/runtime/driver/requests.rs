@@ -104,9 +104,15 @@ impl Driver {
     /// Sends a request or response to the application of member `to`, which may be this member.
     fn send_note(&mut self, now: Timestamp, to: MemberId, body: NoteBody) {
         if to == self.me.id {
-            self.questions.handle_note(to, body);
+            self.receive_note(now, to, body);
         } else {
             self.handle_input(now, Input::Tell { to, body });
+        }
+    }
+
+    pub(super) fn receive_note(&mut self, now: Timestamp, from: MemberId, body: NoteBody) {
+        if let Some(response) = self.questions.handle_note(from, body) {
+            self.send_note(now, from, response);
         }
     }
 

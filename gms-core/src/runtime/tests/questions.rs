@@ -36,6 +36,9 @@ async fn a_question_gets_its_answer_or_an_error() {
     let ask = |member, bytes| m0.gms.ask(member, vec![0; bytes], Duration::from_millis(20));
     assert_eq!(ask(m1.id(), (256 << 10) + 1).await, Err(AskError::TooLarge));
     assert_eq!(ask(id(9), 1).await, Err(AskError::NoSuchMember));
+    assert_eq!(m0.gms.ask(m2.id(), vec![0], LONG).await, Ok(Vec::new()), "m2 takes no questions");
+    let _unread = m2.gms.questions();
+    m2.gms.status().await.unwrap();
     assert_eq!(ask(m2.id(), 1).await, Err(AskError::TimedOut));
     m0.gms.limit_wire_version(Some(WireVersion(2))).await.unwrap();
     until_version(&m0.gms, 2).await;

@@ -22,6 +22,8 @@ pub(super) struct Site {
     pub(super) seeds: usize,
     /// Whether the hosts with a state directory ask for durable schedules.
     is_durable: bool,
+    /// A host with an older release, and the newest wire version that it speaks.
+    older: Option<(Host, u8)>,
     hosts: Vec<Machine>,
     jobs: Vec<Job>,
 }
@@ -30,6 +32,8 @@ pub(super) struct Site {
 struct Machine {
     has_directory: bool,
     via: Via,
+    /// Whether its worker runs on another machine, which has no member.
+    has_remote_worker: bool,
     priority: i32,
 }
 
@@ -51,6 +55,16 @@ pub(super) enum Damage {
     HungDisk,
     /// By so many seconds.
     WrongClock(f64),
+    /// Nothing gets from this host to the other one.
+    CutTo(Host),
+    /// This share of its packets is lost, in both directions.
+    Loss(f64),
+}
+
+impl Damage {
+    pub(super) const fn is_in_network(self) -> bool {
+        matches!(self, Self::CutTo(_) | Self::Loss(_))
+    }
 }
 
 impl Site {
@@ -61,6 +75,7 @@ impl Site {
         let machine = |host| Machine {
             has_directory: rng.u8(..8) < if Some(host) == witness { 2 } else { 7 },
             via: [Via::Session, Via::Claims, Via::OwnMember][rng.usize(..3)],
+            has_remote_worker: rng.u8(..6) == 0,
             priority: rng.i32(0..=1),
         };
         let hosts = (0..count).map(machine).collect();
@@ -70,22 +85,26 @@ impl Site {
             hosts.truncate([1, 2, 2, 3][rng.usize(..4)]);
             Job { is_scheduled: number == 0 || rng.bool(), hosts }
         };
-        Self { seeds, is_durable, hosts, jobs: (0..2).map(job).collect() }
+        let jobs = (0..2).map(job).collect();
+        let older = (rng.u8(..4) == 0).then(|| (rng.usize(..count), rng.u8(2..=3)));
+        Self { seeds, is_durable, older, hosts, jobs }
     }
 
     pub(super) fn scenario(&self, seed: u64) -> Scenario {
-        let mut faults = Vec::new();
+        let mut faults = Vec::from_iter(self.older.map(|(host, version)| Fault::LimitWire { host, version }));
         for (job, Job { is_scheduled, hosts }) in self.jobs().zip(&self.jobs) {
             let mut line = JobLine::default();
             (line.job, line.health, line.on_failure) = (job, true, *is_scheduled);
             (line.every, line.lasts) =
                 if *is_scheduled { (Some(T * PERIOD), T) } else { (None, ALL_DAY * 1_000) };
             for &host in hosts {
-                (line.host, line.priority) = (host, self.hosts[host].priority);
+                (line.host, line.priority) = (self.worker_host(host), self.hosts[host].priority);
                 faults.push(Fault::Job(line));
             }
         }
         for host in 0..self.hosts() {
+            // This also puts a remote worker's machine on the network.
+            faults.push(Fault::Up { host: self.worker_host(host) });
             faults.push(Fault::DurableSchedules { host, on: self.is_durable });
             faults.extend(self.disk(host, SYNC).into_iter().chain(self.worker(host)));
         }
@@ -110,6 +129,11 @@ impl Site {
                 "durable, with a witness without a directory",
                 is_durable && bare().any(|it| self.is_witness(it)),
             ),
+            ("mixed versions", self.older.is_some()),
+            (
+                "a remote client",
+                self.jobs.iter().flat_map(|job| &job.hosts).any(|it| self.worker_host(*it) != *it),
+            ),
             ("a job on one host", !self.jobs_on_one_host().is_empty()),
         ];
         kinds.into_iter().filter_map(|(kind, applies)| applies.then_some(kind)).collect()
@@ -123,10 +147,6 @@ impl Site {
         0..self.jobs.len() as u8
     }
 
-    pub(super) fn is_scheduled(&self, job: u8) -> bool {
-        self.jobs[usize::from(job)].is_scheduled
-    }
-
     pub(super) fn is_witness(&self, host: Host) -> bool {
         !self.jobs.iter().any(|job| job.hosts.contains(&host))
     }
@@ -136,23 +156,42 @@ impl Site {
         lonely.map(|(number, job)| (format!("job-{number}"), format!("m{}", job.hosts[0]))).collect()
     }
 
-    /// Whether this damage leaves a host that can run the job.
-    pub(super) fn has_host(&self, job: u8, damage: &[(Host, Damage)]) -> bool {
-        let unfit =
-            || damage.iter().filter(|(_, it)| !matches!(it, Damage::HungDisk | Damage::WrongClock(_)));
-        self.jobs[usize::from(job)].hosts.iter().any(|host| unfit().all(|(other, _)| other != host))
+    /// How many hosts this damage leaves that can run the job, if their network lets them.
+    pub(super) fn hosts_left(&self, job: u8, damage: &[(Host, Damage)]) -> usize {
+        let is_harmless =
+            |it: Damage| it.is_in_network() || matches!(it, Damage::HungDisk | Damage::WrongClock(_));
+        let is_fit = |host: &&Host| damage.iter().all(|(other, it)| other != *host || is_harmless(*it));
+        self.jobs[usize::from(job)].hosts.iter().filter(is_fit).count()
+    }
+
+    /// Whether the cluster can remember that a job had a standby. Wire version 2 can't.
+    fn remembers_standbys(&self) -> bool {
+        self.older.is_none_or(|(_, version)| version > 2)
+    }
+
+    /// Whether status has to report that the job is down to so few hosts.
+    pub(super) fn is_missed(&self, job: u8, hosts_left: usize, damage: &[(Host, Damage)]) -> bool {
+        let Job { is_scheduled, hosts } = &self.jobs[usize::from(job)];
+        let had_standby = hosts.len() > 1 && self.remembers_standbys();
+        // A service that never had a standby is forgotten if it is stopped on purpose.
+        let was_stopped = hosts.iter().any(|host| damage.contains(&(*host, Damage::StoppedWorker)));
+        had_standby && hosts_left < 2 || hosts_left == 0 && (*is_scheduled || !was_stopped)
     }
 
     pub(super) fn has_lost_a_last_standby(&self, damage: &[(Host, Damage)]) -> bool {
         let ends = [Damage::PowerCut, Damage::DeadWorker, Damage::StoppedWorker];
         let is_left = |host: &&Host| ends.iter().all(|end| !damage.contains(&(**host, *end)));
-        self.jobs.iter().any(|job| job.hosts.len() > 1 && job.hosts.iter().filter(is_left).count() == 1)
+        self.remembers_standbys()
+            && self
+                .jobs
+                .iter()
+                .any(|job| job.hosts.len() > 1 && job.hosts.iter().filter(is_left).count() == 1)
     }
 
     pub(super) fn draw_damage(&self, rng: &mut Rng) -> (Host, Damage) {
         let hosts = &self.jobs[rng.usize(..self.jobs.len())].hosts;
         let (worker, any) = (hosts[rng.usize(..hosts.len())], rng.usize(..self.hosts()));
-        match rng.u8(..10) {
+        match rng.u8(..14) {
             0 => (any, Damage::PowerCut),
             1 => (any, Damage::HungDisk),
             // Half of the clocks can't be told from the other half.
@@ -160,17 +199,22 @@ impl Site {
             3 => (worker, Damage::Drained),
             4 => (worker, Damage::Unhealthy),
             5 | 6 => (worker, Damage::StoppedWorker),
+            7 => (any, Damage::Loss([0.05, 0.25, 0.6][rng.usize(..3)])),
+            8..=10 => (any, Damage::CutTo((any + rng.usize(1..self.hosts())) % self.hosts())),
             _ => (worker, Damage::DeadWorker),
         }
     }
 
     pub(super) fn cause(&self, host: Host, damage: Damage) -> Vec<Fault> {
+        let worker = self.worker_host(host);
         match damage {
             Damage::PowerCut => [vec![Fault::Down { host }], self.cause(host, Damage::Crash)].concat(),
             Damage::Crash => vec![Fault::Crash { host }, Fault::KillClients { host, proof: false }],
-            Damage::DeadWorker => vec![Fault::KillClients { host, proof: true }],
-            Damage::StoppedWorker => vec![Fault::StopWorker { host }],
-            Damage::Unhealthy => vec![Fault::FailHealth { host, span: ALL_DAY }],
+            Damage::DeadWorker => vec![Fault::KillClients { host: worker, proof: worker == host }],
+            Damage::StoppedWorker => vec![Fault::StopWorker { host: worker }],
+            Damage::Unhealthy => vec![Fault::FailHealth { host: worker, span: ALL_DAY }],
+            Damage::CutTo(to) => vec![Fault::Cut { from: host, to }],
+            Damage::Loss(share) => vec![Fault::HostLoss { host, inward: share, outward: share }],
             Damage::Drained => vec![Fault::Drain { host, on: true }],
             Damage::HungDisk => Vec::from_iter(self.disk(host, ALL_DAY)),
             Damage::WrongClock(seconds) => vec![Fault::JumpWallClock { host, seconds }],
@@ -183,7 +227,10 @@ impl Site {
                 [Fault::Up { host }, Fault::Start { host }].into_iter().chain(self.worker(host)).collect()
             }
             Damage::DeadWorker | Damage::StoppedWorker => Vec::from_iter(self.worker(host)),
-            Damage::Unhealthy => vec![Fault::FailHealth { host, span: Duration::ZERO }],
+            Damage::Unhealthy => {
+                vec![Fault::FailHealth { host: self.worker_host(host), span: Duration::ZERO }]
+            }
+            Damage::CutTo(_) | Damage::Loss(_) => vec![Fault::Heal],
             Damage::Drained => vec![Fault::Drain { host, on: false }],
             Damage::HungDisk => {
                 self.disk(host, SYNC).into_iter().chain([Fault::Restart { host, elsewhere: false }]).collect()
@@ -192,15 +239,28 @@ impl Site {
         }
     }
 
+    /// Upgrades the older member. If it was out of the view, the cluster has moved on without it.
+    pub(super) fn upgrade(&self) -> Vec<Fault> {
+        let faults =
+            |(host, _)| [Fault::LimitWire { host, version: 4 }, Fault::Up { host }, Fault::Start { host }];
+        self.older.into_iter().flat_map(faults).collect()
+    }
+
     fn disk(&self, host: Host, sync: Duration) -> Option<Fault> {
         self.hosts[host].has_directory.then_some(Fault::StateDir { host, sync })
     }
 
     fn worker(&self, host: Host) -> Option<Fault> {
-        (!self.is_witness(host)).then(|| Fault::StartWorker {
-            host,
-            via: self.hosts[host].via,
-            fallback: None,
-        })
+        let (via, fallback) = if self.hosts[host].has_remote_worker {
+            (Via::Session, Some(host))
+        } else {
+            (self.hosts[host].via, None)
+        };
+        (!self.is_witness(host)).then(|| Fault::StartWorker { host: self.worker_host(host), via, fallback })
+    }
+
+    /// Where the worker runs that uses this host's member.
+    fn worker_host(&self, host: Host) -> Host {
+        if self.hosts[host].has_remote_worker { host + self.hosts() } else { host }
     }
 }

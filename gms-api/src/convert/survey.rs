@@ -1,0 +1,247 @@
+//! What the other members add to the verdict: whom to ask, and what their replies mean.
+//!
+//! The view is the same everywhere, but a member knows only its own links, disk and keys. So the
+//! member that gives a verdict first takes a *survey*: it asks the others for their *reports*.
+//! This module does no I/O, so that `gms-http` and the simulator share it.
+//!
+//! The hard case is silence. A member that should reply and does not may be hung or cut off, so it
+//! is no spare. One that can't reply, because it is too old or serves no HTTP API, is *unchecked*.
+//! It counts as the view shows it, and the verdict names it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use gms_core::event::{MemberRow, MemberStatus, Status};
+use gms_core::member::{Member, MemberId};
+use gms_core::roles::Failover;
+use serde::{Deserialize, Serialize};
+
+use super::jobs::some;
+use crate::{State, Warning};
+
+/// In a larger cluster, a survey covers only the seeds and the hosts of jobs.
+pub const SMALL_CLUSTER: usize = 16;
+/// Most members in one survey. Each may need a new connection.
+const ASKED_MAX: usize = 64;
+/// How long a reply may take on a fast network. Status answers within a second.
+const REPLY_MAX: Duration = Duration::from_millis(600);
+
+/// What only one member knows.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Report {
+    pub(super) state: State,
+    /// The members whose heartbeats it needs, and misses.
+    pub(super) unheard: Vec<String>,
+    pub(super) problems: Vec<Warning>,
+    /// The fingerprints of its cluster keys. It sends with the first.
+    pub(super) keys: Vec<String>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Reply {
+    Report(Report),
+    Silent,
+    Unchecked,
+}
+
+/// The replies that one member has collected.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Survey {
+    /// That member's name.
+    by: String,
+    /// By member id, so that a restarted member does not inherit a reply.
+    replies: BTreeMap<String, Reply>,
+}
+
+impl Survey {
+    /// Starts a survey. Returns it with the members to ask, and how long to wait for each.
+    pub fn start(status: &Status) -> (Self, Vec<(MemberId, Duration)>) {
+        // A large cluster shares its surveys, and the other members need this one's report too.
+        let is_shared = status.members.len() > SMALL_CLUSTER;
+        let asked = subjects(status)
+            .into_iter()
+            .map(|(row, _)| row)
+            .filter(|row| can_reply(status, &row.member) && (is_shared || row.member.id != status.me.id));
+        // A new connection in each direction takes up to five round trips in all.
+        let time = |row: &MemberRow| REPLY_MAX + (row.rtt.unwrap_or_default() * 5).min(REPLY_MAX * 3);
+        let asked = asked.take(ASKED_MAX).map(|row| (row.member.id, time(row))).collect();
+        (Self { by: status.me.name.clone(), replies: BTreeMap::new() }, asked)
+    }
+
+    /// Records a member's reply, or with `None` its silence.
+    pub fn add(&mut self, member: MemberId, reply: Option<&[u8]>) {
+        let read = |bytes| serde_json::from_slice(bytes).map_or(Reply::Unchecked, Reply::Report);
+        self.replies.insert(member.to_string(), reply.map_or(Reply::Silent, read));
+    }
+
+    /// Returns the member that takes the surveys of a large cluster for all, to spare the seeds.
+    pub fn collector(status: &Status) -> Option<MemberId> {
+        let mut members = status.members.iter().map(|row| &row.member);
+        let oldest = members.find(|member| member.seat.is_none() && can_reply(status, member))?;
+        (status.members.len() > SMALL_CLUSTER).then_some(oldest.id)
+    }
+
+    /// Interprets the replies, and tells `failover` which members and links not to rely on. `own`
+    /// is the report of the member that gives the verdict.
+    pub(super) fn read(&self, status: &Status, own: &Report, failover: &mut Failover<'_>) -> Findings {
+        let (mut found, mut unchecked) = (Findings::default(), Vec::new());
+        let (mut reports, mut absent) = (vec![(&status.me, own)], BTreeSet::new());
+        // Members that have left since the survey began are not among the subjects.
+        for (row, need) in subjects(status).into_iter().filter(|(row, _)| row.member.id != status.me.id) {
+            let (member, name) = (&row.member, &row.member.name);
+            let trouble = match self.replies.get(&member.id.to_string()) {
+                Some(Reply::Report(report)) => {
+                    reports.push((member, report));
+                    match report.state {
+                        State::Member | State::Resting => continue,
+                        State::Isolated => {
+                            Some(format!("{name} has no contact with a majority of the seeds."))
+                        }
+                        State::Joining if need == Need::Seed => Some(format!("Seed {name} can't vote yet.")),
+                        _ => None,
+                    }
+                }
+                Some(Reply::Silent) if need != Need::Other => {
+                    Some(format!("{name} does not answer {}.", self.by))
+                }
+                // This seed has joined since the survey began.
+                None if need == Need::Seed && can_reply(status, member) => None,
+                _ => {
+                    unchecked.push(name.clone());
+                    continue;
+                }
+            };
+            failover.add_absent(member.id);
+            absent.insert(name);
+            // The member's own checks may have found it already, and can say more.
+            let is_missed = row.status != MemberStatus::Alive
+                || status.seeds.iter().any(|seed| !seed.is_reachable && seed.member.as_ref() == Some(name));
+            let next = format!("run gms status on {name}; repair its network, or give it more CPU");
+            found.links.extend(
+                trouble.filter(|_| !is_missed).map(|it| Warning::new("member_unreachable", it, next)),
+            );
+        }
+        found.links.extend(broken_links(status, &reports, &absent, failover));
+        found.problems = keys_differ(&reports).into_iter().chain(carried(own, &reports[1..])).collect();
+        found.unchecked = (!unchecked.is_empty()).then(|| {
+            let what = format!(
+                "Status could not check the links, disks and keys of {}.",
+                some(unchecked.into_iter())
+            );
+            Warning::new(
+                "not_checked",
+                what,
+                "run gms status there; only members from 0.1.5 on that have the HTTP API answer",
+            )
+        });
+        found
+    }
+}
+
+/// What a survey means for the verdict.
+#[derive(Default)]
+pub(super) struct Findings {
+    /// The members and links that can't be relied on.
+    pub(super) links: Vec<Warning>,
+    /// The other members' own problems.
+    pub(super) problems: Vec<Warning>,
+    /// A note that names the unchecked members.
+    pub(super) unchecked: Option<Warning>,
+}
+
+/// Why the verdict needs a member's report, the best reason first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Need {
+    Seed,
+    Owner,
+    Standby,
+    Other,
+}
+
+/// Returns the members whose reports belong in the verdict, the most important first.
+fn subjects(status: &Status) -> Vec<(&MemberRow, Need)> {
+    let Some(view) = status.view.as_deref().filter(|_| !status.is_stale()) else { return Vec::new() };
+    let hosts: BTreeSet<_> = view.job_hosts().map(|host| host.id).collect();
+    let owners: BTreeSet<_> = view.roles().iter().filter_map(|role| role.member()).collect();
+    let need = |id: &MemberId| match (hosts.contains(id), owners.contains(id)) {
+        _ if view.is_holder(id) => Need::Seed,
+        (true, true) => Need::Owner,
+        (true, false) => Need::Standby,
+        (false, _) => Need::Other,
+    };
+    let mut all: Vec<_> = status.members.iter().map(|row| (row, need(&row.member.id))).collect();
+    all.retain(|(_, need)| *need != Need::Other || status.members.len() <= SMALL_CLUSTER);
+    all.sort_by_key(|(_, need)| *need);
+    all
+}
+
+/// Whether a member's release knows the question, and the cluster's wire version can carry it.
+fn can_reply(status: &Status, member: &Member) -> bool {
+    let release = member.build.split(['.', '-', '+']).map_while(|part| part.parse::<u32>().ok());
+    release.ge([0, 1, 5]) && status.view.as_ref().is_some_and(|view| view.wire_version().0 >= 3)
+}
+
+/// Tells `failover` of each broken link. Returns them as problems, except those of `absent` members,
+/// which have a problem already.
+fn broken_links(
+    status: &Status,
+    reports: &[(&Member, &Report)],
+    absent: &BTreeSet<&String>,
+    failover: &mut Failover<'_>,
+) -> Vec<Warning> {
+    let mut problems = BTreeMap::new();
+    for (member, report) in reports {
+        for other in
+            status.members.iter().map(|row| &row.member).filter(|it| report.unheard.contains(&it.name))
+        {
+            failover.add_cut(member.id, other.id);
+            let (one, other) = (&member.name, &other.name);
+            if !absent.contains(one) && !absent.contains(other) {
+                let what = format!("{one} hears little or nothing from {other}.");
+                let next = format!("check that UDP and TCP pass both ways between {one} and {other}");
+                problems.insert((one.min(other), one.max(other)), Warning::new("link_broken", what, next));
+            }
+        }
+    }
+    problems.into_values().collect()
+}
+
+/// Finds a host that has missed a step of a key change, before the next step shuts it out.
+fn keys_differ(reports: &[(&Member, &Report)]) -> Option<Warning> {
+    let mut hosts = BTreeMap::<_, BTreeSet<_>>::new();
+    for (member, report) in reports.iter().filter(|(_, report)| !report.keys.is_empty()) {
+        let mut keys = report.keys.clone();
+        // Only the place of the first key matters.
+        keys[1..].sort();
+        hosts.entry(keys.join(" then ")).or_default().insert(member.name.clone());
+    }
+    let groups: Vec<_> =
+        hosts.into_iter().map(|(keys, hosts)| format!("{keys} on {}", some(hosts.into_iter()))).collect();
+    let next = "before the next step of a key change, give all hosts the same key file and send SIGHUP; \
+                with the package, run systemctl reload gms";
+    (groups.len() > 1).then(|| {
+        Warning::new("keys_differ", format!("The cluster keys differ: {}.", groups.join("; ")), next)
+    })
+}
+
+/// Returns the other members' problems, each with its host's name. A problem that several members
+/// can see appears once.
+fn carried(own: &Report, others: &[(&Member, &Report)]) -> Vec<Warning> {
+    // The words that identify such a problem, without the times and shares on which members differ.
+    let subject = |it: &Warning| {
+        let text = match it.kind.as_str() {
+            "member_missing" | "member_flapping" | "packet_loss" => &it.next,
+            "certificate_expiring" | "certificate_expired" | "authority_expiring" | "other_seeds" => {
+                it.what.split(" expires in ").next()?
+            }
+            _ => return None,
+        };
+        Some(text.split(' ').map(String::from).collect::<BTreeSet<_>>())
+    };
+    let mut said: BTreeSet<_> = own.problems.iter().filter_map(subject).collect();
+    let all = others.iter().flat_map(|(member, report)| report.problems.iter().map(|it| (&member.name, it)));
+    all.filter(|(_, it)| subject(it).is_none_or(|subject| said.insert(subject)))
+        .map(|(host, it)| Warning::new(&it.kind, format!("On {host}: {}", it.what), &it.next))
+        .collect()
+}

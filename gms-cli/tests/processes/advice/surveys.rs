@@ -1,0 +1,92 @@
+//! The problems that the member which is asked can't see by itself.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::process::Stdio;
+
+use gms_core::Gms;
+use rustix::process::Signal;
+
+use super::follow;
+use crate::jobs::{expect, seed};
+use crate::support::{Guard, Member, cluster, free_addr, gms, printed};
+
+/// Three seeds with a key file each. With the default timeout, a stopped one stays in the view for a while.
+fn patient_seeds(dir: &tempfile::TempDir, key: &str) -> [Member; 3] {
+    let addrs = [(); 3].map(|()| free_addr());
+    let seeds = [0, 1, 2].map(|n| {
+        let name = format!("m{n}");
+        fs::write(dir.path().join(&name), key).unwrap();
+        fs::set_permissions(dir.path().join(&name), fs::Permissions::from_mode(0o600)).unwrap();
+        let mut command = gms(&["run", "--name", &name, "--key", &name, "--bind", &addrs[n], "--json"]);
+        Member::spawn(
+            &name,
+            command.args(["--join", &addrs.join(","), "--http", "127.0.0.1:0"]).current_dir(dir),
+        )
+    });
+    expect(&seeds[0].http, "status", 0, "1 may fail");
+    seeds
+}
+
+#[test]
+fn one_seed_speaks_for_the_others() {
+    let (dir, [old, new]) = (tempfile::tempdir().unwrap(), [(); 2].map(|()| printed(&["keygen"])));
+    let seeds = patient_seeds(&dir, &old);
+    let at = &seeds[0].http;
+    let deploy = |n: usize, text: &str| {
+        fs::write(dir.path().join(&seeds[n].name), text).unwrap();
+        seeds[n].signal(Signal::HUP);
+    };
+    let both = format!("{old}\n{new}");
+    (0..2).for_each(|n| deploy(n, &both));
+    follow(at, "keys_differ", "the same key file", || deploy(2, &both));
+
+    deploy(2, "rubbish");
+    expect(at, "status", 1, "On m2: The last reload was refused");
+    deploy(2, &both);
+
+    seeds[2].signal(Signal::STOP);
+    let said = printed(&["status", "--without", "m2", "--at", at]);
+    assert!(said.contains("m2 does not answer m0"), "{said}");
+    expect(at, "status --without m1", 2, "the cluster would stop");
+    seeds[2].signal(Signal::CONT);
+}
+
+#[gms_lab::test(flavor = "multi_thread")]
+async fn a_large_cluster_shares_its_surveys() {
+    let seed = seed("seed", &[]);
+    let member = |name, http| {
+        gms(&["run", "--name", name, "--http", http, "--bind", "127.0.0.1:0", "--join", &seed.addr, "--json"])
+    };
+    let _collector = Guard(member("collector", "off").stdout(Stdio::null()).spawn().unwrap());
+    expect(&seed.http, "status", 0, "members      2");
+    let asked = Member::spawn("asked", member("asked", "127.0.0.1:0"));
+    let mut embedded = Vec::new();
+    for n in 0..14 {
+        let transport = gms_udp::UdpTransport::bind("127.0.0.1:0").await.unwrap();
+        let builder = Gms::builder("default").name(format!("e{n}")).join([&seed.addr]);
+        embedded.push(builder.start(transport).await.unwrap());
+    }
+    let _role = embedded[0].0.role("app").unwrap();
+    expect(&asked.http, "status", 0, "members      17");
+    // This host takes questions and never answers, until it takes none any more.
+    let unread = embedded[0].0.questions();
+    follow(&asked.http, "member_unreachable", "give it more CPU", || {
+        expect(&asked.http, "status", 1, "e0 does not answer collector.");
+        drop(unread);
+    });
+    expect(&asked.http, "status", 0, "could not check the links, disks and keys of e0.");
+}
+
+#[test]
+fn a_seed_that_keeps_failing_is_no_spare() {
+    let mut members = cluster(3);
+    let (at, seeds) = (members[0].http.clone(), crate::support::seeds(&members));
+    for _ in 0..3 {
+        let addr = members.pop().unwrap().addr.clone();
+        members[0].wait_gone("crashed", "m3");
+        members.push(Member::start_at("m3", &addr, &[&seeds], &[]));
+        members[2].wait_event("joined");
+    }
+    follow(&at, "member_flapping", "gms why m3", || expect(&at, "status --without m2", 2, "would stop"));
+}

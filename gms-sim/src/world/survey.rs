@@ -1,0 +1,54 @@
+//! Takes the survey behind `gms status`, with questions and replies that cross the simulated network.
+
+use gms_api::convert::{LocalState, Survey};
+use gms_core::engine::Input;
+use gms_core::member::MemberId;
+use gms_core::protocol::message::NoteBody;
+
+use crate::network::Host;
+use crate::process::Arrival;
+
+use super::{Item, World};
+
+impl World {
+    /// Has the member on `host` take a survey, and runs until it is over. Returns it with that
+    /// member's state at the end, or `None` if no member is up there.
+    #[doc(hidden)]
+    pub fn survey(&mut self, host: Host) -> Option<(LocalState, Survey)> {
+        let index = self.process_on(host)?;
+        let (mut survey, asked) = Survey::start(&self.processes[index].status(self.now));
+        // No earlier survey has this number, so their late replies don't count.
+        let (id, started_at) = (self.events, self.now);
+        asked
+            .iter()
+            .for_each(|(member, _)| self.tell(index, *member, NoteBody::Ask { id, bytes: Vec::new() }));
+        for (member, time) in asked {
+            self.run_until(started_at + time, |world| world.replies.contains_key(&(id, member)));
+            survey.add(member, self.replies.remove(&(id, member)).as_deref());
+        }
+        Some((self.processes[self.process_on(host)?].local_state(self.now), survey))
+    }
+
+    /// Acts for the application of a member that has received a question or a reply.
+    pub(super) fn hear(&mut self, index: usize, from: MemberId, body: NoteBody) {
+        match body {
+            NoteBody::Ask { id, .. } => {
+                // A host with a limited wire version stands for an older release, which has no report.
+                let is_old = self
+                    .installations
+                    .get(&self.processes[index].host)
+                    .is_some_and(|it| it.wire_limit.is_some());
+                let bytes =
+                    if is_old { Vec::new() } else { self.processes[index].local_state(self.now).reply() };
+                self.tell(index, from, NoteBody::Answer { id, bytes });
+            }
+            NoteBody::Answer { id, bytes } => drop(self.replies.insert((id, from), bytes)),
+            other => unreachable!("no application gets {other:?}"),
+        }
+    }
+
+    fn tell(&mut self, process: usize, to: MemberId, body: NoteBody) {
+        let arrival = Arrival::Result(Box::new(Input::Tell { to, body }));
+        self.queue.push(self.now, Item::Arrival { process, arrival });
+    }
+}
