@@ -88,7 +88,9 @@ class Runbooks(Systemd):
         for keys in [old, new], [new, old], [new]:
             for host in self.hosts:
                 host.sh(f"printf '%s\\n' {' '.join(keys)} >/etc/gms/key; systemctl reload gms")
-                self.assertEqual([problems(it) for it in self.hosts], [[]] * 3)
+                # Until the last host has the step, it looks just like one that was forgotten.
+                expected = set() if host == self.hosts[-1] else {"keys_differ"}
+                self.assertEqual([kinds(it) for it in self.hosts], [expected] * 3)
 
     def correct_a_line(self) -> None:
         host = self.hosts[1]
