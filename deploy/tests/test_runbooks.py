@@ -1,11 +1,11 @@
-"""The runbooks on three hosts with the package: they raise no false alarm, and advice can be pasted."""
+"""The runbooks on three hosts with the package: a forgotten step raises an alarm, and no other does."""
 
 import json
 import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from engine import GMS, run
+from engine import GMS, docker, run
 from test_package import RARELY, until_exists
 from test_systemd import Host, Systemd, commands_of_the_guide
 
@@ -25,21 +25,28 @@ def kinds(host: Host) -> set[str]:
 
 
 class Runbooks(Systemd):
-    def test_runbooks_raise_no_false_alarm(self) -> None:
+    def setUp(self) -> None:
+        super().setUp()
         self.offer("gms.deb")
         run(GMS, "keygen", "--out", self.folder / "gms.key")
-        network = self.network("--internal")
-        self.hosts = [self.boot(network) for _ in range(3)]
+        self.net = self.network("--internal")
+        self.hosts = [self.boot(self.net) for _ in range(3)]
         with ThreadPoolExecutor() as pool:
             list(pool.map(self.install, self.hosts))
         self.until(lambda: self.hosts[0].can("gms jobs | grep scheduled"))
         self.expect_health()
 
+    def test_runbooks_raise_no_false_alarm(self) -> None:
         self.patch_the_owner()
         self.change_the_key()
         self.correct_a_line()
         self.correct_a_time_zone()
         self.install_a_forgotten_program()
+
+    def test_status_warns_of_a_forgotten_step(self) -> None:
+        self.forget_to_undrain()
+        self.forget_a_firewall_rule()
+        self.forget_a_hosts_key()
 
     def install(self, host: Host) -> None:
         addresses = [it.address() for it in self.hosts]
@@ -115,4 +122,35 @@ class Runbooks(Systemd):
         self.assertIn("/usr/local/bin/backup", first.sh(show))
         for host in self.hosts[1:]:
             host.sh("mv /root/backup /usr/local/bin")
+        self.expect_health()
+
+    def forget_to_undrain(self) -> None:
+        for host in self.hosts[:2]:
+            host.sh("gms drain --wait")
+        last = self.hosts[2].sh("hostname")
+        self.until(self.hosts[0].can, f"gms status --without {last} | grep 'would stop  *backup'")
+        for host in self.hosts[:2]:
+            host.sh("gms undrain")
+
+    def forget_a_firewall_rule(self) -> None:
+        """The last host is replaced by one that can't send to the second."""
+        first, second, old = self.hosts
+        address, name = old.address(), old.sh("hostname")
+        docker("kill", old.id)
+        new = self.hosts[2] = self.boot(self.net, f"--hostname={name}", "--cap-add=NET_ADMIN")
+        self.assertEqual(new.address(), address, "Docker gives out the lowest free address")
+        new.sh(f"ip route add blackhole {second.address()}")
+        self.install(new)
+        self.until(first.has_cluster_of, 3)
+        self.until(lambda: kinds(first) & {"link_broken", "seed_missing"} == {"link_broken"})
+        self.assertIn("the cluster would stop", first.sh("gms status --without $(hostname) || :"))
+        new.sh(f"ip route del blackhole {second.address()}")
+        self.expect_health()
+
+    def forget_a_hosts_key(self) -> None:
+        new = self.hosts[0].sh("gms keygen")
+        for host in self.hosts[:2]:
+            host.sh(f"echo {new} >>/etc/gms/key; systemctl reload gms")
+        reload = self.advice("keys_differ", "run (.*)")
+        self.hosts[2].sh(f"echo {new} >>/etc/gms/key; {reload}")
         self.expect_health()
