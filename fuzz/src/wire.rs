@@ -32,18 +32,9 @@ pub fn datagram(bytes: &[u8]) {
         codec::encode_datagram(datagram, &mut out).expect("what was decoded fits its channel");
         out
     });
-    decodes_to_one_form(
-        bytes,
-        codec::CHECK_BYTES_MAX,
-        codec::decode_check_request,
-        codec::encode_check_request,
-    );
-    decodes_to_one_form(
-        bytes,
-        codec::CHECK_BYTES_MAX,
-        codec::decode_check_answer,
-        codec::encode_check_answer,
-    );
+    let most = codec::CHECK_BYTES_MAX;
+    decodes_to_one_form(bytes, most, codec::decode_check_request, codec::encode_check_request);
+    decodes_to_one_form(bytes, most, codec::decode_check_answer, codec::encode_check_answer);
 }
 
 /// Takes the first byte as the size of pieces, and the rest as what is read from a stream in such pieces; also as one

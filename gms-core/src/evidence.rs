@@ -261,15 +261,12 @@ mod tests {
         Evidence {
             checker: id(1),
             reason: Reason::Refused,
-            accusations: Vec::new(),
-            more_accusations: 0,
             silent_for: Duration::from_millis(20),
             check_took: Duration::from_millis(10),
             requests_sent: 1,
             probe: Some(ProbeOutcome::Refused),
             verifiers: vec![VerifierReport { by: id(2), finding }],
-            verdict,
-            fenced_by: Vec::new(),
+            ..Evidence::clone(&crate::testing::evidence(verdict, &[]))
         }
     }
 
@@ -289,14 +286,9 @@ mod tests {
 
     #[test]
     fn one_request_is_no_plural() {
-        let mut evidence = evidence(None, Verdict::Gone);
-        let said = |evidence: &Evidence| evidence.sentence(&|_| "m2".into());
-        assert!(said(&evidence).contains("for 10 ms: 1 request, connection refused;"), "{}", said(&evidence));
-        evidence.requests_sent = 2;
-        assert!(
-            said(&evidence).contains("for 10 ms: 2 requests, connection refused;"),
-            "{}",
-            said(&evidence)
-        );
+        for (requests_sent, requests) in [(1, "1 request"), (2, "2 requests")] {
+            let said = Evidence { requests_sent, ..evidence(None, Verdict::Gone) }.sentence(&|_| "m2".into());
+            assert!(said.contains(&format!("for 10 ms: {requests}, connection refused;")), "{said}");
+        }
     }
 }

@@ -19,13 +19,18 @@ use crate::outbox::{Action, Outbox};
 use crate::reach;
 use crate::seat_clocks::SeatClocks;
 use crate::seeds::{SeedList, SeedName};
-use crate::time::{Timestamp, WallClock};
+use crate::time::Timestamp;
 use crate::token::Token;
 use crate::view::{Change, Crashed, Founding, View, ViewId};
 
 thread_local! {
     /// How often a member was looked up in a view: a measure of work that needs no clock.
     pub(crate) static LOOK_UPS: Cell<usize> = const { Cell::new(0) };
+}
+
+/// The time `millis` after the start of a test.
+pub(crate) fn at(millis: u64) -> Timestamp {
+    Timestamp::from_millis(millis)
 }
 
 /// The id of test member `n`: ids of different members differ in their first byte.
@@ -69,11 +74,15 @@ pub(crate) fn seeds_of(n: u8) -> SeedList {
     SeedList::new((0..n).map(seed)).expect("few seeds")
 }
 
-/// The first view of `cluster`, with `seats` voters. Member 0 bootstrapped it.
-pub(crate) fn first_view(cluster: ClusterId, seats: u8, timing: Timing) -> View {
+/// The terms on which member 0 bootstraps `cluster`, with `seats` voters.
+pub(crate) fn terms(cluster: ClusterId, seats: u8, timing: Timing) -> Founding {
     let (cluster_name, seeds) = ("test".into(), seeds_of(seats));
-    let founding = Founding { cluster, cluster_name, timing, epoch: 1_000, seeds, founder: id(0) };
-    View::founding(founding, (0..seats).map(seated).collect()).expect("distinct members")
+    Founding { cluster, cluster_name, timing, epoch: 1_000, seeds, founder: id(0) }
+}
+
+/// The first view on those terms.
+pub(crate) fn first_view(cluster: ClusterId, seats: u8, timing: Timing) -> View {
+    View::founding(terms(cluster, seats, timing), (0..seats).map(seated).collect()).expect("distinct members")
 }
 
 /// View number 2, with `n` members. The first `seats` of them vote, and member 0 is the
@@ -167,22 +176,10 @@ impl Facts {
 
     /// The state of a member that has these contacts and is not isolated.
     pub(crate) fn with_contacts(now: Timestamp, me: &Member, view: &Arc<View>, contacts: Contacts) -> Self {
-        Self {
-            now,
-            clock: WallClock::default(),
-            seat_clocks: SeatClocks::in_sync(view),
-            me: me.clone(),
-            view: Arc::clone(view),
-            contacts,
-            isolated: false,
-            regained_at: None,
-            hears_majority: false,
-            hung: false,
-            leaving: false,
-            startup_grace_ends: now,
-            passed_over: 0,
-            doubts_coordinator: false,
-        }
+        let mut facts = Self::new(now, me.clone(), Arc::clone(view));
+        (facts.contacts, facts.isolated) = (contacts, false);
+        facts.seat_clocks = SeatClocks::in_sync(view);
+        facts
     }
 
     /// Sets the current time to `millis`.
@@ -233,4 +230,13 @@ pub(crate) fn evidence(verdict: Verdict, fenced_by: &[u8]) -> Arc<Evidence> {
 /// The removal of a member after such a check.
 pub(crate) fn crash(n: u8, verdict: Verdict, fenced_by: &[u8]) -> Crashed {
     Crashed { member: id(n), evidence: evidence(verdict, fenced_by) }
+}
+
+/// Member `n` of up to 65 536, none of which clashes with a test member.
+pub(crate) fn one_of_many(n: u32) -> Member {
+    let mut bytes = [9; 16];
+    bytes[..4].copy_from_slice(&n.to_be_bytes());
+    let [a, b] = u16::try_from(n).expect("few enough").to_be_bytes();
+    let endpoint = Endpoint::single(SocketAddr::from(([10, 9, a, b], 7790)));
+    Member::new(MemberId::from_bytes(bytes), format!("member-{n}"), endpoint)
 }

@@ -6,7 +6,6 @@
 mod imports;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -57,39 +56,14 @@ fn every_module_says_what_it_is_for() {
 
 #[test]
 fn the_pure_part_is_pure() {
-    const BANNED: &[&str] = &[
-        "UdpSocket",
-        "TcpStream",
-        "TcpListener",
-        "std::thread",
-        "thread::spawn",
-        "thread_local!",
-        "Mutex",
-        "RwLock",
-        "Condvar",
-        "OnceLock",
-        "LazyLock",
-        "mpsc",
-        "static mut",
-        "async fn",
-        "async move",
-        ".await",
-        "std::fs",
-        "std::env",
-        "std::process",
-        "std::io",
-        "Instant",
-        "SystemTime",
-        "HashMap",
-        "HashSet",
-        "RandomState",
-        "Rng::new",
-        "getrandom",
-        "tokio",
-        "mio",
-        "tracing",
-        "println!",
-        "eprintln!",
+    const BANNED: [&[&str]; 7] = [
+        &["UdpSocket", "TcpStream", "TcpListener", "mio"],
+        &["std::thread", "thread::spawn", "thread_local!", "static mut"],
+        &["Mutex", "RwLock", "Condvar", "OnceLock", "LazyLock", "mpsc"],
+        &["async fn", "async move", ".await", "tokio"],
+        &["std::fs", "std::env", "std::process", "std::io", "tracing", "println!", "eprintln!"],
+        &["Instant", "SystemTime"],
+        &["HashMap", "HashSet", "RandomState", "Rng::new", "getrandom"],
     ];
     // A view decodes records and jobs, and makes one slice of a list, on first use. No caller can tell that from doing it at once.
     const LAZY: [&str; 3] =
@@ -97,7 +71,7 @@ fn the_pure_part_is_pure() {
     let impure = product_files()
         .filter(|file| file.name.starts_with("gms-core/src/"))
         .filter(|file| !is_outside_the_pure_part(&file.name))
-        .flat_map(|file| code_hits(&file, BANNED))
+        .flat_map(|file| code_hits(&file, &BANNED.concat()))
         .filter(|hit| !(LAZY.iter().any(|file| hit.starts_with(file)) && hit.ends_with("OnceLock")));
     expect_none("in the pure part of gms-core (time and chance are arguments; use Vec or BTreeMap)", impure);
 }
@@ -365,7 +339,6 @@ fn links_between_documents_lead_somewhere() {
 
 #[test]
 fn the_index_lists_every_page() {
-    let read = |name| fs::read_to_string(root().join(name)).expect("a list of documents");
     let (guides, decisions) = (read("README.md"), read("docs/README.md"));
     let pages = text_files().filter_map(|file| file.name.strip_prefix("docs/").map(String::from));
     let unlisted = pages
@@ -510,10 +483,7 @@ fn is_transport_crate(name: &str) -> bool {
 }
 
 fn expect_none(what: &str, found: impl IntoIterator<Item = String>) {
-    let mut report = String::new();
-    for line in found {
-        writeln!(report, "  {line}").expect("a string takes everything");
-    }
+    let report = found.into_iter().fold(String::new(), |report, line| report + "  " + &line + "\n");
     assert!(report.is_empty(), "{what}:\n{report}");
 }
 
@@ -544,13 +514,8 @@ fn hits(name: &str, text: &str, words: &[&str]) -> Vec<String> {
 
 /// Places where one of `parts` occurs.
 fn lines_with(name: &str, text: &str, parts: &[&str]) -> Vec<String> {
-    let mut found = Vec::new();
-    for (number, line) in text.lines().enumerate() {
-        if parts.iter().any(|part| line.contains(part)) {
-            found.push(format!("{name}:{}: {}", number + 1, line.trim()));
-        }
-    }
-    found
+    let found = (1..).zip(text.lines()).filter(|(_, line)| parts.iter().any(|part| line.contains(part)));
+    found.map(|(number, line)| format!("{name}:{number}: {}", line.trim())).collect()
 }
 
 /// The rules of docs/protocol.md by number. Each is an anchor line, then a line that begins like `**fd-1**`.

@@ -1,7 +1,7 @@
 //! What must hold after every call, whatever came in.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{DefaultHasher, Hash};
 use std::net::SocketAddr;
 
 use gms_core::Timestamp;
@@ -9,7 +9,9 @@ use gms_core::engine::{Input, Output};
 use gms_core::event::{Event, State};
 use gms_core::member::canonical;
 use gms_core::protocol::input::{CheckHandle, Command, CommandToken};
-use gms_core::protocol::message::{Answers, Ballot, CheckAnswer, CheckRequest, DatagramBody, FrameBody};
+use gms_core::protocol::message::{
+    Answers, Ballot, CheckAnswer, CheckRequest, DATAGRAM_BYTES_MAX, Datagram, DatagramBody, FrameBody,
+};
 use gms_core::protocol::output::{FrameToken, ProbeId, WatchId};
 use gms_core::protocol::{Node, codec};
 use gms_core::view::ViewId;
@@ -18,11 +20,14 @@ use gms_core::view::ViewId;
 const OUTPUTS_MAX: usize = 256;
 
 /// What was seen so far, as far as later calls must agree with it.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Judge {
-    outputs: u64,
-    views: u64,
-    trace: DefaultHasher,
+    /// Outputs seen.
+    pub outputs: u64,
+    /// Views seen.
+    pub views: u64,
+    /// A hash over all outputs.
+    pub trace: DefaultHasher,
     newest_view: ViewId,
     has_joined: bool,
     is_isolated: bool,
@@ -49,55 +54,11 @@ pub struct Judge {
 }
 
 impl Judge {
-    pub fn new() -> Self {
-        Self {
-            outputs: 0,
-            views: 0,
-            trace: DefaultHasher::new(),
-            newest_view: ViewId::NONE,
-            has_joined: false,
-            is_isolated: false,
-            is_sick: false,
-            asked_to_leave: false,
-            has_stopped: false,
-            tokens: BTreeSet::new(),
-            probes: BTreeSet::new(),
-            last_probe: None,
-            watches: BTreeSet::new(),
-            last_watch: None,
-            check: None,
-            commands: BTreeSet::new(),
-            beats: BTreeMap::new(),
-            votes: BTreeMap::new(),
-            spent: None,
-            seeds: Vec::new(),
-        }
-    }
-
-    /// Outputs seen.
-    pub const fn outputs(&self) -> u64 {
-        self.outputs
-    }
-
-    /// Views seen.
-    pub const fn views(&self) -> u64 {
-        self.views
-    }
-
-    /// A hash over all outputs.
-    pub fn trace(&self) -> u64 {
-        self.trace.finish()
-    }
-
     /// An input is about to be handed in.
     pub fn handle_input(&mut self, node: &Node, input: &Input) {
         self.spent = None;
         match input {
-            Input::Datagram { datagram, .. } => {
-                let mut bytes = Vec::new();
-                codec::encode_datagram(datagram, &mut bytes).expect("what arrives was encoded");
-                self.spent = Some(bytes.len());
-            }
+            Input::Datagram { datagram, .. } => self.spent = Some(encoded(datagram).len()),
             Input::CheckAsked { handle, request } if !node.is_stopped() => {
                 self.check = Some((*handle, request.clone()));
             }
@@ -146,9 +107,7 @@ impl Judge {
     fn judge_output(&mut self, now: Timestamp, output: &Output) {
         match output {
             Output::Send { to, datagram } => {
-                let mut bytes = Vec::new();
-                codec::encode_datagram(datagram, &mut bytes).expect("what is sent fits its channel");
-                bytes.hash(&mut self.trace);
+                encoded(datagram).hash(&mut self.trace);
                 if datagram.body == (DatagramBody::Heartbeat { answers: Answers::Nothing }) {
                     self.beats.insert(*to, now);
                 }
@@ -197,10 +156,7 @@ impl Judge {
             Output::SendNoteInDatagram { note, .. } => {
                 let mut bytes = Vec::new();
                 codec::encode_note(note, &mut bytes).expect("what is sent fits its channel");
-                assert!(
-                    bytes.len() <= gms_core::protocol::message::DATAGRAM_BYTES_MAX,
-                    "{note:?} fits no datagram"
-                );
+                assert!(bytes.len() <= DATAGRAM_BYTES_MAX, "{note:?} fits no datagram");
             }
             // Each is the copy of a message that is judged on its own channel.
             Output::SendDatagramOnStream { .. } | Output::Told { .. } => {}
@@ -276,9 +232,7 @@ impl Judge {
                 && !is_known(to)
             {
                 assert_eq!(*to, from, "{} to somebody who did not speak", datagram.body.name());
-                let mut bytes = Vec::new();
-                codec::encode_datagram(datagram, &mut bytes).expect("what is sent fits its channel");
-                got += bytes.len();
+                got += encoded(datagram).len();
             }
         }
         // The number of the view stands in the answer twice, where the stranger may show one of a single byte.
@@ -316,12 +270,8 @@ impl Judge {
             is_alone || until <= now + status.timing.member_timeout,
             "a lease until {until:?} at {now:?}"
         );
-        match (node.state(), node.poll_timeout()) {
-            (State::Joining, None) => assert!(node.is_stopped(), "a joiner that nothing wakes"),
-            (State::Member | State::Resting | State::Isolated, None) => {
-                assert!(node.is_stopped(), "a member that nothing wakes");
-            }
-            _ => {}
+        if matches!(node.state(), State::Joining | State::Member | State::Resting | State::Isolated) {
+            assert!(node.poll_timeout().is_some() || node.is_stopped(), "nothing wakes {:?}", node.state());
         }
     }
 
@@ -330,4 +280,10 @@ impl Judge {
         let all_done = node.is_stopped() || self.commands.is_empty();
         assert!(all_done, "commands without a result: {:?}", self.commands);
     }
+}
+
+fn encoded(datagram: &Datagram) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    codec::encode_datagram(datagram, &mut bytes).expect("a datagram fits its channel");
+    bytes
 }

@@ -1,6 +1,7 @@
 //! The engine under test, its time, and what it has said: what the operations refer to.
 
 use std::collections::BTreeSet;
+use std::hash::Hasher as _;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -45,11 +46,13 @@ const CALL_BYTES_MAX: usize = 16 << 20;
 #[derive(Debug)]
 pub struct Recent<T>(Vec<T>);
 
-impl<T: Clone> Recent<T> {
-    const fn new() -> Self {
+impl<T> Default for Recent<T> {
+    fn default() -> Self {
         Self(Vec::new())
     }
+}
 
+impl<T: Clone> Recent<T> {
     fn push(&mut self, value: T) {
         self.0.insert(0, value);
         self.0.truncate(RECENT_MAX);
@@ -62,7 +65,7 @@ impl<T: Clone> Recent<T> {
 }
 
 /// What the node has said, so that answers and repetitions hit.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Said {
     pub requests: Recent<RequestId>,
     pub accusations: Recent<AccusationId>,
@@ -124,27 +127,14 @@ impl<'a> Stage<'a> {
         (setup.name, setup.stores_seeds) = (Some(me.name), options & 32 != 0);
         let mut engine = Engine::new(now, setup, me.id, u64::from(how)).expect("a valid configuration");
         engine.handle(now, Input::Update(Update::WallClock(UNIX_US)));
-        let said = Said {
-            requests: Recent::new(),
-            accusations: Recent::new(),
-            checks: Recent::new(),
-            ballots: Recent::new(),
-            changes: Recent::new(),
-            probes: Recent::new(),
-            watches: Recent::new(),
-            tokens: Recent::new(),
-            questions: Vec::new(),
-        };
-        let judge = Judge::new();
-        let peers = vec![Peer::default(); cast::ALL];
         let mut stage = Self {
             draw,
             engine,
             now,
-            said,
-            peers,
+            said: Said::default(),
+            peers: vec![Peer::default(); cast::ALL],
             kinds: BTreeSet::new(),
-            judge,
+            judge: Judge::default(),
             last_handle: 0,
             seats: seats.max(1),
             founded: None,
@@ -290,23 +280,14 @@ impl<'a> Stage<'a> {
             self.wake();
         }
         self.judge.end(self.engine.node());
-        let kinds = std::mem::take(&mut self.kinds);
         let held = memory::held_by(self.engine);
         assert!(held <= HELD_BYTES_MAX, "the node held {held} bytes, more than {HELD_BYTES_MAX}");
-        Account {
-            operations,
-            outputs: self.judge.outputs(),
-            views: self.judge.views(),
-            trace: self.judge.trace(),
-            kinds,
-        }
+        let Judge { outputs, views, trace, .. } = self.judge;
+        Account { operations, outputs, views, trace: trace.finish(), kinds: self.kinds }
     }
 
     fn drain(&mut self, from: Option<SocketAddr>) {
-        let mut outputs = Vec::new();
-        while let Some(output) = self.engine.poll_output(self.now) {
-            outputs.push(output);
-        }
+        let outputs = Vec::from_iter(std::iter::from_fn(|| self.engine.poll_output(self.now)));
         self.judge.drained(self.now, self.engine.node(), from, &outputs);
         outputs.iter().for_each(|output| self.note(output));
     }

@@ -448,12 +448,8 @@ fn a_session_ends_when_another_takes_its_claim() {
     let (mut server, [one, _]) = Server::with_session();
     let (old, now, claims) = (SessionId(0), server.now, vec![(one, server.turns(one))]);
     server.clients.open_session(old);
-    server.clients.renew_session(
-        now,
-        &mut server.node,
-        old,
-        Renewal { claims: claims.clone(), ..Renewal::new(now) },
-    );
+    let renewal = Renewal { claims: claims.clone(), ..Renewal::new(now) };
+    server.clients.renew_session(now, &mut server.node, old, renewal);
     server.renew_all(Duration::ZERO, claims);
     assert_eq!(server.clients.renew_session(now, &mut server.node, old, Renewal::new(now)), None);
     server.clients.close_session(old);

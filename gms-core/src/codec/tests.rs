@@ -3,18 +3,17 @@
 mod arbitrary;
 mod later;
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use proptest::prelude::*;
 
 use super::*;
-use crate::member::{ClusterId, ClusterTag, Endpoint, MemberId, NAME_BYTES_MAX, ShortId};
+use crate::member::{ClusterId, ClusterTag, Endpoint, NAME_BYTES_MAX, ShortId};
 use crate::membership::seed_table::SeedTable;
 use crate::message::{Asked, ChangeRequest, ClusterInfo, Echo, Flags, Head, Installation, Membership, Zeros};
 use crate::outbox::{Action, Outbox};
 use crate::seeds::{SEED_BYTES_MAX, SEEDS_MAX, SeedList, SeedName};
-use crate::testing::{id, large_view, member, view_of};
+use crate::testing::{id, large_view, member, one_of_many, view_of};
 use crate::time::Timestamp;
 use crate::token::Token;
 use crate::view::{DigestTag, ViewId};
@@ -72,13 +71,8 @@ fn messages() -> String {
     }
     let request = CheckRequest { cluster: ClusterId::from_bytes([3; 16]), target: id(4), view: ViewId(300) };
     actual += &format!("check request {}\n", hex(&encode_check_request(&request)));
-    let answers = [
-        CheckAnswer::Ok,
-        CheckAnswer::Other(id(5)),
-        CheckAnswer::Sick,
-        CheckAnswer::Elsewhere,
-        CheckAnswer::Joining,
-    ];
+    use CheckAnswer::{Elsewhere, Joining, Other, Sick};
+    let answers = [CheckAnswer::Ok, Other(id(5)), Sick, Elsewhere, Joining];
     for answer in answers {
         actual += &format!("check answer {}\n", hex(&encode_check_answer(&answer)));
     }
@@ -144,13 +138,7 @@ fn smallest_question(cluster_name: &str, seeds: &SeedList) -> Datagram {
 /// The answer of a member with the longest numbers.
 fn largest_answer(cluster_name: &str, seeds: &SeedList) -> Datagram {
     let endpoint = Endpoint::single("[ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff]:65535".parse().unwrap());
-    let membership = Membership {
-        cluster: ClusterId::from_bytes([0xff; 16]),
-        coordinator: id(1),
-        endpoint,
-        view: ViewId(u64::MAX),
-        isolated: true,
-    };
+    let (cluster, view) = (ClusterId::from_bytes([0xff; 16]), ViewId(u64::MAX));
     let info = ClusterInfo {
         cluster_name: cluster_name.into(),
         sender: id(2),
@@ -160,7 +148,7 @@ fn largest_answer(cluster_name: &str, seeds: &SeedList) -> Datagram {
         token: Token(u64::MAX),
         unix_us: u64::MAX,
         lease_left: Duration::new(u64::MAX, 999_999_999),
-        membership: Some(membership),
+        membership: Some(Membership { cluster, coordinator: id(1), endpoint, view, isolated: true }),
     };
     let head = Head { view: ViewId(u64::MAX), accepted: None, number: 0, echo: None, ..head() };
     Datagram { head, body: DatagramBody::Coordinator(Box::new(info)) }
@@ -293,19 +281,7 @@ fn a_message_too_large_is_not_encoded() {
 fn a_view_of_ten_thousand_fits_a_frame() {
     let view = view_of(1);
     let mut change = crate::view::Change::empty(&view, id(0));
-    change.joined = (1..10_000_u32)
-        .map(|n| {
-            let mut bytes = [0; 16];
-            bytes[..4].copy_from_slice(&n.to_be_bytes());
-            let addr = SocketAddr::from(([10, (n >> 16) as u8, (n >> 8) as u8, n as u8], 7000));
-            crate::member::Member::new(
-                MemberId::from_bytes(bytes),
-                format!("member-{n}"),
-                Endpoint::single(addr),
-            )
-            .into()
-        })
-        .collect();
+    change.joined = (1..10_000).map(|n| one_of_many(n).into()).collect();
     let body = FrameBody::Prepare { ballot: crate::message::Ballot { round: 0, place: 0 }, change };
     let frame = Frame { head: head(), body };
     assert_eq!(decode_frame(&encoded_frame(&frame)), Ok(frame));

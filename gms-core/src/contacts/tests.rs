@@ -1,21 +1,10 @@
 use super::*;
 use crate::message::Flags;
-use crate::testing::{CLUSTER, id, view_of};
+use crate::testing::{at, id, view_of};
 use crate::view::ViewId;
 
-fn at(millis: u64) -> Timestamp {
-    Timestamp::from_millis(millis)
-}
-
 fn head(from: u8, number: u64) -> Head {
-    Head {
-        cluster: CLUSTER.tag(),
-        sender: id(from).short(),
-        recipient: id(0).short(),
-        view: ViewId(2),
-        number,
-        ..Head::default()
-    }
+    crate::testing::head(from, 0, &view_of(3), number)
 }
 
 fn contacts() -> Contacts {

@@ -109,14 +109,8 @@ fn a_member_alone_founds_anew_at_its_new_address() {
 }
 
 fn resting(rest: Duration) -> Memo {
-    Memo {
-        token: Token(1),
-        timing: Timing::default(),
-        rest,
-        wire: WireVersion::COMMON,
-        schedules: None,
-        results: Vec::new(),
-    }
+    let (timing, wire) = (Timing::default(), WireVersion::COMMON);
+    Memo { token: Token(1), timing, rest, wire, schedules: None, results: Vec::new() }
 }
 
 //= docs/protocol.md#st-7
@@ -132,12 +126,9 @@ fn a_stored_rest_stays_on_disk_until_it_is_over() {
                 written.push((memo.rest(), now.since(NOW) >= long));
             }
         }
-        assert!(
-            engine.node().lease().is_none() || now.since(NOW) >= long,
-            "it acts after {:?}",
-            now.since(NOW)
-        );
-        assert!(now.since(NOW) < long * 2, "only {written:?}");
+        let elapsed = now.since(NOW);
+        assert!(engine.node().lease().is_none() || elapsed >= long, "it acts after {elapsed:?}");
+        assert!(elapsed < long * 2, "only {written:?}");
         now = now + Duration::from_millis(50);
     }
     assert_eq!(written, [(long, false), (Duration::from_millis(1_250), true)]);

@@ -33,7 +33,7 @@ use super::phase_in::{AT_ONCE_VIEW_MAX, PhaseIn};
 const GROUPS: u32 = 50;
 
 /// This member's heartbeat schedule.
-#[derive(Debug)]
+#[derive(Default, Debug)]
 pub(crate) struct Heartbeats {
     at: Timestamp,
     staggers: bool,
@@ -53,17 +53,8 @@ pub(crate) struct Heartbeats {
 
 impl Heartbeats {
     /// Creates a schedule whose first round is due at once.
-    pub(crate) const fn new(now: Timestamp, staggers: bool) -> Self {
-        Self {
-            at: now,
-            staggers,
-            starts_staggering: staggers,
-            recipients: None,
-            responded_to: BTreeSet::new(),
-            has_distant: false,
-            rounds_skipped: None,
-            phase_in: None,
-        }
+    pub(crate) fn new(now: Timestamp, staggers: bool) -> Self {
+        Self { at: now, staggers, starts_staggering: staggers, ..Self::default() }
     }
 
     /// Starts heartbeats to new members gradually from now on. Call it before the first round.
@@ -272,10 +263,8 @@ mod tests {
             let facts = Facts::of(view_with(size, 3, timing()), me);
             let mut heartbeats = Heartbeats::new(facts.now, false);
             assert!(heartbeats.are_due(&facts));
-            heartbeats.confirm_view(
-                &facts,
-                Some(&Change { left: vec![id(201)], ..Change::empty(&facts.view, id(0)) }),
-            );
+            let leave = Change { left: vec![id(201)], ..Change::empty(&facts.view, id(0)) };
+            heartbeats.confirm_view(&facts, Some(&leave));
             assert_eq!(heartbeats.poll_timeout(), Timestamp::from_millis(next));
         }
     }

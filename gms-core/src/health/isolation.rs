@@ -64,7 +64,7 @@ fn votes_itself_out(pending: Option<Pending>) -> bool {
 }
 
 /// Tracks whether this member is in contact, and reports each change.
-#[derive(Debug)]
+#[derive(Default, Debug)]
 pub(crate) struct Isolation {
     until: Timestamp,
     updated_at: Timestamp,
@@ -87,14 +87,8 @@ pub(crate) enum IsolationChange {
 
 impl Isolation {
     /// The state of a member whose first view was installed at `started_at`.
-    pub(crate) const fn new(started_at: Timestamp) -> Self {
-        Self {
-            until: Timestamp::ZERO,
-            updated_at: started_at,
-            started_at,
-            ever_connected: false,
-            is_reported: false,
-        }
+    pub(crate) fn new(started_at: Timestamp) -> Self {
+        Self { updated_at: started_at, started_at, ..Self::default() }
     }
 
     /// Sets when contact lapses. Returns the resulting change of state, if any.

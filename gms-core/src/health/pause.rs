@@ -56,11 +56,7 @@ impl PauseDetector {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::timing;
-
-    fn at(millis: u64) -> Timestamp {
-        Timestamp::from_millis(millis)
-    }
+    use crate::testing::{at, timing};
 
     #[test]
     //= docs/protocol.md#fd-26

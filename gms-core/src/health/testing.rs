@@ -12,13 +12,13 @@ use std::time::Duration;
 
 use crate::contacts::Contact;
 use crate::event::Event;
-use crate::evidence::{Finding, ProbeOutcome, Reason};
+use crate::evidence::{Finding, ProbeOutcome, Reason, Verdict};
 use crate::facts::Facts;
 use crate::health::{Health, VerdictInForce};
 use crate::io::{Output, ProbeId};
 use crate::member::MemberId;
 use crate::message::{
-    AccusationId, Answers, CheckId, DatagramBody, Echo, Flags, FrameBody, Head, RequestId, SuspectRequest,
+    AccusationId, Answers, DatagramBody, Echo, Flags, FrameBody, Head, RequestId, SuspectRequest,
 };
 use crate::outbox::{Action, Outbox};
 use crate::proof::WatchReport;
@@ -119,6 +119,23 @@ impl Fixture {
         self.now = self.now + Duration::from_millis(1);
     }
 
+    /// Lets time pass until member `n` is a suspect. Returns how many milliseconds that took.
+    pub(crate) fn until_suspected(&mut self, n: u8, alive: &[u8]) -> u128 {
+        let start = self.ms();
+        while !self.health.is_suspect(&id(n)) {
+            self.pass(50, alive);
+        }
+        self.ms() - start
+    }
+
+    /// This member's process is paused for `ms`, and notices that.
+    pub(crate) fn pauses(&mut self, ms: u64) {
+        let pause = Duration::from_millis(ms);
+        self.now = self.now + pause;
+        self.facts.contacts.handle_pause(self.facts.now, pause);
+        self.with(|health, facts, _| health.handle_pause(facts, pause));
+    }
+
     /// Handles all timers that are due. Panics if one stays due.
     pub(crate) fn settle(&mut self) {
         for _ in 0..10 {
@@ -133,6 +150,17 @@ impl Fixture {
     /// A plain heartbeat of member `n`.
     pub(crate) fn hears(&mut self, n: u8) -> Contact {
         self.hears_with(n, Answers::Nothing, Flags::default(), None)
+    }
+
+    /// Member `n` answers the newest request to it.
+    pub(crate) fn answers(&mut self, n: u8) {
+        self.hears_with(n, Answers::Request(self.request_to(n)), Flags::default(), None);
+    }
+
+    /// Member `n` acks a datagram that is sent to it now.
+    pub(crate) fn echoes(&mut self, n: u8) {
+        let number = self.sends(n);
+        self.hears_with(n, Answers::Nothing, Flags::default(), Some(number));
     }
 
     /// A heartbeat of member `n` gets lost.
@@ -174,9 +202,18 @@ impl Fixture {
         });
     }
 
+    /// Member `by` sends an accusation with this one entry.
+    pub(crate) fn hears_report(&mut self, by: u8, accusation: u64, entry: SuspectRequest) {
+        let (flags, accusation) = (Flags::default(), AccusationId(accusation));
+        self.with(|h, s, out| h.handle_suspect_members(s, id(by), flags, accusation, &[entry], out));
+    }
+
     /// Ends the newest probe with `outcome`.
     pub(crate) fn probe_brings(&mut self, outcome: ProbeOutcome) {
-        let probe = self.probe();
+        let probe = self.newest("a probe", |action| match action {
+            Action::Output(Output::StartProbe { probe, .. }) => Some(*probe),
+            _ => None,
+        });
         self.connecting = None;
         assert!(self.with(|h, facts, out| h.handle_probe_done(facts, probe, outcome, out)));
     }
@@ -188,11 +225,10 @@ impl Fixture {
 
     /// The newest watch connection ends.
     pub(crate) fn watch_ends(&mut self, end: impl Into<WatchReport>) {
-        let found = self.actions.iter().rev().find_map(|action| match action {
+        let watch = self.newest("a watch connection", |action| match action {
             Action::Output(Output::StartWatch { watch, .. }) => Some(*watch),
             _ => None,
         });
-        let watch = found.expect("a watch connection was opened");
         self.with(|h, facts, out| h.handle_watch_ended(facts, watch, end.into(), out));
     }
 
@@ -203,7 +239,10 @@ impl Fixture {
 
     /// Verifier `by` reports on `suspect`.
     pub(crate) fn hears_finding(&mut self, by: u8, suspect: u8, finding: Finding) {
-        let check = self.check();
+        let check = self.newest("a request to a verifier", |action| match action {
+            Action::Datagram { body: DatagramBody::VerifyRequest { check, .. }, .. } => Some(*check),
+            _ => None,
+        });
         self.with(|h, facts, out| h.handle_verify_reply(facts, id(by), check, id(suspect), finding, out));
     }
 
@@ -249,42 +288,33 @@ impl Fixture {
         self.now.since(START).as_millis()
     }
 
+    /// The verdict that stands against member `n`.
+    pub(crate) fn verdict(&self, n: u8) -> Option<Verdict> {
+        self.health.verdict(&id(n)).map(|in_force| in_force.evidence.verdict)
+    }
+
     /// Id of the newest request sent to member `n`.
     pub(crate) fn request_to(&self, n: u8) -> RequestId {
-        let found = self.actions.iter().rev().find_map(|action| match action {
+        self.newest("a heartbeat request", |action| match action {
             Action::Datagram { to, body: DatagramBody::HeartbeatRequest { request, .. } } => {
                 (*to == id(n)).then_some(*request)
             }
             _ => None,
-        });
-        found.expect("it was asked")
+        })
     }
 
     /// Id of the newest accusation made.
     pub(crate) fn accusation(&self) -> AccusationId {
-        let found = self.actions.iter().rev().find_map(|action| match action {
+        self.newest("an accusation", |action| match action {
             Action::Datagram { body: DatagramBody::SuspectMembers { accusation, .. }, .. } => {
                 Some(*accusation)
             }
             _ => None,
-        });
-        found.expect("somebody was accused")
+        })
     }
 
-    fn check(&self) -> CheckId {
-        let found = self.actions.iter().rev().find_map(|action| match action {
-            Action::Datagram { body: DatagramBody::VerifyRequest { check, .. }, .. } => Some(*check),
-            _ => None,
-        });
-        found.expect("a verifier was asked")
-    }
-
-    fn probe(&self) -> ProbeId {
-        let found = self.actions.iter().rev().find_map(|action| match action {
-            Action::Output(Output::StartProbe { probe, .. }) => Some(*probe),
-            _ => None,
-        });
-        found.expect("a connection was made")
+    fn newest<T>(&self, what: &str, pick: impl Fn(&Action) -> Option<T>) -> T {
+        self.actions.iter().rev().find_map(pick).unwrap_or_else(|| panic!("{what} was expected"))
     }
 
     fn collect(&mut self) {

@@ -53,7 +53,7 @@ impl Agreement {
         Self {
             acceptor: Acceptor::default(),
             removal_votes: RemovalVotes::default(),
-            proposer: Proposer::new(),
+            proposer: Proposer::default(),
             removal_vote_requests: RemovalVoteRequests::default(),
             unfinished: Unfinished::default(),
             rng,
@@ -66,7 +66,7 @@ impl Agreement {
         self.unfinished.handle_view_installed(self.symptoms(facts), changes_nobody);
         self.acceptor = Acceptor::default();
         self.removal_votes.lift_all();
-        self.proposer = Proposer::new();
+        self.proposer = Proposer::default();
         self.removal_vote_requests.reset();
     }
 

@@ -61,7 +61,7 @@ impl Cluster {
         let member = |place: u8| Member {
             facts: Facts::of(view_of(n), place),
             acceptor: Acceptor::default(),
-            proposer: (usize::from(place) < proposers).then(Proposer::new),
+            proposer: (usize::from(place) < proposers).then(Proposer::default),
             may_propose: if place == 0 { MayPropose::AsCoordinator } else { MayPropose::AsSuccessor },
         };
         Self {

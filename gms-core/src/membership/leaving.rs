@@ -24,7 +24,7 @@ use crate::time::Timestamp;
 use crate::view::{View, ViewId};
 
 /// The state of this member's own departure, and of those that it has decided for others.
-#[derive(Debug)]
+#[derive(Default, Debug)]
 pub(crate) struct Leaving {
     /// How long to wait for a view without this member. Defaults to the member timeout.
     timeout: Option<Duration>,
@@ -42,15 +42,8 @@ pub(crate) struct Leaving {
 
 impl Leaving {
     /// Creates the state of a member that is not leaving.
-    pub(crate) const fn new(timeout: Option<Duration>) -> Self {
-        Self {
-            timeout,
-            deadline: None,
-            is_decided: false,
-            departures: None,
-            seat_due: Timestamp::ZERO,
-            awaits_seat: false,
-        }
+    pub(crate) fn new(timeout: Option<Duration>) -> Self {
+        Self { timeout, ..Self::default() }
     }
 
     /// Starts leaving. Returns `false` if this member was already leaving.
@@ -200,16 +193,11 @@ mod tests {
         }
         assert_eq!(out.drain(), []);
         assert!(departures.handle_installed(id(0), &mut out));
-        let told: Vec<_> = out
-            .drain()
-            .into_iter()
-            .map(|action| match action {
-                Action::FrameTo { to: Destination::Address(to), recipient, body, .. } => {
-                    (to, recipient, body)
-                }
-                other => panic!("{other:?}"),
-            })
-            .collect();
+        let addressed = |action| match action {
+            Action::FrameTo { to: Destination::Address(to), recipient, body, .. } => (to, recipient, body),
+            other => panic!("{other:?}"),
+        };
+        let told: Vec<_> = out.drain().into_iter().map(addressed).collect();
         let install = FrameBody::Install(Installation::Changes(vec![decided]));
         assert_eq!(told, [4, 5].map(|n| (addr(n), id(n).short(), install.clone())));
         assert!(departures.handle_installed(id(3), &mut out));

@@ -35,29 +35,20 @@ pub(crate) enum Plan {
     Ready(Change),
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Default, Debug)]
 enum Stage {
+    #[default]
     Idle,
     /// Phase 1: it collects promises.
-    Preparing {
-        ballot: Ballot,
-        promised: BTreeMap<MemberId, Option<(Ballot, Change)>>,
-    },
+    Preparing { ballot: Ballot, promised: BTreeMap<MemberId, Option<(Ballot, Change)>> },
     /// Between the phases. `value` is what was accepted before, and must be proposed again.
-    Promised {
-        ballot: Ballot,
-        value: Option<Change>,
-    },
+    Promised { ballot: Ballot, value: Option<Change> },
     /// Phase 2: it collects votes.
-    Accepting {
-        ballot: Ballot,
-        change: Arc<Change>,
-        accepted: BTreeSet<MemberId>,
-    },
+    Accepting { ballot: Ballot, change: Arc<Change>, accepted: BTreeSet<MemberId> },
 }
 
 /// Drives one view's successor to a decision.
-#[derive(Clone, Debug)]
+#[derive(Clone, Default, Debug)]
 pub(crate) struct Proposer {
     stage: Stage,
     /// The highest ballot used here or reported by a voter. The next must be higher, so that one
@@ -76,19 +67,6 @@ pub(crate) struct Proposer {
 pub(crate) const ROUND_ZERO: Ballot = Ballot { round: 0, place: 0 };
 
 impl Proposer {
-    /// A proposer for a fresh base.
-    pub(crate) const fn new() -> Self {
-        Self {
-            stage: Stage::Idle,
-            highest: None,
-            wait_until: None,
-            retry_at: None,
-            back_off_until: Timestamp::ZERO,
-            busy_since: None,
-            requested_at: Timestamp::ZERO,
-        }
-    }
-
     /// Advances the ballot, and returns the change once it is decided. `acceptor` is our own.
     pub(crate) fn advance(
         &mut self,

@@ -87,11 +87,8 @@ mod tests {
         let table = table(&[(1, stranger(1))]);
         assert_eq!(without(&table, &[3, 7]), Err(RecoveryRefusal::Unknown(vec![seed(7)])));
         assert_eq!(without(&table, &[1, 2, 3]), Err(RecoveryRefusal::Answering(vec![seed(1)])));
-        assert_eq!(
-            without(&table, &[0, 2, 3, 4]),
-            Err(RecoveryRefusal::Answering(vec![seed(0)])),
-            "this process"
-        );
+        let with_this_process = without(&table, &[0, 2, 3, 4]);
+        assert_eq!(with_this_process, Err(RecoveryRefusal::Answering(vec![seed(0)])));
         assert_eq!(without(&table, &[4]), Err(RecoveryRefusal::NoMajority(vec![seed(2), seed(3)])));
         let works = self::table(&[(1, in_cluster(1, CLUSTER, 1, 7))]);
         assert_eq!(without(&works, &[2, 3, 4]), Err(RecoveryRefusal::NotNeeded));

@@ -88,7 +88,7 @@ impl SeedTable {
             outsiders: Vec::new(),
             numbered_at: Timestamp::ZERO,
             others: Vec::new(),
-            polling: Polling::new(),
+            polling: Polling::default(),
             largest_token: Token::NONE,
         };
         table.adopt(Timestamp::ZERO, list);

@@ -104,10 +104,8 @@ mod tests {
         me.set_stored_stamp(Token::NONE);
         for name in ["127.0.0.1", "::1", "localhost"] {
             let seeds = SeedList::new([SeedName::parse(name).unwrap()]).unwrap().decided_by(Token(9));
-            assert!(
-                !follows(&me, &list(3, 0), &ClusterInfo { seeds, ..in_cluster(0, CLUSTER, 0, 1) }),
-                "{name}"
-            );
+            let response = ClusterInfo { seeds, ..in_cluster(0, CLUSTER, 0, 1) };
+            assert!(!follows(&me, &list(3, 0), &response), "{name}");
         }
     }
 

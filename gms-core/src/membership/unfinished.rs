@@ -94,13 +94,9 @@ impl Unfinished {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::timing;
+    use crate::testing::{at, timing};
 
     const NOTHING: Symptoms = Symptoms { accepted: None, voted_at: None, isolated_among_many: false };
-
-    fn at(millis: u64) -> Timestamp {
-        Timestamp::from_millis(millis)
-    }
 
     /// The first heartbeat, from `start` on, at which a view is due.
     fn due(unfinished: &mut Unfinished, start: u64, symptoms: Symptoms) -> Option<(u64, UnfinishedReason)> {

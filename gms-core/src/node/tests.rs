@@ -9,23 +9,29 @@ use std::time::Duration;
 
 use crate::evidence::Reason;
 use crate::input::{CheckHandle, Input, ReplyHandle};
+use crate::member::ClusterId;
 use crate::message::{
-    Answers, Asked, Ballot, ChangeRequest, CheckRequest, ClusterInfo, Datagram, DatagramBody, Echo, Frame,
+    Answers, Ballot, ChangeRequest, CheckRequest, ClusterInfo, Datagram, DatagramBody, Echo, Frame,
     JoinRefusal, RequestId, UnfinishedReason,
 };
 use crate::output::{Destination, Output};
-use crate::testing::{CLUSTER, addr, first_view, head, id, member, seeds_of, timing};
+use crate::testing::{CLUSTER, addr, at, first_view, head, id, in_cluster, member, seeds_of, timing};
 use crate::view::{Change, Expelled, ViewId};
 
 use super::*;
 
-fn at(millis: u64) -> Timestamp {
-    Timestamp::from_millis(millis)
-}
+const ROUND_ZERO: Ballot = Ballot { round: 0, place: 0 };
 
 /// Member `me` of a view of three seeds, installed at 1 s and at once in contact; T is 1 s.
 fn member_of_three(me: u8) -> (Node, View) {
     configured_member_of_three(me, Config::new("test"))
+}
+
+/// The same, after it has sent all that the first view makes it send.
+fn settled(me: u8) -> (Node, View) {
+    let (mut node, view) = member_of_three(me);
+    run(&mut node, 1_000);
+    (node, view)
 }
 
 fn configured_member_of_three(me: u8, mut config: Config) -> (Node, View) {
@@ -73,6 +79,27 @@ fn datagram(from: u8, to: u8, view: &View, number: u64, body: DatagramBody) -> I
     Input::Datagram { from: addr(from), received_at: at(1_000), datagram }
 }
 
+/// Lets `input` arrive at `millis`, and returns what the node does at once.
+fn reply(node: &mut Node, millis: u64, input: Input) -> Vec<Output> {
+    node.handle_input(at(millis), input);
+    drain(node)
+}
+
+/// How the node answers a check of `target`. It must do nothing else.
+fn checked(node: &mut Node, cluster: ClusterId, target: MemberId) -> CheckAnswer {
+    let request = CheckRequest { cluster, target, view: ViewId(1) };
+    match &reply(node, 1_000, Input::CheckAsked { handle: CheckHandle(1), request })[..] {
+        [Output::AnswerCheck { handle: CheckHandle(1), answer }] => *answer,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn length(datagram: &Datagram) -> usize {
+    let mut bytes = Vec::new();
+    crate::codec::encode_datagram(datagram, &mut bytes).expect("it is small");
+    bytes.len()
+}
+
 fn drain(node: &mut Node) -> Vec<Output> {
     std::iter::from_fn(|| node.poll_output()).collect()
 }
@@ -108,6 +135,13 @@ fn heartbeats(node: &mut Node, end: u64) -> Vec<(Timestamp, SocketAddr, u64)> {
         _ => None,
     };
     run(node, end).into_iter().filter_map(heartbeat).collect()
+}
+
+/// The times of its rounds of heartbeats up to `end`.
+fn rounds(node: &mut Node, end: u64) -> Vec<Timestamp> {
+    let mut times: Vec<_> = heartbeats(node, end).into_iter().map(|(when, ..)| when).collect();
+    times.dedup();
+    times
 }
 
 /// How long an excluded process waits depends on its seat.
@@ -170,9 +204,7 @@ fn after_a_view_members_take_turns_with_heartbeats() {
     let interval = Duration::from_millis(200);
     let turns = [interval / 3, interval * 2 / 3, interval];
     for (me, turn) in (0..).zip(turns) {
-        let (mut node, _) = member_of_three(me);
-        let mut sent: Vec<_> = heartbeats(&mut node, 1_500).into_iter().map(|(when, ..)| when).collect();
-        sent.dedup();
+        let sent = rounds(&mut member_of_three(me).0, 1_500);
         let shown = at(1_000);
         assert_eq!(sent[..3], [shown, shown + turn, shown + turn + interval], "member {me}");
     }
@@ -182,47 +214,36 @@ fn after_a_view_members_take_turns_with_heartbeats() {
 #[cfg(feature = "runtime")]
 //= docs/protocol.md#fd-4
 fn turns_begin_when_watches_fail() {
-    let mut config = Config::new("test");
-    config.take_turns = false;
-    let (mut node, _) = configured_member_of_three(0, config);
+    let (mut node, _) = configured_member_of_three(0, Config { take_turns: false, ..Config::new("test") });
     heartbeats(&mut node, 1_100);
     node.step(node.now, crate::io::Input::Update(Update::StaggerHeartbeats(true)));
-    let mut sent: Vec<_> = heartbeats(&mut node, 1_400).into_iter().map(|(when, ..)| when).collect();
-    sent.dedup();
-    assert_eq!(sent, [at(1_200), at(1_200) + Duration::from_millis(200) / 3]);
+    assert_eq!(rounds(&mut node, 1_400), [at(1_200), at(1_200) + Duration::from_millis(200) / 3]);
 }
 
 #[test]
 //= docs/protocol.md#fd-4
 fn with_watches_all_send_at_once() {
     for me in 0..3 {
-        let mut config = Config::new("test");
-        config.take_turns = false;
+        let config = Config { take_turns: false, ..Config::new("test") };
         let (mut node, _) = configured_member_of_three(me, config);
-        let mut sent: Vec<_> = heartbeats(&mut node, 1_400).into_iter().map(|(when, ..)| when).collect();
-        sent.dedup();
-        assert_eq!(sent, [at(1_000), at(1_200), at(1_400)], "member {me}");
+        assert_eq!(rounds(&mut node, 1_400), [at(1_000), at(1_200), at(1_400)], "member {me}");
     }
 }
 
 #[test]
 //= docs/protocol.md#fd-4
 fn only_the_first_heartbeat_is_answered() {
-    let (mut node, view) = member_of_three(1);
-    run(&mut node, 1_000);
-    node.handle_input(at(1_010), heartbeat(0, 1, &view, 1));
-    let first = drain(&mut node);
+    let (mut node, view) = settled(1);
+    let first = reply(&mut node, 1_010, heartbeat(0, 1, &view, 1));
     let [Output::Send { to, datagram }] = first.as_slice() else { panic!("{first:?}") };
     assert_eq!((*to, datagram.head.echo.map(|echo| echo.number)), (addr(0), Some(1)));
-    node.handle_input(at(1_020), heartbeat(0, 1, &view, 2));
-    assert_eq!(drain(&mut node), []);
+    assert_eq!(reply(&mut node, 1_020, heartbeat(0, 1, &view, 2)), []);
 }
 
 #[test]
 //= docs/protocol.md#vw-4
 fn a_newer_view_is_asked_for() {
-    let (mut node, view) = member_of_three(1);
-    run(&mut node, 1_000);
+    let (mut node, view) = settled(1);
     let later = view.apply(&Change::empty(&view, id(0))).unwrap();
     node.handle_input(at(1_010), heartbeat(0, 1, &later, 1));
     let asked = frames(run(&mut node, 1_100));
@@ -232,8 +253,7 @@ fn a_newer_view_is_asked_for() {
 #[test]
 //= docs/protocol.md#vw-4
 fn a_member_without_the_base_asks() {
-    let (mut node, view) = member_of_three(1);
-    run(&mut node, 1_000);
+    let (mut node, view) = settled(1);
     let next = view.apply(&Change::empty(&view, id(0))).unwrap();
     let change = Change::empty(&next, id(0));
     let decided = crate::message::Decided { digest: change.digest(), change };
@@ -247,9 +267,8 @@ fn a_member_without_the_base_asks() {
 #[test]
 //= docs/protocol.md#vw-23
 fn an_accepted_change_without_install_is_unfinished() {
-    let (mut node, view) = member_of_three(2);
-    run(&mut node, 1_000);
-    let ballot = Ballot { round: 0, place: 0 };
+    let (mut node, view) = settled(2);
+    let ballot = ROUND_ZERO;
     let prepare = FrameBody::Prepare { ballot, change: Change::empty(&view, id(0)) };
     node.handle_input(at(1_010), frame(0, 2, &view, 1, prepare));
     let base = view.id();
@@ -268,18 +287,15 @@ fn an_accepted_change_without_install_is_unfinished() {
 #[test]
 //= docs/protocol.md#st-3
 fn accepting_ones_own_expulsion_isolates_first() {
-    let (mut node, view) = member_of_three(2);
-    run(&mut node, 1_000);
+    let (mut node, view) = settled(2);
     let mut echoing = heartbeat(0, 2, &view, 1);
     let Input::Datagram { datagram, .. } = &mut echoing else { panic!("a heartbeat is a datagram") };
     datagram.head.echo = Some(Echo { number: 1, age_us: 0 });
-    node.handle_input(at(1_010), echoing);
-    drain(&mut node);
+    reply(&mut node, 1_010, echoing);
     let mut change = Change::empty(&view, id(0));
     change.expelled = vec![Expelled { member: member(2).id, reason: "test".into(), by: "m0".into() }];
-    let prepare = FrameBody::Prepare { ballot: Ballot { round: 0, place: 0 }, change };
-    node.handle_input(at(1_020), frame(0, 2, &view, 1, prepare));
-    let said = drain(&mut node);
+    let prepare = FrameBody::Prepare { ballot: ROUND_ZERO, change };
+    let said = reply(&mut node, 1_020, frame(0, 2, &view, 1, prepare));
     let [Output::Event(Event::Isolated(_)), Output::SendStream { frame, .. }] = said.as_slice() else {
         panic!("{said:?}")
     };
@@ -289,60 +305,42 @@ fn accepting_ones_own_expulsion_isolates_first() {
 #[test]
 //= docs/protocol.md#vw-23
 fn an_empty_change_finishes_a_view() {
-    let (mut node, view) = member_of_three(0);
-    run(&mut node, 1_000);
+    let (mut node, view) = settled(0);
     let why = UnfinishedReason::Fenced;
     let unfinished = FrameBody::Request(ChangeRequest::Unfinished { base: view.id(), why });
     node.handle_input(at(1_010), frame(2, 0, &view, 1, unfinished));
     let said = frames(run(&mut node, 1_100));
-    let prepare =
-        FrameBody::Prepare { ballot: Ballot { round: 0, place: 0 }, change: Change::empty(&view, id(0)) };
+    let prepare = FrameBody::Prepare { ballot: ROUND_ZERO, change: Change::empty(&view, id(0)) };
     assert_eq!(said, [1, 2].map(|n| (at(1_010), addr(n), prepare.clone())));
 }
 
 #[test]
 //= docs/protocol.md#fd-3
 fn a_verifier_hears_an_overtaken_checker() {
-    let (mut node, view) = member_of_three(1);
-    run(&mut node, 1_000);
-    node.handle_input(at(1_010), heartbeat(0, 1, &view, 7));
-    drain(&mut node);
-    let asked = DatagramBody::HeartbeatRequest {
-        target: node.me().id,
-        request: RequestId(1),
-        reason: Reason::Silent,
-    };
-    node.handle_input(at(1_020), datagram(0, 1, &view, 6, asked));
-    assert_eq!(drain(&mut node), []);
+    let (mut node, view) = settled(1);
+    reply(&mut node, 1_010, heartbeat(0, 1, &view, 7));
+    let asked =
+        DatagramBody::HeartbeatRequest { target: id(1), request: RequestId(1), reason: Reason::Silent };
+    assert_eq!(reply(&mut node, 1_020, datagram(0, 1, &view, 6, asked)), []);
     let verify = DatagramBody::VerifyRequest { check: crate::message::CheckId(1), suspect: member(2).id };
-    node.handle_input(at(1_020), datagram(0, 1, &view, 5, verify));
-    let outputs = drain(&mut node);
+    let outputs = reply(&mut node, 1_020, datagram(0, 1, &view, 5, verify));
     assert!(outputs.iter().any(|output| matches!(output, Output::StartProbe { .. })), "{outputs:?}");
 }
 
 #[test]
 //= docs/protocol.md#wr-4
 fn strangers_get_no_more_bytes_than_they_sent() {
-    let (mut node, view) = member_of_three(1);
-    run(&mut node, 1_000);
+    let (mut node, view) = settled(1);
     // With a change accepted, heads are longer than the stranger's.
-    let prepare =
-        FrameBody::Prepare { ballot: Ballot { round: 0, place: 0 }, change: Change::empty(&view, id(0)) };
-    node.handle_input(at(1_010), frame(0, 1, &view, 1, prepare));
-    drain(&mut node);
+    let prepare = FrameBody::Prepare { ballot: ROUND_ZERO, change: Change::empty(&view, id(0)) };
+    reply(&mut node, 1_010, frame(0, 1, &view, 1, prepare));
     let stranger = heartbeat(9, 1, &view, 1);
     let Input::Datagram { datagram: question, .. } = &stranger else { unreachable!("a datagram") };
-    let size = |datagram: &Datagram| {
-        let mut bytes = Vec::new();
-        crate::codec::encode_datagram(datagram, &mut bytes).expect("a small datagram");
-        bytes.len()
-    };
-    let spent = size(question);
-    node.handle_input(at(1_020), stranger);
-    let said = drain(&mut node);
+    let spent = length(question);
+    let said = reply(&mut node, 1_020, stranger);
     let [Output::Send { to, datagram }] = said.as_slice() else { panic!("{said:?}") };
     assert_eq!((*to, &datagram.body), (addr(9), &DatagramBody::NotAMember { view: view.id() }));
-    assert!(size(datagram) <= spent, "{} bytes for {spent}", size(datagram));
+    assert!(length(datagram) <= spent, "{} bytes for {spent}", length(datagram));
 }
 
 /// Forges a frame as a stranger would, since numbers can't be set here.
@@ -373,25 +371,8 @@ fn a_joiner_refuses_a_view_without_successor() {
     let next = view.apply(&Change::empty(&view, id(0))).unwrap();
     for (body, is_taken) in [(with_last_number(&next), false), (whole(&next), true)] {
         let mut node = joiner(1, &mut Config::new("test"));
-        let coordinator = next.coordinator();
-        let membership = crate::message::Membership {
-            cluster: next.cluster(),
-            coordinator: coordinator.id,
-            endpoint: coordinator.endpoint,
-            view: next.id(),
-            isolated: false,
-        };
-        let info = ClusterInfo {
-            cluster_name: "test".into(),
-            sender: coordinator.id,
-            asked: Asked::default(),
-            seat: Some(0),
-            seeds: next.seeds().clone(),
-            token: next.token(),
-            unix_us: 0,
-            lease_left: Duration::ZERO,
-            membership: Some(membership),
-        };
+        let (seeds, token) = (next.seeds().clone(), next.token());
+        let info = ClusterInfo { seeds, token, ..in_cluster(0, CLUSTER, 0, next.number()) };
         node.handle_input(at(1_000), frame(0, 1, &next, 1, FrameBody::Coordinator(info)));
         let asked = frames(run(&mut node, 1_500));
         assert!(asked.iter().any(|(_, to, body)| *to == addr(0) && matches!(body, FrameBody::Join { .. })));
@@ -403,17 +384,9 @@ fn a_joiner_refuses_a_view_without_successor() {
 #[test]
 //= docs/protocol.md#fd-21
 fn checkers_of_another_cluster_are_told_so() {
-    let (mut node, view) = member_of_three(1);
-    run(&mut node, 1_000);
-    let mut asked = |cluster| {
-        let request = CheckRequest { cluster, target: member(1).id, view: view.id() };
-        node.handle_input(at(1_000), Input::CheckAsked { handle: CheckHandle(1), request });
-        drain(&mut node)
-    };
-    let answer = |answer| vec![Output::AnswerCheck { handle: CheckHandle(1), answer }];
-    assert_eq!(asked(view.cluster()), answer(CheckAnswer::Ok));
-    let other = crate::member::ClusterId::from_bytes([9; 16]);
-    assert_eq!(asked(other), answer(CheckAnswer::Elsewhere));
+    let (mut node, view) = settled(1);
+    assert_eq!(checked(&mut node, view.cluster(), id(1)), CheckAnswer::Ok);
+    assert_eq!(checked(&mut node, ClusterId::from_bytes([9; 16]), id(1)), CheckAnswer::Elsewhere);
 }
 
 #[test]
@@ -423,10 +396,7 @@ fn a_member_checked_under_another_id_says_its_own() {
     drain(&mut node);
     // Id 2 is a member of the view, and id 9 is not.
     for target in [id(2), id(9)] {
-        let (handle, request) =
-            (CheckHandle(1), CheckRequest { cluster: view.cluster(), target, view: view.id() });
-        node.handle_input(at(1_000), Input::CheckAsked { handle, request });
-        assert_eq!(drain(&mut node), [Output::AnswerCheck { handle, answer: CheckAnswer::Other(id(1)) }]);
+        assert_eq!(checked(&mut node, view.cluster(), target), CheckAnswer::Other(id(1)));
     }
 }
 
@@ -444,8 +414,7 @@ fn nothing_that_arrives_behind_a_shutdown_is_answered() {
     };
     drain(&mut node);
     for input in arrivals(5) {
-        node.handle_input(at(1_000), input);
-        assert_ne!(drain(&mut node), [], "a member that runs answers");
+        assert_ne!(reply(&mut node, 1_000, input), [], "a member that runs answers");
     }
     // The driver reads all of these in one batch, and drains only then.
     for input in [Input::Command(Command::Abort)].into_iter().chain(arrivals(6)) {
@@ -470,7 +439,7 @@ fn what_is_dropped_unread_has_a_cause() {
     let Input::Datagram { from, received_at, mut datagram } = heartbeat(0, 1, &view, 7) else {
         unreachable!()
     };
-    datagram.head.cluster = crate::member::ClusterId::from_bytes([9; 16]).tag();
+    datagram.head.cluster = ClusterId::from_bytes([9; 16]).tag();
     assert_eq!(dropped(Input::Datagram { from, received_at, datagram }), Some("other_cluster"));
     let request = || FrameBody::ViewRequest { held: view.id() };
     assert_eq!(dropped(frame(0, 1, &view, 1, request())), None);
@@ -494,18 +463,16 @@ fn a_leaver_waits_for_a_majority_to_know() {
         if let Input::Frame { frame, .. } = &mut asked {
             frame.head.flags.leaving = leaving;
         }
-        node.handle_input(at(1_030), asked);
-        let reply = |output| match output {
+        let body = |output| match output {
             Output::SendStream { to: Destination::Reply(_), frame, .. } => Some(frame.body),
             _ => None,
         };
-        drain(node).into_iter().filter_map(reply).collect::<Vec<_>>()
+        reply(node, 1_030, asked).into_iter().filter_map(body).collect::<Vec<_>>()
     };
     // Only this member is known to hold it, one of two seats left of three.
     assert_eq!(answers(&mut node, 3, true), []);
     assert_eq!(answers(&mut node, 4, false), [], "sent before it wished to leave");
-    node.handle_input(at(1_030), heartbeat(0, 1, &next, 9));
-    drain(&mut node);
+    reply(&mut node, 1_030, heartbeat(0, 1, &next, 9));
     assert_eq!(answers(&mut node, 5, true), install);
 }
 
@@ -513,12 +480,6 @@ fn a_leaver_waits_for_a_majority_to_know() {
 //= docs/protocol.md#st-11
 fn a_joiner_answers_checks_as_joining() {
     let mut node = joiner(1, &mut Config::new("test"));
-    let mut asked = |target| {
-        let request = CheckRequest { cluster: CLUSTER, target, view: ViewId(1) };
-        node.handle_input(at(1_000), Input::CheckAsked { handle: CheckHandle(1), request });
-        drain(&mut node)
-    };
-    let answer = |answer| vec![Output::AnswerCheck { handle: CheckHandle(1), answer }];
-    assert_eq!(asked(id(1)), answer(CheckAnswer::Joining));
-    assert_eq!(asked(id(2)), answer(CheckAnswer::Other(id(1))));
+    assert_eq!(checked(&mut node, CLUSTER, id(1)), CheckAnswer::Joining);
+    assert_eq!(checked(&mut node, CLUSTER, id(2)), CheckAnswer::Other(id(1)));
 }

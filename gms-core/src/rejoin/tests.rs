@@ -2,10 +2,6 @@ use super::*;
 
 const T: Duration = Duration::from_secs(5);
 
-fn seconds(wait: Duration) -> u64 {
-    wait.as_secs()
-}
-
 /// A process that stays for `stay` after each return: its waits.
 fn waits(stay: Duration, returns: usize) -> Vec<Duration> {
     let (mut backoff, mut rng) = (RejoinBackoff::new(), Rng::with_seed(3));
@@ -27,7 +23,7 @@ fn waits(stay: Duration, returns: usize) -> Vec<Duration> {
 //= docs/protocol.md#vw-24
 #[test]
 fn members_that_do_not_last_wait_ever_longer() {
-    let waits: Vec<u64> = waits(Duration::from_secs(119), 6).into_iter().map(seconds).collect();
+    let waits: Vec<u64> = waits(Duration::from_secs(119), 6).iter().map(Duration::as_secs).collect();
     let bounds = [(1, 2), (30, 60), (60, 120), (120, 240), (150, 300), (150, 300)];
     for (wait, (least, most)) in waits.iter().zip(bounds) {
         assert!((least..=most).contains(wait), "{waits:?}");

@@ -294,11 +294,8 @@ mod tests {
         let towards_seed = "10.0.0.9".parse().ok();
         assert_eq!(better(None, &["10.0.0.1:7790"]), towards_seed);
         assert_eq!(better(Some("192.168.1.9"), &["10.0.0.1:7790"]), towards_seed, "a second network came up");
-        assert_eq!(
-            better(Some("fd00::9"), &["10.0.0.1:7790", "[fd00::1]:7790"]),
-            None,
-            "it leads to one seed"
-        );
+        let both_families = ["10.0.0.1:7790", "[fd00::1]:7790"];
+        assert_eq!(better(Some("fd00::9"), &both_families), None, "it leads to one seed");
         assert_eq!(better(Some("10.0.0.9"), &["10.9.9.9:1"]), None, "the default route is only a guess");
         assert_eq!(better(None, &["127.0.0.1:7790"]), None, "the cluster is on this host");
     }

@@ -165,23 +165,13 @@ mod tests {
 
     use super::*;
     use crate::event::{Removed, Subject, ViewChange};
-    use crate::evidence::{Evidence, Reason};
+    use crate::evidence::Evidence;
     use crate::testing::{addr, id, view_of};
 
     fn evidence() -> Arc<Evidence> {
-        Arc::new(Evidence {
-            checker: id(0),
-            reason: Reason::Silent,
-            accusations: Vec::new(),
-            more_accusations: 0,
-            silent_for: Duration::from_secs(6),
-            check_took: Duration::from_secs(1),
-            requests_sent: 4,
-            probe: None,
-            verifiers: Vec::new(),
-            verdict: Verdict::Silent,
-            fenced_by: Vec::new(),
-        })
+        let (silent_for, check_took) = (Duration::from_secs(6), Duration::from_secs(1));
+        let silent = crate::testing::evidence(Verdict::Silent, &[]);
+        Arc::new(Evidence { silent_for, check_took, ..Evidence::clone(&silent) })
     }
 
     #[test]

@@ -400,27 +400,25 @@ gms_x{member=\"c\"} 2
             }
         }
 
-        let (durations, seen) = (Durations::default(), Arc::new(Seen::default()));
+        let (durations, recorder) = (Durations::default(), One(Arc::default()));
         let mut publisher = Publisher::default();
-        let mut publish = || {
+        let mut publish = |metric| {
+            ::metrics::with_local_recorder(&recorder, || publisher.publish(&Metrics(vec![metric])));
+        };
+        let histogram = || {
             let samples = vec![(String::new(), Value::Durations(durations.snapshot()))];
-            let metric = Metric { name: "gms_x", help: "", kind: Kind::Histogram, label: "", samples };
-            ::metrics::with_local_recorder(&One(Arc::clone(&seen)), || {
-                publisher.publish(&Metrics(vec![metric]))
-            });
+            Metric { name: "gms_x", help: "", kind: Kind::Histogram, label: "", samples }
         };
         durations.record(Duration::from_millis(3));
-        publish();
-        publish();
+        publish(histogram());
+        publish(histogram());
         durations.record(Duration::from_secs(1000));
-        publish();
+        publish(histogram());
+        let seen = &recorder.0;
         assert_eq!(*seen.0.lock().unwrap(), [0.005, 300.0]);
 
         for (samples, expected) in [(vec![("job".into(), Value::Number(1.0))], 1.0), (Vec::new(), f64::NAN)] {
-            let metric = Metric { name: "gms_y", help: "", kind: Kind::Gauge, label: "role", samples };
-            ::metrics::with_local_recorder(&One(Arc::clone(&seen)), || {
-                publisher.publish(&Metrics(vec![metric]))
-            });
+            publish(Metric { name: "gms_y", help: "", kind: Kind::Gauge, label: "role", samples });
             assert_eq!(seen.1.load(Ordering::Relaxed), expected.to_bits());
         }
     }

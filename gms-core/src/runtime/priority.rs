@@ -117,7 +117,7 @@ mod tests {
 
     use super::*;
     use crate::message::{Asked, Zeros};
-    use crate::testing::{addr, id, large_view, seeds_of};
+    use crate::testing::{addr, at, id, large_view, seeds_of};
     use crate::transport::memory::MemoryNetwork;
 
     #[test]
@@ -134,11 +134,8 @@ mod tests {
             let member = thread::spawn(move || {
                 setpriority_process(None, before).unwrap();
                 let transport = MemoryNetwork::new().bind(addr(0));
-                SeedPriority { is_wanted, ..SeedPriority::default() }.handle_view(
-                    &large_view(size, 3, 3),
-                    &id(me),
-                    &transport,
-                );
+                let mut priority = SeedPriority { is_wanted, ..SeedPriority::default() };
+                priority.handle_view(&large_view(size, 3, 3), &id(me), &transport);
                 (getpriority_process(None).unwrap(), is_real_time())
             });
             assert_eq!(member.join().unwrap(), (after, false));
@@ -159,12 +156,7 @@ mod tests {
             let transport = MemoryNetwork::new().bind(addr(0));
             let mut priority = SeedPriority { is_wanted: true, ..SeedPriority::default() };
             for (count, n) in (0..).zip((0..joiners).flat_map(|n| [n, n])) {
-                priority.handle_datagram(
-                    Timestamp::from_millis(count * pause),
-                    addr(n),
-                    &question,
-                    &transport,
-                );
+                priority.handle_datagram(at(count * pause), addr(n), &question, &transport);
             }
             assert_eq!(!priority.is_wanted, rises, "{joiners}");
         }

@@ -308,11 +308,8 @@ mod tests {
         let mut resolver = Resolver::new(LocalAddresses::at(addr("10.0.0.9:1")), lookup);
         resolver.follow(&[name("10.0.0.1:1"), name("known:1"), name("unknown:1")]).unwrap();
         resolver.wait().await;
-        assert_eq!(
-            resolver.addresses(),
-            [(name("known:1"), addr("10.0.0.2:1"))],
-            "addresses need no resolver"
-        );
+        let expected = [(name("known:1"), addr("10.0.0.2:1"))];
+        assert_eq!(resolver.addresses(), expected, "addresses need no resolver");
         resolver.refresh_all();
         resolver.wait().await;
         assert_eq!(resolver.addresses(), [(name("known:1"), addr("10.0.0.3:1"))]);

@@ -134,9 +134,7 @@ mod tests {
         });
         let [one, two, three] = [1, 2, 3].map(|members| view.shorten(&edit(&view, members, give_up)));
         let repeated = Change { updated: [&one.updated[..], &one.updated].concat(), ..one.clone() };
-        assert_eq!(
-            [one, two, three, repeated].map(|it| view.expand(it).is_some()),
-            [true, true, false, false]
-        );
+        let expand = [one, two, three, repeated].map(|it| view.expand(it).is_some());
+        assert_eq!(expand, [true, true, false, false]);
     }
 }

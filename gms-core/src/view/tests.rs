@@ -1,28 +1,15 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::evidence::{Evidence, Reason, Verdict};
+use crate::evidence::Verdict;
 use crate::roles::{Owner, RoleChange};
 use crate::seeds::SeedName;
 use crate::testing::{
     CLUSTER, addr, first_view, id, member, seated, seed, seeds_of, timing, view_of, view_with,
 };
 
-fn crashed(n: MemberId) -> Crashed {
-    let evidence = Evidence {
-        checker: n,
-        reason: Reason::Silent,
-        accusations: Vec::new(),
-        more_accusations: 0,
-        silent_for: std::time::Duration::ZERO,
-        check_took: std::time::Duration::ZERO,
-        requests_sent: 0,
-        probe: None,
-        verifiers: Vec::new(),
-        verdict: Verdict::Gone,
-        fenced_by: Vec::new(),
-    };
-    Crashed { member: n, evidence: Arc::new(evidence) }
+fn crashed(member: MemberId) -> Crashed {
+    Crashed { member, evidence: crate::testing::evidence(Verdict::Gone, &[]) }
 }
 
 fn expelled(member: MemberId) -> Expelled {

@@ -19,8 +19,21 @@ fn checking() -> Fixture {
     test
 }
 
-fn verdict(test: &Fixture, n: u8) -> Option<Verdict> {
-    test.health.verdict(&id(n)).map(|in_force| in_force.evidence.verdict)
+/// The same coordinator, if the accusation comes at `ms`, before the member timeout.
+fn checking_early(ms: u64) -> Fixture {
+    let mut test = Fixture::new(5, 0);
+    test.pass(ms, &[1, 2, 4]);
+    test.hears_accusation(2, 1, &[3], Flags::default());
+    test
+}
+
+/// Lets `ms` pass. The verdict on 3 must come in the last of them.
+#[track_caller]
+fn is_silent_after(test: &mut Fixture, ms: u64) {
+    test.pass(ms - 1, &[1, 2, 4]);
+    assert_eq!(test.verdict(3), None);
+    test.pass(1, &[1, 2, 4]);
+    assert_eq!(test.verdict(3), Some(Verdict::Silent));
 }
 
 const PASSED: [&str; 6] = [
@@ -35,10 +48,7 @@ const PASSED: [&str; 6] = [
 #[test]
 //= docs/protocol.md#fd-19
 fn suspect_connection_and_verifiers_are_asked_repeatedly() {
-    let mut test = Fixture::new(5, 0);
-    test.pass_up_to(1000, &[1, 2, 4]);
-    test.hears_accusation(2, 1, &[3], Flags::default());
-    test.lines();
+    let mut test = checking();
     test.pass(249, &[1, 2, 4]);
     let asked =
         |ms: u64| [format!("{ms} ask m3"), format!("{ms} verify m3 to m1"), format!("{ms} verify m3 to m4")];
@@ -92,8 +102,7 @@ fn many_checks_ask_different_verifiers() {
 //= docs/protocol.md#fd-20
 fn each_sign_of_life_ends_the_check() {
     let mut answered = checking();
-    let request = Answers::Request(answered.request_to(3));
-    answered.hears_with(3, request, Flags::default(), None);
+    answered.answers(3);
     let lines = answered.lines();
     assert_eq!(lines[1..6], PASSED[..5], "the connection is stopped, then all are told");
     assert_eq!(lines[6..], ["1000 ! m3 cleared by m3"]);
@@ -105,8 +114,7 @@ fn each_sign_of_life_ends_the_check() {
     assert!(answered_isolated.lines().contains(&String::from("1000 ! m3 passed")));
 
     let mut echoed = checking();
-    let number = echoed.sends(3);
-    echoed.hears_with(3, Answers::Nothing, Flags::default(), Some(number));
+    echoed.echoes(3);
     assert!(echoed.lines().contains(&String::from("1000 ! m3 passed")));
 
     let mut connected = checking();
@@ -146,20 +154,12 @@ fn silence_takes_the_whole_time_and_r() {
     test.pass(1200, &[1, 2, 4]);
     test.isolated = false;
     test.hears_accusation(2, 1, &[3], Flags::default());
-    test.pass(249, &[1, 2, 4]);
-    assert_eq!(verdict(&test, 3), None, "silent for more than R, but the check's time is not up");
-    test.pass(1, &[1, 2, 4]);
-    assert_eq!(verdict(&test, 3), Some(Verdict::Silent));
+    // It has been silent for more than R, but the check takes its whole time.
+    is_silent_after(&mut test, 250);
     assert_eq!(test.lines_with("1450"), ["1450 stop connect", "1450 ! m3 silent"]);
 
     // A check that begins early waits for R.
-    let mut early = Fixture::new(5, 0);
-    early.pass(800, &[1, 2, 4]);
-    early.hears_accusation(2, 1, &[3], Flags::default());
-    early.pass(449, &[1, 2, 4]);
-    assert_eq!(verdict(&early, 3), None);
-    early.pass(1, &[1, 2, 4]);
-    assert_eq!(verdict(&early, 3), Some(Verdict::Silent));
+    is_silent_after(&mut checking_early(800), 450);
 }
 
 #[test]
@@ -181,14 +181,14 @@ fn a_connection_that_is_not_answered_is_silence() {
             test.probe_brings(outcome);
         }
         test.pass(200, &[1, 2, 4]);
-        assert_eq!(verdict(&test, 3), None);
+        assert_eq!(test.verdict(3), None);
         assert_eq!(
             test.lines_with("connect").first().map(String::as_str),
             Some("1062 connect m3"),
             "tried again"
         );
         test.pass(50, &[1, 2, 4]);
-        assert_eq!(verdict(&test, 3), Some(Verdict::Silent), "{outcome:?}");
+        assert_eq!(test.verdict(3), Some(Verdict::Silent), "{outcome:?}");
     }
 }
 
@@ -198,10 +198,7 @@ fn a_stopped_process_is_silent_not_gone() {
     let mut test = checking();
     test.hears_finding(1, 3, Finding::Silent);
     test.probe_brings(ProbeOutcome::TimedOut);
-    test.pass(249, &[1, 2, 4]);
-    assert_eq!(verdict(&test, 3), None);
-    test.pass(1, &[1, 2, 4]);
-    assert_eq!(verdict(&test, 3), Some(Verdict::Silent));
+    is_silent_after(&mut test, 250);
 }
 
 #[test]
@@ -210,18 +207,13 @@ fn a_joiner_without_its_view_is_silent() {
     let mut test = checking();
     test.probe_brings(ProbeOutcome::Joining);
     assert_eq!(test.lines(), Vec::<String>::new(), "that is no sign of life");
-    test.pass(249, &[1, 2, 4]);
-    assert_eq!(verdict(&test, 3), None);
-    test.pass(1, &[1, 2, 4]);
-    assert_eq!(verdict(&test, 3), Some(Verdict::Silent));
+    is_silent_after(&mut test, 250);
 }
 
 #[test]
 //= docs/protocol.md#fd-28
 fn a_sick_member_is_silent_after_r() {
-    let mut test = Fixture::new(5, 0);
-    test.pass(600, &[1, 2, 4]);
-    test.hears_accusation(2, 1, &[3], Flags::default());
+    let mut test = checking_early(600);
     test.probe_brings(ProbeOutcome::Sick);
     test.lines();
     test.pass(649, &[1, 2, 4]);
@@ -302,10 +294,10 @@ fn a_verdict_stands_until_a_sign_of_life() {
     test.pass(250, &[1, 2, 4]);
     test.installs_without(&[1]);
     test.hears(3);
-    assert_eq!(verdict(&test, 3), Some(Verdict::Silent), "that may have been sent before");
+    assert_eq!(test.verdict(3), Some(Verdict::Silent), "that may have been sent before");
     test.lines();
     test.hears_with(3, request, Flags::default(), None);
-    assert_eq!(verdict(&test, 3), None);
+    assert_eq!(test.verdict(3), None);
     assert_eq!(test.lines().last().map(String::as_str), Some("1250 ! m3 passed"));
 
     let mut removed = checking();
@@ -323,12 +315,12 @@ fn late_contact_ends_a_silent_verdict_only() {
     for test in [&mut silent, &mut gone] {
         test.now = crate::time::Timestamp::from_millis(100_000 + 1000 + 1249);
         test.hears(3);
-        assert!(verdict(test, 3).is_some());
+        assert!(test.verdict(3).is_some());
         test.now = test.now + Duration::from_millis(1);
         test.hears(3);
     }
-    assert_eq!(verdict(&silent, 3), None);
-    assert_eq!(verdict(&gone, 3), Some(Verdict::Gone));
+    assert_eq!(silent.verdict(3), None);
+    assert_eq!(gone.verdict(3), Some(Verdict::Gone));
 }
 
 #[test]
@@ -337,7 +329,7 @@ fn others_that_heard_it_end_a_silent_verdict() {
     heard.pass(250, &[1, 2, 4]);
     heard.lines();
     heard.with(|h, s, out| h.handle_heard(s, id(3), id(4), out));
-    assert_eq!(verdict(&heard, 3), None);
+    assert_eq!(heard.verdict(3), None);
     assert_eq!(heard.lines_with("passed m3").len(), 4);
     heard.pass(950, &[1, 2, 4]);
     assert!(heard.lines_with("checked").is_empty(), "it is watched again as if newly contacted");
@@ -347,9 +339,9 @@ fn others_that_heard_it_end_a_silent_verdict() {
     let mut gone = checking();
     gone.probe_brings(ProbeOutcome::Other(id(30)));
     gone.with(|h, s, out| h.handle_heard(s, id(3), id(4), out));
-    assert_eq!(verdict(&gone, 3), Some(Verdict::Gone), "proof stands");
+    assert_eq!(gone.verdict(3), Some(Verdict::Gone), "proof stands");
     gone.with(|h, s, out| h.handle_final_check_passed(s, id(1), id(3), out));
-    assert_eq!(verdict(&gone, 3), None);
+    assert_eq!(gone.verdict(3), None);
 }
 
 #[test]
@@ -357,14 +349,14 @@ fn an_exoneration_does_not_end_the_own_check() {
     let mut test = checking();
     test.with(|h, s, out| h.handle_final_check_passed(s, id(1), id(3), out));
     test.pass(250, &[1, 2, 4]);
-    assert_eq!(verdict(&test, 3), Some(Verdict::Silent));
+    assert_eq!(test.verdict(3), Some(Verdict::Silent));
 }
 
 #[test]
 fn a_deaf_member_is_not_checked_for_ever() {
     let mut test = checking();
     test.pass(1200, &[1, 2, 3, 4]);
-    assert_eq!(verdict(&test, 3), None);
+    assert_eq!(test.verdict(3), None);
     assert!(test.lines_with("m3 passed").is_empty(), "what was sent before may still come");
     test.pass(200, &[1, 2, 3, 4]);
     assert_eq!(test.lines_with("m3 passed").len(), 1);
@@ -387,15 +379,8 @@ fn a_checker_with_a_broken_link_backs_off() {
 #[test]
 fn a_pause_of_the_checker_extends_the_check() {
     let mut test = checking();
-    let pause = Duration::from_millis(600);
-    test.now = test.now + pause;
-    let now = test.now;
-    test.contacts.handle_pause(now, pause);
-    test.with(|h, s, _| h.handle_pause(s, pause));
-    test.pass(249, &[1, 2, 4]);
-    assert_eq!(verdict(&test, 3), None);
-    test.pass(1, &[1, 2, 4]);
-    assert_eq!(verdict(&test, 3), Some(Verdict::Silent));
+    test.pauses(600);
+    is_silent_after(&mut test, 250);
 }
 
 #[test]
@@ -439,7 +424,7 @@ fn a_users_check_joins_the_one_that_runs() {
     assert_eq!(test.lines(), [""; 0], "no second check begins");
     test.pass(250, &[1, 2, 4]);
     assert_eq!(test.lines_with("done"), ["1250 done Checked(Silent)"; 2]);
-    assert_eq!(verdict(&test, 3), Some(Verdict::Silent), "the check is still the coordinator's");
+    assert_eq!(test.verdict(3), Some(Verdict::Silent), "the check is still the coordinator's");
 }
 
 #[test]
@@ -529,9 +514,7 @@ fn a_pause_lets_a_verdict_wait_longer() {
 
 #[test]
 fn a_check_that_waits_for_r_asks_on() {
-    let mut test = Fixture::new(5, 0);
-    test.pass(600, &[1, 2, 4]);
-    test.hears_accusation(2, 1, &[3], Flags::default());
+    let mut test = checking_early(600);
     test.pass(260, &[1, 2, 4]);
     test.lines();
     test.pass(100, &[1, 2, 4]);

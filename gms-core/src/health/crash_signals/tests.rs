@@ -6,22 +6,22 @@ use crate::config::{CrashDetection, Timing};
 use crate::evidence::{Finding, ProbeOutcome, Reason, Verdict};
 use crate::health::peers::Peers;
 use crate::health::testing::{Fixture, request};
-use crate::message::{AccusationId, Answers, CheckId, Flags};
+use crate::message::{Answers, CheckId, Flags};
 use crate::proof::{WatchEnd, WatchReport};
 use crate::testing::{id, timing, view_with};
 
 /// Member `me` of `len`, at rest after a heartbeat of everybody.
 fn resting(len: u8, me: u8) -> Fixture {
-    let mut test = Fixture::new(len, me);
-    let others: Vec<u8> = (0..len).filter(|n| *n != me).collect();
-    test.pass(100, &others);
-    test
+    rested(Fixture::new(len, me))
 }
 
 fn strict(len: u8, me: u8) -> Fixture {
     let timing = Timing { crash_detection: CrashDetection::Strict, ..timing() };
-    let mut test = Fixture::in_view(view_with(len, len, timing), me);
-    let others: Vec<u8> = (0..len).filter(|n| *n != me).collect();
+    rested(Fixture::in_view(view_with(len, len, timing), me))
+}
+
+fn rested(mut test: Fixture) -> Fixture {
+    let others: Vec<u8> = (0..).take(test.view.len()).filter(|n| id(*n) != test.me.id).collect();
     test.pass(100, &others);
     test
 }
@@ -124,10 +124,8 @@ fn a_look_that_meets_a_successor_accuses() {
     let mut test = resting(5, 2);
     test.watch_ends(WatchEnd::Broken);
     test.probe_brings(ProbeOutcome::Other(id(9)));
-    assert!(
-        test.lines()
-            .contains(&String::from("100 ! m3 suspected by m2: another incarnation answered at its address"))
-    );
+    let accused = "100 ! m3 suspected by m2: another incarnation answered at its address";
+    assert!(test.lines().contains(&accused.into()));
 }
 
 #[test]
@@ -270,10 +268,7 @@ fn told_of_a_refusal() -> Fixture {
 
 fn tells_of_a_refusal(test: &mut Fixture) {
     test.hears(2);
-    let requests = [request(3, Reason::Refused, None)];
-    test.with(|h, s, out| {
-        h.handle_suspect_members(s, id(2), Flags::default(), AccusationId(1), &requests, out);
-    });
+    test.hears_report(2, 1, request(3, Reason::Refused, None));
 }
 
 #[test]
@@ -281,10 +276,7 @@ fn tells_of_a_refusal(test: &mut Fixture) {
 fn a_checker_told_of_a_refusal_asks_everybody() {
     let mut test = told_of_a_refusal();
     assert_eq!(test.lines_with("ask m"), [3, 1, 2, 4, 5].map(|n| format!("100 ask m{n}")));
-    let requests = [request(4, Reason::Refused, None)];
-    test.with(|h, s, out| {
-        h.handle_suspect_members(s, id(2), Flags::default(), AccusationId(2), &requests, out);
-    });
+    test.hears_report(2, 2, request(4, Reason::Refused, None));
     assert_eq!(test.lines_with("ask m"), ["100 ask m4"], "the others were sounded out a moment ago");
 }
 
@@ -300,10 +292,6 @@ fn processes_that_died_together_are_found_together() {
     assert!(lines.contains(&String::from("100 ! m4 checked: its address refused a connection")), "{lines:?}");
 }
 
-fn verdict(test: &Fixture, n: u8) -> Option<Verdict> {
-    test.health.verdict(&id(n)).map(|in_force| in_force.evidence.verdict)
-}
-
 #[test]
 //= docs/protocol.md#fd-21
 //= docs/protocol.md#fd-30
@@ -314,11 +302,11 @@ fn an_unreachable_datagram_shortens_no_grace() {
     test.finds_nobody_at(3);
     test.lines();
     test.pass(9, &[1, 2, 4, 5]);
-    assert_eq!((verdict(&test, 3), test.lines()), (None, Vec::new()));
+    assert_eq!((test.verdict(3), test.lines()), (None, Vec::new()));
     test.pass(1, &[1, 2, 4, 5]);
     assert_eq!(test.lines(), ["110 connect m3"]);
     test.probe_brings(ProbeOutcome::Refused);
-    assert_eq!(verdict(&test, 3), Some(Verdict::Gone));
+    assert_eq!(test.verdict(3), Some(Verdict::Gone));
 }
 
 #[test]
@@ -329,7 +317,7 @@ fn one_refusal_and_an_unreachable_datagram_prove_nothing() {
     test.finds_nobody_at(3);
     test.probe_brings(ProbeOutcome::Refused);
     test.pass(100, &[1, 2, 4]);
-    assert_eq!(verdict(&test, 3), None);
+    assert_eq!(test.verdict(3), None);
 }
 
 #[test]
@@ -339,7 +327,7 @@ fn a_sign_of_life_ends_the_grace() {
     test.probe_brings(ProbeOutcome::Refused);
     test.hears_with(3, answers, Flags::default(), None);
     test.pass(20, &[1, 2, 4, 5]);
-    assert_eq!(verdict(&test, 3), None);
+    assert_eq!(test.verdict(3), None);
 }
 
 #[test]
@@ -356,8 +344,8 @@ fn a_strict_cluster_believes_no_refusals() {
     test.probe_brings(ProbeOutcome::Refused);
     test.hears_finding(4, 3, Finding::Refused);
     test.pass(900, &[1, 2, 4, 5]);
-    assert_eq!(verdict(&test, 3), None);
+    assert_eq!(test.verdict(3), None);
     test.pass(400, &[1, 2, 4, 5]);
-    assert_eq!(verdict(&test, 3), Some(Verdict::Silent), "R of silence decides");
+    assert_eq!(test.verdict(3), Some(Verdict::Silent), "R of silence decides");
     assert_eq!(test.now.since(crate::time::Timestamp::from_millis(100_000)), Duration::from_millis(1400));
 }

@@ -1,11 +1,7 @@
 use super::*;
 use crate::message::{Answers, Echo};
-use crate::testing::{id, large_view, leave, member, timing, view_of, view_with};
+use crate::testing::{at, id, large_view, leave, member, timing, view_of, view_with};
 use crate::view::{Change, ViewId};
-
-fn at(millis: u64) -> Timestamp {
-    Timestamp::from_millis(millis)
-}
 
 /// Member `from` shows `view` and `accepted`, and echoes what was sent to it at `sent`.
 fn echo(contacts: &mut Contacts, from: u8, sent: u64, view: ViewId, accepted: Option<DigestTag>) {
@@ -145,10 +141,8 @@ fn accepting_ones_own_removal_isolates_at_once() {
 fn first_contact_and_each_loss_are_reported_once() {
     let mut isolation = Isolation::new(at(100));
     assert_eq!(isolation.update(at(5_000), Timestamp::ZERO, &timing()), None, "it has not joined yet");
-    assert_eq!(
-        (isolation.poll_timeout(&timing(), timing().request_interval()), isolation.ever_connected()),
-        (None, false)
-    );
+    assert_eq!(isolation.poll_timeout(&timing(), timing().request_interval()), None);
+    assert!(!isolation.ever_connected());
     assert_eq!(isolation.update(at(5_010), at(6_000), &timing()), Some(IsolationChange::FirstContact));
     assert_eq!(isolation.update(at(5_020), at(6_010), &timing()), None);
     assert_eq!(isolation.update(at(6_010), at(6_010), &timing()), Some(IsolationChange::Isolated));
@@ -165,10 +159,8 @@ fn an_old_echo_ends_no_isolation() {
     isolation.update(at(5_000), at(6_000), &timing());
     assert_eq!(isolation.update(at(6_000), at(6_000), &timing()), Some(IsolationChange::Isolated));
     assert_eq!(isolation.update(at(6_003), at(6_253), &timing()), None);
-    assert_eq!(
-        (isolation.is_connected(at(6_003)), isolation.lasted(at(6_010))),
-        (false, Duration::from_millis(7))
-    );
+    assert!(!isolation.is_connected(at(6_003)));
+    assert_eq!(isolation.lasted(at(6_010)), Duration::from_millis(7));
     assert_eq!(isolation.update(at(6_003), at(6_254), &timing()), Some(IsolationChange::Connected));
 }
 

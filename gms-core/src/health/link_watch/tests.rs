@@ -72,9 +72,7 @@ fn a_link_that_gets_worse_is_reported_once() {
     }
     test.with(|h, s, out| h.watch_links(s, out));
     assert_eq!(test.lines_with("link"), ["0 ! link to m3 bad"]);
-    while !test.health.is_suspect(&id(3)) {
-        test.pass(50, &[0, 1, 4]);
-    }
+    test.until_suspected(3, &[0, 1, 4]);
     test.with(|h, s, out| h.handle_final_check_passed(s, id(0), id(3), out));
     assert_eq!(test.lines_with("link"), Vec::<String>::new());
 }

@@ -126,12 +126,18 @@ mod tests {
     use crate::message::Flags;
     use crate::testing::large_view;
 
-    //= docs/protocol.md#fd-33
-    #[test]
-    fn only_a_second_death_wakes_everybody() {
+    /// The coordinator of a large view has found m3 dead.
+    fn after_a_death() -> Fixture {
         let mut test = Fixture::in_view(large_view(130, 3, 3), 0);
         test.finds_nobody_at(3);
         test.probe_brings(ProbeOutcome::Refused);
+        test
+    }
+
+    //= docs/protocol.md#fd-33
+    #[test]
+    fn only_a_second_death_wakes_everybody() {
+        let mut test = after_a_death();
         assert_eq!(test.lines_with("heartbeat to"), [4, 5, 6].map(|n| format!("0 heartbeat to m{n}")));
         test.finds_nobody_at(4);
         test.probe_brings(ProbeOutcome::Refused);
@@ -142,9 +148,7 @@ mod tests {
     #[test]
     fn only_dead_neighbours_make_the_checker_probe_the_next() {
         for (second, probed) in [(4, &[4, 5, 6, 7][..]), (9, &[9])] {
-            let mut test = Fixture::in_view(large_view(130, 3, 3), 0);
-            test.finds_nobody_at(3);
-            test.probe_brings(ProbeOutcome::Refused);
+            let mut test = after_a_death();
             test.finds_nobody_at(second);
             test.lines();
             test.probe_brings(ProbeOutcome::Refused);
@@ -155,9 +159,7 @@ mod tests {
 
     #[test]
     fn a_first_death_waits_for_other_reports() {
-        let mut test = Fixture::in_view(large_view(130, 3, 3), 0);
-        test.finds_nobody_at(3);
-        test.probe_brings(ProbeOutcome::Refused);
+        let mut test = after_a_death();
         test.probe_brings(ProbeOutcome::Elsewhere);
         assert_eq!(test.health.proof_expected_until(&test), Some(test.now + super::REPORTS_MAX));
     }
@@ -168,9 +170,7 @@ mod tests {
         let mut test = Fixture::in_view(large_view(130, 3, 3), 0);
         test.hears_accusation(60, 1, &[50], Flags::default());
         test.probe_brings(ProbeOutcome::Ok);
-        assert_eq!(
-            test.lines_with("passed m50"),
-            [1, 2, 47, 48, 49, 60].map(|n| format!("0 passed m50 to m{n}"))
-        );
+        let expected = [1, 2, 47, 48, 49, 60].map(|n| format!("0 passed m50 to m{n}"));
+        assert_eq!(test.lines_with("passed m50"), expected);
     }
 }

@@ -1,5 +1,3 @@
-use std::time::Duration;
-
 use crate::health::testing::Fixture;
 use crate::message::{Answers, Flags, RequestId};
 use crate::testing::{id, large_view, timing, view_with};
@@ -117,12 +115,8 @@ fn a_deaf_member_accuses_nobody() {
     assert!(deaf.lines_with("accuse").is_empty());
     assert!(!deaf.health.is_suspect(&id(4)));
     deaf.pass(150, &[]);
-    let asked: Vec<_> = deaf.lines_with("ask");
-    assert_eq!(
-        asked,
-        ["1437 ask m4", "1500 ask m4"],
-        "the successor's check is repeated, the others' are not"
-    );
+    let asked = deaf.lines_with("ask");
+    assert_eq!(asked, ["1437 ask m4", "1500 ask m4"], "only the successor's check is repeated");
 
     let mut hears_one = Fixture::new(5, 1);
     hears_one.pass(600, &[]);
@@ -171,11 +165,7 @@ fn a_pause_extends_the_check() {
     test.pass(1100, &[0, 1, 4]);
     test.lines();
     // The process stands still for 400 ms; meanwhile the check would have ended at 1250.
-    let pause = Duration::from_millis(400);
-    test.now = test.now + pause;
-    let now = test.now;
-    test.contacts.handle_pause(now, pause);
-    test.with(|h, s, _| h.handle_pause(s, pause));
+    test.pauses(400);
     test.pass(149, &[0, 1, 4]);
     assert!(!test.health.is_suspect(&id(3)), "the check has 150 ms left");
     test.pass(1, &[0, 1, 4]);
@@ -186,11 +176,7 @@ fn a_pause_extends_the_check() {
 fn a_long_pause_is_no_silence() {
     let mut test = Fixture::new(5, 2);
     test.pass(500, &[0, 1, 4]);
-    let pause = Duration::from_secs(60);
-    test.now = test.now + pause;
-    let now = test.now;
-    test.contacts.handle_pause(now, pause);
-    test.with(|h, s, _| h.handle_pause(s, pause));
+    test.pauses(60_000);
     test.pass(740, &[0, 1, 4]);
     assert!(!test.health.is_suspect(&id(3)));
     test.pass(10, &[0, 1, 4]);
@@ -237,7 +223,7 @@ fn an_answer_is_good_for_t() {
     let seeds = [0, 1, 2, 3];
     test.pass(1_255, &seeds);
     test.lines();
-    test.hears_with(6, Answers::Request(test.request_to(6)), Flags::default(), None);
+    test.answers(6);
     test.pass(990, &seeds);
     assert!(test.lines_with("ask m6").is_empty());
     test.pass(20, &seeds);

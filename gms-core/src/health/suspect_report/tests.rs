@@ -261,11 +261,7 @@ fn an_accuser_that_others_contradict_backs_off() {
     let mut test = Fixture::new(5, 2);
     let mut accused_after = Vec::new();
     for _ in 0..6 {
-        let begin = test.ms();
-        while !test.health.is_suspect(&id(3)) {
-            test.pass(50, &[0, 1, 4]);
-        }
-        accused_after.push(test.ms() - begin);
+        accused_after.push(test.until_suspected(3, &[0, 1, 4]));
         test.with(|h, s, out| h.handle_final_check_passed(s, id(0), id(3), out));
         assert!(!test.health.is_suspect(&id(3)));
     }
@@ -273,11 +269,8 @@ fn an_accuser_that_others_contradict_backs_off() {
     assert_eq!(test.lines_with("link"), ["1250 ! link to m3 bad"], "the bad link is told once");
     test.pass(1300, &[0, 1, 3, 4]);
     assert_eq!(test.lines_with("link").len(), 1, "and that it works, when contact has lasted for T");
-    let begin = test.ms();
-    while !test.health.is_suspect(&id(3)) {
-        test.pass(50, &[0, 1, 4]);
-    }
-    assert_eq!(test.ms() - begin, 1150, "T after the last heartbeat, and a check: patience is back");
+    let took = test.until_suspected(3, &[0, 1, 4]);
+    assert_eq!(took, 1150, "T after the last heartbeat, and a check: patience is back");
 }
 
 #[test]
@@ -342,20 +335,12 @@ fn patience_lasts_until_own_contact_has_lasted() {
     let doubtful = || {
         let mut test = Fixture::new(5, 2);
         for _ in 0..2 {
-            while !test.health.is_suspect(&id(3)) {
-                test.pass(50, &[0, 1, 4]);
-            }
+            test.until_suspected(3, &[0, 1, 4]);
             test.with(|h, s, out| h.handle_final_check_passed(s, id(0), id(3), out));
         }
         test
     };
-    let time_to_suspect = |test: &mut Fixture| {
-        let begin = test.ms();
-        while !test.health.is_suspect(&id(3)) {
-            test.pass(50, &[0, 1, 4]);
-        }
-        test.ms() - begin
-    };
+    let time_to_suspect = |test: &mut Fixture| test.until_suspected(3, &[0, 1, 4]);
     let mut once = doubtful();
     once.hears(3);
     assert_eq!(time_to_suspect(&mut once), 2250, "one heartbeat is not enough");
@@ -368,12 +353,8 @@ fn patience_lasts_until_own_contact_has_lasted() {
     assert_eq!(time_to_suspect(&mut with_gaps), 2250, "nor are some that come now and then");
 
     let mut paused = doubtful();
-    let pause = std::time::Duration::from_millis(700);
     paused.pass(1000, &[0, 1, 4]);
-    paused.now = paused.now + pause;
-    let now = paused.now;
-    paused.contacts.handle_pause(now, pause);
-    paused.with(|h, s, _| h.handle_pause(s, pause));
+    paused.pauses(700);
     assert_eq!(time_to_suspect(&mut paused), 1250, "a pause is no time in which it was watched");
 }
 

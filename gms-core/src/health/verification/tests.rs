@@ -50,13 +50,11 @@ fn a_verifier_reports_life_at_once() {
     assert_eq!(connected.lines(), ["300 m3 is alive to m0"]);
 
     let mut answered = verifying();
-    let request = answered.request_to(3);
-    answered.hears_with(3, Answers::Request(request), Flags::default(), None);
+    answered.answers(3);
     assert_eq!(answered.lines(), ["300 stop connect", "300 m3 is alive to m0"]);
 
     let mut echoed = verifying();
-    let number = echoed.sends(3);
-    echoed.hears_with(3, Answers::Nothing, Flags::default(), Some(number));
+    echoed.echoes(3);
     assert_eq!(echoed.lines(), ["300 stop connect", "300 m3 is alive to m0"]);
 }
 
@@ -74,8 +72,7 @@ fn a_verifier_reports_refusals_at_once() {
     assert_eq!(refused.lines(), ["300 m3 is refused to m0"]);
     refused.pass(70, &[0, 2, 4]);
     assert_eq!(refused.lines(), ["362 ask m3"], "it asks on, without a connection");
-    let request = refused.request_to(3);
-    refused.hears_with(3, Answers::Request(request), Flags::default(), None);
+    refused.answers(3);
     assert_eq!(refused.lines(), ["370 m3 is alive to m0"]);
 
     let mut other = verifying();
@@ -153,11 +150,7 @@ fn a_view_without_checker_or_suspect_ends_it() {
 #[test]
 fn a_pause_of_the_verifier_extends_its_look() {
     let mut test = verifying();
-    let pause = std::time::Duration::from_millis(400);
-    test.now = test.now + pause;
-    let now = test.now;
-    test.contacts.handle_pause(now, pause);
-    test.with(|h, s, _| h.handle_pause(s, pause));
+    test.pauses(400);
     test.pass(249, &[0, 2, 4]);
     assert!(test.lines_with(" is ").is_empty());
     test.pass(1, &[0, 2, 4]);

@@ -4,17 +4,15 @@ use std::time::Duration;
 use crate::evidence::{Reason, Verdict};
 use crate::io::{CheckTarget, Destination, FrameToken, Output};
 use crate::member::{Endpoint, RecordFault};
-use crate::message::{Answers, CheckRequest, DatagramBody, Head};
+use crate::message::{Answers, CheckRequest, DatagramBody};
 use crate::outbox::Action;
-use crate::testing::{addr, id, member, seated, seeds_of, stranger, timing, view_of, view_with};
+use crate::testing::{
+    addr, at, id, member, one_of_many, seated, seeds_of, stranger, timing, view_of, view_with,
+};
 use crate::view::{Change, View};
 use crate::wire::{WireVersion, WireVersions};
 
 use super::*;
-
-fn at(millis: u64) -> Timestamp {
-    Timestamp::from_millis(millis)
-}
 
 /// A coordinator, member 0, with its admission; T is one second.
 struct World {
@@ -85,21 +83,15 @@ impl World {
     fn proved(&mut self, now: u64, joiner: &Member, outcome: ProbeOutcome) {
         let actions = self.join(now, joiner);
         let probe = probe_in(&actions).expect("it is probed");
-        self.heartbeat(now, joiner.id.as_bytes()[0], request_in(&actions));
+        let n = joiner.id.as_bytes()[0];
+        self.heartbeat(now, n, request_to(n, &actions));
         self.probe(now, probe, outcome);
     }
 
     /// A heartbeat of a member arrives.
     fn contact(&mut self, now: u64, n: u8) {
         let place = self.facts.contacts.index_of(id(n).short()).unwrap();
-        let head = Head {
-            cluster: self.facts.view.cluster().tag(),
-            sender: id(n).short(),
-            recipient: id(0).short(),
-            view: self.facts.view.id(),
-            number: now + 1,
-            ..Head::default()
-        };
+        let head = crate::testing::head(n, 0, &self.facts.view, now + 1);
         self.facts.contacts.handle_datagram(place, &head, Answers::Nothing, at(now));
     }
 
@@ -123,12 +115,15 @@ impl World {
     }
 }
 
-fn request_in(actions: &[Action]) -> RequestId {
+/// The id of the newest heartbeat request to member `n`.
+fn request_to(n: u8, actions: &[Action]) -> RequestId {
     let request = |action: &Action| match action {
-        Action::DatagramTo { body: DatagramBody::HeartbeatRequest { request, .. }, .. } => Some(*request),
+        Action::DatagramTo { body: DatagramBody::HeartbeatRequest { target, request, .. }, .. } => {
+            (*target == id(n)).then_some(*request)
+        }
         _ => None,
     };
-    actions.iter().find_map(request).expect("a heartbeat is requested")
+    actions.iter().rev().find_map(request).expect("a heartbeat is requested")
 }
 
 /// How long a connection may take that is begun.
@@ -166,19 +161,14 @@ fn restart(old: u8, new: u8) -> Member {
 fn a_joiner_answers_on_both_channels() {
     let mut world = World::new(view_of(3));
     let actions = world.join(500, &member(9));
-    let request = request_in(&actions);
+    let request = request_to(9, &actions);
     let body = DatagramBody::HeartbeatRequest { target: id(9), request, reason: Reason::Requested };
     let question =
         CheckRequest { cluster: world.facts.view.cluster(), target: id(9), view: world.facts.view.id() };
     let target = CheckTarget { address: addr(9), request: question };
     let deadline = Duration::from_millis(250);
-    assert_eq!(
-        actions,
-        [
-            Action::DatagramTo { to: addr(9), recipient: id(9).short(), body },
-            Action::Output(Output::StartProbe { probe: ProbeId(1), target, deadline }),
-        ]
-    );
+    let ask = Action::DatagramTo { to: addr(9), recipient: id(9).short(), body };
+    assert_eq!(actions, [ask, Action::Output(Output::StartProbe { probe: ProbeId(1), target, deadline })]);
     world.heartbeat(510, 9, RequestId(request.0 ^ 1));
     world.heartbeat(510, 8, request);
     world.probe(520, 1, ProbeOutcome::Ok);
@@ -195,7 +185,7 @@ fn a_joiner_answers_on_both_channels() {
 fn a_claimed_address_gets_one_datagram_per_join() {
     let mut world = World::new(view_of(3));
     world.host = Some(addr(7));
-    let request = request_in(&world.join(0, &member(9)));
+    let request = request_to(9, &world.join(0, &member(9)));
     let body = DatagramBody::HeartbeatRequest { target: id(9), request, reason: Reason::Requested };
     let question = [Action::DatagramTo { to: addr(9), recipient: id(9).short(), body }];
     assert_eq!(world.join(10, &member(9)), question);
@@ -229,7 +219,7 @@ fn a_joiner_may_answer_the_second_question() {
     world.probe(10, 1, ProbeOutcome::TimedOut);
     assert_eq!(world.admission.poll_timeout(), Some(Timestamp::from_nanos(62_500_000)));
     let actions = world.timeout(63);
-    world.heartbeat(70, 9, request_in(&actions));
+    world.heartbeat(70, 9, request_to(9, &actions));
     world.probe(70, 2, ProbeOutcome::Ok);
     assert_eq!(world.joiners(70), [id(9)]);
 }
@@ -237,7 +227,7 @@ fn a_joiner_may_answer_the_second_question() {
 #[test]
 fn a_silent_joiner_is_refused_after_two_seconds_where_t_is_shorter() {
     let mut world = World::new(view_of(3));
-    let request = request_in(&world.join(0, &member(9)));
+    let request = request_to(9, &world.join(0, &member(9)));
     assert_eq!(refusal_in(&world.timeout(1_999)), None);
     assert_eq!(refusal_in(&world.timeout(2_000)), Some(JoinRefusal::Unreachable(addr(9).to_string())));
     assert_eq!(world.admission.poll_timeout(), None);
@@ -354,7 +344,7 @@ fn a_joiner_waits_for_its_namesakes_check() {
     world.contact(900, 1);
     assert_eq!(world.requested_by(1_000, &namesake_of_m1(), None), AfterJoin::Check(id(1)));
     let actions = world.out.drain();
-    world.heartbeat(1_010, 9, request_in(&actions));
+    world.heartbeat(1_010, 9, request_to(9, &actions));
     world.probe(1_010, probe_in(&actions).unwrap(), ProbeOutcome::Ok);
     assert_eq!(world.joiners(1_020), [], "two of one name are never in a view");
     assert_eq!(refusal_in(&world.timeout(1_063)), None);
@@ -435,7 +425,7 @@ fn one_change_replaces_the_old_incarnation() {
         _ => None,
     };
     assert_eq!(actions.iter().find_map(probe_asks), Some(id(1)), "the old incarnation is asked for");
-    world.heartbeat(510, 9, request_in(&actions));
+    world.heartbeat(510, 9, request_to(9, &actions));
     world.probe(520, 1, ProbeOutcome::Other(id(9)));
     let admissible = world.admissible(530);
     assert_eq!(admissible.joiners, [joiner.clone().into()]);
@@ -458,10 +448,8 @@ fn the_old_incarnation_may_still_live() {
     assert_eq!(world.admissible(510), Admissible::default());
     let actions = world.join(700, &joiner);
     assert_eq!(probe_in(&actions), Some(2));
-    assert_eq!(
-        refusal_in(&world.probe(710, 2, ProbeOutcome::Ok)),
-        Some(JoinRefusal::AddressInUse(addr(1).to_string()))
-    );
+    let refusal = refusal_in(&world.probe(710, 2, ProbeOutcome::Ok));
+    assert_eq!(refusal, Some(JoinRefusal::AddressInUse(addr(1).to_string())));
 }
 
 #[test]
@@ -472,20 +460,7 @@ fn a_restart_that_restarts_again_is_forgotten() {
     let probes = actions.iter().filter(|a| matches!(a, Action::Output(Output::StartProbe { .. }))).count();
     assert_eq!(probes, 2, "both have to show who sits there");
     assert_eq!(world.probe(610, 2, ProbeOutcome::Other(id(8))), []);
-    world.heartbeat(
-        610,
-        8,
-        actions
-            .iter()
-            .rev()
-            .find_map(|a| match a {
-                Action::DatagramTo {
-                    body: DatagramBody::HeartbeatRequest { request, target, .. }, ..
-                } if *target == id(8) => Some(*request),
-                _ => None,
-            })
-            .unwrap(),
-    );
+    world.heartbeat(610, 8, request_to(8, &actions));
     world.probe(620, 3, ProbeOutcome::Other(id(8)));
     assert_eq!(world.joiners(620), [id(8)]);
 }
@@ -494,15 +469,10 @@ fn a_restart_that_restarts_again_is_forgotten() {
 #[test]
 fn many_joiners_come_in_at_once() {
     let mut world = World::new(view_of(1));
-    let joiners: Vec<u8> = (5..50).collect();
-    for n in &joiners {
-        world.proved(u64::from(*n), &member(*n), ProbeOutcome::Ok);
+    for n in 5..50 {
+        world.proved(n.into(), &member(n), ProbeOutcome::Ok);
     }
-    assert_eq!(
-        world.joiners(149),
-        joiners.iter().map(|n| id(*n)).collect::<Vec<_>>(),
-        "in the order of arrival"
-    );
+    assert_eq!(world.joiners(149), (5..50).map(id).collect::<Vec<_>>(), "in the order of arrival");
 }
 
 #[test]
@@ -639,14 +609,6 @@ fn a_roster_finds_every_kind_of_clash() {
         assert!(clashes(view.records(), joiner) && !roster.add(joiner), "{joiner:?}");
     }
     assert_eq!([roster.add(&fitting), roster.add(&fitting)], [true, false]);
-}
-
-fn one_of_many(n: u32) -> Member {
-    let mut bytes = [9; 16];
-    bytes[..4].copy_from_slice(&n.to_be_bytes());
-    let [a, b] = u16::try_from(n).unwrap().to_be_bytes();
-    let endpoint = Endpoint::single(SocketAddr::from(([10, 9, a, b], 7790)));
-    Member::new(MemberId::from_bytes(bytes), format!("j{n}"), endpoint)
 }
 
 #[test]

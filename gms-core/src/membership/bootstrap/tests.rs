@@ -4,7 +4,7 @@ use crate::membership::seed_table::SeedTable;
 use crate::message::ClusterInfo;
 use crate::outbox::Action;
 use crate::testing::{
-    CLUSTER, addr, answer, id, in_cluster, isolated, member, seated, seed, seeds_of, stranger, timing,
+    CLUSTER, addr, answer, at, id, in_cluster, isolated, member, seated, seed, seeds_of, stranger, timing,
 };
 use crate::time::WallClock;
 use crate::view::ViewId;
@@ -13,10 +13,6 @@ use super::*;
 
 const T: Duration = Duration::from_secs(1);
 const R: Duration = Duration::from_millis(1_250);
-
-fn at(millis: u64) -> Timestamp {
-    Timestamp::from_millis(millis)
-}
 
 /// A free process that sits in one of the seats m0, m1 and m2.
 struct Fixture {

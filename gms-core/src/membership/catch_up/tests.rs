@@ -1,10 +1,6 @@
 use super::*;
 use crate::outbox::Action;
-use crate::testing::{addr, frames, id, large_view, view_of};
-
-fn at(millis: u64) -> Timestamp {
-    Timestamp::from_millis(millis)
-}
+use crate::testing::{addr, at, frames, id, large_view, view_of};
 
 fn test() -> (Facts, CatchUp, Outbox) {
     (Facts::of(view_of(4), 1), CatchUp::default(), Outbox::default())

@@ -6,7 +6,7 @@ use crate::member::{ClusterId, Endpoint, MemberId};
 use crate::message::{DatagramBody, FrameBody};
 use crate::outbox::Action;
 use crate::testing::{
-    CLUSTER, addr, answer, id, in_cluster, isolated, member, seated, seed, seeds_of, stranger, view_of,
+    CLUSTER, addr, answer, at, id, in_cluster, isolated, member, seated, seed, seeds_of, stranger, view_of,
 };
 use crate::token::Token;
 
@@ -15,10 +15,6 @@ use super::*;
 const OTHER: ClusterId = ClusterId::from_bytes([0xdd; 16]);
 /// When processes start. T is 5 s in these tests.
 const START: u64 = 1_000;
-
-fn at(millis: u64) -> Timestamp {
-    Timestamp::from_millis(millis)
-}
 
 /// The configuration of a process whose seeds are m0, m1 and m2.
 fn config() -> Config {
@@ -62,6 +58,19 @@ impl Fixture {
         self.joining.handle_cluster_info(at(now), info, Channel::Stream, &mut self.out);
     }
 
+    /// Seed `n` asks to form a cluster with this process.
+    fn is_asked_by(&mut self, now: u64, n: u8) {
+        self.joining.handle_join(at(now), ("test", &seated(n)), &TimingOverrides::default(), &mut self.out);
+    }
+
+    /// These seeds answer that they are in no cluster, and ask to form one.
+    fn meets(&mut self, now: u64, seeds: &[u8]) {
+        for &n in seeds {
+            self.answers(now, n.into(), stranger(n));
+            self.is_asked_by(now, n);
+        }
+    }
+
     /// Addresses to which joins went.
     fn joins(&mut self) -> Vec<SocketAddr> {
         let join = |action| match action {
@@ -90,6 +99,11 @@ impl Fixture {
 
 fn name(text: &str) -> SeedName {
     SeedName::parse(text).unwrap()
+}
+
+/// The answers of seeds 0 to 2, with their names.
+fn by_seed(answers: [SeedAnswer; 3]) -> Vec<(SeedName, SeedAnswer)> {
+    (0..).map(seed).zip(answers).collect()
 }
 
 /// The members of the view that the process founds.
@@ -214,10 +228,8 @@ fn a_free_process_says_what_it_knows() {
     joining.joiner.clock = WallClock::new(9_000_000, at(START));
     let info = answer(stranger(1), 2, 990);
     let (token, unix_us, lease_left) = (Token(70), 10_000_000, Duration::from_secs(3));
-    assert_eq!(
-        joining.joiner.describe(at(2_000), info.asked),
-        ClusterInfo { token, unix_us, lease_left, ..info }
-    );
+    let said = joining.joiner.describe(at(2_000), info.asked);
+    assert_eq!(said, ClusterInfo { token, unix_us, lease_left, ..info });
     let named = answer(ClusterInfo { token: Token(80), ..stranger(0) }, 0, START);
     joining.joiner.seeds.note_request(named.asked);
     joining.handle_cluster_info(at(START), &named, Channel::Stream, &mut Outbox::default());
@@ -234,11 +246,7 @@ fn the_next_incarnation_keeps_the_newer_list() {
         Joining::new(&config(), &member(9), past, 1, at(START)).joiner.seeds.list().len()
     };
     assert_eq!(list_after(seeds_of(4).decided_by(Token(5))), 4);
-    assert_eq!(
-        list_after(seeds_of(5).decided_by(Token(5))),
-        3,
-        "the process was started with other seeds since"
-    );
+    assert_eq!(list_after(seeds_of(5).decided_by(Token(5))), 3, "it was started with other seeds since");
 }
 
 #[test]
@@ -265,14 +273,9 @@ fn a_seed_joins_a_cluster_in_contact() {
     let mut test = Fixture::new(1);
     test.answers(1_010, 0, in_cluster(0, CLUSTER, 0, 7));
     test.answers(1_010, 2, stranger(2));
-    let timing = TimingOverrides::default();
-    test.joining.handle_join(at(1_010), ("test", &seated(2)), &timing, &mut test.out);
-    let body = FrameBody::Join {
-        cluster_name: "test".into(),
-        member: Box::new(seated(1)),
-        timing,
-        seeds: seeds_of(3),
-    };
+    test.is_asked_by(1_010, 2);
+    let (cluster_name, timing) = ("test".into(), TimingOverrides::default());
+    let body = FrameBody::Join { cluster_name, member: Box::new(seated(1)), timing, seeds: seeds_of(3) };
     let (to, recipient) = (Destination::Address(addr(0)), id(0).short());
     assert_eq!(test.out.drain(), [Action::FrameTo { to, recipient, body, token: FrameToken(1) }]);
     for now in (1_010..9_000).step_by(100) {
@@ -296,16 +299,11 @@ fn clusters_with_a_near_list_are_joined() {
 //= docs/protocol.md#st-5
 fn a_seed_founds_when_the_cluster_is_gone() {
     let mut test = Fixture::new(1);
-    let timing = TimingOverrides::default();
-    let meets = |test: &mut Fixture, now| {
-        test.answers(now, 2, stranger(2));
-        test.joining.handle_join(at(now), ("test", &seated(2)), &timing, &mut test.out);
-    };
-    meets(&mut test, 1_010);
+    test.meets(1_010, &[2]);
     test.answers(1_020, 0, in_cluster(0, CLUSTER, 0, 7));
-    meets(&mut test, 2_000);
+    test.meets(2_000, &[2]);
     assert_eq!(test.joining.outcome(), None);
-    meets(&mut test, 2_271);
+    test.meets(2_271, &[2]);
     assert_eq!(founded(&mut test.joining), [id(1), id(2)], "m0 said so more than T/4 ago");
 }
 
@@ -314,20 +312,13 @@ fn a_seed_founds_when_the_cluster_is_gone() {
 //= docs/protocol.md#st-5
 fn each_founding_waits_for_the_first_seat() {
     let mut test = Fixture::new(1);
-    let timing = TimingOverrides::default();
-    let both_are_free = |test: &mut Fixture, now| {
-        for n in [0, 2] {
-            test.answers(now, n.into(), stranger(n));
-            test.joining.handle_join(at(now), ("test", &seated(n)), &timing, &mut test.out);
-        }
-    };
-    both_are_free(&mut test, 1_010);
+    test.meets(1_010, &[0, 2]);
     test.answers(1_020, 0, in_cluster(0, CLUSTER, 0, 7));
     test.answers(20_000, 0, in_cluster(0, CLUSTER, 0, 7));
-    both_are_free(&mut test, 20_010);
-    both_are_free(&mut test, 22_500);
+    test.meets(20_010, &[0, 2]);
+    test.meets(22_500, &[0, 2]);
     assert_eq!(test.joining.outcome(), None, "T/2 is not over");
-    both_are_free(&mut test, 30_010);
+    test.meets(30_010, &[0, 2]);
     assert!(matches!(test.joining.outcome(), Some(JoinOutcome::Bootstrapped(_))), "2 T are");
 }
 
@@ -423,16 +414,9 @@ fn a_final_refusal_ends_joining() {
     for refusal in [JoinRefusal::NameInUse("m9".into()), JoinRefusal::IdInUse] {
         let mut test = asked();
         test.joining.handle_join_rejected(at(1_020), &refusal, &mut test.out);
-        let failure = JoinFailure {
-            refusal: Some(refusal),
-            seeds: vec![
-                (seed(0), SeedAnswer::Coordinator(addr(6))),
-                (seed(1), SeedAnswer::NotInCluster),
-                (seed(2), SeedAnswer::NotInCluster),
-            ],
-            tried_for: Duration::from_millis(20),
-        };
-        assert_eq!(test.failure(), failure);
+        let answers = [SeedAnswer::Coordinator(addr(6)), SeedAnswer::NotInCluster, SeedAnswer::NotInCluster];
+        let (seeds, tried_for) = (by_seed(answers), Duration::from_millis(20));
+        assert_eq!(test.failure(), JoinFailure { refusal: Some(refusal), seeds, tried_for });
     }
 }
 
@@ -483,16 +467,8 @@ fn joining_ends_only_with_a_timeout() {
     test.passes(24_999);
     assert_eq!(test.joining.outcome(), None);
     test.passes(25_000);
-    let failure = JoinFailure {
-        refusal: None,
-        seeds: vec![
-            (seed(0), SeedAnswer::NoAnswer),
-            (seed(1), SeedAnswer::Misfit(misfit)),
-            (seed(2), SeedAnswer::Refused),
-        ],
-        tried_for: Duration::from_secs(24),
-    };
-    assert_eq!(test.failure(), failure);
+    let seeds = by_seed([SeedAnswer::NoAnswer, SeedAnswer::Misfit(misfit), SeedAnswer::Refused]);
+    assert_eq!(test.failure(), JoinFailure { refusal: None, seeds, tried_for: Duration::from_secs(24) });
     test.out.drain();
     test.passes(26_000);
     assert_eq!(test.out.drain(), []);
@@ -524,8 +500,7 @@ fn a_process_that_waits_says_for_what() {
         test.out.drain().into_iter().filter_map(event).collect::<Vec<_>>()
     };
     assert_eq!(told(&mut test, 2_999), []);
-    let answers =
-        |first| vec![(seed(0), first), (seed(1), SeedAnswer::ThisProcess), (seed(2), SeedAnswer::NoAnswer)];
+    let answers = |first| by_seed([first, SeedAnswer::ThisProcess, SeedAnswer::NoAnswer]);
     assert_eq!(told(&mut test, 3_000), [(answers(SeedAnswer::NoAnswer), None)]);
     assert_eq!(told(&mut test, 5_000), [], "that is no news");
     test.answers(5_010, 0, stranger(0));

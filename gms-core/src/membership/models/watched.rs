@@ -44,7 +44,7 @@ struct Flight {
 }
 
 /// One member.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(super) struct Peer {
     /// Its view, as a place in the setting's list.
     pub(super) view: usize,
@@ -105,16 +105,7 @@ impl World {
         let peer = |who| {
             let mut contacts = Contacts::default();
             contacts.install(setting.view(who, 0), Timestamp::ZERO);
-            Arc::new(Peer {
-                view: 0,
-                contacts,
-                fences: RemovalVotes::default(),
-                acceptor: Acceptor::default(),
-                from_victim: None,
-                to_victim: None,
-                sent: Vec::new(),
-                grants_from: 0,
-            })
+            Arc::new(Peer { contacts, ..Peer::default() })
         };
         let mut world = Self {
             tick: setting.silence + 1,

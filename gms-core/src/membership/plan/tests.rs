@@ -1,14 +1,10 @@
 use super::*;
 use crate::message::{ChangeRequest, CheckId, FenceTarget, RequestId, UnfinishedReason};
 use crate::outbox::Outbox;
-use crate::testing::{crash, evidence, id, member, seated, seed, timing, view_with};
+use crate::testing::{at, crash, evidence, id, member, seated, seed, timing, view_with};
 use crate::view::View;
 
 const CHECK: CheckId = CheckId(7);
-
-fn at(millis: u64) -> Timestamp {
-    Timestamp::from_millis(millis)
-}
 
 fn expelled(n: u8) -> Expelled {
     Expelled { member: id(n), reason: "test".into(), by: "m1".into() }

@@ -1,10 +1,9 @@
 use super::*;
 use crate::evidence::Verdict;
-use crate::testing::{crash, frames, id, timing, to_each, view_with};
+use crate::testing::{at, crash, frames, id, timing, to_each, view_with};
 
-fn at(millis: u64) -> Timestamp {
-    Timestamp::from_millis(millis)
-}
+/// The first ballot of the second in office.
+const FIRST: Ballot = Ballot { round: 1, place: 1 };
 
 /// The change of `view` by which these members leave.
 fn leave(view: &View, who: &[u8]) -> Change {
@@ -39,14 +38,8 @@ impl Fixture {
     fn new(me: u8, may_propose: MayPropose) -> Self {
         let facts = Facts::of(view_with(4, 3, timing()), me);
         let plan = Plan::Ready(leave(&facts.view, &[2]));
-        Self {
-            facts,
-            proposer: Proposer::new(),
-            may_propose,
-            acceptor: Acceptor::default(),
-            plan,
-            out: Outbox::default(),
-        }
+        let (acceptor, out) = Default::default();
+        Self { facts, proposer: Proposer::default(), may_propose, acceptor, plan, out }
     }
 
     fn advance(&mut self, millis: u64) -> Option<Arc<Change>> {
@@ -58,6 +51,16 @@ impl Fixture {
     fn sends(&mut self, millis: u64) -> Vec<(MemberId, FrameBody)> {
         assert_eq!(self.advance(millis), None);
         frames(&mut self.out)
+    }
+
+    /// Voters 1 and 2, a majority, promise `ballot` and have accepted nothing.
+    fn is_promised(&mut self, ballot: Ballot) {
+        [1, 2].iter().for_each(|n| self.proposer.handle_promise(id(*n), ballot, None));
+    }
+
+    /// The proposal to all voters, under the first ballot, that `who` leave.
+    fn proposal(&self, who: &[u8]) -> Vec<(MemberId, FrameBody)> {
+        to_each(&[0, 1, 2], &FrameBody::Prepare { ballot: FIRST, change: leave(&self.facts.view, who) })
     }
 
     fn refused(&mut self, ballot: Ballot, why: &Refusal) {
@@ -100,9 +103,7 @@ fn each_phase_gives_voters_time_again() {
     test.sends(100);
     assert!(!test.proposer.are_votes_overdue(test.facts.at(599)));
     assert!(test.proposer.are_votes_overdue(test.facts.at(600)));
-    for voter in [1, 2] {
-        test.proposer.handle_promise(id(voter), Ballot { round: 1, place: 1 }, None);
-    }
+    test.is_promised(FIRST);
     test.sends(2000);
     assert_eq!(test.proposer.busy_since(), Some(at(100)));
     assert!(!test.proposer.are_votes_overdue(&test.facts));
@@ -128,7 +129,7 @@ fn a_majority_of_seats_decides() {
     test.sends(105);
     test.proposer.handle_accepted(id(2), ROUND_ZERO);
     test.proposer.handle_accepted(id(2), ROUND_ZERO);
-    test.proposer.handle_accepted(id(1), Ballot { round: 1, place: 1 });
+    test.proposer.handle_accepted(id(1), FIRST);
     test.proposer.handle_accepted(id(3), ROUND_ZERO);
     assert_eq!(test.sends(106), [], "one of three seats");
     test.proposer.handle_accepted(id(1), ROUND_ZERO);
@@ -139,10 +140,10 @@ fn a_majority_of_seats_decides() {
 //= docs/protocol.md#st-8
 fn a_successor_asks_holders_of_seats_for_promises() {
     let mut test = Fixture::successor();
-    let asked = promise(&test.facts.view, Ballot { round: 1, place: 1 });
+    let asked = promise(&test.facts.view, FIRST);
     assert_eq!(test.sends(100), to_each(&[0, 1, 2], &asked), "it collects meanwhile");
     assert_eq!(test.proposer.poll_timeout(at(100)), Some(at(300)));
-    test.proposer.handle_promise(id(2), Ballot { round: 1, place: 1 }, None);
+    test.proposer.handle_promise(id(2), FIRST, None);
     assert_eq!(test.sends(300), to_each(&[0, 1], &asked));
 }
 
@@ -150,48 +151,41 @@ fn a_successor_asks_holders_of_seats_for_promises() {
 //= docs/protocol.md#vw-8
 fn the_change_of_the_highest_ballot_is_adopted() {
     let mut test = Fixture::successor();
-    let ballot = Ballot { round: 1, place: 1 };
     let [low, high] = [leave(&test.facts.view, &[0]), leave(&test.facts.view, &[1])];
     test.sends(100);
-    test.proposer.handle_promise(id(2), ballot, Some((ROUND_ZERO, low)));
+    test.proposer.handle_promise(id(2), FIRST, Some((ROUND_ZERO, low)));
     assert_eq!(test.sends(101), [], "one of three seats");
-    test.proposer.handle_promise(id(1), ballot, Some((Ballot { round: 1, place: 2 }, high.clone())));
-    assert_eq!(test.sends(102), to_each(&[0, 1, 2], &FrameBody::Prepare { ballot, change: high }));
+    test.proposer.handle_promise(id(1), FIRST, Some((Ballot { round: 1, place: 2 }, high)));
+    assert_eq!(test.sends(102), test.proposal(&[1]));
 }
 
 #[test]
 //= docs/protocol.md#vw-8
 fn where_nobody_accepted_anything_the_proposer_is_free() {
     let mut test = Fixture::successor();
-    let ballot = Ballot { round: 1, place: 1 };
     test.sends(100);
-    test.proposer.handle_promise(id(2), ballot, None);
-    test.proposer.handle_promise(id(1), ballot, None);
-    let change = leave(&test.facts.view, &[2]);
-    assert_eq!(test.sends(105), to_each(&[0, 1, 2], &FrameBody::Prepare { ballot, change }));
+    test.proposer.handle_promise(id(2), FIRST, None);
+    test.proposer.handle_promise(id(1), FIRST, None);
+    assert_eq!(test.sends(105), test.proposal(&[2]));
 }
 
 #[test]
 //= docs/protocol.md#vw-1
 fn a_successor_collects_while_promises_come() {
     let mut test = Fixture::successor();
-    let ballot = Ballot { round: 1, place: 1 };
     test.sends(100);
-    [1, 2].iter().for_each(|n| test.proposer.handle_promise(id(*n), ballot, None));
+    test.is_promised(FIRST);
     test.plan = Plan::Ready(leave(&test.facts.view, &[1, 2]));
-    let change = leave(&test.facts.view, &[1, 2]);
-    assert_eq!(test.sends(101), to_each(&[0, 1, 2], &FrameBody::Prepare { ballot, change }));
+    assert_eq!(test.sends(101), test.proposal(&[1, 2]));
 }
 
 #[test]
 //= docs/protocol.md#vw-1
 fn a_ready_plan_ends_the_wait() {
-    for (mut test, ballot) in
-        [(Fixture::coordinator(), ROUND_ZERO), (Fixture::successor(), Ballot { round: 1, place: 1 })]
-    {
+    for (mut test, ballot) in [(Fixture::coordinator(), ROUND_ZERO), (Fixture::successor(), FIRST)] {
         test.plan = Plan::Wait(Some(at(150)));
         test.sends(100);
-        [1, 2].iter().for_each(|n| test.proposer.handle_promise(id(*n), ballot, None));
+        test.is_promised(ballot);
         let change =
             Change { crashed: vec![crash(3, Verdict::Gone, &[])], ..Change::empty(&test.facts.view, id(0)) };
         test.plan = Plan::Ready(change.clone());
@@ -203,13 +197,11 @@ fn a_ready_plan_ends_the_wait() {
 //= docs/protocol.md#vw-8
 fn changes_of_another_base_are_not_adopted() {
     let mut test = Fixture::successor();
-    let ballot = Ballot { round: 1, place: 1 };
     test.sends(100);
-    let sound = leave(&test.facts.view, &[0]);
-    test.proposer.handle_promise(id(2), ballot, Some((ROUND_ZERO, sound.clone())));
+    test.proposer.handle_promise(id(2), FIRST, Some((ROUND_ZERO, leave(&test.facts.view, &[0]))));
     let of_a_stranger = leave(&test.facts.view, &[9]);
-    test.proposer.handle_promise(id(1), ballot, Some((Ballot { round: 1, place: 2 }, of_a_stranger)));
-    assert_eq!(test.sends(102), to_each(&[0, 1, 2], &FrameBody::Prepare { ballot, change: sound }));
+    test.proposer.handle_promise(id(1), FIRST, Some((Ballot { round: 1, place: 2 }, of_a_stranger)));
+    assert_eq!(test.sends(102), test.proposal(&[0]));
 }
 
 #[test]
@@ -217,7 +209,7 @@ fn nothing_is_proposed_after_the_last_round() {
     let mut test = Fixture::successor();
     test.sends(100);
     let last = Ballot { round: u32::MAX, place: 0 };
-    test.refused(Ballot { round: 1, place: 1 }, &Refusal::Promised(last));
+    test.refused(FIRST, &Refusal::Promised(last));
     assert_eq!(test.sends(1_000), []);
     assert_eq!(test.sends(2_000), []);
     assert_eq!(test.proposer.poll_timeout(at(2_000)), None);
@@ -239,7 +231,7 @@ fn an_overtaken_proposer_comes_back_higher() {
     test.sends(100);
     test.refused(Ballot { round: 9, place: 9 }, &Refusal::Promised(Ballot { round: 9, place: 0 }));
     assert_eq!(test.proposer.poll_timeout(at(100)), Some(at(300)), "about another ballot");
-    test.refused(Ballot { round: 1, place: 1 }, &Refusal::Promised(Ballot { round: 3, place: 0 }));
+    test.refused(FIRST, &Refusal::Promised(Ballot { round: 3, place: 0 }));
     let back = test.proposer.poll_timeout(at(100)).expect("it comes back");
     assert!(back >= at(125) && back <= at(150), "an eighth of 200 ms by place, as much by chance: {back:?}");
     assert_eq!(test.sends(124), []);
@@ -252,7 +244,7 @@ fn an_overtaken_proposer_comes_back_higher() {
 fn a_ballot_is_never_used_twice() {
     let mut test = Fixture::successor();
     test.sends(100);
-    test.refused(Ballot { round: 1, place: 1 }, &Refusal::Promised(Ballot { round: 1, place: 0 }));
+    test.refused(FIRST, &Refusal::Promised(Ballot { round: 1, place: 0 }));
     let view = test.facts.view.clone();
     let asked = |round| promise(&view, Ballot { round, place: 1 });
     assert_eq!(test.sends(150), to_each(&[0, 1, 2], &asked(2)));
@@ -267,7 +259,7 @@ fn a_ballot_is_never_used_twice() {
 fn a_coordinator_with_votes_needs_both_phases() {
     let view = Fixture::coordinator().facts.view;
     let (mut promised, mut accepted) = (Acceptor::default(), Acceptor::default());
-    assert!(promised.handle_prepare(&view, &id(1), Ballot { round: 1, place: 1 }).is_some());
+    assert!(promised.handle_prepare(&view, &id(1), FIRST).is_some());
     assert!(accepted.handle_accept(at(50), &view, &id(0), ROUND_ZERO, leave(&view, &[2])).is_some());
     let ballot = Ballot { round: 1, place: 0 };
     for acceptor in [promised, accepted] {
@@ -291,11 +283,9 @@ fn a_member_stops_proposing_without_office() {
 //= docs/protocol.md#vw-8
 fn a_ballot_in_flight_outlasts_the_office() {
     let mut test = Fixture::successor();
-    let ballot = Ballot { round: 1, place: 1 };
     test.sends(100);
     test.may_propose = MayPropose::No;
     assert_eq!(test.sends(101), []);
-    [1, 2].iter().for_each(|n| test.proposer.handle_promise(id(*n), ballot, None));
-    let change = leave(&test.facts.view, &[2]);
-    assert_eq!(test.sends(102), to_each(&[0, 1, 2], &FrameBody::Prepare { ballot, change }));
+    test.is_promised(FIRST);
+    assert_eq!(test.sends(102), test.proposal(&[2]));
 }

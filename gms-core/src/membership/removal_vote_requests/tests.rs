@@ -1,13 +1,9 @@
 use super::*;
-use crate::testing::{frames, id, timing, to_each, view_with};
+use crate::testing::{at, frames, id, timing, to_each, view_with};
 use crate::view::View;
 
 const CHECK: CheckId = CheckId(7);
 const SUSPECT: u8 = 4;
-
-fn at(millis: u64) -> Timestamp {
-    Timestamp::from_millis(millis)
-}
 
 /// Seven members. The first five hold the seats.
 fn view() -> View {
@@ -142,17 +138,13 @@ fn fences_on_their_way_are_waited_for() {
         fencing.handle_not_yet(facts.at(3_260), id(from), (&id(SUSPECT), CHECK), left);
         state(fencing, &facts)
     };
-    assert_eq!(
-        not_yet(&mut fencing, 1, 41),
-        RemovalVoteState::Pending(at(3_300)),
-        "three others can still grant"
-    );
-    assert_eq!(not_yet(&mut fencing, 0, 40), RemovalVoteState::Pending(at(3_300)), "it will grant in time");
+    let pending = RemovalVoteState::Pending(at(3_300));
+    assert_eq!(not_yet(&mut fencing, 1, 41), pending, "three others can still grant");
+    assert_eq!(not_yet(&mut fencing, 0, 40), pending, "it will grant in time");
     assert_eq!(not_yet(&mut fencing, 0, 41), RemovalVoteState::Open, "the rest is no majority");
     let (mut other, fencing, _) = asking(&[SUSPECT]);
     other.at(3_300);
     assert_eq!(state(&fencing, &other), RemovalVoteState::Open, "that was too long");
-    facts.at(3_300);
 }
 
 #[test]

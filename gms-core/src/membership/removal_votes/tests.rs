@@ -1,7 +1,6 @@
 use super::*;
 use crate::message::{Answers, Echo, Flags, Head};
-use crate::outbox::Action;
-use crate::testing::{CLUSTER, id, view_of};
+use crate::testing::{at, head, id, view_of};
 
 const CHECK: CheckId = CheckId(7);
 const ASKER: u8 = 0;
@@ -14,62 +13,45 @@ struct Fixture {
     out: Outbox,
 }
 
-fn at(millis: u64) -> Timestamp {
-    Timestamp::from_millis(millis)
-}
-
 /// T is 1 s in these tests, R 1.25 s.
 fn test() -> Fixture {
     Fixture { facts: Facts::of(view_of(4), ME), fences: RemovalVotes::default(), out: Outbox::default() }
 }
 
 impl Fixture {
-    fn ask(&mut self, now: u64, age: u64) -> Vec<Action> {
+    fn ask(&mut self, now: u64, age: u64) -> Vec<FrameBody> {
         let target = FenceTarget { member: id(SUSPECT), check: CHECK, age: Duration::from_millis(age) };
         self.fences.handle_vote_request(self.facts.at(now), id(ASKER), &[target], &mut self.out);
-        self.out.drain()
+        self.answers()
     }
 
     /// The suspect is heard at `now`; `echoes` is when this member sent what it echoes.
-    fn hear(&mut self, now: u64, echoes: Option<u64>, flags: Flags) -> Vec<Action> {
+    fn hear(&mut self, now: u64, echoes: Option<u64>, flags: Flags) -> Vec<FrameBody> {
         let record = self.facts.contacts.get_mut(&id(SUSPECT)).unwrap();
         let echo = echoes.map(|sent| Echo { number: record.next_number(at(sent)), age_us: 0 });
-        let head = Head {
-            cluster: CLUSTER.tag(),
-            sender: id(SUSPECT).short(),
-            recipient: id(ME).short(),
-            view: self.facts.view.id(),
-            flags,
-            number: now,
-            echo,
-            ..Head::default()
-        };
+        let head = Head { flags, echo, ..head(SUSPECT, ME, &self.facts.view, now) };
         let place = usize::from(SUSPECT);
         let contact = self.facts.contacts.handle_datagram(place, &head, Answers::Nothing, at(now));
         self.fences.handle_contact(self.facts.at(now), &contact, &mut self.out);
-        self.out.drain()
+        self.answers()
     }
 
-    fn timeout(&mut self, now: u64) -> Vec<Action> {
+    fn timeout(&mut self, now: u64) -> Vec<FrameBody> {
         self.fences.handle_timeout(self.facts.at(now), &mut self.out);
-        self.out.drain()
+        self.answers()
+    }
+
+    /// What was sent since the last call. It must all go to the asker.
+    fn answers(&mut self) -> Vec<FrameBody> {
+        let (to, bodies): (Vec<_>, _) = crate::testing::frames(&mut self.out).into_iter().unzip();
+        assert!(to.iter().all(|to| *to == id(ASKER)), "{to:?}");
+        bodies
     }
 
     fn echo_given(&mut self, now: u64) -> bool {
         let is_withheld = self.fences.withholds_ack(&id(SUSPECT));
         !is_withheld && self.facts.contacts.take_ack(usize::from(SUSPECT), at(now)).is_some()
     }
-}
-
-fn frames(actions: &[Action]) -> Vec<&FrameBody> {
-    let frame = |a| match a {
-        &Action::Frame { to, ref body, .. } => {
-            assert_eq!(to, id(ASKER));
-            body
-        }
-        other => panic!("not a frame: {other:?}"),
-    };
-    actions.iter().map(frame).collect()
 }
 
 fn fenced(test: &Fixture) -> FrameBody {
@@ -91,8 +73,7 @@ fn a_really_silent_member_is_fenced_at_once() {
     let mut test = test();
     test.hear(100, None, Flags::default());
     assert!(test.echo_given(110));
-    let actions = test.ask(1_500, 250);
-    assert_eq!(frames(&actions), [&fenced(&test)]);
+    assert_eq!(test.ask(1_500, 250), [fenced(&test)]);
     assert!(!test.echo_given(1_510));
 }
 
@@ -101,12 +82,10 @@ fn a_really_silent_member_is_fenced_at_once() {
 fn a_fence_is_granted_unasked_after_r() {
     let mut test = test();
     test.hear(800, None, Flags::default());
-    let actions = test.ask(1_500, 250);
-    assert_eq!(frames(&actions), [&not_yet(&test, 550)]);
+    assert_eq!(test.ask(1_500, 250), [not_yet(&test, 550)]);
     assert_eq!(test.fences.poll_timeout(&test.facts), Some(at(2_050)));
     assert_eq!(test.timeout(2_049), []);
-    let actions = test.timeout(2_050);
-    assert_eq!(frames(&actions), [&fenced(&test)]);
+    assert_eq!(test.timeout(2_050), [fenced(&test)]);
     assert_eq!(test.fences.poll_timeout(&test.facts), None);
 }
 
@@ -117,13 +96,11 @@ fn the_last_echo_must_be_r_old() {
     let isolated = Flags { isolated: true, ..Flags::default() };
     test.hear(1_000, None, isolated);
     assert!(test.echo_given(1_000));
-    let actions = test.ask(1_500, 250);
-    assert_eq!(frames(&actions), [&not_yet(&test, 750)]);
+    assert_eq!(test.ask(1_500, 250), [not_yet(&test, 750)]);
     // It holds: from here on nothing is echoed, so the grant comes.
     test.hear(1_600, None, isolated);
     assert!(!test.echo_given(1_610));
-    let actions = test.timeout(2_250);
-    assert_eq!(frames(&actions), [&fenced(&test)]);
+    assert_eq!(test.timeout(2_250), [fenced(&test)]);
 }
 
 #[test]
@@ -131,8 +108,7 @@ fn the_last_echo_must_be_r_old() {
 fn contact_since_the_check_began_is_told() {
     let mut test = test();
     test.hear(1_400, Some(1_390), Flags::default());
-    let actions = test.ask(1_500, 250);
-    assert_eq!(frames(&actions), [&heard(&test)]);
+    assert_eq!(test.ask(1_500, 250), [heard(&test)]);
     assert!(test.fences.is_empty());
 }
 
@@ -145,8 +121,7 @@ fn contact_before_the_grant_ends_the_hold() {
     assert!(test.echo_given(1_000));
     test.ask(1_500, 250);
     assert!(!test.echo_given(1_510));
-    let actions = test.hear(1_700, Some(1_600), Flags::default());
-    assert_eq!(frames(&actions), [&heard(&test)]);
+    assert_eq!(test.hear(1_700, Some(1_600), Flags::default()), [heard(&test)]);
     assert!(test.echo_given(1_710));
     assert_eq!(test.timeout(9_000), []);
 }
@@ -155,23 +130,18 @@ fn contact_before_the_grant_ends_the_hold() {
 //= docs/protocol.md#vw-20
 fn a_late_datagram_is_no_contact() {
     let mut test = test();
-    let actions = test.hear(1_400, Some(1_000), Flags::default());
-    assert_eq!(actions, []);
-    let actions = test.ask(1_500, 250);
-    assert_eq!(frames(&actions), [&not_yet(&test, 1_150)]);
+    assert_eq!(test.hear(1_400, Some(1_000), Flags::default()), []);
+    assert_eq!(test.ask(1_500, 250), [not_yet(&test, 1_150)]);
 }
 
 #[test]
 //= docs/protocol.md#vw-21
 fn contact_does_not_undo_a_fence() {
     let mut test = test();
-    let actions = test.ask(1_500, 250);
-    assert_eq!(frames(&actions), [&fenced(&test)]);
-    let actions = test.hear(1_700, Some(1_600), Flags::default());
-    assert_eq!(frames(&actions), [&heard(&test)]);
+    assert_eq!(test.ask(1_500, 250), [fenced(&test)]);
+    assert_eq!(test.hear(1_700, Some(1_600), Flags::default()), [heard(&test)]);
     assert!(!test.echo_given(1_710), "still withheld");
-    let actions = test.ask(1_800, 550);
-    assert_eq!(frames(&actions), [&fenced(&test)]);
+    assert_eq!(test.ask(1_800, 550), [fenced(&test)]);
     assert_eq!(test.fences.oldest_grant(), Some(at(1_500)));
 }
 
@@ -191,9 +161,8 @@ fn the_accused_itself_says_that_it_is_heard() {
     let mut test = test();
     let target = FenceTarget { member: id(ME), check: CHECK, age: Duration::ZERO };
     test.fences.handle_vote_request(test.facts.at(9), id(ASKER), &[target], &mut test.out);
-    let actions = test.out.drain();
     let expected = FrameBody::Heard { base: test.facts.view.id(), member: id(ME), check: CHECK };
-    assert_eq!(frames(&actions), [&expected]);
+    assert_eq!(test.answers(), [expected]);
 }
 
 #[test]
@@ -202,16 +171,10 @@ fn a_new_holder_grants_nothing_for_r() {
     let mut test = test();
     test.hear(100, None, Flags::default());
     test.fences.grant_from(at(2_250));
-    let actions = test.ask(1_500, 250);
-    assert_eq!(
-        frames(&actions),
-        [&not_yet(&test, 750)],
-        "the suspect may live on an echo of the former holder"
-    );
+    assert_eq!(test.ask(1_500, 250), [not_yet(&test, 750)], "the former holder may have echoed the suspect");
     assert!(!test.echo_given(1_510), "it echoes nothing meanwhile");
     assert_eq!(test.fences.poll_timeout(&test.facts), Some(at(2_250)));
-    let actions = test.timeout(2_250);
-    assert_eq!(frames(&actions), [&fenced(&test)]);
+    assert_eq!(test.timeout(2_250), [fenced(&test)]);
 }
 
 #[test]
@@ -220,5 +183,5 @@ fn new_views_do_not_shorten_the_wait() {
     let mut test = test();
     test.fences.grant_from(at(2_250));
     test.fences.lift_all();
-    assert_eq!(frames(&test.ask(1_500, 250)), [&not_yet(&test, 750)]);
+    assert_eq!(test.ask(1_500, 250), [not_yet(&test, 750)]);
 }

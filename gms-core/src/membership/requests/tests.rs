@@ -1,11 +1,6 @@
 use super::*;
-use crate::member::Endpoint;
-use crate::testing::{frames, id, timing, to_each, view_of, view_with};
+use crate::testing::{at, frames, id, one_of_many, timing, to_each, view_of, view_with};
 use crate::view::Change;
-
-fn at(millis: u64) -> Timestamp {
-    Timestamp::from_millis(millis)
-}
 
 fn leave(n: u8) -> ChangeRequest {
     ChangeRequest::Leave(id(n))
@@ -64,21 +59,13 @@ fn every_holder_hears_of_ignored_requests() {
     let mut requests = OwnRequests::default();
     let body = FrameBody::Request(leave(1));
     requests.start(facts.at(100), leave(1));
-    assert_eq!(
-        asked(&mut requests, facts.at(100), 2),
-        to_each(&[2], &body),
-        "the one that is in office here"
-    );
+    assert_eq!(asked(&mut requests, facts.at(100), 2), to_each(&[2], &body), "it is in office here");
     for now in [300, 500] {
         assert_eq!(asked(&mut requests, facts.at(now), 2), to_each(&[0, 1, 2], &body), "at {now}");
     }
     let mut next = without(&facts, &[4], 1);
     requests.handle_view_installed(next.at(510));
-    assert_eq!(
-        asked(&mut requests, next.at(510), 0),
-        to_each(&[0], &body),
-        "who decided that view may decide another"
-    );
+    assert_eq!(asked(&mut requests, next.at(510), 0), to_each(&[0], &body), "it may decide another view");
     assert_eq!(asked(&mut requests, next.at(710), 0), to_each(&[0, 1, 2], &body));
 }
 
@@ -208,16 +195,7 @@ fn members_speak_for_themselves() {
 //= docs/protocol.md#wr-1
 fn all_removals_of_a_change_fit_one_frame() {
     let facts = facts();
-    let stranger = |n: u16| {
-        let [high, low] = n.to_be_bytes();
-        let endpoint = Endpoint::single(([10, 1, high, low], 7790).into());
-        Member::new(
-            MemberId::from_bytes([high, low, 7, 7, 7, 7, 7, 7, 0, 0, 0, 0, 0, 0, 0, 0]),
-            format!("s{n}"),
-            endpoint,
-        )
-    };
-    let strangers: Vec<Arc<Member>> = (0..300).map(|n| stranger(n).into()).collect();
+    let strangers: Vec<Arc<Member>> = (0..300).map(|n| one_of_many(n).into()).collect();
     let change = Change { joined: strangers.clone(), ..Change::empty(&facts.view, id(0)) };
     let facts = Facts::of(facts.view.apply(&change).unwrap(), 1);
     let mut queue = OpenRequests::default();

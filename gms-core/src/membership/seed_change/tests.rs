@@ -1,20 +1,13 @@
 use super::*;
-use crate::testing::{CLUSTER, id, member, seated, seed, seeds_of, timing};
+use crate::testing::{CLUSTER, id, member, seated, seed, seeds_of, terms, timing};
 use crate::time::Timestamp;
-use crate::view::{Change, Founding, View};
+use crate::view::{Change, View};
 
 /// m0 of a cluster with the seeds m0, m1 and m2. All members of `members` were started with the same list.
 fn facts(members: &[Member]) -> Facts {
     let seeds = seeds_of(3);
     let started = |m: &Member| Member { started_with: seeds.tag(), ..m.clone() };
-    let terms = Founding {
-        cluster: CLUSTER,
-        cluster_name: "test".into(),
-        timing: timing(),
-        epoch: 1_000,
-        seeds: seeds.clone(),
-        founder: id(0),
-    };
+    let terms = terms(CLUSTER, 3, timing());
     in_contact(View::founding(terms, members.iter().map(started).collect()).unwrap())
 }
 

@@ -33,7 +33,7 @@ const REQUESTS_MAX: usize = SEEDS_MAX * 20;
 const ROUNDS_PER_STREAM: u32 = 4;
 
 /// The polling state.
-#[derive(Clone, Debug)]
+#[derive(Clone, Default, Debug)]
 pub(super) struct Polling {
     /// The recent requests. A response must match one of them.
     asked: VecDeque<Asked>,
@@ -43,17 +43,6 @@ pub(super) struct Polling {
     rounds: u32,
     /// Per seat, the earliest time at which [`SeedTable::poll_back`] may send again.
     poll_back_from: [Timestamp; SEEDS_MAX],
-}
-
-impl Polling {
-    pub(super) const fn new() -> Self {
-        Self {
-            asked: VecDeque::new(),
-            next_at: Timestamp::ZERO,
-            rounds: 0,
-            poll_back_from: [Timestamp::ZERO; SEEDS_MAX],
-        }
-    }
 }
 
 impl SeedTable {

@@ -6,8 +6,8 @@ use crate::message::{Datagram, DatagramBody, FrameBody, Head, Zeros};
 use crate::outbox::{Action, Outbox};
 use crate::seeds::{SEED_BYTES_MAX, SEEDS_MAX};
 use crate::testing::{
-    CLUSTER, addr, answer, id, in_cluster, isolated, large_view, member, seed, seeds_of, stranger, timing,
-    view_of,
+    CLUSTER, addr, answer, at, id, in_cluster, isolated, large_view, member, seed, seeds_of, stranger,
+    timing, view_of,
 };
 use crate::view::ViewId;
 
@@ -15,10 +15,6 @@ use super::polling::{PADDING_MAX, RESPONSE_EXTRA};
 use super::*;
 
 const OTHER: ClusterId = ClusterId::from_bytes([0xdd; 16]);
-
-fn at(millis: u64) -> Timestamp {
-    Timestamp::from_millis(millis)
-}
 
 /// What member `me` knows of the seeds, which are m0, m1 and m2.
 fn table(me: u8) -> SeedTable {
@@ -155,15 +151,9 @@ fn ones_own_host_name_may_lead_to_loopback() {
 fn every_seed_but_oneself_is_asked() {
     let (mut table, mut out) = (table(1), Outbox::default());
     let question = |seat: u8| {
-        let (cluster_name, seeds) = ("test".to_owned(), seeds_of(3));
+        let (cluster_name, seeds, asked) = ("test".to_owned(), seeds_of(3), asked(at(1_000), seat.into()));
         let padding = Zeros(PADDING_MAX - seeds.bytes() - 4);
-        let body = DatagramBody::FindCoordinator {
-            cluster_name,
-            asker: id(1),
-            asked: asked(at(1_000), seat.into()),
-            seeds,
-            padding,
-        };
+        let body = DatagramBody::FindCoordinator { cluster_name, asker: id(1), asked, seeds, padding };
         Action::DatagramTo { to: addr(seat), recipient: ShortId::default(), body }
     };
     assert_eq!(table.send_requests(at(1_000), at(1_050), &mut out), []);
@@ -194,14 +184,8 @@ fn longest_answer(table: &SeedTable, asked: Asked) -> DatagramBody {
     let (token, unix_us, lease_left) = (Token(u64::MAX), u64::MAX, Duration::MAX);
     let info = table.describe(asked, Some(membership));
     let seeds = info.seeds.decided_by(token);
-    DatagramBody::Coordinator(Box::new(ClusterInfo {
-        token,
-        unix_us,
-        lease_left,
-        seat: Some(8),
-        seeds,
-        ..info
-    }))
+    let longest = ClusterInfo { token, unix_us, lease_left, seat: Some(8), seeds, ..info };
+    DatagramBody::Coordinator(Box::new(longest))
 }
 
 #[test]

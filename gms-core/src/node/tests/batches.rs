@@ -5,7 +5,6 @@ use super::*;
 #[test]
 fn a_batch_changes_no_output_or_deadline() {
     let [(mut single, view), (mut batched, _)] = [0, 0].map(member_of_three);
-    let drain = |node: &mut Node| std::iter::from_fn(|| node.poll_output()).collect::<Vec<_>>();
     // Before a deadline, after one, and after a pause.
     for (number, now) in [(1, at(1_010)), (2, at(1_250)), (3, at(2_500))] {
         batched.begin_batch();

@@ -42,11 +42,10 @@ fn a_request_that_overtakes_its_base_waits_for_it() {
 //= docs/protocol.md#wr-21
 fn a_member_with_a_wrong_base_takes_a_whole_view() {
     let (mut node, view) = member_of_three(1);
-    node.handle_input(at(1_000), frame(0, 1, &view, 1, install(wishes(&view, 1, "b"))));
-    drain(&mut node);
+    reply(&mut node, 1_000, frame(0, 1, &view, 1, install(wishes(&view, 1, "b"))));
     let base = view.apply(&wishes(&view, 1, "a")).unwrap();
     let change = wishes(&base, 2, "a");
-    let prepare = FrameBody::Prepare { ballot: Ballot { round: 0, place: 0 }, change: base.shorten(&change) };
+    let prepare = FrameBody::Prepare { ballot: ROUND_ZERO, change: base.shorten(&change) };
     node.handle_input(at(1_010), frame(0, 1, &base, 2, prepare));
     assert!(!drain(&mut node).iter().any(|output| matches!(output, Output::SendStream { .. })), "it voted");
     let next = base.apply(&change).unwrap();

@@ -43,10 +43,7 @@ fn a_lone_founder_acts_after_the_rest() {
 #[test]
 fn a_node_ends_once() {
     let (mut in_view, _) = member_of_three(0);
-    let mut config = Config::new("test");
-    config.seeds = seeds_of(3);
-    let mut joining =
-        Node::new(config, member(0), Past::default(), 1, at(1_000)).expect("a valid configuration");
+    let mut joining = joiner(0, &mut Config::new("test"));
     for (node, now) in [(&mut in_view, 1_900), (&mut joining, 1_000)] {
         run(node, now);
         node.handle_input(at(now), Input::Command(Command::Abort));
@@ -69,18 +66,13 @@ fn a_lease_needs_an_echo_after_the_rest() {
     node.handle_input(at(1_900), echo_of(&view, 1_900, 2, 5));
     assert_eq!(events(run(&mut node, 2_249)), []);
     let asks = |(when, output): &(Timestamp, Output)| match output {
-        Output::Send { to, datagram } => match datagram.body {
-            DatagramBody::HeartbeatRequest { .. } => Some((*when, *to, datagram.head.number)),
-            _ => None,
-        },
+        Output::Send { to, datagram: Datagram { head, body: DatagramBody::HeartbeatRequest { .. } } } => {
+            Some((*when, *to, head.number))
+        }
         _ => None,
     };
     let asked: Vec<_> = run(&mut node, 2_260).iter().filter_map(asks).collect();
-    assert_eq!(
-        asked,
-        [(at(2_250), addr(0), 12), (at(2_250), addr(1), 11)],
-        "it does not wait for heartbeats"
-    );
+    assert_eq!(asked, [(at(2_250), addr(0), 12), (at(2_250), addr(1), 11)], "it waits for no heartbeat");
     assert_eq!(node.lease(), None);
     node.handle_input(at(2_260), echo_of(&view, 2_260, 3, 12));
     let lease = node.lease().expect("m0 has answered");

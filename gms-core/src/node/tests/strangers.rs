@@ -1,7 +1,7 @@
 //! What strangers get: less than they send.
 
 use super::*;
-use crate::codec::{decode_datagram, encode_datagram};
+use crate::codec::decode_datagram;
 use crate::member::ClusterTag;
 use crate::message::Zeros;
 
@@ -31,12 +31,6 @@ fn questions() -> [Datagram; 2] {
         *padding = Zeros(0);
     }
     [question, short]
-}
-
-fn length(datagram: &Datagram) -> usize {
-    let mut bytes = Vec::new();
-    encode_datagram(datagram, &mut bytes).expect("it is small");
-    bytes.len()
 }
 
 /// Gives a datagram to `node` as that of a stranger. Returns how many bytes the stranger gets.

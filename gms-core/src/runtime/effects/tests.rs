@@ -51,6 +51,13 @@ async fn report(effects: &mut Effects) -> Completion {
         }
     }
 }
+/// Waits until a probe is done.
+async fn probed(effects: &mut Effects) -> (ProbeId, ProbeOutcome) {
+    match report(effects).await {
+        Completion::ProbeDone { probe, outcome, .. } => (probe, outcome),
+        other => panic!("{other:?}"),
+    }
+}
 
 #[tokio::test]
 async fn datagrams_of_a_turn_leave_in_their_order() {
@@ -131,12 +138,7 @@ async fn each_answer_of_a_probe_has_its_outcome() {
         let [Incoming::Check { handle, bytes, .. }] = &question[..] else { panic!("{question:?}") };
         assert_eq!(decode_check_request(bytes), Ok(target().request));
         peer.answer_check(*handle, answer.into()).await;
-        match report(&mut effects).await {
-            Completion::ProbeDone { probe, outcome, .. } => {
-                assert_eq!((probe, outcome), (ProbeId(n), expected))
-            }
-            other => panic!("{other:?}"),
-        }
+        assert_eq!(probed(&mut effects).await, (ProbeId(n), expected));
     }
 }
 
@@ -145,16 +147,10 @@ async fn probes_are_refused_or_time_out() {
     let (network, mut effects, _peer) = pair();
     let nobody = CheckTarget { address: addr(9), ..target() };
     effects.start_probe(ProbeId(1), nobody, LONG);
-    assert!(matches!(
-        report(&mut effects).await,
-        Completion::ProbeDone { outcome: ProbeOutcome::Refused, .. }
-    ));
+    assert_eq!(probed(&mut effects).await.1, ProbeOutcome::Refused);
     network.cut(addr(1), addr(0));
     effects.start_probe(ProbeId(2), target(), Duration::from_millis(10));
-    assert!(matches!(
-        report(&mut effects).await,
-        Completion::ProbeDone { outcome: ProbeOutcome::TimedOut, .. }
-    ));
+    assert_eq!(probed(&mut effects).await.1, ProbeOutcome::TimedOut);
 }
 
 #[tokio::test]

@@ -143,24 +143,15 @@ mod tests {
     use crate::wire::WireVersion;
 
     fn snapshot(token: u64) -> Memo {
-        let timing = Timing::default();
-        Memo {
-            token: Token(token),
-            rest: timing.removal_silence(),
-            timing,
-            wire: WireVersion::COMMON,
-            schedules: None,
-            results: Vec::new(),
-        }
+        let (token, timing, wire) = (Token(token), Timing::default(), WireVersion::COMMON);
+        Memo { token, rest: timing.removal_silence(), timing, wire, schedules: None, results: Vec::new() }
     }
 
     #[test]
     fn every_cut_and_wrong_byte_is_noticed() {
         let good = encode("test", 7, &snapshot(9).encode());
-        assert_eq!(
-            (parse(&good, "test"), parse(&good, "other")),
-            (Ok((7, snapshot(9))), Err(ReadError::Damaged))
-        );
+        assert_eq!(parse(&good, "test"), Ok((7, snapshot(9))));
+        assert_eq!(parse(&good, "other"), Err(ReadError::Damaged));
         for index in 0..good.len() {
             let mut wrong = good.clone();
             wrong[index] ^= 1;

@@ -1,14 +1,8 @@
 //! Candidates with reports, priorities and schedules.
 
-use std::time::Duration;
-
-use super::clients::{ready, until};
-use super::roles::soon;
-use crate::clients::ClaimRequest;
+use super::*;
+use crate::ForgetError;
 use crate::roles::{Cause, Outcome, Planner, Report, Step, Unfit};
-use crate::transport::memory::MemoryNetwork;
-use crate::wire::WireVersion;
-use crate::{ClaimError, ForgetError, Gms, RoleOptions, View, clock};
 
 fn cause(gms: &Gms) -> Option<Cause> {
     gms.view()?.role_mark("job")?.cause

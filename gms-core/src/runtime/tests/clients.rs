@@ -1,14 +1,8 @@
 //! Claims that members make for clients.
 
-use std::time::Duration;
-
-use super::cluster::three;
-use super::roles::soon;
-use crate::clients::ClaimRequest;
+use super::*;
 use crate::roles::Owner;
-use crate::transport::memory::MemoryNetwork;
-use crate::wire::WireVersion;
-use crate::{ClaimError, ClientClaim, CommandError, Gms, RoleOptions, Token, View, clock};
+use crate::{ClientClaim, Token};
 
 /// Three seeds that give out turns.
 pub(super) async fn ready(network: &MemoryNetwork) -> [Gms; 3] {
@@ -31,7 +25,7 @@ async fn offer(claim: &ClientClaim) -> Vec<(String, Token)> {
             if let Some(turn) = state.turns.pop() {
                 return vec![(turn.role, turn.token)];
             }
-            drop(tokio::time::timeout(state.renew_within, claim.changed(state.version)).await);
+            drop(timeout(state.renew_within, claim.changed(state.version)).await);
         }
     })
     .await

@@ -1,18 +1,15 @@
 //! Members that join, leave, die, are cut off and come back.
 
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::sync::Mutex;
 
-use tokio::time::timeout;
-
-use crate::event::{Event, State, StopReason, ViewChange};
+use super::*;
+use crate::event::ViewChange;
 use crate::evidence::Verdict;
 use crate::member::MemberId;
-use crate::runtime::{Builder, CommandError, EventStream, Gms, JoinError};
-use crate::testing::{addr, id, seed};
+use crate::runtime::{Builder, EventStream, JoinError};
+use crate::testing::{id, seed};
 use crate::token::Token;
-use crate::trace::{StepKind, TraceSink, TraceStep};
-use crate::transport::memory::MemoryNetwork;
+use crate::trace::{TraceSink, TraceStep};
 
 /// Generous: what is waited for takes milliseconds on an idle machine, or a few T.
 pub(super) const LONG: Duration = Duration::from_secs(60);
@@ -51,6 +48,15 @@ impl Running {
         self.until_view(|change| change.view.len() == size).await;
     }
 
+    async fn until_rejoined(&mut self) -> Arc<View> {
+        self.until(|event| match event {
+            Event::Rejoined { view } => Some(Arc::clone(view)),
+            Event::Joined { .. } | Event::Stopped { .. } => panic!("{event:?}"),
+            _ => None,
+        })
+        .await
+    }
+
     /// Waits until it may act: R after the cluster was founded.
     pub(super) async fn until_lease(&mut self) {
         self.until(|event| matches!(event, Event::LeaseStarted { .. }).then_some(())).await;
@@ -78,13 +84,9 @@ pub(super) async fn three(network: &MemoryNetwork) -> [Running; 3] {
 }
 
 async fn three_with(network: &MemoryNetwork, member_timeout: Duration) -> [Running; 3] {
-    let seeds = [0, 1, 2].map(|n| addr(n).to_string());
     let seed = |n| {
-        start(
-            network,
-            n,
-            Gms::builder("test").name(format!("m{n}")).member_timeout(member_timeout).join(seeds.clone()),
-        )
+        let builder = Gms::builder("test").name(format!("m{n}")).member_timeout(member_timeout);
+        start(network, n, builder.join_addrs([0, 1, 2].map(addr)))
     };
     let (m0, m1, m2) = tokio::join!(seed(0), seed(1), seed(2));
     let mut members = [m0, m1, m2];
@@ -97,8 +99,7 @@ async fn three_with(network: &MemoryNetwork, member_timeout: Duration) -> [Runni
 #[gms_lab::test]
 //= docs/protocol.md#st-7
 async fn a_lease_ends_with_leaving() {
-    let network = MemoryNetwork::new();
-    let [mut m0, m1, m2] = three(&network).await;
+    let [mut m0, _m1, _m2] = three(&MemoryNetwork::new()).await;
     assert!(!m0.gms.lease().is_valid() && m0.gms.lease().token() == Token::NONE);
     m0.until_lease().await;
     let lease = m0.gms.lease();
@@ -107,13 +108,11 @@ async fn a_lease_ends_with_leaving() {
     assert_eq!(timeout(LONG, m0.gms.leave()).await, Ok(StopReason::Left));
     timeout(LONG, lease.ended()).await.expect("it ends");
     assert!(!lease.is_valid() && !m0.gms.lease().is_valid());
-    drop((m1, m2));
 }
 
 #[gms_lab::test]
 async fn a_watch_follows_the_view_until_the_end() {
-    let network = MemoryNetwork::new();
-    let [m0, m1, m2] = three(&network).await;
+    let [m0, _m1, m2] = three(&MemoryNetwork::new()).await;
     let mut views = m0.gms.watch_view();
     assert_eq!(*views.borrow_and_update(), m0.gms.view());
     m2.gms.abort();
@@ -123,13 +122,11 @@ async fn a_watch_follows_the_view_until_the_end() {
     let end = async { while views.changed().await.is_ok() {} };
     timeout(LONG, end).await.expect("the watch ends");
     assert_eq!(*views.borrow(), None);
-    drop(m1);
 }
 
 #[gms_lab::test]
 async fn a_member_that_aborts_is_removed() {
-    let network = MemoryNetwork::new();
-    let [mut m0, mut m1, m2] = three(&network).await;
+    let [mut m0, mut m1, m2] = three(&MemoryNetwork::new()).await;
     for member in [&mut m0, &mut m1] {
         member.until_lease().await;
     }
@@ -146,21 +143,19 @@ async fn a_member_that_aborts_is_removed() {
 
 #[gms_lab::test]
 async fn one_that_leaves_returns_when_it_is_out() {
-    let network = MemoryNetwork::new();
-    let [mut m0, m1, m2] = three(&network).await;
+    let [mut m0, _m1, m2] = three(&MemoryNetwork::new()).await;
     assert_eq!(timeout(LONG, m2.gms.leave()).await, Ok(StopReason::Left));
     assert_eq!(m2.gms.leave().await, StopReason::Left, "once more is the same");
     assert_eq!(m2.gms.view(), None);
     assert_eq!(m2.gms.status().await, Err(CommandError::Stopped));
     let change = m0.until_view(|change| !change.left.is_empty()).await;
     assert_eq!(change.left[0].name, "m2");
-    drop(m1);
 }
 
 #[gms_lab::test]
 async fn dropping_the_last_handle_leaves_in_the_background() {
     let network = MemoryNetwork::new();
-    let [mut m0, m1, Running { gms, mut events }] = three(&network).await;
+    let [mut m0, _m1, Running { gms, mut events }] = three(&network).await;
     let clone = gms.clone();
     drop(gms);
     assert!(clone.status().await.is_ok(), "a clone is left");
@@ -173,13 +168,11 @@ async fn dropping_the_last_handle_leaves_in_the_background() {
     }
     assert_eq!(last, Some(Event::Stopped { reason: StopReason::Left }));
     assert!(!network.is_bound(addr(2)));
-    drop(m1);
 }
 
 #[gms_lab::test]
 async fn the_last_member_leaves_too() {
-    let network = MemoryNetwork::new();
-    let m0 = start(&network, 0, builder(0)).await;
+    let m0 = start(&MemoryNetwork::new(), 0, builder(0)).await;
     assert_eq!(timeout(LONG, m0.gms.leave()).await, Ok(StopReason::Left));
 }
 
@@ -201,18 +194,11 @@ async fn a_reader_that_never_reads_holds_nobody() {
 //= docs/protocol.md#vw-18
 #[gms_lab::test]
 async fn an_excluded_member_comes_back() {
-    let network = MemoryNetwork::new();
-    let [m0, mut m1, mut m2] = three(&network).await;
+    let [m0, mut m1, mut m2] = three(&MemoryNetwork::new()).await;
     let before = m2.id();
     m0.gms.remove(before, "test").await.expect("it is a member");
     m2.until(|event| matches!(event, Event::Excluded { .. }).then_some(())).await;
-    let view = m2
-        .until(|event| match event {
-            Event::Rejoined { view } => Some(Arc::clone(view)),
-            Event::Joined { .. } | Event::Stopped { .. } => panic!("{event:?}"),
-            _ => None,
-        })
-        .await;
+    let view = m2.until_rejoined().await;
     assert_ne!(m2.id(), before);
     assert!(view.contains(&m2.id()) && !view.contains(&before));
     assert_eq!(m2.gms.stats().incarnations, 2);
@@ -222,38 +208,29 @@ async fn an_excluded_member_comes_back() {
 
 #[gms_lab::test]
 async fn a_founder_that_is_removed_comes_back() {
-    let network = MemoryNetwork::new();
-    let [mut m0, m1, m2] = three(&network).await;
+    let [mut m0, m1, _m2] = three(&MemoryNetwork::new()).await;
     let cluster = m1.gms.view().expect("it is in a view").cluster();
     m1.gms.remove(m0.id(), "test").await.expect("it is a member");
-    let view = m0
-        .until(|event| match event {
-            Event::Rejoined { view } => Some(Arc::clone(view)),
-            _ => None,
-        })
-        .await;
-    assert_eq!(view.cluster(), cluster);
-    drop(m2);
+    assert_eq!(m0.until_rejoined().await.cluster(), cluster);
 }
 
 #[gms_lab::test]
 async fn without_rejoin_an_excluded_member_stops() {
     let network = MemoryNetwork::new();
     let m0 = start(&network, 0, builder(0)).await;
-    let m1 = start(&network, 1, builder(1)).await;
+    let _m1 = start(&network, 1, builder(1)).await;
     let mut m2 = start(&network, 2, builder(2).rejoin(false)).await;
     m0.gms.remove(m2.id(), "test").await.expect("it is a member");
     assert_eq!(timeout(LONG, m2.gms.stopped()).await, Ok(StopReason::Excluded));
     m2.until(|event| matches!(event, Event::Stopped { reason: StopReason::Excluded }).then_some(())).await;
     assert_eq!(m2.gms.state(), State::Excluded);
     assert!(!m2.gms.lease().is_valid());
-    drop(m1);
 }
 
 #[gms_lab::test]
 async fn a_member_that_was_cut_off_comes_back() {
     let network = MemoryNetwork::new();
-    let [mut m0, m1, mut m2] = three(&network).await;
+    let [mut m0, _m1, mut m2] = three(&network).await;
     m2.until_lease().await;
     let lease = m2.gms.lease();
     for n in [0, 1] {
@@ -269,7 +246,6 @@ async fn a_member_that_was_cut_off_comes_back() {
     m0.until_size(3).await;
     m2.until_lease().await;
     assert!(m2.gms.lease().token() > lease.token() && !lease.is_valid(), "the old one stays invalid");
-    drop(m1);
 }
 
 #[gms_lab::test]
@@ -286,8 +262,7 @@ async fn one_whose_seeds_do_not_answer_says_so() {
 
 #[gms_lab::test]
 async fn commands_name_members_of_the_view() {
-    let network = MemoryNetwork::new();
-    let [m0, _m1, m2] = three(&network).await;
+    let [m0, _m1, m2] = three(&MemoryNetwork::new()).await;
     assert_eq!(timeout(LONG, m0.gms.check(m2.id())).await, Ok(Ok(Verdict::Alive)));
     assert_eq!(m0.gms.suspect(id(99), "test").await, Err(CommandError::NoSuchMember));
     assert_eq!(m0.gms.remove(id(99), "test").await, Err(CommandError::NoSuchMember));
@@ -308,37 +283,23 @@ async fn nobody_is_asked_to_remove_a_seed_that_the_majority_needs() {
 //= docs/protocol.md#fd-28
 #[gms_lab::test]
 async fn one_whose_watchdog_starves_is_removed() {
-    let network = MemoryNetwork::new();
     // On a busy machine, a healthy member's thread can stand still for T, and would be removed first.
-    let [mut m0, _m1, m2] = three_with(&network, T * 4).await;
+    let [mut m0, _m1, m2] = three_with(&MemoryNetwork::new(), T * 4).await;
     let watchdog = m2.gms.watchdog(Duration::from_millis(50));
     let change = m0.until_view(|change| !change.crashed.is_empty()).await;
     assert_eq!(change.crashed[0].member.name, "m2", "{:?}", change.crashed);
     drop(watchdog);
 }
 
+/// The kind of each step, as `Debug` names it.
 #[derive(Clone, Default)]
-struct Steps(Arc<Mutex<Vec<&'static str>>>);
+struct Steps(Arc<Mutex<Vec<String>>>);
 
 impl TraceSink for Steps {
     fn record(&mut self, step: TraceStep<'_>) {
         assert!(step.me.name.starts_with('m'));
-        let name = match step.kind {
-            StepKind::SentDatagram { .. } => "sent datagram",
-            StepKind::ReceivedDatagram { .. } => "received datagram",
-            StepKind::SentFrame { .. } => "sent frame",
-            StepKind::ReceivedFrame { .. } => "received frame",
-            StepKind::CheckAsked { .. } => "check asked",
-            StepKind::CheckAnswered { .. } => "check answered",
-            StepKind::ProbeStarted { .. } => "probe started",
-            StepKind::ProbeDone { .. } => "probe done",
-            StepKind::Event(_) => "event",
-            StepKind::FrameFailed { .. }
-            | StepKind::WatchStarted { .. }
-            | StepKind::WatchEnded { .. }
-            | StepKind::Unreachable { .. } => return,
-        };
-        self.0.lock().unwrap().push(name);
+        let kind = format!("{:?}", step.kind);
+        self.0.lock().unwrap().extend(kind.split([' ', '(']).next().map(String::from));
     }
 }
 
@@ -353,18 +314,9 @@ async fn every_kind_of_step_is_traced_and_counted() {
     m1.gms.leave().await;
     m0.gms.leave().await;
     let steps = steps.0.lock().unwrap();
-    let expected = [
-        "sent datagram",
-        "received datagram",
-        "sent frame",
-        "received frame",
-        "check asked",
-        "check answered",
-        "probe started",
-        "event",
-    ];
-    for name in expected {
-        assert!(steps.contains(&name), "{name}");
+    let messages = ["SentDatagram", "ReceivedDatagram", "SentFrame", "ReceivedFrame"];
+    for kind in messages.into_iter().chain(["CheckAsked", "CheckAnswered", "ProbeStarted", "Event"]) {
+        assert!(steps.iter().any(|step| step == kind), "{kind}");
     }
     let stats = m0.gms.stats();
     assert!(stats.frames_received.iter().any(|(name, count)| *name == "Join" && *count > 0), "{stats:?}");

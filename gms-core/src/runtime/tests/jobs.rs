@@ -1,18 +1,13 @@
 //! Jobs under `serve` and `run`, and a shutdown that waits for them.
 
 use std::future::pending;
-use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::sync::Weak;
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
 
-use super::cluster::{LONG, three};
-use crate::event::StopReason;
-use crate::testing::addr;
-use crate::transport::memory::MemoryNetwork;
-use crate::{Gms, JobError, JobResult, RoleError, Turn, clock};
+use super::*;
+use crate::{JobError, JobResult, Turn};
 
 /// How long a test watches for something that must not happen.
 const A_WHILE: Duration = Duration::from_millis(100);
@@ -118,7 +113,7 @@ async fn a_joint_shutdown_lets_the_job_finish() {
     let (mut views, idle) = (owner.watch_view(), [&m1, &m2].map(|gms| gms.me().id));
     let others = [m1, m2].map(shut_down);
     // The owner gets its signal last.
-    let stays = |view: &crate::View| idle.iter().any(|id| view.member(id).is_some_and(|it| !it.drains));
+    let stays = |view: &View| idle.iter().any(|id| view.member(id).is_some_and(|it| !it.drains));
     soon(views.wait_for(|view| !view.as_deref().is_some_and(stays))).await.unwrap();
     let last = shut_down(owner);
     // The job outlasts any lease that the others have granted so far.
@@ -308,8 +303,4 @@ async fn until_unowned(gms: &Gms) {
     let mut views = gms.watch_view();
     let unowned = views.wait_for(|view| view.iter().flat_map(|v| v.roles()).all(|r| r.member().is_none()));
     soon(unowned).await.unwrap();
-}
-
-async fn soon<F: Future>(what: F) -> F::Output {
-    timeout(LONG, what).await.expect("it comes")
 }

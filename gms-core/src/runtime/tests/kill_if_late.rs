@@ -3,18 +3,13 @@
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::signal::{Signal, kill, raise};
 use nix::unistd::Pid;
 
-use super::roles::soon;
-use crate::clients::ClaimRequest;
+use super::*;
 use crate::roles::OptionError;
-use crate::testing::addr;
-use crate::transport::memory::MemoryNetwork;
-use crate::{ClaimError, Gms, RoleError, RoleOptions};
 
 const T: Duration = Duration::from_secs(2);
 const IN_CHILD: &str = "GMS_TEST_CHILD";

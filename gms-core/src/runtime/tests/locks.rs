@@ -1,18 +1,11 @@
 //! Locks of the members' own tasks.
 
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::sync::Mutex;
 
 use tokio::task::JoinSet;
 
-use super::clients::{ready, until};
-use super::cluster::three;
-use super::roles::soon;
+use super::*;
 use crate::runtime::request::Request;
-use crate::testing::addr;
-use crate::transport::memory::MemoryNetwork;
-use crate::wire::WireVersion;
-use crate::{ClaimError, Event, RoleError};
 
 fn held_on(member: &str) -> Option<ClaimError> {
     Some(ClaimError::Held { by: Some(member.into()) })
@@ -76,7 +69,7 @@ async fn used_and_cancelled_locks_leave_no_trace() {
         let turn = soon(m1.lock(format!("used-{n}"))).await.unwrap();
         assert!(m1.view().unwrap().is_lock(turn.role()));
         for name in [turn.role().to_owned(), format!("cancelled-{n}")] {
-            drop(tokio::time::timeout(Duration::from_micros(n * 50), m0.lock(name)).await);
+            drop(timeout(Duration::from_micros(n * 50), m0.lock(name)).await);
         }
     }
     until(&m1, |view| {

@@ -173,8 +173,7 @@ proptest! {
 
 #[gms_lab::test]
 async fn changes_of_tags_build_on_each_other() {
-    let network = MemoryNetwork::new();
-    let [m0, mut m1, _m2] = three(&network).await;
+    let [m0, mut m1, _m2] = three(&MemoryNetwork::new()).await;
     m1.until_lease().await;
     let gms = m1.gms.clone();
     // All three are queued before a view can show the first.
@@ -255,10 +254,9 @@ async fn the_list_is_stale_without_a_majority() {
 
 #[gms_lab::test]
 async fn a_slow_reader_learns_why_members_went() {
-    let network = MemoryNetwork::new();
     let mut members = Vec::new();
     for n in 0..4 {
-        members.push(start(&network, n, builder(n).rejoin(false)).await.gms);
+        members.push(start(&MemoryNetwork::new(), n, builder(n).rejoin(false)).await.gms);
     }
     let (mut changes, mut views) = (members[0].watch_members(), members[0].watch_view());
     until(&mut changes, |change| matches!(change, MemberChange::Added(it) if it.name == "m3").then_some(()))

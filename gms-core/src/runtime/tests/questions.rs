@@ -1,14 +1,8 @@
 //! Applications that ask each other.
 
-use std::time::Duration;
-
-use tokio::time::timeout;
-
-use super::cluster::{LONG, three};
-use crate::runtime::{AskError, Gms};
+use super::*;
+use crate::runtime::AskError;
 use crate::testing::id;
-use crate::transport::memory::MemoryNetwork;
-use crate::wire::WireVersion;
 
 async fn until_version(gms: &Gms, version: u8) {
     let mut views = gms.watch_view();
@@ -18,8 +12,7 @@ async fn until_version(gms: &Gms, version: u8) {
 
 #[gms_lab::test]
 async fn a_question_gets_its_answer_or_an_error() {
-    let network = MemoryNetwork::new();
-    let [m0, m1, m2] = three(&network).await;
+    let [m0, m1, m2] = three(&MemoryNetwork::new()).await;
     tokio::join!(until_version(&m0.gms, 4), until_version(&m1.gms, 4));
     let mut questions = m1.gms.questions();
     // Requests are served in order, so m1 takes questions after this.

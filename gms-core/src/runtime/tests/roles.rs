@@ -2,20 +2,16 @@
 
 use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 use std::task::{Context, Poll, Waker};
-use std::time::Duration;
 
-use super::clients::{ready, until};
-use super::cluster::{LONG, Running, builder, start, three};
-use crate::event::{Event, State, StopReason};
+use super::cluster::{Running, builder, start};
+use super::*;
+use crate::Token;
 use crate::roles::MoveRefusal;
 use crate::runtime::request::Request;
-use crate::runtime::{MoveError, Role, RoleError, Shards, Turn};
+use crate::runtime::{MoveError, Role, Shards, Turn};
 use crate::trace::{StepKind, TraceSink, TraceStep};
-use crate::transport::memory::MemoryNetwork;
-use crate::view::View;
-use crate::{RoleOptions, Token};
 
 async fn take(members: &mut [Running]) -> Vec<Role> {
     for member in &mut *members {
@@ -53,15 +49,14 @@ async fn first_of<F: Future + Unpin>(mut waiting: Vec<F>) -> usize {
 }
 
 pub(super) async fn soon<F: Future>(what: F) -> F::Output {
-    tokio::time::timeout(LONG, what).await.expect("it comes")
+    timeout(LONG, what).await.expect("it comes")
 }
 
 #[gms_lab::test]
 //= docs/protocol.md#ro-3
 //= docs/protocol.md#ro-5
 async fn a_role_has_one_owner_until_that_gives_it_up() {
-    let network = MemoryNetwork::new();
-    let mut members = three(&network).await;
+    let mut members = three(&MemoryNetwork::new()).await;
     let mut roles = take(&mut members).await;
     assert_eq!(members[0].gms.role("job").map(drop), Err(RoleError::Taken("job".into())));
     let mut newest = Token::NONE;
@@ -72,15 +67,14 @@ async fn a_role_has_one_owner_until_that_gives_it_up() {
         let view = members[owner].gms.view().expect("it is in one");
         assert_eq!(view.role("job").and_then(|role| role.member()), Some(members[owner].id()));
         let others = next_turn_but(&mut roles, Some(owner));
-        assert!(tokio::time::timeout(Duration::from_millis(50), others).await.is_err(), "it has an owner");
+        assert!(timeout(Duration::from_millis(50), others).await.is_err(), "it has an owner");
     }
 }
 
 #[gms_lab::test]
 //= docs/protocol.md#ro-6
 async fn another_takes_over_when_the_owner_dies() {
-    let network = MemoryNetwork::new();
-    let mut members = Vec::from(three(&network).await);
+    let mut members = Vec::from(three(&MemoryNetwork::new()).await);
     let mut roles = take(&mut members).await;
     let (owner, turn) = next_turn(&mut roles).await;
     members[owner].gms.abort();
@@ -95,8 +89,7 @@ async fn another_takes_over_when_the_owner_dies() {
 #[gms_lab::test]
 //= docs/protocol.md#ro-8
 async fn a_member_that_drains_hands_over() {
-    let network = MemoryNetwork::new();
-    let mut members = three(&network).await;
+    let mut members = three(&MemoryNetwork::new()).await;
     let mut roles = take(&mut members).await;
     let (owner, turn) = next_turn(&mut roles).await;
     members[owner].gms.drain().await.expect("it is in a view");
@@ -116,8 +109,7 @@ async fn a_member_that_drains_hands_over() {
 #[gms_lab::test]
 //= docs/protocol.md#ro-8
 async fn a_role_moves_to_the_chosen_member() {
-    let network = MemoryNetwork::new();
-    let mut members = three(&network).await;
+    let mut members = three(&MemoryNetwork::new()).await;
     let mut roles = take(&mut members).await;
     let (owner, turn) = next_turn(&mut roles).await;
     let (to, asker) = ((owner + 1) % 3, (owner + 2) % 3);
@@ -138,8 +130,7 @@ async fn a_role_moves_to_the_chosen_member() {
 #[gms_lab::test]
 //= docs/protocol.md#ro-9
 async fn shards_are_shared_and_their_count_is_agreed_on() {
-    let network = MemoryNetwork::new();
-    let mut members = three(&network).await;
+    let mut members = three(&MemoryNetwork::new()).await;
     for member in &mut members {
         member.until_lease().await;
     }
@@ -176,8 +167,7 @@ async fn shards_are_shared_and_their_count_is_agreed_on() {
 
 #[gms_lab::test]
 async fn a_turn_that_was_lost_unseen_does_not_block_the_next() {
-    let network = MemoryNetwork::new();
-    let mut members = three(&network).await;
+    let mut members = three(&MemoryNetwork::new()).await;
     let mut roles = take(&mut members).await;
     let owner_of = |view: &View| view.role("job").and_then(|role| role.member());
     let mut first = None;
@@ -198,8 +188,7 @@ async fn a_turn_that_was_lost_unseen_does_not_block_the_next() {
 
 #[gms_lab::test]
 async fn tags_change_while_the_member_runs() {
-    let network = MemoryNetwork::new();
-    let [m0, mut m1, m2] = three(&network).await;
+    let [m0, mut m1, m2] = three(&MemoryNetwork::new()).await;
     let tags = vec![("zone".to_owned(), "b".to_owned())];
     let id = m0.id();
     m0.gms.set_tags(tags.clone()).await.expect("it is in a view");
@@ -210,8 +199,7 @@ async fn tags_change_while_the_member_runs() {
 
 #[gms_lab::test]
 async fn a_stuck_loop_still_asks_for_handover() {
-    let network = MemoryNetwork::new();
-    let mut members = three(&network).await;
+    let mut members = three(&MemoryNetwork::new()).await;
     let mut roles = take(&mut members).await;
     let (owner, turn) = next_turn(&mut roles).await;
     let (_release, held) = std::sync::mpsc::channel::<()>();
@@ -226,8 +214,7 @@ async fn a_stuck_loop_still_asks_for_handover() {
 
 #[gms_lab::test]
 async fn a_stuck_member_claims_nothing() {
-    let network = MemoryNetwork::new();
-    let mut members = three(&network).await;
+    let mut members = three(&MemoryNetwork::new()).await;
     members[0].until_lease().await;
     let gms = &members[0].gms;
     assert!(gms.current_view().is_some());

@@ -1,23 +1,17 @@
 //! What a member refuses to start with, and what it says for itself when it started.
 
-use std::sync::Arc;
-use std::time::Duration;
-
-use tokio::time::timeout;
-
+use super::*;
 use crate::codec::encode_datagram;
 use crate::config::Config;
 use crate::engine::Setup;
-use crate::event::StopReason;
 use crate::member::Endpoint;
 use crate::message::{Datagram, DatagramBody, Head};
 use crate::runtime::driver::Driver;
 use crate::runtime::resolve::{LocalAddresses, Resolver};
-use crate::runtime::{Builder, CommandError, Gms, JoinError, StartError, clock};
+use crate::runtime::{Builder, JoinError, StartError};
 use crate::seeds::{SeedList, SeedName};
-use crate::testing::{addr, id};
+use crate::testing::id;
 use crate::trace::{TraceSink, TraceStep, Tracer};
-use crate::transport::memory::MemoryNetwork;
 use crate::transport::{Outgoing, Transport};
 use crate::view::ViewId;
 
@@ -80,7 +74,7 @@ fn a_member_runs_beside_any_runtime() {
         }
         last
     });
-    assert_eq!(last, Some(crate::Event::Stopped { reason: StopReason::Aborted }));
+    assert_eq!(last, Some(Event::Stopped { reason: StopReason::Aborted }));
     assert!(!gms.lease().is_valid());
     assert_eq!(gms.view(), None);
 }

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use super::{PASSED, checking, verdict};
+use super::{PASSED, checking};
 use crate::evidence::{Finding, ProbeOutcome, Reason, Verdict};
 use crate::health::testing::{Fixture, request};
-use crate::message::{AccusationId, Answers, Flags};
+use crate::message::{Answers, Flags};
 use crate::testing::id;
 
 /// The grace of this many milliseconds passes; then `n` is looked at for the last time, and refuses again.
@@ -15,8 +15,23 @@ fn refuses_again(test: &mut Fixture, n: u8, grace: u64, alive: &[u8]) {
     test.pass(1, alive);
     let last_look = format!("{} connect m{n}", test.ms());
     assert!(test.lines().contains(&last_look), "{last_look}");
-    assert_eq!(verdict(test, n), None, "it may listen again");
+    assert_eq!(test.verdict(n), None, "it may listen again");
     test.probe_brings(ProbeOutcome::Refused);
+}
+
+/// A check of 3, whose address has just refused both the checker and verifier 4.
+fn refused_to_two() -> Fixture {
+    let mut test = checking();
+    test.probe_brings(ProbeOutcome::Refused);
+    test.hears_finding(4, 3, Finding::Refused);
+    test
+}
+
+/// The grace passes, and the last refusal proves 3 gone.
+#[track_caller]
+fn is_gone_after_the_grace(test: &mut Fixture) {
+    refuses_again(test, 3, 10, &[1, 2, 4]);
+    assert_eq!(test.verdict(3), Some(Verdict::Gone));
 }
 
 #[test]
@@ -24,7 +39,7 @@ fn refuses_again(test: &mut Fixture, n: u8, grace: u64, alive: &[u8]) {
 fn a_member_of_another_cluster_is_gone() {
     let mut test = checking();
     test.probe_brings(ProbeOutcome::Elsewhere);
-    assert_eq!(verdict(&test, 3), Some(Verdict::Gone));
+    assert_eq!(test.verdict(3), Some(Verdict::Gone));
 }
 
 #[test]
@@ -33,13 +48,13 @@ fn refused_to_two_and_once_more_is_gone() {
     let mut test = checking();
     test.probe_brings(ProbeOutcome::Refused);
     test.pass(50, &[1, 2, 4]);
-    assert_eq!(verdict(&test, 3), None, "refused to one");
+    assert_eq!(test.verdict(3), None, "refused to one");
     test.hears_finding(4, 3, Finding::Refused);
     test.pass(10, &[1, 2, 4]);
     assert_eq!(test.lines(), ["1060 connect m3"], "it looks again after the grace");
     test.probe_brings(ProbeOutcome::Refused);
     assert_eq!(test.lines(), ["1060 ! m3 gone"]);
-    assert_eq!(verdict(&test, 3), Some(Verdict::Gone));
+    assert_eq!(test.verdict(3), Some(Verdict::Gone));
 }
 
 /// The member is well; for 5 ms nobody listens at its port, and a second member notices too.
@@ -48,9 +63,7 @@ fn refused_to_two_and_once_more_is_gone() {
 fn a_listener_that_is_back_keeps_its_member() {
     let mut test = Fixture::new(5, 0);
     test.pass(300, &[1, 2, 3, 4]);
-    let requests = [request(3, Reason::Refused, None)];
-    let flags = Flags::default();
-    test.with(|h, s, out| h.handle_suspect_members(s, id(2), flags, AccusationId(4), &requests, out));
+    test.hears_report(2, 4, request(3, Reason::Refused, None));
     test.probe_brings(ProbeOutcome::Refused);
     test.finds_nobody_at(3);
     test.lines();
@@ -60,7 +73,7 @@ fn a_listener_that_is_back_keeps_its_member() {
     let passed = PASSED.map(|line| line.replace("1000", "310"));
     assert_eq!(test.lines(), passed);
     test.pass(1500, &[1, 2, 3, 4]);
-    assert_eq!((verdict(&test, 3), test.lines()), (None, Vec::new()));
+    assert_eq!((test.verdict(3), test.lines()), (None, Vec::new()));
 }
 
 #[test]
@@ -69,33 +82,29 @@ fn only_a_refused_last_look_proves_anything() {
     let outcomes =
         [ProbeOutcome::TimedOut, ProbeOutcome::Reset, ProbeOutcome::Joining, ProbeOutcome::LocalFault];
     for outcome in outcomes {
-        let mut test = checking();
-        test.probe_brings(ProbeOutcome::Refused);
-        test.hears_finding(4, 3, Finding::Refused);
+        let mut test = refused_to_two();
         test.pass(10, &[1, 2, 4]);
         test.probe_brings(outcome);
         test.lines();
         test.pass(100, &[1, 2, 4]);
-        assert_eq!(verdict(&test, 3), None, "{outcome:?}");
+        assert_eq!(test.verdict(3), None, "{outcome:?}");
         assert_eq!(test.lines_with("connect").len(), 1, "{outcome:?}: it goes on looking");
         test.probe_brings(ProbeOutcome::Refused);
         if !matches!(outcome, ProbeOutcome::LocalFault | ProbeOutcome::TimedOut) {
             refuses_again(&mut test, 3, 10, &[1, 2, 4]);
         }
-        assert_eq!(verdict(&test, 3), Some(Verdict::Gone), "{outcome:?}");
+        assert_eq!(test.verdict(3), Some(Verdict::Gone), "{outcome:?}");
     }
 }
 
 #[test]
 //= docs/protocol.md#fd-28
 fn a_process_that_answers_is_not_gone() {
-    let mut test = checking();
-    test.probe_brings(ProbeOutcome::Refused);
-    test.hears_finding(4, 3, Finding::Refused);
+    let mut test = refused_to_two();
     test.pass(10, &[1, 2, 4]);
     test.probe_brings(ProbeOutcome::Sick);
     test.finds_nobody_at(3);
-    assert_eq!(verdict(&test, 3), None);
+    assert_eq!(test.verdict(3), None);
 }
 
 #[test]
@@ -105,10 +114,10 @@ fn a_datagram_that_finds_nobody_ends_the_last_look() {
     test.finds_nobody_at(3);
     test.hears_finding(4, 3, Finding::Refused);
     test.finds_nobody_at(3);
-    assert_eq!(verdict(&test, 3), None, "too soon");
+    assert_eq!(test.verdict(3), None, "too soon");
     test.pass(10, &[1, 2, 4]);
     test.finds_nobody_at(3);
-    assert_eq!(verdict(&test, 3), Some(Verdict::Gone));
+    assert_eq!(test.verdict(3), Some(Verdict::Gone));
 }
 
 #[test]
@@ -117,22 +126,18 @@ fn refused_to_others_alone_is_not_gone() {
     test.hears_finding(1, 3, Finding::Refused);
     test.hears_finding(4, 3, Finding::Refused);
     test.pass(200, &[1, 2, 4]);
-    assert_eq!(verdict(&test, 3), None);
+    assert_eq!(test.verdict(3), None);
     test.probe_brings(ProbeOutcome::Refused);
-    refuses_again(&mut test, 3, 10, &[1, 2, 4]);
-    assert_eq!(verdict(&test, 3), Some(Verdict::Gone));
+    is_gone_after_the_grace(&mut test);
 }
 
 #[test]
 fn a_heartbeat_within_the_grace_makes_it_alive() {
-    let mut test = checking();
-    test.probe_brings(ProbeOutcome::Refused);
-    test.hears_finding(4, 3, Finding::Refused);
+    let mut test = refused_to_two();
     test.pass(5, &[1, 2, 4]);
-    let request = Answers::Request(test.request_to(3));
-    test.hears_with(3, request, Flags::default(), None);
+    test.answers(3);
     test.pass(20, &[1, 2, 3, 4]);
-    assert_eq!(verdict(&test, 3), None);
+    assert_eq!(test.verdict(3), None);
     assert_eq!(test.lines_with("1005 ! m3"), ["1005 ! m3 passed", "1005 ! m3 cleared by m3"]);
 }
 
@@ -158,7 +163,7 @@ fn of_two_members_one_may_prove_it() {
     test.pass(1000, &[]);
     test.probe_brings(ProbeOutcome::Refused);
     refuses_again(&mut test, 1, 10, &[]);
-    assert_eq!(verdict(&test, 1), Some(Verdict::Gone));
+    assert_eq!(test.verdict(1), Some(Verdict::Gone));
 }
 
 /// A third member joins while the one of two is being found gone, or was found so before its removal was decided.
@@ -174,13 +179,13 @@ fn a_third_member_makes_one_refusal_too_few() {
             "at the last look" => test.pass(10, &[]),
             _ => refuses_again(&mut test, 1, 10, &[]),
         }
-        assert_eq!(verdict(&test, 1).is_some(), was_found);
+        assert_eq!(test.verdict(1).is_some(), was_found);
         test.installs_with(2);
         if test.is_connecting() {
             test.probe_brings(ProbeOutcome::Refused);
         }
         test.pass(20, &[2]);
-        assert_eq!(verdict(&test, 1), None, "{stage}");
+        assert_eq!(test.verdict(1), None, "{stage}");
     }
 }
 
@@ -190,58 +195,44 @@ fn a_late_finding_takes_nothing_back() {
     test.hears_finding(4, 3, Finding::Refused);
     test.hears_finding(4, 3, Finding::Silent);
     test.probe_brings(ProbeOutcome::Refused);
-    refuses_again(&mut test, 3, 10, &[1, 2, 4]);
-    assert_eq!(verdict(&test, 3), Some(Verdict::Gone));
+    is_gone_after_the_grace(&mut test);
 }
 
 #[test]
 fn another_incarnation_at_the_address_proves_it_gone() {
     let mut test = checking();
     test.probe_brings(ProbeOutcome::Other(id(30)));
-    assert_eq!(verdict(&test, 3), Some(Verdict::Gone));
+    assert_eq!(test.verdict(3), Some(Verdict::Gone));
 
     let mut verified = checking();
     verified.probe_brings(ProbeOutcome::TimedOut);
     verified.hears_finding(4, 3, Finding::Other(id(30)));
     assert_eq!(verified.lines(), ["1000 connect m3"], "it looks again for itself");
     verified.pass(200, &[1, 2, 4]);
-    assert_eq!(verdict(&verified, 3), None);
+    assert_eq!(verified.verdict(3), None);
     verified.probe_brings(ProbeOutcome::Refused);
-    refuses_again(&mut verified, 3, 10, &[1, 2, 4]);
-    assert_eq!(verdict(&verified, 3), Some(Verdict::Gone));
+    is_gone_after_the_grace(&mut verified);
 }
 
 #[test]
 fn an_accuser_that_met_a_successor_was_refused() {
     let mut test = Fixture::new(3, 0);
     test.pass(200, &[1, 2]);
-    let requests = [request(2, Reason::Replaced, Some(30))];
-    let flags = Flags::default();
-    test.with(|h, s, out| h.handle_suspect_members(s, id(1), flags, AccusationId(4), &requests, out));
+    test.hears_report(1, 4, request(2, Reason::Replaced, Some(30)));
     test.probe_brings(ProbeOutcome::Refused);
     refuses_again(&mut test, 2, 10, &[1]);
-    assert_eq!(verdict(&test, 2), Some(Verdict::Gone));
+    assert_eq!(test.verdict(2), Some(Verdict::Gone));
 }
 
 #[test]
 fn a_pause_extends_the_grace() {
-    let pause = Duration::from_millis(300);
-    let stands_still = |test: &mut Fixture| {
-        test.now = test.now + pause;
-        let now = test.now;
-        test.contacts.handle_pause(now, pause);
-        test.with(|h, s, _| h.handle_pause(s, pause));
-    };
-    let mut in_grace = checking();
-    in_grace.probe_brings(ProbeOutcome::Refused);
-    in_grace.hears_finding(4, 3, Finding::Refused);
-    stands_still(&mut in_grace);
-    refuses_again(&mut in_grace, 3, 10, &[1, 2, 4]);
-    assert_eq!(verdict(&in_grace, 3), Some(Verdict::Gone));
+    let mut in_grace = refused_to_two();
+    in_grace.pauses(300);
+    is_gone_after_the_grace(&mut in_grace);
 
     let mut unheard = checking();
     unheard.pass(1100, &[1, 2, 3, 4]);
-    stands_still(&mut unheard);
+    unheard.pauses(300);
     unheard.hears(3);
     assert!(unheard.lines_with("m3 passed").is_empty(), "1400 after it began, of which 300 were a pause");
     unheard.pass(200, &[1, 2, 3, 4]);
@@ -255,14 +246,12 @@ fn a_timeout_takes_no_refusal_back() {
     test.pass(70, &[1, 2, 4]);
     test.probe_brings(ProbeOutcome::TimedOut);
     test.hears_finding(4, 3, Finding::Refused);
-    refuses_again(&mut test, 3, 10, &[1, 2, 4]);
-    assert_eq!(verdict(&test, 3), Some(Verdict::Gone));
+    is_gone_after_the_grace(&mut test);
 }
 
 /// m1 accuses `n`.
 fn accuses(test: &mut Fixture, n: u8, reason: Reason) {
-    let (requests, round) = ([request(n, reason, None)], AccusationId(n.into()));
-    test.with(|h, s, out| h.handle_suspect_members(s, id(1), Flags::default(), round, &requests, out));
+    test.hears_report(1, n.into(), request(n, reason, None));
 }
 
 /// Whether the last look begins without any time passing.
@@ -289,7 +278,7 @@ fn after_a_proved_death() -> Fixture {
 //= docs/protocol.md#fd-21
 fn proof_of_death_ends_the_grace() {
     let test = after_a_proved_death();
-    assert_eq!((verdict(&test, 2), test.ms()), (Some(Verdict::Gone), 300));
+    assert_eq!((test.verdict(2), test.ms()), (Some(Verdict::Gone), 300));
 }
 
 #[test]
@@ -312,14 +301,10 @@ fn a_removal_waits_until_all_have_answered() {
     let mut test = after_a_proved_death();
     let wait =
         |test: &Fixture| test.health.proof_expected_until(test).map(|at| at.since(test.now).as_millis());
-    let answers = |test: &mut Fixture, n| {
-        let echo = test.sends(n);
-        test.hears_with(n, Answers::Nothing, Flags::default(), Some(echo));
-    };
-    [1, 3, 5].into_iter().for_each(|n| answers(&mut test, n));
+    [1, 3, 5].into_iter().for_each(|n| test.echoes(n));
     assert_eq!(wait(&test), Some(10));
     test.finds_nobody_at(4);
     assert_eq!(wait(&test), Some(40));
-    answers(&mut test, 4);
+    test.echoes(4);
     assert_eq!(wait(&test), None);
 }

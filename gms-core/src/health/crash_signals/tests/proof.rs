@@ -12,12 +12,6 @@ fn reasons(test: &mut Fixture) -> Vec<String> {
     lines.iter().map(|line| line.split_once(": ").unwrap().1.to_owned()).collect()
 }
 
-fn datagram_returns(test: &mut Fixture) {
-    test.with(|h, facts, out| {
-        h.handle_unreachable(facts, facts.view.member(&id(3)).unwrap().endpoint.addr, out)
-    });
-}
-
 #[test]
 //= docs/protocol.md#fd-34
 fn unproved_endings_accuse_without_proof() {
@@ -68,7 +62,7 @@ fn wire_version_one_carries_no_proof() {
 #[test]
 fn proof_after_the_refusal_is_reported_too() {
     let mut test = resting(5, 2);
-    datagram_returns(&mut test);
+    test.finds_nobody_at(3);
     test.probe_brings(ProbeOutcome::Refused);
     test.settle();
     test.watch_ends(WatchReport::proved());
@@ -78,7 +72,7 @@ fn proof_after_the_refusal_is_reported_too() {
 #[test]
 fn proof_survives_recent_looks_and_quick_restarts() {
     let mut test = resting(5, 2);
-    datagram_returns(&mut test);
+    test.finds_nobody_at(3);
     test.probe_brings(ProbeOutcome::Ok);
     test.watch_ends(WatchReport::proved());
     test.probe_brings(ProbeOutcome::Other(id(9)));
@@ -99,7 +93,7 @@ fn an_answer_refutes_the_proof() {
 #[test]
 fn proof_after_a_slow_stop_is_reported() {
     let mut test = resting(5, 2);
-    datagram_returns(&mut test);
+    test.finds_nobody_at(3);
     test.probe_brings(ProbeOutcome::TimedOut);
     test.pass(900, &[0, 1, 4]);
     test.watch_ends(WatchReport::proved());

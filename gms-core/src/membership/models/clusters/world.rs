@@ -34,7 +34,7 @@ pub(super) struct Invitation {
 }
 
 /// All processes, one at each seat.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(super) struct World {
     pub(super) tick: u64,
     /// The tick in which the run began.
@@ -77,19 +77,7 @@ impl fmt::Debug for World {
 impl World {
     /// Free processes at all seats.
     pub(super) fn new(setting: &Setting) -> Self {
-        let mut world = Self {
-            tick: setting.first_tick(),
-            began: setting.first_tick(),
-            processes: Vec::new(),
-            invitations: Vec::new(),
-            restarts: 0,
-            acting: Vec::new(),
-            newest: None,
-            went_back: false,
-            has_later_acted: false,
-            ids: 0,
-            code: 0,
-        };
+        let mut world = Self { tick: setting.first_tick(), began: setting.first_tick(), ..Self::default() };
         for host in 0..setting.seeds.len() {
             let id = world.draw_id(host);
             world.processes.push(Arc::new(Process::new(host, id)));

@@ -35,7 +35,7 @@ impl Voter {
         Self {
             view: Arc::clone(view),
             acceptor: Acceptor::default(),
-            proposer: Proposer::new(),
+            proposer: Proposer::default(),
             departures: None,
             holders: Vec::new(),
             gone: false,
