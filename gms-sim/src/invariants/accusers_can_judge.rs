@@ -40,13 +40,7 @@ impl AccusersCanJudge {
 }
 
 impl Observer for AccusersCanJudge {
-    fn name(&self) -> &'static str {
-        "who accuses can judge"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("who accuses can judge");
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let StepKind::Event(Event::MemberSuspected { member, by: accuser, reason: Reason::Silent, .. }) =
@@ -60,7 +54,7 @@ impl Observer for AccusersCanJudge {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::{T, formed, id};
+    use super::super::testing::{T, assert_breaks, formed, id};
     use super::*;
     use crate::scenario::Fault;
 
@@ -68,14 +62,15 @@ mod tests {
     fn an_accuser_that_hears_nobody_or_is_isolated_is_seen() {
         let mut world = formed(4);
         let accused = id(&world, 3);
-        let error = AccusersCanJudge::default().judge(world.look(), 1, &accused).unwrap_err();
-        assert!(error.contains("has heard nobody since"), "{error}");
+        assert_breaks(AccusersCanJudge::default().judge(world.look(), 1, &accused), "has heard nobody since");
         world.inflict(Fault::Down { host: 3 });
         world.run_for(T);
         assert_eq!(AccusersCanJudge::default().judge(world.look(), 1, &accused), Ok(()));
         world.inflict(Fault::Down { host: 1 });
         world.run_for(T);
-        let error = AccusersCanJudge::default().judge(world.look(), 1, &accused).unwrap_err();
-        assert!(error.contains("is isolated and accuses"), "{error}");
+        assert_breaks(
+            AccusersCanJudge::default().judge(world.look(), 1, &accused),
+            "is isolated and accuses",
+        );
     }
 }

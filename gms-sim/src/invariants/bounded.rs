@@ -20,13 +20,7 @@ pub(crate) struct Bounded {
 }
 
 impl Observer for Bounded {
-    fn name(&self) -> &'static str {
-        "outputs and queues are bounded"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("outputs and queues are bounded");
 
     fn handled(&mut self, look: Look<'_>, by: usize, outputs: usize) -> Result<(), String> {
         self.tally.check();

@@ -85,13 +85,7 @@ impl ContactIsFirstHand {
 }
 
 impl Observer for ContactIsFirstHand {
-    fn name(&self) -> &'static str {
-        "contact is first-hand and new"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("contact is first-hand and new");
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let local = look.processes[by].clock.local(look.now);

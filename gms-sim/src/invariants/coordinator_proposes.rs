@@ -66,13 +66,7 @@ impl CoordinatorProposes {
 }
 
 impl Observer for CoordinatorProposes {
-    fn name(&self) -> &'static str {
-        "only the coordinator proposes unasked, and a ballot has one value"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("only the coordinator proposes unasked, and a ballot has one value");
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         match kind {
@@ -98,7 +92,7 @@ impl Observer for CoordinatorProposes {
 mod tests {
     use gms_core::evidence::Verdict;
 
-    use super::super::testing::{evidence, first, formed, id, removal, view};
+    use super::super::testing::{assert_breaks, evidence, first, formed, id, removal, view};
     use super::*;
 
     #[test]
@@ -113,14 +107,14 @@ mod tests {
         let mut observer = CoordinatorProposes::default();
         observer.step(look, 0, &StepKind::Event(&first(&base))).unwrap();
         assert_eq!(observer.proposed(look, coordinator, cluster, (ballot, &change)), Ok(()));
-        let error = observer.proposed(look, coordinator, cluster, (ballot, &other)).unwrap_err();
-        assert!(error.contains("a second value"), "{error}");
+        assert_breaks(observer.proposed(look, coordinator, cluster, (ballot, &other)), "a second value");
         let next = (coordinator + 1) % 3;
-        let error = observer.proposed(look, next, cluster, (ballot, &change)).unwrap_err();
-        assert!(error.contains("another's place"), "{error}");
+        assert_breaks(observer.proposed(look, next, cluster, (ballot, &change)), "another's place");
         let own =
             Ballot { round: 0, place: u32::try_from(base.office_place(&id(&world, next)).unwrap()).unwrap() };
-        let error = observer.proposed(look, next, cluster, (own, &change)).unwrap_err();
-        assert!(error.contains("without being its coordinator"), "{error}");
+        assert_breaks(
+            observer.proposed(look, next, cluster, (own, &change)),
+            "without being its coordinator",
+        );
     }
 }

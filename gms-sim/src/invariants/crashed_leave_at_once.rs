@@ -71,7 +71,7 @@ impl Observer for CrashedLeaveAtOnce {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::{T, formed};
+    use super::super::testing::{T, assert_breaks, formed};
     use super::*;
 
     #[test]
@@ -81,7 +81,6 @@ mod tests {
         let mut observer = CrashedLeaveAtOnce::default();
         let after = |span| Look { now: world.now() + span, ..world.look() };
         assert_eq!(observer.handled(after(T / 10), 0, 0), Ok(()));
-        let error = observer.handled(after(T / 8), 0, 0).unwrap_err();
-        assert!(error.contains("still has m3 in its view"), "{error}");
+        assert_breaks(observer.handled(after(T / 8), 0, 0), "still has m3 in its view");
     }
 }

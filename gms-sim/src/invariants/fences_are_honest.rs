@@ -91,13 +91,7 @@ impl FencesAreHonest {
 }
 
 impl Observer for FencesAreHonest {
-    fn name(&self) -> &'static str {
-        "fences are honest"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("fences are honest");
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         match kind {
@@ -147,7 +141,7 @@ mod tests {
     use gms_core::member::ShortId;
     use gms_core::protocol::message::Echo;
 
-    use super::super::testing::{T, formed, id, view};
+    use super::super::testing::{T, assert_breaks, formed, id, view};
     use super::*;
     use crate::scenario::Fault;
 
@@ -167,8 +161,7 @@ mod tests {
         let mut world = formed(3);
         let base = view(&world);
         let vote = (base.cluster().tag(), base.id(), id(&world, 2));
-        let error = FencesAreHonest::default().granted(world.look(), 1, vote).unwrap_err();
-        assert!(error.contains("to remove m2, heard"), "{error}");
+        assert_breaks(FencesAreHonest::default().granted(world.look(), 1, vote), "to remove m2, heard");
         world.inflict(Fault::Down { host: 2 });
         world.run_for(T * 13 / 10);
         assert_eq!(FencesAreHonest::default().granted(world.look(), 1, vote), Ok(()));
@@ -184,11 +177,9 @@ mod tests {
         world.run_for(T * 13 / 10);
         let mut observer = FencesAreHonest::default();
         observer.said(world.look(), 1, &echo).unwrap();
-        let error = observer.granted(world.look(), 1, vote).unwrap_err();
-        assert!(error.contains("had echoed what was"), "{error}");
+        assert_breaks(observer.granted(world.look(), 1, vote), "had echoed what was");
         let mut observer = FencesAreHonest::default();
         observer.granted(world.look(), 1, vote).unwrap();
-        let error = observer.said(world.look(), 1, &echo).unwrap_err();
-        assert!(error.contains("it had voted"), "{error}");
+        assert_breaks(observer.said(world.look(), 1, &echo), "it had voted");
     }
 }

@@ -41,13 +41,7 @@ impl FencesOfThisBase {
 }
 
 impl Observer for FencesOfThisBase {
-    fn name(&self) -> &'static str {
-        "fences count in their base"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("fences count in their base");
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let StepKind::SentFrame { frame, .. } = kind else { return Ok(()) };
@@ -68,7 +62,7 @@ impl Observer for FencesOfThisBase {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::{evidence, formed, id, removal, view};
+    use super::super::testing::{assert_breaks, evidence, formed, id, removal, view};
     use super::*;
 
     #[test]
@@ -78,8 +72,7 @@ mod tests {
         let change = removal(&world, evidence(&world, Verdict::Silent));
         let cluster = base.cluster().tag();
         let mut observer = FencesOfThisBase::default();
-        let error = observer.proposed(world.look(), cluster, &change).unwrap_err();
-        assert!(error.contains("is said to have voted"), "{error}");
+        assert_breaks(observer.proposed(world.look(), cluster, &change), "is said to have voted");
         for voter in 1..3 {
             observer.granted.insert((cluster, base.id(), id(&world, 3), id(&world, voter)));
         }

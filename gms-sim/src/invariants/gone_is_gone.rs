@@ -48,13 +48,7 @@ impl GoneIsGone {
 }
 
 impl Observer for GoneIsGone {
-    fn name(&self) -> &'static str {
-        "who is taken for gone is gone"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("who is taken for gone is gone");
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         match kind {

@@ -67,13 +67,7 @@ impl HealthyStay {
 }
 
 impl Observer for HealthyStay {
-    fn name(&self) -> &'static str {
-        "no healthy member is removed"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("no healthy member is removed");
 
     fn step(&mut self, look: Look<'_>, _: usize, kind: &StepKind<'_>) -> Result<(), String> {
         match kind {
@@ -103,7 +97,7 @@ mod tests {
 
     use gms_core::event::Subject;
 
-    use super::super::testing::{evidence, first, formed, installed, removal, view};
+    use super::super::testing::{assert_breaks, evidence, first, formed, installed, removal, view};
     use super::*;
 
     #[test]
@@ -120,7 +114,6 @@ mod tests {
         observer.step(look, 0, &StepKind::Event(&first(&base))).unwrap();
         observer.step(look, 0, &StepKind::Event(&failed)).unwrap();
         let next = installed(&base, &removal(&world, found));
-        let error = observer.step(look, 0, &StepKind::Event(&next)).unwrap_err();
-        assert!(error.contains("3 of 3 seeds have heard it"), "{error}");
+        assert_breaks(observer.step(look, 0, &StepKind::Event(&next)), "3 of 3 seeds have heard it");
     }
 }

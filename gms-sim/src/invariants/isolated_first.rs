@@ -56,13 +56,7 @@ impl IsolatedFirst {
 }
 
 impl Observer for IsolatedFirst {
-    fn name(&self) -> &'static str {
-        "the lease ends before the removal"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("the lease ends before the removal");
 
     fn step(&mut self, look: Look<'_>, _: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let StepKind::Event(Event::ViewInstalled(change)) = kind else { return Ok(()) };
@@ -76,7 +70,7 @@ impl Observer for IsolatedFirst {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::{T, evidence, formed, installed, removal, view};
+    use super::super::testing::{T, assert_breaks, evidence, formed, installed, removal, view};
     use super::*;
     use crate::scenario::Fault;
 
@@ -84,8 +78,10 @@ mod tests {
     fn the_removal_of_a_member_with_a_lease_is_seen() {
         let mut world = formed(3);
         let next = installed(&view(&world), &removal(&world, evidence(&world, Verdict::Silent)));
-        let error = IsolatedFirst::default().step(world.look(), 0, &StepKind::Event(&next)).unwrap_err();
-        assert!(error.contains("has a lease for"), "{error}");
+        assert_breaks(
+            IsolatedFirst::default().step(world.look(), 0, &StepKind::Event(&next)),
+            "has a lease for",
+        );
         world.inflict(Fault::Down { host: 2 });
         world.run_for(T * 5 / 4);
         assert_eq!(IsolatedFirst::default().step(world.look(), 0, &StepKind::Event(&next)), Ok(()));

@@ -51,13 +51,7 @@ impl IsolatedSoon {
 }
 
 impl Observer for IsolatedSoon {
-    fn name(&self) -> &'static str {
-        "who is out by a verdict or an order is isolated soon"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("who is out by a verdict or an order is isolated soon");
 
     fn step(&mut self, look: Look<'_>, _: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let StepKind::Event(Event::ViewInstalled(change)) = kind else { return Ok(()) };
@@ -71,7 +65,7 @@ impl Observer for IsolatedSoon {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::{T, evidence, formed, installed, removal, view};
+    use super::super::testing::{T, assert_breaks, evidence, formed, installed, removal, view};
     use super::*;
 
     #[test]
@@ -82,7 +76,6 @@ mod tests {
         assert_eq!(observer.step(world.look(), 0, &StepKind::Event(&next)), Ok(()));
         world.run_for(T);
         assert_eq!(observer.handled(world.look(), 1, 0), Ok(()));
-        let error = observer.handled(world.look(), 2, 0).unwrap_err();
-        assert!(error.contains("has a lease"), "{error}");
+        assert_breaks(observer.handled(world.look(), 2, 0), "has a lease");
     }
 }

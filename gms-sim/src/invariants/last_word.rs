@@ -16,13 +16,7 @@ pub(crate) struct LastWord {
 }
 
 impl Observer for LastWord {
-    fn name(&self) -> &'static str {
-        "nobody speaks after its end"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("nobody speaks after its end");
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let what = match kind {

@@ -15,13 +15,7 @@ pub(crate) struct LeasesEnd {
 }
 
 impl Observer for LeasesEnd {
-    fn name(&self) -> &'static str {
-        "a lease that has ended stays ended"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("a lease that has ended stays ended");
 
     fn handled(&mut self, look: Look<'_>, by: usize, _: usize) -> Result<(), String> {
         let process = &look.processes[by];
@@ -43,7 +37,7 @@ impl Observer for LeasesEnd {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::{T, formed};
+    use super::super::testing::{T, assert_breaks, formed};
     use super::*;
 
     #[test]
@@ -55,7 +49,6 @@ mod tests {
         assert_eq!(observer.handled(world.look(), 0, 0), Ok(()));
         let lease = world.processes()[0].node().lease().unwrap();
         observer.newest.insert(0, (lease.number, world.now()));
-        let error = observer.handled(world.look(), 0, 0).unwrap_err();
-        assert!(error.contains("is valid again"), "{error}");
+        assert_breaks(observer.handled(world.look(), 0, 0), "is valid again");
     }
 }

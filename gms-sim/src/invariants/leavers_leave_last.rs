@@ -49,13 +49,7 @@ impl LeaversLeaveLast {
 }
 
 impl Observer for LeaversLeaveLast {
-    fn name(&self) -> &'static str {
-        "who leaves is let go by a majority"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("who leaves is let go by a majority");
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         match kind {

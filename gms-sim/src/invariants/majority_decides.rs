@@ -59,13 +59,7 @@ impl MajorityDecides {
 }
 
 impl Observer for MajorityDecides {
-    fn name(&self) -> &'static str {
-        "only a majority of the base decides"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("only a majority of the base decides");
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         match kind {

@@ -14,6 +14,19 @@
 //! | recovery | `progress`, `stays_well` |
 //! | other rules | `upgrades`, `last_word`, `bounded` |
 
+/// Implements [`Observer::name`], and [`Observer::tally`] for an invariant that counts in its field `tally`.
+macro_rules! reported_as {
+    ($name:expr) => {
+        fn name(&self) -> &'static str {
+            $name
+        }
+
+        fn tally(&self) -> Tally {
+            self.tally.clone()
+        }
+    };
+}
+
 mod accusers_can_judge;
 mod bounded;
 mod clients;

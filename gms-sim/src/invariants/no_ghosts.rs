@@ -69,13 +69,7 @@ impl NoGhosts {
 }
 
 impl Observer for NoGhosts {
-    fn name(&self) -> &'static str {
-        "who is out never returns under the same id"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("who is out never returns under the same id");
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let StepKind::Event(Event::ViewInstalled(change)) = kind else { return Ok(()) };
@@ -89,7 +83,7 @@ mod tests {
     use gms_core::evidence::Verdict;
     use gms_core::view::Change;
 
-    use super::super::testing::{evidence, first, formed, installed, removal, view};
+    use super::super::testing::{assert_breaks, evidence, first, formed, installed, removal, view};
     use super::*;
 
     #[test]
@@ -103,7 +97,9 @@ mod tests {
         let mut observer = NoGhosts::default();
         observer.step(look, 2, &StepKind::Event(&first(&base))).unwrap();
         observer.step(look, 0, &StepKind::Event(&installed(&base, &without))).unwrap();
-        let error = observer.step(look, 0, &StepKind::Event(&installed(&next, &again))).unwrap_err();
-        assert!(error.contains("and was out of view"), "{error}");
+        assert_breaks(
+            observer.step(look, 0, &StepKind::Event(&installed(&next, &again))),
+            "and was out of view",
+        );
     }
 }

@@ -16,13 +16,7 @@ pub(crate) struct OneCheckAtATime {
 }
 
 impl Observer for OneCheckAtATime {
-    fn name(&self) -> &'static str {
-        "one final check of a member at a time"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("one final check of a member at a time");
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let StepKind::Event(event) = kind else { return Ok(()) };

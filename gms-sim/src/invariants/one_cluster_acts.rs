@@ -16,13 +16,7 @@ pub(crate) struct OneClusterActs {
 }
 
 impl Observer for OneClusterActs {
-    fn name(&self) -> &'static str {
-        "one cluster acts at a time"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("one cluster acts at a time");
 
     fn handled(&mut self, look: Look<'_>, by: usize, _: usize) -> Result<(), String> {
         let process = &look.processes[by];

@@ -18,13 +18,7 @@ pub(crate) struct OneViewPerNumber {
 }
 
 impl Observer for OneViewPerNumber {
-    fn name(&self) -> &'static str {
-        "no number names two views"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("no number names two views");
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let StepKind::Event(Event::ViewInstalled(change)) = kind else { return Ok(()) };

@@ -17,13 +17,7 @@ pub(crate) struct PausesAreNoticed {
 }
 
 impl Observer for PausesAreNoticed {
-    fn name(&self) -> &'static str {
-        "pauses are noticed"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("pauses are noticed");
 
     fn step(&mut self, _: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         match kind {
@@ -60,7 +54,7 @@ impl Observer for PausesAreNoticed {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::{T, formed};
+    use super::super::testing::{T, assert_breaks, formed};
     use super::*;
 
     #[test]
@@ -70,8 +64,7 @@ mod tests {
         observer.handled(world.look(), 0, 0).unwrap();
         assert_eq!(observer.handled(world.look(), 0, 0), Ok(()));
         world.run_for(T * 2);
-        let error = observer.handled(world.look(), 0, 0).unwrap_err();
-        assert!(error.contains("late and took no notice"), "{error}");
+        assert_breaks(observer.handled(world.look(), 0, 0), "late and took no notice");
         let paused = Event::Paused { lasted: T };
         world.run_for(T * 2);
         observer.step(world.look(), 0, &StepKind::Event(&paused)).unwrap();

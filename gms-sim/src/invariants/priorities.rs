@@ -22,13 +22,7 @@ pub(crate) struct BestCandidateOwns {
 }
 
 impl Observer for BestCandidateOwns {
-    fn name(&self) -> &'static str {
-        "a role goes to its best fit candidate"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("a role goes to its best fit candidate");
 
     fn handled(&mut self, look: Look<'_>, by: usize, _: usize) -> Result<(), String> {
         let Some(view) = look.processes[by].view().filter(|view| view.token() > self.seen) else {

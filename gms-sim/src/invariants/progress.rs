@@ -28,13 +28,7 @@ pub(crate) struct Progress {
 }
 
 impl Observer for Progress {
-    fn name(&self) -> &'static str {
-        PROGRESS
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!(PROGRESS);
 
     fn handled(&mut self, look: Look<'_>, _: usize, _: usize) -> Result<(), String> {
         if look.now < self.next_look {

@@ -70,13 +70,7 @@ fn is_proven(base: &View, subject: &MemberId, evidence: &Evidence) -> Result<(),
 }
 
 impl Observer for RemovalsExplained {
-    fn name(&self) -> &'static str {
-        "every removal has its evidence"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("every removal has its evidence");
 
     fn step(&mut self, look: Look<'_>, _: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let StepKind::Event(Event::ViewInstalled(change)) = kind else { return Ok(()) };

@@ -37,13 +37,7 @@ pub(crate) struct OneOwner {
 }
 
 impl Observer for OneOwner {
-    fn name(&self) -> &'static str {
-        "a role has one owner at a time"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("a role has one owner at a time");
 
     fn handled(&mut self, look: Look<'_>, by: usize, _: usize) -> Result<(), String> {
         let process = &look.processes[by];
@@ -84,13 +78,7 @@ pub(crate) struct RolesAreOwned {
 }
 
 impl Observer for RolesAreOwned {
-    fn name(&self) -> &'static str {
-        "each role has an owner where all is well"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("each role has an owner where all is well");
 
     fn handled(&mut self, look: Look<'_>, _: usize, _: usize) -> Result<(), String> {
         if look.scenario.roles + look.scenario.shards == 0 && look.truth.clients.is_empty()

@@ -114,13 +114,7 @@ pub(crate) struct SlotsAreCounted {
 }
 
 impl Observer for SlotsAreCounted {
-    fn name(&self) -> &'static str {
-        "each scheduled time is accounted for"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("each scheduled time is accounted for");
 
     fn handled(&mut self, look: Look<'_>, by: usize, _: usize) -> Result<(), String> {
         if look.truth.clients.iter().all(|client| client.job.is_none()) {

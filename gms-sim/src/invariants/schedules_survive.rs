@@ -44,13 +44,7 @@ pub(crate) struct SchedulesSurvive {
 }
 
 impl Observer for SchedulesSurvive {
-    fn name(&self) -> &'static str {
-        "a schedule survives a founding, or shows its gap"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("a schedule survives a founding, or shows its gap");
 
     fn handled(&mut self, look: Look<'_>, by: usize, _: usize) -> Result<(), String> {
         let process = &look.processes[by];

@@ -24,13 +24,7 @@ pub(crate) struct SharesAreEven {
 }
 
 impl Observer for SharesAreEven {
-    fn name(&self) -> &'static str {
-        "shards are spread evenly where all is well"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("shards are spread evenly where all is well");
 
     fn handled(&mut self, look: Look<'_>, _: usize, _: usize) -> Result<(), String> {
         if look.scenario.shards == 0 || look.now < self.next_look {

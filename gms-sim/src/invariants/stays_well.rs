@@ -45,13 +45,7 @@ fn may_follow_from_loss(look: Look<'_>, event: &Event) -> bool {
 }
 
 impl Observer for StaysWell {
-    fn name(&self) -> &'static str {
-        "what is well stays well"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("what is well stays well");
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let StepKind::Event(event) = kind else { return Ok(()) };
@@ -120,11 +114,8 @@ mod tests {
         let removed = installed(&view(&world), &removal(&world, evidence(&world, Verdict::Silent)));
         let mut observer = StaysWell::default();
         observer.handled(world.look(), 0, 0).unwrap();
-        assert_eq!(
-            observer.step(world.look(), 0, &StepKind::Event(&removed)),
-            Ok(()),
-            "it has not been well for long"
-        );
+        let judged = observer.step(world.look(), 0, &StepKind::Event(&removed));
+        assert_eq!(judged, Ok(()), "it has not been well for long");
         world.run_for(T * 6);
         let error = observer.step(world.look(), 0, &StepKind::Event(&removed)).unwrap_err();
         assert_eq!(error, "ViewInstalled at m0, though nothing had happened");

@@ -84,3 +84,9 @@ pub(super) fn first(view: &Arc<View>) -> Event {
         gone: Vec::new(),
     }))
 }
+
+/// The invariant must be broken, with these words in its explanation.
+#[track_caller]
+pub(super) fn assert_breaks(judged: Result<(), String>, words: &str) {
+    assert!(judged.as_ref().is_err_and(|error| error.contains(words)), "{judged:?} lacks {words:?}");
+}

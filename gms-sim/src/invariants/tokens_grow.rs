@@ -19,13 +19,7 @@ pub(crate) struct TokensGrow {
 }
 
 impl Observer for TokensGrow {
-    fn name(&self) -> &'static str {
-        "tokens grow from one cluster to the next"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("tokens grow from one cluster to the next");
 
     fn handled(&mut self, look: Look<'_>, by: usize, _: usize) -> Result<(), String> {
         let process = &look.processes[by];

@@ -24,13 +24,7 @@ pub(crate) struct NobodyIsLockedOut {
 }
 
 impl Observer for NobodyIsLockedOut {
-    fn name(&self) -> &'static str {
-        "an upgrade locks no member out"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("an upgrade locks no member out");
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let process = &look.processes[by];

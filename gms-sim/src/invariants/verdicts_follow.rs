@@ -44,13 +44,7 @@ impl VerdictsFollow {
 }
 
 impl Observer for VerdictsFollow {
-    fn name(&self) -> &'static str {
-        "a verdict follows from what was found"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("a verdict follows from what was found");
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         match kind {
@@ -87,7 +81,7 @@ impl Observer for VerdictsFollow {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::{T, evidence, formed, id};
+    use super::super::testing::{T, assert_breaks, evidence, formed, id};
     use super::*;
 
     #[test]
@@ -101,7 +95,6 @@ mod tests {
         let error = observer.judge(world.look(), 0, &member, &early).unwrap_err();
         assert_eq!(error, "m0 takes m2 for silent after 1s");
         observer.asked.insert((0, id(&world, 2)), (CheckId(1), true));
-        let error = observer.judge(world.look(), 0, &member, &silent).unwrap_err();
-        assert!(error.contains("a verifier saw alive"), "{error}");
+        assert_breaks(observer.judge(world.look(), 0, &member, &silent), "a verifier saw alive");
     }
 }

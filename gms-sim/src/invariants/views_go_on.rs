@@ -61,13 +61,9 @@ fn digest_of(base: &View, change: &ViewChange, coordinator: MemberId) -> Digest 
     let ids = |subjects: &[Subject]| -> Vec<MemberId> { subjects.iter().map(|subject| subject.id).collect() };
     let crashed =
         |id: &MemberId, evidence: &Arc<Evidence>| Crashed { member: *id, evidence: Arc::clone(evidence) };
+    let joined = ids(&change.joined).into_iter().filter_map(|id| change.view.member(&id)).cloned();
     let made = Change {
-        joined: ids(&change.joined)
-            .iter()
-            .filter_map(|id| change.view.member(id))
-            .cloned()
-            .map(Arc::new)
-            .collect(),
+        joined: joined.map(Arc::new).collect(),
         left: ids(&change.left),
         crashed: change.crashed.iter().map(|r| crashed(&r.member.id, &r.evidence)).collect(),
         expelled: change
@@ -119,13 +115,7 @@ fn marks(base: &View, view: &View) -> Vec<RoleChange> {
 }
 
 impl Observer for ViewsGoOn {
-    fn name(&self) -> &'static str {
-        "views form one chain and nobody goes back"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("views form one chain and nobody goes back");
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         match kind {
@@ -162,7 +152,7 @@ fn links_to(
 mod tests {
     use gms_core::evidence::Verdict;
 
-    use super::super::testing::{evidence, first, formed, id, installed, removal, view};
+    use super::super::testing::{assert_breaks, evidence, first, formed, id, installed, removal, view};
     use super::*;
 
     #[test]
@@ -194,7 +184,6 @@ mod tests {
         let told = Event::ViewInstalled(Arc::new(ViewChange { left: Vec::new(), ..(*next).clone() }));
         let mut observer = ViewsGoOn::default();
         observer.step(look, 0, &StepKind::Event(&first(&base))).unwrap();
-        let error = observer.step(look, 0, &StepKind::Event(&told)).unwrap_err();
-        assert!(error.contains("what changed makes it"), "{error}");
+        assert_breaks(observer.step(look, 0, &StepKind::Event(&told)), "what changed makes it");
     }
 }

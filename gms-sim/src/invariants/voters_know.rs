@@ -42,13 +42,7 @@ impl VotersKnow {
 }
 
 impl Observer for VotersKnow {
-    fn name(&self) -> &'static str {
-        "who votes itself out is isolated"
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!("who votes itself out is isolated");
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let StepKind::SentFrame { frame, .. } = kind else { return Ok(()) };
