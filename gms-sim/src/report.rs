@@ -284,10 +284,8 @@ mod tests {
         // Each of the three that are left sends two heartbeats a second, and little else.
         assert!((1.5..2.5).contains(&report.traffic.datagrams), "{report}");
         let text = report.to_string();
-        assert!(
-            text.starts_with("4 members, member timeout 5.00 s, seed 0\nsimulated    20.00 s in "),
-            "{text}"
-        );
+        let start = "4 members, member timeout 5.00 s, seed 0\nsimulated    20.00 s in ";
+        assert!(text.starts_with(start), "{text}");
         assert!(text.contains(", 5.0 ms of processor time\n"), "{text}");
         assert!(text.ends_with("no violation\n"), "{text}");
     }

@@ -372,11 +372,9 @@ mod tests {
             World::new(Scenario { members: 2, seeds: 2, ..Scenario::default() }, Vec::new()).unwrap();
         world.inflict(Fault::Start { host: 2 });
         let mut truth = Truth::new(world.now(), world.scenario());
-        world
-            .processes()
-            .iter()
-            .enumerate()
-            .for_each(|(index, process)| truth.process_started(index, process));
+        for (index, process) in world.processes().iter().enumerate() {
+            truth.process_started(index, process);
+        }
         read(&mut truth, &world, 9);
         assert_eq!(truth.last_heard(0, 2), None);
         world.run_for(Duration::from_secs(10));

@@ -187,11 +187,8 @@ mod tests {
 
     #[test]
     fn delays_have_the_shortest_and_the_mean_that_they_should() {
-        let link = Link {
-            delay_min: Duration::from_millis(1),
-            delay_mean: Duration::from_millis(3),
-            ..Link::default()
-        };
+        let [delay_min, delay_mean] = [1, 3].map(Duration::from_millis);
+        let link = Link { delay_min, delay_mean, ..Link::default() };
         let mut rng = Rng::with_seed(1);
         let delays: Vec<Duration> = (0..20_000).map(|_| link.transit(&mut rng)).collect();
         assert!(delays.iter().all(|delay| *delay >= link.delay_min));

@@ -6,11 +6,8 @@ use crate::network::{Host, Link};
 use crate::scenario::{Fault, Scenario, Start};
 
 use super::checks::{COMPLETE, HEALTHY_STAY, NO_VIEW, TOGETHER};
-use super::processes::{at, spread};
+use super::processes::{at, long_trouble, scenario, spread};
 use super::{Check, Published};
-
-/// Longest time that everything takes to be well again.
-const HEAL_FOR: Duration = Duration::from_secs(600);
 
 /// R1: `members` processes start at once.
 pub fn bootstrap(members: usize, seed: u64) -> Published {
@@ -21,13 +18,7 @@ pub fn bootstrap(members: usize, seed: u64) -> Published {
     Published {
         name: format!("r1-bootstrap-{members}"),
         question: "How many view sizes does anybody see while all start at once, and when is the last one in?",
-        scenario: Scenario {
-            members,
-            seed,
-            start: Start::Together,
-            run_for: Duration::from_secs(20),
-            ..Scenario::default()
-        },
+        scenario: Scenario { start: Start::Together, ..scenario(members, seed, 20, Vec::new()) },
         checks: vec![COMPLETE, few_sizes],
     }
 }
@@ -50,14 +41,7 @@ pub fn flip_flop(members: usize, seed: u64) -> Published {
     Published {
         name: format!("r3-flip-flop-{members}"),
         question: "Do views flap with members whose inward links come and go?",
-        scenario: Scenario {
-            members,
-            seed,
-            run_for: Duration::from_secs(310),
-            heal_for: HEAL_FOR,
-            faults: spread(members, members.div_ceil(100)).map(fault).collect(),
-            ..Scenario::default()
-        },
+        scenario: long_trouble(members, seed, spread(members, members.div_ceil(100)).map(fault).collect()),
         checks: vec![HEALTHY_STAY, TOGETHER, few_views],
     }
 }
@@ -69,14 +53,7 @@ pub fn lossy(members: usize, outward: bool, seed: u64) -> Published {
     Published {
         name: format!("r4-lossy-{name}-{members}"),
         question: "Who goes and who stays where most packets of a few members are lost in one direction?",
-        scenario: Scenario {
-            members,
-            seed,
-            run_for: Duration::from_secs(310),
-            heal_for: HEAL_FOR,
-            faults: spread(members, members.div_ceil(100)).map(fault).collect(),
-            ..Scenario::default()
-        },
+        scenario: long_trouble(members, seed, spread(members, members.div_ceil(100)).map(fault).collect()),
         checks: vec![HEALTHY_STAY, TOGETHER],
     }
 }
@@ -87,30 +64,18 @@ pub fn cut_link(members: usize, [one, other]: [Host; 2], seed: u64) -> Published
     Published {
         name: format!("r5-cut-link-{members}"),
         question: "Does one link that is down remove anybody?",
-        scenario: Scenario {
-            members,
-            seed,
-            run_for: Duration::from_secs(130),
-            faults: vec![cut(one, other), cut(other, one)],
-            ..Scenario::default()
-        },
+        scenario: scenario(members, seed, 130, vec![cut(one, other), cut(other, one)]),
         checks: vec![COMPLETE, NO_VIEW],
     }
 }
 
 /// S1: 17 processes start at once while a tenth of all packets is lost.
 pub fn joins_under_loss(seed: u64) -> Published {
+    let network = Link { loss: 0.1, ..Link::default() };
     Published {
         name: String::from("s1-joins-under-loss-17"),
         question: "Do all get in, and is nobody removed meanwhile?",
-        scenario: Scenario {
-            members: 17,
-            seed,
-            start: Start::Together,
-            network: Link { loss: 0.1, ..Link::default() },
-            run_for: Duration::from_secs(120),
-            ..Scenario::default()
-        },
+        scenario: Scenario { start: Start::Together, network, ..scenario(17, seed, 120, Vec::new()) },
         checks: vec![COMPLETE, HEALTHY_STAY],
     }
 }
@@ -118,16 +83,11 @@ pub fn joins_under_loss(seed: u64) -> Published {
 /// M1: the cluster is split for a minute, `larger` members on the side of the first, and heals.
 pub fn split(members: usize, larger: usize, seed: u64) -> Published {
     let groups = vec![(0..larger).collect(), (larger..members).collect()];
+    let faults = vec![at(10, Fault::Partition { groups }), at(70, Fault::Heal)];
     Published {
         name: format!("m1-split-{larger}-{}", members - larger),
         question: "Does one side go on, and do all come together when the network heals?",
-        scenario: Scenario {
-            members,
-            seed,
-            run_for: Duration::from_secs(150),
-            faults: vec![at(10, Fault::Partition { groups }), at(70, Fault::Heal)],
-            ..Scenario::default()
-        },
+        scenario: scenario(members, seed, 150, faults),
         checks: vec![COMPLETE],
     }
 }
@@ -137,14 +97,7 @@ pub fn half_lost(members: usize, seed: u64) -> Published {
     Published {
         name: format!("z1-half-lost-{members}"),
         question: "Is anybody removed where half of everything is lost?",
-        scenario: Scenario {
-            members,
-            seed,
-            run_for: Duration::from_secs(310),
-            heal_for: HEAL_FOR,
-            faults: vec![at(10, Fault::Loss { share: 0.5 })],
-            ..Scenario::default()
-        },
+        scenario: long_trouble(members, seed, vec![at(10, Fault::Loss { share: 0.5 })]),
         checks: vec![HEALTHY_STAY, COMPLETE],
     }
 }

@@ -13,6 +13,16 @@ pub(super) const fn at(seconds: u64, fault: Fault) -> Step {
     Step { at: Duration::from_secs(seconds), fault }
 }
 
+/// A cluster that runs for some seconds with these faults.
+pub(super) fn scenario(members: usize, seed: u64, seconds: u64, faults: Vec<Step>) -> Scenario {
+    Scenario { members, seed, run_for: Duration::from_secs(seconds), faults, ..Scenario::default() }
+}
+
+/// Faults that begin at 10 s and last five minutes. Everything then has ten minutes to be well again.
+pub(super) fn long_trouble(members: usize, seed: u64, faults: Vec<Step>) -> Scenario {
+    Scenario { heal_for: Duration::from_secs(600), ..scenario(members, seed, 310, faults) }
+}
+
 /// `count` of `members` hosts, evenly spread, none of them the first.
 pub(super) fn spread(members: usize, count: usize) -> impl Iterator<Item = Host> {
     (0..count).map(move |place| (place * members + members / 2) / count)
@@ -29,35 +39,22 @@ pub fn lost_hosts(members: usize, seed: u64) -> Published {
 }
 
 fn losses(name: String, members: usize, seed: u64, fault: fn(Host) -> Fault) -> Published {
+    let faults = spread(members, members.div_ceil(100)).map(|host| at(10, fault(host))).collect();
     Published {
         name,
         question: "When do all survivors know of losses at one instant, and in how many views?",
-        scenario: Scenario {
-            members,
-            seed,
-            run_for: Duration::from_secs(20),
-            rejoin: false,
-            faults: spread(members, members.div_ceil(100)).map(|host| at(10, fault(host))).collect(),
-            ..Scenario::default()
-        },
+        scenario: Scenario { rejoin: false, ..scenario(members, seed, 20, faults) },
         checks: vec![ONE_VIEW, IN_TIME, HEALTHY_STAY],
     }
 }
 
 /// L1: `starving` of `members` processes run for a tenth of the time only, one second in ten, for five minutes.
 pub fn starved(members: usize, starving: usize, seed: u64) -> Published {
-    let starve = |host| Fault::Starve { host, share: 0.1, period: Duration::from_secs(10) };
+    let starve = |host| at(10, Fault::Starve { host, share: 0.1, period: Duration::from_secs(10) });
     Published {
         name: format!("l1-starved-{starving}-of-{members}"),
         question: "Do members that get no processor have healthy ones removed?",
-        scenario: Scenario {
-            members,
-            seed,
-            run_for: Duration::from_secs(310),
-            heal_for: Duration::from_secs(600),
-            faults: spread(members, starving).map(|host| at(10, starve(host))).collect(),
-            ..Scenario::default()
-        },
+        scenario: long_trouble(members, seed, spread(members, starving).map(starve).collect()),
         checks: vec![HEALTHY_STAY, TOGETHER],
     }
 }
@@ -104,13 +101,7 @@ pub fn stopped(role: Role, seconds: u64, seed: u64) -> Published {
     Published {
         name: format!("p1-stopped-{name}-{seconds}s"),
         question: "Whom does a process that stood still take along, and does it come back?",
-        scenario: Scenario {
-            members: 10,
-            seed,
-            run_for: Duration::from_secs(120),
-            faults,
-            ..Scenario::default()
-        },
+        scenario: scenario(10, seed, 120, faults),
         checks,
     }
 }
@@ -121,13 +112,7 @@ pub fn rolling_restart(members: usize, seed: u64) -> Published {
     Published {
         name: format!("w1-rolling-restart-{members}"),
         question: "Does a cluster survive that all its processes are restarted in turn?",
-        scenario: Scenario {
-            members,
-            seed,
-            run_for: Duration::from_secs(40 + 5 * members as u64),
-            faults: (0..members).map(restart).collect(),
-            ..Scenario::default()
-        },
+        scenario: scenario(members, seed, 40 + 5 * members as u64, (0..members).map(restart).collect()),
         checks: vec![HEALTHY_STAY, COMPLETE],
     }
 }

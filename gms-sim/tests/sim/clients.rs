@@ -1,12 +1,8 @@
 //! Clients of members, and clusters in which locks cause one view after another.
 
-use std::time::Duration;
+use gms_sim::Work;
 
-use gms_sim::network::Link;
-use gms_sim::run::Outcome;
-use gms_sim::{Fault, Scenario, Step, Takes, Work};
-
-use crate::{T, at, run, scenario, seconds};
+use crate::*;
 
 pub(crate) const fn keeps(second: u64, host: usize, takes: Takes) -> Step {
     at(second, Fault::Client { host, takes, hold: None })
@@ -48,8 +44,7 @@ fn only_the_clients_proved_death_saves_the_wait() {
 
 #[test]
 fn a_client_works_again_after_a_restart() {
-    let restart = at(15, Fault::Restart { host: 3, elsewhere: false });
-    assert_eq!(work(&run(scenario(5, 30, vec![keeps(0, 3, Takes::Role), restart])), 0).len(), 2);
+    assert_eq!(work(&run(scenario(5, 30, vec![keeps(0, 3, Takes::Role), at(15, restart(3))])), 0).len(), 2);
 }
 
 #[test]
@@ -63,17 +58,11 @@ fn shards_are_spread_over_clients() {
     assert_eq!([0, 1, 2, 3].map(kept), [3; 4]);
 }
 
-fn delayed(millis: u64) -> Link {
-    let delay = Duration::from_millis(millis);
-    Link { delay_min: delay, delay_mean: delay, ..Link::default() }
-}
-
 /// Five members for seven seconds, with a T of one second.
 fn busy(mut faults: Vec<Step>) -> Scenario {
     faults.extend([0, 1, 1, 2].map(|host| hammers(host, Takes::NewLocks)));
     faults.sort_by_key(|step| step.at);
-    let network = delayed(5);
-    Scenario { member_timeout: seconds(1), network, ..scenario(5, 7, faults) }
+    Scenario { network: delayed(millis(5)), ..quick(5, 7, faults) }
 }
 
 #[test]
@@ -94,7 +83,8 @@ fn busy_locks_keep_no_deaf_seed_in() {
 //= docs/protocol.md#st-3
 fn busy_locks_end_no_distant_owners_turn() {
     // The other seeds show views long before m4 can get them.
-    let slow = [(0, 4), (4, 1), (4, 2)].map(|(from, to)| at(2, Fault::Link { from, to, link: delayed(150) }));
+    let link = delayed(millis(150));
+    let slow = [(0, 4), (4, 1), (4, 2)].map(|(from, to)| at(2, Fault::Link { from, to, link: link.clone() }));
     let outcome = run(busy([keeps(0, 4, Takes::Role)].into_iter().chain(slow).collect()));
     assert_eq!(work(&outcome, 0).len(), 1);
     assert!(work(&outcome, 0)[0].ends > outcome.world.now());
@@ -104,26 +94,19 @@ fn busy_locks_end_no_distant_owners_turn() {
 #[test]
 //= docs/protocol.md#st-8
 fn busy_locks_keep_no_role_from_its_candidate() {
-    let wished_before = [
-        keeps(0, 3, Takes::Role),
-        keeps(1, 4, Takes::Role),
-        at(4, Fault::KillClients { host: 3, proof: true }),
-    ];
-    for hold in [0, 20, 100].map(|millis| Some(Duration::from_millis(millis))) {
+    let kill = at(4, Fault::KillClients { host: 3, proof: true });
+    let wished_before = [keeps(0, 3, Takes::Role), keeps(1, 4, Takes::Role), kill];
+    for hold in [0, 20, 100].map(millis).map(Some) {
         for wishes in [wished_before.to_vec(), vec![keeps(4, 4, Takes::Role)]] {
             let candidate = wishes.len() / 2 + 1;
             let mut faults = vec![at(0, Fault::Client { host: 1, takes: Takes::NewLocks, hold })];
             faults.extend([(0, 4), (4, 0)].map(|(from, to)| at(3, Fault::Cut { from, to })));
             faults.extend(wishes);
             faults.sort_by_key(|step| step.at);
-            let outcome =
-                run(Scenario { member_timeout: seconds(1), network: delayed(5), ..scenario(5, 10, faults) });
-            let began =
-                work(&outcome, candidate).first().map(|work| work.began.since(outcome.world.look().began));
-            assert!(
-                began.is_some_and(|began| began < seconds(4 + 3)),
-                "{began:?} for client {candidate}, {hold:?}"
-            );
+            let outcome = run(Scenario { network: delayed(millis(5)), ..quick(5, 10, faults) });
+            let start = outcome.world.look().began;
+            let began = work(&outcome, candidate).first().map(|work| work.began.since(start));
+            assert!(began.is_some_and(|it| it < seconds(4 + 3)), "{began:?}, client {candidate}, {hold:?}");
         }
     }
 }

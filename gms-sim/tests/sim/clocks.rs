@@ -1,13 +1,10 @@
 //! A scheduled job on hosts whose wall clocks are wrong by hours.
 
-use std::time::Duration;
-
 use gms_core::event::Warning;
-use gms_sim::run::{Outcome, run_with};
-use gms_sim::{Fault, Scenario, Step, Takes, World};
+use gms_sim::run::run_with;
 
 use crate::clients::{keeps, work};
-use crate::{at, run, scenario, seconds};
+use crate::*;
 
 const HOUR: f64 = 3_600.0;
 const JOB: &str = "client-job";
@@ -18,7 +15,7 @@ const fn jump(second: u64, host: usize, hours: f64) -> Step {
 
 /// Four members with a T of one second, so a slot comes every 1.5 s.
 fn day(run_for: u64, faults: Vec<Step>) -> Scenario {
-    Scenario { member_timeout: seconds(1), ..scenario(4, run_for, faults) }
+    quick(4, run_for, faults)
 }
 
 /// How far the newest slot that has started is behind the true time. The invariants see to it that none is early.

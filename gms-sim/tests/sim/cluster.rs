@@ -28,6 +28,8 @@ struct Log {
     events: Vec<(Host, Event)>,
     /// The sender and the cluster of each.
     whole_views: Vec<(Host, ClusterId)>,
+    /// The hosts that have accepted a change.
+    acceptors: BTreeSet<Host>,
 }
 
 #[derive(Debug)]
@@ -42,11 +44,13 @@ impl Observer for Logger {
         let host = look.processes[by].host();
         LOG.with_borrow_mut(|log| match kind {
             StepKind::Event(event) => log.events.push((host, (*event).clone())),
-            StepKind::SentFrame { frame, .. } => {
-                if let FrameBody::Install(Installation::Whole { view, .. }) = &frame.body {
+            StepKind::SentFrame { frame, .. } => match &frame.body {
+                FrameBody::Install(Installation::Whole { view, .. }) => {
                     log.whole_views.push((host, view.cluster()));
                 }
-            }
+                FrameBody::Accepted { .. } => log.acceptors.extend([host]),
+                _ => {}
+            },
             _ => {}
         });
         Ok(())
@@ -110,6 +114,11 @@ pub(crate) fn stop_reason(on: Host) -> Option<StopReason> {
 /// The sender of each whole view since the log was cleared.
 pub(crate) fn whole_views_by() -> Vec<Host> {
     LOG.with_borrow(|log| log.whole_views.iter().map(|(host, _)| *host).collect())
+}
+
+/// How many members have accepted a change since the log was cleared.
+pub(crate) fn acceptors() -> usize {
+    LOG.with_borrow(|log| log.acceptors.len())
 }
 
 /// How many clusters sent a whole view. A founder does so at once, but shows its view only after a peer confirms it.

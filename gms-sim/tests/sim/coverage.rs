@@ -2,13 +2,10 @@
 
 use gms_sim::coverage::{Exemption, Tally};
 use gms_sim::invariants::{self, PROGRESS};
-use gms_sim::network::Link;
-use gms_sim::run::Outcome;
-use gms_sim::{Fault, Scenario, Takes};
 
 use crate::files::load;
 use crate::jobs::crontab;
-use crate::{T, at, run, scenario, seconds};
+use crate::*;
 
 const AT_ONCE: &str = "a crashed process is out within milliseconds";
 const IN_TIME: &str = "who dies is out in time";

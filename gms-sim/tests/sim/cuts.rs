@@ -5,13 +5,9 @@
 mod case;
 mod channels;
 
-use std::time::Duration;
-
-use fastrand::Rng;
-use gms_sim::{Fault, World};
-
-use crate::sweep::{Sweep, short_or_full};
 use case::{Case, Cluster, Cut, T};
+
+use crate::*;
 
 /// Returns the case without a kill, with an early one and with a late one, if a majority is left.
 fn with_kills(case: Case) -> impl Iterator<Item = Case> {
@@ -98,11 +94,8 @@ fn candidates_without_streams_delay_no_takeover() {
             world.inflict(Fault::Down { host: cluster.owner });
             let has_moved = |world: &World| case::turn(world).is_some_and(|(host, _)| host != cluster.owner);
             world.run_until(world.now() + T * 17 / 10, has_moved);
-            assert!(
-                case::turn(&world).is_some_and(|(host, _)| host >= 3),
-                "{:?} in phase {phase}",
-                case::turn(&world)
-            );
+            let turn = case::turn(&world);
+            assert!(turn.is_some_and(|(host, _)| host >= 3), "{turn:?} in phase {phase}");
         }
     }
 }

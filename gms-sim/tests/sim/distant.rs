@@ -1,16 +1,11 @@
 //! Views of 33 to 128 members, in which distant members exchange fewer heartbeats.
 
-use std::time::Duration;
-
 use gms_core::protocol::Command;
 use gms_core::wire::WireVersion;
-use gms_sim::network::{Host, Link};
 use gms_sim::scenario::Transport;
-use gms_sim::{Fault, Scenario, World};
 
-use crate::at;
-use crate::cluster::{Cluster as _, REMOVAL, T, all_told, begin, formed, plain, told};
-use crate::sweep::{Sweep, short_or_full};
+use crate::cluster::{REMOVAL, T, all_told, begin, formed, plain, told};
+use crate::*;
 
 const MEMBERS: usize = 33;
 const INTERVAL: Duration = Duration::from_millis(200);
@@ -138,7 +133,7 @@ fn a_distant_member_becomes_a_seed_and_ends_no_lease() {
         let faults = (0..MEMBERS).map(|host| at(0, Fault::StateDir { host, sync: T / 100 })).collect();
         let mut world = begin(Scenario { faults, ..plain(5, MEMBERS, 1) });
         // The views then overtake the new seed's heartbeats.
-        let link = Link { delay_min: T / 8, delay_mean: T / 8, ..Link::default() };
+        let link = delayed(T / 8);
         world.each(1..20, |to| Fault::Link { from: 20, to, link: link.clone() });
         world.pass(INTERVAL * phase);
         // An operator's second step follows the offer of the seat at once.
@@ -161,12 +156,7 @@ fn mixed_days_break_no_invariant() {
         let mut faults = day.faults;
         faults.retain(|step| !matches!(step.fault, Fault::Start { host } if host >= day.members));
         let members = MEMBERS + seed as usize % 5;
-        crate::run(Scenario {
-            members,
-            faults,
-            heartbeat_recipients: None,
-            transport: Transport::Udp,
-            ..day
-        });
+        let transport = Transport::Udp;
+        run(Scenario { members, faults, heartbeat_recipients: None, transport, ..day });
     });
 }

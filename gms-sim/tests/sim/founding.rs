@@ -1,21 +1,17 @@
 //! Foundings under faults and beside rivals, and a seed list that grows.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-use fastrand::Rng;
 use gms_core::event::SeedAnswer;
 use gms_core::protocol::Command;
 use gms_core::seeds::{SeedChange, SeedChangeRefusal};
-use gms_sim::network::Host;
-use gms_sim::{Fault, Scenario, World};
 
-use crate::cluster::{Cluster as _, T, begin, empty, seed_list, seed_name};
-use crate::sweep::{Sweep, short_or_full};
+use crate::cluster::{T, begin, empty, seed_list, seed_name};
+use crate::*;
 
 /// Members that let their view go come back.
 fn plain(seed: u64, members: usize, seeds: usize) -> Scenario {
-    Scenario { rejoin: true, ..crate::cluster::plain(seed, members, seeds) }
+    Scenario { rejoin: true, ..cluster::plain(seed, members, seeds) }
 }
 
 fn formed(seed: u64, members: usize, seeds: usize) -> World {
@@ -45,7 +41,7 @@ fn start_with(world: &mut World, hosts: &[Host], seeds: &[Host]) {
 #[test]
 //= docs/protocol.md#st-5
 fn seeds_with_a_cut_link_found_one_cluster() {
-    for (seed, other) in (0..short_or_full(1, 10)).flat_map(|seed| [(seed, 0), (seed, 2)]) {
+    for (seed, other) in pairs(0..short_or_full(1, 10), [0, 2]) {
         let mut world = empty(plain(seed, 3, 3));
         world.cut(1, [other]);
         world.each(0..3, |host| Fault::Start { host });
@@ -56,7 +52,7 @@ fn seeds_with_a_cut_link_found_one_cluster() {
 #[test]
 //= docs/protocol.md#st-6
 fn members_come_along_when_all_seeds_restart() {
-    for (seed, seeds) in (0..short_or_full(1, 5)).flat_map(|seed| [1, 2, 3, 5].map(|seeds| (seed, seeds))) {
+    for (seed, seeds) in pairs(0..short_or_full(1, 5), [1, 2, 3, 5]) {
         let mut world = formed(seed, 6, seeds);
         let before = world.view(5).token();
         world.each(0..seeds, |host| Fault::Crash { host });
@@ -76,8 +72,7 @@ fn partitions_with_restarts_never_make_two_clusters() {
             let (one, other) = (0..5).partition(|_| rng.bool());
             world.inflict(Fault::Partition { groups: vec![one, other] });
             world.pass(T.mul_f64(rng.f64() * 3.0));
-            world
-                .each((0..5).filter(|_| rng.u8(0..3) == 0), |host| Fault::Restart { host, elsewhere: false });
+            world.each((0..5).filter(|_| rng.u8(0..3) == 0), restart);
             world.pass(T.mul_f64(rng.f64() * 3.0));
             world.inflict(Fault::Heal);
             world.pass(T.mul_f64(rng.f64()));
@@ -97,11 +92,9 @@ fn clusters_with_other_seeds_stay_apart() {
         start_with(&mut world, &others, &others[..3]);
         world.pass(T * 10);
         assert!(world.see([0, 2, 3, 4], 4) && world.see(others, 4));
-        for process in world.up() {
-            let host = process.host();
-            assert!(
-                world.has_lease(host) && (world.view(host).cluster() == cluster) != others.contains(&host)
-            );
+        for host in world.up().map(|process| process.host()) {
+            assert!(world.has_lease(host));
+            assert_ne!(world.view(host).cluster() == cluster, others.contains(&host));
         }
         let told = world.on(0).node().status(world.now()).seeds;
         assert!(matches!(told[1].answer, SeedAnswer::OtherSeeds(_)), "{told:?}");
@@ -238,7 +231,7 @@ fn one_of_two_mutual_rivals_wins() {
 #[test]
 //= docs/protocol.md#st-5
 fn the_majority_founds_with_its_timing() {
-    for (seed, odd) in (0..short_or_full(1, 10)).flat_map(|seed| [0, 1, 2].map(|odd| (seed, odd))) {
+    for (seed, odd) in pairs(0..short_or_full(1, 10), 0..3) {
         let mut world = empty(plain(seed, 3, 3));
         for host in 0..3 {
             let timeout = if host == odd { T / 2 } else { T };
@@ -253,12 +246,8 @@ fn the_majority_founds_with_its_timing() {
 //= docs/protocol.md#st-16
 fn a_stored_list_gives_no_second_cluster() {
     // The seed that was alone is in the new list or not, and starts with the others or after them.
-    let cases = [[0, 1, 2], [1, 2, 3]]
-        .into_iter()
-        .flat_map(|join| [T * 4, T / 10, Duration::ZERO].map(|lag| (join, lag)));
-    for (seed, (join, lag)) in
-        (0..short_or_full(1, 10)).flat_map(|seed| cases.clone().map(move |case| (seed, case)))
-    {
+    let cases = pairs([[0, 1, 2], [1, 2, 3]], [T * 4, T / 10, Duration::ZERO]);
+    for (seed, (join, lag)) in pairs(0..short_or_full(1, 10), Vec::from_iter(cases)) {
         let mut world = formed(seed, 3, 1);
         let alone = world.view(0).seeds().clone();
         world.each(0..3, |host| Fault::Crash { host });
@@ -278,9 +267,7 @@ fn a_stored_list_gives_no_second_cluster() {
 #[test]
 //= docs/protocol.md#vw-14
 fn a_rolling_restart_ends_no_other_turn() {
-    for (seed, [first, next]) in
-        (0..short_or_full(3, 20)).flat_map(|seed| [[0, 1], [2, 0]].map(|pair| (seed, pair)))
-    {
+    for (seed, [first, next]) in pairs(0..short_or_full(3, 20), [[0, 1], [2, 0]]) {
         let mut world = begin(Scenario { roles: 4, ..plain(seed, 4, 3) });
         let owns =
             |world: &World| world.view(3).roles().iter().any(|role| role.member() == Some(world.id(3)));

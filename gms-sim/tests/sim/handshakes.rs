@@ -1,12 +1,11 @@
 //! Clusters in which each pair of members needs a connection, and all share one machine.
 
 use std::ops::Range;
-use std::time::Duration;
 
-use gms_sim::network::{Host, Link};
-use gms_sim::{Fault, Scenario, Start, World};
+use gms_sim::Start;
 
-use crate::cluster::{Cluster as _, empty, plain, told};
+use crate::cluster::{empty, plain, told};
+use crate::*;
 
 const MEMBERS: usize = 48;
 const SECOND: Duration = Duration::from_secs(1);
@@ -16,8 +15,7 @@ const CPU: Duration = Duration::from_millis(8);
 const ROUND_TRIPS_MS: [u64; 2] = [1, 80];
 
 fn scenario(rtt_ms: u64) -> Scenario {
-    let delay = Duration::from_micros(rtt_ms * 500);
-    let network = Link { delay_min: delay, delay_mean: delay, ..Link::default() };
+    let network = delayed(Duration::from_micros(rtt_ms * 500));
     Scenario { member_timeout: T, network, start: Start::Together, ..plain(rtt_ms, 3, 3) }
 }
 
@@ -43,11 +41,14 @@ fn troubles(members: usize) -> usize {
     (0..members).map(|host| told(host, "Isolated") + told(host, "MemberSuspected")).sum()
 }
 
-/// How many other members the member on `host` has heard, and the longest silence that it shows.
-fn heard(world: &World, host: Host) -> (usize, Duration) {
-    let rows = world.on(host).status(world.now()).members;
-    let silences = rows.iter().map(|row| row.silent_for);
-    (rows.iter().filter(|row| row.rtt.is_some()).count(), silences.max().unwrap_or_default())
+/// Each member on `hosts` has heard all others, and none of them long ago.
+#[track_caller]
+fn assert_all_are_heard(world: &World, hosts: Range<Host>) {
+    for host in hosts {
+        let rows = world.on(host).status(world.now()).members;
+        assert_eq!(rows.iter().filter(|row| row.rtt.is_some()).count(), MEMBERS - 1, "m{host}");
+        assert!(rows.iter().all(|row| row.silent_for < SECOND * 4), "m{host}: {rows:?}");
+    }
 }
 
 #[test]
@@ -76,16 +77,10 @@ fn a_mass_start_costs_nobody_its_place() {
         for _ in 0..32 {
             let before = world.handshakes();
             world.pass(SECOND);
-            assert!(
-                world.handshakes() - before <= 2 * MEMBERS,
-                "{} in a second",
-                world.handshakes() - before
-            );
+            let opened = world.handshakes() - before;
+            assert!(opened <= 2 * MEMBERS, "{opened} in a second");
         }
-        for host in 0..MEMBERS {
-            let (others, silence) = heard(&world, host);
-            assert!(others == MEMBERS - 1 && silence < SECOND * 4, "m{host}: {others}, {silence:?}");
-        }
+        assert_all_are_heard(&world, 0..MEMBERS);
         assert!(world.is_whole(MEMBERS) && troubles(MEMBERS) == 0);
     }
 }
@@ -115,10 +110,7 @@ fn older_members_get_their_heartbeats_at_once() {
     world.pass(T);
     for _ in 0..10 {
         world.pass(SECOND);
-        for host in 3..8 {
-            let (others, silence) = heard(&world, host);
-            assert!(others == MEMBERS - 1 && silence < SECOND * 4, "m{host}: {others}, {silence:?}");
-        }
+        assert_all_are_heard(&world, 3..8);
     }
     assert_eq!(troubles(MEMBERS), 0);
 }

@@ -1,17 +1,15 @@
 //! Joining, leaving, restarting and expelling: how a cluster grows and shrinks by wish.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use gms_core::Event;
 use gms_core::event::{JoinRefusal, SeedAnswer, State, StopReason, ViewChange};
 use gms_core::protocol::Command;
 use gms_core::protocol::input::CommandToken;
-use gms_sim::network::{Host, Link, address};
-use gms_sim::{Fault, World};
+use gms_sim::network::address;
 
-use crate::cluster::{Cluster as _, T, empty, events, formed, plain, stop_reason};
-use crate::sweep::short_or_full;
+use crate::cluster::{T, empty, events, formed, plain, stop_reason};
+use crate::*;
 
 fn changes(host: Host) -> Vec<Arc<ViewChange>> {
     let change = |event| if let Event::ViewInstalled(change) = event { Some(change) } else { None };
@@ -60,7 +58,7 @@ fn a_failed_join_says_what_seeds_answered() {
 #[test]
 //= docs/protocol.md#vw-12
 fn a_restart_replaces_the_old_incarnation() {
-    for (seed, host) in (0..short_or_full(1, 10)).flat_map(|seed| [(seed, 0), (seed, 2)]) {
+    for (seed, host) in pairs(0..short_or_full(1, 10), [0, 2]) {
         let mut world = formed(seed, 4, 3);
         world.inflict(Fault::Restart { host, elsewhere: false });
         world.wait(T * 5, |world| world.is_in_one_view(4));
@@ -121,7 +119,7 @@ fn a_joiner_adopts_the_timing_or_is_refused() {
 #[test]
 //= docs/protocol.md#vw-14
 fn a_member_and_a_coordinator_leave_gracefully() {
-    for (seed, host) in (0..short_or_full(1, 5)).flat_map(|seed| [0, 1, 3].map(|host| (seed, host))) {
+    for (seed, host) in pairs(0..short_or_full(1, 5), [0, 1, 3]) {
         let mut world = formed(seed, 4, 3);
         world.inflict(Fault::Leave { host });
         world.wait(T / 10, |world| world.is_in_one_view(3));
@@ -145,10 +143,10 @@ fn half_the_cluster_leaves_then_the_rest() {
 #[test]
 //= docs/protocol.md#vw-14
 fn seeds_that_leave_together_let_each_other_go() {
-    for (size, seed) in [3, 4, 5].into_iter().flat_map(|size| (0..60).map(move |seed| (size, seed))) {
+    for (size, seed) in pairs([3, 4, 5], 0..60) {
         let mut world = formed(seed, size, size);
         let mut hosts: Vec<Host> = (0..size).collect();
-        let mut random = fastrand::Rng::with_seed(seed);
+        let mut random = Rng::with_seed(seed);
         random.shuffle(&mut hosts);
         for host in hosts {
             world.inflict(Fault::Leave { host });

@@ -1,13 +1,9 @@
 //! Views of more than 128 members, whose seeds must not be buried by the others.
 
 use std::ops::Range;
-use std::time::Duration;
 
-use gms_sim::network::{Host, Link, StreamMode};
-use gms_sim::{Fault, Scenario, World};
-
-use crate::cluster::{Cluster as _, REMOVAL, T, all_told, begin, clear_log, datagrams_in, formed, plain};
-use crate::sweep::{Sweep, short_or_full};
+use crate::cluster::{REMOVAL, T, all_told, begin, clear_log, datagrams_in, formed, plain};
+use crate::*;
 
 const MEMBERS: usize = 135;
 const SEEDS: Range<Host> = 0..3;
@@ -88,8 +84,7 @@ fn ring(world: &World) -> Vec<Host> {
 //= docs/protocol.md#lv-12
 fn a_hundred_dead_neighbours_leave_in_one_view() {
     let delay = Duration::from_millis(1);
-    let network = Link { delay_min: delay, delay_mean: delay, ..Link::default() };
-    let mut world = begin(Scenario { network, ..plain(5, MEMBERS, 3) });
+    let mut world = begin(Scenario { network: delayed(delay), ..plain(5, MEMBERS, 3) });
     world.pass(T);
     let (victims, before) = (ring(&world).into_iter().skip(10).take(100), world.view(0).number());
     world.each(victims, |host| Fault::Crash { host });
@@ -116,7 +111,7 @@ fn further_deaths_hold_a_removal_up_only_briefly() {
 //= docs/protocol.md#lv-12
 fn the_living_among_dead_neighbours_stay() {
     Sweep { fixed: 0..short_or_full(1, 12), percent: 2 }.run(|seed| {
-        let mut rng = fastrand::Rng::with_seed(seed);
+        let mut rng = Rng::with_seed(seed);
         let network = Link { duplicate: 0.05, reorder: 0.1, ..Link::default() };
         let mut world = begin(Scenario { network, ..plain(seed, MEMBERS, 3) });
         world.pass(T);
@@ -137,7 +132,7 @@ fn the_living_among_dead_neighbours_stay() {
 #[test]
 fn stalls_hide_no_death() {
     Sweep { fixed: 0..short_or_full(1, 6), percent: 2 }.run(|seed| {
-        let mut rng = fastrand::Rng::with_seed(seed);
+        let mut rng = Rng::with_seed(seed);
         let mut world = begin(Scenario { rejoin: true, ..plain(seed, MEMBERS, 3) });
         for (round, victim) in rng.choose_multiple(3..MEMBERS, short_or_full(1, 4)).into_iter().enumerate() {
             let stalled = rng.choose_multiple(SEEDS, rng.clone().usize(1..=3));

@@ -1,28 +1,28 @@
 //! Views that can't change any more, because a seed lacks streams or datagrams.
 
-use gms_sim::network::{Link, StreamMode};
-use gms_sim::{Fault, Scenario, Takes};
-
 use crate::clients::{keeps, work};
-use crate::sweep::short_or_full;
-use crate::{at, run, scenario, seconds};
+use crate::*;
+
+/// At second 4, streams hang from and to each of `members` hosts that `is_mute`.
+fn hang(members: usize, is_mute: impl Fn(usize) -> bool) -> impl Iterator<Item = Step> {
+    let link = Link { streams: StreamMode::Hang, ..Link::default() };
+    let is_hit = move |&(from, to): &(usize, usize)| from != to && (is_mute(from) || is_mute(to));
+    let links = pairs(0..members, 0..members).filter(is_hit);
+    links.map(move |(from, to)| at(4, Fault::Link { from, to, link: link.clone() }))
+}
 
 /// The view needs the vote of a seed that has no streams, and its datagrams keep everybody in contact.
 #[test]
 //= docs/protocol.md#st-6
 fn a_restarted_seed_outvotes_one_without_streams() {
-    let link = Link { streams: StreamMode::Hang, ..Link::default() };
     for seeds in 3..=short_or_full(3, 5) {
         for (mute, restarted) in (0..3).flat_map(|mute| [1, 2].map(|step| (mute, (mute + step) % 3))) {
-            let is_mute = |host: usize| host == mute || seeds == 5 && host == 4;
-            let pairs = (0..7).flat_map(|from| (0..7).map(move |to| (from, to)));
-            let pairs = pairs.filter(|(from, to)| from != to && (is_mute(*from) || is_mute(*to)));
             let mut faults = vec![keeps(0, 5, Takes::Role), keeps(2, 6, Takes::Role)];
-            faults.extend(pairs.map(|(from, to)| at(4, Fault::Link { from, to, link: link.clone() })));
-            faults.push(at(5, Fault::Restart { host: restarted, elsewhere: false }));
+            faults.extend(hang(7, |host| host == mute || seeds == 5 && host == 4));
+            faults.push(at(5, restart(restarted)));
             let kill = at(10, Fault::KillClients { host: 5, proof: true });
             for faults in [faults.clone(), [faults, vec![kill]].concat()] {
-                let outcome = run(Scenario { seeds, member_timeout: seconds(1), ..scenario(7, 16, faults) });
+                let outcome = run(Scenario { seeds, ..quick(7, 16, faults) });
                 let all = outcome.world.look().truth.client_work();
                 let next_starts = all.iter().skip(1).map(|work| work.began).chain([outcome.world.now()]);
                 let gap = all.iter().zip(next_starts).map(|(work, next)| next.since(work.ends)).max();
@@ -39,32 +39,27 @@ fn a_restarted_seed_outvotes_one_without_streams() {
 fn a_seed_without_datagrams_starves_no_majority() {
     // No datagram fits into one byte, and streams have a limit of their own.
     let link = Link { mtu: Some(1), ..Link::default() };
-    for (seeds, seed) in
-        [3, 5].into_iter().flat_map(|seeds| (0..short_or_full(4, 16)).map(move |seed| (seeds, seed)))
-    {
+    for (seeds, seed) in pairs([3, 5], 0..short_or_full(4, 16)) {
         let (early, late) = (1..=seeds / 2, seeds / 2 + 1..seeds);
         let pairs = (1..seeds).flat_map(|other| [(0, other), (other, 0)]);
         let mut faults = vec![keeps(0, 1, Takes::Role)];
         faults.extend(late.clone().map(|host| at(2, Fault::Crash { host })));
         faults.extend(pairs.map(|(from, to)| at(3, Fault::Link { from, to, link: link.clone() })));
         // In half of the runs, it founds that view with them.
-        faults.extend(
-            early.filter(|_| seed % 2 == 0).map(|host| at(4, Fault::Restart { host, elsewhere: false })),
-        );
+        if seed % 2 == 0 {
+            faults.extend(early.map(|host| at(4, restart(host))));
+        }
         faults.extend(late.map(|host| at(6, Fault::Start { host })));
         for version in [2, 3] {
             let mut faults = faults.clone();
             faults.splice(0..0, (0..seeds).map(|host| at(0, Fault::LimitWire { host, version })));
-            let outcome =
-                run(Scenario { seeds, seed, member_timeout: seconds(1), ..scenario(seeds, 16, faults) });
+            let outcome = run(Scenario { seeds, seed, ..quick(seeds, 16, faults) });
             // From version 3, streams keep the contact, and the first turn may go on.
             let lasting = work(&outcome, 0).last().map(|work| (work.began, work.ends));
             let began = lasting.filter(|(_, ends)| *ends > outcome.world.now());
             let began = began.map(|(began, _)| began.since(outcome.world.look().began));
-            assert!(
-                began.is_some_and(|began| began < seconds(6 + 3)),
-                "{began:?} with {seeds} seeds, run {seed}, version {version}"
-            );
+            let case = format!("{seeds} seeds, run {seed}, version {version}");
+            assert!(began.is_some_and(|began| began < seconds(6 + 3)), "{began:?} with {case}");
         }
     }
 }
@@ -74,19 +69,13 @@ fn a_seed_without_datagrams_starves_no_majority() {
 #[test]
 //= docs/protocol.md#st-6
 fn a_stuck_view_stays_unless_a_new_cluster_helps() {
-    let link = Link { streams: StreamMode::Hang, ..Link::default() };
     for (mute, is_role_idle) in [(&[1][..], false), (&[2], false), (&[0, 1], true), (&[0, 2], true)] {
-        let pairs = (0..5).flat_map(|from| (0..5).map(move |to| (from, to)));
-        let pairs = pairs.filter(|(from, to)| from != to && (mute.contains(from) || mute.contains(to)));
         let mut faults = vec![keeps(0, 4, Takes::Shards), keeps(0, 3, Takes::Role), keeps(2, 4, Takes::Role)];
-        faults.extend(pairs.map(|(from, to)| at(4, Fault::Link { from, to, link: link.clone() })));
-        faults.push(at(5, Fault::Restart { host: 0, elsewhere: false }));
+        faults.extend(hang(5, |host| mute.contains(&host)));
+        faults.push(at(5, restart(0)));
         faults.extend(is_role_idle.then(|| at(6, Fault::KillClients { host: 3, proof: true })));
-        let outcome = run(Scenario { member_timeout: seconds(1), ..scenario(5, 16, faults) });
+        let outcome = run(quick(5, 16, faults));
         let ends = work(&outcome, 0).iter().map(|work| work.ends).min();
-        assert!(
-            ends.is_some_and(|ends| ends > outcome.world.now()),
-            "a turn ends at {ends:?} with {mute:?} mute"
-        );
+        assert!(ends > Some(outcome.world.now()), "a turn ends at {ends:?} with {mute:?} mute");
     }
 }

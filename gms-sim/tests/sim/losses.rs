@@ -1,19 +1,15 @@
 //! Lost hosts, partitions and broken links: who goes, by when and in how many views, and who knows that it must not act.
 
-use std::time::Duration;
-
 use gms_core::config::HeartbeatRecipients;
 use gms_core::event::{Event, State};
 use gms_core::evidence::Verdict;
 use gms_core::protocol::Command;
 use gms_core::protocol::input::RoleCommand;
-use gms_sim::network::{Host, StreamMode};
-use gms_sim::{Fault, Scenario, World};
 
 use crate::cluster::{
-    Cluster as _, REMOVAL, T, begin, clear_log, datagrams_in, events, formed, plain, told, whole_views_by,
+    REMOVAL, T, begin, clear_log, datagrams_in, events, formed, plain, told, whole_views_by,
 };
-use crate::sweep::short_or_full;
+use crate::*;
 
 /// The hosts that have a process, without these.
 fn others(world: &World, except: &[Host]) -> Vec<Host> {
@@ -74,9 +70,7 @@ fn hosts_that_are_lost_together_leave_in_one_view() {
         (9, 9, &[5, 6, 7, 8]),
         (10, 3, &[3, 4, 5, 6, 7, 8, 9]),
     ];
-    for (seed, (members, seeds, lost)) in
-        (0..short_or_full(1, 5)).flat_map(|seed| cases.map(|case| (seed, case)))
-    {
+    for (seed, (members, seeds, lost)) in pairs(0..short_or_full(1, 5), cases) {
         for fault in [|host| Fault::Down { host }, |host| Fault::Crash { host }] as [fn(Host) -> Fault; 2] {
             let mut world = formed(seed, members, seeds);
             world.each(lost.iter().copied(), fault);
@@ -117,9 +111,7 @@ fn without_a_majority_of_the_seeds_nobody_goes_on() {
 //= docs/protocol.md#st-2
 fn a_split_without_a_majority_removes_nobody() {
     let splits = [(4, vec![vec![0, 1, 4], vec![2, 3]]), (5, vec![vec![0, 1], vec![2], vec![3, 4]])];
-    for (seed, (seeds, groups)) in
-        (0..short_or_full(1, 5)).flat_map(|seed| splits.clone().map(|split| (seed, split)))
-    {
+    for (seed, (seeds, groups)) in pairs(0..short_or_full(1, 5), splits) {
         let mut world = formed(seed, 5, seeds);
         world.inflict(Fault::Partition { groups });
         world.pass(T * 5);
@@ -152,7 +144,7 @@ fn a_minority_is_isolated_before_others_go_on() {
 
 #[test]
 fn a_stopped_member_wakes_up_excluded() {
-    for (seed, host) in (0..short_or_full(1, 5)).flat_map(|seed| [(seed, 0), (seed, 3)]) {
+    for (seed, host) in pairs(0..short_or_full(1, 5), [0, 3]) {
         let mut world = formed(seed, 5, 5);
         world.inflict(Fault::Stop { host });
         remove(&mut world, &[host], REMOVAL);
@@ -174,15 +166,12 @@ fn a_sick_member_is_removed_as_if_silent() {
 
 #[test]
 fn a_deaf_or_mute_member_goes_alone() {
-    for (seed, host) in (0..short_or_full(1, 5)).flat_map(|seed| [(seed, 0), (seed, 2)]) {
-        for is_deaf in [true, false] {
-            let mut world = formed(seed, 5, 3);
-            let ends = |other| if is_deaf { (other, host) } else { (host, other) };
-            world
-                .each(others(&world, &[host]), |other| Fault::Cut { from: ends(other).0, to: ends(other).1 });
-            world.pass(T * 4);
-            assert_eq!(remove(&mut world, &[host], Duration::ZERO).len(), 4);
-        }
+    for ((seed, host), is_deaf) in pairs(pairs(0..short_or_full(1, 5), [0, 2]), [true, false]) {
+        let mut world = formed(seed, 5, 3);
+        let cut = |from, to| Fault::Cut { from, to };
+        world.each(others(&world, &[host]), |it| if is_deaf { cut(it, host) } else { cut(host, it) });
+        world.pass(T * 4);
+        assert_eq!(remove(&mut world, &[host], Duration::ZERO).len(), 4);
     }
 }
 
@@ -211,7 +200,7 @@ const WORK: [(Fault, usize); 4] = [
 #[test]
 //= docs/protocol.md#st-8
 fn a_coordinator_whose_streams_fail_is_succeeded_once() {
-    for (seed, (work, members)) in (0..short_or_full(1, 2)).flat_map(|seed| WORK.map(|work| (seed, work))) {
+    for (seed, (work, members)) in pairs(0..short_or_full(1, 2), WORK) {
         let mut world = formed(seed, 6, 5);
         world.inflict(Fault::LimitWire { host: 0, version: 2 });
         world.pass(T);
@@ -245,7 +234,7 @@ fn a_coordinator_whose_streams_fail_gets_votes_in_datagrams() {
 #[test]
 //= docs/protocol.md#st-8
 fn a_coordinator_that_reaches_few_holds_nothing_up() {
-    for (seed, (work, members)) in (0..short_or_full(1, 2)).flat_map(|seed| WORK.map(|work| (seed, work))) {
+    for (seed, (work, members)) in pairs(0..short_or_full(1, 2), WORK) {
         let mut world = formed(seed, 6, 5);
         world.cut(0, 3..6);
         world.inflict(work);

@@ -1,11 +1,8 @@
 //! Slow loops, clocks that are wrong, machines that sleep, ports that others take.
 
-use std::time::Duration;
-
 use gms_sim::network::Squatter;
-use gms_sim::{Fault, Report};
 
-use crate::{T, assert_ends_with, assert_untouched, at, run, scenario, seconds};
+use crate::*;
 
 #[test]
 fn loops_that_run_half_of_the_time_remove_nobody() {

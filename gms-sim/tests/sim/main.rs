@@ -37,16 +37,43 @@ mod sweep;
 mod upgrades;
 mod verdict;
 
+// Most modules take these names, and the helpers below, by `use crate::*`.
 use std::time::Duration;
 
+use fastrand::Rng;
+use gms_sim::network::{Host, Link, StreamMode};
 use gms_sim::run::{self, Outcome};
-use gms_sim::{Fault, Report, Scenario, Step};
+use gms_sim::{Fault, Report, Scenario, Step, Takes, World};
+
+use cluster::Cluster as _;
+use sweep::{Sweep, short_or_full};
 
 /// T of all these scenarios unless they say otherwise.
 const T: Duration = Duration::from_secs(5);
 
 const fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
+}
+
+const fn millis(millis: u64) -> Duration {
+    Duration::from_millis(millis)
+}
+
+/// Each of `outer` with each of `inner`, in the order of two nested loops.
+fn pairs<A: Clone, B>(
+    outer: impl IntoIterator<Item = A>,
+    inner: impl IntoIterator<Item = B> + Clone,
+) -> impl Iterator<Item = (A, B)> {
+    outer.into_iter().flat_map(move |a| std::iter::repeat(a).zip(inner.clone()))
+}
+
+/// A link on which every packet takes `delay`.
+fn delayed(delay: Duration) -> Link {
+    Link { delay_min: delay, delay_mean: delay, ..Link::default() }
+}
+
+const fn restart(host: usize) -> Fault {
+    Fault::Restart { host, elsewhere: false }
 }
 
 const fn at(second: u64, fault: Fault) -> Step {
@@ -56,6 +83,11 @@ const fn at(second: u64, fault: Fault) -> Step {
 /// `members` for `run_for` seconds with these faults.
 fn scenario(members: usize, run_for: u64, faults: Vec<Step>) -> Scenario {
     Scenario { members, run_for: seconds(run_for), faults, ..Scenario::default() }
+}
+
+/// The same with a T of one second.
+fn quick(members: usize, run_for: u64, faults: Vec<Step>) -> Scenario {
+    Scenario { member_timeout: seconds(1), ..scenario(members, run_for, faults) }
 }
 
 /// Runs it; no invariant may break.

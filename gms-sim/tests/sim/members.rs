@@ -1,14 +1,14 @@
 //! Members that are lost one by one, restarted again and again, and views of many.
 
-use gms_sim::{Fault, Report};
+use gms_sim::{Fault, Report, Scenario, Step};
 
-use crate::{assert_ends_with, at, run, scenario};
+use crate::{assert_ends_with, at, millis, run, scenario};
 
 #[test]
 //= docs/protocol.md#st-2
 fn single_losses_end_with_a_majority_of_the_seeds() {
     let losses = (1..5).map(|place: u64| at(30 * place, Fault::Down { host: 6 - place as usize })).collect();
-    let outcome = run(gms_sim::Scenario { rejoin: false, ..scenario(6, 180, losses) });
+    let outcome = run(Scenario { rejoin: false, ..scenario(6, 180, losses) });
     let report = Report::new(&outcome);
     let last = outcome.world.processes()[0].view().unwrap();
     assert_eq!((last.len(), report.views), (2, 4), "{report}");
@@ -17,7 +17,7 @@ fn single_losses_end_with_a_majority_of_the_seeds() {
 #[test]
 fn the_coordinator_lost_twice_leaves_the_others() {
     let losses = (0..2).map(|place| at(30 + 30 * place as u64, Fault::Crash { host: place })).collect();
-    assert_ends_with(&run(gms_sim::Scenario { seeds: 5, ..scenario(6, 120, losses) }), 4);
+    assert_ends_with(&run(Scenario { seeds: 5, ..scenario(6, 120, losses) }), 4);
 }
 
 #[test]
@@ -31,17 +31,14 @@ fn ten_restarts_in_a_row_faster_than_any_timeout_end_with_one_entry() {
 #[test]
 //= docs/protocol.md#vw-11
 fn a_process_that_comes_back_on_another_port_has_its_name_again_however_soon_that_is() {
-    for millis in [0, 1, 100, 1_000, 1_999, 2_001, 3_000, 7_000] {
-        let back = gms_sim::Step {
-            at: std::time::Duration::from_millis(10_000 + millis),
-            fault: Fault::Restart { host: 3, elsewhere: true },
-        };
+    for after in [0, 1, 100, 1_000, 1_999, 2_001, 3_000, 7_000] {
+        let back = Step { at: millis(10_000 + after), fault: Fault::Restart { host: 3, elsewhere: true } };
         let crash = at(10, Fault::Crash { host: 3 });
-        let faults = if millis == 0 { vec![back] } else { vec![crash, back] };
+        let faults = if after == 0 { vec![back] } else { vec![crash, back] };
         let outcome = run(scenario(5, 30, faults));
         assert_ends_with(&outcome, 5);
         let report = Report::new(&outcome);
-        assert!(millis > 2_000 || report.joining.max_ms.unwrap() < 1_000.0, "after {millis} ms: {report}");
+        assert!(after > 2_000 || report.joining.max_ms.unwrap() < 1_000.0, "after {after} ms: {report}");
     }
 }
 
@@ -54,11 +51,8 @@ fn a_joiner_finds_its_way_where_a_seed_is_down() {
 
 #[test]
 fn a_joiner_that_dies_at_any_moment_of_its_joining_leaves_nothing_behind() {
-    for millis in [0, 1, 2, 3, 5, 8, 13, 21, 50] {
-        let crash = gms_sim::Step {
-            at: std::time::Duration::from_millis(10_000 + millis),
-            fault: Fault::Crash { host: 5 },
-        };
+    for after in [0, 1, 2, 3, 5, 8, 13, 21, 50] {
+        let crash = Step { at: millis(10_000 + after), fault: Fault::Crash { host: 5 } };
         assert_ends_with(&run(scenario(5, 40, vec![at(10, Fault::Start { host: 5 }), crash])), 5);
     }
 }
@@ -66,8 +60,7 @@ fn a_joiner_that_dies_at_any_moment_of_its_joining_leaves_nothing_behind() {
 #[test]
 fn a_view_of_129_members_loses_three_at_once_in_one_view_change() {
     let down = |host| at(5, Fault::Down { host });
-    let outcome =
-        run(gms_sim::Scenario { rejoin: false, ..scenario(129, 14, vec![down(40), down(41), down(100)]) });
+    let outcome = run(Scenario { rejoin: false, ..scenario(129, 14, vec![down(40), down(41), down(100)]) });
     let report = Report::new(&outcome);
     assert_eq!((report.views, report.detection.count), (1, 3 * 126), "{report}");
 }

@@ -3,7 +3,7 @@
 use gms_sim::network::{Link, StreamMode};
 use gms_sim::{Fault, Report, Scenario, Start};
 
-use crate::{T, assert_ends_with, assert_untouched, at, run, scenario, seconds};
+use crate::{T, assert_ends_with, assert_untouched, at, delayed, millis, quick, run, scenario, seconds};
 
 #[test]
 fn an_hour_in_which_a_fifth_of_everything_is_lost_removes_nobody() {
@@ -14,12 +14,7 @@ fn an_hour_in_which_a_fifth_of_everything_is_lost_removes_nobody() {
 
 #[test]
 fn duplicates_and_overtaking_datagrams_change_nothing() {
-    let network = Link {
-        duplicate: 0.5,
-        reorder: 0.5,
-        delay_mean: std::time::Duration::from_millis(20),
-        ..Link::default()
-    };
+    let network = Link { duplicate: 0.5, reorder: 0.5, delay_mean: millis(20), ..Link::default() };
     let faults = vec![at(60, Fault::Crash { host: 3 }), at(90, Fault::Start { host: 6 })];
     let outcome = run(Scenario { network, ..scenario(6, 120, faults) });
     assert_ends_with(&outcome, 6);
@@ -59,8 +54,5 @@ fn a_cluster_forms_where_streams_of_one_host_hang() {
 
 #[test]
 fn members_that_are_a_twelfth_of_the_timeout_apart_form_a_view_and_stay() {
-    let delay = std::time::Duration::from_millis(40);
-    let network = Link { delay_min: delay, delay_mean: delay, ..Link::default() };
-    let member_timeout = std::time::Duration::from_secs(1);
-    assert_untouched(&run(Scenario { network, member_timeout, ..scenario(5, 60, vec![]) }));
+    assert_untouched(&run(Scenario { network: delayed(millis(40)), ..quick(5, 60, vec![]) }));
 }

@@ -1,11 +1,8 @@
 //! An operator changes the seed list or recovers the cluster, while a role has an owner.
 
-use std::time::Duration;
+use gms_sim::invariants;
 
-use gms_sim::run::Outcome;
-use gms_sim::{Fault, Scenario, Step, World, invariants};
-
-use crate::{at, run, scenario};
+use crate::*;
 
 fn run_with_role(faults: Vec<Step>) -> Outcome {
     run(Scenario { roles: 1, ..scenario(5, 110, faults) })
@@ -24,7 +21,7 @@ fn assert_seeds(outcome: &Outcome, members: usize, seeds: &[usize]) {
 //= docs/protocol.md#st-12
 fn a_seed_is_replaced_in_two_steps() {
     let mut faults = vec![at(1, Fault::AddSeed { host: 5, by: 1 })];
-    faults.extend((0..5).map(|host| at(10 + 8 * host as u64, Fault::Restart { host, elsewhere: false })));
+    faults.extend((0..5).map(|host| at(10 + 8 * host as u64, restart(host))));
     faults.push(at(50, Fault::RemoveSeed { host: 0, by: 1 }));
     // These two were a majority of the first list.
     faults.extend([0, 1].map(|host| at(70, Fault::Crash { host })));
@@ -106,7 +103,7 @@ fn a_full_disk_holds_the_next_step_up() {
 #[test]
 //= docs/protocol.md#st-16
 fn a_member_without_its_directory_finds_the_new_seeds() {
-    let lost = [Fault::LoseStateDir { host: 0 }, Fault::Restart { host: 0, elsewhere: false }];
+    let lost = [Fault::LoseStateDir { host: 0 }, restart(0)];
     let faults = [set_seeds()].into_iter().chain(lost.map(|fault| at(70, fault)));
     assert_seeds(&run_with_disks(faults), 5, &[2, 3, 4]);
 }
@@ -126,11 +123,7 @@ fn the_wire_version_follows_the_oldest_member() {
     let old = [1, 2].map(|host| at(0, Fault::LimitWire { host, version: 1 }));
     let mut world =
         World::new(Scenario { roles: 2, ..scenario(5, 110, old.into()) }, invariants::all()).unwrap();
-    let steps = [
-        Fault::Restart { host: 0, elsewhere: false },
-        Fault::LimitWire { host: 1, version: 2 },
-        Fault::Crash { host: 2 },
-    ];
+    let steps = [restart(0), Fault::LimitWire { host: 1, version: 2 }, Fault::Crash { host: 2 }];
     let versions = steps.map(|fault| {
         world.inflict(fault);
         world.run_for(Duration::from_secs(30));

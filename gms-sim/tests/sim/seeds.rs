@@ -1,10 +1,6 @@
 //! The seeds decide: what becomes of a cluster whose seeds are lost, parted or started again.
 
-use std::time::Duration;
-
-use gms_sim::{Fault, Report, Scenario, Step};
-
-use crate::{assert_ends_with, at, run, scenario, seconds};
+use crate::*;
 
 #[test]
 //= docs/protocol.md#st-2
@@ -42,14 +38,19 @@ const fn is_in(pattern: u32, host: usize) -> bool {
     pattern & (1 << host) != 0
 }
 
+#[track_caller]
+fn assert_is_one_view(outcome: &Outcome, members: usize, case: std::fmt::Arguments<'_>) {
+    assert!(outcome.world.is_in_one_view(members), "{case}: {}", Report::new(outcome));
+}
+
 #[test]
 //= docs/protocol.md#st-6
 fn whoever_is_restarted_at_once_is_in_one_cluster() {
     for pattern in 1_u32..1 << 5 {
         let restarted = (0..5).filter(|host| is_in(pattern, *host));
-        let faults = restarted.map(|host| at(10, Fault::Restart { host, elsewhere: false })).collect();
+        let faults = restarted.map(|host| at(10, restart(host))).collect();
         let outcome = run(Scenario { seed: pattern.into(), ..scenario(5, 10 + 25, faults) });
-        assert!(outcome.world.is_in_one_view(5), "{pattern:#b}: {}", Report::new(&outcome));
+        assert_is_one_view(&outcome, 5, format_args!("{pattern:#b}"));
     }
 }
 
@@ -62,11 +63,7 @@ fn whoever_is_started_again_later_is_in_one_cluster() {
             let crash = hosts().map(|host| at(10, Fault::Crash { host }));
             let faults = crash.chain(hosts().map(|host| at(10 + pause, Fault::Start { host }))).collect();
             let outcome = run(Scenario { seed: pattern.into(), ..scenario(5, 10 + pause + 25, faults) });
-            assert!(
-                outcome.world.is_in_one_view(5),
-                "{pattern:#b} after {pause} s: {}",
-                Report::new(&outcome)
-            );
+            assert_is_one_view(&outcome, 5, format_args!("{pattern:#b} after {pause} s"));
         }
     }
 }
@@ -79,11 +76,11 @@ fn a_partition_and_a_restart_leave_one_cluster() {
         let others = (0..5).filter(|host| *host != cut).collect();
         let faults = vec![
             at(10, Fault::Partition { groups: vec![vec![cut], others] }),
-            at(12, Fault::Restart { host: restarted, elsewhere: false }),
+            at(12, restart(restarted)),
             at(40, Fault::Heal),
         ];
         let outcome = run(scenario(5, 40 + 25, faults));
-        assert!(outcome.world.is_in_one_view(5), "{cut}, {restarted}: {}", Report::new(&outcome));
+        assert_is_one_view(&outcome, 5, format_args!("{cut}, {restarted}"));
     }
 }
 
@@ -91,7 +88,7 @@ fn a_partition_and_a_restart_leave_one_cluster() {
 //= docs/protocol.md#st-5
 fn hosts_whose_network_comes_up_after_their_processes_are_in_one_cluster() {
     let hosts = [0, 1, 3];
-    let mut faults: Vec<Step> = hosts.map(|host| at(10, Fault::Restart { host, elsewhere: false })).to_vec();
+    let mut faults: Vec<Step> = hosts.map(|host| at(10, restart(host))).to_vec();
     faults.extend(hosts.map(|host| at(10, Fault::Down { host })));
     faults.extend(hosts.map(|host| at(14, Fault::Up { host })));
     let outcome = run(scenario(5, 14 + 25, faults));
@@ -103,11 +100,7 @@ fn hosts_whose_network_comes_up_after_their_processes_are_in_one_cluster() {
 fn a_cluster_started_again_by_slow_clocks_has_larger_tokens() {
     // All clocks go back by more than the cluster is old; only those who live on know the old tokens.
     let back = |host| at(20, Fault::JumpWallClock { host, seconds: -60.0 });
-    let restart = |host| Step {
-        at: seconds(20) + Duration::from_millis(1),
-        fault: Fault::Restart { host, elsewhere: false },
-    };
     let mut faults: Vec<Step> = (0..5).map(back).collect();
-    faults.extend([0, 1].map(restart));
+    faults.extend([0, 1].map(|host| Step { at: millis(20_001), fault: restart(host) }));
     assert!(run(scenario(5, 50, faults)).world.is_in_one_view(5));
 }

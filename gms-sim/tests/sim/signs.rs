@@ -1,15 +1,10 @@
 //! Deaths that kernels tell of at once: connections that close, ports that refuse, datagrams that come back; and the same
 //! signs where they are wrong.
 
-use std::time::Duration;
-
-use fastrand::Rng;
 use gms_core::config::CrashDetection;
-use gms_sim::network::StreamMode;
-use gms_sim::{Fault, Report, Scenario, Step, Transport, World};
+use gms_sim::Transport;
 
-use crate::sweep::short_or_full;
-use crate::{T, assert_ends_with, assert_untouched, at, run, scenario, seconds};
+use crate::*;
 
 /// Longer than a kernel takes to tear a process down, a look, a final check, a batch and two rounds; far below a heartbeat.
 const AT_ONCE: Duration = Duration::from_millis(60);
@@ -116,10 +111,7 @@ fn where_datagrams_alone_show_a_death_the_next_in_turn_finds_it() {
         assert!(slowest < interval / 5 + AT_ONCE, "seed {seed}: {slowest:?}");
         slower += usize::from(slowest > AT_ONCE);
     }
-    assert!(
-        slower > 0,
-        "with nothing else to show it, some deaths are found later than by connections that close"
-    );
+    assert!(slower > 0, "some deaths must be found later than by connections that close");
 }
 
 #[test]

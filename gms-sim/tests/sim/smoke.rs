@@ -1,36 +1,26 @@
 //! The world itself: it forms clusters, faults do what they say, and a run is the same every time.
 
 use std::ops::ControlFlow;
-use std::time::Duration;
 
 use gms_sim::run::{self, Spectator};
 use gms_sim::scenario::Start;
 use gms_sim::{Fault, Scenario, World};
 
-use crate::at;
+use crate::{at, scenario, seconds};
 
 #[test]
 fn a_crashed_member_is_out_of_all_views() {
     let faults = vec![at(2, Fault::Crash { host: 3 })];
-    let scenario = Scenario { members: 5, run_for: Duration::from_secs(30), faults, ..Scenario::default() };
-    let outcome = run::run(scenario).unwrap();
-    assert_eq!(outcome.violation, None);
+    let outcome = crate::run(scenario(5, 30, faults));
     assert!(outcome.world.is_in_one_view(4), "{:?}", outcome.metrics);
     assert_eq!(outcome.metrics.detections.len(), 4);
 }
 
 #[test]
 fn healing_starts_no_process_where_none_ever_ran() {
-    let scenario = Scenario {
-        members: 2,
-        run_for: Duration::from_secs(1),
-        heal_for: Duration::from_secs(30),
-        ..Scenario::default()
-    };
+    let scenario = Scenario { heal_for: seconds(30), ..scenario(2, 1, Vec::new()) };
     assert!(scenario.seeds > scenario.members);
-    let outcome = run::run(scenario).unwrap();
-    assert_eq!(outcome.violation, None);
-    assert_eq!(outcome.world.processes().len(), 2);
+    assert_eq!(crate::run(scenario).world.processes().len(), 2);
 }
 
 #[test]

@@ -5,15 +5,10 @@
 
 use std::collections::BTreeSet;
 use std::ops::{Range, RangeBounds};
-use std::time::Duration;
 
-use fastrand::Rng;
-use gms_sim::network::{Host, Link, StreamMode};
-use gms_sim::{Fault, Scenario, World};
-
-use crate::T;
-use crate::cluster::{Cluster as _, clusters, empty, whole_views_by};
+use crate::cluster::{clusters, empty, whole_views_by};
 use crate::sweep::in_parallel;
+use crate::*;
 
 /// How long datagrams all pass or are all lost.
 const SLICE: Duration = Duration::from_millis(10);

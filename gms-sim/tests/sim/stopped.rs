@@ -1,17 +1,7 @@
 //! Clients that lose their member, and release their turns by their secrets.
 
-use std::time::Duration;
-
-use fastrand::Rng;
-use gms_sim::{Fault, Scenario, Step, Takes};
-
 use crate::clients::{keeps, work};
-use crate::sweep::{Sweep, short_or_full};
-use crate::{T, at, run, scenario, seconds};
-
-const fn restart(host: usize) -> Fault {
-    Fault::Restart { host, elsewhere: false }
-}
+use crate::*;
 
 /// The longest time for which nobody works on a role that a client of `host` had at second 20.
 fn gap(host: usize, takes: Takes, faults: &[Step]) -> Duration {

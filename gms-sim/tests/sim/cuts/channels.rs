@@ -1,12 +1,9 @@
 //! Either channel stands in for the other, and the status names the one that is cut.
 
-use std::time::Duration;
-
 use gms_core::protocol::Command;
-use gms_sim::network::{Host, Link, StreamMode};
-use gms_sim::{Fault, Takes, World};
 
 use super::case::{Case, Cluster, Cut, T, turn};
+use crate::*;
 
 fn warnings(world: &World, host: Host) -> Vec<String> {
     let process = world.up().find(|process| process.host() == host).expect("the host is up");
@@ -31,11 +28,8 @@ fn finished_runs(world: &World) -> u64 {
 fn keep_turn(world: &mut World, span: Duration, case: impl std::fmt::Debug) {
     let before = turn(world);
     let has_ended = world.run_until(world.now() + span, |world| turn(world) != before);
-    assert!(
-        before.is_some() && !has_ended && world.violation().is_none(),
-        "{case:?}: {:?}",
-        world.violation()
-    );
+    assert!(before.is_some() && !has_ended, "{case:?}: {:?}", world.violation());
+    assert_eq!(world.violation(), None, "{case:?}");
 }
 
 /// Lets the network work again. Soon nothing more is sent than in any quiet cluster.
@@ -66,8 +60,8 @@ fn a_service_and_a_schedule_go_on_while_connections_hang() {
 //= docs/protocol.md#wr-13
 fn a_seed_without_streams_votes_for_one_that_restarted() {
     for cluster in Cluster::with_each_owner(3, 3) {
-        let pairs = (0..3).flat_map(|cut| (0..3).map(move |restarted| (cut, restarted)));
-        for (cut, restarted) in pairs.filter(|(cut, host)| host != cut && *host != cluster.owner) {
+        for (cut, restarted) in pairs(0..3, 0..3).filter(|(cut, host)| host != cut && *host != cluster.owner)
+        {
             let case = Case { cluster, cuts: Cut::streams_of(cut, 3).collect(), kill_after: None };
             let mut world = case.begin(Duration::ZERO);
             world.inflict(Fault::Restart { host: restarted, elsewhere: false });
@@ -93,10 +87,8 @@ fn the_only_candidate_has_no_streams_and_a_large_record() {
                 |world: &World| world.look().truth.client_work().iter().any(|work| work.began <= world.now());
             assert!(world.run_until(world.now() + T * 3, works), "{case:?}");
             keep_turn(&mut world, T * 3, &case);
-            assert!(
-                matches!(world.look().truth.client_work(), [work] if work.ends > world.now()),
-                "{case:?}"
-            );
+            let all = world.look().truth.client_work();
+            assert!(matches!(all, [work] if work.ends > world.now()), "{case:?}");
         }
     }
 }
@@ -121,9 +113,7 @@ fn a_failed_watch_shows_cut_streams_in_a_quiet_cluster() {
 #[test]
 //= docs/protocol.md#wr-14
 fn an_owner_without_datagrams_keeps_enough_lease() {
-    for (cluster, kind) in
-        Cluster::with_each_owner(4, 3).flat_map(|it| [(it, 0b0001), (it, 0b0100), (it, 0b0101)])
-    {
+    for (cluster, kind) in pairs(Cluster::with_each_owner(4, 3), [0b0001, 0b0100, 0b0101]) {
         let host = cluster.owner;
         let cuts = (0..4).filter(|other| *other != host).flat_map(|other| Cut::between(host, other, kind));
         let case = Case { cluster, cuts: cuts.collect(), kill_after: None };

@@ -92,6 +92,22 @@ static CLOSED: Workload = Workload {
     aim: Some(("a closed port removes nobody", restarts::somebody_was_removed)),
 };
 
+static CUT_OFF: Workload = plain("a client's member is cut off", clients::member_is_cut_off);
+static LATE_ANSWERS: Workload = plain("a client's answers are late", clients::answers_are_late);
+static CRASHES: Workload = plain("a client's member crashes", clients::member_crashes);
+static IN_TURN: Workload =
+    plain("two clients lose their members in turn", clients::member_restarts_and_the_next_crashes);
+static STALE: Workload = plain("a stale seed is the only one left", clients::a_stale_memo_is_left);
+static UNSYNCED: Workload = plain("the power fails before a sync", clients::power_fails_before_sync);
+static VOTE: Workload = plain("a run is known only by a vote", clients::only_a_vote_is_left);
+
+static FAILS: Workload = plain("a job always fails", jobs::always_fails);
+static BY_HAND: Workload = plain("a paused job is run by hand", jobs::run_during_pause);
+static LOST_ENTRIES: Workload = plain("entries get lost", jobs::entries_get_lost);
+static POWER_CUT: Workload = plain("the power fails after a pause", jobs::power_cut_after_pause);
+static DUE_CHANGED: Workload = plain("a late job gets another schedule", jobs::changed_while_due);
+static DUE_PAUSED: Workload = plain("a late job is paused", jobs::paused_while_due);
+
 /// Names of invariants that several cases break.
 const FIRST_HAND: &str = "contact is first-hand and new";
 const JUDGE: &str = "who accuses can judge";
@@ -154,92 +170,32 @@ pub(crate) static CASES: &[Case] = &[
     case(&[ShardsMoveUnasked], &MIXED, 200, ONE_OWNER),
     case(&[SharesStayUneven], &MIXED, 200, "shards are spread evenly where all is well"),
     case(&[JoinersLive], &LARGE, 8, "who never got its view is out after R"),
-    case(
-        &[TimeOutlastsLease],
-        &plain("a client's member is cut off", clients::member_is_cut_off),
-        16,
-        ONE_OWNER,
-    ),
-    case(
-        &[TimeCountsFromAnswer],
-        &plain("a client's answers are late", clients::answers_are_late),
-        60,
-        ONE_OWNER,
-    ),
+    case(&[TimeOutlastsLease], &CUT_OFF, 16, ONE_OWNER),
+    case(&[TimeCountsFromAnswer], &LATE_ANSWERS, 60, ONE_OWNER),
     case(&[ClientsStopAtOnce], &plain("a client's member leaves", clients::member_leaves), 8, ONE_OWNER),
     case(&[HangUpIsDeath], &plain("a client's connection breaks", clients::connection_breaks), 8, ONE_OWNER),
-    case(&[ClientsDieWithMember], &plain("a client's member crashes", clients::member_crashes), 8, ONE_OWNER),
-    case(&[AnySecretReleases], &plain("a client's member crashes", clients::member_crashes), 8, ONE_OWNER),
-    case(
-        &[WordOutlivesTurn],
-        &plain("two clients lose their members in turn", clients::member_restarts_and_the_next_crashes),
-        8,
-        ONE_OWNER,
-    ),
+    case(&[ClientsDieWithMember], &CRASHES, 8, ONE_OWNER),
+    case(&[AnySecretReleases], &CRASHES, 8, ONE_OWNER),
+    case(&[WordOutlivesTurn], &IN_TURN, 8, ONE_OWNER),
     case(&[ReleaseIgnoresToken], &plain("clients' turns are short", clients::turns_are_short), 8, ONE_OWNER),
     case(&[PrioritiesIgnored], &JOB, 8, "a role goes to its best fit candidate"),
     case(&[OwnersClockDecides], &JOB, 16, "a slot starts before it is due"),
     case(&[OwnClockIsClusterTime], &FAST_CLOCK, 4, "a slot starts before it is due on a majority"),
     case(&[MissedSlotsUncounted], &JOB, 16, "the counts don't add up"),
-    case(
-        &[OneMemoIsEnough],
-        &plain("a stale seed is the only one left", clients::a_stale_memo_is_left),
-        8,
-        "began after",
-    ),
-    case(
-        &[RunsDontWaitForDisks],
-        &plain("the power fails before a sync", clients::power_fails_before_sync),
-        16,
-        "began after",
-    ),
-    case(
-        &[VotesAreNotKept],
-        &plain("a run is known only by a vote", clients::only_a_vote_is_left),
-        24,
-        "began after",
-    ),
-    case(&[RetriesNeverEnd], &plain("a job always fails", jobs::always_fails), 2, "not wait for its delay"),
+    case(&[OneMemoIsEnough], &STALE, 8, "began after"),
+    case(&[RunsDontWaitForDisks], &UNSYNCED, 16, "began after"),
+    case(&[VotesAreNotKept], &VOTE, 24, "began after"),
+    case(&[RetriesNeverEnd], &FAILS, 2, "not wait for its delay"),
     case(&[LateSlotsStart], &plain("workers return late", jobs::workers_return_late), 2, "started too late"),
-    case(
-        &[FailedNoticeIsDropped],
-        &plain("a job always fails", jobs::always_fails),
-        2,
-        "no hook has reported",
-    ),
-    case(
-        &[PauseHoldsManualRuns],
-        &plain("a paused job is run by hand", jobs::run_during_pause),
-        2,
-        "never started",
-    ),
-    case(
-        &[ResultsAreSentOnce],
-        &plain("entries get lost", jobs::entries_get_lost),
-        4,
-        "runs follow their job's options",
-    ),
-    case(
-        &[OrdersDontWaitForDisks],
-        &plain("the power fails after a pause", jobs::power_cut_after_pause),
-        16,
-        "a paused job ran",
-    ),
+    case(&[FailedNoticeIsDropped], &FAILS, 2, "no hook has reported"),
+    case(&[PauseHoldsManualRuns], &BY_HAND, 2, "never started"),
+    case(&[ResultsAreSentOnce], &LOST_ENTRIES, 4, "runs follow their job's options"),
+    case(&[OrdersDontWaitForDisks], &POWER_CUT, 16, "a paused job ran"),
     case(&[AlarmsWaitForRun], &plain("a run hangs", jobs::run_hangs), 2, "reported Missed"),
     case(&[GapsAreSilent], &GAP, 2, "reported Gap"),
     case(&[GapsLastUntilRestore], &GAP, 2, "no older cluster can have run"),
-    case(
-        &[ChangesDropDueSlots],
-        &plain("a late job gets another schedule", jobs::changed_while_due),
-        2,
-        "neither run nor counted",
-    ),
-    case(
-        &[PausesDropDueSlots],
-        &plain("a late job is paused", jobs::paused_while_due),
-        2,
-        "neither run nor counted",
-    ),
+    case(&[ChangesDropDueSlots], &DUE_CHANGED, 2, "neither run nor counted"),
+    case(&[PausesDropDueSlots], &DUE_PAUSED, 2, "neither run nor counted"),
     case(&[AlarmsWaitForRun], &CRONTABS, 100, "reported Missed"),
     case(&[ChangesDropDueSlots], &CRONTABS, 100, "neither run nor counted"),
     case(&[RetryKeepsAttempt], &JOB, 16, "began after"),

@@ -1,9 +1,6 @@
 //! Scripts in which clients compete for one role.
 
-use std::time::Duration;
-
-use gms_sim::network::Link;
-use gms_sim::{Fault, Scenario, Step, Takes};
+use crate::*;
 
 const T: Duration = Duration::from_secs(1);
 
@@ -24,11 +21,7 @@ pub(crate) fn member_crashes(seed: u64) -> Scenario {
 pub(crate) fn member_restarts_and_the_next_crashes(seed: u64) -> Scenario {
     let third = Fault::Client { host: 1, takes: Takes::Role, hold: None };
     let crashes = [3, 4].map(|host| (2_500, Fault::Crash { host }));
-    rivals(
-        seed,
-        None,
-        &[[(0, Fault::Restart { host: 3, elsewhere: false }), (2_000, third)], crashes].concat(),
-    )
+    rivals(seed, None, &[[(0, restart(3)), (2_000, third)], crashes].concat())
 }
 
 pub(crate) fn member_leaves(seed: u64) -> Scenario {
@@ -55,8 +48,7 @@ pub(crate) fn turns_are_short(seed: u64) -> Scenario {
 pub(crate) fn job_moves(seed: u64) -> Scenario {
     let client = |host| Fault::Client { host, takes: Takes::Job, hold: Some(T * 4) };
     let starts = [1, 3, 4, 4].map(|host| Step { at: Duration::ZERO, fault: client(host) });
-    let restarts =
-        [0, 1, 2].map(|host| Step { at: T * 24, fault: Fault::Restart { host, elsewhere: false } });
+    let restarts = [0, 1, 2].map(|host| Step { at: T * 24, fault: restart(host) });
     let faults = starts.into_iter().chain(restarts).collect();
     Scenario { seed, member_timeout: T, run_for: T * 32, faults, ..Scenario::default() }
 }
@@ -78,7 +70,7 @@ fn job_with(seed: u64, faults: impl IntoIterator<Item = (Duration, Fault)>) -> S
 
 /// m2 is cut off before a slot, and returns as the seeds that ran it restart.
 pub(crate) fn a_stale_memo_is_left(seed: u64) -> Scenario {
-    let restarts = [0, 1].map(|host| (T * 12, Fault::Restart { host, elsewhere: false }));
+    let restarts = [0, 1].map(|host| (T * 12, restart(host)));
     let cut = [
         (Duration::ZERO, Fault::Reschedule { host: 0, every: T * 10 }),
         (T * 5, Fault::Down { host: 2 }),
@@ -92,26 +84,23 @@ pub(crate) fn power_fails_before_sync(seed: u64) -> Scenario {
     let disk = |host| [Fault::StateDir { host, sync: T * 3 / 2 }, Fault::DurableSchedules { host, on: true }];
     let setup = (0..3).flat_map(disk).chain([Fault::Reschedule { host: 0, every: T * 10 }]);
     let at = T * 8 + T * (seed % 8) as u32 / 4;
-    let restarts = (0..3).map(|host| (at, Fault::Restart { host, elsewhere: false }));
+    let restarts = (0..3).map(|host| (at, restart(host)));
     job_with(seed, setup.map(|fault| (Duration::ZERO, fault)).chain(restarts))
 }
 
 /// m2 is out. m0 starts a run with the vote of m1, which never gets that view, and dies.
 pub(crate) fn only_a_vote_is_left(seed: u64) -> Scenario {
     let (every, at) = (T * 10, T * (77 + seed as u32 % 7) / 10);
-    let slow = |delay| Link { delay_min: delay, delay_mean: delay, ..Link::default() };
-    job_with(
-        seed,
-        [
-            (Duration::ZERO, Fault::Reschedule { host: 0, every }),
-            (T * 3, Fault::Down { host: 2 }),
-            (T * 6, Fault::Link { from: 1, to: 0, link: slow(T / 4) }),
-            // A cut would stop the vote too.
-            (at, Fault::Link { from: 0, to: 1, link: slow(T * 30) }),
-            (at + T / 2, Fault::Crash { host: 0 }),
-            (at + T / 2, Fault::Up { host: 2 }),
-            (at + T, Fault::Client { host: 1, takes: Takes::Job, hold: None }),
-            (at + T, Fault::Reschedule { host: 1, every }),
-        ],
-    )
+    let faults = [
+        (Duration::ZERO, Fault::Reschedule { host: 0, every }),
+        (T * 3, Fault::Down { host: 2 }),
+        (T * 6, Fault::Link { from: 1, to: 0, link: delayed(T / 4) }),
+        // A cut would stop the vote too.
+        (at, Fault::Link { from: 0, to: 1, link: delayed(T * 30) }),
+        (at + T / 2, Fault::Crash { host: 0 }),
+        (at + T / 2, Fault::Up { host: 2 }),
+        (at + T, Fault::Client { host: 1, takes: Takes::Job, hold: None }),
+        (at + T, Fault::Reschedule { host: 1, every }),
+    ];
+    job_with(seed, faults)
 }

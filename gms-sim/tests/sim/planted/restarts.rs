@@ -1,12 +1,7 @@
 //! Scenarios about restarts, foundings, leases and tokens. The first three members are seeds.
 
-use std::time::Duration;
-
-use fastrand::Rng;
-use gms_sim::network::{Link, StreamMode};
-use gms_sim::{Fault, Scenario, Step, World};
-
-use super::scripts::{T, at, without_notes};
+use super::scripts::{T, at, is_in_view_of_others, moment, without_notes};
+use crate::*;
 
 fn scenario(seed: u64, members: usize, seconds: u64, faults: Vec<Step>) -> Scenario {
     Scenario { seeds: 3, ..super::scripts::scenario(seed, members, seconds, faults) }
@@ -18,23 +13,20 @@ const fn restart(ms: u64, host: usize) -> Step {
 
 /// Two of three seeds restart at one moment.
 pub(crate) fn a_majority_restarts(seed: u64) -> Scenario {
-    let mut rng = Rng::with_seed(seed);
-    let begin = 2_000 + rng.u64(0..200);
+    let begin = moment(seed);
     scenario(seed, 5, 9, vec![restart(begin, 1), restart(begin, 2)])
 }
 
 /// Two of three seeds restart and are parted from the others, who live on what these have echoed.
 pub(crate) fn a_majority_restarts_apart(seed: u64) -> Scenario {
-    let mut rng = Rng::with_seed(seed);
-    let begin = 2_000 + rng.u64(0..200);
+    let begin = moment(seed);
     let part = at(begin, Fault::Partition { groups: vec![vec![0, 3, 4], vec![1, 2, 5]] });
     scenario(seed, 6, 9, vec![part, restart(begin, 1), restart(begin, 2), restart(begin, 5)])
 }
 
 /// The clocks of all hosts are set back, and two of three seeds restart: the third knows the tokens that there were.
 pub(crate) fn clocks_go_back(seed: u64) -> Scenario {
-    let mut rng = Rng::with_seed(seed);
-    let begin = 2_000 + rng.u64(0..200);
+    let begin = moment(seed);
     let back = |host| at(1_000, Fault::JumpWallClock { host, seconds: -60.0 });
     let mut faults: Vec<Step> = (0..5).map(back).collect();
     faults.extend([restart(begin, 0), restart(begin, 1)]);
@@ -65,8 +57,7 @@ pub(crate) fn a_machine_is_moved(seed: u64) -> Scenario {
 
 /// The streams of the coordinator hang, and m4 dies.
 pub(crate) fn the_coordinator_has_no_streams(seed: u64) -> Scenario {
-    let mut rng = Rng::with_seed(seed);
-    let begin = 2_000 + rng.u64(0..200);
+    let begin = moment(seed);
     let faults = vec![
         without_notes(),
         at(begin, Fault::Streams { host: 0, mode: StreamMode::Hang }),
@@ -77,18 +68,16 @@ pub(crate) fn the_coordinator_has_no_streams(seed: u64) -> Scenario {
 
 /// The view with m5 is too large for the path to it.
 pub(crate) fn a_joiner_never_gets_its_view(seed: u64) -> Scenario {
-    let mut rng = Rng::with_seed(seed);
     let link = Link { stream_mtu: Some(300), ..Link::default() };
     let mut faults: Vec<Step> =
         (0..5).map(|from| at(1_000, Fault::Link { from, to: 5, link: link.clone() })).collect();
-    faults.push(at(2_000 + rng.u64(0..200), Fault::Start { host: 5 }));
+    faults.push(at(moment(seed), Fault::Start { host: 5 }));
     scenario(seed, 5, 9, faults)
 }
 
 /// For a moment nobody listens at m3's port, and connections to it break.
 pub(crate) fn a_port_is_closed_for_a_moment(seed: u64) -> Scenario {
-    let mut rng = Rng::with_seed(seed);
-    let begin = 2_000 + rng.u64(0..200);
+    let begin = moment(seed);
     let faults = vec![
         at(begin, Fault::Reject { host: 3, on: true }),
         at(begin, Fault::Forget { host: 3 }),
@@ -99,8 +88,7 @@ pub(crate) fn a_port_is_closed_for_a_moment(seed: u64) -> Scenario {
 
 /// m3 can't be heard, and its connections hang. Only the coordinator is refused one.
 pub(crate) fn one_is_refused(seed: u64) -> Scenario {
-    let mut rng = Rng::with_seed(seed);
-    let begin = 2_000 + rng.u64(0..200);
+    let begin = moment(seed);
     let silent = Link { mtu: Some(20), ..Link::default() };
     let with = |streams| Link { streams, ..Link::default() };
     let link = |from, to, link| at(begin, Fault::Link { from, to, link });
@@ -112,18 +100,10 @@ pub(crate) fn one_is_refused(seed: u64) -> Scenario {
     scenario(seed, 5, 5, faults)
 }
 
-fn is_in_view_of_others(world: &World, host: usize) -> bool {
-    let is_it = |id: &gms_core::MemberId| {
-        world.look().process_of(id).is_some_and(|index| world.processes()[index].host() == host)
-    };
-    // The coordinator gets no views.
-    let others = world.up().filter(|process| ![0, host].contains(&process.host()));
-    others.filter_map(|process| process.view()).any(|view| view.members().iter().any(|m| is_it(&m.member.id)))
-}
-
 /// Whether a dead m4 is still in a view although another member could have coordinated for long.
 pub(crate) fn the_dead_is_still_in(world: &World) -> bool {
-    (T * 7..T * 9).contains(&world.elapsed()) && is_in_view_of_others(world, 4)
+    // The coordinator gets no views.
+    (T * 7..T * 9).contains(&world.elapsed()) && is_in_view_of_others(world, 4, &[0])
 }
 
 /// Whether m5, which never got its view, is in it for longer than R at a time.

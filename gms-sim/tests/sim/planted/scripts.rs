@@ -1,18 +1,20 @@
 //! Scenarios made for one rule each, where the mixed workload needs too many seeds: the situation is written out, and the
 //! seed moves its moments.
 
-use std::time::Duration;
-
-use fastrand::Rng;
 use gms_core::config::CrashDetection;
-use gms_sim::network::{Link, StreamMode};
-use gms_sim::{Fault, Scenario, Step, World};
+
+use crate::*;
 
 /// T of all scripts.
 pub(crate) const T: Duration = Duration::from_secs(1);
 
 pub(crate) const fn at(ms: u64, fault: Fault) -> Step {
     Step { at: Duration::from_millis(ms), fault }
+}
+
+/// A millisecond soon after the second second, which the seed picks.
+pub(crate) fn moment(seed: u64) -> u64 {
+    2_000 + Rng::with_seed(seed).u64(0..200)
 }
 
 /// Nothing passes between `host` and each of `others`, either way.
@@ -53,8 +55,7 @@ pub(crate) fn even_split(seed: u64) -> Scenario {
 /// m4 is cut off from m0 and m3, and lives by what m1 and m2 echo. Both leave: m0 and m3 are a majority of the view that
 /// makes, in which m4 never was, and have not heard it for long.
 pub(crate) fn leavers_kept_it_connected(seed: u64) -> Scenario {
-    let mut rng = Rng::with_seed(seed);
-    let leave = rng.u64(2_000..3_600);
+    let leave = Rng::with_seed(seed).u64(2_000..3_600);
     let mut faults = apart(0, 4, &[0, 3]);
     faults.extend([1, 2].map(|host| at(leave, Fault::Leave { host })));
     scenario(seed, 5, 8, faults)
@@ -62,9 +63,8 @@ pub(crate) fn leavers_kept_it_connected(seed: u64) -> Scenario {
 
 /// A joiner is let in and cut off before it learns it; it is removed and asks again.
 pub(crate) fn a_joiner_missed_its_time(seed: u64) -> Scenario {
-    let mut rng = Rng::with_seed(seed);
     let mut faults = vec![at(2_000, Fault::Start { host: 5 })];
-    faults.extend(apart(2_000 + rng.u64(100..700), 5, &[0, 1, 2, 3, 4]));
+    faults.extend(apart(2_000 + Rng::with_seed(seed).u64(100..700), 5, &[0, 1, 2, 3, 4]));
     faults.push(at(6_000, Fault::Heal));
     let delay = Duration::from_millis(40);
     let network = Link { delay_min: delay, delay_mean: delay * 5 / 4, ..Link::default() };
@@ -74,24 +74,19 @@ pub(crate) fn a_joiner_missed_its_time(seed: u64) -> Scenario {
 /// m1, m2 and m4 accept the change that lets m5 in, and are parted from the others before they learn that it is decided.
 /// In the old view they are a majority, in the new one they are none.
 pub(crate) fn parted_between_vote_and_view(seed: u64) -> Scenario {
-    let delay = Duration::from_millis(40);
-    let network = Link { delay_min: delay, delay_mean: delay, ..Link::default() };
     let part = Fault::Partition { groups: vec![vec![0, 3, 5], vec![1, 2, 4]] };
     let faults = vec![at(2_000, Fault::Start { host: 5 }), at(2_100 + seed * 20 % 900, part)];
-    Scenario { network, ..scenario(seed, 5, 9, faults) }
+    Scenario { network: delayed(millis(40)), ..scenario(seed, 5, 9, faults) }
 }
 
 /// m4 hears and is heard by m1 and m2 alone, and no stream reaches it, so that it stays in its view when others join. What
 /// m1 and m2 have to say about it comes late.
 pub(crate) fn stays_behind_with_friends(seed: u64) -> Scenario {
-    let mut rng = Rng::with_seed(seed);
-    let slow = Duration::from_millis(600);
-    let link = Link { delay_min: slow, delay_mean: slow, ..Link::default() };
-    let begin = rng.u64(1_000..1_800);
+    let begin = Rng::with_seed(seed).u64(1_000..1_800);
     let mut faults = apart(begin, 4, &[0, 3, 5, 6, 7]);
     faults.insert(0, without_notes());
     faults.push(at(begin, Fault::Streams { host: 4, mode: StreamMode::Hang }));
-    faults.extend([1, 2].map(|from| at(begin, Fault::Link { from, to: 0, link: link.clone() })));
+    faults.extend([1, 2].map(|from| at(begin, Fault::Link { from, to: 0, link: delayed(millis(600)) })));
     faults.extend([5, 6, 7].map(|host| at(begin + 100, Fault::Start { host })));
     scenario(seed, 5, 9, faults)
 }
@@ -99,37 +94,29 @@ pub(crate) fn stays_behind_with_friends(seed: u64) -> Scenario {
 /// m6 is heard by m1, m2 and m3 alone: whoever watches it, and the coordinator, have it cleared by their word. Then it dies, and
 /// nothing but its silence tells.
 pub(crate) fn cleared_before_it_died(seed: u64) -> Scenario {
-    let mut rng = Rng::with_seed(seed);
     let mut faults = apart(0, 6, &[0, 4, 5]);
-    faults.push(at(4_000 + rng.u64(0..500), Fault::Crash { host: 6 }));
+    faults.push(at(4_000 + Rng::with_seed(seed).u64(0..500), Fault::Crash { host: 6 }));
     let strict = Some(CrashDetection::Strict);
     Scenario { seeds: 5, crash_detection: strict, ..scenario(seed, 7, 8, faults) }
 }
 
 /// What m4 gets comes late, and what it sends is lost from a moment on.
 pub(crate) fn echoes_come_late(seed: u64) -> Scenario {
-    let mut rng = Rng::with_seed(seed);
-    let slow = Duration::from_millis(400);
-    let link = Link { delay_min: slow, delay_mean: slow, ..Link::default() };
-    let others = 0..4;
-    let mut faults: Vec<Step> =
-        others.clone().map(|from| at(0, Fault::Link { from, to: 4, link: link.clone() })).collect();
-    let mute = 3_000 + rng.u64(0..300);
-    faults.extend(others.map(|to| at(mute, Fault::Cut { from: 4, to })));
+    let late = |from| at(0, Fault::Link { from, to: 4, link: delayed(millis(400)) });
+    let mute = 3_000 + Rng::with_seed(seed).u64(0..300);
+    let faults = (0..4).map(late).chain((0..4).map(|to| at(mute, Fault::Cut { from: 4, to }))).collect();
     scenario(seed, 5, 9, faults)
 }
 
 /// m4 is expelled and no stream reaches it. m1 and m2 have accepted that and are parted, together with m4, from those who
 /// know that it is decided.
 pub(crate) fn expelled_among_laggards(seed: u64) -> Scenario {
-    let delay = Duration::from_millis(40);
-    let network = Link { delay_min: delay, delay_mean: delay, ..Link::default() };
     let faults = vec![
         at(1_900, Fault::Streams { host: 4, mode: StreamMode::Hang }),
         at(2_000, Fault::Expel { host: 4, by: 1 }),
         at(2_040 + seed * 10 % 200, Fault::Partition { groups: vec![vec![0, 3], vec![1, 2, 4]] }),
     ];
-    Scenario { network, ..scenario(seed, 5, 7, faults) }
+    Scenario { network: delayed(millis(40)), ..scenario(seed, 5, 7, faults) }
 }
 
 /// m5's host is lost. m4 loses its datagrams for less than T, while a firewall refuses connections in its name, so that it is taken
@@ -147,28 +134,29 @@ pub(crate) fn buried_and_asked(seed: u64) -> Scenario {
 
 /// m4 hears nobody, and everybody hears it.
 pub(crate) fn deaf(seed: u64) -> Scenario {
-    let mut rng = Rng::with_seed(seed);
-    let deaf = 1_000 + rng.u64(0..300);
+    let deaf = 1_000 + Rng::with_seed(seed).u64(0..300);
     let faults = (0..4).map(|from| at(deaf, Fault::Cut { from, to: 4 })).collect();
     scenario(seed, 5, 9, faults)
+}
+
+/// Whether a member on another host has `host` in its view. Those on `except` don't count.
+pub(crate) fn is_in_view_of_others(world: &World, host: usize, except: &[usize]) -> bool {
+    let is_it =
+        |id| world.look().process_of(&id).is_some_and(|index| world.processes()[index].host() == host);
+    let others = world.up().filter(|it| it.host() != host && !except.contains(&it.host()));
+    others.filter_map(|process| process.view()).any(|view| view.records().any(|member| is_it(member.id)))
 }
 
 /// Whether the others still have m4 in their view, long after it became deaf.
 pub(crate) fn deaf_is_still_in(world: &World) -> bool {
     // Afterwards all works again, and it comes back.
-    let is_time = (Duration::from_millis(7_000)..=Duration::from_millis(8_900)).contains(&world.elapsed());
-    let is_it = |id: &gms_core::MemberId| {
-        world.look().process_of(id).is_some_and(|index| world.processes()[index].host() == 4)
-    };
-    let others = || world.up().filter(|process| process.host() != 4).filter_map(|process| process.view());
-    is_time && others().any(|view| view.members().iter().any(|m| is_it(&m.member.id)))
+    (millis(7_000)..=millis(8_900)).contains(&world.elapsed()) && is_in_view_of_others(world, 4, &[])
 }
 
 /// m4 is silent, and its connections break.
 pub(crate) fn silent_and_broken(seed: u64) -> Scenario {
-    let mut rng = Rng::with_seed(seed);
     let link = Link { mtu: Some(20), ..Link::default() };
-    let silent = 2_000 + rng.u64(0..200);
+    let silent = moment(seed);
     let mut faults = vec![at(silent, Fault::Streams { host: 4, mode: StreamMode::Break })];
     faults.extend((0..4).map(|to| at(silent, Fault::Link { from: 4, to, link: link.clone() })));
     scenario(seed, 5, 6, faults)
@@ -182,16 +170,16 @@ pub(crate) fn lost_host(seed: u64) -> Scenario {
 
 /// A process dies, and a host is off the network soon after: it is looked at together with the other, long before its time.
 pub(crate) fn lost_after_another(seed: u64) -> Scenario {
-    let mut rng = Rng::with_seed(seed);
-    let faults =
-        vec![at(4_000, Fault::Crash { host: 5 }), at(4_500 + rng.u64(0..200), Fault::Down { host: 4 })];
+    let faults = vec![
+        at(4_000, Fault::Crash { host: 5 }),
+        at(4_500 + Rng::with_seed(seed).u64(0..200), Fault::Down { host: 4 }),
+    ];
     Scenario { crash_detection: Some(CrashDetection::Strict), ..scenario(seed, 6, 8, faults) }
 }
 
 /// All hear m4 and nobody else: they are isolated and say so, which is no contact. m4 has no seat, so it accuses and checks nobody.
 pub(crate) fn the_middle_of_a_star(seed: u64) -> Scenario {
-    let mut rng = Rng::with_seed(seed);
-    let cut = 2_000 + rng.u64(0..500);
+    let cut = 2_000 + Rng::with_seed(seed).u64(0..500);
     let faults = (0..4).flat_map(|host| {
         let others: Vec<usize> = (host + 1..4).collect();
         apart(cut, host, &others)
@@ -216,8 +204,7 @@ pub(crate) fn coordinator_pauses(seed: u64) -> Scenario {
 /// Members come and go while m4 is voted out, and most votes come late.
 pub(crate) fn views_change_while_votes_come(seed: u64) -> Scenario {
     let mut rng = Rng::with_seed(seed);
-    let slow = Duration::from_millis(rng.u64(100..400));
-    let link = Link { delay_min: slow, delay_mean: slow, ..Link::default() };
+    let link = delayed(millis(rng.u64(100..400)));
     let mut faults: Vec<Step> =
         [1, 2].map(|from| at(1_000, Fault::Link { from, to: 0, link: link.clone() })).into();
     faults.push(at(2_000, Fault::Down { host: 4 }));
