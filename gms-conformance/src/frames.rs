@@ -6,6 +6,7 @@ use bytes::Bytes;
 use gms_core::transport::{Destination, FRAME_BYTES_MAX, Incoming, SendFailure, Transport};
 
 use crate::Kind;
+use crate::shared::{fates, read_slowly, spawn_frames};
 use crate::tools::*;
 
 /// Frames to one destination arrive in the order in which they were sent.
@@ -15,19 +16,12 @@ pub async fn order(kind: &impl Kind) {
 
 /// Sends `count` frames at once, checks their order, and returns the first.
 pub(crate) async fn in_order(one: &Arc<impl Transport>, two: &impl Transport, count: u32) -> Incoming {
-    let tasks: Vec<_> = (0..count)
-        .map(|i| {
-            let (one, to) = (Arc::clone(one), to(two));
-            tokio::spawn(async move { one.send_frame(to, i.to_be_bytes().to_vec().into(), LONG).await })
-        })
-        .collect();
+    let tasks = spawn_frames(one, to(two), (0..count).map(|i| i.to_be_bytes().to_vec()), LONG);
     let mut arrived = receive(two, count as usize).await;
     let numbers: Vec<u32> =
         arrived.iter().map(|i| u32::from_be_bytes(bytes(i)[..].try_into().unwrap())).collect();
     assert_eq!(numbers, (0..count).collect::<Vec<_>>());
-    for task in tasks {
-        assert_eq!(in_time(task).await.unwrap(), Ok(()));
-    }
+    assert_eq!(fates(tasks).await, vec![Ok(()); count as usize]);
     arrived.swap_remove(0)
 }
 
@@ -44,25 +38,7 @@ pub async fn size(kind: &impl Kind) {
 /// A reader that is slow loses nothing.
 pub async fn slow_reader(kind: &impl Kind) {
     let (one, two) = (Arc::new(kind.open().await), kind.open().await);
-    let tasks: Vec<_> = (0..60_u8)
-        .map(|i| {
-            let (one, to) = (Arc::clone(&one), to(&two));
-            tokio::spawn(async move { one.send_frame(to, vec![i; 256 << 10].into(), LONG).await })
-        })
-        .collect();
-    let mut numbers = Vec::new();
-    while numbers.len() < 60 {
-        let mut arrived = Vec::new();
-        in_time(two.receive(&mut arrived)).await.unwrap();
-        numbers.extend(arrived.iter().map(|i| bytes(i)[0]));
-        for _ in 0..50 {
-            tokio::task::yield_now().await;
-        }
-    }
-    assert_eq!(numbers, (0..60).collect::<Vec<_>>());
-    for task in tasks {
-        assert_eq!(in_time(task).await.unwrap(), Ok(()));
-    }
+    read_slowly(&one, &two, 60, 256 << 10, 50).await;
 }
 
 /// An answer goes back to whoever sent the frame, also where that has no address of record.
@@ -84,18 +60,11 @@ pub async fn refusal(kind: &impl Kind) {
 /// Where the other side goes away in the middle, every wait ends, and everybody else is served.
 pub async fn broken_midway(kind: &impl Kind) {
     let (one, two, three) = (Arc::new(kind.open().await), kind.open().await, kind.open().await);
-    let tasks: Vec<_> = (0..20)
-        .map(|_| {
-            let (one, to) = (Arc::clone(&one), to(&two));
-            tokio::spawn(async move { one.send_frame(to, vec![1; 1 << 20].into(), LONG / 3).await })
-        })
-        .collect();
+    let tasks = spawn_frames(&one, to(&two), vec![vec![1; 1 << 20]; 20], LONG / 3);
     until(&two, |i| matches!(i, Incoming::Frame { .. })).await;
     in_time(two.close()).await;
-    for task in tasks {
-        // What was handed over is sent, what was not failed: either is an end.
-        let _ = in_time(task).await.unwrap();
-    }
+    // What was handed over is sent, what was not failed: either is an end.
+    fates(tasks).await;
     works(&*one, &three).await;
 }
 

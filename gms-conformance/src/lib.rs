@@ -29,6 +29,8 @@ pub mod members;
 pub mod proof_of_death;
 mod proxy;
 #[doc(hidden)]
+pub mod shared;
+#[doc(hidden)]
 pub mod strict;
 pub mod tools;
 pub mod victim;

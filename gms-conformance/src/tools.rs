@@ -130,11 +130,7 @@ pub(crate) async fn ask_at(
         two.answer_check(handle, answer.into()).await;
     };
     let probe = one.probe(at, "who?".into(), LONG);
-    in_time(async {
-        let (reply, ()) = tokio::join!(probe, answering);
-        reply
-    })
-    .await
+    in_time(async { tokio::join!(probe, answering) }).await.0
 }
 
 /// Shows that `two` still does everything, with `one`.

@@ -122,17 +122,13 @@ mod tests {
     use super::*;
 
     fn framed(frame: &[u8]) -> Vec<u8> {
-        let mut bytes = head(frame, 1 << 20).unwrap().to_vec();
-        bytes.extend_from_slice(frame);
-        bytes
+        [&head(frame, 1 << 20).unwrap(), frame].concat()
     }
 
     #[test]
     fn frames_come_out_whole_and_in_order_however_the_bytes_are_cut() {
         let large: Vec<u8> = (0..COPY_BELOW_BYTES + 7).map(|i| i as u8).collect();
-        let mut stream = framed(b"one");
-        stream.extend(framed(&large));
-        stream.extend(framed(b"three"));
+        let stream = [framed(b"one"), framed(&large), framed(b"three")].concat();
         for cut in [1, 2, 3, 5, 1000, stream.len()] {
             let mut assembler = Assembler::new(1 << 20);
             let mut frames = Vec::new();

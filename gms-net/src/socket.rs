@@ -249,12 +249,9 @@ mod tests {
             tried += 1;
             Err::<(), _>(io::Error::from(kind))
         };
-        let error = send_past_errors(|| fail(io::ErrorKind::NetworkUnreachable)).unwrap_err();
-        assert_eq!(error.kind(), io::ErrorKind::NetworkUnreachable);
-        assert_eq!(
-            send_past_errors(|| fail(io::ErrorKind::WouldBlock)).unwrap_err().kind(),
-            io::ErrorKind::WouldBlock
-        );
+        for kind in [io::ErrorKind::NetworkUnreachable, io::ErrorKind::WouldBlock] {
+            assert_eq!(send_past_errors(|| fail(kind)).unwrap_err().kind(), kind);
+        }
         assert_eq!(tried, 6);
     }
 }

@@ -180,10 +180,8 @@ mod tests {
         let mut reminders = Reminders::new(vec![certificate(TlsPart::Ca, 0, 3650 * DAY)]);
         assert_eq!(reminders.due(3643 * DAY - 1), [""; 0]);
         let logged = reminders.due(3643 * DAY);
-        assert!(
-            logged.len() == 1 && logged[0].contains("the CA certificate \"CN=m\" in m.pem expires at"),
-            "{logged:?}"
-        );
+        let expected = "the CA certificate \"CN=m\" in m.pem expires at";
+        assert!(logged.len() == 1 && logged[0].contains(expected), "{logged:?}");
     }
 
     #[test]

@@ -61,8 +61,7 @@ mod tests {
     #[test]
     fn what_may_block_its_reader_is_refused_and_links_are_followed() {
         let dir = tempfile::tempdir().unwrap();
-        let (fifo, plain, link) =
-            (dir.path().join("fifo"), dir.path().join("plain"), dir.path().join("link"));
+        let [fifo, plain, link] = ["fifo", "plain", "link"].map(|name| dir.path().join(name));
         nix::unistd::mkfifo(&fifo, nix::sys::stat::Mode::S_IRWXU).unwrap();
         let _socket = std::os::unix::net::UnixListener::bind(dir.path().join("socket")).unwrap();
         for special in [&fifo, &dir.path().join("socket"), Path::new("/dev/zero")] {

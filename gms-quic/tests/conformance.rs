@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 
 use async_trait::async_trait;
 use gms_conformance::proof_of_death::Share;
+use gms_conformance::shared::raise_descriptors;
 use gms_conformance::victim::{self, Victim};
 use gms_conformance::{Babbler, Kind};
 use gms_quic::QuicTransport;
@@ -30,13 +31,8 @@ impl Kind for Quic {
     }
 
     async fn open_sharing(&self, share: Share) -> Option<QuicTransport> {
-        Some(
-            QuicTransport::builder(CLUSTER)
-                .share_watches(share)
-                .bind("127.0.0.1:0")
-                .await
-                .expect("a free port"),
-        )
+        let builder = QuicTransport::builder(CLUSTER).share_watches(share);
+        Some(builder.bind("127.0.0.1:0").await.expect("a free port"))
     }
 
     fn victim(&self) -> Option<Victim> {
@@ -92,16 +88,6 @@ fn teller_of_stories() -> Babbler {
         }
     });
     Babbler { addr, what: "answers without end", keeps: Box::new(tasks) }
-}
-
-/// One process is many members here.
-fn raise_descriptors() {
-    #[cfg(target_os = "linux")]
-    {
-        use nix::sys::resource::{Resource, getrlimit, setrlimit};
-        let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).expect("a limit");
-        setrlimit(Resource::RLIMIT_NOFILE, hard, hard).expect("up to the hard limit");
-    }
 }
 
 //= docs/protocol.md#fd-22

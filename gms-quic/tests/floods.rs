@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use gms_core::{EventStream, Gms};
 use gms_quic::certs::{self, Pem};
-use gms_quic::{Identity, QuicTransport};
 use support::*;
 
 #[global_allocator]
@@ -26,15 +25,21 @@ async fn member(
     name: &str,
     seed: Option<SocketAddr>,
 ) -> (Gms, EventStream, SocketAddr) {
-    let own = certs::member(ca, CLUSTER, name, valid()).unwrap();
-    let dir = tempfile::tempdir_in(dir).unwrap().keep();
-    let identity = Identity::Files(write(&dir, &own, ca));
-    let transport = QuicTransport::builder(CLUSTER).identity(identity).bind("127.0.0.1:0").await.unwrap();
+    let transport = open_certified(dir, ca, CLUSTER, CLUSTER).await;
     let at = addr(&transport);
     let builder = Gms::builder(CLUSTER).name(name).join(seed.map(|seed| seed.to_string()));
     let (gms, events) = builder.start(transport).await.unwrap();
     in_time(gms.joined()).await.unwrap();
     (gms, events, at)
+}
+
+/// Waits until a member has a view of `size`, and returns the events that were read meanwhile.
+async fn until_view_of(size: usize, gms: &Gms, events: &mut EventStream) -> Vec<gms_core::Event> {
+    let mut seen = Vec::new();
+    while gms.view().is_none_or(|view| view.len() < size) {
+        seen.push(in_time(events.next()).await.unwrap());
+    }
+    seen
 }
 
 /// Knocks at the ports around.
@@ -98,12 +103,7 @@ async fn floods_change_no_view_and_take_bounded_memory() {
     let _counting = dhat::Profiler::builder().testing().build();
     let (one, mut events, at) = member(dir.path(), &ca, "m1", None).await;
     let (two, mut more_events, _) = member(dir.path(), &ca, "m2", Some(at)).await;
-    in_time(async {
-        while one.view().is_none_or(|view| view.len() < 2) {
-            events.next().await.unwrap();
-        }
-    })
-    .await;
+    until_view_of(2, &one, &mut events).await;
     while tokio::time::timeout(Duration::ZERO, events.next()).await.is_ok() {}
     while tokio::time::timeout(Duration::ZERO, more_events.next()).await.is_ok() {}
     let before = dhat::HeapStats::get();
@@ -117,20 +117,9 @@ async fn floods_change_no_view_and_take_bounded_memory() {
     let (three, ..) = member(dir.path(), &ca, "m3", Some(at)).await;
     let taken = dhat::HeapStats::get().max_bytes - before.curr_bytes;
     assert!(taken <= BYTES_MAX, "{taken} bytes more at the peak");
-    in_time(async {
-        while dhat::HeapStats::get().curr_bytes.saturating_sub(before.curr_bytes) > BYTES_MAX / 2 {
-            tokio::time::sleep(SHORT).await;
-        }
-    })
-    .await;
+    eventually(|| dhat::HeapStats::get().curr_bytes.saturating_sub(before.curr_bytes) <= BYTES_MAX / 2).await;
     for (gms, events) in [(&one, &mut events), (&two, &mut more_events)] {
-        let mut seen = Vec::new();
-        in_time(async {
-            while gms.view().is_none_or(|view| view.len() < 3) {
-                seen.push(events.next().await.unwrap());
-            }
-        })
-        .await;
+        let seen = until_view_of(3, gms, events).await;
         let others = seen.iter().filter(
             |event| !matches!(event, gms_core::Event::ViewInstalled(change) if change.view.len() == 3),
         );

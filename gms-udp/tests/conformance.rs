@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use async_trait::async_trait;
 use gms_conformance::proof_of_death::Share;
+use gms_conformance::shared::raise_descriptors;
 use gms_conformance::victim::{self, Victim};
 use gms_conformance::{Babbler, Kind};
 use gms_core::transport::Transport as _;
@@ -55,16 +56,8 @@ impl Kind for Udp {
     }
 
     async fn open_sharing(&self, share: Share) -> Option<UdpTransport> {
-        Some(
-            self.placed(
-                UdpTransport::builder()
-                    .keys(self.keys())
-                    .share_watches(share)
-                    .bind("127.0.0.1:0")
-                    .await
-                    .expect("a free port"),
-            ),
-        )
+        let builder = UdpTransport::builder().keys(self.keys()).share_watches(share);
+        Some(self.placed(builder.bind("127.0.0.1:0").await.expect("a free port")))
     }
 
     fn victim(&self) -> Option<Victim> {
@@ -99,16 +92,6 @@ async fn babbler(what: &'static str, said: &'static [u8]) -> Babbler {
         }
     });
     Babbler { addr, what, keeps: Box::new(tasks) }
-}
-
-/// One process is many members here.
-fn raise_descriptors() {
-    #[cfg(target_os = "linux")]
-    {
-        use nix::sys::resource::{Resource, getrlimit, setrlimit};
-        let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).expect("a limit");
-        setrlimit(Resource::RLIMIT_NOFILE, hard, hard).expect("up to the hard limit");
-    }
 }
 
 //= docs/protocol.md#fd-22

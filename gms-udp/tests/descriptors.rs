@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 #[tokio::test]
 async fn being_out_of_descriptors_is_a_local_fault_and_passes() {
     let (one, two) = (open().await, open().await);
-    let nobody = nobody();
+    let nobody = unused_addr();
     let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
     setrlimit(Resource::RLIMIT_NOFILE, 64, hard).unwrap();
     let mut silent = Vec::new();

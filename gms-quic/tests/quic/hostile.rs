@@ -62,12 +62,7 @@ async fn large_frames_that_never_end_share_a_bounded_memory() {
         stream.write_all(&vec![0; PART]).await.unwrap();
         connections.push((connection, stream));
     }
-    in_time(async {
-        while transport.stats().dropped[DropReason::TooManyBytes] < 7 {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
+    eventually(|| transport.stats().dropped[DropReason::TooManyBytes] >= 7).await;
     works_with(&open_certified(dir.path(), &ca, CLUSTER, CLUSTER).await, &transport).await;
     assert_eq!(transport.stats().dropped[DropReason::TooManyBytes], 7);
 }

@@ -150,12 +150,7 @@ async fn a_connection_lasts_as_long_as_its_ca_is_trusted() {
 }
 
 async fn until_status(transport: &QuicTransport, is: impl Fn(&CertificateStatus) -> bool) {
-    in_time(async {
-        while !is(&transport.certificate_status().unwrap()) {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    })
-    .await;
+    eventually(|| is(&transport.certificate_status().unwrap())).await;
 }
 
 #[gms_lab::test]

@@ -29,6 +29,10 @@ fn day(from_today: i64) -> String {
     format!("{:04}-{:02}-{:02}T", day.year(), u8::from(day.month()), day.day())
 }
 
+fn is_on(stamp: &str, days: &[String]) -> bool {
+    days.iter().any(|day| stamp.starts_with(day))
+}
+
 /// A member's certificate with these extended key usages.
 fn for_uses(ca: &Pem, uses: &[rcgen::ExtendedKeyUsagePurpose]) -> Pem {
     let ca_key = rcgen::KeyPair::from_pem(&ca.key).unwrap();
@@ -48,17 +52,11 @@ async fn dates_and_signers_of_ones_own_certificate_are_looked_at() {
     let files = write(dir.path(), &member(&ca, Validity::ended(DAY, DAY)), &ca);
     let (part, file, fault) = wrong(&files).await;
     assert_eq!((part, &file), (TlsPart::Cert, &files.cert));
-    assert!(
-        matches!(&fault, TlsFault::Expired { at } if days.iter().any(|day| at.starts_with(day))),
-        "{fault}"
-    );
+    assert!(matches!(&fault, TlsFault::Expired { at } if is_on(at, &days)), "{fault}");
     let days = [day(1), day(2)];
     let files = write(dir.path(), &member(&ca, Validity::begins_in(DAY, DAY)), &ca);
     let (_, _, fault) = wrong(&files).await;
-    assert!(
-        matches!(&fault, TlsFault::NotYetValid { at } if days.iter().any(|day| at.starts_with(day))),
-        "{fault}"
-    );
+    assert!(matches!(&fault, TlsFault::NotYetValid { at } if is_on(at, &days)), "{fault}");
     let files = write(dir.path(), &member(&ca, valid()), &authority());
     let fault = TlsFault::OtherAuthority { ca: files.ca.clone() };
     assert_eq!(wrong(&files).await, (TlsPart::Cert, files.cert, fault));
@@ -74,10 +72,7 @@ async fn a_ca_counts_in_its_time_only() {
     let files = write(dir.path(), &member(&expired, valid()), &expired);
     let (part, file, fault) = wrong(&files).await;
     assert_eq!((part, &file), (TlsPart::Ca, &files.ca));
-    assert!(
-        matches!(&fault, TlsFault::Expired { at } if days.iter().any(|day| at.starts_with(day))),
-        "{fault}"
-    );
+    assert!(matches!(&fault, TlsFault::Expired { at } if is_on(at, &days)), "{fault}");
     let (part, _, fault) = wrong(&write(dir.path(), &member(&early, valid()), &early)).await;
     assert!(part == TlsPart::Ca && matches!(fault, TlsFault::NotYetValid { .. }), "{fault}");
 

@@ -1,7 +1,5 @@
 //! Which threads of a seed get a higher priority.
 
-use std::time::Duration;
-
 use gms_core::Gms;
 use gms_core::transport::Transport;
 
@@ -32,12 +30,7 @@ async fn a_seed_raises_only_its_own_threads() {
         seed.get_or_insert_with(|| addr(&transport));
         members.push(builder.start(transport).await.unwrap().0);
     }
-    in_time(async {
-        while raised().len() < 3 {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    })
-    .await;
+    eventually(|| raised().len() >= 3).await;
     assert_eq!(raised(), ["gms-alarm", "gms-driver", "gms-quic"]);
     members.iter().for_each(Gms::abort);
 }

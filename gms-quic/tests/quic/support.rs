@@ -7,12 +7,13 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-pub use gms_conformance::tools::{
-    LONG, SHORT, addr, bytes, datagram, in_time, receive, receive_one, to, until,
-};
-use gms_core::transport::{Incoming, ProbeReply, Transport};
+pub use gms_conformance::shared::*;
+pub use gms_conformance::tools::*;
+use gms_core::transport::Transport;
 use gms_quic::certs::{self, Pem, Validity};
 use gms_quic::{BindError, Identity, Limits, QuicTransport, TlsError, TlsFiles};
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 /// The cluster of all tests.
 pub const CLUSTER: &str = "orders";
@@ -34,39 +35,6 @@ pub async fn open_patient() -> QuicTransport {
     limits.dial_wait = LONG_ENOUGH;
     let builder = QuicTransport::builder(CLUSTER).member_timeout(LONG_ENOUGH).limits(limits);
     builder.bind("127.0.0.1:0").await.unwrap()
-}
-
-/// An address where nobody listens, or ever did: a process that another test is just starting would keep a listener open.
-pub fn nobody() -> SocketAddr {
-    let socket = tokio::net::TcpSocket::new_v4().unwrap();
-    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
-    socket.local_addr().unwrap()
-}
-
-/// Shows that `two` does everything with `one`: datagrams, frames, checks.
-pub async fn works_with(one: &impl Transport, two: &impl Transport) {
-    in_time(one.send_frame(to(two), "f".into(), LONG)).await.unwrap();
-    until(two, |i| matches!(i, Incoming::Frame { bytes, .. } if *bytes == "f")).await;
-    one.send(&mut vec![datagram(addr(two), "d")]).await.unwrap();
-    until(two, |i| matches!(i, Incoming::Datagram { from, .. } if *from == addr(one))).await;
-    assert_eq!(ask(one, two, "c").await, ProbeReply::Answer("a".into()));
-}
-
-/// Asks `two`, which answers `a`.
-pub async fn ask(one: &impl Transport, two: &impl Transport, question: &'static str) -> ProbeReply {
-    let answering = async {
-        let asked = until(two, |i| matches!(i, Incoming::Check { bytes, .. } if bytes == question)).await;
-        let Incoming::Check { handle, .. } = asked else { unreachable!() };
-        two.answer_check(handle, "a".into()).await;
-    };
-    let probe = one.probe(two.endpoint().check_addr, question.into(), LONG);
-    in_time(async {
-        tokio::select! {
-            reply = probe => reply,
-            () = async { answering.await; std::future::pending().await } => unreachable!(),
-        }
-    })
-    .await
 }
 
 /// Shows that a transport still does everything.
@@ -114,8 +82,6 @@ pub async fn bind(files: TlsFiles) -> Result<QuicTransport, TlsError> {
 
 /// A server of QUIC that says it speaks `protocol`, with a certificate of its own making.
 pub fn server(protocol: &[u8]) -> (quinn::Endpoint, SocketAddr) {
-    use rustls::pki_types::pem::PemObject as _;
-    use rustls::pki_types::{CertificateDer, PrivateKeyDer};
     let own = certs::member(&authority(), CLUSTER, "a stranger", valid()).unwrap();
     let provider = std::sync::Arc::new(rustls::crypto::ring::default_provider());
     let mut config = rustls::ServerConfig::builder_with_provider(provider)
@@ -137,8 +103,6 @@ pub fn server(protocol: &[u8]) -> (quinn::Endpoint, SocketAddr) {
 
 /// A client of the cluster that shows whatever certificate it is given, or none.
 pub fn raw_client(files: Option<&TlsFiles>, ca: &str) -> quinn::ClientConfig {
-    use rustls::pki_types::pem::PemObject as _;
-    use rustls::pki_types::{CertificateDer, PrivateKeyDer};
     let mut roots = rustls::RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(ca.as_bytes()).unwrap()).unwrap();
     let provider = std::sync::Arc::new(rustls::crypto::ring::default_provider());

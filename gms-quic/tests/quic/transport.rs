@@ -58,30 +58,14 @@ async fn a_reader_that_is_behind_loses_no_frame() {
     const FRAME: usize = 64 << 10;
     let one = Arc::new(open().await);
     let two = open_with(|limits| limits.inbox_bytes = 4 * FRAME).await;
-    let tasks: Vec<_> = (0..100_u8)
-        .map(|i| {
-            let (one, to) = (Arc::clone(&one), to(&two));
-            tokio::spawn(async move { one.send_frame(to, vec![i; FRAME].into(), LONG).await })
-        })
-        .collect();
-    let mut numbers = Vec::new();
-    while numbers.len() < 100 {
-        let mut arrived = Vec::new();
-        in_time(two.receive(&mut arrived)).await.unwrap();
-        let held: usize = arrived.iter().map(|i| bytes(i).len()).sum();
-        assert!(held <= 4 * FRAME, "{held} bytes waited for the reader");
-        numbers.extend(arrived.iter().map(|i| bytes(i)[0]));
-    }
-    assert_eq!(numbers, (0..100).collect::<Vec<_>>());
-    for task in tasks {
-        assert_eq!(in_time(task).await.unwrap(), Ok(()));
-    }
+    let held = read_slowly(&one, &two, 100, FRAME, 0).await;
+    assert!(held <= 4 * FRAME, "{held} bytes waited for the reader");
 }
 
 //= docs/protocol.md#fd-21
 #[gms_lab::test]
 async fn a_check_of_nobody_is_refused_over_both_families() {
-    let (one, nobody) = (open().await, nobody());
+    let (one, nobody) = (open().await, unused_addr());
     for _ in 0..3 {
         assert_eq!(in_time(one.probe(nobody, "who?".into(), LONG)).await, ProbeReply::Refused);
     }
@@ -163,13 +147,10 @@ async fn closing_ends_every_pending_call_and_frees_the_port() {
     let bound = addr(&*one);
     let stopped = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let nobody_reads = stopped.local_addr().unwrap();
-    let (r, p, f) = (Arc::clone(&one), Arc::clone(&one), Arc::clone(&one));
+    let (r, p) = (Arc::clone(&one), Arc::clone(&one));
     let receiving = tokio::spawn(async move { r.receive(&mut Vec::new()).await });
     let probing = tokio::spawn(async move { p.probe(nobody_reads, "who?".into(), LONG * 10).await });
-    let sending =
-        tokio::spawn(
-            async move { f.send_frame(Destination::Address(nobody_reads), "x".into(), LONG * 10).await },
-        );
+    let sending = spawn_frames(&one, Destination::Address(nobody_reads), ["x"], LONG * 10);
     // One packet of each.
     for _ in 0..2 {
         in_time(stopped.recv(&mut [0; 2000])).await.unwrap();
@@ -177,7 +158,7 @@ async fn closing_ends_every_pending_call_and_frees_the_port() {
     in_time(one.close()).await;
     assert_eq!(in_time(receiving).await.unwrap(), Err(TransportError::Closed));
     assert_eq!(in_time(probing).await.unwrap(), ProbeReply::LocalFault);
-    assert_eq!(in_time(sending).await.unwrap(), Err(SendFailure::NotQueued));
+    assert_eq!(fates(sending).await, [Err(SendFailure::NotQueued)]);
     assert_eq!(one.send(&mut vec![datagram(bound, "x")]).await, Err(TransportError::Closed));
     let again = QuicTransport::bind(CLUSTER, &bound.to_string()).await.unwrap();
     works(&again).await;

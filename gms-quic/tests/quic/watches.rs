@@ -1,7 +1,6 @@
 //! Watches and the signs that a process died, and that a closing one says goodbye.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use gms_conformance::victim::{self, Victim};
 use gms_core::transport::{Incoming, ProbeReply, Transport, WatchEnd};
@@ -16,19 +15,6 @@ async fn the_victim_of_another_test() {
     if let Some(at) = victim::word() {
         victim::serve(&QuicTransport::bind(CLUSTER, &at).await.unwrap()).await;
     }
-}
-
-/// Polls the watch while the other side is waited for.
-async fn held(watch: &mut (impl Future<Output = WatchEnd> + Unpin), transport: &impl Transport) {
-    in_time(async {
-        while transport.stats().connections_accepted == 0 {
-            tokio::select! {
-                end = &mut *watch => panic!("{end:?} before anything happened"),
-                () = tokio::time::sleep(Duration::from_millis(1)) => {}
-            }
-        }
-    })
-    .await;
 }
 
 /// A member whose TCP port another program has.
@@ -176,15 +162,10 @@ async fn a_watch_goes_on_when_two_connections_become_one() {
 #[gms_lab::test]
 async fn watches_count_only_while_tcp_gets_through() {
     let (watcher, (blocked, other)) = (open().await, open_without_tcp().await);
-    let until_it_says = async |expected| {
-        while watcher.watch_shows_crashes() != expected {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-    };
     assert!(watcher.watch_shows_crashes());
     drop(other);
     works_with(&watcher, &blocked).await;
-    in_time(until_it_says(false)).await;
+    eventually(|| !watcher.watch_shows_crashes()).await;
     in_time(blocked.close()).await;
-    in_time(until_it_says(true)).await;
+    eventually(|| watcher.watch_shows_crashes()).await;
 }

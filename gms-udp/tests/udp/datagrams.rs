@@ -4,7 +4,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use gms_core::clock;
-use gms_core::transport::{DATAGRAM_BYTES_MAX, Incoming, Transport};
+use gms_core::transport::{DATAGRAM_BYTES_MAX, Destination, Incoming, Transport};
 use gms_udp::UdpTransport;
 
 use crate::support::*;
@@ -47,13 +47,8 @@ async fn a_dual_stack_transport_speaks_with_both_families_and_shows_ipv4_as_ipv4
     exchange(&dual, &v4, SocketAddr::new([127, 0, 0, 1].into(), port), addr(&v4)).await;
     let loopback: std::net::IpAddr = "::1".parse().unwrap();
     exchange(&dual, &v6, SocketAddr::new(loopback, port), addr(&v6)).await;
-    in_time(v4.send_frame(
-        gms_core::transport::Destination::Address(([127, 0, 0, 1], port).into()),
-        "frame".into(),
-        LONG,
-    ))
-    .await
-    .unwrap();
+    let over_ipv4 = Destination::Address(([127, 0, 0, 1], port).into());
+    in_time(v4.send_frame(over_ipv4, "frame".into(), LONG)).await.unwrap();
     let Incoming::Frame { from, .. } = receive_one(&dual).await else { panic!() };
     assert_eq!(from.ip(), addr(&v4).ip());
 }
@@ -104,7 +99,7 @@ async fn what_the_kernel_does_not_take_is_counted_and_does_not_stop_the_rest() {
 
 #[gms_lab::test]
 async fn a_datagram_to_a_closed_port_harms_nothing() {
-    let (one, two, nobody) = (open().await, open().await, nobody());
+    let (one, two, nobody) = (open().await, open().await, unused_addr());
     for _ in 0..10 {
         one.send(&mut vec![datagram(nobody, "lost"), datagram(addr(&two), "sent")]).await.unwrap();
         assert_eq!(bytes(&receive_one(&two).await), "sent");

@@ -1,43 +1,25 @@
 //! Frames: whole, in order, bounded, and no peer holds up another.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
-use bytes::Bytes;
 use gms_core::transport::{Destination, FRAME_BYTES_MAX, Incoming, ReplyHandle, SendFailure, Transport};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 use crate::support::*;
 
-/// More than the kernel's buffers of both ends hold, so that writing it to a peer that does not read must block.
-fn more_than_the_kernel_takes() -> Bytes {
-    Bytes::from(vec![1; FRAME_BYTES_MAX])
-}
-
-/// A pooled connection to a peer that does not read, with as many large frames under way as block it.
-async fn block(
-    transport: &Arc<impl Transport>,
-    to: std::net::SocketAddr,
-    deadline: std::time::Duration,
-) -> Vec<tokio::task::JoinHandle<Result<(), SendFailure>>> {
-    (0..3)
-        .map(|_| {
-            let transport = Arc::clone(transport);
-            tokio::spawn(async move {
-                transport.send_frame(Destination::Address(to), more_than_the_kernel_takes(), deadline).await
-            })
-        })
-        .collect()
+/// Sends three frames that are more than the kernel's buffers of both ends hold. They block a pooled
+/// connection to a peer that does not read.
+fn block(transport: &Arc<impl Transport>, to: SocketAddr, deadline: Duration) -> Vec<Sending> {
+    spawn_frames(transport, Destination::Address(to), vec![vec![1; FRAME_BYTES_MAX]; 3], deadline)
 }
 
 #[gms_lab::test]
 async fn a_length_that_no_frame_has_cuts_the_connection() {
     let transport = open().await;
     for length in [0, u32::try_from(FRAME_BYTES_MAX).unwrap() + 1, u32::MAX] {
-        let mut raw = TcpStream::connect(addr(&transport)).await.unwrap();
-        raw.write_all(b"F").await.unwrap();
-        raw.write_all(&length.to_be_bytes()).await.unwrap();
-        assert_eq!(read_to_end(&mut raw).await, b"");
+        is_cut_after(&transport, &[&b"F"[..], &length.to_be_bytes()].concat()).await;
     }
     assert_eq!((transport.stats().frames_dropped, transport.stats().connections_cut), (3, 3));
     works(&transport).await;
@@ -46,9 +28,7 @@ async fn a_length_that_no_frame_has_cuts_the_connection() {
 #[gms_lab::test]
 async fn an_answer_on_a_connection_that_is_gone_is_broken() {
     let transport = open().await;
-    let mut raw = TcpStream::connect(addr(&transport)).await.unwrap();
-    raw.write_all(b"F").await.unwrap();
-    raw.write_all(&framed(b"last words")).await.unwrap();
+    let mut raw = connect(&transport, &[&b"F"[..], &framed(b"last words")].concat()).await;
     let Incoming::Frame { reply, .. } = receive_one(&transport).await else { panic!() };
     raw.shutdown().await.unwrap();
     assert_eq!(read_to_end(&mut raw).await, b"");
@@ -61,9 +41,7 @@ async fn an_answer_on_a_connection_that_is_gone_is_broken() {
 #[gms_lab::test]
 async fn half_a_frame_of_a_peer_that_died_is_never_delivered() {
     let transport = open().await;
-    let mut raw = TcpStream::connect(addr(&transport)).await.unwrap();
-    raw.write_all(b"F").await.unwrap();
-    raw.write_all(&framed(&[1; 1000])[..500]).await.unwrap();
+    let mut raw = connect(&transport, &[b"F", &framed(&[1; 1000])[..500]].concat()).await;
     raw.shutdown().await.unwrap();
     assert_eq!(read_to_end(&mut raw).await, b"");
     assert_eq!(transport.stats().frames_dropped, 1);
@@ -77,9 +55,7 @@ async fn half_a_frame_of_a_peer_that_died_is_never_delivered() {
 async fn half_a_frame_is_not_waited_for_longer_than_its_time() {
     let transport = open_with(|limits| limits.half_frame = SHORT).await;
     for part in [&b"F"[..], b"F\0\0", b"F\0\0\0\x09part"] {
-        let mut raw = TcpStream::connect(addr(&transport)).await.unwrap();
-        raw.write_all(part).await.unwrap();
-        assert_eq!(read_to_end(&mut raw).await, b"");
+        is_cut_after(&transport, part).await;
     }
     assert_eq!(transport.stats().connections_cut, 3);
 }
@@ -98,16 +74,13 @@ async fn a_connection_that_carries_nothing_is_closed_and_the_next_frame_gets_a_f
 async fn a_peer_that_does_not_read_holds_up_nobody_and_its_frames_time_out() {
     let (one, two) = (Arc::new(open().await), open().await);
     let (listener, raw_addr) = raw_listener().await;
-    let stuck = block(&one, raw_addr, SHORT * 10).await;
+    let stuck = block(&one, raw_addr, SHORT * 10);
     let _silent = accept(&listener).await;
     for _ in 0..10 {
         in_time(one.send_frame(to(&two), "through".into(), LONG)).await.unwrap();
         assert_eq!(bytes(&receive_one(&two).await), "through");
     }
-    let mut fates = Vec::new();
-    for task in stuck {
-        fates.push(in_time(task).await.unwrap());
-    }
+    let fates = fates(stuck).await;
     assert!(fates.contains(&Err(SendFailure::TimedOut)), "{fates:?}");
     assert!(fates.iter().all(|f| matches!(f, Ok(()) | Err(SendFailure::TimedOut))), "{fates:?}");
     assert!(one.stats().connections_cut >= 1, "half a frame can't be taken back: its connection is cut");
@@ -117,13 +90,10 @@ async fn a_peer_that_does_not_read_holds_up_nobody_and_its_frames_time_out() {
 async fn a_frame_that_was_queued_on_a_connection_that_broke_gets_one_fresh_connection() {
     let one = Arc::new(open().await);
     let (listener, raw_addr) = raw_listener().await;
-    let stuck = block(&one, raw_addr, LONG).await;
+    let stuck = block(&one, raw_addr, LONG);
     let first = accept(&listener).await;
     first.readable().await.unwrap();
-    let last = {
-        let one = Arc::clone(&one);
-        tokio::spawn(async move { one.send_frame(Destination::Address(raw_addr), "last".into(), LONG).await })
-    };
+    let last = spawn_frames(&one, Destination::Address(raw_addr), ["last"], LONG);
     // Once its own frame is back, the loop has queued those that were sent before it.
     in_time(one.send_frame(to(&*one), "round trip".into(), LONG)).await.unwrap();
     drop(first);
@@ -136,11 +106,8 @@ async fn a_frame_that_was_queued_on_a_connection_that_broke_gets_one_fresh_conne
         tail.extend_from_slice(&chunk[..n]);
         tail.drain(..tail.len().saturating_sub(8));
     }
-    assert_eq!(in_time(last).await.unwrap(), Ok(()));
-    let mut fates = Vec::new();
-    for task in stuck {
-        fates.push(in_time(task).await.unwrap());
-    }
+    assert_eq!(fates(last).await, [Ok(())]);
+    let fates = fates(stuck).await;
     // The one that had begun is lost; those after it came whole, each once.
     let begun = fates.iter().position(|fate| *fate == Err(SendFailure::Broken)).expect("one had begun");
     assert!(fates.iter().enumerate().all(|(i, fate)| i == begun || *fate == Ok(())), "{fates:?}");
@@ -162,43 +129,28 @@ async fn a_pooled_connection_that_the_peer_closed_costs_no_frame() {
 async fn the_queue_of_one_connection_is_bounded() {
     let one = Arc::new(open_with(|limits| limits.queue_frames = 3).await);
     let (listener, raw_addr) = raw_listener().await;
-    let stuck = block(&one, raw_addr, LONG).await;
+    let stuck = block(&one, raw_addr, LONG);
     let _silent = accept(&listener).await;
-    let more: Vec<_> = (0..3)
-        .map(|_| {
-            let one = Arc::clone(&one);
-            tokio::spawn(
-                async move { one.send_frame(Destination::Address(raw_addr), "x".into(), LONG).await },
-            )
-        })
-        .collect();
-    let last = in_time(more.into_iter().next_back().unwrap()).await.unwrap();
-    assert_eq!(last, Err(SendFailure::NotQueued));
+    let mut more = spawn_frames(&one, Destination::Address(raw_addr), ["x"; 3], LONG);
+    assert_eq!(in_time(more.pop().unwrap()).await.unwrap(), Err(SendFailure::NotQueued));
     in_time(one.close()).await;
-    for task in stuck {
-        assert!(in_time(task).await.unwrap() != Err(SendFailure::TimedOut));
-    }
+    assert!(!fates(stuck).await.contains(&Err(SendFailure::TimedOut)));
 }
 
 #[gms_lab::test]
 async fn a_frame_whose_sender_gave_up_is_taken_back() {
     let one = Arc::new(open().await);
     let (listener, raw_addr) = raw_listener().await;
-    let stuck = block(&one, raw_addr, LONG).await;
+    let stuck = block(&one, raw_addr, LONG);
     let mut raw = accept(&listener).await;
     let given_up = one.send_frame(Destination::Address(raw_addr), "given up".into(), LONG);
     assert!(tokio::time::timeout(SHORT, given_up).await.is_err());
-    let last = {
-        let one = Arc::clone(&one);
-        tokio::spawn(async move { one.send_frame(Destination::Address(raw_addr), "last".into(), LONG).await })
-    };
+    let last = spawn_frames(&one, Destination::Address(raw_addr), ["last"], LONG);
     let large = read_exact(&mut raw, 1 + 3 * (4 + FRAME_BYTES_MAX)).await;
     assert_eq!(large[0], b'F');
     assert_eq!(read_exact(&mut raw, 8).await, framed(b"last"));
-    assert_eq!(in_time(last).await.unwrap(), Ok(()));
-    for task in stuck {
-        assert_eq!(in_time(task).await.unwrap(), Ok(()));
-    }
+    assert_eq!(fates(last).await, [Ok(())]);
+    assert_eq!(fates(stuck).await, [Ok(()); 3]);
 }
 
 #[gms_lab::test]
@@ -207,26 +159,6 @@ async fn when_the_reader_is_behind_connections_are_not_read_and_nothing_is_lost(
     const BOUND: usize = 4 * FRAME;
     let one = Arc::new(open().await);
     let two = open_with(|limits| limits.inbox_bytes = BOUND).await;
-    let tasks: Vec<_> = (0..200_u8)
-        .map(|i| {
-            let (one, to) = (Arc::clone(&one), to(&two));
-            tokio::spawn(async move { one.send_frame(to, vec![i; FRAME].into(), LONG).await })
-        })
-        .collect();
-    let mut numbers = Vec::new();
-    while numbers.len() < 200 {
-        let mut arrived = Vec::new();
-        in_time(two.receive(&mut arrived)).await.unwrap();
-        let held: usize = arrived.iter().map(|i| bytes(i).len()).sum();
-        assert!(held <= BOUND, "{held} bytes waited for the reader");
-        numbers.extend(arrived.iter().map(|i| bytes(i)[0]));
-        // Let the others go ahead of this reader.
-        for _ in 0..10 {
-            tokio::task::yield_now().await;
-        }
-    }
-    assert_eq!(numbers, (0..200).collect::<Vec<_>>());
-    for task in tasks {
-        assert_eq!(in_time(task).await.unwrap(), Ok(()));
-    }
+    let held = read_slowly(&one, &two, 200, FRAME, 10).await;
+    assert!(held <= BOUND, "{held} bytes waited for the reader");
 }

@@ -11,17 +11,10 @@ use crate::support::*;
 //= docs/protocol.md#wr-4
 #[gms_lab::test]
 async fn two_thousand_connections_that_say_nothing_leave_room_for_one_that_does() {
-    #[cfg(target_os = "linux")]
-    {
-        use nix::sys::resource::{Resource, getrlimit, setrlimit};
-        let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
-        setrlimit(Resource::RLIMIT_NOFILE, hard, hard).unwrap();
-    }
+    raise_descriptors();
     const PER_SOURCE: u64 = 100;
     let transport = open_with(|limits| limits.incoming_per_source = PER_SOURCE as usize).await;
-    let mut talker = TcpStream::connect(addr(&transport)).await.unwrap();
-    talker.write_all(b"F").await.unwrap();
-    talker.write_all(&framed(b"before")).await.unwrap();
+    let mut talker = connect(&transport, &[&b"F"[..], &framed(b"before")].concat()).await;
     assert_eq!(bytes(&receive_one(&transport).await), "before");
     let mut silent = Vec::new();
     for _ in 0..2000 {
@@ -44,9 +37,7 @@ async fn two_thousand_connections_that_say_nothing_leave_room_for_one_that_does(
 async fn a_connection_that_says_nothing_is_closed_in_its_time() {
     let transport = open_with(|limits| limits.first_words = SHORT).await;
     for words in [&b""[..], b"C", b"C\0\0\0\x09part"] {
-        let mut raw = TcpStream::connect(addr(&transport)).await.unwrap();
-        raw.write_all(words).await.unwrap();
-        assert_eq!(read_to_end(&mut raw).await, b"");
+        is_cut_after(&transport, words).await;
     }
     assert_eq!(transport.stats().connections_cut, 3);
 }
@@ -59,10 +50,7 @@ async fn large_frames_that_never_end_share_a_bounded_memory() {
     let transport = open_with(|limits| limits.buffered_bytes = 6 * (PART + 4)).await;
     let mut connections = Vec::new();
     for _ in 0..10 {
-        let mut raw = TcpStream::connect(addr(&transport)).await.unwrap();
-        raw.write_all(b"F\0\x40\0\0").await.unwrap();
-        raw.write_all(&vec![0; PART]).await.unwrap();
-        connections.push(raw);
+        connections.push(connect(&transport, &[&b"F\0\x40\0\0"[..], &vec![0; PART]].concat()).await);
     }
     // The first in are the first out.
     for raw in &mut connections[..4] {
@@ -76,9 +64,7 @@ async fn large_frames_that_never_end_share_a_bounded_memory() {
 async fn a_connection_of_no_known_kind_is_cut_at_its_first_byte() {
     let transport = open().await;
     for first in [b'w', b'G', 0, 0xff, 0x16] {
-        let mut raw = TcpStream::connect(addr(&transport)).await.unwrap();
-        raw.write_all(&[first]).await.unwrap();
-        assert_eq!(read_to_end(&mut raw).await, b"");
+        is_cut_after(&transport, &[first]).await;
     }
     let stats = transport.stats();
     assert_eq!((stats.connections_cut, stats.frames_dropped, stats.frames_received), (5, 5, 0));

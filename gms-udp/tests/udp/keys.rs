@@ -9,19 +9,7 @@ use gms_udp::{Key, KeyRing, Limits, UdpTransport};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpStream, UdpSocket};
 
-use crate::support::{
-    LONG, SHORT, accept, addr, bytes, datagram, in_time, raw_listener, read_exact, read_to_end, receive_one,
-    to, until,
-};
-
-fn new_key() -> KeyRing {
-    let key: Key = Key::generate().unwrap().parse().unwrap();
-    KeyRing::from(key)
-}
-
-async fn open(keys: &KeyRing) -> UdpTransport {
-    UdpTransport::builder().keys(keys.clone()).bind("127.0.0.1:0").await.unwrap()
-}
+use crate::support::*;
 
 /// Passes datagrams on between two transports, each three times and once with a bit turned. Returns where.
 async fn meddler(one: SocketAddr, two: SocketAddr) -> (SocketAddr, tokio::task::JoinSet<()>) {
@@ -46,7 +34,7 @@ async fn meddler(one: SocketAddr, two: SocketAddr) -> (SocketAddr, tokio::task::
 #[gms_lab::test]
 async fn copies_and_forgeries_change_counters_only() {
     let keys = new_key();
-    let (one, two) = (open(&keys).await, open(&keys).await);
+    let (one, two) = (open_keyed(&keys).await, open_keyed(&keys).await);
     let (between, _tasks) = meddler(addr(&one), addr(&two)).await;
     for n in 0..20_u8 {
         one.send(&mut vec![datagram(between, vec![n])]).await.unwrap();
@@ -60,8 +48,8 @@ async fn copies_and_forgeries_change_counters_only() {
 #[gms_lab::test]
 async fn transports_with_different_keys_hear_nothing_of_each_other() {
     let (keys, other) = (new_key(), new_key());
-    let member = open(&keys).await;
-    for stranger in [open(&other).await, open(&KeyRing::default()).await] {
+    let member = open_keyed(&keys).await;
+    for stranger in [open_keyed(&other).await, open_keyed(&KeyRing::default()).await] {
         stranger.send(&mut vec![datagram(addr(&member), "hello")]).await.unwrap();
         assert_eq!(in_time(stranger.probe(addr(&member), "c".into(), LONG)).await, ProbeReply::Garbage);
         assert_eq!(in_time(stranger.watch(addr(&member))).await, WatchEnd::Failed);
@@ -69,7 +57,7 @@ async fn transports_with_different_keys_hear_nothing_of_each_other() {
         let misfit = Err(SendFailure::Misfit(Misfit::Key));
         while in_time(stranger.send_frame(to(&member), "f".into(), LONG)).await != misfit {}
     }
-    let friend = open(&keys).await;
+    let friend = open_keyed(&keys).await;
     friend.send(&mut vec![datagram(addr(&member), "at last")]).await.unwrap();
     let is_hint = |it: &Incoming| matches!(it, Incoming::Misfit { misfit: Misfit::Key, .. });
     let mut arrived = Vec::new();
@@ -84,7 +72,7 @@ async fn transports_with_different_keys_hear_nothing_of_each_other() {
 #[gms_lab::test]
 async fn connections_under_a_removed_key_are_closed_and_frames_go_on() {
     let (keys, new) = (new_key(), new_key());
-    let (one, two) = (open(&keys).await, open(&keys).await);
+    let (one, two) = (open_keyed(&keys).await, open_keyed(&keys).await);
     let frame = |text: &'static str| one.send_frame(Destination::Address(addr(&two)), text.into(), LONG);
     in_time(frame("before")).await.unwrap();
     until(&two, |i| matches!(i, Incoming::Frame { bytes, .. } if *bytes == "before")).await;
@@ -108,7 +96,7 @@ async fn connections_under_a_removed_key_are_closed_and_frames_go_on() {
 #[gms_lab::test]
 async fn a_first_datagram_is_no_forgery() {
     let keys = new_key();
-    let (one, two) = (open(&keys).await, open(&keys).await);
+    let (one, two) = (open_keyed(&keys).await, open_keyed(&keys).await);
     one.send(&mut vec![datagram(addr(&two), "hello")]).await.unwrap();
     assert_eq!(bytes(&receive_one(&two).await), "hello");
     assert_eq!(two.stats().datagrams_dropped, 0);
@@ -126,7 +114,7 @@ async fn limits_for_strangers_lock_no_member_out() {
     let mut stranger = TcpStream::connect(addr(&seed)).await.unwrap();
     stranger.write_all(&[&b"SF"[..], &fingerprint.to_be_bytes(), &[0; 16]].concat()).await.unwrap();
     assert_eq!(read_exact(&mut stranger, 17).await[0], b'S');
-    let members = [open(&keys).await, open(&keys).await, open(&keys).await];
+    let members = [open_keyed(&keys).await, open_keyed(&keys).await, open_keyed(&keys).await];
     for member in &members {
         in_time(member.send_frame(to(&seed), "join".into(), LONG)).await.unwrap();
         assert_eq!(bytes(&receive_one(&seed).await), "join");

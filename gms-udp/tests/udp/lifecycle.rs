@@ -65,37 +65,21 @@ async fn closing_ends_every_pending_call_and_frees_the_port() {
     let transport = Arc::new(open().await);
     let endpoint = addr(&*transport);
     let (listener, raw_addr) = raw_listener().await;
-    let receiving = {
-        let transport = Arc::clone(&transport);
-        tokio::spawn(async move { transport.receive(&mut Vec::new()).await })
-    };
-    let probing = {
-        let transport = Arc::clone(&transport);
-        tokio::spawn(async move { transport.probe(raw_addr, "who?".into(), LONG * 10).await })
-    };
-    let sending: Vec<_> = (0..4)
-        .map(|_| {
-            let transport = Arc::clone(&transport);
-            let frame = vec![1; 4 << 20].into();
-            tokio::spawn(async move {
-                transport.send_frame(Destination::Address(raw_addr), frame, LONG * 10).await
-            })
-        })
-        .collect();
+    let (r, p) = (Arc::clone(&transport), Arc::clone(&transport));
+    let receiving = tokio::spawn(async move { r.receive(&mut Vec::new()).await });
+    let probing = tokio::spawn(async move { p.probe(raw_addr, "who?".into(), LONG * 10).await });
+    let to = Destination::Address(raw_addr);
+    let sending = spawn_frames(&transport, to, vec![vec![1; 4 << 20]; 4], LONG * 10);
     let _silent = [accept(&listener).await, accept(&listener).await];
     in_time(transport.close()).await;
 
     assert_eq!(in_time(receiving).await.unwrap(), Err(TransportError::Closed));
     assert_eq!(in_time(probing).await.unwrap(), ProbeReply::LocalFault);
-    let mut fates = Vec::new();
-    for task in sending {
-        fates.push(in_time(task).await.unwrap());
-    }
+    let fates = fates(sending).await;
     assert_eq!(fates.last(), Some(&Err(SendFailure::NotQueued)), "{fates:?}");
     assert!(fates.iter().all(|f| *f != Err(SendFailure::TimedOut)), "{fates:?}");
 
     assert_eq!(transport.send(&mut vec![datagram(raw_addr, "x")]).await, Err(TransportError::Closed));
-    let to = Destination::Address(raw_addr);
     assert_eq!(transport.send_frame(to, "x".into(), LONG).await, Err(SendFailure::NotQueued));
     assert_eq!(transport.probe(raw_addr, "x".into(), LONG).await, ProbeReply::LocalFault);
     assert_eq!(transport.receive(&mut Vec::new()).await, Err(TransportError::Closed));

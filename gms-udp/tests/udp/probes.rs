@@ -27,7 +27,7 @@ async fn probe_raw<F: Future<Output = TcpStream>>(serve: impl FnOnce(TcpStream) 
 //= docs/protocol.md#fd-21
 #[gms_lab::test]
 async fn a_probe_of_nobody_is_refused() {
-    let (transport, nobody) = (open().await, nobody());
+    let (transport, nobody) = (open().await, unused_addr());
     assert_eq!(in_time(transport.probe(nobody, "who?".into(), LONG)).await, ProbeReply::Refused);
     let v6 = SocketAddr::new("::1".parse().unwrap(), nobody.port());
     assert_eq!(in_time(transport.probe(v6, "who?".into(), LONG)).await, ProbeReply::Refused);
@@ -136,9 +136,7 @@ async fn a_malformed_check_is_cut_and_not_delivered() {
     let mut trailing = framed(b"who?");
     trailing.push(0);
     for question in [&framed(&[1; CHECK_BYTES_MAX + 1])[..], &[0; 4], &trailing] {
-        let mut raw = TcpStream::connect(addr(&transport)).await.unwrap();
-        raw.write_all(&[b"C", question].concat()).await.unwrap();
-        assert_eq!(read_to_end(&mut raw).await, b"");
+        is_cut_after(&transport, &[b"C", question].concat()).await;
     }
     assert_eq!(transport.stats().frames_dropped, 3);
     // Nothing arrived before this.

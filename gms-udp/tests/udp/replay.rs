@@ -7,20 +7,15 @@ use std::time::Duration;
 use gms_core::member::Endpoint;
 use gms_core::transport::DropReason;
 use gms_core::{Event, EventStream, Gms};
-use gms_udp::{Key, KeyRing, UdpTransport};
+use gms_udp::{KeyRing, UdpTransport};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::JoinSet;
 
-use crate::support::{addr, in_time, read_to_end};
+use crate::support::*;
 
 /// How long strangers try to join.
 const PATIENCE: Duration = Duration::from_secs(1);
-
-fn new_key() -> KeyRing {
-    let key: Key = Key::generate().unwrap().parse().unwrap();
-    KeyRing::from(key)
-}
 
 /// What was said to a member, byte by byte: each datagram, and each connection.
 type Record = Arc<Mutex<Vec<Vec<u8>>>>;
@@ -115,10 +110,6 @@ async fn member(cluster: &str, name: &str, seed: SocketAddr, transport: UdpTrans
     Gms::builder(cluster).name(name).join([seed.to_string()]).start(transport).await.unwrap()
 }
 
-async fn open(keys: &KeyRing) -> UdpTransport {
-    UdpTransport::builder().keys(keys.clone()).bind("127.0.0.1:0").await.unwrap()
-}
-
 /// Waits until a member tells of a view of `size`. It has the view a moment before it tells of it.
 async fn tells_of(events: &mut EventStream, size: usize) {
     let is_awaited =
@@ -143,8 +134,8 @@ async fn recorded_traffic_changes_counters_only() {
     let builder = UdpTransport::builder().keys(keys.clone()).advertise(Endpoint::single(tap.addr));
     let transport = builder.bind(&own.to_string()).await.unwrap();
     let (one, mut events) = member("orders", "m1", tap.addr, transport).await;
-    let (two, _two) = member("orders", "m2", tap.addr, open(&keys).await).await;
-    let (three, _three) = member("orders", "m3", tap.addr, open(&keys).await).await;
+    let (two, _two) = member("orders", "m2", tap.addr, open_keyed(&keys).await).await;
+    let (three, _three) = member("orders", "m3", tap.addr, open_keyed(&keys).await).await;
     tells_of(&mut events, 3).await;
     in_time(three.leave()).await;
     tells_of(&mut events, 2).await;
@@ -171,12 +162,7 @@ async fn recorded_traffic_changes_counters_only() {
     }
     let dropped = || one.stats().transport.dropped.iter().map(|(_, count)| count).sum::<u64>();
     let so_far: u64 = before.iter().map(|(_, count)| count).sum();
-    in_time(async {
-        while dropped() < so_far + 2 * datagrams.len() as u64 {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
+    eventually(|| dropped() >= so_far + 2 * datagrams.len() as u64).await;
     let status = in_time(one.status()).await.unwrap();
     assert_eq!((one.view(), status.members.len()), (view, 2));
     assert_eq!(news(&mut events).await, []);
@@ -187,16 +173,16 @@ async fn recorded_traffic_changes_counters_only() {
 #[gms_lab::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_clusters_never_change_a_member() {
     let keys = new_key();
-    let transport = open(&keys).await;
+    let transport = open_keyed(&keys).await;
     let seed = addr(&transport);
     let (one, mut events) = member("orders", "m1", seed, transport).await;
-    let (_two, _more) = member("orders", "m2", seed, open(&keys).await).await;
+    let (_two, _more) = member("orders", "m2", seed, open_keyed(&keys).await).await;
     tells_of(&mut events, 2).await;
     news(&mut events).await;
     let view = one.view();
     for (cluster, keys) in [("orders", new_key()), ("orders", KeyRing::default()), ("billing", keys)] {
         let builder = Gms::builder(cluster).name("m2").join([seed.to_string()]).join_timeout(PATIENCE);
-        let (other, _) = builder.start(open(&keys).await).await.unwrap();
+        let (other, _) = builder.start(open_keyed(&keys).await).await.unwrap();
         assert!(in_time(other.joined()).await.is_err(), "{cluster} with {keys:?}");
     }
     assert_eq!(one.view(), view);

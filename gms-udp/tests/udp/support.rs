@@ -6,10 +6,11 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+pub use gms_conformance::shared::*;
 pub use gms_conformance::tools::{LONG, addr, bytes, datagram, in_time, receive, receive_one, to, until};
-use gms_core::transport::{Incoming, Transport};
-use gms_udp::{Limits, UdpTransport};
-use tokio::io::AsyncReadExt;
+use gms_core::transport::Transport;
+use gms_udp::{Key, KeyRing, Limits, UdpTransport};
+use tokio::io::{AsyncReadExt, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 /// Time that a test wants to see pass.
@@ -23,6 +24,26 @@ pub async fn open_with(change: impl FnOnce(&mut Limits)) -> UdpTransport {
     let mut limits = Limits::default();
     change(&mut limits);
     UdpTransport::builder().limits(limits).bind("127.0.0.1:0").await.unwrap()
+}
+
+pub fn new_key() -> KeyRing {
+    KeyRing::from(Key::generate().unwrap().parse::<Key>().unwrap())
+}
+
+pub async fn open_keyed(keys: &KeyRing) -> UdpTransport {
+    UdpTransport::builder().keys(keys.clone()).bind("127.0.0.1:0").await.unwrap()
+}
+
+/// A raw connection to `transport`, on which `words` were sent.
+pub async fn connect(transport: &impl Transport, words: &[u8]) -> TcpStream {
+    let mut raw = TcpStream::connect(addr(transport)).await.unwrap();
+    raw.write_all(words).await.unwrap();
+    raw
+}
+
+/// `transport` must close a connection that says `words`, without an answer.
+pub async fn is_cut_after(transport: &impl Transport, words: &[u8]) {
+    assert_eq!(read_to_end(&mut connect(transport, words).await).await, b"", "{words:?}");
 }
 
 pub fn framed(frame: &[u8]) -> Vec<u8> {
@@ -55,28 +76,7 @@ pub async fn read_exact(stream: &mut TcpStream, length: usize) -> Vec<u8> {
     bytes
 }
 
-/// An address where nobody listens, or ever did: a process that another test is just starting would keep a listener open.
-pub fn nobody() -> SocketAddr {
-    let socket = tokio::net::TcpSocket::new_v4().unwrap();
-    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
-    socket.local_addr().unwrap()
-}
-
 /// Shows that a transport still does everything: datagrams, frames, checks.
 pub async fn works(transport: &impl Transport) {
-    let other = open().await;
-    other.send(&mut vec![datagram(transport.endpoint().addr, "d")]).await.unwrap();
-    until(transport, |i| matches!(i, Incoming::Datagram { from, .. } if *from == addr(&other))).await;
-    in_time(other.send_frame(to(transport), "f".into(), LONG)).await.unwrap();
-    until(transport, |i| matches!(i, Incoming::Frame { bytes, .. } if *bytes == "f")).await;
-    let answered = async {
-        let asked = until(transport, |i| matches!(i, Incoming::Check { bytes, .. } if *bytes == "c")).await;
-        let Incoming::Check { handle, .. } = asked else { unreachable!() };
-        transport.answer_check(handle, "a".into()).await;
-    };
-    let (reply, ()) = in_time(async {
-        tokio::join!(other.probe(transport.endpoint().check_addr, "c".into(), LONG), answered)
-    })
-    .await;
-    assert_eq!(reply, gms_core::transport::ProbeReply::Answer("a".into()));
+    works_with(&open().await, transport).await;
 }

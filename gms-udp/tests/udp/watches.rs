@@ -1,7 +1,6 @@
 //! Watch connections and unreachable datagrams: what tells of another process's death, and what does not.
 
 use std::net::{SocketAddr, TcpListener};
-use std::time::Duration;
 
 use gms_conformance::victim::{self, Victim};
 use gms_core::transport::{Incoming, ProbeReply, Transport, WatchEnd};
@@ -15,20 +14,6 @@ async fn the_victim_of_another_test() {
     if victim::word().is_some() {
         victim::serve(&open().await).await;
     }
-}
-
-/// Polls the watch until the other side has taken it: until then an end tells of nothing.
-async fn held(watch: &mut (impl Future<Output = WatchEnd> + Unpin), transport: &impl Transport) {
-    let before = transport.stats().connections_accepted;
-    in_time(async {
-        while transport.stats().connections_accepted == before {
-            tokio::select! {
-                end = &mut *watch => panic!("{end:?} before anything happened"),
-                () = tokio::time::sleep(Duration::from_millis(1)) => {}
-            }
-        }
-    })
-    .await;
 }
 
 //= docs/protocol.md#fd-29
@@ -65,7 +50,7 @@ async fn a_datagram_to_a_killed_process_is_reported_as_unreachable() {
 
 #[gms_lab::test]
 async fn a_watch_of_nobody_is_refused() {
-    let (watcher, nobody) = (open().await, nobody());
+    let (watcher, nobody) = (open().await, unused_addr());
     assert_eq!(in_time(watcher.watch(nobody)).await, WatchEnd::Refused);
 }
 
@@ -151,9 +136,7 @@ async fn watches_make_room_for_those_who_have_something_to_say() {
 #[gms_lab::test]
 async fn whoever_watches_and_talks_is_cut_off() {
     let watched = open().await;
-    let mut stream = tokio::net::TcpStream::connect(addr(&watched)).await.unwrap();
-    stream.write_all(b"Wx").await.unwrap();
-    assert!(read_to_end(&mut stream).await.is_empty());
+    is_cut_after(&watched, b"Wx").await;
     works(&watched).await;
 }
 
