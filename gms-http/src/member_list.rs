@@ -114,10 +114,8 @@ mod tests {
             let [brief, whole] = [convert::brief_view(&change), convert::event_kind(&event, &names)]
                 .map(|kind| convert::event(std::time::UNIX_EPOCH, r#""members":["#, kind));
             assert_eq!(list.complete(&brief), Some(json(&whole)));
-            assert_eq!(
-                (brief.sentence(), gms_api::PastView::of(&brief)),
-                (whole.sentence(), gms_api::PastView::of(&whole))
-            );
+            assert_eq!(brief.sentence(), whole.sentence());
+            assert_eq!(gms_api::PastView::of(&brief), gms_api::PastView::of(&whole));
             assert!(brief.sentence().contains(&format!(": {} members (", change.view.len())));
             before = Some((Arc::clone(&change.view), list));
         }

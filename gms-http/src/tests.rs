@@ -47,8 +47,7 @@ impl Running {
         let mut stream =
             self.open(request, &format!("{headers}connection: close\r\ncontent-length: {}\r\n", body.len()));
         stream.write_all(body.as_bytes()).unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
+        let answer = std::io::read_to_string(stream).unwrap();
         let (head, body) = answer.split_once("\r\n\r\n").unwrap();
         (head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned())
     }
@@ -174,23 +173,15 @@ fn writes_reach_the_member_with_their_reason() {
     assert_eq!(status, 202);
     let (status, checked) = running.ask("POST /v1/members/m%202/check", JSON, "");
     assert_eq!((status, checked.as_str()), (200, r#"{"member":"m 2","verdict":"silent"}"#));
-    assert_eq!(
-        running.ask("POST /v1/members/m%202/suspect", JSON, "{}").0,
-        202,
-        "a suspicion needs no reason"
-    );
+    let (status, _) = running.ask("POST /v1/members/m%202/suspect", JSON, "{}");
+    assert_eq!(status, 202, "a suspicion needs no reason");
     let (status, why) = running.detail("POST /v1/members/m%202/remove", JSON, r#"{"reason":"scrapped"}"#);
     assert_eq!((status, why.contains("ask another member")), (409, true));
-    assert_eq!(
-        running.detail("POST /v1/leave", "content-type: text/plain\r\n", "").0,
-        415,
-        "a page may send that"
-    );
+    let (status, _) = running.detail("POST /v1/leave", "content-type: text/plain\r\n", "");
+    assert_eq!(status, 415, "a page may send that");
     assert_eq!(running.ask("POST /v1/leave", JSON, ""), (200, r#"{"stopped":"left"}"#.to_owned()));
-    assert_eq!(
-        *running.asked.lock().unwrap(),
-        ["suspect: slow", "check", "suspect: ", "remove: scrapped", "leave"]
-    );
+    let asked = running.asked.lock().unwrap();
+    assert_eq!(*asked, ["suspect: slow", "check", "suspect: ", "remove: scrapped", "leave"]);
 }
 
 #[test]
@@ -212,8 +203,7 @@ fn a_page_that_has_its_name_point_here_learns_nothing() {
     let running = serve(State::Member, Writes::Anyone);
     let mut stream = TcpStream::connect(running.addr).unwrap();
     write!(stream, "GET /v1/view HTTP/1.1\r\nhost: evil.example\r\nconnection: close\r\n\r\n").unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
+    let answer = std::io::read_to_string(stream).unwrap();
     assert!(answer.starts_with("HTTP/1.1 421") && !answer.contains("m 2"), "{answer}");
 }
 
@@ -249,18 +239,14 @@ fn headers_follow_rfc_9110() {
         assert_eq!(running.ask("POST /v1/drain", &headers, "").0, 202, "{scheme}");
     }
     let (close, challenge) = ("connection: close\r\n", r#"www-authenticate: Bearer realm="gms""#);
+    let bodiless = format!("{JSON}authorization: Bearer secret\r\ncontent-length: 2\r\n");
     for (request, headers, status, header) in [
         ("POST /v1/drain", close.to_owned(), 401, challenge),
         ("POST /v1/drain", format!("{close}authorization: Basic secret\r\n"), 401, challenge),
         ("POST /v1/drain", format!("{close}authorization: bearer wrong\r\n"), 401, challenge),
         ("GET /v1/drain", close.to_owned(), 405, "allow: POST"),
         ("HEAD /v1/view", close.to_owned(), 200, JSON),
-        (
-            "POST /v1/drain",
-            format!("{JSON}authorization: Bearer secret\r\ncontent-length: 2\r\n"),
-            408,
-            close,
-        ),
+        ("POST /v1/drain", bodiless, 408, close),
     ] {
         let answer = std::io::read_to_string(running.open(request, &headers)).unwrap();
         assert!(answer.starts_with(&format!("HTTP/1.1 {status}")) && answer.contains(header), "{answer}");
@@ -284,17 +270,10 @@ fn events_resume_after_the_last_one_seen_and_end_with_the_member() {
     let push = |n| running.backlog.push(&paused(n));
     (1..=3).for_each(push);
     let mut stream = running.open("GET /v1/events", "last-event-id: 1\r\nconnection: close\r\n");
-    let mut seen = Vec::new();
-    while !String::from_utf8_lossy(&seen).contains("id: 3") {
-        let mut byte = [0];
-        stream.read_exact(&mut byte).unwrap();
-        seen.extend(byte);
-    }
+    let seen = read_until(&mut stream, "id: 3");
     push(4);
     running.backlog.close();
-    let mut rest = String::new();
-    stream.read_to_string(&mut rest).unwrap();
-    let all = String::from_utf8_lossy(&seen).into_owned() + &rest;
+    let all = seen + &std::io::read_to_string(stream).unwrap();
     let ids: Vec<&str> = all.lines().filter_map(|line| line.strip_prefix("id: ")).collect();
     assert_eq!(ids, ["2", "3", "4"]);
     assert!(all.contains("event: paused"), "{all}");
@@ -397,18 +376,13 @@ fn a_head_a_body_and_a_next_request_must_come_in_time() {
     let mut half = TcpStream::connect(running.addr).unwrap();
     half.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
     half.write_all(b"GET /healthz HTTP/1.1\r\nhost").unwrap();
-    let mut rest = Vec::new();
-    half.read_to_end(&mut rest).unwrap();
-    assert!(!rest.starts_with(b"HTTP/1.1 200"), "{rest:?}");
-    let mut idle = running.open("GET /healthz", "");
-    rest.clear();
-    idle.read_to_end(&mut rest).unwrap();
-    assert!(rest.starts_with(b"HTTP/1.1 200"), "{rest:?}");
-    let mut bodiless =
-        running.open("POST /v1/members/m%202/suspect", &format!("{JSON}content-length: 9\r\n"));
-    rest.clear();
-    bodiless.read_to_end(&mut rest).unwrap();
-    assert!(rest.starts_with(b"HTTP/1.1 408"), "{rest:?}");
+    let rest = std::io::read_to_string(half).unwrap();
+    assert!(!rest.starts_with("HTTP/1.1 200"), "{rest:?}");
+    let idle = std::io::read_to_string(running.open("GET /healthz", "")).unwrap();
+    assert!(idle.starts_with("HTTP/1.1 200"), "{idle:?}");
+    let bodiless = running.open("POST /v1/members/m%202/suspect", &format!("{JSON}content-length: 9\r\n"));
+    let late = std::io::read_to_string(bodiless).unwrap();
+    assert!(late.starts_with("HTTP/1.1 408"), "{late:?}");
 }
 
 #[test]
@@ -432,11 +406,8 @@ fn every_documented_route_is_served_and_guarded() {
     let running = serve(State::Member, Writes::Bearer("secret".into()));
     running.backlog.close();
     for route in gms_api::routes::ALL {
-        let request = format!(
-            "{} {}",
-            format!("{:?}", route.method).to_uppercase(),
-            route.path.replace("{name}", "m1")
-        );
+        let method = format!("{:?}", route.method).to_uppercase();
+        let request = format!("{method} {}", route.path.replace("{name}", "m1"));
         let (status, body) = running.ask(&request, JSON, "");
         assert!(status != 405 && !body.contains("there is nothing at"), "{request}: {body}");
         assert_eq!(status == 401, request.starts_with("POST"), "{request}");
@@ -465,10 +436,8 @@ fn every_route_but_reads_and_claims_is_for_operators() {
             format!("{} {}", if is_read { "GET" } else { "POST" }, spec.path.replace("{name}", "m1"));
         let (status, answer) =
             running.ask(&request, JSON, &if is_read { String::new() } else { body.to_string() });
-        let is_open = is_read
-            || ["/v1/claims", "/v1/renewals", "/v1/releases", "/v1/proofs"]
-                .iter()
-                .any(|it| spec.path.starts_with(it));
+        let for_clients = ["/v1/claims", "/v1/renewals", "/v1/releases", "/v1/proofs"];
+        let is_open = is_read || for_clients.iter().any(|it| spec.path.starts_with(it));
         assert_eq!(status != 403, is_open, "{request}: {answer}");
     }
     assert!(running.asked.lock().unwrap().is_empty());

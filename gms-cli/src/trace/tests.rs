@@ -60,12 +60,8 @@ fn lines(steps: &[StepKind<'_>]) -> Vec<String> {
     let mut trace = JsonTrace::new(sink.clone(), Names::default());
     let me = Member::new(id(1), "m1", Endpoint::single(([127, 0, 0, 1], 7001).into()));
     for kind in steps {
-        trace.record(TraceStep {
-            at: Timestamp::from_millis(5),
-            wall: UNIX_EPOCH,
-            me: &me,
-            kind: kind.clone(),
-        });
+        let at = Timestamp::from_millis(5);
+        trace.record(TraceStep { at, wall: UNIX_EPOCH, me: &me, kind: kind.clone() });
     }
     sink.flush(Duration::from_secs(30));
     let text = String::from_utf8(page.0.lock().unwrap().clone()).unwrap();
@@ -79,18 +75,11 @@ fn lines(steps: &[StepKind<'_>]) -> Vec<String> {
 #[test]
 fn steps_are_written_as_documented() {
     let peer = ([127, 0, 0, 1], 7002).into();
-    let request = Datagram {
-        head: head(1, id(2).short()),
-        body: DatagramBody::HeartbeatRequest {
-            target: id(2),
-            request: RequestId(255),
-            reason: Reason::Silent,
-        },
-    };
-    let answer = Datagram {
-        head: head(2, id(1).short()),
-        body: DatagramBody::Heartbeat { answers: Answers::Request(RequestId(255)) },
-    };
+    let body =
+        DatagramBody::HeartbeatRequest { target: id(2), request: RequestId(255), reason: Reason::Silent };
+    let request = Datagram { head: head(1, id(2).short()), body };
+    let body = DatagramBody::Heartbeat { answers: Answers::Request(RequestId(255)) };
+    let answer = Datagram { head: head(2, id(1).short()), body };
     let frame = Frame { head: head(1, ShortId::default()), body: FrameBody::ViewRequest { held: ViewId(3) } };
     let check = CheckRequest { cluster: ClusterId::from_bytes([9; 16]), target: id(2), view: ViewId(4) };
     let target = CheckTarget { address: peer, request: check.clone() };

@@ -1,12 +1,8 @@
 //! Who may command a member that has `--operators`, and how commands find the package's member.
 
-use std::process::Stdio;
-use std::time::Duration;
-
-use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::support::{Guard, Member, finish, gms, outcome, printed, run, until, wait_until};
+use crate::support::*;
 
 /// A group that the tests' user is not in. As the members' own user, it is an operator all the same.
 const GROUP: &str = "64999";
@@ -76,7 +72,7 @@ fn the_port_has_no_way_to_an_operators_job() {
     let shown = outcome_of_show(&at_open);
     assert!(!shown.contains("private") && shown.contains("only to members that have --operators"), "{shown}");
     // While no host asks for the job, its last run says whose it is.
-    gms_lab::send_signal(rustix::process::Pid::from_child(&job.0), rustix::process::Signal::TERM).unwrap();
+    send_signal(Pid::from_child(&job.0), Signal::TERM).unwrap();
     job.ended();
     b.wait_answer("GET /v1/roles/job", |role| role["job"]["candidates"] == json!([]));
     all_is_refused();
@@ -85,10 +81,7 @@ fn the_port_has_no_way_to_an_operators_job() {
     let logs = printed(&["roles", "logs", "job", "--at", &at_open]);
     assert!(!logs.contains("private") && logs.contains("only to members that have --operators"), "{logs}");
     let doctor = printed(&["doctor", "--join", &a.addr, "--bind", "127.0.0.1:0", "--http", "off"]);
-    assert!(
-        doctor.contains("warning  operators: every local user can command all jobs on open\n"),
-        "{doctor}"
-    );
+    assert_has(&doctor, &["warning  operators: every local user can command all jobs on open\n"]);
 
     printed(&["roles", "forget", "job", "--at", &at_b]);
     post_until(&b, "/v1/claims", &rival, 200);
@@ -138,7 +131,7 @@ fn on_packaged_host(script: &str) {
     let unshare = ["--mount", "--net", "--pid", "--kill-child", "--mount-proc", "sh", "-ec"];
     let probe = "ip link set lo up; mount -t tmpfs none /run; setpriv --reuid 901 --groups 950 true";
     gms_lab::require(&[&["unshare"][..], &unshare, &[probe]].concat());
-    let mut command = crate::support::build("unshare", &unshare);
+    let mut command = build("unshare", &unshare);
     command.arg(format!("{HOST}{script}")).env("PROGRAM", gms(&[]).get_program());
     let output =
         finish(command.env("UNIT", concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/systemd/gms.service")));

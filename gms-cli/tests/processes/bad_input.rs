@@ -2,11 +2,8 @@
 
 use std::io::{BufRead as _, BufReader};
 use std::net::{TcpListener, UdpSocket};
-use std::process::Stdio;
 
-use serde_json::json;
-
-use crate::support::{Guard, Member, cluster, free_addr, gms, outcome, run};
+use crate::support::*;
 
 /// Flags that every member of these tests has.
 const QUIET: [&str; 8] = ["run", "--log", "off", "--bind", "127.0.0.1:0", "--http", "127.0.0.1:0", "--json"];
@@ -21,10 +18,7 @@ fn an_address_in_use_ends_with_one() {
     let addr = taken.local_addr().unwrap().to_string();
     let (code, said) = outcome(&["run", "--log", "off", "--http", "off", "--bind", &addr]);
     assert_eq!(code, 1, "{said}");
-    assert!(
-        said.contains("--bind") && said.contains(&addr) && said.contains("choose another port"),
-        "{said}"
-    );
+    assert_has(&said, &["--bind", &addr, "choose another port"]);
     assert_eq!(said.lines().count(), 1, "{said}");
 }
 
@@ -32,8 +26,7 @@ fn an_address_in_use_ends_with_one() {
 fn a_busy_http_port_ends_with_one() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = taken.local_addr().unwrap().to_string();
-    let (code, said) = outcome(&["run", "--log", "off", "--bind", "127.0.0.1:0", "--http", &addr]);
-    assert_eq!(code, 1, "{said}");
+    let said = ends_with(1, &["run", "--log", "off", "--bind", "127.0.0.1:0", "--http", &addr], &[]);
     assert_eq!(
         said,
         format!(
@@ -75,9 +68,7 @@ fn top_needs_a_terminal() {
         ("https://a:443", "https://a:443/"),
         ("http://127.0.0.1:1/gms", "http://127.0.0.1:1/gms"),
     ] {
-        let (code, said) = outcome(&["top", "--at", at]);
-        assert!(code == 2 && said.contains("gms status --watch"), "{said}");
-        assert!(said.contains(&format!("open {url} in")), "{said}");
+        ends_with(2, &["top", "--at", at], &["gms status --watch", &format!("open {url} in")]);
     }
 }
 
@@ -114,8 +105,7 @@ fn bad_flags_and_values_end_with_two() {
 #[test]
 fn a_misspelt_log_level_is_refused() {
     for level in ["debugg", "gms=debugg", "info,debugg"] {
-        let (code, said) = outcome(&["run", "--log", level]);
-        assert_eq!(code, 2, "{said}");
+        let said = ends_with(2, &["run", "--log", level], &[]);
         let hint = "\"debugg\" is no level: write off, error, warn, info, debug or trace";
         assert!(said.contains(hint), "{said}");
     }
@@ -123,10 +113,7 @@ fn a_misspelt_log_level_is_refused() {
 
 #[test]
 fn a_dead_seed_ends_with_three_and_is_listed_with_its_answer() {
-    let dead = {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        listener.local_addr().unwrap().to_string()
-    };
+    let dead = free_addr();
     let (code, said) = refused(&["--join", &dead, "--join-timeout", "1s", "--member-timeout", "1s"]);
     assert_eq!(code, 3, "{said}");
     assert!(said.contains(&format!("seed {dead} refused the connection")), "{said}");
@@ -137,21 +124,9 @@ fn a_dead_seed_ends_with_three_and_is_listed_with_its_answer() {
 fn too_few_seeds_to_found_with_are_counted_and_one_that_does_not_resolve_is_listed() {
     let [own, dead] = [(); 2].map(|()| free_addr());
     let seeds = format!("{own},{dead},no-such-host.invalid:7790");
-    let (code, said) = outcome(&[
-        "run",
-        "--log",
-        "off",
-        "--http",
-        "off",
-        "--bind",
-        &own,
-        "--join",
-        &seeds,
-        "--join-timeout",
-        "2s",
-        "--member-timeout",
-        "1s",
-    ]);
+    let line =
+        format!("run --log off --http off --bind {own} --join {seeds} --join-timeout 2s --member-timeout 1s");
+    let (code, said) = outcome(&words(&line));
     assert_eq!(code, 3, "{said}");
     assert!(said.contains("1 of 3 seeds are up, and 2 are needed"), "{said}");
     assert!(said.contains("seed no-such-host.invalid:7790 does not resolve"), "{said}");
@@ -211,18 +186,8 @@ fn a_joiner_of_another_cluster_or_timing_is_told_both_values() {
     let (code, said) = refused(&["--name", "x", "--join", seed, "--member-timeout", "2s"]);
     assert_eq!(code, 3, "{said}");
     assert!(said.contains("member-timeout is 1s at the seed that was asked, but 2s"), "{said}");
-    let (code, said) = refused(&[
-        "--name",
-        "x",
-        "--cluster",
-        "other",
-        "--join",
-        seed,
-        "--join-timeout",
-        "1s",
-        "--member-timeout",
-        "1s",
-    ]);
+    let line = format!("--name x --cluster other --join {seed} --join-timeout 1s --member-timeout 1s");
+    let (code, said) = refused(&words(&line));
     assert_eq!(code, 3, "{said}");
     let (first, _) = said.split_once('\n').unwrap();
     let advice = "belongs to cluster \"default\": start this member with the cluster name \"default\"";
@@ -274,13 +239,9 @@ fn random_bytes_to_every_port_change_nothing() {
 
 #[test]
 fn a_client_without_a_member_is_told_what_to_do() {
-    let dead = {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        listener.local_addr().unwrap().to_string()
-    };
+    let dead = free_addr();
     for command in [&["members"][..], &["view"], &["events"], &["leave"], &["check", "m1"]] {
-        let (code, said) = outcome(&[command, &["--at", &dead]].concat());
-        assert_eq!(code, 1, "{said}");
+        let said = ends_with(1, &[command, &["--at", &dead]].concat(), &[]);
         let expected = format!(
             "gms: no member answers at {dead} (connection refused): start one with gms run, or name the address of a \
              running one with --at\n"

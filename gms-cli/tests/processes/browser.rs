@@ -4,14 +4,10 @@
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
-use std::process::{Command, Stdio};
-
-use rustix::process::Signal;
-use serde_json::{Value, json};
 
 use crate::jobs::{host, seed};
 use crate::operate::Site;
-use crate::support::{DEADLINE, Guard, cluster, gms};
+use crate::support::*;
 
 /// A browser that ends with its test.
 struct Browser {

@@ -2,15 +2,13 @@
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::time::Duration;
 
 use gms_quic::certs::{self, Validity};
-use rustix::process::Signal;
 
 use crate::advice::follow;
 use crate::jobs::expect;
 use crate::quic::{QUIC, cluster};
-use crate::support::{Member, free_addr, gms, outcome, run, seeds};
+use crate::support::*;
 
 fn flag(dir: &Path, name: &str) -> String {
     dir.join(name).display().to_string()
@@ -31,8 +29,7 @@ fn certificates_are_demanded_looked_at_and_read_again_at_hangup() {
     let dir = tempfile::tempdir().unwrap();
     let out = dir.path().display().to_string();
     assert!(run(&["certs", "ca", "--out", &out]).status.success());
-    let (code, said) = outcome(&["certs", "ca", "--out", &out]);
-    assert!(code == 2 && said.contains("exists: move it away first"), "{said}");
+    ends_with(2, &["certs", "ca", "--out", &out], &["exists: move it away first"]);
     certify(dir.path(), dir.path(), "default");
     let (cert, key, ca) = (flag(dir.path(), "m.pem"), flag(dir.path(), "m.key"), flag(dir.path(), "ca.pem"));
     let tls = ["--tls-cert", &cert, "--tls-key", &key, "--tls-ca", &ca];
@@ -45,16 +42,12 @@ fn certificates_are_demanded_looked_at_and_read_again_at_hangup() {
     assert!(code == 3 && said.contains(&reason) && said.contains("give this member a certificate"), "{said}");
 
     certify(dir.path(), dir.path(), "billing");
-    let (code, said) = outcome(&[&join[..], &QUIC[..], &tls[..]].concat());
-    assert!(code == 2 && said.contains("not for this cluster"), "{said}");
+    ends_with(2, &[&join[..], &QUIC[..], &tls[..]].concat(), &["not for this cluster"]);
     members[1].signal(Signal::HUP);
     members[1].wait_log("the certificates in use stay");
     members[1].wait_warning("the certificates in use stay");
     let table = String::from_utf8(run(&["certs", "status", "--at", &members[1].http]).stdout).unwrap();
-    assert!(
-        table.contains("m2 refuses its changed files") && table.contains("not for this cluster"),
-        "{table}"
-    );
+    assert_has(&table, &["m2 refuses its changed files", "not for this cluster"]);
 
     certify(dir.path(), dir.path(), "default");
     for member in &members {
@@ -79,8 +72,7 @@ fn certificates_without_a_sensible_time_or_cluster_are_not_made() {
             assert!(code == 2 && said.contains("--valid-for") && said.contains("1m to 36500d"), "{said}");
         }
     }
-    let (code, said) = outcome(&["certs", "ca", "--out", &out, "--valid-for", "36500d"]);
-    assert_eq!(code, 0, "{said}");
+    ends_with(0, &["certs", "ca", "--out", &out, "--valid-for", "36500d"], &[]);
     let (code, said) = outcome(&["certs", "member", "m", "--cluster", "", "--ca", &out, "--out", &out]);
     assert!(code == 2 && said.contains("cluster name \"\" must have"), "{said}");
 }
@@ -94,18 +86,9 @@ struct Folder {
 impl Folder {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let file = |name| flag(dir.path(), name);
-        let flags = [
-            QUIC[0],
-            QUIC[1],
-            "--tls-cert",
-            &file("m.pem"),
-            "--tls-key",
-            &file("m.key"),
-            "--tls-ca",
-            &file("ca.pem"),
-        ];
-        let flags = flags.map(str::to_owned).to_vec();
+        let files = [("--tls-cert", "m.pem"), ("--tls-key", "m.key"), ("--tls-ca", "ca.pem")];
+        let files = files.into_iter().flat_map(|(name, file)| [name.into(), flag(dir.path(), file)]);
+        let flags = QUIC.map(String::from).into_iter().chain(files).collect();
         Self { dir, flags }
     }
 
@@ -157,10 +140,7 @@ fn the_end_of_a_certificate_is_told_ahead_and_when_it_is_there() {
     folder.fill(day(), soon);
     let member = folder.start();
     let ahead = member.wait_log("after that new connections fail");
-    assert!(
-        ahead.contains("WARN") && ahead.contains("CN=m") && ahead.contains("m.pem expires at"),
-        "{ahead}"
-    );
+    assert_has(&ahead, &["WARN", "CN=m", "m.pem expires at"]);
     let over = member.wait_log("m.pem expired at");
     assert!(over.contains("replace the files, and the member reads them again"), "{over}");
     folder.fill(Validity::for_next(Duration::from_secs(60)), day());
@@ -203,7 +183,7 @@ fn expired_certificates_show_until_each_is_renewed() {
     assert!(expect(at, "status", 1, "the certificate of m2 has expired").contains("none may fail"));
     expect(at, "status --without m2", 2, "valid certificates");
     // A handshake counts whole seconds, so it accepts a certificate for a moment after status has reported its end.
-    crate::lead::wait_until("no handshake works", || issued.elapsed().is_ok_and(|age| age.as_secs() > 15));
+    wait_until("no handshake works", || issued.elapsed().is_ok_and(|age| age.as_secs() > 15));
     drop(third);
     let restarted = start(2);
     follow(&restarted.http, "seed_misfit", "renew what has expired", || {
@@ -266,7 +246,7 @@ fn a_member_that_is_left_out_of_a_new_ca_loses_its_rights() {
 
     (0..2).for_each(|n| issue(n, &new));
     members[0].wait_answer("GET /v1/certificates", |answer| {
-        let is_signed = |row: &&serde_json::Value| {
+        let is_signed = |row: &&Value| {
             let ca = &answer["authorities"][usize::from(row["name"] != "m2")];
             row["certificate"]["authority"] == ca["fingerprint"]
         };
@@ -333,12 +313,9 @@ fn the_http_interface_speaks_https() {
     member.wait_view(&["m1"]);
     let at = format!("https://{}", member.http);
     assert!(run(&["members", "--at", &at, "--http-ca", &ca_file]).status.success());
-    let (code, said) = outcome(&["members", "--at", &at]);
-    assert!(code == 2 && said.contains("needs --http-ca FILE"), "{said}");
-    let (code, said) = outcome(&["members", "--at", &member.http]);
-    assert!(code == 1 && said.contains("begin with https://"), "{said}");
+    ends_with(2, &["members", "--at", &at], &["needs --http-ca FILE"]);
+    ends_with(1, &["members", "--at", &member.http], &["begin with https://"]);
     // A CA that has signed nothing here.
     std::fs::write(&ca_file, certs::authority("another CA", day()).unwrap().cert).unwrap();
-    let (code, said) = outcome(&["members", "--at", &at, "--http-ca", &ca_file]);
-    assert!(code == 1 && said.contains("can't be trusted"), "{said}");
+    ends_with(1, &["members", "--at", &at, "--http-ca", &ca_file], &["can't be trusted"]);
 }

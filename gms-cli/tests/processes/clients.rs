@@ -3,13 +3,8 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt as _;
-use std::process::Stdio;
 
-use gms_lab::send_signal;
-use rustix::process::Signal;
-use serde_json::Value;
-
-use crate::support::{DEADLINE, Guard, Member, cluster, free_addr, gms, outcome, printed, seeds, until};
+use crate::support::*;
 
 #[test]
 fn members_and_view_show_the_cluster() {
@@ -154,7 +149,7 @@ fn a_reader_that_never_reads_holds_neither_the_member_nor_its_end() {
     let mut line = String::new();
     BufReader::new(member.0.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
     assert!(line.contains("started"), "{line}");
-    send_signal(rustix::process::Pid::from_child(&member.0), Signal::TERM).unwrap();
+    send_signal(Pid::from_child(&member.0), Signal::TERM).unwrap();
     assert!(member.ended().success());
 }
 
@@ -164,14 +159,12 @@ fn seeds_are_listed_added_and_removed_one_at_a_time() {
     let (at, old) = (members[0].http.clone(), seeds(&members));
     assert!(printed(&["seeds", "--at", &at]).contains("in contact"));
     let addr = free_addr();
-    let (code, said) = outcome(&["seeds", "add", "nowhere:0", "--at", &at]);
-    assert!(code == 2 && said.contains("HOST:PORT"), "{said}");
+    ends_with(2, &["seeds", "add", "nowhere:0", "--at", &at], &["HOST:PORT"]);
     let mut fourth = Member::start_at("m4", &addr, &[&format!("{old},{addr}")], &[]);
     fourth.wait_lease();
     let said = printed(&["seeds", "add", &addr, "--at", &at]);
     assert!(said.contains("Now restart the members") && said.contains(&addr), "{said}");
-    let (code, said) = outcome(&["seeds", "remove", &members[2].addr, "--at", &at]);
-    assert!(code == 1 && said.contains("started with another --join"), "{said}");
+    ends_with(1, &["seeds", "remove", &members[2].addr, "--at", &at], &["started with another --join"]);
     assert!(members.iter_mut().all(Member::is_running));
 }
 
@@ -180,8 +173,7 @@ fn a_survivor_goes_on_without_seeds_that_are_lost_for_good() {
     let mut members = cluster(3);
     let survivor = members.remove(0);
     let at = survivor.http.clone();
-    let (code, said) = outcome(&["recover", "--lost", &members[0].addr, "--at", &at]);
-    assert!(code == 1 && said.contains("a majority of the seeds works"), "{said}");
+    ends_with(1, &["recover", "--lost", &members[0].addr, "--at", &at], &["a majority of the seeds works"]);
     let lost = seeds(&members);
     drop(members);
     let mut survivor = survivor;

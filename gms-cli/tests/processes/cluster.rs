@@ -1,10 +1,6 @@
 //! Members come, die, stop, leave and come again.
 
-use std::time::{Duration, Instant};
-
-use rustix::process::Signal;
-
-use crate::support::{Member, cluster, cluster_with, coordinator, seeds, until};
+use crate::support::*;
 
 #[test]
 fn a_killed_member_is_removed_from_the_survivors_view_with_evidence() {
@@ -69,8 +65,7 @@ fn an_excluded_member_whose_name_is_taken_says_so_and_comes_back_when_it_is_free
     members[1].signal(Signal::CONT);
     members[1].wait_event("excluded");
     let line = members[1].wait_log("gms::join_tried_again");
-    assert!(line.contains("the name \"m2\" is in use by a live member"), "{line}");
-    assert!(line.contains("WARN"), "{line}");
+    assert_has(&line, &["the name \"m2\" is in use by a live member", "WARN"]);
     usurper.signal(Signal::TERM);
     members[1].wait_event("rejoined");
 }
@@ -180,7 +175,7 @@ fn every_accepted_tag_stays() {
     first.signal(Signal::STOP);
     for n in 0..12 {
         let body = format!(r#"{{"set": {{"t{n}": "v"}}}}"#);
-        crate::lead::wait_until("the tag is accepted", || asked.http("POST /v1/tags", &body).0 == 202);
+        wait_until("the tag is accepted", || asked.http("POST /v1/tags", &body).0 == 202);
     }
     first.signal(Signal::CONT);
     let request = format!("GET /v1/members/{}", asked.name);

@@ -1,13 +1,10 @@
 //! The demo, as a stranger starts it.
 
 use std::io::{BufRead as _, BufReader};
-use std::process::{Output, Stdio};
+use std::process::Output;
 use std::sync::{Mutex, PoisonError};
 
-use rustix::process::Signal;
-use serde_json::Value;
-
-use crate::support::{Guard, gms, outcome, wait_until};
+use crate::support::*;
 
 /// One demo at a time: each starts a whole cluster at once, and the traces of its members keep the processor busy.
 fn run(args: &[&str]) -> Output {
@@ -124,9 +121,7 @@ fn nonsense_ends_with_two() {
         (&["--member-timeout", "1ms"], "--member-timeout is 1ms"),
         (&["--diagram", "death.gif"], ".svg, .mmd (Mermaid) or .puml"),
     ] {
-        let (code, said) = outcome(&[&["demo"], args].concat());
-        assert_eq!(code, 2, "{said}");
-        assert!(said.contains(hint), "{said}");
+        ends_with(2, &[&["demo"], args].concat(), &[hint]);
     }
 }
 

@@ -3,14 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
-
-use rustix::process::Signal;
-use serde_json::Value;
 
 use crate::advice;
-use crate::lead::wait_until;
-use crate::support::{Guard, Hosts, Member, gms, outcome};
+use crate::support::*;
 
 /// `GMS_DEPLOYMENTS=100` makes it long enough to judge the members' memory.
 #[test]

@@ -12,7 +12,7 @@ use gms_udp::UdpTransport;
 use rustls::crypto::{CryptoProvider, ring};
 use tokio::time::timeout;
 
-use crate::support::{self, DEADLINE, Guard, outcome, run};
+use crate::support::{self, DEADLINE, Guard, ends_with, run};
 
 async fn member() -> (Gms, EventStream) {
     let transport = UdpTransport::bind("127.0.0.1:0").await.unwrap();
@@ -71,8 +71,7 @@ async fn commands_work_against_a_mounted_router() {
 #[gms_lab::test(flavor = "multi_thread")]
 async fn a_mounted_router_needs_a_secret_for_writes() {
     let (_gms, at) = mounted(Options::new()).await;
-    let (code, said) = outcome(&["leave", "--at", &at]);
-    assert!(code == 1 && said.contains("Options::secret"), "{said}");
+    ends_with(1, &["leave", "--at", &at], &["Options::secret"]);
     assert!(Options::new().secret(" \n").is_err());
 }
 

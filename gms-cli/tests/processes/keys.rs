@@ -2,10 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use rustix::process::Signal;
-use serde_json::Value;
-
-use crate::support::{Member, cluster_with, outcome, run, seeds};
+use crate::support::*;
 
 /// A folder with key files.
 struct Keys(tempfile::TempDir);
@@ -55,7 +52,7 @@ fn wait_for_one_key(members: &[Member]) {
             if rows.len() == members.len() && rows.iter().all(|row| row["key"] == keys["keys"][0]) {
                 break;
             }
-            std::thread::sleep(std::time::Duration::from_millis(20));
+            std::thread::sleep(Duration::from_millis(20));
         }
     }
 }
@@ -175,8 +172,7 @@ fn an_open_member_listens_on_this_host_only() {
         (&["--join", "10.0.0.1"], "--key FILE"),
         (&["--transport", "quic", "--join", "orders-1"], "--tls-cert"),
     ] {
-        let (code, said) = outcome(&[&run[..], flags].concat());
-        assert!(code == 2 && said.contains(remedy) && said.contains("--insecure"), "{said}");
+        ends_with(2, &[&run[..], flags].concat(), &[remedy, "--insecure"]);
     }
 }
 
@@ -187,8 +183,7 @@ fn keys_are_made_once_and_for_their_owner_only() {
     let file = keys.file("new").display().to_string();
     assert!(run(&["keygen", "--out", &file]).status.success());
     assert_eq!(keys.file("new").metadata().unwrap().permissions().mode() & 0o777, 0o600);
-    let (code, said) = outcome(&["keygen", "--out", &file]);
-    assert!(code == 2 && said.contains("exists"), "{said}");
+    ends_with(2, &["keygen", "--out", &file], &["exists"]);
     let missing = keys.file("missing").display().to_string();
     let (code, said) = outcome(&["run", "--bind", "127.0.0.1:0", "--http", "off", "--key", &missing]);
     assert!(code == 2 && said.contains(&format!("--key {missing}: can't be read")), "{said}");

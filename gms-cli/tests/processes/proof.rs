@@ -6,7 +6,7 @@ mod proxy;
 use rustix::process::Signal;
 use tokio::runtime::Runtime;
 
-use crate::support::{Member, free_addr, gms, run};
+use crate::support::{Member, free_addr, gms, run, words};
 
 fn said(args: &[&str]) -> String {
     String::from_utf8(run(args).stdout).unwrap()
@@ -59,21 +59,13 @@ fn the_doctor_warns_of_a_proxy() {
     for transport in ["udp", "quic"] {
         let seed = Member::start_at("seed", &free_addr(), &[], &["--transport", transport]);
         let (published, _proxy) = runtime.block_on(proxy::start(seed.addr.parse().unwrap()));
-        for (join, words) in
+        for (join, expected) in
             [(seed.addr.clone(), "ok       takeover"), (published.to_string(), "is not direct")]
         {
-            let report = said(&[
-                "doctor",
-                "--transport",
-                transport,
-                "--http",
-                "off",
-                "--bind",
-                &free_addr(),
-                "--join",
-                &join,
-            ]);
-            assert!(report.contains(words), "{report}");
+            let line =
+                format!("doctor --transport {transport} --http off --bind {} --join {join}", free_addr());
+            let report = said(&words(&line));
+            assert!(report.contains(expected), "{report}");
         }
     }
 }

@@ -1,10 +1,7 @@
 //! What members say about roles when something is wrong.
 
-use rustix::process::{Pid, Signal};
-use serde_json::json;
-
 use crate::advice::follow;
-use crate::support::{Member, free_addr, gms, run};
+use crate::support::*;
 
 /// A candidate whose program ignores the request to stop.
 fn lead(role: &str, name: &str, bind: &str, join: &str) -> Member {
@@ -77,7 +74,7 @@ fn status_reports_a_stuck_move() {
     assert_eq!(owner.http("POST /v1/roles/job/move", r#"{"to": "m2"}"#).0, 202);
     owner.wait_warning("the move to m2 is stuck");
     follow(&owner.http, "stuck_handover", "it must end", || {
-        gms_lab::send_signal(program.unwrap(), Signal::KILL).unwrap()
+        send_signal(program.unwrap(), Signal::KILL).unwrap()
     });
 }
 

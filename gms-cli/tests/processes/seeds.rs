@@ -1,14 +1,11 @@
 //! Mistakes in `--join` that would make several clusters.
 
 use std::io::Write as _;
-use std::process::Command;
 
-use rustix::process::Signal;
-use serde_json::json;
 use tempfile::NamedTempFile;
 
 use crate::advice::follow;
-use crate::support::{MEMBER_TIMEOUT, Member, free_addr, run};
+use crate::support::*;
 
 /// The exit code of a member that could not join.
 const NOT_JOINED: i32 = 3;

@@ -4,15 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, test_kill_process};
-use serde_json::{Value, json};
+use rustix::process::test_kill_process;
 
 use crate::advice::follow;
-use crate::lead::wait_until;
-use crate::support::{Guard, Member, build, finish, free_addr, gms, outcome, released, stdout};
+use crate::support::*;
 
 /// Hosts 0 to 4, each with an address and a state directory.
 struct Site {

@@ -1,12 +1,8 @@
 //! The simulation, as a stranger starts it.
 
 use std::io::{BufRead as _, BufReader, Read as _};
-use std::process::Stdio;
 
-use rustix::process::Signal;
-use serde_json::Value;
-
-use crate::support::{Guard, gms, outcome, run, wait_until};
+use crate::support::*;
 
 /// Flags of a small cluster.
 const SMALL: [&str; 7] = ["simulate", "--members", "5", "--member-timeout", "1s", "--for", "15s"];
@@ -222,9 +218,7 @@ fn bad_files_end_with_two_and_name_the_line() {
         ("members = 70000\n", "members is 70000"),
     ] {
         std::fs::write(&file, text).unwrap();
-        let (code, said) = outcome(&["simulate", "--scenario", &file]);
-        assert_eq!(code, 2, "{said}");
-        assert!(said.contains(hint), "{said}");
+        let said = ends_with(2, &["simulate", "--scenario", &file], &[hint]);
         assert_eq!(said.lines().count(), 1, "{said}");
     }
 }

@@ -5,14 +5,16 @@ use std::fmt::Debug;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::PathBuf;
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Output};
 use std::sync::mpsc::{Receiver, channel};
-use std::time::{Duration, Instant};
 
-pub(crate) use gms_lab::free_addr;
-use gms_lab::send_signal;
-use rustix::process::{Pid, Signal};
-use serde_json::Value;
+// Nearly every test needs these too.
+pub(crate) use std::process::{Command, Stdio};
+pub(crate) use std::time::{Duration, Instant};
+
+pub(crate) use gms_lab::{free_addr, send_signal};
+pub(crate) use rustix::process::{Pid, Signal};
+pub(crate) use serde_json::{Value, json};
 
 /// How long anything may take on a loaded machine.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(180);
@@ -69,6 +71,27 @@ pub(crate) fn finish(command: &mut Command) -> Output {
 pub(crate) fn outcome(args: &[&str]) -> (i32, String) {
     let output = run(args);
     (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&output.stderr).into_owned())
+}
+
+/// Runs the program, which must end with `code` and say each of `parts` on stderr. Returns all that it said.
+#[track_caller]
+pub(crate) fn ends_with(code: i32, args: &[&str], parts: &[&str]) -> String {
+    let (ended, said) = outcome(args);
+    assert_eq!(ended, code, "{args:?}: {said}");
+    assert_has(&said, parts);
+    said
+}
+
+#[track_caller]
+pub(crate) fn assert_has(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{part:?} is not in: {text}");
+    }
+}
+
+/// The arguments of a command line that needs no quotes.
+pub(crate) fn words(line: &str) -> Vec<&str> {
+    line.split_whitespace().collect()
 }
 
 /// The output of a command that must succeed.

@@ -5,6 +5,8 @@ use serde_json::{Value, json};
 
 use super::*;
 
+const NOW: Now<'static> = Now { me: "a", joined_in: None, doubted_after_ms: None, is_cut_off: false };
+
 fn event(second: u32, name: &str, mut fields: Value) -> Event {
     (fields["at"], fields["event"], fields["me"]) = (json!(at(second)), json!(name), json!("a"));
     sample(fields)
@@ -23,14 +25,11 @@ fn evidence(verdict: &str, connection: &str) -> Value {
 }
 
 fn removal(second: u32) -> Event {
-    event(
-        second,
-        "view_installed",
-        json!({
-            "view": 4, "coordinator": "a", "members": ["a", "b"], "joined": [], "left": [], "crashed": ["c"], "expelled": [],
-            "digest": "dd", "removals": [{ "member": "c", "evidence": evidence("silent", "timed out") }],
-        }),
-    )
+    let view = json!({
+        "view": 4, "coordinator": "a", "members": ["a", "b"], "joined": [], "left": [], "crashed": ["c"], "expelled": [],
+        "digest": "dd", "removals": [{ "member": "c", "evidence": evidence("silent", "timed out") }],
+    });
+    event(second, "view_installed", view)
 }
 
 fn archive(events: &[Event]) -> Archive {
@@ -40,26 +39,19 @@ fn archive(events: &[Event]) -> Archive {
 }
 
 fn told(archive: &Archive, name: &str, joined_in: Option<u64>) -> (String, Vec<String>) {
-    let story = explain(archive, name, Now { me: "a", joined_in, doubted_after_ms: None, is_cut_off: false })
-        .unwrap();
+    let story = explain(archive, name, Now { joined_in, ..NOW }).unwrap();
     let lines = story.story.iter().map(|line| format!("{} {}", &line.at[17..23], line.text));
     (story.summary, lines.collect())
 }
 
 #[test]
 fn a_removal_is_a_story_with_times() {
+    let suspected = json!({ "member": "c", "by": "b", "reason": "silent", "silent_for_ms": 6251 });
+    let failed = json!({ "member": "c", "verdict": "silent", "evidence": evidence("silent", "timed out") });
     let archive = archive(&[
-        event(
-            8,
-            "member_suspected",
-            json!({ "member": "c", "by": "b", "reason": "silent", "silent_for_ms": 6251 }),
-        ),
+        event(8, "member_suspected", suspected),
         event(8, "final_check_started", json!({ "member": "c", "reason": "silent" })),
-        event(
-            9,
-            "final_check_failed",
-            json!({ "member": "c", "verdict": "silent", "evidence": evidence("silent", "timed out") }),
-        ),
+        event(9, "final_check_failed", failed),
         removal(10),
     ]);
     let (summary, lines) = told(&archive, "c", None);
@@ -95,13 +87,10 @@ fn an_operator_is_named_with_the_reason() {
 fn a_member_that_was_cleared_is_no_removed_one() {
     let suspected =
         json!({ "member": "c", "by": "b", "reason": "requested", "silent_for_ms": 1, "note": "slow" });
+    let passed = json!({ "member": "c", "verdict": "alive", "evidence": evidence("alive", "answered") });
     let archive = archive(&[
         event(1, "member_suspected", suspected),
-        event(
-            2,
-            "final_check_passed",
-            json!({ "member": "c", "verdict": "alive", "evidence": evidence("alive", "answered") }),
-        ),
+        event(2, "final_check_passed", passed),
         event(2, "member_cleared", json!({ "member": "c", "by": "a" })),
     ]);
     let (summary, lines) = told(&archive, "c", Some(1));
@@ -127,8 +116,7 @@ fn the_member_asked_explains_itself() {
 fn a_member_with_another_key_is_explained() {
     let mut removal = json!(removal(1));
     removal["removals"][0]["evidence"] = evidence("silent", "answered garbage");
-    let now = Now { me: "a", joined_in: None, doubted_after_ms: None, is_cut_off: false };
-    let story = explain(&archive(&[sample(removal)]), "c", now).unwrap();
+    let story = explain(&archive(&[sample(removal)]), "c", NOW).unwrap();
     let advice = &story.advice[0];
     assert!(advice.contains("It may have another key (see gms key status)"), "{advice}");
 }
@@ -139,11 +127,8 @@ fn a_removal_outlives_the_troubles_that_follow() {
     for n in 0..5000 {
         let other = format!("m{}", n % 500);
         for member in ["c", &other] {
-            archive.remember(&event(
-                2,
-                "member_suspected",
-                json!({ "member": member, "by": "b", "reason": "silent" }),
-            ));
+            let suspected = json!({ "member": member, "by": "b", "reason": "silent" });
+            archive.remember(&event(2, "member_suspected", suspected));
         }
     }
     let (summary, lines) = told(&archive, "c", Some(9));
@@ -157,14 +142,7 @@ fn a_removal_outlives_the_troubles_that_follow() {
 
 #[test]
 fn nobody_knows_a_member_that_never_was() {
-    assert_eq!(
-        explain(
-            &archive(&[removal(1)]),
-            "x",
-            Now { me: "a", joined_in: None, doubted_after_ms: None, is_cut_off: false }
-        ),
-        None
-    );
+    assert_eq!(explain(&archive(&[removal(1)]), "x", NOW), None);
 }
 
 #[test]
@@ -187,7 +165,7 @@ fn who_was_there_before_did_not_join() {
 
 #[test]
 fn a_check_that_goes_on_is_told() {
-    let now = Now { me: "a", joined_in: Some(1), doubted_after_ms: Some(6251), is_cut_off: false };
+    let now = Now { joined_in: Some(1), doubted_after_ms: Some(6251), ..NOW };
     let story = explain(&archive(&[]), "b", now).unwrap();
     assert_eq!(
         story.summary,

@@ -37,6 +37,13 @@ impl Tracer {
     }
 }
 
+/// The diagram of the first `until_ms` of these members.
+fn drawn<const N: usize>(members: [Tracer; N], until_ms: u64) -> String {
+    let lanes = members.each_ref().map(|member| member.name.to_owned());
+    let window = Window { from_ns: 0, to_ns: until_ms * MS, zero_ns: 0 };
+    text(&Sequence::build(&lanes, &members.map(|member| member.lines), window, &[]))
+}
+
 /// `c` is killed at 100 ms; `b` asks it and accuses it, `a` checks it and removes it.
 fn death() -> Sequence {
     let (mut a, mut b, mut c) = (Tracer::new("a"), Tracer::new("b"), Tracer::new("c"));
@@ -143,14 +150,11 @@ fn answers_of_many_to_one_share_a_row_and_an_answer_never_stands_above_its_quest
     c.message(3, "sent", "Fenced", "a", 1, fenced);
     a.message(4, "received", "Fenced", "b", 1, fenced);
     a.message(5, "received", "Fenced", "c", 1, fenced);
-    let window = Window { from_ns: 0, to_ns: 10 * MS, zero_ns: 0 };
-    let lanes = ["a", "b", "c"].map(String::from);
-    let sequence = Sequence::build(&lanes, &[a.lines, b.lines, c.lines], window, &[]);
     let expected = "          ms    a      b      c
       +1.000    o------>------>    Fence(d)
       +2.000    <------o------o    Fenced(d)
 ";
-    assert_eq!(text(&sequence), expected);
+    assert_eq!(drawn([a, b, c], 10), expected);
 }
 
 #[test]
@@ -160,22 +164,18 @@ fn a_cause_stands_before_its_effect_even_where_clocks_disagree() {
     b.message(20, "received", "HeartbeatRequest", "a", 1, r#","member":"b""#);
     b.message(21, "sent", "Heartbeat", "a", 1, r#","answers":"request""#);
     a.message(501, "received", "Heartbeat", "b", 1, r#","answers":"request""#);
-    let window = Window { from_ns: 0, to_ns: 1000 * MS, zero_ns: 0 };
-    let sequence = Sequence::build(&["a", "b"].map(String::from), &[a.lines, b.lines], window, &[]);
     let expected = "          ms    a      b
     +500.000    o------>    HeartbeatRequest(b)
      +21.000    <------o    Heartbeat (answers request)
 ";
-    assert_eq!(text(&sequence), expected);
+    assert_eq!(drawn([a, b], 1000), expected);
 }
 
 #[test]
 fn a_message_whose_sender_was_killed_before_its_trace_was_written_is_shown() {
     let (mut a, b) = (Tracer::new("a"), Tracer::new("b"));
     a.message(5, "received", "Leave", "b", 1, r#","member":"b""#);
-    let window = Window { from_ns: 0, to_ns: 10 * MS, zero_ns: 0 };
-    let sequence = Sequence::build(&["a", "b"].map(String::from), &[a.lines, b.lines], window, &[]);
-    assert_eq!(text(&sequence).lines().last(), Some("      +5.000    <------o    Leave(b)"));
+    assert_eq!(drawn([a, b], 10).lines().last(), Some("      +5.000    <------o    Leave(b)"));
 }
 
 #[test]

@@ -30,6 +30,14 @@ fn refused(flags: &[&str]) -> String {
     failure.sentence
 }
 
+/// A scenario file with this text, in a folder that lasts as long as the first value.
+fn world_file(text: &str) -> (tempfile::TempDir, String) {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("world.toml");
+    std::fs::write(&file, text).unwrap();
+    (folder, file.to_str().unwrap().to_owned())
+}
+
 fn faults(scenario: &Scenario) -> Vec<(u64, &Fault)> {
     scenario.faults.iter().map(|step| (step.at.as_secs(), &step.fault)).collect()
 }
@@ -61,21 +69,10 @@ fn what_can_not_be_written_or_read_is_refused_before_anything_runs() {
 
 #[test]
 fn flags_make_the_world_and_nobody_is_hit_twice() {
-    let flags =
-        ["--members", "9", "--member-timeout", "1s", "--loss", "2%", "--delay", "10ms", "--for", "30s"];
-    let hits =
-        ["--crash", "3", "--stop", "2", "--host-loss", "2", "--leave", "2", "--join", "2", "--at", "7s"];
-    let scenario = plan(
-        &[
-            &flags[..],
-            &hits,
-            &["--heartbeat-recipients", "all", "--crash-detection", "strict"],
-            &["--transport", "quic"],
-        ]
-        .concat(),
-    )
-    .scenario(7)
-    .unwrap();
+    let flags = "--members 9 --member-timeout 1s --loss 2% --delay 10ms --for 30s \
+                 --crash 3 --stop 2 --host-loss 2 --leave 2 --join 2 --at 7s \
+                 --heartbeat-recipients all --crash-detection strict --transport quic";
+    let scenario = plan(&flags.split(' ').collect::<Vec<_>>()).scenario(7).unwrap();
     assert_eq!(scenario.transport, gms_sim::Transport::Quic);
     assert_eq!(scenario.network.loss, 0.02);
     assert_eq!(scenario.network.delay_mean, Duration::from_millis(10));
@@ -167,12 +164,9 @@ fn what_makes_no_sense_is_refused_with_what_to_do() {
 
 #[test]
 fn fewer_members_than_a_file_hits_are_refused_as_they_are_in_the_file() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("world.toml");
     let fault = "[[fault]]\nat = \"1s\"\ndo = ";
     for (rest, host) in [("\"crash\"\nhosts = [1, 7]", 7), ("\"partition\"\ngroups = [[0, 1], [2, 8]]", 2)] {
-        std::fs::write(&file, format!("members = 9\n{fault}{rest}\n")).unwrap();
-        let file = file.to_str().unwrap();
+        let (_folder, file) = &world_file(&format!("members = 9\n{fault}{rest}\n"));
         assert!(!plan(&["--scenario", file]).scenario(0).unwrap().faults.is_empty());
         let said = refused(&["--scenario", file, "--members", "2"]);
         let expected = format!("host {host} has no process: members start on hosts 0 to 1");
@@ -182,15 +176,10 @@ fn fewer_members_than_a_file_hits_are_refused_as_they_are_in_the_file() {
 
 #[test]
 fn a_time_without_a_fault_is_refused_beside_a_file() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("world.toml");
-    std::fs::write(&file, "members = 3\n").unwrap();
-    let file = file.to_str().unwrap();
+    let (_folder, file) = &world_file("members = 3\n");
     assert!(refused(&["--scenario", file, "--at", "5s"]).contains("--at says when --crash"));
-    assert_eq!(
-        plan(&["--scenario", file, "--at", "5s", "--crash", "1"]).scenario(0).unwrap().faults.len(),
-        1
-    );
+    let with_crash = plan(&["--scenario", file, "--at", "5s", "--crash", "1"]);
+    assert_eq!(with_crash.scenario(0).unwrap().faults.len(), 1);
 }
 
 #[test]
@@ -218,13 +207,11 @@ fn done(scenario: Scenario, checks: &[gms_sim::published::Check]) -> Done {
 
 #[test]
 fn who_starts_together_and_finds_nobody_has_formed_no_cluster() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("world.toml");
     let text = "members = 3\nstart = \"together\"\nfor = \"5s\"\n";
     let cut = "[[fault]]\nat = \"0s\"\ndo = \"down\"\nhosts = \"0-2\"\n";
     for (text, is_ok) in [(text.to_owned(), true), (format!("{text}{cut}"), false)] {
-        std::fs::write(&file, &text).unwrap();
-        let plan = plan(&["--scenario", file.to_str().unwrap()]);
+        let (_folder, file) = &world_file(&text);
+        let plan = plan(&["--scenario", file]);
         let done = done(plan.scenario(0).unwrap(), &plan.checks(0));
         assert_eq!(done.is_ok(), is_ok, "{text}{}", done.text());
     }

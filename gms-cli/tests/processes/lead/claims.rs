@@ -3,12 +3,9 @@
 use std::io::Write as _;
 use std::os::unix::net::UnixStream;
 
-use rustix::process::Signal;
-use serde_json::{Value, json};
-
 use super::host::Host;
 use super::scene::{Files as _, works};
-use super::wait_until;
+use crate::support::*;
 
 fn open(host: &Host, request: &Value) -> (u16, Value) {
     host.member.http("POST /v1/claims", &request.to_string())
@@ -48,10 +45,10 @@ fn an_opening_may_renew_its_own_offers() {
 #[test]
 fn one_request_renews_hundreds_of_shards() {
     // An offer lasts T/2, and a debug build is slow with this many.
-    let host = Host::with_timeout(std::time::Duration::from_secs(6));
+    let host = Host::with_timeout(Duration::from_secs(6));
     let (_, mut claim) = open(&host, &json!({ "shards": "mail", "count": 300 }));
     while claim["turns"][299]["valid_for_ms"].is_null() {
-        std::thread::sleep(std::time::Duration::from_millis(5));
+        std::thread::sleep(Duration::from_millis(5));
         let (status, answer) = post(&host, &claim, "renew");
         assert_eq!(status, 200, "{answer}");
         claim = answer;

@@ -1,17 +1,13 @@
 //! The kernel stops the program when no process of `gms` can, and no order of deaths proves too much.
 
 use std::fs;
-use std::time::Instant;
-
-use gms_lab::send_signal;
-use rustix::process::{Pid, Signal};
 
 use super::host::{Host, T, both_ways};
 use super::scene::{Files as _, Scene, WORK, expect_end};
 use super::users::{Cgroup, delegated_cgroup};
 use super::watched::shelved;
-use super::{children, is_running, only_child, wait_until};
-use crate::support::Guard;
+use super::{children, is_running, only_child};
+use crate::support::*;
 
 /// Two workers that ignore SIGTERM. The second leaves the process group, and closes what it has inherited.
 const WITH_STRAY: &str = r#"sh -c 'trap "" TERM; sh -c "$WORK" & setsid sh -c "$WORK" <&- >&- 2>&- & wait'"#;

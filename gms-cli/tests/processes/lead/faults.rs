@@ -1,10 +1,7 @@
 //! What becomes of the program when its host is cut off, or those who watch over it fail.
 
-use gms_lab::send_signal;
-use rustix::process::Signal;
-
 use super::scene::{Files as _, Scene, WORK, expect_end};
-use super::wait_until;
+use crate::support::*;
 
 #[test]
 fn a_stop_that_has_begun_is_finished() {

@@ -2,11 +2,9 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use super::scene::{Files, WORK};
-use crate::support::{Guard, Member, build, finish, free_addr, gms};
+use crate::support::*;
 
 /// Long enough that no turn lapses on a loaded machine.
 pub(super) const T: Duration = Duration::from_secs(2);

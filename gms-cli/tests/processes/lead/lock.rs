@@ -3,15 +3,12 @@
 use std::io::Write as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
-use std::time::Instant;
-
-use gms_lab::send_signal;
-use rustix::process::{Pid, Signal};
 
 use super::host::{Host, T};
 use super::renewals::proxy;
 use super::scene::{Files as _, expect_end};
-use super::{is_running, only_child, wait_until};
+use super::{is_running, only_child};
+use crate::support::*;
 
 const HOLD: &str = r#"gms lock x sh -c "$WORK""#;
 

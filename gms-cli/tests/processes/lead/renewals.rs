@@ -5,16 +5,13 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, mpsc};
 use std::thread;
-use std::time::Instant;
-
-use gms_lab::send_signal;
-use rustix::process::{Pid, Signal};
 
 use super::cron::write;
 use super::host::{Host, T};
 use super::scene::{Files as _, WORK};
 use super::watched::shelved;
-use super::{children, is_running, wait_until};
+use super::{children, is_running};
+use crate::support::*;
 
 /// Passes requests on to the host's member as `edit` returns them. Tells each, with the number of its connection.
 pub(super) fn proxy(host: &Host, edit: fn(&str) -> String) -> (String, mpsc::Receiver<(usize, String)>) {

@@ -3,12 +3,9 @@
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::{Command, Stdio};
 
-use rustix::process::{Pid, Signal};
-
-use super::{is_running, only_child, pid, wait_until};
-use crate::support::{Guard, free_addr, gms};
+use super::{is_running, only_child, pid};
+use crate::support::*;
 
 /// The end of a shell program: it notes its start, and runs for as long as the file `go` is there.
 pub(super) const WORK: &str =

@@ -3,16 +3,12 @@
 use std::io::copy;
 use std::net::Shutdown;
 use std::os::unix::net::{UnixListener, UnixStream};
-use std::time::Duration;
 
 use gms_api::RenewalRequest;
 use gms_api::client::{Blocking, Client};
-use rustix::process::Signal;
-use serde_json::{Value, json};
 
 use super::host::Host;
-use super::wait_until;
-use crate::support::{Member, gms};
+use crate::support::*;
 
 #[track_caller]
 fn post(member: &Member, path: &str, body: &Value) -> Value {

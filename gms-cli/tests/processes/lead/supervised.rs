@@ -1,15 +1,12 @@
 //! A program behaves under `gms lead` and `gms lock` as under any other supervisor.
 
 use std::io::Write as _;
-use std::time::{Duration, Instant};
-
-use gms_lab::send_signal;
-use rustix::process::Signal;
 
 use super::host::{Host, both_ways};
 use super::pid;
 use super::scene::{Files as _, expect_end};
 use crate::jobs::expect;
+use crate::support::*;
 
 #[test]
 fn input_and_exit_codes_pass_through() {

@@ -1,13 +1,10 @@
 //! What clients and jobs see, since 0.1.2: claims, `gms lock`, job files and the metrics of jobs.
 
 use std::path::Path;
-use std::process::Command;
-
-use serde_json::{Value, json};
 
 use super::record::Record;
 use super::{V0_1_2, alone, command, recorded, stdout, until};
-use crate::support::{Guard, Member, build, finish, gms};
+use crate::support::*;
 
 const MEMBER_UNIT: &str = include_str!("../../../../deploy/systemd/gms.service");
 const JOB_UNIT: &str = include_str!("../../../../deploy/systemd/gms-job@.service");

@@ -3,12 +3,9 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use rustix::process::Signal;
-use serde_json::Value;
-
 use super::rolling::CURRENT;
 use super::{stdout, until, wait_ready};
-use crate::support::{Hosts, Member, build, released};
+use crate::support::*;
 
 /// The first job has a derived name. The test pauses the second, and runs it by hand.
 const JOBS: &str = "MAILTO=\"\"

@@ -1,14 +1,10 @@
 //! Files that a release wrote open whole.
 
-use std::process::Command;
-
-use serde_json::{Value, json};
-
 use super::{
     RELEASES, V0_1_0, V0_1_2, V0_1_3, V0_1_4, alone, assert_kept, command, recorded, recorded_json, since,
     stdout, until,
 };
-use crate::support::{Guard, Member, free_addr};
+use crate::support::*;
 
 #[test]
 fn key_token_and_history_carry_over() {

@@ -1,14 +1,10 @@
 //! Routes, exit codes, JSON fields and metrics.
 
 use std::io::{BufRead as _, BufReader};
-use std::process::Stdio;
-
-use rustix::process::Signal;
-use serde_json::{Value, json};
 
 use super::record::{Record, is_recording};
 use super::{V0_1_1, command, stdout, until, wait_ready};
-use crate::support::{Guard, Member, finish, free_addr};
+use crate::support::*;
 
 /// Takes a cluster through its life, and notes what member `a` answers.
 struct Tour {

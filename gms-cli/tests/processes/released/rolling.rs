@@ -3,11 +3,8 @@
 //! Variables such as `GMS_RELEASED_0_1_4` hold the absolute path of each release. `GMS_RELEASED` is 0.1.2.
 //! `scripts/released.sh` builds them.
 
-use rustix::process::Signal;
-use serde_json::Value;
-
 use super::{V0_1_1, stdout, until, wait_ready};
-use crate::support::{Guard, Hosts, Member, build, released};
+use crate::support::*;
 
 pub(super) const CURRENT: &str = env!("CARGO_BIN_EXE_gms");
 /// Logs its token and its host. It works on for a moment after SIGTERM, so a handover that does not wait overlaps.
