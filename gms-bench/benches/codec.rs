@@ -3,11 +3,10 @@
 #![allow(missing_docs, reason = "criterion's macros make public functions")]
 
 use std::hint::black_box;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use criterion::{Criterion, criterion_group, criterion_main};
-use gms_bench::measurements::stage::{FIRST_NUMBER, Stage};
+use gms_bench::measurements::stage::{FIRST_NUMBER, Stage, address};
 use gms_core::Timestamp;
 use gms_core::evidence::Reason;
 use gms_core::protocol::codec::{decode_datagram, decode_frame, encode_datagram, encode_frame};
@@ -17,10 +16,6 @@ use gms_core::protocol::message::{
 };
 
 fn stage(members: usize) -> Stage {
-    let address = |n: usize| {
-        let [.., high, low] = n.to_be_bytes();
-        SocketAddr::from(([10, 0, high, low], 7790))
-    };
     let mut stage = Stage::new((0..members).map(address).collect(), Timestamp::from_millis(1000));
     stage.note_sent(0, FIRST_NUMBER);
     stage

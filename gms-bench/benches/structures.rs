@@ -5,7 +5,8 @@
 use std::hint::black_box;
 use std::net::SocketAddr;
 
-use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
+use criterion::measurement::WallTime;
+use criterion::{BenchmarkGroup, BenchmarkId, Criterion, criterion_group, criterion_main};
 use gms_bench::measurements::stage::{address, member, view_of};
 use gms_core::View;
 use gms_core::config::Timing;
@@ -19,23 +20,18 @@ fn view(members: usize) -> View {
     view_of(&addresses, &Timing::default())
 }
 
+fn time<R>(group: &mut BenchmarkGroup<'_, WallTime>, what: &str, members: usize, work: impl Fn() -> R) {
+    group.bench_function(BenchmarkId::new(what, members), |bencher| bencher.iter(&work));
+}
+
 fn rings(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("ring");
-    for members in SIZES {
-        group.bench_with_input(
-            BenchmarkId::new("watched, nobody suspect", members),
-            &members,
-            |bencher, len| {
-                bencher.iter(|| ring::watched(black_box(*len), len / 2, |_| false));
-            },
-        );
-        group.bench_with_input(
-            BenchmarkId::new("watched, half suspect", members),
-            &members,
-            |bencher, len| {
-                bencher.iter(|| ring::watched(black_box(*len), len / 2, |place| place > len / 2));
-            },
-        );
+    for len in SIZES {
+        time(&mut group, "watched, nobody suspect", len, || {
+            ring::watched(black_box(len), len / 2, |_| false)
+        });
+        let half = || ring::watched(black_box(len), len / 2, |place| place > len / 2);
+        time(&mut group, "watched, half suspect", len, half);
     }
     group.finish();
 }
@@ -46,32 +42,17 @@ fn views(criterion: &mut Criterion) {
     for members in SIZES {
         let view = view(members);
         let someone = view.members()[members / 2].member.id;
-        group.bench_with_input(BenchmarkId::new("find by id", members), &view, |bencher, view| {
-            bencher.iter(|| view.member(black_box(&someone)));
+        let joined = vec![member(members, address(members)).into()];
+        let joins = Change { joined, ..Change::empty(&view, view.coordinator().id) };
+        let leaves = Change { left: vec![someone], ..Change::empty(&view, view.coordinator().id) };
+        time(&mut group, "find by id", members, || view.member(black_box(&someone)));
+        time(&mut group, "find by short id", members, || view.by_short(black_box(someone.short())));
+        time(&mut group, "coordinator", members, || black_box(&view).coordinator());
+        time(&mut group, "recipients of heartbeats", members, || {
+            reach::recipients(black_box(&view), members / 2)
         });
-        group.bench_with_input(BenchmarkId::new("find by short id", members), &view, |bencher, view| {
-            bencher.iter(|| view.by_short(black_box(someone.short())));
-        });
-        group.bench_with_input(BenchmarkId::new("coordinator", members), &view, |bencher, view| {
-            bencher.iter(|| black_box(view).coordinator());
-        });
-        group.bench_with_input(
-            BenchmarkId::new("recipients of heartbeats", members),
-            &view,
-            |bencher, view| {
-                bencher.iter(|| reach::recipients(black_box(view), members / 2));
-            },
-        );
-        let mut joins = Change::empty(&view, view.coordinator().id);
-        joins.joined = vec![member(members, address(members)).into()];
-        group.bench_with_input(BenchmarkId::new("apply a join", members), &view, |bencher, view| {
-            bencher.iter(|| view.apply(black_box(&joins)));
-        });
-        let mut leaves = Change::empty(&view, view.coordinator().id);
-        leaves.left = vec![someone];
-        group.bench_with_input(BenchmarkId::new("apply a leave", members), &view, |bencher, view| {
-            bencher.iter(|| view.apply(black_box(&leaves)));
-        });
+        time(&mut group, "apply a join", members, || view.apply(black_box(&joins)));
+        time(&mut group, "apply a leave", members, || view.apply(black_box(&leaves)));
     }
     group.finish();
 }
