@@ -164,6 +164,9 @@ pub struct JobChange {
     /// For `owner`: the run that the turn of `from` has left without a result.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lost_run: Option<Box<PastRun>>,
+    /// For `runs_missed`: which times.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub missed: Option<Box<crate::MissedTimes>>,
     /// The same in a sentence.
     pub text: String,
 }

@@ -18,6 +18,21 @@ pub struct Runs {
     pub silent: Vec<String>,
     /// The member that had the newest run, if it is not in the cluster.
     pub down: Vec<String>,
+    /// The latest scheduled times that never started, newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missed: Vec<MissedTimes>,
+}
+
+/// Consecutive scheduled times that never started.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct MissedTimes {
+    /// The last of them, or with `before` the scheduled time of the run that followed them.
+    pub slot_ms: u64,
+    /// Whether they all lie before `slot_ms`.
+    pub before: bool,
+    /// How many there were.
+    pub count: u64,
 }
 
 /// One attempt. Times are milliseconds since 1970, by the clock of its host.

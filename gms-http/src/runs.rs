@@ -33,7 +33,7 @@ use owners::{Standing, has_operators};
 use register::Register;
 pub(crate) use register::{Party, Registration};
 pub(crate) use store::Store;
-pub(crate) use unfinished::add_lost;
+pub(crate) use unfinished::{add_lost, add_missed};
 
 /// How long a host of the job may take to answer.
 const ANSWER_MAX: Duration = Duration::from_secs(2);

@@ -10,7 +10,8 @@ use gms_core::member::Member;
 use gms_core::roles::{Candidacy, Failover, JobState, JobStatus, Owner, RoleMark, ScheduleConflict, label};
 use gms_core::view::View;
 
-pub use changes::job_changes;
+pub use changes::{job_changes, missed_times};
+pub use problems::RUNS_AS;
 pub(super) use words::{argument, some};
 
 use super::variant_name;

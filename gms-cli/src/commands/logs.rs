@@ -1,9 +1,9 @@
-//! `gms jobs logs`: the last runs of a job, and their output.
+//! `gms jobs logs`: the last runs of a job with their output, and the times that it missed.
 
 mod follow;
 
 use gms_api::client::{Error, ErrorKind};
-use gms_api::{PastRun, RunOutput, Runs};
+use gms_api::{MissedTimes, PastRun, RunOutput, Runs};
 use gms_core::roles::label;
 use gms_text::{escape, escape_lines};
 
@@ -20,6 +20,8 @@ pub(crate) fn command(args: &LogsArgs) -> Result<Code, Failure> {
         return follow::follow(&member, args, all);
     }
     all.runs.retain(|run| !(args.failed && run.has_succeeded()));
+    // Times before the oldest run that is shown belong to those that are left out.
+    let mut missed_from = all.runs.get(args.last).map_or(0, |_| all.runs[args.last - 1].slot_ms);
     all.runs.truncate(args.last);
     let mut is_complete = warn_of_missing(&all);
     if all.runs.is_empty() && is_complete {
@@ -28,6 +30,7 @@ pub(crate) fn command(args: &LogsArgs) -> Result<Code, Failure> {
     }
     // As in a log, the newest comes last.
     for run in all.runs.iter().rev() {
+        output::stdout(missed_lines(args, &all, &mut missed_from, run.slot_ms).as_bytes())?;
         if args.list {
             output::one_line(&if args.json { json(run) } else { heading(run) })?;
             continue;
@@ -48,10 +51,30 @@ pub(crate) fn command(args: &LogsArgs) -> Result<Code, Failure> {
             Err(error) => return Err(error.into()),
         }
     }
+    output::stdout(missed_lines(args, &all, &mut missed_from, u64::MAX).as_bytes())?;
     if let Some(run) = all.running.filter(|_| !args.json) {
         output::complain(&format!("a run is going on {}: --follow shows it", run.member));
     }
     Ok(if is_complete { Code::Success } else { Code::Fault })
+}
+
+/// Returns a line for each span of missed times between `from_ms` and `until_ms`, and moves `from_ms` past them.
+fn missed_lines(args: &LogsArgs, all: &Runs, from_ms: &mut u64, until_ms: u64) -> String {
+    let mut lines = String::new();
+    for MissedTimes { slot_ms, before, count, .. } in all.missed.iter().rev() {
+        // Scripts take each line of JSON for a run.
+        if (*from_ms..=until_ms).contains(slot_ms) && !args.json {
+            let (start, time) = (if args.list { "" } else { "==> " }, timestamp(*slot_ms));
+            lines += &match (before, count) {
+                (false, 1) => format!("{start}{time:.0}: missed\n"),
+                (false, _) => format!("{start}{time:.0}: missed, as the last of {count} times\n"),
+                (true, 1) => format!("{start}1 time was missed before {time:.0}\n"),
+                (true, _) => format!("{start}{count} times were missed before {time:.0}\n"),
+            };
+            *from_ms = slot_ms.saturating_add(1);
+        }
+    }
+    lines
 }
 
 /// Returns whether all hosts have answered.

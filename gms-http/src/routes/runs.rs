@@ -13,7 +13,9 @@ const RUN_SHAPE: &str = "send output, and a run with slot_ms, attempt, token, st
 
 pub(super) async fn list(call: Call) -> Result<Runs, Problem> {
     let mut all = call.app.runs.list(&call.name).await?;
-    crate::runs::add_lost(&mut all.runs, &call.app.archive.job(&call.name));
+    let past = call.app.archive.job(&call.name);
+    crate::runs::add_lost(&mut all.runs, &past);
+    crate::runs::add_missed(&mut all.missed, &past);
     Ok(all)
 }
 

@@ -1,8 +1,8 @@
-//! Runs whose host has told no end. The view says whether they are still going.
+//! Runs whose host has told no end, and times that never started. The view and the job's history know of them.
 
 use std::cmp::Reverse;
 
-use gms_api::{JobChange, PastRun, Runs, convert};
+use gms_api::{JobChange, MissedTimes, PastRun, Runs, convert};
 use gms_core::clock;
 use gms_core::roles::Outcome;
 use gms_core::view::View;
@@ -42,6 +42,16 @@ pub(super) fn complete(view: Option<&View>, all: &mut Runs) {
     all.runs.iter_mut().for_each(|run| settle(view, &all.role, run));
     all.running = all.runs.iter().find(|run| run.is_running()).cloned();
     all.runs.retain(|run| !run.is_running());
+    let progress = view.and_then(|view| view.role_mark(&all.role)?.progress);
+    all.missed.extend(progress.into_iter().flat_map(convert::missed_times));
+}
+
+/// Adds the missed times of a job's history to those that the view still shows.
+pub(crate) fn add_missed(missed: &mut Vec<MissedTimes>, past: &[JobChange]) {
+    missed.extend(past.iter().filter_map(|change| change.missed.as_deref()));
+    // Only the history has the whole count of the times that passed during a run.
+    missed.sort_by_key(|it| Reverse((it.slot_ms, it.count)));
+    missed.dedup_by_key(|it| it.slot_ms);
 }
 
 /// Adds the runs that died with their hosts, from a job's history.

@@ -8,7 +8,7 @@ use gms_core::roles::{Cause, JobStatus, Outcome, Progress, Report, Run, Trouble,
 use gms_core::view::View;
 
 use super::words;
-use crate::{JobChange, JobChangeKind as Kind, PastRun};
+use crate::{JobChange, JobChangeKind as Kind, MissedTimes, PastRun};
 
 /// Compares a view with the one that this member had `before`, if it had one.
 pub fn job_changes(before: Option<&View>, change: &ViewChange, at: &str) -> Vec<JobChange> {
@@ -51,6 +51,19 @@ pub fn job_changes(before: Option<&View>, change: &ViewChange, at: &str) -> Vec<
     list
 }
 
+/// The missed times that a view still shows.
+pub fn missed_times(progress: Progress) -> impl Iterator<Item = MissedTimes> {
+    let runs = progress.running.into_iter().chain(progress.last_result().map(|(run, _)| run));
+    let passed = progress.passed_ms.map(|slot_ms| MissedTimes { slot_ms, before: false, count: 1 });
+    runs.map(missed_at).filter(|missed| missed.count > 0).chain(passed)
+}
+
+/// The times that were missed just before `run`. Without an attempt, it was missed too.
+fn missed_at(run: Run) -> MissedTimes {
+    let before = run.attempt > 0;
+    MissedTimes { slot_ms: run.slot_ms, before, count: u64::from(run.missed) + u64::from(!before) }
+}
+
 /// Why a turn ended. Without a mark, as in wire version 1, the views show the common causes.
 fn cause(change: &ViewChange, before: &View, role: &str, owner: &Member) -> Option<Cause> {
     if let Some(mark) = change.view.role_mark(role) {
@@ -84,6 +97,7 @@ fn entry(at: &str, role: &str, change: Kind, text: String) -> JobChange {
         cause: None,
         result: None,
         lost_run: None,
+        missed: None,
         text,
     }
 }
@@ -104,6 +118,10 @@ impl Teller<'_> {
 
     fn tell(&mut self, change: Kind, text: String) {
         self.list.push(self.entry(change, text));
+    }
+
+    fn tell_missed(&mut self, missed: MissedTimes, text: String) {
+        self.list.push(JobChange { missed: Some(missed.into()), ..self.entry(Kind::RunsMissed, text) });
     }
 
     fn found(&mut self) {
@@ -224,13 +242,15 @@ impl Teller<'_> {
                 Outcome::Missed => (Kind::RunsMissed, format!("{name} missed {}", words::run(run))),
                 _ => (Kind::RunFailed, ended),
             };
-            self.list
-                .push(JobChange { result: Some(words::result((run, outcome))), ..self.entry(kind, text) });
+            let missed = (outcome == Outcome::Missed).then(|| missed_at(run).into());
+            let result = Some(words::result((run, outcome)));
+            self.list.push(JobChange { result, missed, ..self.entry(kind, text) });
         }
         if let Some(slot_ms) = now.passed_ms
             && now.passed_ms != before.passed_ms
         {
-            self.tell(Kind::RunsMissed, words::passed(&name, slot_ms));
+            let count = now.missed.saturating_sub(before.missed).max(1);
+            self.tell_missed(MissedTimes { slot_ms, before: false, count }, words::passed(&name, slot_ms));
         }
         let Some(run) = now.running else { return };
         if let Some(retry) = now.retry.filter(|_| now.retry != before.retry) {
@@ -242,7 +262,7 @@ impl Teller<'_> {
         }
         if before.running.map(id) != Some(id(run)) {
             if run.missed > 0 && before.running.is_none_or(|known| known.slot_ms != run.slot_ms) {
-                self.tell(Kind::RunsMissed, words::missed(&name, run));
+                self.tell_missed(missed_at(run), words::missed(&name, run));
             }
             let on = self.job.owner.map(|owner| format!(" on {}", owner.name)).unwrap_or_default();
             let again = if run.attempt > 1 { format!(", attempt {}", run.attempt) } else { String::new() };

@@ -15,6 +15,9 @@ const MEND_PROGRAM: &str = "read the program's log there, and repair it";
 /// The least such time for a manual run, because the command that asks for it fails then.
 const REQUEST_PATIENCE_MS: u64 = 5_000;
 const REPAIR: &str = "run the --health-cmd there, and repair what it checks";
+/// How `gms cron` begins the detail of a job whose line names no user. The user's name follows.
+#[doc(hidden)]
+pub const RUNS_AS: &str = "runs as ";
 
 pub(super) fn of(view: &View, role: &str, job: &JobStatus<'_>, now_ms: u64) -> Vec<Warning> {
     if let Some(name) = role.strip_prefix(CRONTAB_PREFIX) {
@@ -29,6 +32,7 @@ pub(super) fn of(view: &View, role: &str, job: &JobStatus<'_>, now_ms: u64) -> V
     found.state(view, job);
     found.troubles(job);
     found.list.extend(crontab::line_problem(role, job));
+    found.users(job);
     found.candidates(view, role, job);
     if let Some(progress) = job.progress() {
         let patience = whole_millis(view.timing().member_timeout * OVERDUE_TIMEOUTS);
@@ -122,6 +126,21 @@ impl Problems {
                 "repair that command there; then run systemctl reload gms-cron, or restart the job's gms";
             list.push(warning("alarm_failing", &format!("The alarm of {name} fails on {broken}"), next));
         }
+    }
+
+    /// Two users with the same line have two jobs, but GMS gives them one name.
+    fn users(&mut self, job: &JobStatus<'_>) {
+        let mut users = job
+            .candidacies
+            .iter()
+            .filter_map(|(member, it)| Some((it.report.detail.as_ref()?.strip_prefix(RUNS_AS)?, member, it)));
+        let Some(first) = users.next() else { return };
+        let Some(other) = users.find(|other| other.0 != first.0) else { return };
+        let [one, other] =
+            [first, other].map(|(user, member, it)| format!("{user} on {}", words::host(member, it)));
+        let what = format!("{} is the job of both {one} and {other}, so only one of them runs it", self.name);
+        let next = "run gms cron as the same user everywhere, or give one job its own name with \"# gms: name=NAME\"";
+        self.list.push(warning("job_clash", &what, next));
     }
 
     /// Hosts that could not take over.

@@ -9,7 +9,7 @@ use gms_core::clock;
 use gms_core::roles::label;
 use gms_text::{escape, escape_lines};
 
-use super::{heading, text, warn_of_missing};
+use super::{heading, missed_lines, text, warn_of_missing};
 use crate::args::LogsArgs;
 use crate::exit::{Code, Failure};
 use crate::output;
@@ -35,6 +35,8 @@ struct Follower<'a> {
     done: BTreeMap<Key, bool>,
     /// How far it has printed the runs that have not ended.
     offsets: BTreeMap<Key, u64>,
+    /// Missed times before this one are printed, or too old.
+    missed_from_ms: u64,
     is_within_line: bool,
     hidden_rounds: u32,
 }
@@ -47,9 +49,18 @@ pub(super) fn follow(member: &Writer, args: &LogsArgs, mut all: Runs) -> Result<
         output::complain(&format!("no run of {} is going: waiting for the next", label(&args.role)));
     }
     let first = wanted(args, &all).nth(args.last - 1).map(PastRun::key);
+    let missed_from_ms = first.map_or(0, |(_, slot_ms, _)| slot_ms);
     let (done, offsets) = Default::default();
-    let mut follower =
-        Follower { member, args, first, done, offsets, is_within_line: false, hidden_rounds: 0 };
+    let mut follower = Follower {
+        member,
+        args,
+        first,
+        done,
+        offsets,
+        missed_from_ms,
+        is_within_line: false,
+        hidden_rounds: 0,
+    };
     loop {
         follower.round(&all)?;
         let next = next_list(member, &args.role)?;
@@ -128,6 +139,7 @@ impl Follower<'_> {
             if Some(run.key()) < self.first || is_done || is_hidden {
                 continue;
             }
+            self.print_missed(all, run.slot_ms)?;
             if self.args.list || run.id.is_empty() {
                 self.print(&RunOutput::new(run.clone(), &[]))?;
                 continue;
@@ -139,10 +151,15 @@ impl Follower<'_> {
                     return Err(error.into());
                 }
                 // The next list says what has become of the host.
-                Err(_) => break,
+                Err(_) => return Ok(()),
             }
         }
-        Ok(())
+        self.print_missed(all, u64::MAX)
+    }
+
+    fn print_missed(&mut self, all: &Runs, until_ms: u64) -> Result<(), Failure> {
+        let lines = missed_lines(self.args, all, &mut self.missed_from_ms, until_ms);
+        if lines.is_empty() { Ok(()) } else { self.write_lines(&lines) }
     }
 
     fn print(&mut self, piece: &RunOutput) -> Result<(), Failure> {

@@ -99,6 +99,19 @@ impl Crontab {
                 self.lines.insert(name, Line { id: driver.add(Arc::clone(&job)), job, report });
             }
         }
+        self.report_users(driver, roster);
+    }
+
+    /// A line that names no user has the same name and checksum for everyone, so only this tells two users' jobs apart.
+    fn report_users(&self, driver: &mut Driver, roster: &Roster) {
+        // A member with more roles publishes no details of them.
+        if roster.tasks.len() > gms_core::roles::WISHES_MAX {
+            return;
+        }
+        for (name, task) in roster.tasks.iter().filter(|(_, task)| task.entry.user.is_none()) {
+            let detail = format!("{}{}", gms_api::convert::RUNS_AS, task.account.name);
+            driver.tell(self.lines[name].id, JobInput::Detail(Ok(detail)));
+        }
     }
 
     /// What the cluster is told of the whole copy, and of each job.

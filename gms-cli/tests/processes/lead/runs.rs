@@ -26,6 +26,22 @@ fn output_is_passed_on_and_kept() {
 }
 
 #[test]
+fn logs_list_the_missed_times() {
+    let host = Host::start();
+    let lead = "--at $GMS_AT --schedule '@every 1s'";
+    let _slow = host.spawn(&format!("gms lead x {lead} -- sleep 3"));
+    let _strict = host.spawn(&format!("gms lead y {lead} --start-within 1s -- sleep 4"));
+    let logs = |flags: &str| host.expect(&format!("gms jobs logs {flags}; true"), 0, "");
+    wait_until("x has a run after missed times", || logs("x --list").contains(" missed before 2"));
+    let _follower = host.spawn("sh -c 'exec gms jobs logs x --follow > followed'");
+    wait_until("y has skipped a time", || logs("y").contains("Z: missed"));
+    host.wait_for("followed", " missed before 2");
+    let listed = logs("x --list");
+    assert!(listed.find("succeeded").is_some_and(|run| Some(run) < listed.rfind("missed")), "{listed}");
+    assert!(!logs("x --list --json").contains("missed"));
+}
+
+#[test]
 fn a_flood_that_nobody_reads_is_stopped() {
     let host = Host::start();
     let lead = "gms lead x --at $GMS_AT --schedule '@every 1s' --run-timeout 300ms --exit -- yes";
