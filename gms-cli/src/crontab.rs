@@ -315,6 +315,11 @@ impl Reader<'_> {
     }
 }
 
+/// Whether any line begins like a job.
+pub(crate) fn has_jobs(text: &str) -> bool {
+    text.lines().any(|line| times::begins(line.trim_start_matches(BLANKS).trim_start_matches('-')))
+}
+
 fn size(bytes: usize) -> String {
     limits::display(bytes as u64)
 }

@@ -11,6 +11,8 @@ pub(super) struct Parts {
 
 /// Users that the system crontabs of packages name. No usual command has such a name.
 const USUAL_USERS: [&str; 4] = ["root", "www-data", "nobody", "apache"];
+/// Programs that people give a letter or a script through `%`.
+const READERS: &str = "mail mailx sendmail mutt wall write psql mysql sqlite3 ftp sftp";
 
 pub(super) fn split(text: &str, has_user: bool) -> Result<Parts, String> {
     let (first, rest) = first_word(text);
@@ -22,7 +24,7 @@ pub(super) fn split(text: &str, has_user: bool) -> Result<Parts, String> {
             "it has more than 5 times: leave out the seconds or the year, or write \"@every 10s\"".into()
         );
     }
-    if has_user && !first.chars().all(|c| c.is_alphanumeric() || "._-@$\\".contains(c)) {
+    if has_user && !first.chars().all(|c| c.is_alphanumeric() || "._-+@$\\".contains(c)) {
         return Err(format!("{first:?} is no user: name one before the command, or leave out --system"));
     }
     if !has_user && !rest.is_empty() && USUAL_USERS.contains(&first) {
@@ -37,6 +39,7 @@ pub(super) fn split(text: &str, has_user: bool) -> Result<Parts, String> {
         _ => (false, text),
     };
     let (command, input) = at_percent(text);
+    let input = input.unwrap_or_default();
     if command.is_empty() {
         let before = if has_user { "the times and the user" } else { "the times" };
         return Err(format!("the command is missing: write it after {before}"));
@@ -45,7 +48,7 @@ pub(super) fn split(text: &str, has_user: bool) -> Result<Parts, String> {
 }
 
 /// The first `%` ends the command, and each later one is a newline of the input. `\%` is a plain `%`.
-fn at_percent(text: &str) -> (String, String) {
+fn at_percent(text: &str) -> (String, Option<String>) {
     let (mut parts, mut part, mut chars) = ([String::new(), String::new()], 0, text.chars());
     while let Some(c) = chars.next() {
         match c {
@@ -69,32 +72,48 @@ fn at_percent(text: &str) -> (String, String) {
     if !input.is_empty() && !input.ends_with('\n') {
         input.push('\n');
     }
-    (command, input)
+    (command, (part == 1).then_some(input))
+}
+
+/// Whether the author meant the `%` between these two to begin the input. When in doubt, it cuts the command off.
+fn is_input_meant(command: &str, input: &str) -> bool {
+    let masked = shell::masked(command);
+    if masked.len() < command.len() {
+        // It is in a comment, so it cuts nothing off.
+        return true;
+    }
+    let Some(words) = shell::commands(&masked).last() else { return false };
+    let (program, last) = (words[0].rsplit('/').next().unwrap_or(""), words[words.len() - 1]);
+    // A value, a format, a URL or a number goes on behind the sign, or options or a redirection follow.
+    let goes_on = words.iter().nth_back(1).is_some_and(|word| word.starts_with('-'))
+        || last.contains(['=', '+', ':', '>'])
+        || last.ends_with(|c: char| c.is_ascii_digit())
+        || input.starts_with(|c: char| c.is_ascii_digit() || BLANKS.contains(&c))
+        || [" -", ">/", "> /", "2>&1"].iter().any(|sign| input.contains(sign));
+    let reads = words.len() == 1 || shell::is_among(READERS, program);
+    reads && !goes_on && !masked.contains('|') && !shell::is_unfinished(command)
 }
 
 /// What cron reads in another way than its author is likely to think.
 pub(super) fn doubts(text: &str) -> impl Iterator<Item = &'static str> {
     let (command, input) = at_percent(text);
-    let (is_unfinished, last) = (shell::is_unfinished(&command), command.rsplit(BLANKS).next().unwrap_or(""));
-    // A format, a URL, a number or a redirection goes on behind the sign.
-    let is_cut = is_unfinished
-        || last.starts_with('+')
-        || last.ends_with(['+', '='])
-        || last.contains("://")
-        || input.trim_start().starts_with(|c: char| c.is_ascii_digit())
-        || [">/", "> /", "2>&1"].iter().any(|sign| input.contains(sign));
+    let is_cut = input.as_ref().is_some_and(|input| !is_input_meant(&command, input));
     let rules = [
-        (input.is_empty() && is_unfinished, "a quote or a bracket of the command is not closed: close it"),
         (
-            !input.is_empty() && is_cut,
-            "the command ends at its first %, and the rest is its input: write \\% for a plain one",
+            input.is_none() && shell::is_unfinished(&command),
+            "a quote or a bracket of the command is not closed: close it",
+        ),
+        (
+            is_cut,
+            "the command ends at its first %, and the rest is its input: write \\% for a plain one, or pipe the \
+             input in",
         ),
         (
             text.contains(r"\\"),
             r"\\ becomes \ as in Debian's cron, while cronie keeps both: put the command into a script",
         ),
         (
-            !input.is_empty() && text.ends_with(BLANKS),
+            input.is_some() && text.ends_with(BLANKS),
             "the spaces at the end of the line are part of the input: remove them, or end the line with %",
         ),
         (text.ends_with('\\'), "a backslash does not continue a line: join the lines"),

@@ -177,6 +177,28 @@ fn what_cron_reads_in_a_surprising_way_gets_a_warning() {
 }
 
 #[test]
+fn any_percent_that_cuts_arguments_is_doubted() {
+    let is_doubted = |command| {
+        read(&format!("@daily {command}"), false).doubts.iter().any(|it| it.text.contains("first %"))
+    };
+    for cut in [
+        "prune --keep 80% --dry-run",
+        "prune --keep 80%",
+        "find /srv -printf %p",
+        "rsync a%b dest",
+        "cat /tmp/a%b",
+        "df | grep 9.% | mail root",
+        "mail -s disk%full root",
+        "mysql db -e select%x",
+    ] {
+        assert!(is_doubted(cut), "{cut}");
+    }
+    for meant in [r"prune 80\%", "prune # keeps 80% free", "cd / && mail -s 'a b' joe%Joe,%%hello", "cat%"] {
+        assert!(!is_doubted(meant), "{meant}");
+    }
+}
+
+#[test]
 fn a_job_that_may_have_lost_its_name_is_doubted() {
     let doubted = |text| read(text, false).doubts.iter().map(|doubt| doubt.line).collect::<Vec<_>>();
     assert_eq!(doubted("# gms: name=a\n#0 3 * * * old\n0 3 * * * new\n@daily other"), [3]);

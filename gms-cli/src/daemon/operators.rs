@@ -23,7 +23,7 @@ pub(super) fn named(args: &OutsideArgs) -> Option<&str> {
 /// The name and the number of the group.
 pub(crate) fn group(args: &OutsideArgs) -> Result<Option<(String, u32)>, Failure> {
     let Some(name) = named(args) else { return Ok(None) };
-    let number = name.parse().ok().or_else(|| look_up("group", name, 0, 2)?.parse().ok());
+    let number = name.parse().ok().or_else(|| entry("group", name, 0)?.get(2)?.parse().ok());
     // The largest number means "no group" to the kernel.
     let number = number.filter(|number| *number != u32::MAX).ok_or_else(|| {
         Failure::usage(format!(
@@ -34,26 +34,37 @@ pub(crate) fn group(args: &OutsideArgs) -> Result<Option<(String, u32)>, Failure
 }
 
 pub(super) fn accounts(group: Option<(String, u32)>) -> Accounts {
-    Accounts::new(group, |uid| look_up("passwd", &uid.to_string(), 2, 0), gms_sentinel::peer_groups)
+    let name_of = |uid: u32| entry("passwd", &uid.to_string(), 2)?.into_iter().next();
+    Accounts::new(group, name_of, gms_sentinel::peer_groups)
 }
 
 pub(crate) fn is_this_user(name: &str) -> bool {
-    look_up("passwd", name, 0, 2) == Some(rustix::process::geteuid().as_raw().to_string())
+    let uid = rustix::process::geteuid().as_raw().to_string();
+    entry("passwd", name, 0).is_some_and(|fields| fields.get(2) == Some(&uid))
 }
 
-/// The field `wanted` of the entry that has `key` in the field `known`.
+/// Returns the fields for `key`. The local file comes first, because that needs no process.
+fn entry(database: &str, key: &str, field: usize) -> Option<Vec<String>> {
+    entry_in_file(database, key, field).or_else(|| entry_of_system(database, key))
+}
+
+/// Returns the fields of the line in `/etc/passwd` or `/etc/group` that has `key` in this `field`.
+pub(super) fn entry_in_file(database: &str, key: &str, field: usize) -> Option<Vec<String>> {
+    let text = std::fs::read(format!("/etc/{database}")).ok()?;
+    rows(&text).into_iter().find(|fields| fields.get(field).is_some_and(|it| it == key))
+}
+
+/// Asks `getent`, because a statically linked program can't load the modules for LDAP and other directories.
 ///
-/// A statically linked program can't load the modules for LDAP and other directories, but `getent` can.
-fn look_up(database: &str, key: &str, known: usize, wanted: usize) -> Option<String> {
-    let find = |text: Vec<u8>| {
-        String::from_utf8_lossy(&text).lines().find_map(|line| {
-            let fields: Vec<_> = line.split(':').collect();
-            (fields.get(known) == Some(&key)).then(|| fields.get(wanted).map(ToString::to_string))?
-        })
-    };
-    std::fs::read(format!("/etc/{database}")).ok().and_then(find).or_else(|| {
-        find(Command::new("getent").args([database, "--", key]).stdin(Stdio::null()).output().ok()?.stdout)
-    })
+/// The entry may spell the name differently: SSSD answers `app` with `app@corp.example`.
+pub(super) fn entry_of_system(database: &str, key: &str) -> Option<Vec<String>> {
+    let answer = Command::new("getent").args([database, "--", key]).stdin(Stdio::null()).output().ok()?;
+    rows(&answer.stdout).into_iter().next()
+}
+
+fn rows(bytes: &[u8]) -> Vec<Vec<String>> {
+    // A user's full name may be in any encoding.
+    String::from_utf8_lossy(bytes).lines().map(|line| line.split(':').map(String::from).collect()).collect()
 }
 
 /// Who can command a member with these settings.

@@ -6,6 +6,7 @@ use rustix::process::{getegid, geteuid};
 
 use crate::daemon::guard::Identity;
 use crate::daemon::jobs::Account;
+use crate::daemon::operators::{entry_in_file, entry_of_system};
 
 /// The user of this process. In a container, it may have no name.
 pub(super) fn own() -> Account {
@@ -18,26 +19,25 @@ pub(super) fn own() -> Account {
 
 pub(super) fn named(name: &str) -> Result<Account, String> {
     let unknown = || format!("this host has no user {name:?}: add it, or name another");
-    let [name, _, uid, gid, _, home, _] = entry(name, 0).ok_or_else(unknown)?;
+    // `getent` takes digits for a user's number, which cron does not.
+    let is_named = |fields: &[String; 7]| fields[0] == name || name.parse::<u32>().is_err();
+    let [name, _, uid, gid, _, home, _] = entry(name, 0).filter(is_named).ok_or_else(unknown)?;
     let (uid, gid) = uid.parse().ok().zip(gid.parse().ok()).ok_or_else(unknown)?;
     if uid == geteuid().as_raw() && (gid == getegid().as_raw() || !geteuid().is_root()) {
         return Ok(Account { name, home, identity: None });
     }
-    let groups = ask("id", &["-G", "--", &name])
-        .and_then(|text| text.split_whitespace().map(|group| group.parse().ok()).collect())
+    let groups = groups(&name)
         .ok_or_else(|| format!("the groups of {name} are unknown: check that `id -G {name}` works"))?;
     Ok(Account { name, home, identity: Some(Identity { uid, gid, groups }) })
 }
 
 /// The fields of `passwd(5)` for the user that has `key` in this `field`.
 fn entry(key: &str, field: usize) -> Option<[String; 7]> {
-    let text =
-        ask("getent", &["passwd", "--", key]).or_else(|| std::fs::read_to_string("/etc/passwd").ok())?;
-    let fields = |line: &str| line.split(':').map(String::from).collect::<Vec<_>>().try_into().ok();
-    text.lines().filter_map(fields).find(|fields: &[String; 7]| fields[field] == key)
+    entry_of_system("passwd", key).or_else(|| entry_in_file("passwd", key, field))?.try_into().ok()
 }
 
-fn ask(program: &str, args: &[&str]) -> Option<String> {
-    let output = Command::new(program).args(args).stdin(Stdio::null()).output().ok()?;
-    String::from_utf8(output.stdout).ok().filter(|text| !text.is_empty())
+fn groups(user: &str) -> Option<Vec<u32>> {
+    let output = Command::new("id").args(["-G", "--", user]).stdin(Stdio::null()).output().ok()?;
+    let text = String::from_utf8(output.stdout).ok().filter(|text| !text.is_empty())?;
+    text.split_whitespace().map(|group| group.parse().ok()).collect()
 }

@@ -77,17 +77,29 @@ impl Loader<'_> {
         if let Some(why) = paths::other_writers(&about) {
             self.warn(path, &format!("is not safe: {why}"));
         }
-        if listing.is_empty {
+        if listing.is_empty && !self.is_optional(path) {
             self.warn(path, "is empty, as after a failed mount: if it should have no jobs, put a file .placeholder into it");
-        }
-        for path in &listing.ignored {
-            self.warn(path, "is ignored, as cron would: a crontab is a file with only letters, digits, - and _ in its name");
         }
         let files = listing.crontabs.iter().map(|path| {
             let own = paths::name(path);
             self.file(path, format!("{name}/{own}"), Some(own))
         });
-        Source { files: files.collect(), name, is_folder: true, state }
+        let files = files.collect();
+        for path in &listing.ignored {
+            self.warn(path, "is ignored, as by Debian's cron: a crontab is a file with only letters, digits, - and _ in its name");
+            if paths::has_jobs(path) {
+                let file = format!("{name}/{}", escape(&paths::name(path)));
+                self.summaries.push((file, "its jobs are ignored until it is renamed".into()));
+            }
+        }
+        Source { files, name, is_folder: true, state }
+    }
+
+    /// Whether `path` may be missing or empty. The package names a file and a folder, and a site may use either.
+    fn is_optional(&self, path: &Path) -> bool {
+        let is_used =
+            |other: &Path| other.read_dir().map_or_else(|_| other.exists(), |mut all| all.next().is_some());
+        self.args.keep_going && self.args.paths().any(|other| other != path && is_used(other))
     }
 
     fn file(&mut self, path: &Path, name: String, name_in_folder: Option<String>) -> CronFile {
@@ -95,11 +107,10 @@ impl Loader<'_> {
         let (state, text) = match self.read(path, is_in_folder) {
             Ok(text) => (if text.is_empty() { FileState::Empty } else { FileState::Read }, text),
             Err(error) if error.kind() == ErrorKind::NotFound && !path.is_symlink() => {
-                // The package names a file and a folder, and a site may use either.
-                if args.keep_going && args.paths().any(Path::exists) {
-                    self.warn(path, "does not exist: gms cron reads it if it appears");
-                } else {
+                if !args.keep_going || !args.paths().any(Path::exists) {
                     self.refuse(path, &name, &error);
+                } else if !self.is_optional(path) {
+                    self.warn(path, "does not exist: gms cron reads it if it appears");
                 }
                 (FileState::Missing, String::new())
             }

@@ -1,16 +1,21 @@
 //! Which files of a folder are crontabs, and who may have written one. The rules are those of Debian's `cron(8)`.
 
 use std::fs::Metadata;
-use std::io;
+use std::io::{self, Read as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use rustix::process::geteuid;
 
+use crate::crontab::{self, shell::is_among};
+
 /// A folder is listed twice a second.
 const ENTRIES_MAX: usize = 4000;
 /// What package managers, editors and people add to the name of a copy that is not meant to run.
-const COPY_ENDINGS: [&str; 7] = ["dpkg-", "ucf-", "rpm", "bak", "old", "orig", "disabled"];
+const COPY_ENDINGS: &str =
+    "rpmsave rpmnew rpmorig bak old orig save disabled off new tmp dist sample example";
+/// How much of an ignored file is searched for jobs. A folder may have thousands of them.
+const SEARCHED_BYTES: u64 = 64 << 10;
 
 #[derive(Default, PartialEq, Eq)]
 pub(super) struct Listing {
@@ -30,18 +35,33 @@ pub(super) fn list(folder: &Path) -> io::Result<Listing> {
     let mut listing = Listing { is_empty: paths.is_empty(), ..Listing::default() };
     for path in paths {
         let name = name(&path);
-        let is_copy = name.starts_with(['.', '#'])
-            || name.ends_with('~')
-            || name
-                .rsplit_once('.')
-                .is_some_and(|(_, end)| COPY_ENDINGS.iter().any(|it| end.starts_with(it)));
         if name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c)) && !path.is_dir() {
             listing.crontabs.push(path);
-        } else if !is_copy {
+        } else if !is_copy(&name) {
             listing.ignored.push(path);
         }
     }
     Ok(listing)
+}
+
+fn is_copy(name: &str) -> bool {
+    // A number or a date may follow, as in `app.bak.2` and `app.20261231`.
+    let stem = name.trim_end_matches(|c: char| c.is_ascii_digit() || "-_.:".contains(c));
+    let is_dated = name[stem.len()..].split_once('.').is_some_and(|(_, date)| date.len() >= 8);
+    let ending = stem.rsplit_once('.').map_or("", |(_, ending)| ending);
+    name.starts_with(['.', '#'])
+        || name.ends_with('~')
+        || is_dated
+        || is_among(COPY_ENDINGS, ending)
+        || ending.starts_with("dpkg-")
+        || ending.starts_with("ucf-")
+}
+
+/// Whether an ignored entry is a file with jobs, and not a README, for example.
+pub(super) fn has_jobs(path: &Path) -> bool {
+    let mut start = Vec::new();
+    let read = gms_text::open_plain(path).and_then(|file| file.take(SEARCHED_BYTES).read_to_end(&mut start));
+    read.is_ok() && crontab::has_jobs(&gms_text::decode(&start))
 }
 
 /// The last part of a path, also of `.`.

@@ -53,7 +53,8 @@ pub(super) fn start(args: &CronArgs) -> Result<watch::Receiver<Roster>, Failure>
                 if stamps(&args) == seen && (is_due || loaded.mistakes != mistakes) {
                     (is_due, mistakes) = (false, loaded.mistakes.clone());
                     let new = if is_strict { all_or_nothing(loaded, &old) } else { good_part(loaded) };
-                    sender.send_replace(warn_of_renaming(&old, tell_how_to_check(&args, new)));
+                    let new = warn_of_loss(&old, tell_how_to_check(&args, new));
+                    sender.send_replace(warn_of_renaming(&old, new));
                 }
             }
         }
@@ -69,7 +70,9 @@ fn stamps(args: &CronArgs) -> Vec<(Vec<Stamp>, Option<Listing>)> {
     let stamp =
         |file: &Path| file.metadata().ok().map(|it| (it.ino(), it.size(), it.ctime(), it.ctime_nsec()));
     let of_source = |path| match paths::list(path) {
-        Ok(listing) => (listing.crontabs.iter().map(|file| stamp(file)).collect(), Some(listing)),
+        Ok(listing) => {
+            (listing.crontabs.iter().chain(&listing.ignored).map(|file| stamp(file)).collect(), Some(listing))
+        }
         Err(_) => (vec![stamp(path)], None),
     };
     // The times of the jobs also depend on the host's zone.
@@ -108,6 +111,19 @@ fn all_or_nothing(Loaded { roster, mistakes }: Loaded, old: &Roster) -> Roster {
         None => ("the file is empty".into(), roster.warnings),
     };
     Roster { mistake: Some(mistake), warnings, is_stale: true, ..old.clone() }
+}
+
+/// A path that was never used needs no warning, but one that has lost its content does.
+fn warn_of_loss(old: &Roster, mut new: Roster) -> Roster {
+    for (old, now) in old.sources.iter().zip(&new.sources) {
+        let is_gone = now.state == FileState::Missing || now.is_folder && now.state == FileState::Empty;
+        if old.state == FileState::Read && is_gone {
+            let sign = if old.is_folder { "a file .placeholder" } else { "a comment" };
+            new.warnings
+                .push(format!("{} has lost its content: to remove its jobs, leave {sign} in it", old.name));
+        }
+    }
+    new
 }
 
 fn warn_of_renaming(old: &Roster, mut new: Roster) -> Roster {

@@ -1,4 +1,7 @@
 //! Puts the time and the job's name before each line of a run's output.
+//!
+//! Control characters are escaped. The journal begins a new entry at a NUL byte, and a terminal returns to the
+//! start of the line at CR, so the text after either would show without its label.
 
 use jiff::Timestamp;
 
@@ -27,10 +30,16 @@ impl Labels {
         self.rest.extend(bytes);
         let (mut rest, mut batch) = (&self.rest[..], Vec::new());
         while let Some((line, after)) = split_line(rest, room) {
-            if batch.len() + line.len() > room {
-                write(&std::mem::take(&mut batch));
+            // The escapes may have made the line too long again.
+            let escaped = escaped(line);
+            let mut left = &escaped[..];
+            while let Some((part, after)) = split_line(left, room) {
+                if batch.len() + part.len() > room {
+                    write(&std::mem::take(&mut batch));
+                }
+                batch.extend([label.as_bytes(), part, b"\n"].concat());
+                left = after;
             }
-            batch.extend([label.as_bytes(), line, b"\n"].concat());
             rest = after;
         }
         if !batch.is_empty() {
@@ -45,6 +54,17 @@ impl Labels {
             self.push(b"\n", write);
         }
     }
+}
+
+/// Returns the line with its newline. Bytes of other encodings stay as they are.
+fn escaped(line: &[u8]) -> Vec<u8> {
+    let mut escaped = Vec::with_capacity(line.len() + 1);
+    for chunk in line.strip_suffix(b"\r").unwrap_or(line).utf8_chunks() {
+        escaped.extend(gms_text::escape_lines(chunk.valid()).as_bytes());
+        escaped.extend(chunk.invalid());
+    }
+    escaped.push(b'\n');
+    escaped
 }
 
 fn split_line(bytes: &[u8], room: usize) -> Option<(&[u8], &[u8])> {
@@ -79,6 +99,12 @@ mod tests {
             assert_eq!(lines(b"one\n\ncaf\xe9\tend", chunk), [&b"one"[..], b"", b"caf\xe9\tend"]);
         }
         assert_eq!(lines(&b"y\n".repeat(5000), 10_000), vec![b"y"; 5000]);
+    }
+
+    #[test]
+    fn no_byte_hides_the_label() {
+        assert_eq!(lines(b"a\0b\rc\x1b[Gd\r\n", 3), [br"a\u0000b\rc\u001b[Gd"]);
+        assert_eq!(lines(&[0; 9000], 5000).concat(), br"\u0000".repeat(9000));
     }
 
     #[test]

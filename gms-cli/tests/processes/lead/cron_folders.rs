@@ -33,14 +33,74 @@ fn each_file_of_a_folder_stands_alone() {
     host.wait_for("runs", "[1] one.echo-");
     host.wait_for("runs", "[] two.echo-");
     host.wait_for("log", "d/x.cron is ignored");
-    wait_until("status names the line", || status(&host).contains("3 files, such as d/two: line 3"));
+    wait_until("status names the line", || status(&host).contains("4 files, such as d/two: line 3"));
 
-    host.expect("rm d/writable d/y", 0, "");
+    host.expect("rm d/writable d/y d/x.cron", 0, "");
     write(&host, "d/two", line);
     write(&host, "d/new", line);
     host.wait_for("runs", "[] new.echo-");
     wait_until("all is well", || status(&host).contains("healthy"));
     assert!(host.read("wrong").is_empty() && !host.read("log").contains("dpkg-old"));
+}
+
+#[test]
+fn status_names_an_ignored_file_with_jobs() {
+    let host = Host::start();
+    for file in ["d/app", "d/app.dpkg-old", "d/app.bak.2", "d/app.20261231", "d/db.origin"] {
+        write(&host, file, "@daily true");
+    }
+    write(&host, "d/README.md", "These run on one host.");
+    host.expect("gms cron d --check", 0, "d/db.origin is ignored");
+    let _cron = host.spawn("gms cron d --at $GMS_AT");
+    wait_until("status names the file", || status(&host).contains("(d/db.origin: its jobs are ignored"));
+    host.expect("mv d/db.origin d/db", 0, "");
+    wait_until("all is well", || status(&host).contains("healthy"));
+}
+
+#[test]
+fn an_unused_path_gets_no_warning() {
+    let host = Host::start();
+    ["b", "d/app"].iter().for_each(|file| write(&host, file, "@daily true"));
+    host.expect("mkdir e; TZ=UTC gms cron b e --keep-going --check", 0, "are correct");
+    host.expect("TZ=UTC gms cron c d --keep-going --check", 0, "is correct");
+    host.expect("gms cron c e --keep-going --check", 0, "failed mount");
+    let _cron = host.spawn("gms cron b d --keep-going --at $GMS_AT");
+    host.wait_for("log", "in force");
+    host.expect("rm d/app", 0, "");
+    host.wait_for("log", "d has lost its content");
+}
+
+/// Returns a prefix for commands, whose directory of users then always answers with `name` and this user's numbers.
+fn directory(host: &Host, name: &str) -> String {
+    let answer = format!(r"printf '{name}:x:'$(id -u):$(id -g)':Ren\351:/:/bin/sh\n'");
+    write(host, &format!("{name}/getent"), &answer);
+    host.expect(&format!("sed -i '1i #!/bin/sh' {name}/getent; chmod +x {name}/getent"), 0, "");
+    format!("env PATH=$PWD/{name}:$PATH")
+}
+
+#[test]
+fn a_directory_may_spell_a_name_differently() {
+    let host = Host::start();
+    let env = directory(&host, "app@corp.example");
+    write(&host, "b", "@daily app true");
+    host.expect(&format!("{env} gms cron b --system --check --json"), 0, r#""user":"app@corp.example""#);
+    fs::write(host.dir().join("c.toml"), "operators = 'admins'").unwrap();
+    host.expect(&format!("{env} gms config check c.toml"), 0, "is correct");
+}
+
+#[test]
+fn one_line_of_two_users_shows_in_status() {
+    let host = Host::start();
+    let start = |user: &str| {
+        let env = directory(&host, user);
+        write(&host, &format!("{user}/crontab"), "@daily ./backup");
+        host.spawn(&format!("{env} gms cron {user}/crontab --at $GMS_AT"))
+    };
+    let _both = ["ann", "bob"].map(start);
+    crate::advice::follow(&host.member.http, "job_clash", "its own name", || {
+        assert!(["ann on ", "bob on "].iter().all(|user| status(&host).contains(user)));
+        write(&host, "bob/crontab", "# gms: name=bobs\n@daily ./backup");
+    });
 }
 
 #[test]
