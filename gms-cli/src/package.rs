@@ -8,7 +8,7 @@ use std::{env, fs};
 
 use crate::environment_file::assignments;
 use crate::exit::Failure;
-use crate::{files, output};
+use crate::output;
 
 /// Where its member listens.
 pub(crate) const SOCKET: &str = "/run/gms/gms.sock";
@@ -122,19 +122,25 @@ fn matching(pattern: &str) -> Vec<PathBuf> {
 }
 
 fn variables_in(file: &Path) -> Result<Vec<Variable>, Failure> {
-    let set = assignments(&read(file)?).into_iter();
-    Ok(set.filter_map(|(_, name, value)| Some(Variable::new(&name, &value?, file))).collect())
+    let mut all = Vec::new();
+    for (line, name, value) in assignments(&read(file)?) {
+        match value {
+            Ok(value) => all.push(Variable::new(&name, &value, file)),
+            Err(why) => output::warn(&format!("{}, line {line}: {why}", file.display())),
+        }
+    }
+    Ok(all)
 }
 
-fn read(file: &Path) -> Result<String, Failure> {
+fn read(file: &Path) -> Result<Vec<u8>, Failure> {
     let name = file.display();
-    match files::read_text(file) {
-        Err(error) if error.kind() == NotFound => Ok(String::new()),
+    match gms_text::open(file).and_then(|it| gms_text::bytes_from(it, gms_text::limits::TEXT)) {
+        Err(error) if error.kind() == NotFound => Ok(Vec::new()),
         Err(error) if error.kind() == PermissionDenied => {
             output::warn(&format!("this user may not read {name}, so its settings are left out: use sudo"));
-            Ok(String::new())
+            Ok(Vec::new())
         }
-        text => text.map_err(|error| {
+        bytes => bytes.map_err(|error| {
             Failure::usage(format!("{name} can't be read ({error}): repair it, or name a file of settings"))
         }),
     }

@@ -52,12 +52,10 @@ pub(crate) fn command(args: &ConfigArgs) -> Result<Code, Failure> {
 
 /// Refuses a file with any mistake, even one that a member only warns about.
 fn check(file: &Path, skip_files: bool) -> Result<(), Failure> {
-    // It may be a pipe, which can be read only once.
-    let is_plain = file.is_file();
-    if let Some(Ok(text)) = is_plain.then(|| gms_text::read_plain(file, gms_text::limits::SETTINGS))
-        && job_file::is_one(&text)
-    {
-        return job_file::check(file, &text);
+    // A pipe can be read only once, so it counts as `gms.toml`.
+    let read = gms_text::open_plain(file).and_then(|it| gms_text::bytes_from(it, gms_text::limits::SETTINGS));
+    if let Some(bytes) = read.ok().filter(|bytes| job_file::is_one(bytes)) {
+        return job_file::check(file, &bytes);
     }
     check_settings(&file.display().to_string(), Settings::read(file)?, skip_files, false)
 }

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use gms_text::excerpt;
+use gms_text::{decode, excerpt};
 
 use crate::args::{self, environment, settings};
 use crate::daemon::outside;
@@ -17,17 +17,28 @@ use crate::output;
 const COMMAND: &str = "COMMAND";
 
 /// Whether this text is such a file. The keys of `gms.toml` are in lower case.
-pub(super) fn is_one(text: &str) -> bool {
+pub(super) fn is_one(bytes: &[u8]) -> bool {
+    let text = decode(bytes);
     let mut lines = text.lines().map(|line| line.trim_start().trim_start_matches("export ").trim_start());
     lines.any(|line| line.starts_with("GMS_") || line.starts_with(COMMAND))
 }
 
-pub(super) fn check(file: &Path, text: &str) -> Result<(), Failure> {
+pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
     let (root, mut mistakes, mut set) = (args::command(), Vec::new(), BTreeMap::new());
     let at = |line, text: &str| format!("{}, line {line}: {}", file.display(), excerpt(text));
-    for (line, name, value) in assignments(text) {
-        mistakes.extend(mistake(&root, &name, value.as_deref()).map(|mistake| at(line, &mistake)));
+    for (line, name, value) in assignments(bytes) {
+        let mistake = value.as_ref().map_or_else(|why| Some((*why).into()), |it| mistake(&root, &name, it));
+        mistakes.extend(mistake.map(|mistake| at(line, &mistake)));
         set.insert(name, (line, value.unwrap_or_default()));
+    }
+    for (line, text) in (1..).zip(String::from_utf8_lossy(bytes).lines()) {
+        let name = text.split_once('=').map_or("", |(name, _)| name.trim());
+        if name.starts_with("GMS_") && !set.contains_key(name) && mistakes.is_empty() {
+            let lost =
+                "systemd takes this for a part of the line above: close its quote, or remove its last \\";
+            // A command of several lines may set other variables on purpose.
+            if name == "GMS_SCHEDULE" { mistakes.push(at(line, lost)) } else { output::warn(&at(line, lost)) }
+        }
     }
     let value = |name: &str| set.get(name).map(|(_, value)| value.clone()).filter(|value| !value.is_empty());
     for (name, (line, value)) in set.iter().filter(|(name, _)| name.starts_with("GMS_")) {
@@ -48,16 +59,7 @@ pub(super) fn check(file: &Path, text: &str) -> Result<(), Failure> {
     if mistakes.is_empty() { Ok(()) } else { Err(Failure::usage(mistakes.join("\n  "))) }
 }
 
-fn mistake(root: &clap::Command, name: &str, value: Option<&str>) -> Option<String> {
-    let Some(value) = value else {
-        return Some("systemd skips this line: write NAME=VALUE, or begin a comment with #".into());
-    };
-    if name.starts_with("export ") {
-        return Some("systemd skips this line: remove \"export\"".into());
-    }
-    if !name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') {
-        return Some("systemd skips this line: a name has only letters, digits and _".into());
-    }
+fn mistake(root: &clap::Command, name: &str, value: &str) -> Option<String> {
     let lead = root.find_subcommand("lead")?;
     let Some(arg) = lead.get_arguments().find(|arg| arg.get_env().is_some_and(|it| it == name)) else {
         return environment::near_miss(root, name);
@@ -85,18 +87,38 @@ mod tests {
             ("GMS_SCHEDULE: @monthly", "write NAME=VALUE"),
             ("GMS_SCHEDULE=''", "is empty"),
             ("GMS_SCHEDULE=0 3 * *", "5 fields"),
+            ("\u{feff}GMS_SCHEDULE=@monthly", "byte order mark"),
+            ("\u{a0}GMS_SCHEDULE=@monthly", "only letters"),
+            ("GMS_SCHEDULE=@monthly\0", "whole file"),
         ] {
-            let text = format!("COMMAND='a\nb' \\\n  c\n{line}\n");
+            let text = format!("COMMAND='a\nb' \\\n  c\n{line}\n").into_bytes();
             let said = check(Path::new("f"), &text).unwrap_err().sentence;
             assert!(is_one(&text) && said.starts_with("f, line 4: ") && said.contains(mistake), "{said}");
         }
     }
 
     #[test]
+    fn a_line_that_takes_the_schedule_is_refused() {
+        for (above, mistake) in [
+            (&b"COMMAND='echo a"[..], "line 2: systemd takes this for a part"),
+            (b"COMMAND=echo a \\", "line 2: systemd takes this for a part"),
+            (b"COMMAND=echo \\\r\n a", "line 2: systemd skips this line"),
+            (b"COMMAND=echo caf\xe9", "line 1: systemd skips the whole file"),
+        ] {
+            let said = check(Path::new("f"), &[above, b"\nGMS_SCHEDULE='0 3 * * *'\n"].concat()).unwrap_err();
+            assert!(said.sentence.contains(mistake), "{said}");
+        }
+    }
+
+    #[test]
     fn a_released_file_is_correct() {
-        check(Path::new("f"), include_str!("../../../tests/released/88f92a1/job.conf")).unwrap();
-        check(Path::new("f"), "; a\n COMMAND = echo it's\nGMS_SCHEDULE=\"0 3 * * *\" \nGMS_PRIORITY=\nA=b")
-            .unwrap();
-        assert!(!is_one("# GMS_NAME\nname = \"a\""));
+        for file in [
+            &include_bytes!("../../../tests/released/88f92a1/job.conf")[..],
+            b"; a\n COMMAND = echo it's\nGMS_SCHEDULE=\"0 3 * * *\" \nGMS_PRIORITY=\nA=b",
+            b"\xef\xbb\xbf# a\r\n# caf\xe9\r\nCOMMAND=true\r\nGMS_SCHEDULE=@daily\r\n",
+        ] {
+            check(Path::new("f"), file).unwrap();
+        }
+        assert!(!is_one(b"# GMS_NAME\nname = \"a\""));
     }
 }
