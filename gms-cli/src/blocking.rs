@@ -1,13 +1,48 @@
-//! Calls that can block, each on a thread of its own.
+//! Threads that may be refused. At the limit of tasks, Tokio's own would panic.
+
+use std::sync::mpsc;
+use std::time::Duration;
+
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::oneshot;
+
+use crate::exit::{Failure, no_thread};
+
+/// A runtime whose tasks run on one thread of its own, until this is dropped.
+#[derive(Debug)]
+pub(crate) struct Background {
+    pub(crate) handle: Handle,
+    stop: oneshot::Sender<()>,
+    has_ended: mpsc::Receiver<()>,
+}
+
+impl Background {
+    pub(crate) fn start() -> Result<Self, Failure> {
+        let runtime = Builder::new_current_thread().enable_all().build().map_err(no_thread)?;
+        let (handle, (stop, stopped), (ended, has_ended)) =
+            (runtime.handle().clone(), oneshot::channel(), mpsc::channel());
+        let work = move || {
+            let _ = runtime.block_on(stopped);
+            drop((runtime, ended));
+        };
+        std::thread::Builder::new().name("gms-tasks".into()).spawn(work).map_err(no_thread)?;
+        Ok(Self { handle, stop, has_ended })
+    }
+
+    /// Drops the tasks, and waits at most `timeout` for that.
+    pub(crate) fn stop(self, timeout: Duration) {
+        drop(self.stop);
+        let _ = self.has_ended.recv_timeout(timeout);
+    }
+}
 
 /// What `read` gives, while all else goes on: a file system or name server that hangs must not keep the member from its signals.
 /// `None` if no thread can be started.
 pub(crate) async fn off_the_runtime<T: Send + 'static>(
     read: impl FnOnce() -> T + Send + 'static,
 ) -> Option<T> {
-    let (done, result) = tokio::sync::oneshot::channel();
-    let runtime = tokio::runtime::Handle::current();
-    // `spawn_blocking` panics if the jobs have used up the limit of tasks.
+    let (done, result) = oneshot::channel();
+    let runtime = Handle::current();
     let reader = std::thread::Builder::new().name("gms-blocking".into()).spawn(move || {
         let _entered = runtime.enter();
         drop(done.send(read()));
@@ -18,14 +53,11 @@ pub(crate) async fn off_the_runtime<T: Send + 'static>(
 
 #[cfg(test)]
 mod tests {
-    use std::sync::mpsc;
-    use std::time::Duration;
-
     use super::*;
 
     #[test]
     fn files_that_hang_hold_nothing_up() {
-        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        let runtime = Builder::new_current_thread().build().unwrap();
         let (free, hang) = mpsc::channel();
         let read = runtime.block_on(async {
             let reading = off_the_runtime(move || hang.recv_timeout(Duration::from_secs(60)));

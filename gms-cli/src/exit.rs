@@ -12,7 +12,7 @@ const REPORT_MAX: Duration = Duration::from_secs(5);
 
 /// Has a panic in any thread end the process. A member without one of its tasks could look healthy and run nothing, whereas
 /// others take over from a dead one. An abort would do too, but its core dump holds the keys and delays the takeover.
-pub(crate) fn at_any_panic() {
+pub(crate) fn at_any_panic(clean_up: fn()) {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         // A full pipe on stderr would block the report for ever.
@@ -20,6 +20,7 @@ pub(crate) fn at_any_panic() {
             std::thread::sleep(REPORT_MAX);
             std::process::exit(PANICKED);
         }));
+        clean_up();
         report(panic);
         std::process::exit(PANICKED);
     }));
@@ -116,6 +117,13 @@ impl Failure {
     }
 }
 
+/// The system refuses a thread or a process, or a descriptor that it needs.
+pub(crate) fn no_thread(error: std::io::Error) -> Failure {
+    Failure::fault(format!(
+        "no thread can be started ({error}): raise this process's limits, such as ulimit -u or TasksMax="
+    ))
+}
+
 /// What is out of bounds, with the name of its flag.
 pub(crate) fn config_sentence(error: &ConfigError) -> String {
     match error {
@@ -133,7 +141,7 @@ mod tests {
     #[test]
     #[ignore = "other tests run it as a process"]
     fn outlives_a_thread() {
-        at_any_panic();
+        at_any_panic(|| ());
         // The message is longer than a pipe holds.
         assert!(std::thread::spawn(|| panic!("a planted bug{}", "!".repeat(1 << 21))).join().is_err());
     }

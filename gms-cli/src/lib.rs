@@ -31,7 +31,8 @@ use crate::tools::{demo, diagram, simulate};
 
 /// Runs the program with the arguments of this process.
 pub fn main() -> ExitCode {
-    exit::at_any_panic();
+    // Runs have guardians, but a hook would outlive its timeout, and run beside the next owner's.
+    exit::at_any_panic(guard::kill_all_hooks);
     if let Some(failure) = guard::become_hook() {
         return output::failure(&failure);
     }

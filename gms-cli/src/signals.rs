@@ -6,19 +6,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use signal_hook::consts::{SIGABRT, SIGHUP, SIGINT, SIGQUIT, SIGTERM};
 use signal_hook::flag::register_conditional_shutdown;
-use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::args::Command;
+use crate::blocking::Background;
 use crate::exit::{Code, Failure};
 
 /// Calls `on_signal` at each SIGINT, SIGTERM and SIGHUP, until the value that is returned is dropped.
-pub(crate) fn watch(on_signal: impl Fn() + Clone + Send + 'static) -> Result<Runtime, Failure> {
+pub(crate) fn watch(on_signal: impl Fn() + Clone + Send + 'static) -> Result<Background, Failure> {
     let failed = |error: io::Error| {
         Failure::fault(format!("signals can't be watched ({error}): raise this process's limits"))
     };
-    let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().map_err(failed)?;
-    let entered = runtime.enter();
+    let runtime = Background::start()?;
+    let entered = runtime.handle.enter();
     for kind in [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()] {
         let mut signal = signal(kind).map_err(failed)?;
         let on_signal = on_signal.clone();
@@ -37,7 +37,7 @@ pub(crate) fn watch(on_signal: impl Fn() + Clone + Send + 'static) -> Result<Run
 pub(crate) struct Interrupt {
     is_set: Arc<AtomicBool>,
     /// Kept to the end: it watches for signals.
-    _signals: Runtime,
+    _signals: Background,
 }
 
 impl Interrupt {

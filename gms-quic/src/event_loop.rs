@@ -42,9 +42,19 @@ pub(crate) struct Startup {
     pub(crate) sharing: Sharing,
 }
 
+/// Holds the runtime until its thread has it. After an error, a plain drop would panic in an async caller.
+struct Unstarted(Option<Runtime>);
+
+impl Drop for Unstarted {
+    fn drop(&mut self) {
+        self.0.take().into_iter().for_each(Runtime::shutdown_background);
+    }
+}
+
 /// Starts the thread.
 pub(crate) fn start(startup: Startup) -> io::Result<Arc<Shared>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let (runtime, mut unstarted) = (runtime.handle().clone(), Unstarted(Some(runtime)));
     let entered = runtime.enter();
     let Startup { socket, listener, mapped, own, keys, tls, limits, sharing } = startup;
     let socket = Arc::new(SharedSocket::new(socket, Answers::new(limits.answers_per_second))?);
@@ -70,6 +80,7 @@ pub(crate) fn start(startup: Startup) -> io::Result<Arc<Shared>> {
     let thread = std::thread::Builder::new().name("gms-quic".into());
     thread.spawn(move || {
         let _end_guard = EndGuard(Arc::clone(&on_thread));
+        let runtime = unstarted.0.take().expect("only this thread takes it");
         run(&runtime, &on_thread);
         // Drops every task, and the socket with the last of them.
         drop(runtime);

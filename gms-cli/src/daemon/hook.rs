@@ -5,7 +5,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use rustix::process::{Signal, WaitOptions, kill_process, kill_process_group, waitpgid, waitpid};
+use rustix::process::{Signal, WaitOptions, kill_process_group, waitpgid, waitpid};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, ChildStderr, ChildStdin, Command};
 use tokio::time::sleep;
@@ -108,17 +108,11 @@ impl Drop for Running {
     fn drop(&mut self) {
         let Some((mut child, awaited)) = self.process.take() else { return };
         let (pid, is_alive) = (awaited.0, child.id().is_some());
-        // Some descendants leave its group, as `timeout` does.
-        let below = if is_alive { guard::descendants(pid).unwrap_or_default() } else { Vec::new() };
-        let kills = is_alive || self.kills_leftovers;
-        if kills {
+        let below = if is_alive { guard::kill_hook(pid) } else { Vec::new() };
+        if self.kills_leftovers {
             let _ = kill_process_group(pid, Signal::KILL);
-            // It may have no group of its own.
-            let _ = child.start_kill();
-            for pid in &below {
-                let _ = kill_process(*pid, Signal::KILL);
-            }
         }
+        let kills = is_alive || self.kills_leftovers;
         // At the end of the process there is no runtime.
         let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
         // This process may adopt the orphans, so they would stay as zombies. One that hangs must hold up nothing.
@@ -136,5 +130,35 @@ impl Drop for Running {
                 }
             }
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Stdio;
+
+    use super::*;
+
+    /// Both the hook and a process outside its group speak if they live long enough.
+    const SCRIPT: &str = "setsid sh -c 'echo >&2; sleep 20; echo survived' & sleep 20; echo survived";
+
+    #[tokio::test]
+    #[ignore = "other tests run it as a process"]
+    async fn panics_during_a_hook() {
+        crate::exit::at_any_panic(guard::kill_all_hooks);
+        let mut command = Command::new("sh");
+        let (mut child, _awaited) =
+            Awaited::spawn(command.args(["-c", SCRIPT]).process_group(0).stderr(Stdio::piped())).unwrap();
+        child.stderr.as_mut().unwrap().read_u8().await.unwrap();
+        panic!("a planted bug");
+    }
+
+    #[test]
+    fn a_panic_kills_running_hooks() {
+        let mut process = std::process::Command::new(std::env::current_exe().unwrap());
+        // This waits until every process that has the same stdout has ended.
+        let ended = process.args(["--ignored", "--nocapture", "panics_during_a_hook"]).output().unwrap();
+        assert!(String::from_utf8_lossy(&ended.stderr).contains("a planted bug"));
+        assert!(!String::from_utf8_lossy(&ended.stdout).contains("survived"));
     }
 }

@@ -24,10 +24,10 @@ mod task;
 mod thread;
 mod transcript;
 
+pub(crate) use crate::exit::no_thread;
 pub(crate) use job::Job;
 pub(crate) use lead::Lead;
 pub(crate) use task::{Account, CronFile, FileState, Roster, Source, Task};
-pub(crate) use thread::no_thread;
 
 /// The way into the driver's loop. Each input is the end of something that the worker has asked for, or news of one
 /// job, so the number of jobs bounds the queue.

@@ -16,7 +16,7 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::args::LogFormat;
-use crate::exit::Failure;
+use crate::exit::{Failure, no_thread};
 use crate::output;
 use crate::render::Paint;
 pub(super) use labels::Labels;
@@ -31,9 +31,7 @@ pub(super) fn start(filter: &Targets, format: LogFormat) -> Result<LineSink, Fai
         LogFormat::Text => |count| lost_lines(count, "log lines"),
         LogFormat::Json => |count| format!("{{\"level\":\"WARN\",\"lost_log_lines\":{count}}}\n"),
     };
-    let sink = LineSink::spawn("gms-log", QUEUE_LINES, io::stderr(), lost).map_err(|error| {
-        Failure::fault(format!("no thread can be started ({error}): raise this process's limits"))
-    })?;
+    let sink = LineSink::spawn("gms-log", QUEUE_LINES, io::stderr(), lost).map_err(no_thread)?;
     let writer = sink.clone();
     let layer = tracing_subscriber::fmt::layer();
     let mut levels = filter.iter().map(|(_, level)| level).chain(filter.default_level());

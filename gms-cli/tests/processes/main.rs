@@ -41,5 +41,6 @@ mod set_seeds;
 mod simulate;
 mod status;
 mod support;
+mod task_limit;
 mod version;
 mod wrong_answers;

@@ -11,7 +11,7 @@ use ratatui::crossterm::event::{self, Event, KeyCode, KeyEventKind, KeyModifiers
 use super::super::events::{self, follow};
 use super::super::status;
 use crate::args::At;
-use crate::exit::Failure;
+use crate::exit::{Failure, no_thread};
 use crate::remote;
 
 /// How often the member is asked when nothing happens: silences and loss change without an event.
@@ -58,9 +58,11 @@ pub(super) fn start(at: &At, news: &Sender<News>) -> Result<(), Failure> {
     let (asker, follower) = (remote::reader(at)?, remote::reader(at)?);
     let (happened, changes) = mpsc::channel();
     let [to_ask, to_follow, to_read] = [(); 3].map(|()| news.clone());
-    thread::spawn(move || ask_often(&asker, &changes, &to_ask));
-    thread::spawn(move || follow_events(&follower, &happened, &to_follow));
-    thread::spawn(move || read_keys(&to_read));
+    thread::Builder::new().spawn(move || ask_often(&asker, &changes, &to_ask)).map_err(no_thread)?;
+    thread::Builder::new()
+        .spawn(move || follow_events(&follower, &happened, &to_follow))
+        .map_err(no_thread)?;
+    thread::Builder::new().spawn(move || read_keys(&to_read)).map_err(no_thread)?;
     Ok(())
 }
 

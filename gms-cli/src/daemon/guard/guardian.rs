@@ -62,8 +62,9 @@ pub(crate) fn own_args() -> Option<GuardArgs> {
 
 /// `gms guard`, which `gms lead` starts.
 pub(crate) fn command(args: &GuardArgs) -> Result<Code, Failure> {
-    let fault = |error: io::Error| {
-        Failure::fault(format!("{error}: this command is a part of gms lead, which starts it itself"))
+    let fault = |error: io::Error| match error.kind() {
+        io::ErrorKind::WouldBlock => crate::exit::no_thread(error),
+        _ => Failure::fault(format!("{error}: this command is a part of gms lead, which starts it itself")),
     };
     if let Some(parent) = args.child_of {
         return Err(become_program(args, parent));

@@ -3,9 +3,10 @@
 //! Waiting for any child would take the exit code of a guardian, a check or a hook from the task that started it.
 
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError, TryLockError};
+use std::time::Duration;
 
-use rustix::process::{Pid, WaitOptions, getpid, waitpid};
+use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, kill_process_group, waitpid};
 use tokio::process::{Child, Command};
 
 use super::procfs::{Children, Stat};
@@ -30,6 +31,32 @@ impl Awaited {
 impl Drop for Awaited {
     fn drop(&mut self) {
         awaited().retain(|pid| *pid != self.0);
+    }
+}
+
+/// Kills a hook with all that it has started, and returns those processes.
+pub(crate) fn kill_hook(pid: Pid) -> Vec<Pid> {
+    // Some descendants leave its group, as `timeout` does. The hook itself may have no group of its own.
+    let below = tree::descendants(pid).unwrap_or_default();
+    let _ = kill_process_group(pid, Signal::KILL);
+    below.iter().chain([&pid]).for_each(|pid| _ = kill_process(*pid, Signal::KILL));
+    below
+}
+
+/// Kills all hooks, and lets no other start. Call it only just before this process exits.
+pub(crate) fn kill_all_hooks() {
+    // The thread that calls this may have panicked while it held the lock.
+    for _ in 0..200 {
+        let all = match AWAITED.try_lock() {
+            Ok(all) => all,
+            Err(TryLockError::Poisoned(all)) => all.into_inner(),
+            Err(TryLockError::WouldBlock) => {
+                std::thread::sleep(Duration::from_millis(1));
+                continue;
+            }
+        };
+        all.iter().for_each(|pid| drop(kill_hook(*pid)));
+        return std::mem::forget(all);
     }
 }
 

@@ -78,7 +78,7 @@ impl Roots {
 }
 
 /// All processes below `pid`, parents first.
-pub(crate) fn descendants(pid: Pid) -> io::Result<Vec<Pid>> {
+pub(super) fn descendants(pid: Pid) -> io::Result<Vec<Pid>> {
     let mut children = Children::look()?;
     Ok(with_descendants(children.take(pid), children))
 }

@@ -13,7 +13,7 @@ use super::driver::Driver;
 use super::http::Remote;
 use super::job::{Job, Kind};
 use super::member::Source;
-use super::thread::no_thread;
+use super::no_thread;
 use super::{crontab, holder};
 use crate::args::{At, LeadArgs, LockArgs, LogFormat, OutsideArgs, Secret};
 use crate::daemon::guard::{self, Caller, SIGNALS, Standby, Stops};

@@ -16,8 +16,8 @@ use tokio::sync::watch;
 
 use super::definition;
 use super::mail::Mailer;
+use super::no_thread;
 use super::task::{Roster, Task};
-use super::thread::no_thread;
 use crate::args::{AttemptArgs, CronArgs, HealthArgs, LeadArgs, LogFormat};
 use crate::daemon::guard::{Caller, Program, Stops, Watches};
 use crate::daemon::{executable, inherited, outside};

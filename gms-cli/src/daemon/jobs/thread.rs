@@ -6,12 +6,6 @@ use std::sync::mpsc;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
-use crate::exit::Failure;
-
-pub(crate) fn no_thread(error: io::Error) -> Failure {
-    Failure::fault(format!("no thread can be started ({error}): raise this process's limits"))
-}
-
 /// On a shared thread, the start of a hook or a health check could hold up a permission until the guardians stop the job.
 pub(super) fn on_own_thread<T: Send + 'static>(
     name: &str,

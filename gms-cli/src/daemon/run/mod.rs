@@ -29,10 +29,11 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::Mutex;
 
 use crate::args::{LeadArgs, RunArgs};
+use crate::blocking::Background;
 use crate::daemon::guard::Watches;
 use crate::daemon::jobs::{Job, Lead};
 use crate::daemon::{logging, operators};
-use crate::exit::{Code, Failure};
+use crate::exit::{Code, Failure, no_thread};
 use crate::trace::JsonTrace;
 
 pub(crate) use access::validate as check_access;
@@ -77,14 +78,9 @@ pub(crate) fn start(args: RunArgs, job: Option<Job>) -> Result<Code, Failure> {
     open_files::raise();
     let ballast = vec![1_u8; args.sentinel.ballast];
     let locked = if args.wants_realtime() { realtime::lock_all_memory() } else { Ok(()) };
-    let runtime =
-        tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().map_err(
-            |error| {
-                Failure::fault(format!("no threads can be started ({error}): raise this process's limits"))
-            },
-        )?;
+    let runtime = Background::start()?;
     // Before anything else: whoever started this process may send a signal at once.
-    let entered = runtime.enter();
+    let entered = runtime.handle.enter();
     let hangup = catch(SignalKind::hangup())?;
     let signals = Signals::catch()?;
     drop(entered);
@@ -101,10 +97,10 @@ pub(crate) fn start(args: RunArgs, job: Option<Job>) -> Result<Code, Failure> {
     }
     locked.unwrap_or_else(Denied::warn);
     service::start_sentinel(&args.sentinel);
-    let result = runtime.block_on(run(args, job, signals, hangup));
+    let result = runtime.handle.block_on(run(args, job, signals, hangup));
     drop(std::hint::black_box(ballast));
     // Nothing that still hangs, such as a program of --on-event, may hold the end.
-    runtime.shutdown_timeout(FLUSH);
+    runtime.stop(FLUSH);
     log.flush(FLUSH);
     result
 }
@@ -191,7 +187,7 @@ async fn unless_told<T: Send + 'static>(
     }));
     tokio::select! {
         prepared = &mut preparing => {
-            return prepared.unwrap_or_else(|| Err(Failure::fault("what the member needs could not be opened")));
+            return prepared.unwrap_or_else(|| Err(no_thread(rustix::io::Errno::AGAIN.into())));
         }
         () = told => drop(go_on),
     }
@@ -212,8 +208,7 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
     let own_key = OwnKey { file: args.key.clone(), keys: keys.clone() };
     // A member alone joins at once, and must not seem to join before its start.
     let started_at = clock::wall();
-    let (gms, events) =
-        transport.start(builder).await.map_err(|error| Failure::usage(settings::start_sentence(&error)))?;
+    let (gms, events) = transport.start(builder).await.map_err(settings::start_failure)?;
     if args.wants_realtime() {
         realtime::raise_member(has_quic).await.unwrap_or_else(Denied::warn);
     }

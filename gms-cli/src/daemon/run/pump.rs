@@ -50,9 +50,7 @@ impl Pump {
         };
         let out: Box<dyn io::Write + Send> =
             if has_program { Box::new(io::stderr()) } else { Box::new(io::stdout()) };
-        let stdout = LineSink::spawn("gms-stdout", QUEUE_LINES, out, lost).map_err(|error| {
-            Failure::fault(format!("no thread can be started ({error}): raise this process's limits"))
-        })?;
+        let stdout = LineSink::spawn("gms-stdout", QUEUE_LINES, out, lost).map_err(crate::exit::no_thread)?;
         let mut pump = Self {
             json: args.json,
             no_evidence: args.no_evidence,

@@ -9,7 +9,7 @@ use gms_core::{Builder, Gms, StartError};
 use super::{access, operators};
 use crate::args::{Place, ProfileName, RunArgs, TransportName};
 use crate::daemon::executable;
-use crate::exit::{Failure, config_sentence};
+use crate::exit::{Failure, config_sentence, no_thread};
 
 /// Refuses what is out of bounds, before anything is opened.
 pub(super) fn validate(args: &RunArgs) -> Result<(), Failure> {
@@ -42,14 +42,15 @@ pub(crate) fn check_bounds(args: &RunArgs) -> Result<(), Failure> {
             "--key needs --transport udp: over quic, members have certificates (see `gms certs`)",
         ));
     }
-    builder(args)?.check().map_err(|error| Failure::usage(start_sentence(&error)))
+    builder(args)?.check().map_err(start_failure)
 }
 
 /// Why the member can't start; settings have the names of their flags.
-pub(super) fn start_sentence(error: &StartError) -> String {
+pub(super) fn start_failure(error: StartError) -> Failure {
     match error {
-        StartError::Config(error) => config_sentence(error),
-        _ => error.to_string(),
+        StartError::Config(error) => Failure::usage(config_sentence(&error)),
+        StartError::System(error) => Failure::usage(no_thread(error).sentence),
+        _ => Failure::usage(error.to_string()),
     }
 }
 

@@ -161,9 +161,13 @@ pub(super) fn run(plan: &Plan, interrupt: &Interrupt, progress: &Progress) -> Su
     let mut sum = Sum::default();
     std::thread::scope(|scope| {
         let (sender, briefs) = mpsc::channel();
-        for _ in 0..threads {
+        for nth in 0..threads {
             let sender = sender.clone();
-            scope.spawn(|| work(plan, &next, seeds.end, &is_over, sender));
+            let work = || work(plan, &next, seeds.end, &is_over, sender);
+            // One thread is enough.
+            if let (0, Err(error)) = (nth, std::thread::Builder::new().spawn_scoped(scope, work)) {
+                sum.add(seeds.start, Err(crate::exit::no_thread(error).sentence));
+            }
         }
         drop(sender);
         let mut waiting = BTreeMap::new();
