@@ -90,7 +90,7 @@ class Units(Systemd):
         super().setUp()
         shutil.copytree(ROOT / "deploy/systemd", self.folder, dirs_exist_ok=True)
         self.host = self.boot("none", f"--volume={GMS}:/usr/bin/gms:ro")
-        self.host.sh("cp *.service /etc/systemd/system; systemd-sysusers - <gms.sysusers")
+        self.host.sh("cp *.service *.path /etc/systemd/system; systemd-sysusers - <gms.sysusers")
         settings = 'bind = "127.0.0.1:7790"\nhttp = "0.0.0.0:7780"'
         self.host.sh(f"mkdir -p /etc/gms/jobs; echo '{settings}' >/etc/gms/gms.toml; systemctl start gms")
         self.until(self.host.has_cluster_of, 1)
@@ -252,7 +252,7 @@ class Package(Systemd):
     def check_contents(self, host: Host) -> None:
         host.sh("cd /usr/share; ls man/man1/gms-lead.1.gz zsh/*/_gms fish/*/gms.fish")
         host.sh(". /usr/share/bash-completion/completions/gms; complete -p gms")
-        units = f"gms.service gms-boot.service gms-cron.service {JOB}.service"
+        units = f"gms.service gms-{{boot,cron,retry}}.service gms-cron.path {JOB}.service"
         self.assertEqual(host.sh(f"systemd-analyze verify --man=no {units} 2>&1"), "")
         self.assertEqual(host.sh("stat -c %U /var/lib/gms"), "gms")
         self.until(host.can, "cd /var/lib/gms; test -s memo.a && test -s history")
@@ -287,8 +287,7 @@ class Package(Systemd):
 
     def check_restarts(self, host: Host) -> None:
         host.sh(f"mv /etc/gms/key /etc/gms/away; kill -KILL {host.show('gms', 'MainPID')}")
-        # By default, systemd gives up after five starts.
-        self.until(lambda: int(host.show("gms", "NRestarts")) > 6)
+        self.until(host.can, "systemctl is-failed gms")
         host.sh("mv /etc/gms/away /etc/gms/key")
         self.expect_whole_cluster()
 
