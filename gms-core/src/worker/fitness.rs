@@ -76,7 +76,8 @@ impl Fitness {
         let (unfit, detail) = match (&self.unhealthy, &self.detail) {
             (Some(why), _) => (Some(Unfit::Unhealthy), Some(why.clone())),
             _ if self.has_daemonized => (pausing, Some("the program put itself into the background".into())),
-            (None, Some(Ok(text) | Err(text))) => (pausing, Some(text.clone())),
+            (None, Some(Err(text))) => (pausing, Some(text.clone())),
+            (None, Some(Ok(text))) => (pausing, Some(trouble.unwrap_or(text).clone())),
             (None, None) => (pausing, trouble.cloned()),
         };
         let failing = self.is_failing
