@@ -111,7 +111,7 @@ words! {
         Drained = "drained",
         /// It has no owner, and nobody is left to take it.
         Orphaned = "orphaned",
-        /// It does not run, because an edit has removed it, and only hosts with an older crontab have it.
+        /// It is held back, because at least half of its hosts have removed it from their crontab.
         Dropped = "dropped",
     }
 }

@@ -25,7 +25,7 @@ impl WireVersion {
     pub const COMMON: Self = Self(1);
     const V2: Self = Self(2);
     const V3: Self = Self(3);
-    const V4: Self = Self(4);
+    pub(crate) const V4: Self = Self(4);
 
     /// Whether members that use this version may rely on the feature.
     pub(crate) fn has(self, feature: Feature) -> bool {

@@ -39,9 +39,9 @@ use claim::OpenClaim;
 use context::{Context, MemberState, SentRequest, WallClockSample};
 use job::WorkerJob;
 
-pub use crate::model::crontab::{CRONTAB_PREFIX, CrontabReport};
+pub use crate::model::crontab::{CRONTAB_PREFIX, CrontabEdit, CrontabReport};
 pub use calls::{Answer, Call, JobId, Obstacle, Reason, Renewal, Renewed, Request, Status, TurnStatus};
-pub use crontab::CrontabCopy;
+pub use crontab::{CRONTABS_SINCE, CrontabCopy};
 pub use io::{Ended, Event, Finish, Input, JobInput, JobOutput, Output, RunEnd, Start};
 pub use spec::{Calendar, JobKind, JobSpec, LockSpec, Members, ScheduleSpec};
 

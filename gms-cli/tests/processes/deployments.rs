@@ -59,11 +59,14 @@ fn a_typo_a_reboot_and_a_deletion_spare_other_jobs() {
     }
     site.wait_jobs(|jobs| jobs.keys().eq(&["kept", "typo"]));
     site.reboot();
-    advice::follow(&site.members[0].http, "job_dropped", "put the line back", || {
-        site.write(0, "old", &doomed)
+    let at = &site.members[0].http;
+    advice::follow(at, "job_dropped", "gms jobs resume doomed", || {
+        site.order("doomed", "resume");
     });
     (0..3).for_each(|n| site.write(n, "app", &(kept.clone() + &line("typo", "0 3 * * * true"))));
-    site.wait_jobs(|jobs| jobs["typo"]["job"]["state"] == "paused" && jobs["doomed"]["owner"].is_string());
+    site.wait_jobs(|jobs| {
+        jobs["typo"]["job"]["state"] == "paused" && jobs["doomed"]["job"]["state"] == "scheduled"
+    });
 
     // A slow reboot may outlast a period, but then the cluster counts that.
     let runs = site.runs();
@@ -71,6 +74,16 @@ fn a_typo_a_reboot_and_a_deletion_spare_other_jobs() {
     let counted = progress["missed"].as_i64().unwrap() + progress["interrupted"].as_i64().unwrap();
     let due = (runs.last().unwrap() - runs.first().unwrap()) / 5 + 1;
     assert!(progress["gap"].is_null() && runs.len() as i64 + counted >= due, "{runs:?} {progress}");
+
+    // The end of all pauses lets no job run that is held back.
+    site.order("doomed", "pause");
+    for lines in [doomed.as_str(), "# none"] {
+        site.write(0, "old", lines);
+        site.wait_jobs(|jobs| jobs["doomed"]["candidates"][1].is_string() == (lines == doomed));
+    }
+    site.wait_jobs(|jobs| jobs["doomed"]["job"]["state"] == "dropped");
+    let said = stdout(&mut gms(&["jobs", "resume", "--all", "--at", at]));
+    assert!(said.contains("typo") && !said.contains("doomed"), "{said}");
 }
 
 #[test]

@@ -174,7 +174,7 @@ impl Engine {
             return Err(OrderError::OldMember(old.name.clone()));
         }
         let progress = view
-            .job_state(role)
+            .role_mark(role)
             .and_then(|mark| mark.progress)
             .ok_or_else(|| OrderError::NoSchedule(role.to_owned()))?;
         if let (AnyOrder::Stop { .. }, Some(old)) = (order, view.member_without(Feature::Stops)) {

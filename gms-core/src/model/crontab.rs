@@ -5,13 +5,13 @@
 //! *candidate* for each of these roles, and attaches a [`CrontabReport`]. From the reports, the
 //! cluster can distinguish a deleted job from one whose file is unreadable.
 //!
-//! Reports hold only checksums, so no command leaves its host.
+//! Reports hold only checksums and one file's name, so no command leaves its host.
 
-mod versions;
+mod hosts;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use versions::{Sighting, Versions};
+pub(crate) use hosts::{HOSTS_MAX, Hold, HostSet, Hosts, Listing};
 
 /// The prefix of the name of a role that stands for a whole crontab.
 pub const CRONTAB_PREFIX: &str = "crontab:";
@@ -31,6 +31,25 @@ pub struct CrontabReport {
     /// Distinguishes several copies on one host.
     pub(crate) location: u32,
     pub(crate) part: Part,
+    /// How the copy last changed. It travels in a field of its own, which older builds skip.
+    #[serde(skip)]
+    pub edit: Option<CrontabEdit>,
+}
+
+/// The last change to a host's copy. Only status reads it.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CrontabEdit {
+    /// When `gms cron` saw it, in milliseconds since 1970 by the host's clock.
+    pub at_ms: u64,
+    /// The file's name and its new checksum, or `None` if `gms cron` has started then.
+    pub file: Option<(String, u32)>,
+}
+
+impl CrontabEdit {
+    /// Whether it fits its field, and is safe to print.
+    pub(crate) fn is_plain(&self) -> bool {
+        self.file.iter().all(|(name, _)| name.len() <= 200 && !name.contains(char::is_control))
+    }
 }
 
 /// The part of a crontab that a report describes.

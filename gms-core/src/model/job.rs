@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::token::Token;
 
-use super::crontab::{Origin, Versions};
+use super::crontab::{Hold, Hosts, Listing, Origin};
 
 /// A job's state in the view: its last owner, its schedule and its runs. Locks and shards have
 /// none.
@@ -45,15 +45,30 @@ pub struct RoleMark {
     /// The fields that only a later build can read.
     #[serde(skip)]
     pub(crate) unknown: Vec<u8>,
-    /// For a job of a crontab: the file and version that last had its line.
+    /// For a job of a crontab: which hosts have it, and whether it is held back or hidden.
+    #[serde(skip)]
+    pub(crate) listing: Option<Listing>,
+    /// What release 0.1.4 keeps instead: the file and version that last had the job's line.
     #[serde(skip)]
     pub(crate) origin: Option<Origin>,
-    /// For the role that stands for a whole crontab: the order of its versions.
+    /// For the role that stands for a whole crontab: its hosts.
     #[serde(skip)]
-    pub(crate) versions: Option<Box<Versions>>,
+    pub(crate) hosts: Option<Box<Hosts>>,
     /// Whether the pending handover serves to balance the load, and was not an operator's request.
     #[serde(skip)]
     pub(crate) is_spreading: bool,
+}
+
+impl RoleMark {
+    /// Whether the job has left its crontab. Only its state stays, in case it returns.
+    pub(crate) fn is_hidden(&self) -> bool {
+        self.listing.is_some_and(|it| it.hidden_ms == Some(self.since_ms))
+    }
+
+    /// Whether the job's crontab holds it back. An operator ends that by ending its pause.
+    pub(crate) fn hold(&self) -> Hold {
+        self.progress.and_then(|it| it.paused_ms).and(self.listing).map_or(Hold::Free, |it| it.hold)
+    }
 }
 
 /// Why a turn ended.

@@ -13,6 +13,7 @@
 //! A role is a *job*, a lock, or a *shard*: one of a group of numbered roles. Its *candidates* are
 //! the programs that request it. A turn is identified by its fencing token.
 
+use std::cell::OnceCell;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -181,6 +182,7 @@ struct Assigner<'a> {
     requests: &'a RequestTable,
     counts: BTreeMap<&'a str, u16>,
     rankings: BTreeMap<&'a str, Ranking<'a>>,
+    stale_versions: OnceCell<BTreeSet<(u32, u32)>>,
     /// Whether every member of the next view supports clients (other programs that take roles
     /// through a member). An old build would assume that a client dies with its member.
     protects_clients: bool,
@@ -202,7 +204,8 @@ impl<'a> Assigner<'a> {
         let mut all = records.iter().copied().chain(change.joined.iter().map(|m| &**m));
         let protects_clients = all.all(|m| m.supports(Feature::Clients));
         let rankings = Ranking::all(&facts.view, &records, requests, facts.schedule_clock_ms());
-        Self { facts, change, tracker, records, requests, counts, rankings, protects_clients }
+        let stale_versions = OnceCell::new();
+        Self { facts, change, tracker, records, requests, counts, rankings, stale_versions, protects_clients }
     }
 
     /// Whether the change withdraws the last request for a lock. A view drops unwanted roles only
@@ -377,7 +380,9 @@ impl<'a> Assigner<'a> {
     fn is_stale(&self, member: &Member, role: &str) -> bool {
         let first =
             member.job_index(role).and_then(|index| self.requests.of(&member.id).candidates(index).first());
-        first.is_some_and(|candidacy| self.facts.view.is_stale(member, role, candidacy))
+        let stale = || self.stale_versions.get_or_init(|| self.facts.view.stale_versions());
+        let line = first.and_then(|candidacy| candidacy.report.crontab.as_ref());
+        line.is_some_and(|line| stale().contains(&(line.crontab, line.version)))
     }
 
     fn spread<'j>(&self, jobs: &[Held<'j>]) -> Vec<(&'j str, MemberId)> {

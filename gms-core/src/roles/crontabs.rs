@@ -1,123 +1,93 @@
 //! Keeps the cluster's list of jobs in step with the hosts' crontabs.
 //!
-//! The view remembers a scheduled job even when no host requests it, because the hosts may only be
-//! down. But a job whose line was deleted should be forgotten. So each host reports the version of
-//! its copy of the crontab, and each job's state ("mark") records the version that last had the
-//! job. The proposer of a view change forgets a job that no host requests once a newer copy lacks
-//! it.
+//! Each host has its own copy of a crontab, and the copies may differ. The proposer of a view change
+//! counts the hosts that have each job, and those that have removed it. It *holds back* a job that
+//! half of them have removed, and *hides* it once no host requests it. Both can be undone, so the
+//! job keeps its state ("mark") until the view needs the room.
 //!
-//! A typo, or a host that is still starting, also makes jobs disappear. So the job's file must be
-//! valid in the newer copy, and all jobs of that copy must be requested.
+//! A typo, or a host that is still starting, also makes jobs disappear. So a copy lacks a job only
+//! if the job's file is valid there, and all jobs of that copy are requested.
 //!
 //! The proposer compares states and needs no event, so a restart has the same result as a reload.
 //!
 //! Each job is a *role*, a name that one host owns at a time. One more role stands for the whole
 //! crontab. Hosts request roles as *candidates*, through a member's *record* in the view.
 
-use std::cell::OnceCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use crate::facts::Facts;
 use crate::member::Member;
-use crate::model::candidacy::Candidacy;
-use crate::model::crontab::{CRONTAB_PREFIX, CrontabReport, FLAWED_MAX, Files, Origin, Sighting, Versions};
-use crate::model::job::{Class, RoleMark};
+use crate::model::crontab::{CRONTAB_PREFIX, CrontabReport, Files, Hold, HostSet, Hosts, Listing, Origin};
+use crate::model::job::{AnyOrder, Class, RoleMark};
 use crate::view::decoded::{JobChange, RequestTable};
 use crate::view::{Change, Having, View};
 use crate::wire::Feature;
-use crate::wire::decode::value_bytes;
 
+use super::jobs::next_token;
 use super::keys::key_hash;
 
-/// Member timeouts for which a deployment may run old and new hosts side by side.
-const OVERLAP: u32 = 120;
+/// Member timeouts for which a host that is away still counts.
+const GRACE: u32 = 120;
+/// So many hidden jobs stay while there is room, so that an old image can't revive them.
+const HIDDEN_KEPT: usize = 256;
+/// The others stay for a day.
+const HIDDEN_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// One crontab line: the id of its host, and its file and version.
-type Line = (u16, Origin);
+/// A candidate's host and report. One that does not come from `gms cron` has none.
+type Offer<'a> = Option<(u16, &'a CrontabReport)>;
 
 /// One crontab as of the next view.
 #[derive(Default)]
 struct Crontab<'a> {
     role: &'a str,
-    versions: Versions,
-    live: Vec<Sighting>,
-    /// For each copy in `live`: its files, and whether all their jobs are requested.
-    files: Vec<(&'a Files, OnceCell<bool>)>,
-    /// Whether some host reports no version, as hosts of release 0.1.3 don't.
-    has_silent_host: bool,
+    hosts: Hosts,
+    /// The places in `hosts` that have the same host as in the last view.
+    kept: HostSet,
+    copies: Vec<LiveCopy<'a>>,
+}
+
+struct LiveCopy<'a> {
+    host: u16,
+    version: u32,
+    files: &'a Files,
+    /// Whether all its jobs are requested. A host that is starting or stopping requests only some.
+    is_whole: bool,
 }
 
 struct Reconciler<'a> {
-    view: &'a View,
+    facts: &'a Facts,
+    /// By the hash of their role's name.
     crontabs: BTreeMap<u32, Crontab<'a>>,
-    /// Every requested job, with the crontab lines of its candidates.
-    requested: BTreeMap<&'a str, Vec<Line>>,
+    requested: BTreeMap<&'a str, Vec<Offer<'a>>>,
     changes: BTreeMap<String, Option<(Class, RoleMark)>>,
 }
 
 /// Returns `changes` with what the crontabs add to them, sorted by name.
-pub(super) fn follow(view: &View, change: &Change, changes: Vec<JobChange>, now_ms: u64) -> Vec<JobChange> {
-    if !view.has(Feature::Crontabs) || view.is_restoring_schedules() {
+pub(super) fn follow(facts: &Facts, change: &Change, changes: Vec<JobChange>) -> Vec<JobChange> {
+    let view = &*facts.view;
+    let records = || view.records().filter_map(|m| view.member_after(change, &m.id));
+    let is_crontab = |role: &&str| role.starts_with(CRONTAB_PREFIX);
+    let new = records().flat_map(Member::jobs).filter(is_crontab).map(|role| (role, Hosts::default()));
+    let all = new.chain(view.crontabs().map(|(role, hosts)| (role, hosts.clone())));
+    let crontabs: BTreeMap<_, _> =
+        all.map(|(role, hosts)| (key_hash(role), Crontab { role, hosts, ..Crontab::default() })).collect();
+    let is_idle = crontabs.is_empty() && view.listings().next().is_none();
+    if is_idle || !view.has(Feature::Crontabs) || view.is_restoring_schedules() {
         return changes;
     }
-    let records: Vec<&Member> = view.records().filter_map(|m| view.member_after(change, &m.id)).collect();
-    let requests = view.requests_after(change);
-    let mut crontabs = gather(view, &records, &requests);
-    if crontabs.is_empty() {
-        return changes;
-    }
-    let overlap_ms = (view.timing().member_timeout * OVERLAP).as_millis().try_into().unwrap_or(u64::MAX);
-    crontabs.values_mut().for_each(|it| it.versions.observe(&it.live, now_ms, overlap_ms));
-    let mut requested = BTreeMap::<_, Vec<_>>::new();
-    for record in &records {
-        for role in record.jobs() {
-            requested.entry(role).or_default().extend(lines(record, &requests, role));
-        }
+    let (requests, mut requested) = (view.requests_after(change), BTreeMap::<_, Vec<_>>::new());
+    for (record, role) in records().flat_map(|m| m.jobs().map(move |role| (m, role))) {
+        requested.entry(role).or_default().extend(offers(record, &requests, role));
     }
     let changes = changes.into_iter().map(|it| (it.role, it.state)).collect();
-    let mut next = Reconciler { view, crontabs, requested, changes };
-    next.follow_jobs();
-    next.write_versions(now_ms);
+    let mut next = Reconciler { facts, crontabs, requested, changes };
+    // One wrong clock must not end a host's grace. No run starts without cluster time either.
+    if let Some(now_ms) = facts.cluster_time_ms() {
+        next.observe_hosts(now_ms);
+        next.follow_jobs(now_ms);
+    }
+    next.write_hosts();
     next.changes.into_iter().map(|(role, state)| JobChange { role, state }).collect()
-}
-
-/// Collects each crontab's known versions and live copies, keyed by the hash of its role's name.
-fn gather<'a>(
-    view: &'a View,
-    records: &[&'a Member],
-    requests: &'a RequestTable,
-) -> BTreeMap<u32, Crontab<'a>> {
-    let mut all = BTreeMap::new();
-    for (role, versions) in view.crontabs() {
-        all.insert(key_hash(role), Crontab { role, versions: versions.clone(), ..Crontab::default() });
-    }
-    for record in records {
-        let first = record.roles.partition_point(|wish| wish.key() < (false, CRONTAB_PREFIX));
-        let roles = record.roles[first..].iter().map(|wish| wish.role.as_str());
-        for role in roles.take_while(|role| role.starts_with(CRONTAB_PREFIX)) {
-            let crontab = all.entry(key_hash(role)).or_insert_with(|| Crontab { role, ..Crontab::default() });
-            for candidacy in candidates(record, requests, role) {
-                let Some((report, files)) =
-                    candidacy.report.crontab.as_deref().and_then(|it| Some((it, it.files()?)))
-                else {
-                    crontab.has_silent_host = true;
-                    continue;
-                };
-                crontab.live.push(sighting(record, role, report, files));
-                crontab.files.push((files, OnceCell::new()));
-            }
-        }
-    }
-    all
-}
-
-fn sighting(record: &Member, role: &str, report: &CrontabReport, files: &Files) -> Sighting {
-    let damage = files.unread.count_ones() as usize * (FLAWED_MAX + 1) + files.flawed.len();
-    Sighting {
-        host: host(record, role, report),
-        version: report.version,
-        flaws: key_hash(value_bytes(&(files.unread, &files.flawed))) as u8,
-        damage: damage.try_into().unwrap_or(u8::MAX),
-    }
 }
 
 /// Returns an id for the host that survives a restart.
@@ -134,144 +104,213 @@ fn host(record: &Member, role: &str, report: &CrontabReport) -> u16 {
     checksum as u16
 }
 
-fn candidates<'a>(record: &Member, requests: &'a RequestTable, role: &str) -> &'a [Candidacy] {
-    record.job_index(role).map_or(&[], |index| requests.of(&record.id).candidates(index))
+fn offers<'a>(record: &'a Member, requests: &'a RequestTable, role: &str) -> impl Iterator<Item = Offer<'a>> {
+    let all = record.job_index(role).map_or(&[][..], |index| requests.of(&record.id).candidates(index));
+    all.iter().map(move |it| it.report.crontab.as_deref().map(|report| (host(record, role, report), report)))
 }
 
-fn lines(record: &Member, requests: &RequestTable, role: &str) -> impl Iterator<Item = Line> {
-    let reports =
-        candidates(record, requests, role).iter().filter_map(|candidacy| candidacy.report.crontab.as_deref());
-    reports.filter_map(move |report| Some((host(record, role, report), report.origin()?)))
+fn lines<'a>(offers: &'a [Offer<'_>]) -> impl Iterator<Item = (u16, Origin)> + 'a {
+    offers.iter().flatten().filter_map(|(host, report)| Some((*host, report.origin()?)))
 }
 
-impl Reconciler<'_> {
+fn seconds(ms: u64) -> u32 {
+    (ms / 1_000).try_into().unwrap_or(u32::MAX)
+}
+
+impl<'a> Reconciler<'a> {
     fn state(&self, role: &str) -> Option<(Class, &RoleMark)> {
-        match self.changes.get(role) {
-            Some(state) => state.as_ref().map(|(class, mark)| (*class, mark)),
-            None => self.view.remembered_job(role).and_then(|job| Some((job.class, job.mark.as_ref()?))),
+        let old = || self.facts.view.remembered_job(role).and_then(|it| Some((it.class, it.mark.as_ref()?)));
+        self.changes.get(role).map_or_else(old, |state| state.as_ref().map(|(class, mark)| (*class, mark)))
+    }
+
+    fn offers(&self, role: &str) -> &[Offer<'a>] {
+        self.requested.get(role).map_or(&[], Vec::as_slice)
+    }
+
+    fn grace_s(&self) -> u32 {
+        (self.facts.timing().member_timeout * GRACE).as_secs().try_into().unwrap_or(u32::MAX)
+    }
+
+    fn observe_hosts(&mut self, now_ms: u64) {
+        let grace_s = self.grace_s();
+        for (id, crontab) in &mut self.crontabs {
+            let reports = self.requested.get(crontab.role).into_iter().flatten().flatten();
+            let live: Vec<u16> = reports.clone().map(|(host, _)| *host).collect();
+            crontab.kept = crontab.hosts.observe(&live, seconds(now_ms), grace_s);
+            for &(host, report) in reports.filter(|(host, _)| crontab.hosts.set(|it| it.id == *host) != 0) {
+                let (version, Some(files)) = (report.version, report.files()) else { continue };
+                // Equal versions have equal jobs, so the line of any host will do. That matters,
+                // because a member with many jobs lists only two candidates for each.
+                let is_its =
+                    |it: Origin| (it.crontab, it.version) == (*id, version) && files.is_valid(it.file);
+                let count = self.requested.values().filter(|all| lines(all).any(|it| is_its(it.1))).count();
+                let is_whole = count == files.jobs as usize;
+                crontab.copies.push(LiveCopy { host, version, files, is_whole });
+            }
         }
     }
 
-    /// Notes where each job comes from, and forgets those that were dropped.
-    //= docs/protocol.md#sc-21
-    fn follow_jobs(&mut self) {
-        let view = self.view;
+    /// Updates each job, and forgets the hidden ones that are too old or too many.
+    fn follow_jobs(&mut self, now_ms: u64) {
+        let view = &*self.facts.view;
         let new: Vec<_> =
             self.changes.keys().filter(|role| view.remembered_job(role).is_none()).cloned().collect();
-        let known =
-            view.remembered_jobs().map(|job| (&job.role, job.mark.as_ref().and_then(|mark| mark.origin)));
-        // A job that never had an owner gets its first mark when its last candidate crashes.
-        let last_line = |role| Some(view.records().find_map(|m| lines(m, view.requests(), role).next())?.1);
-        for (role, before) in known.chain(new.iter().map(|role| (role, last_line(role.as_str())))) {
-            let lines = self.requested.get(role.as_str());
-            let after = lines.map_or(before, |lines| self.newest(lines, before));
-            let is_dropped =
-                lines.is_none() && after.is_some_and(|it| self.drops(role, it) || view.is_dropped(role));
-            let state = if is_dropped { None } else { self.state(role) };
-            let stays = state.is_some();
-            if is_dropped || state.is_some_and(|(_, mark)| mark.origin != after) {
-                let state = state.map(|(class, mark)| (class, RoleMark { origin: after, ..mark.clone() }));
-                self.changes.insert(role.clone(), state);
+        let mut hidden = Vec::new();
+        for role in view.remembered_jobs().map(|job| &job.role).chain(&new) {
+            let Some((class, old)) = self.state(role) else { continue };
+            let mut mark = old.clone();
+            self.follow_job(role, &mut mark, now_ms);
+            let listing = mark.listing.filter(|_| mark.is_hidden());
+            hidden.extend(listing.map(|it| (it.have != 0, mark.since_ms, role)));
+            if mark != *old {
+                // A job that never had an owner has nothing to keep.
+                let is_kept = mark.progress.is_some() || !mark.is_hidden();
+                self.changes.insert(role.clone(), is_kept.then_some((class, mark)));
             }
-            if !stays
-                && let Some(origin) = after
-                && let Some(crontab) = self.crontabs.get_mut(&origin.crontab)
-            {
-                crontab.versions.note_dropped(origin.version, &crontab.live);
+        }
+        // The jobs that a stale host still has go last.
+        hidden.sort_unstable();
+        let is_new = |role: &&str| view.job_state(role).is_none_or(|it| it.schedule.is_none());
+        let waiting = view.scheduled_roles().into_iter().filter(is_new).count();
+        let lacking = waiting.saturating_sub(view.room_for_schedules());
+        for (n, (_, since_ms, role)) in hidden.iter().enumerate() {
+            if n < lacking || n + HIDDEN_KEPT < hidden.len() && now_ms.saturating_sub(*since_ms) > HIDDEN_MS {
+                self.changes.insert((*role).clone(), None);
             }
         }
     }
 
-    /// Returns the newest crontab version and file that contain a job. Returns `None` if the job is
-    /// now run without a crontab, for example by the `gms lead` command.
-    fn newest(&self, lines: &[Line], before: Option<Origin>) -> Option<Origin> {
-        let Some((_, first)) = lines.first() else {
-            return before.filter(|it| self.crontabs.get(&it.crontab).is_some_and(|it| it.has_silent_host));
+    //= docs/protocol.md#sc-21
+    fn follow_job(&self, role: &str, mark: &mut RoleMark, now_ms: u64) {
+        let (view, offers) = (&self.facts.view, self.offers(role));
+        let is_paused = mark.progress.is_some_and(|it| it.paused_ms.is_some());
+        if let Some(listing) = mark.listing.as_mut().filter(|it| it.hold != Hold::Free && !is_paused) {
+            // An operator has resumed the job, and so overruled the hosts that removed it.
+            (listing.hold, listing.removed) = (Hold::Free, 0);
+        }
+        let before = mark.listing.map_or(Hold::Free, |it| it.hold);
+        let mut listing = self.listing(role, mark);
+        let (is_dropped, is_replaced) =
+            listing.as_mut().map_or((false, false), |it| self.count(it, offers, mark.since_ms));
+        let hold = match before {
+            _ if !is_dropped => Hold::Free,
+            Hold::Free if is_paused => Hold::HeldAndPaused,
+            Hold::Free => Hold::Held,
+            held => held,
         };
-        let known = lines.iter().filter_map(|(host, line)| {
-            let versions = &self.crontabs.get(&line.crontab)?.versions;
-            let version = versions.base(*host, line.version)?;
-            Some((versions.age(version), Origin { version, ..*line }))
-        });
-        let newest = known.min_by_key(|(age, origin)| (*age, Some(*origin) != before));
-        newest.map(|(_, origin)| origin).or(before).or(Some(*first))
-    }
-
-    /// Whether a valid, newer copy lacks this job, which no host requests.
-    fn drops(&self, role: &str, origin: Origin) -> bool {
-        let Some(crontab) = self.crontabs.get(&origin.crontab) else { return false };
-        // A superseded version may really be a separate crontab whose host is down. If a paused job
-        // were forgotten, that host would bring it back unpaused.
-        let is_paused = self.state(role).and_then(|(_, mark)| mark.progress?.paused_ms).is_some();
-        if is_paused && crontab.versions.is_superseded(origin.version) {
-            return false;
+        if let Some(progress) =
+            mark.progress.as_mut().filter(|_| hold != before && [hold, before].contains(&Hold::Held))
+        {
+            let order = if is_dropped { AnyOrder::Pause } else { AnyOrder::Resume };
+            let turn = view.role(role).filter(|it| it.member().is_some()).map(|it| view.turn_token(it));
+            progress.apply_command(order, (next_token(view), now_ms), turn, view.timing().member_timeout);
         }
-        crontab.live.iter().zip(&crontab.files).any(|(copy, (files, is_whole))| {
-            let is_in_copy = |(_, line): &Line| {
-                (line.crontab, line.version) == (origin.crontab, copy.version) && files.is_valid(line.file)
-            };
-            let count = || self.requested.values().filter(|lines| lines.iter().any(is_in_copy)).count();
-            crontab.versions.succeeds(*copy, origin.version)
-                && files.is_valid(origin.file)
-                // A host that is starting or stopping requests only some of its jobs.
-                && *is_whole.get_or_init(|| count() == files.jobs as usize)
-        })
+        let is_hidden = offers.is_empty() && (is_dropped || is_replaced || mark.is_hidden());
+        mark.listing =
+            listing.map(|it| Listing { hold, hidden_ms: is_hidden.then_some(mark.since_ms), ..it });
+        // Release 0.1.4 would list a hidden job as lacking an owner. With this field, it forgets the job.
+        mark.origin = if is_hidden { listing.map(|it| it.origin) } else { None };
+        mark.had_standby &= !is_dropped;
     }
 
-    /// Keeps the versions in the mark of each crontab's role. They outlast its hosts and jobs,
-    /// because a host that the cluster has forgotten would return as a new one, and roll later
-    /// edits back.
+    /// Returns the job's listing with its present origin, or a first one. A job that has moved to
+    /// another crontab starts anew, and one that has moved to `gms lead` has none.
+    fn listing(&self, role: &str, mark: &RoleMark) -> Option<Listing> {
+        let (view, mut offers) = (&self.facts.view, self.offers(role));
+        // A job that never had an owner gets its first mark when its last candidate crashes.
+        let last: Vec<_>;
+        if offers.is_empty() && view.remembered_job(role).is_none() {
+            last = view.records().flat_map(|m| self::offers(m, view.requests(), role)).collect();
+            offers = &last;
+        }
+        let known = mark.listing.map(|it| it.origin).or(mark.origin);
+        let distance = |it: &Origin| known.map(|known| (known.crontab != it.crontab, known != *it));
+        let crontab = |origin: &Origin| self.crontabs.get(&origin.crontab);
+        // Hosts of release 0.1.3 report no lines.
+        let may_have_it = |it: &Origin| crontab(it).is_some_and(|it| self.offers(it.role).contains(&None));
+        let origin = lines(offers).map(|(_, origin)| origin).min_by_key(distance);
+        let origin = origin.or_else(|| known.filter(|it| offers.is_empty() || may_have_it(it)))?;
+        let none = Hosts::default();
+        let (hosts, kept) = crontab(&origin).map_or((&none, 0), |it| (&it.hosts, it.kept));
+        if let Some(old) = mark.listing.filter(|it| it.origin.crontab == origin.crontab) {
+            return Some(Listing { origin, have: old.have & kept, removed: old.removed & kept, ..old });
+        }
+        // Release 0.1.4 has recorded the same facts by version.
+        let version = mark.origin.map(|it| it.version);
+        let had_it = |id| hosts.old_hosts.iter().any(|old| (old.0, Some(old.1)) == (id, version));
+        let is_stale =
+            |(_, line): (u16, Origin)| hosts.old_versions.0.iter().any(|old| old.0 == line.version && old.2);
+        let was_dropped = view.remembered_job(role).is_none() && lines(offers).all(is_stale);
+        let hold = if was_dropped { Hold::Held } else { Hold::Free };
+        let has_it = |id| lines(offers).any(|(host, line)| (host, line.crontab) == (id, origin.crontab));
+        let have = hosts.set(|it| had_it(it.id) || has_it(it.id));
+        Some(Listing { origin, have, removed: 0, hold, hidden_ms: None })
+    }
+
+    /// Counts the live copies. Returns whether hosts have dropped the job, and whether hosts without it
+    /// have replaced all that had it. Its last turn ended at `since_ms`.
+    fn count(&self, listing: &mut Listing, offers: &[Offer<'_>], since_ms: u64) -> (bool, bool) {
+        let Origin { crontab: id, file, .. } = listing.origin;
+        // A crontab decides nothing for the candidates outside it.
+        let is_own = offers.iter().all(|it| it.is_some_and(|(_, report)| report.crontab == id));
+        let Some(Crontab { hosts, copies, .. }) = self.crontabs.get(&id) else {
+            return (is_own && listing.hold != Hold::Free, false);
+        };
+        let (mut there, mut lack) = (0, 0);
+        for copy in copies {
+            let mut own =
+                lines(offers).filter(|(_, line)| (line.crontab, line.version) == (id, copy.version));
+            if own.any(|(host, line)| host == copy.host || copy.files.is_valid(line.file)) {
+                there |= hosts.set(|it| it.id == copy.host);
+            } else if copy.is_whole && copy.files.is_valid(file) {
+                lack |= hosts.set(|it| it.id == copy.host);
+            }
+        }
+        let is_dropped = listing.count(hosts, there, lack) && is_own;
+        // A host that has long run beside the job without having it belongs to another application.
+        let new = hosts.set(|it| it.came_s.saturating_add(self.grace_s()) > seconds(since_ms));
+        (is_dropped, hosts.count(listing.have) == 0 && lack & new != 0)
+    }
+
+    /// Keeps the hosts in the mark of each crontab's role. It outlasts them, because otherwise the
+    /// first to return would be a majority.
     //= docs/protocol.md#sc-20
-    fn write_versions(&mut self, now_ms: u64) {
-        for Crontab { role, versions, .. } in std::mem::take(&mut self.crontabs).into_values() {
+    fn write_hosts(&mut self) {
+        for Crontab { role, hosts, .. } in std::mem::take(&mut self.crontabs).into_values() {
             let (state, is_requested) = (self.state(role), self.requested.contains_key(role));
-            let was_requested = self.view.records_having(Having::Roles).any(|m| m.job_index(role).is_some());
-            let is_kept = is_requested || was_requested;
+            let was_requested =
+                self.facts.view.records_having(Having::Roles).any(|m| m.job_index(role).is_some());
             let class = if is_requested { Class::Job } else { Class::Orphan };
             let is_written = state.is_some_and(|(old, mark)| {
-                old == Class::Schedule || old == class && mark.versions.as_deref() == Some(&versions)
+                old == Class::Schedule || old == class && mark.hosts.as_deref() == Some(&hosts)
             });
-            if is_kept && !is_written && !versions.list.is_empty() {
-                let mark = state
-                    .map_or_else(|| RoleMark { since_ms: now_ms, ..RoleMark::default() }, |it| it.1.clone());
-                self.changes
-                    .insert(role.into(), Some((class, RoleMark { versions: Some(versions.into()), ..mark })));
+            let is_kept = is_requested || was_requested || state.is_some();
+            if is_kept && !is_written && hosts != Hosts::default() {
+                let new = || RoleMark { since_ms: self.facts.schedule_clock_ms(), ..RoleMark::default() };
+                let mark =
+                    RoleMark { hosts: Some(hosts.into()), ..state.map_or_else(new, |it| it.1.clone()) };
+                self.changes.insert(role.into(), Some((class, mark)));
             }
         }
     }
 }
 
 impl View {
-    /// Whether this mark only holds the versions of a crontab that has no job left.
+    /// Whether this mark only holds the hosts of a crontab that has no job left.
     pub(super) fn is_empty_crontab(&self, role: &str, mark: &RoleMark) -> bool {
-        mark.versions.is_some() && {
-            let crontab = key_hash(role);
-            self.remembered_jobs().filter_map(|job| job.mark.as_ref()?.origin).all(|it| it.crontab != crontab)
-        }
+        let marks = self.remembered_jobs().flat_map(|job| &job.mark).filter(|it| !it.is_hidden());
+        let mut origins = marks.filter_map(|it| it.listing.map(|it| it.origin).or(it.origin));
+        mark.hosts.is_some() && origins.all(|it| it.crontab != key_hash(role))
     }
 
-    /// Whether a candidate's crontab is from before an edit that dropped a job.
-    pub(super) fn is_stale(&self, record: &Member, role: &str, candidacy: &Candidacy) -> bool {
-        let line = candidacy
-            .report
-            .crontab
-            .as_deref()
-            .filter(|it| it.origin().is_some() && self.has(Feature::Crontabs));
-        line.is_some_and(|line| {
-            let crontab = self.crontabs().find(|(name, _)| key_hash(name) == line.crontab);
-            crontab
-                .is_some_and(|(_, versions)| versions.is_stale_line(host(record, role, line), line.version))
-        })
+    /// Returns each crontab and version that has a job that is held back. It may have old commands too.
+    pub(super) fn stale_versions(&self) -> BTreeSet<(u32, u32)> {
+        let held = self.listings().filter(|it| it.hold != Hold::Free);
+        held.map(|it| (it.origin.crontab, it.origin.version)).collect()
     }
 
-    /// Whether the cluster has forgotten this job, and only stale crontabs have it.
-    pub(super) fn is_dropped(&self, role: &str) -> bool {
-        let all = if self.job_state(role).is_none() && self.group_of(role).is_none() {
-            self.candidacies(role)
-        } else {
-            Vec::new()
-        };
-        !all.is_empty() && all.iter().all(|(record, candidacy)| self.is_stale(record, role, candidacy))
+    fn listings(&self) -> impl Iterator<Item = Listing> {
+        self.remembered_jobs().filter_map(|job| job.mark.as_ref()?.listing)
     }
 }
 

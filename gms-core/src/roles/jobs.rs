@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use crate::facts::Facts;
 use crate::member::{Member, MemberId, is_name};
-use crate::model::crontab::CRONTAB_PREFIX;
+use crate::model::crontab::{CRONTAB_PREFIX, Hold};
 use crate::model::job::{AnyOrder, Cause, Class, JobUpdate, Progress, RoleMark};
 use crate::model::request::ROLES_MAX;
 use crate::time::Timestamp;
@@ -78,7 +78,7 @@ pub(crate) fn job_rows(
     rows
 }
 
-fn next_token(view: &View) -> Token {
+pub(super) fn next_token(view: &View) -> Token {
     Token(view.token().0.saturating_add(1))
 }
 
@@ -125,7 +125,7 @@ fn update_jobs(facts: &Facts, change: &Change, moves: &[Move], inherited: &[&str
         let differs = old != state.as_ref().map(|(class, mark)| (*class, Some(mark)));
         differs.then(|| JobChange { role: (*role).to_owned(), state })
     });
-    within_limits(view, crontabs::follow(view, change, changes.collect(), clock_ms(facts)))
+    within_limits(view, crontabs::follow(facts, change, changes.collect()))
 }
 
 /// Returns when the first proposed run comes due, at most one member timeout from now.
@@ -164,10 +164,9 @@ impl NextJobs<'_> {
         let starts = self.records.iter().any(|m| named == Some(Owner::Member(m.id)) && is_job(m));
         let new = || RoleMark { since_ms: clock_ms(self.facts), ..RoleMark::default() };
         // A service may lose its hosts before any of them was fit to run it.
-        let loses_standby =
-            || !inputs.quitters.is_empty() && view.has_standby(role) && !view.is_dropped(role);
+        let loses_standby = || !inputs.quitters.is_empty() && view.has_standby(role);
         let needs_mark = || starts || is_orphaned || inputs.is_inherited || loses_standby();
-        let mut mark = view.role_mark(role).or_else(|| needs_mark().then(new))?;
+        let mut mark = view.job_state(role).cloned().or_else(|| needs_mark().then(new))?;
         mark.progress = mark.progress.map(|old| self.take_late_result(old, role, inputs).unwrap_or(old));
         if let Some(owner) = view.owner_record(role).filter(is_job) {
             // The result comes first, so the next owner never sees a finished run as running.
@@ -188,14 +187,17 @@ impl NextJobs<'_> {
             mark.is_spreading =
                 may_spread && change.to.is_some() && self.moves.iter().all(|it| it.role != role);
         }
-        mark.progress.iter_mut().for_each(|progress| self.apply_commands(progress, role, inputs));
+        self.apply_commands(&mut mark, role, inputs);
         if starts {
             self.start_turn(&mut mark, role);
         }
         let forgets = inputs.updates.values().any(|update| update.forgets_standbys);
         mark.had_standby = (mark.had_standby || inputs.is_inherited) && !forgets || view.has_standby(role);
         let class = match mark.schedule {
-            _ if !is_wanted && inputs.updates.values().any(|update| update.forget) => return None,
+            // Hosts of release 0.1.4 ask to forget each job that they remove.
+            _ if !is_wanted && !mark.is_hidden() && inputs.updates.values().any(|it| it.forget) => {
+                return None;
+            }
             Some(_) => Class::Schedule,
             None if is_wanted => Class::Job,
             None if is_orphaned || inputs.quitters.is_empty() => Class::Orphan,
@@ -220,8 +222,8 @@ impl NextJobs<'_> {
 
     /// Applies the operators' commands that are new in this change, so each counts once.
     //= docs/protocol.md#sc-10
-    fn apply_commands(&self, progress: &mut Progress, role: &str, inputs: &JobInputs<'_>) {
-        let view = &self.facts.view;
+    fn apply_commands(&self, mark: &mut RoleMark, role: &str, inputs: &JobInputs<'_>) {
+        let (view, Some(progress)) = (&self.facts.view, &mut mark.progress) else { return };
         let turn = view.role(role).filter(|role| role.member().is_some()).map(|role| view.turn_token(role));
         for (member, update) in &inputs.updates {
             let known = view.requests().of(member).updates.get(role).and_then(|known| known.order);
@@ -233,6 +235,13 @@ impl NextJobs<'_> {
                 if order == AnyOrder::Resume && self.facts.schedules_start_ms().is_none() {
                     // The clock may be what is wrong, and going back would repeat runs.
                     now_ms = now_ms.max(progress.through_ms()).max(progress.from_ms);
+                }
+                if let Some(listing) =
+                    mark.listing.as_mut().filter(|it| it.hold == Hold::Held && order == AnyOrder::Pause)
+                {
+                    // The job is paused already, but an operator's pause must outlast the hold.
+                    //= docs/protocol.md#sc-21
+                    (listing.hold, progress.revision) = (Hold::HeldAndPaused, self.token());
                 }
                 progress.apply_command(order, (self.token(), now_ms), turn, view.timing().member_timeout);
             }
@@ -346,7 +355,9 @@ fn within_limits(view: &View, mut changes: Vec<JobChange>) -> Vec<JobChange> {
     }
     let jobs = view.remembered_jobs();
     // Each range counts the free places of one class of job. `next()` takes a place.
-    let mut schedules = 0..view.room_for_schedules();
+    let gone = changes.iter().filter(|it| it.state.is_none()).filter_map(|it| view.remembered_job(&it.role));
+    let freed = gone.filter(|job| job.class == Class::Schedule).count();
+    let mut schedules = 0..view.room_for_schedules() + freed;
     let others = jobs.clone().filter(|job| matches!(job.class, Class::Job | Class::Orphan)).count();
     let mut others = others.max(view.job_count().saturating_sub(SCHEDULES_MAX))..ROLES_MAX - SCHEDULES_MAX;
     let mut orphans = 0..ORPHANS_MAX;

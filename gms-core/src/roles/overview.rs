@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::member::Member;
 use crate::model::candidacy::{Candidacy, Unfit};
+use crate::model::crontab::Hold;
 use crate::model::job::{Outcome, Progress, RoleMark, Run};
 use crate::model::request::{RoleRequest, shard_of};
 use crate::token::Token;
@@ -39,8 +40,8 @@ pub enum JobState {
     Drained,
     /// The job has no owner, and no candidate is left.
     Orphaned,
-    /// The job does not run, because an edit has removed it, and only hosts with an older crontab
-    /// have it.
+    /// The job is held back, because at least half of its hosts have removed it from their crontab.
+    /// [`Order::Resume`](crate::roles::Order::Resume) lets it run.
     Dropped,
 }
 
@@ -120,7 +121,8 @@ impl View {
     pub fn is_job(&self, role: &str) -> bool {
         let is_requesting =
             |record: &Member| record.cover(role).is_some_and(|(index, _)| !record.kind_at(index).is_lock);
-        self.records_having(Having::Roles).any(is_requesting) || self.job_state(role).is_some()
+        self.records_having(Having::Roles).any(is_requesting)
+            || self.job_state(role).is_some_and(|it| !it.is_hidden())
     }
 
     /// Returns the name of the group, if `role` is a shard.
@@ -133,17 +135,20 @@ impl View {
         // Shards have no reports, and thousands of them may each have hundreds of candidates.
         let is_shard = self.group_of(name).is_some();
         let candidacies = if is_shard { Vec::new() } else { self.candidacies(name) };
-        let (role, owner, mark) = (self.role(name), self.owner_record(name), self.role_mark(name));
+        let (role, owner, mut mark) = (self.role(name), self.owner_record(name), self.role_mark(name));
+        let hold = mark.as_ref().map_or(Hold::Free, RoleMark::hold);
+        if let (Hold::Held, Some(progress)) = (hold, mark.as_mut().and_then(|it| it.progress.as_mut())) {
+            // No operator has paused the job, so a program that ends all pauses must not find it.
+            (progress.paused_ms, progress.next_ms) = (None, None);
+        }
         let progress = mark.as_ref().and_then(|mark| mark.progress);
         let willing = || candidacies.iter().filter(|(member, _)| !member.drains).map(|(_, it)| &it.report);
         let state = if let Some((role, owner)) = role.zip(owner) {
             let own = candidacies.iter().find(|(member, _)| member.id == owner.id);
             self.state_at_owner(role, own.map(|(_, it)| it), progress)
         } else if self.candidates(name).next().is_some() {
-            let is_new = role.is_none() && mark.as_ref().is_none_or(|mark| mark.versions.is_some());
+            let is_new = role.is_none() && mark.as_ref().is_none_or(|mark| mark.hosts.is_some());
             if is_new { JobState::Starting } else { JobState::Moving }
-        } else if self.is_dropped(name) {
-            JobState::Dropped
         } else if willing().any(|report| report.unfit == Some(Unfit::Pausing)) {
             JobState::Failing
         } else if willing().any(|report| report.unfit.is_some()) {
@@ -156,8 +161,9 @@ impl View {
         } else {
             JobState::Orphaned
         };
+        let is_held = hold != Hold::Free && state != JobState::Running && !candidacies.is_empty();
         JobStatus {
-            state,
+            state: if is_held { JobState::Dropped } else { state },
             owner,
             token: owner.and(role).map(|role| self.turn_token(role)),
             mark,

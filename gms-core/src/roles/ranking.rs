@@ -74,18 +74,7 @@ impl<'a> Ranking<'a> {
         let (mut candidates, mut drained, mut wrong_clocks) = (Vec::new(), Vec::new(), Vec::new());
         let remembered = view.job_state(role).map(|mark| &mark.schedule);
         for (record, index) in records.filter_map(|m| Some((m, m.job_index(role)?))) {
-            // An outdated (stale) crontab must not revive a job that the cluster has forgotten.
-            //= docs/protocol.md#sc-21
-            let counts =
-                |candidacy: &&Candidacy| remembered.is_some() || !view.is_stale(record, role, candidacy);
-            candidates.extend(
-                requests
-                    .of(&record.id)
-                    .candidates(index)
-                    .iter()
-                    .filter(counts)
-                    .map(|candidacy| (record.id, candidacy)),
-            );
+            candidates.extend(requests.of(&record.id).candidates(index).iter().map(|it| (record.id, it)));
             drained.extend(record.drains.then_some(record.id));
             wrong_clocks.extend(record.clock_error_ms().map(|_| record.id));
         }

@@ -172,7 +172,7 @@ impl Restorer {
             .map_or(from_ms, |read_ms| read_ms.clamp(from_ms.saturating_sub(waited_ms), from_ms))
     }
 
-    /// Returns each crontab's history of edits, from the newest snapshot.
+    /// Returns each crontab's hosts, from the newest snapshot.
     pub(super) fn crontabs(&self) -> impl Iterator<Item = JobChange> {
         let newest = self.snapshots.values().flatten().max_by_key(|snapshot| snapshot.rank());
         newest.into_iter().flat_map(|snapshot| &snapshot.rows).filter_map(|row| JobChange::read_crontab(row))

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use crate::member::{Member, MemberId, is_name};
-use crate::model::crontab::{CRONTAB_PREFIX, Versions};
+use crate::model::crontab::{CRONTAB_PREFIX, Hosts};
 use crate::model::job::{Class, Progress, RoleMark, Terms};
 use crate::model::request::{ROLES_MAX, Requests, RoleRequest};
 use crate::token::Token;
@@ -140,11 +140,10 @@ impl JobChange {
         if class == Class::Schedule && is_name(role) { Some((role, mark?)) } else { None }
     }
 
-    /// Decodes a row from a previous cluster's snapshot, if it holds a crontab's versions.
+    /// Decodes a row from a previous cluster's snapshot, if it holds a crontab's hosts.
     pub(crate) fn read_crontab(row: &str) -> Option<Self> {
         let (role, class, mark) = v2::read_job_row(row, true);
-        let mark =
-            mark.filter(|mark| mark.versions.is_some() && class != Class::Schedule && is_name(role))?;
+        let mark = mark.filter(|mark| mark.hosts.is_some() && class != Class::Schedule && is_name(role))?;
         Some(Self { role: role.into(), state: Some((Class::Orphan, mark)) })
     }
 
@@ -190,7 +189,7 @@ impl View {
     /// Returns the job state that the cluster keeps for a role. It needs wire version 2 or later.
     #[doc(alias = "job state")]
     pub fn role_mark(&self, role: &str) -> Option<RoleMark> {
-        self.job_state(role).cloned()
+        self.job_state(role).filter(|mark| !mark.is_hidden()).cloned()
     }
 
     /// Returns the state of every job, sorted by role name.
@@ -199,7 +198,9 @@ impl View {
     /// operator deletes it. [`View::roles`] may not list such jobs.
     #[doc(alias = "job state")]
     pub fn role_marks(&self) -> impl Iterator<Item = (&str, RoleMark)> {
-        self.remembered_jobs().filter_map(|job| Some((job.role.as_str(), job.mark.clone()?)))
+        self.remembered_jobs().filter_map(|job| {
+            Some((job.role.as_str(), job.mark.as_ref().filter(|it| !it.is_hidden())?.clone()))
+        })
     }
 
     /// Returns the jobs with stored state, sorted by name.
@@ -207,12 +208,12 @@ impl View {
         self.job_pages().flat_map(|jobs| &jobs.list)
     }
 
-    /// Returns each crontab: the role that stands for it, and the known versions of its files.
-    pub(crate) fn crontabs(&self) -> impl Iterator<Item = (&str, &Versions)> {
+    /// Returns each crontab: the role that stands for it, and its hosts.
+    pub(crate) fn crontabs(&self) -> impl Iterator<Item = (&str, &Hosts)> {
         let is_before = |job: &StoredJob| job.role.as_str() < CRONTAB_PREFIX;
         let jobs = self.job_pages().flat_map(move |jobs| &jobs.list[jobs.list.partition_point(is_before)..]);
         jobs.take_while(|job| job.role.starts_with(CRONTAB_PREFIX))
-            .filter_map(|job| Some((job.role.as_str(), job.mark.as_ref()?.versions.as_deref()?)))
+            .filter_map(|job| Some((job.role.as_str(), job.mark.as_ref()?.hosts.as_deref()?)))
     }
 
     pub(crate) fn remembered_job(&self, role: &str) -> Option<&StoredJob> {
@@ -250,8 +251,9 @@ impl View {
         own.take_while(is_job_row).eq(theirs.take_while(is_job_row))
     }
 
-    /// As [`View::role_mark`], without a copy.
-    pub(crate) fn job_state(&self, role: &str) -> Option<&RoleMark> {
+    /// As [`View::role_mark`], without a copy, and also for a job that its crontab has hidden.
+    #[doc(hidden)]
+    pub fn job_state(&self, role: &str) -> Option<&RoleMark> {
         self.remembered_job(role)?.mark.as_ref()
     }
 
@@ -269,7 +271,9 @@ impl View {
     /// The same, once the request of the member `withdrawn` has left the view.
     pub(crate) fn can_forget_without(&self, role: &str, withdrawn: Option<MemberId>) -> bool {
         is_name(role)
-            && self.remembered_job(role).is_some()
+            && self
+                .remembered_job(role)
+                .is_some_and(|job| !job.mark.as_ref().is_some_and(RoleMark::is_hidden))
             && self
                 .records_having(Having::Roles)
                 .all(|m| m.job_index(role).is_none() || Some(m.id) == withdrawn)
@@ -311,7 +315,7 @@ impl View {
     /// Returns the encoded schedules, crontabs and services that had a standby, for a snapshot.
     pub(crate) fn schedule_rows(&self) -> impl Iterator<Item = &str> {
         let jobs = self.remembered_jobs().zip(self.roles.iter());
-        let is_kept = |mark: &RoleMark| mark.versions.is_some() || mark.had_standby;
+        let is_kept = |mark: &RoleMark| mark.hosts.is_some() || mark.had_standby;
         jobs.filter(move |(job, _)| job.class == Class::Schedule || job.mark.as_ref().is_some_and(is_kept))
             .map(|(_, row)| row.name.as_str())
     }

@@ -21,7 +21,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::model::candidacy::Candidacy;
-use crate::model::crontab::CrontabReport;
+use crate::model::crontab::{CrontabEdit, CrontabReport, HOSTS_MAX};
 use crate::model::job::{Cause, JobUpdate, Notice, Outcome, Progress, RoleMark, Run};
 use crate::model::secret::TurnKey;
 
@@ -49,13 +49,17 @@ const PASSED: u8 = 13;
 const NOTICE_SPANS: u8 = 14;
 const HAD_STANDBY: u8 = 20;
 
+// Release 0.1.4 follows crontabs by these three.
 const ORIGIN: u8 = 30;
-const VERSIONS: u8 = 31;
-const HOSTS: u8 = 32;
+const OLD_VERSIONS: u8 = 31;
+const OLD_HOSTS: u8 = 32;
 /// Whether the job is being moved, and whether it was last moved, to balance jobs across hosts.
 const SPREAD: u8 = 33;
+const LISTING: u8 = 34;
+const HOSTS: u8 = 35;
 
 const CANDIDATE_CRONTAB: u8 = 1;
+const CANDIDATE_EDIT: u8 = 2;
 
 /// The number of the notification that the owner confirms as delivered.
 const UPDATE_NOTICED: u8 = 1;
@@ -170,10 +174,13 @@ pub(super) fn write_mark_fields(bytes: &mut Vec<u8>, mark: &RoleMark) {
     write_field(bytes, HAD_STANDBY, mark.had_standby.then_some(true));
     mark.progress.into_iter().for_each(|progress| ends::write_progress(bytes, progress));
     write_field(bytes, ORIGIN, mark.origin);
-    write_field(bytes, VERSIONS, mark.versions.as_ref().map(|it| (&it.list, it.superseded_ms)));
-    write_field(bytes, HOSTS, mark.versions.as_ref().map(|it| &it.hosts));
+    // Release 0.1.4 keeps a crontab in its snapshots only if it has these fields, even empty ones.
+    write_field(bytes, OLD_VERSIONS, mark.hosts.as_ref().map(|it| &it.old_versions));
+    write_field(bytes, OLD_HOSTS, mark.hosts.as_ref().map(|it| &it.old_hosts));
     let spread = (mark.is_spreading, mark.cause == Some(Cause::Spread));
     write_field(bytes, SPREAD, (spread != (false, false)).then_some(spread));
+    write_field(bytes, LISTING, mark.listing);
+    write_field(bytes, HOSTS, mark.hosts.as_ref().map(|it| &it.list).filter(|list| !list.is_empty()));
     bytes.extend(&mark.unknown);
 }
 
@@ -189,7 +196,7 @@ pub(super) fn read_mark_fields(mark: &mut RoleMark, bytes: &[u8]) {
                 read_progress_field(progress, tag, field);
             }
             (ends::STOP..=ends::TOOK, Some(progress)) => drop(ends::read_progress(progress, tag, field)),
-            (ORIGIN..=SPREAD, _) => drop(read_crontab_field(mark, tag, field)),
+            (ORIGIN..=HOSTS, _) => drop(read_crontab_field(mark, tag, field)),
             _ => mark.unknown.extend(field),
         }
     }
@@ -198,11 +205,10 @@ pub(super) fn read_mark_fields(mark: &mut RoleMark, bytes: &[u8]) {
 fn read_crontab_field(mark: &mut RoleMark, tag: u8, field: &[u8]) -> Option<()> {
     match tag {
         ORIGIN => mark.origin = value_of(field),
-        VERSIONS => {
-            let versions = mark.versions.get_or_insert_default();
-            (versions.list, versions.superseded_ms) = value_of(field)?;
-        }
-        HOSTS => mark.versions.as_mut()?.hosts = value_of(field)?,
+        OLD_VERSIONS => mark.hosts.get_or_insert_default().old_versions = value_of(field)?,
+        OLD_HOSTS => mark.hosts.as_mut()?.old_hosts = value_of(field)?,
+        LISTING => mark.listing = value_of(field),
+        HOSTS => mark.hosts.as_mut()?.list = value_of(field).filter(|it: &Vec<_>| it.len() <= HOSTS_MAX)?,
         _ => {
             let was_spread: bool;
             (mark.is_spreading, was_spread) = value_of(field)?;
@@ -213,20 +219,23 @@ fn read_crontab_field(mark: &mut RoleMark, tag: u8, field: &[u8]) -> Option<()> 
             }
         }
     }
-    mark.versions.take_if(|versions| !versions.is_within_limits());
     Some(())
 }
 
 pub(super) fn candidate_bytes(candidate: &Candidacy) -> Vec<u8> {
     let mut bytes = value_bytes(candidate);
     write_field(&mut bytes, CANDIDATE_CRONTAB, candidate.report.crontab.as_deref());
+    let edit = candidate.report.crontab.as_ref().and_then(|it| it.edit.as_ref());
+    write_field(&mut bytes, CANDIDATE_EDIT, edit.filter(|it| it.is_plain()));
     bytes
 }
 
 pub(super) fn read_candidate(bytes: &[u8]) -> Option<Candidacy> {
     let (mut candidate, rest) = read_value::<Candidacy>(bytes)?;
-    let field = fields(rest).find(|(tag, _)| *tag == CANDIDATE_CRONTAB);
-    candidate.report.crontab = field.and_then(|(_, field)| value_of::<CrontabReport>(field)).map(Into::into);
+    let field = |wanted| fields(rest).find(|(tag, _)| *tag == wanted).map(|(_, field)| field);
+    let edit = field(CANDIDATE_EDIT).and_then(value_of).filter(CrontabEdit::is_plain);
+    let report = field(CANDIDATE_CRONTAB).and_then(value_of);
+    candidate.report.crontab = report.map(|report| CrontabReport { edit, ..report }.into());
     Some(candidate)
 }
 

@@ -54,7 +54,8 @@ pub enum Call {
     Close(ClaimId),
     /// Gives a turn up whose claim is lost: the role, the token and the turn's secret.
     ReleaseBySecret(String, Token, TurnSecret),
-    /// Makes the cluster forget the job with this name.
+    /// Makes the cluster forget the job with this name, unless it compares the hosts' crontabs itself.
+    /// It does from [`CRONTABS_SINCE`](super::CRONTABS_SINCE), and other hosts may still have the job.
     Forget(String),
 }
 

@@ -8,7 +8,11 @@ use std::collections::BTreeMap;
 
 use crate::model::crontab::{CrontabReport, FLAWED_MAX, FileId, Files, Part};
 use crate::roles::key_hash;
+use crate::wire::WireVersion;
 use crate::wire::decode::{read_large_value, value_bytes};
+
+/// The first wire version in which the cluster compares the hosts' crontabs.
+pub const CRONTABS_SINCE: WireVersion = WireVersion::V4;
 
 /// The files of one crontab as this host has read them. Add each path, then its files, each
 /// followed by its jobs.
@@ -61,7 +65,7 @@ impl CrontabCopy {
             self.lines.iter().filter(|(_, line)| is_valid(line)).map(|(name, _)| name).collect();
         let version = key_hash(value_bytes(&(&self.files, &names)));
         let [crontab, host, location] = [role.as_bytes(), host, location].map(key_hash);
-        let report = |part| CrontabReport { crontab, version, host, location, part };
+        let report = |part| CrontabReport { crontab, version, host, location, part, edit: None };
         let copy =
             report(Part::Copy(Files { jobs: names.len().try_into().unwrap_or(u32::MAX), ..self.files }));
         (copy, self.lines.into_iter().map(|(name, line)| (name, report(line))).collect())
@@ -71,12 +75,14 @@ impl CrontabCopy {
 impl CrontabReport {
     /// Encodes the report, for a client to send to its member.
     pub fn to_bytes(&self) -> Vec<u8> {
-        value_bytes(self)
+        [value_bytes(self), self.edit.as_ref().map(value_bytes).unwrap_or_default()].concat()
     }
 
     /// Decodes a report. Returns `None` if it is invalid.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        read_large_value::<Self>(bytes)
+        let with_edit = read_large_value(bytes).map(|(report, edit)| Self { edit: Some(edit), ..report });
+        with_edit
+            .or_else(|| read_large_value::<Self>(bytes))
             .filter(|it| it.files().is_none_or(|files| files.flawed.len() <= FLAWED_MAX))
     }
 }

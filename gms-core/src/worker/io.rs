@@ -45,7 +45,7 @@ pub enum Input {
 /// What has happened to one job.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum JobInput {
-    /// Its line has left the crontab. A run may finish, and then the cluster forgets the job.
+    /// Its line has left the crontab. A run may finish, and then the cluster drops the job.
     Remove,
     /// Its line can't be read any more. A run may finish, and the cluster remembers the job.
     Retire,

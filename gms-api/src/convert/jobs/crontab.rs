@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use gms_core::roles::{Candidacy, JobState, JobStatus, label};
+use gms_core::worker::CrontabEdit;
 
 use super::words;
 use crate::Warning;
@@ -15,8 +16,11 @@ pub(super) fn line_problem(role: &str, job: &JobStatus<'_>) -> Option<Warning> {
         let hosts = words::some(lines.map(|(member, it, _)| words::host(member, it)));
         (
             "job_dropped",
-            format!("does not run: other hosts have removed it, and the crontab on {hosts} is older"),
-            "copy the newer crontab there, or put the line back on a host that has removed it",
+            format!("does not run: other hosts have removed it, and only the crontab on {hosts} has it"),
+            format!(
+                "remove its line there too, or let it run with gms jobs resume {}",
+                words::argument(role)
+            ),
         )
     } else {
         let first = lines.next()?;
@@ -27,10 +31,10 @@ pub(super) fn line_problem(role: &str, job: &JobStatus<'_>) -> Option<Warning> {
             format!(
                 "is the name of different jobs in two crontabs, on {one} and on {other}, so only one of them runs"
             ),
-            "give one of them its own name, with \"# gms: name=NAME\" above its line",
+            "give one of them its own name, with \"# gms: name=NAME\" above its line".into(),
         )
     };
-    Some(Warning { kind: kind.into(), what: format!("{} {what}.", label(role)), next: next.into() })
+    Some(Warning { kind: kind.into(), what: format!("{} {what}.", label(role)), next })
 }
 
 /// What is wrong with a host's copy, and the flags and paths with which `gms cron` checks it, if the host has sent them.
@@ -48,14 +52,17 @@ pub(super) fn common_mistake(name: &str, job: &JobStatus<'_>) -> Option<String> 
     all.all(|other| other == Some(first)).then(|| format!("{line} of {file} is wrong on all hosts"))
 }
 
-pub(super) fn problems(name: &str, job: &JobStatus<'_>) -> Vec<Warning> {
+pub(super) fn problems(name: &str, job: &JobStatus<'_>, now_ms: u64) -> Vec<Warning> {
     let (mut versions, mut refusals) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
     for (member, candidacy) in &job.candidacies {
         match &candidacy.report.detail {
             Some(_) if let Some((what, _)) = mistake(candidacy) => {
                 refusals.push(format!("{} ({what})", words::host(member, candidacy)));
             }
-            Some(version) => versions.entry(version).or_default().push(words::host(member, candidacy)),
+            Some(version) => {
+                let edit = candidacy.report.crontab.as_ref().and_then(|it| it.edit.as_ref());
+                versions.entry(version).or_default().push((words::host(member, candidacy), edit));
+            }
             None => {}
         }
     }
@@ -73,13 +80,9 @@ pub(super) fn problems(name: &str, job: &JobStatus<'_>) -> Vec<Warning> {
         add("crontab_refused", what, &next);
     }
     if versions.len() > 1 {
-        let each = versions
-            .into_iter()
-            .map(|(version, hosts)| format!("{version} on {}", words::some(hosts.into_iter())));
-        let what = format!("The crontab {name:?} differs between hosts: {}.", words::some(each));
         add(
             "crontab_differs",
-            what,
+            difference(name, versions.into_values().collect(), now_ms),
             "give all hosts the same file and time zone, or each file its own --crontab-name",
         );
     }
@@ -91,4 +94,24 @@ pub(super) fn problems(name: &str, job: &JobStatus<'_>) -> Vec<Warning> {
         add("job_ownerless", format!("No host runs the crontab {name:?}."), &next);
     }
     found
+}
+
+/// Says which hosts have which version. Each group of `hosts` has one, and each host comes with its last change.
+fn difference(name: &str, mut hosts: Vec<Vec<(String, Option<&CrontabEdit>)>>, now_ms: u64) -> String {
+    let newest = |group: &[(String, Option<&CrontabEdit>)]| {
+        group.iter().filter_map(|it| it.1).max_by_key(|it| it.at_ms).cloned()
+    };
+    hosts.sort_by_key(|group| std::cmp::Reverse(newest(group).map(|it| it.at_ms)));
+    let names = |group: &[(String, _)]| words::some(group.iter().map(|it| it.0.clone()));
+    let have = |group: &[_]| format!("{} {}", names(group), if group.len() == 1 { "has" } else { "have" });
+    let others = hosts[1..].concat();
+    // A host that has just started may have an old file, and one that made the same edit differs in another.
+    if let Some(CrontabEdit { at_ms, file: Some(file) }) = newest(&hosts[0])
+        && others.iter().all(|(_, edit)| edit.is_some_and(|it| it.file.as_ref() != Some(&file)))
+    {
+        let (ago, changed) = (words::ago(at_ms, now_ms), names(&hosts[0]));
+        return format!("{} differs: {changed} changed it {ago}; {} the older one.", file.0, have(&others));
+    }
+    let rest: String = hosts[1..].iter().take(4).map(|group| format!("; {} another", have(group))).collect();
+    format!("The crontab {name:?} differs between hosts: {} one version{rest}.", have(&hosts[0]))
 }

@@ -21,7 +21,10 @@ pub const RUNS_AS: &str = "runs as ";
 
 pub(super) fn of(view: &View, role: &str, job: &JobStatus<'_>, now_ms: u64) -> Vec<Warning> {
     if let Some(name) = role.strip_prefix(CRONTAB_PREFIX) {
-        return crontab::problems(name, job);
+        return crontab::problems(name, job, now_ms);
+    }
+    if job.state == JobState::Dropped {
+        return crontab::line_problem(role, job).into_iter().collect();
     }
     // All shards of a group get the same words, so that readers can drop the repeats.
     let group = view.group_of(role);

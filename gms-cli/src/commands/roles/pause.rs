@@ -2,7 +2,7 @@
 
 use futures_util::future::join_all;
 use gms_api::client::{Client, Error};
-use gms_api::{Ordered, Role};
+use gms_api::{JobState, Ordered, Role};
 use gms_core::roles::label;
 
 use super::orders::failure;
@@ -58,7 +58,10 @@ fn schedules(member: &Writer) -> Result<Vec<Role>, Failure> {
     if all.stale == Some(true) {
         return Err(Failure::fault("the member is not in contact with the cluster: ask another with --at"));
     }
-    all.roles.retain(|role| role.job.as_ref().is_some_and(|job| job.schedule.is_some()));
+    // To resume a job that its crontab holds back would let it run.
+    all.roles.retain(|role| {
+        role.job.as_ref().is_some_and(|job| job.schedule.is_some() && job.state != JobState::Dropped)
+    });
     Ok(all.roles)
 }
 

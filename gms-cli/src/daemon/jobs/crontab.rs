@@ -1,12 +1,12 @@
 //! Gives the driver a job for each line of a crontab, and follows the file's versions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gms_core::worker::{CrontabCopy, CrontabReport, Finish, JobId, JobInput};
+use gms_core::worker::{CrontabCopy, CrontabEdit, CrontabReport, Finish, JobId, JobInput};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -25,6 +25,9 @@ struct Crontab {
     path: PathBuf,
     mailer: Mailer,
     lines: BTreeMap<String, Line>,
+    /// Each file's name and checksum, and how they last changed.
+    files: BTreeSet<(String, u32)>,
+    edit: Option<CrontabEdit>,
 }
 
 struct Line {
@@ -46,7 +49,14 @@ pub(super) async fn run_with_lines(mut driver: Driver) -> Finish {
             sweeper.sweep();
         }
     });
-    let mut crontab = Crontab { path: path.clone(), parent, mailer, lines: BTreeMap::new() };
+    let mut crontab = Crontab {
+        path: path.clone(),
+        parent,
+        mailer,
+        lines: BTreeMap::new(),
+        files: BTreeSet::new(),
+        edit: None,
+    };
     let finish = loop {
         let roster = rosters.borrow_and_update().clone();
         crontab.follow(&mut driver, &roster);
@@ -70,7 +80,8 @@ impl Crontab {
             }
             _ => tracing::info!(jobs = tasks.len(), "version {version:08x} of the crontab is in force"),
         }
-        let (copy, reports) = self.reports(roster);
+        let (mut copy, reports) = self.reports(roster);
+        copy.edit = self.note_edit(roster);
         driver.tell(MAIN, JobInput::Crontab(copy.clone()));
         driver.tell(
             MAIN,
@@ -112,6 +123,18 @@ impl Crontab {
             let detail = format!("{}{}", gms_api::convert::RUNS_AS, task.account.name);
             driver.tell(self.lines[name].id, JobInput::Detail(Ok(detail)));
         }
+    }
+
+    /// Returns the last change to the files, so that status can say which host is ahead.
+    fn note_edit(&mut self, roster: &Roster) -> Option<CrontabEdit> {
+        let files = roster.files().map(|file| (file.name.clone(), file.version)).collect();
+        let old = std::mem::replace(&mut self.files, files);
+        let file = self.files.difference(&old).chain(old.difference(&self.files)).next().cloned();
+        if self.edit.is_none() || file.is_some() {
+            let at_ms = gms_core::clock::unix_us() / 1_000;
+            self.edit = Some(CrontabEdit { at_ms, file: self.edit.as_ref().and(file) });
+        }
+        self.edit.clone()
     }
 
     /// What the cluster is told of the whole copy, and of each job.

@@ -12,7 +12,7 @@ use std::time::Duration;
 use gms_api::client::{Client, ErrorKind};
 use gms_api::{Claim, ClaimRequest, ClaimTurns, RenewalRequest, Report, StoppedTurn, TurnId};
 use gms_core::clients::ClaimId;
-use gms_core::worker::{Answer, Call, Input, Obstacle, Reason, Renewal, Renewed, Request};
+use gms_core::worker::{Answer, CRONTABS_SINCE, Call, Input, Obstacle, Reason, Renewal, Renewed, Request};
 use gms_core::{ClaimError, Timestamp, Token, clock};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
@@ -214,7 +214,10 @@ impl Remote {
                 .release_by_secret(vec![StoppedTurn::new(role, token.0, secret.to_hex())])
                 .await
                 .map(drop),
-            Call::Forget(role) => client.forget_role(&role).await.map(drop),
+            Call::Forget(role) => match client.view().await.map_err(obstacle)?.wire_version {
+                Some(version) if version < CRONTABS_SINCE.0 => client.forget_role(&role).await.map(drop),
+                _ => Ok(()),
+            },
         };
         done.map(|()| Answer::Done).map_err(obstacle)
     }

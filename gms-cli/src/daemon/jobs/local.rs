@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use gms_core::clients::ClaimId;
-use gms_core::worker::{Answer, Call, Input, Obstacle, Reason, Request, Status, TurnStatus};
+use gms_core::worker::{Answer, CRONTABS_SINCE, Call, Input, Obstacle, Reason, Request, Status, TurnStatus};
 use gms_core::{ClaimError, Gms, Role, Token, Turn};
 use gms_http::daemon::RunKeeper;
 use tokio::sync::{mpsc, watch};
@@ -60,8 +60,9 @@ impl Local {
             Call::Forget(name) => {
                 let (gms, inputs) = (self.gms.clone(), inputs.clone());
                 tokio::spawn(async move {
-                    let answer =
-                        gms.forget_role(name).await.map_err(|error| Obstacle::new(Reason::Refused, error));
+                    let is_old = gms.view().is_some_and(|view| view.wire_version() < CRONTABS_SINCE);
+                    let answer = if is_old { gms.forget_role(name).await } else { Ok(()) };
+                    let answer = answer.map_err(|error| Obstacle::new(Reason::Refused, error));
                     let _ = inputs.send(Input::Answer(request.id, answer.map(|()| Answer::Done)));
                 });
             }

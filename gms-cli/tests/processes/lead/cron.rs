@@ -60,7 +60,9 @@ fn an_edit_lets_runs_finish_and_a_bad_one_changes_nothing() {
 
     let second = format!("{}\n@every 1s touch new", kept("two"));
     write(&host, "b", &second);
-    wait_for_status(&host, |status| status.contains("The crontab \"all\" differs between hosts"));
+    wait_for_status(&host, |status| {
+        status.contains("all differs: b changed it ") && status.contains("the older one")
+    });
     write(&host, "c", &format!("{second}\n61 * * * * true"));
     host.wait_for("log", "c, line 6: the minute field");
     wait_for_status(&host, |status| status.contains("(line 6 is wrong)"));
@@ -69,7 +71,7 @@ fn an_edit_lets_runs_finish_and_a_bad_one_changes_nothing() {
     host.wait_for("words", "two");
     host.wait_for("log", "both can run at once");
     wait_until("the new job has run", || host.dir().join("new").exists());
-    wait_for_status(&host, |status| !status.contains("The crontab"));
+    wait_for_status(&host, |status| !status.contains("The crontab") && !status.contains("differs"));
 
     assert!(is_running(program) && !host.read("log").contains("kept: the job is no longer in the crontab"));
     fs::remove_file(host.dir().join("go")).unwrap();

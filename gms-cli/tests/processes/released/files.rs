@@ -109,7 +109,7 @@ fn an_older_crontab_revives_no_removed_job() {
         };
         let _newer = start("after.crontab");
         member.wait_answer("GET /v1/roles/stays", |role| role["owner"].is_string());
-        // Only the memo says that this version is older. An unknown one would count as an edit.
+        // Only the memo says that this version is older. Otherwise no host would have removed the job.
         let _older = start("before.crontab");
         member.wait_answer("GET /v1/roles/removed", |role| role["job"]["state"] == "dropped");
     }

@@ -80,7 +80,7 @@ impl InView {
         self.facts.view.remembered_jobs().filter_map(move |job| {
             // The mark is the job's state in the view. Its progress is how far the schedule has
             // run.
-            let progress = job.mark.as_ref()?.progress?;
+            let progress = job.mark.as_ref().filter(|mark| !mark.is_hidden())?.progress?;
             let ahead = progress.lead(time_us? / 1_000);
             (ahead > limit).then(|| Warning::ScheduleInFuture { role: job.role.clone(), ahead })
         })

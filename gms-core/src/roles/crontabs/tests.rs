@@ -1,7 +1,8 @@
 //! Three hosts edit, break and restart their crontabs under the real proposer. A set of jobs is a byte, with a bit each.
 
 use super::*;
-use crate::model::candidacy::Report;
+use crate::model::candidacy::{Candidacy, Report};
+use crate::model::job::JobUpdate;
 use crate::model::request::{Kind, Requests, RoleRequest};
 use crate::roles::testing::Fixture;
 use crate::roles::{JobState, RoleWish, job_rows};
@@ -18,13 +19,14 @@ fn a_dropped_job_returns_only_on_purpose() {
     site.stop(2);
     (0..2).for_each(|n| site.restart(n, folder(0b01)));
     assert_eq!(site.known(), 0b01);
-    // The stale host is alone, and its folder is mounted late.
+    // After a long night, the stale host is alone, and its folder is mounted late.
     (0..2).for_each(|n| site.stop(n));
+    site.outwait_grace();
     site.restart(2, Folder { is_mounted: false, ..folder(0b11) });
     site.load(2, folder(0b11));
-    assert_eq!((site.owned(), site.test.facts.view.job("j1").state), (0b01, JobState::Dropped));
+    assert_eq!((site.known(), site.owned()), (0b11, 0b01));
     site.restart(0, folder(0b11));
-    assert_eq!(site.owned(), 0b11);
+    assert_eq!((site.owned(), site.paused()), (0b11, 0));
 }
 
 #[test]
@@ -38,20 +40,59 @@ fn an_edit_of_another_file_revives_nothing() {
 }
 
 #[test]
-fn a_new_host_drops_no_paused_job() {
+fn one_restored_host_outvotes_nobody() {
+    let mut site = Site::with(0b11);
+    site.must_stay = 0b11;
+    site.restart(2, folder(0b01));
+    (0..2).for_each(|n| site.stop(n));
+    (0..2).for_each(|n| site.load(n, folder(0b11)));
+    assert_eq!(site.owned(), 0b11);
+}
+
+#[test]
+fn a_new_host_from_an_old_image_decides_nothing() {
+    let mut site = Site::with(0b011);
+    (0..3).for_each(|n| site.load(n, folder(0b101)));
+    site.must_stay = 0b101;
+    site.replace(2, folder(0b011));
+    (0..2).for_each(|n| site.stop(n));
+    assert_eq!(site.owned(), 0b001);
+}
+
+#[test]
+fn only_a_removed_job_is_held_back() {
+    let mut site = Site::with(0b1);
+    [0b0011, 0b0101].into_iter().for_each(|jobs| site.load(0, folder(jobs)));
+    site.load(1, folder(0b1001));
+    assert_eq!((site.known(), site.owned()), (0b1101, 0b1101));
+    site.load(0, folder(0b0011));
+    assert_eq!(site.owned(), 0b1011);
+}
+
+#[test]
+fn a_pause_outlasts_a_hold() {
+    let mut site = Site::with(0b111);
+    site.order("j0", AnyOrder::Pause);
+    (0..2).for_each(|n| site.load(n, folder(0)));
+    site.order("j1", AnyOrder::Pause);
+    site.load(2, folder(0));
+    assert_eq!(site.known(), 0);
+    (0..3).for_each(|n| site.load(n, folder(0b111)));
+    assert_eq!((site.owned(), site.paused()), (0b111, 0b011));
+}
+
+#[test]
+fn one_command_ends_a_hold() {
     let mut site = Site::new();
-    site.load(0, folder(0b11));
-    let mut mark = site.test.facts.view.role_mark("j0").unwrap();
-    mark.progress.as_mut().unwrap().paused_ms = Some(1);
-    let roles = site
-        .test
-        .facts
-        .view
-        .job_rows(&[JobChange { role: "j0".into(), state: Some((Class::Schedule, mark)) }]);
-    site.test.install(Change { roles, ..site.test.empty() });
+    (0..2).for_each(|n| site.load(n, folder(0b1)));
     site.stop(0);
-    site.load(1, folder(0b100));
-    assert_eq!(site.known(), 0b101);
+    site.load(1, folder(0));
+    site.stop(1);
+    site.load(0, folder(0b1));
+    assert_eq!(site.owned(), 0);
+    site.order("j0", AnyOrder::Resume);
+    site.load(1, folder(0));
+    assert_eq!((site.owned(), site.paused()), (0b1, 0));
 }
 
 #[test]
@@ -70,11 +111,50 @@ fn new_hosts_deploy_and_roll_back() {
     (1..3).for_each(|n| site.stop(n));
     // Each starts before the last one stops.
     for (round, jobs) in (1..).zip((2..60).chain([58, 59, 3])) {
-        site.names[usize::from(round % 2)] = round + 2;
-        site.load(round % 2, folder(jobs));
+        site.replace(round % 2, folder(jobs));
         site.stop(1 - round % 2);
-        assert_eq!((site.known(), site.owned()), (jobs, jobs));
+        assert_eq!(site.owned(), jobs);
+        if round % 20 == 1 {
+            site.outwait_grace();
+            assert_eq!(site.known(), jobs);
+        }
     }
+}
+
+#[test]
+fn a_hold_outlasts_the_hosts_that_made_it() {
+    let mut site = Site::with(0b11);
+    (0..3).for_each(|n| site.load(n, folder(0b01)));
+    (0..30).for_each(|n| site.replace(n % 3, folder(0b01)));
+    site.replace(0, folder(0b11));
+    site.outwait_grace();
+    assert_eq!(site.owned(), 0b01);
+    site.replace(1, folder(0b11));
+    site.outwait_grace();
+    assert_eq!(site.owned(), 0b11);
+}
+
+#[test]
+fn hidden_jobs_make_room_but_spare_stale_hosts() {
+    let mut site = Site::with(0b1);
+    site.stop(2);
+    site.load(1, folder(0));
+    for round in 0..12 {
+        let mut copy = CrontabCopy::default();
+        copy.add_path(true);
+        copy.add_file(&[0x0F], true);
+        (0..100).for_each(|n| copy.add_job(&format!("r{round}-{n}"), 0));
+        let (whole, mut all) = copy.reports(ROLE, &[0], b"");
+        all.insert(ROLE.into(), whole);
+        site.claims[0] = all;
+        site.decide(site.test.amended(&id(0), |record| ask(record, &site.claims[0])));
+        site.settle();
+        assert_eq!(site.test.facts.view.role_marks().filter(|it| it.1.progress.is_some()).count(), 100);
+    }
+    assert_eq!(site.test.facts.view.room_for_schedules(), 0);
+    site.wait(2 * HIDDEN_MS);
+    site.load(2, folder(0b1));
+    assert_eq!((site.owned(), site.test.facts.view.schedule_count()), (0, 100 + HIDDEN_KEPT));
 }
 
 #[test]
@@ -83,7 +163,7 @@ fn a_host_stays_stale_through_many_deployments() {
     site.stop(2);
     (1..50).for_each(|jobs| (0..2).for_each(|n| site.load(n, folder(jobs))));
     site.load(2, folder(0x80));
-    assert_eq!(site.known(), 49);
+    assert_eq!(site.owned(), 49);
 }
 
 #[test]
@@ -117,52 +197,50 @@ fn unrelated_files_with_one_name_keep_running() {
     site.load(1, folder(0b10));
     site.restart(0, folder(0b01));
     assert_eq!(site.owned(), 0b11);
-    site.test.hear(1_000_000, None);
-    site.decide(site.test.empty());
+    site.outwait_grace();
     site.stop(0);
-    site.load(1, folder(0b100));
+    site.restart(1, folder(0b100));
+    site.outwait_grace();
     assert_eq!(site.known(), 0b101);
 }
 
 #[test]
-fn random_edits_neither_lose_nor_revive_a_job() {
+fn random_edits_follow_the_majority() {
     let seeds = std::env::var("GMS_CRONTAB_SEEDS").map_or(40, |seeds| seeds.parse().unwrap());
     for seed in 0..seeds {
         // Few jobs make many rollbacks.
-        let (mut rng, mut wanted) = (fastrand::Rng::with_seed(seed), 0x33);
-        let (mut site, mut disks, mut is_up) = (Site::with(wanted), [folder(wanted); 3], [true; 3]);
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let (mut site, mut disks, mut is_up) = (Site::with(0x33), [folder(0x33); 3], [true; 3]);
+        // For each host: the jobs that it last had, and those that it has ever removed.
+        let (mut has, mut removed) = ([0x33_u8; 3], [0_u8; 3]);
         site.story.insert_str(0, &format!("seed {seed}"));
-        for _ in 0..25 {
-            let (n, before) = (rng.usize(..3), site.known());
-            let mut hosts = vec![n];
+        for _ in 0..40 {
+            let n = rng.usize(..3);
             match rng.u8(..8) {
-                0 | 1 if is_up[n] && disks[n] == folder(wanted) => {
-                    wanted = rng.u8(..) & 0x33;
-                    hosts.extend((0..3).filter(|other| *other != n && is_up[*other]));
-                    hosts.iter().for_each(|host| disks[*host] = folder(wanted));
-                }
+                0 | 1 => disks[n] = folder(rng.u8(..) & 0x33),
                 2 => disks[n].typos = rng.u8(..) & disks[n].jobs,
                 3 => disks[n].is_mounted = false,
-                4 => disks[n] = folder(disks[n].jobs),
-                // If a host returns with other files, the cluster takes that for an edit.
-                5 if is_up[n] => disks[n] = folder(wanted),
+                4 | 5 => disks[n] = folder(disks[rng.usize(..3)].jobs),
                 _ => is_up[n] ^= true,
             }
-            site.must_stay = wanted;
-            for host in hosts {
-                match (is_up[host], rng.bool()) {
-                    (false, _) => site.stop(host as u8),
-                    (true, true) => site.restart(host as u8, disks[host]),
-                    (true, false) => site.load(host as u8, disks[host]),
-                }
+            if is_up[n] {
+                let files =
+                    [0x0F, 0xF0].into_iter().filter(|it| disks[n].is_mounted && disks[n].typos & it == 0);
+                let lost = has[n] & files.sum::<u8>() & !disks[n].jobs;
+                (has[n], removed[n]) = (has[n] & !lost | disks[n].readable(), removed[n] | lost);
             }
-            let live = || (0..3).filter(|n| is_up[*n]).map(|n| disks[n]);
-            let offered = live().fold(0, |all, it| all | it.readable());
-            assert_eq!(wanted & offered & !site.owned(), 0, "a job stands still: {}", site.story);
-            assert_eq!(site.known() & !before & !wanted, 0, "a job is back: {}", site.story);
-            if live().filter(|it| *it == folder(wanted)).count() == 3 {
-                assert_eq!(site.known(), wanted, "a job is left over: {}", site.story);
+            let most = |[a, b, c]: [u8; 3]| a & b | a & c | b & c;
+            site.must_stay = most(has) | !(removed[0] | removed[1] | removed[2]);
+            match (is_up[n], rng.bool()) {
+                (false, _) => site.stop(n as u8),
+                (true, true) => site.restart(n as u8, disks[n]),
+                (true, false) => site.load(n as u8, disks[n]),
             }
+            let offered = (0..3).filter(|n| is_up[*n]).fold(0, |all, n| all | disks[n].readable());
+            let dropped = most([0, 1, 2].map(|n| removed[n] & !has[n]));
+            assert_eq!(site.must_stay & offered & !site.owned(), 0, "a job stands still: {}", site.story);
+            assert_eq!(dropped & site.owned(), 0, "a job is back: {}", site.story);
+            assert_eq!(dropped & !offered & site.known(), 0, "a job is left over: {}", site.story);
         }
     }
 }
@@ -251,7 +329,35 @@ impl Site {
                 self.decide(self.test.amended(&id(n), |record| ask(record, &self.claims[usize::from(n)])));
             }
         }
-        assert!((0..4).any(|_| !self.decide(self.test.empty())), "the views never end: {}", self.story);
+        self.settle();
+    }
+
+    fn settle(&mut self) {
+        assert!((0..6).any(|_| !self.decide(self.test.empty())), "the views never end: {}", self.story);
+    }
+
+    /// A host with a new name takes the place of another.
+    fn replace(&mut self, n: u8, folder: Folder) {
+        self.names[usize::from(n)] = self.names.iter().max().unwrap() + 1;
+        self.restart(n, folder);
+    }
+
+    fn wait(&mut self, ms: u64) {
+        self.test.hear(self.test.facts.now.since(Timestamp::ZERO).as_millis() as u64 + ms, None);
+        self.settle();
+    }
+
+    fn outwait_grace(&mut self) {
+        self.wait((self.test.facts.timing().member_timeout * (GRACE + 1)).as_millis() as u64);
+    }
+
+    fn order(&mut self, job: &str, order: AnyOrder) {
+        let update = JobUpdate { order: Some((0, order)), ..JobUpdate::default() };
+        self.decide(self.test.amended(&id(0), |record| {
+            let requests = Requests { updates: [(job.into(), update)].into(), ..record.decode_requests() };
+            let kinds: Vec<_> = (0..record.roles.len()).map(|index| record.kind_at(index)).collect();
+            record.set_requests(record.roles.clone(), &kinds, &requests);
+        }));
     }
 
     /// Returns whether any role or mark has changed.
@@ -266,11 +372,16 @@ impl Site {
     }
 
     fn known(&self) -> u8 {
-        jobs(|job| self.test.facts.view.job_state(job).is_some())
+        jobs(|job| self.test.facts.view.role_mark(job).is_some())
     }
 
+    /// The jobs that have an owner, and are not held back.
     fn owned(&self) -> u8 {
-        jobs(|job| self.test.facts.view.owner_record(job).is_some())
+        jobs(|job| self.test.facts.view.job(job).state == JobState::Scheduled)
+    }
+
+    fn paused(&self) -> u8 {
+        jobs(|job| self.test.facts.view.job_state(job).and_then(|it| it.progress?.paused_ms).is_some())
     }
 }
 
