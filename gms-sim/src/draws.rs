@@ -19,6 +19,8 @@ pub(crate) enum Situation {
     ManualRun,
     Notice,
     Reload,
+    KilledWork,
+    HeldJob,
     UnequalFiles,
     UnequalDisks,
     UnequalVersions,

@@ -5,15 +5,24 @@ use std::sync::Arc;
 
 use gms_core::clients::{ClaimId, ClaimState};
 use gms_core::engine::OrderId;
-use gms_core::roles::{Notice, Order, Outcome, Progress, Run};
-use gms_core::worker::{Calendar, Ended, JobId, JobKind, JobSpec, Request, ScheduleSpec, Worker};
+use gms_core::roles::{AnyOrder, Notice, Outcome, Progress, Run};
+use gms_core::worker::{
+    Calendar, CrontabReport, Ended, JobId, JobKind, JobSpec, Request, ScheduleSpec, Worker,
+};
 use gms_core::{ClaimError, RoleOptions, Timestamp, Token};
 
+use crate::coverage::Exemption;
 use crate::network::Host;
 use crate::scenario::{JobLine, Via};
 
 /// The roles of all lines begin with this.
 pub(crate) const PREFIX: &str = "job-";
+
+/// The role that stands for the crontab. All hosts give their file this name.
+pub(crate) const CRONTAB: &str = "crontab:jobs";
+
+/// A host, and the number of its name.
+pub(crate) type HostName = (Host, u32);
 
 pub(crate) fn role_of(job: u8) -> String {
     format!("{PREFIX}{job}")
@@ -27,7 +36,9 @@ pub(crate) struct Jobs {
     /// What happened to each scheduled line, in order.
     pub(crate) log: Vec<(Timestamp, u8, Record)>,
     /// The orders without an answer: their job, and when they were given.
-    pub(crate) orders: BTreeMap<(Host, OrderId), (u8, Order, Timestamp)>,
+    pub(crate) orders: BTreeMap<(Host, OrderId), (u8, AnyOrder, Timestamp)>,
+    /// The scheduled jobs that each host has last reported.
+    pub(crate) reported: BTreeMap<HostName, BTreeSet<u8>>,
     /// The job, slot and number of each notice for which a hook has failed.
     pub(crate) failed_hooks: BTreeSet<(u8, u64, u32)>,
 }
@@ -43,15 +54,21 @@ pub(crate) enum Record {
     Ended(Option<Outcome>),
     /// A hook has succeeded.
     Notified(Notice),
-    Ordered(Order),
+    Ordered(AnyOrder),
     /// The operator was told that the order from that time holds.
-    Confirmed(Order, Timestamp),
+    Confirmed(AnyOrder, Timestamp),
+    /// A member has agreed to forget the job, for this reason.
+    Forgot(Exemption),
+    /// A host's worker has found that its file has gained or lost the line.
+    Loaded(HostName, bool),
 }
 
 /// What outlasts the workers of a host.
 #[derive(Debug, Default)]
 pub(crate) struct JobHost {
     pub(crate) crontab: BTreeMap<u8, JobLine>,
+    /// How many names it has had.
+    pub(crate) names: u32,
     /// How its worker is started, with the second member that it may ask. `None` while it is to stay down.
     pub(crate) unit: Option<(Via, Option<Host>)>,
     pub(crate) unhealthy_until: Timestamp,
@@ -64,6 +81,8 @@ pub(crate) struct JobHost {
 pub(crate) struct Daemon {
     pub(crate) worker: Worker,
     pub(crate) via: Via,
+    /// The name under which it reports its crontab, if it does.
+    pub(crate) name: Option<HostName>,
     /// The hosts of its members, its own first.
     pub(crate) members: Vec<Host>,
     pub(crate) tasks: BTreeMap<JobId, Task>,
@@ -94,6 +113,7 @@ pub(crate) struct Server {
 pub(crate) struct Task {
     pub(crate) role: String,
     pub(crate) line: JobLine,
+    pub(crate) report: Option<CrontabReport>,
     /// Whether its line was edited or removed.
     pub(crate) is_retired: bool,
     /// What the worker was last told of its health.
@@ -129,6 +149,7 @@ impl Task {
         Self {
             role,
             line,
+            report: None,
             is_retired: false,
             is_healthy: !line.health,
             turn: None,
@@ -139,7 +160,8 @@ impl Task {
 
     pub(crate) fn spec(&self, is_in_crontab: bool) -> JobSpec {
         let line = &self.line;
-        let kind = line.every.map_or(JobKind::Service, |every| {
+        let unscheduled = if self.role == CRONTAB { JobKind::Crontab } else { JobKind::Service };
+        let kind = line.every.map_or(unscheduled, |every| {
             JobKind::Scheduled(ScheduleSpec {
                 calendar: Arc::new(Every(every.as_millis() as u64)),
                 attempts: line.attempts(),
@@ -152,7 +174,8 @@ impl Task {
                 success_codes: Vec::new(),
             })
         });
-        JobSpec { has_health_check: line.health, is_in_crontab, ..JobSpec::new(&self.role, kind) }
+        let crontab = self.report.clone().map(Arc::new);
+        JobSpec { has_health_check: line.health, is_in_crontab, crontab, ..JobSpec::new(&self.role, kind) }
     }
 
     /// The text of its schedule is the period in milliseconds.

@@ -53,7 +53,7 @@ pub enum Exemption {
     WrongSettings,
     /// No majority of the seeds was running with a right wall clock.
     WrongClocks,
-    /// Some member was limited to a wire version without memos.
+    /// Some member was limited to a wire version without memos, or without the rules for crontabs.
     OldWire,
     /// No seed of a new cluster remembered the schedule.
     NoMemo,
@@ -65,6 +65,10 @@ pub enum Exemption {
     UnequalFiles,
     /// A worker was in trouble, or none could run the schedule.
     NoWorker,
+    /// An operator made the cluster forget the job.
+    Forgotten,
+    /// A host or a line was not part of the cluster's record of the crontab.
+    Unlisted,
 }
 
 impl Exemption {
@@ -105,6 +109,8 @@ impl fmt::Display for Exemption {
             Self::ForgottenTiming => "no seed of the new cluster knew the member timeout",
             Self::UnequalFiles => "hosts had different lines for the job",
             Self::NoWorker => "a worker was in trouble, or none could run the schedule",
+            Self::Forgotten => "an operator made the cluster forget the job",
+            Self::Unlisted => "a host or a line was outside the record of the crontab",
         })
     }
 }

@@ -1,6 +1,7 @@
 //! What must hold for each scheduled line of the crontabs. The rules judge by what programs and hooks really did.
 
 mod accounts;
+mod copies;
 mod history;
 mod notices;
 mod orders;
@@ -21,6 +22,7 @@ use crate::scenario::Fault;
 use history::{Calm, History, Seen};
 
 pub(super) use accounts::NoTimeVanishes;
+pub(super) use copies::MajorityOfCopies;
 pub(super) use notices::FailuresAreReported;
 pub(super) use orders::OrdersHold;
 pub(super) use runs::RunsFollowOptions;
@@ -80,6 +82,7 @@ impl<R: Rule> Observer for EachJob<R> {
             Fault::Job(line) => {
                 let (history, _) = self.jobs.entry(line.job).or_default();
                 history.lacked_hook |= !line.on_failure;
+                history.was_service |= line.every.is_none();
                 history.calm = None;
             }
             Fault::RemoveJob { job, .. } => self.jobs.entry(*job).or_default().0.calm = None,
@@ -136,10 +139,14 @@ impl<R: Rule> EachJob<R> {
         let proposer = look.process_of(&view.coordinator().id);
         let acts_since = proposer.and_then(|index| self.acts_since.get(&index).copied());
         for (job, (history, rule)) in &mut self.jobs {
-            let mark = view.role_mark(&role_of(*job)).unwrap_or_default();
+            let mark = view.job_state(&role_of(*job)).cloned().unwrap_or_default();
             let Some((schedule, progress)) = mark.schedule.zip(mark.progress) else {
-                // A new cluster may still restore the job.
-                history.seen.take_if(|old| old.cluster == view.cluster());
+                // A new cluster may still restore the job, so its first progress is judged instead.
+                if history.seen.take_if(|old| old.cluster == view.cluster()).is_some()
+                    && self.tally.admit(history.keeps_state(look, view.cluster())).is_some()
+                {
+                    return Err((*job, "the cluster has lost its pause and its counts".into()));
+                }
                 continue;
             };
             if history

@@ -92,6 +92,7 @@ pub fn all() -> Vec<Box<dyn Observer>> {
         Box::<priorities::BestCandidateOwns>::default(),
         Box::<schedules::SlotsAreCounted>::default(),
         Box::<schedules_survive::SchedulesSurvive>::default(),
+        Box::<jobs::MajorityOfCopies>::default(),
         Box::<jobs::EachJob<jobs::RunsFollowOptions>>::default(),
         Box::<jobs::EachJob<jobs::NoTimeVanishes>>::default(),
         Box::<jobs::EachJob<jobs::FailuresAreReported>>::default(),

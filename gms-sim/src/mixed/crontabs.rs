@@ -1,4 +1,7 @@
 //! Days on which operators run several jobs: they edit, restart and command them, while programs and hosts fail.
+//!
+//! On half of the days the hosts' files also have different jobs. Operators deploy and roll back, edit single hosts,
+//! restore them from snapshots and give them new names. A file is a byte, with a bit for each job.
 
 use std::time::Duration;
 
@@ -13,29 +16,49 @@ use super::{HEAL_FOR, transport};
 
 /// The length of a day, in T. Time limits apply only between the troubles, so these are far apart.
 const DAY: u32 = 120;
+/// A quiet time in which a host that is away stops counting, in T. The days with one are longer.
+const REST: u32 = 140;
+/// The jobs of another application, whose crontab has the same name.
+const OTHER_APP: u8 = 0b1100_0000;
 
 /// The day of crontabs of a seed.
 pub fn crontabs(seed: u64) -> Scenario {
     let mut rng = Rng::with_seed(seed ^ 0x6372_6f6e_7461_6273);
     let (seeds, t) = ([3, 3, 3, 3, 3, 1][rng.usize(0..6)], Duration::from_secs([1, 5][rng.usize(0..2)]));
+    let has_copies = rng.bool();
+    let mut rests = has_copies && rng.u32(0..5) == 0;
     let mut scenario = Scenario {
         members: seeds + rng.usize(0..=1),
         seeds,
         seed,
         member_timeout: t,
-        run_for: t * DAY,
+        run_for: t * if rests { DAY + REST * 3 / 2 } else { DAY },
         heal_for: t * HEAL_FOR,
         transport: transport(seed),
         ..Scenario::default()
     };
+    let (end, files) = (scenario.run_for, vec![0; scenario.members]);
+    let site = Site { scenario: &mut scenario, rng };
+    let ways = [Way::Reload, Way::Restart, if seed.is_multiple_of(3) { Way::NewName } else { Way::Restart }];
     let mut day =
-        Day { site: Site { scenario: &mut scenario, rng }, t, lines: Vec::new(), units: Vec::new() };
+        Day { site, t, has_copies, ways, lines: Vec::new(), units: Vec::new(), files, editions: Vec::new() };
     day.install();
     day.commands();
     let mut at = t * 4;
-    while at < t * DAY {
-        at += day.site.up_to(30);
-        at = match day.site.rng.u32(0..10) {
+    while at < end {
+        at += if has_copies && !day.one_in(4) { t * 8 + day.site.up_to(6) } else { day.site.up_to(30) };
+        at = match day.site.rng.u32(if has_copies { 4..28 } else { 0..10 }) {
+            _ if at > t * 50 && std::mem::take(&mut rests) => {
+                let hosts = day.site.rng.u8(..) & day.site.rng.u8(..);
+                day.stop_workers(at, hosts, t * REST)
+            }
+            10..=14 => day.deploy(at),
+            15..=18 => day.edit_single_hosts(at),
+            19..=23 => day.restore(at),
+            24.. => {
+                let (hosts, span) = (day.site.rng.u8(..), day.site.up_to(12));
+                day.stop_workers(at, hosts, span)
+            }
             0..=1 => day.edit(at),
             2 => day.restart_with_another_file(at),
             3 => day.remove(at),
@@ -47,13 +70,28 @@ pub fn crontabs(seed: u64) -> Scenario {
     scenario
 }
 
+/// How a host comes to follow another file.
+#[derive(Clone, Copy, PartialEq)]
+enum Way {
+    Reload,
+    Restart,
+    NewName,
+}
+
 struct Day<'a> {
     site: Site<'a>,
     t: Duration,
-    /// The crontab that all hosts should have.
+    /// Whether the hosts' files have different jobs.
+    has_copies: bool,
+    /// How they get other files. On most days they keep their names.
+    ways: [Way; 3],
+    /// The line of each job.
     lines: Vec<JobLine>,
     /// What starts the worker of each host.
     units: Vec<Fault>,
+    /// The file of each host, and all that any host has had.
+    files: Vec<u8>,
+    editions: Vec<u8>,
 }
 
 impl Day<'_> {
@@ -62,17 +100,26 @@ impl Day<'_> {
     }
 
     fn job(&mut self) -> u8 {
-        self.site.rng.u8(0..self.lines.len() as u8)
+        let ever = self.editions.iter().fold(0, |all, file| all | file);
+        self.one_of(ever).trailing_zeros() as u8
+    }
+
+    /// One bit of `jobs`, if it has any.
+    fn one_of(&mut self, jobs: u8) -> u8 {
+        let bits: Vec<u8> = (0..8).map(|job| 1 << job).filter(|bit| jobs & bit != 0).collect();
+        self.site.rng.choice(bits).unwrap_or(0)
     }
 
     fn line(&mut self, job: u8) -> JobLine {
         let (t, on_failure) = (self.t, !self.one_in(4));
         JobLine {
             job,
-            every: (!self.one_in(10)).then(|| t * [2, 3, 4, 6, 12][self.site.rng.usize(0..5)]),
+            every: (self.has_copies || !self.one_in(10))
+                .then(|| t * [2, 3, 4, 6, 12][self.site.rng.usize(0..5)]),
             lasts: self.site.up_to(6),
             fails: [0.0, 0.3, 0.8][self.site.rng.usize(0..3)],
-            hangs: if self.one_in(2) { 0.1 } else { 0.0 },
+            hangs: if self.one_in(if self.has_copies { 6 } else { 2 }) { 0.1 } else { 0.0 },
+            strays: if self.one_in(4) { 0.3 } else { 0.0 },
             retries: self.site.rng.u32(0..=2),
             retry_delay: self.site.up_to(2),
             start_within: self.one_in(2).then(|| t + self.site.up_to(3)),
@@ -88,14 +135,17 @@ impl Day<'_> {
     }
 
     fn write(&mut self, at: Duration, host: Host, job: u8) {
+        if self.files[host] & (1 << job) == 0 {
+            return;
+        }
         let (priority, preempt_after) = (self.site.rng.i32(0..=1), self.one_in(5).then_some(self.t * 2));
         self.site
             .push(at, Fault::Job(JobLine { host, priority, preempt_after, ..self.lines[usize::from(job)] }));
     }
 
     fn install(&mut self) {
-        let (at, count) = (Duration::ZERO, self.site.rng.u8(2..=4));
-        self.lines = (0..count).map(|job| self.line(job)).collect();
+        let (at, count) = (Duration::ZERO, self.site.rng.u8(2..=4) - u8::from(self.has_copies));
+        self.lines = (0..8).map(|job| self.line(job)).collect();
         let (has_disks, is_durable) = (!self.one_in(4), !self.one_in(3));
         for host in 0..self.site.scenario.members {
             if has_disks && !self.one_in(8) {
@@ -103,13 +153,21 @@ impl Day<'_> {
                 self.site.push(at, Fault::StateDir { host, sync });
                 self.site.push(at, Fault::DurableSchedules { host, on: is_durable });
             }
-            if self.one_in(10) {
+            if self.one_in(if self.has_copies { 40 } else { 10 }) {
                 self.site.push(at, Fault::LimitWire { host, version: 3 });
             }
             if self.one_in(3) {
                 self.site.push(at, Fault::LoseEntries { host, share: 0.3 });
             }
-            (0..count).for_each(|job| self.write(at, host, job));
+            if !self.one_in(40) {
+                self.site.push(at, Fault::NameHost { host });
+            }
+            let file = match self.site.rng.u32(0..8) {
+                0 if self.has_copies => self.one_of(OTHER_APP),
+                1 if self.has_copies => (2 << count) - 1,
+                _ => (1 << count) - 1,
+            };
+            self.ship(at, host, file, Way::Reload);
             let via = [Via::Session, Via::Session, Via::Claims, Via::OwnMember][self.site.rng.usize(0..4)];
             let other = self.site.host();
             let fallback = (via != Via::OwnMember && other != host && self.one_in(2)).then_some(other);
@@ -125,13 +183,14 @@ impl Day<'_> {
 
     /// Commands come at any time, also in the middle of other trouble.
     fn commands(&mut self) {
-        use JobCommand::{Ack, Forget, Move, Pause, Resume, Run};
+        use JobCommand::{Ack, Forget, Move, Pause, Resume, Run, Stop};
         for _ in 0..self.site.rng.u32(4..=12) {
             let (at, job) = (self.site.up_to(DAY), self.job());
-            let command = [Run, Run, Pause, Pause, Resume, Ack, Move, Forget][self.site.rng.usize(0..8)];
+            let command =
+                [Run, Run, Pause, Pause, Resume, Ack, Move, Forget, Stop, Stop][self.site.rng.usize(0..10)];
             self.command(at, job, command);
             if command == Pause {
-                let lasts = self.site.up_to(20);
+                let lasts = self.site.up_to(if self.has_copies { 60 } else { 20 });
                 if self.one_in(2) {
                     self.command(at + lasts / 4, job, Run);
                 }
@@ -186,6 +245,78 @@ impl Day<'_> {
         at + lasts
     }
 
+    /// Gives a host another file.
+    fn ship(&mut self, at: Duration, host: Host, file: u8, way: Way) {
+        if way != Way::Reload {
+            self.site.push(at, Fault::StopWorker { host });
+            let back = at + self.site.up_to(1);
+            self.site.push(back, self.units[host].clone());
+        }
+        if way == Way::NewName {
+            self.site.push(at, Fault::NameHost { host });
+        }
+        let changed = std::mem::replace(&mut self.files[host], file) ^ file;
+        for job in (0..8).filter(|job| changed & (1 << job) != 0) {
+            self.site.push(at, Fault::RemoveJob { host, job });
+            self.write(at, host, job);
+        }
+        self.editions.push(file);
+    }
+
+    /// Adds a job to a file, removes one, or renames one.
+    fn changed(&mut self, file: u8) -> u8 {
+        let pool = if file & OTHER_APP == 0 { !OTHER_APP } else { OTHER_APP };
+        let (old, new) = (self.one_of(file), self.one_of(pool & !file));
+        file ^ [old, new, old | new][self.site.rng.usize(0..3)]
+    }
+
+    fn old_edition(&mut self) -> u8 {
+        self.editions[self.site.rng.usize(0..self.editions.len())]
+    }
+
+    /// The hosts get a new file or an old one, in turn or at once. Some are overlooked, and the first may be a canary.
+    fn deploy(&mut self, mut at: Duration) -> Duration {
+        let file = if self.one_in(3) { self.old_edition() } else { self.changed(self.files[0]) };
+        let (way, pace) = (self.ways[self.site.rng.usize(0..3)], self.site.rng.u32(0..3));
+        for host in 0..self.units.len() {
+            if (self.files[host] & OTHER_APP == 0) == (file & OTHER_APP == 0) && !self.one_in(10) {
+                self.ship(at, host, file, way);
+            }
+            at += self.site.up_to(if host == 0 && pace == 2 { 15 } else { 3 }) * pace.min(1);
+        }
+        at + self.t
+    }
+
+    fn edit_single_hosts(&mut self, mut at: Duration) -> Duration {
+        for _ in 0..self.site.rng.u32(1..=3) {
+            let host = self.site.host();
+            let file = self.changed(self.files[host]);
+            self.ship(at, host, file, Way::Reload);
+            at += self.site.up_to(10);
+        }
+        at
+    }
+
+    /// A host returns from a snapshot, or a new one starts from an old image. Then the others may restart together.
+    fn restore(&mut self, at: Duration) -> Duration {
+        let (host, file, way) = (self.site.host(), self.old_edition(), self.ways[self.site.rng.usize(1..3)]);
+        self.ship(at, host, file, way);
+        let (later, span) = (at + self.site.up_to(12), self.site.up_to(6));
+        if self.one_in(3) { later } else { self.stop_workers(later, !(1 << host), span) }
+    }
+
+    /// The workers of these hosts, with a bit each, are away for `span`.
+    fn stop_workers(&mut self, at: Duration, hosts: u8, span: Duration) -> Duration {
+        for host in 0..self.units.len() {
+            if hosts & (1 << host) != 0 {
+                let back = at + span + self.site.up_to(2);
+                self.site.push(at, Fault::StopWorker { host });
+                self.site.push(back, self.units[host].clone());
+            }
+        }
+        at + span + self.t * 2
+    }
+
     /// Most or all members die, some with their hosts, and some stay away for long.
     fn lose_majority(&mut self, at: Duration) -> Duration {
         let (spared, mut ends) = (self.one_in(2).then(|| self.site.host()), at);
@@ -208,9 +339,9 @@ impl Day<'_> {
 
     /// Something happens to one host.
     fn trouble(&mut self, at: Duration) -> Duration {
-        let (host, span) = (self.site.host(), self.site.up_to(6));
+        let (host, other, span) = (self.site.host(), self.site.host(), self.site.up_to(6));
         let newest = WireVersions::of_this_build().newest.0;
-        let (begin, end) = match self.site.rng.u32(0..13) {
+        let (begin, end) = match self.site.rng.u32(0..19) {
             0 => (Fault::Drain { host, on: true }, Some(Fault::Drain { host, on: false })),
             1 => (Fault::FailHealth { host, span }, None),
             2 => (Fault::KillClients { host, proof: self.one_in(2) }, Some(self.units[host].clone())),
@@ -225,6 +356,16 @@ impl Day<'_> {
             8 => (Fault::LimitWire { host, version: 2 }, Some(Fault::LimitWire { host, version: newest })),
             9 => (Fault::Leave { host }, Some(Fault::Restart { host, elsewhere: false })),
             10 => (Fault::Crash { host }, Some(Fault::Start { host })),
+            11 | 12 => (Fault::Loss { share: 0.4 * self.site.rng.f64() }, Some(Fault::Loss { share: 0.0 })),
+            13 | 14 if other != host => (Fault::Cut { from: host, to: other }, Some(Fault::Heal)),
+            // The clock of a sole seed is the cluster's.
+            15 | 16 if self.site.scenario.seeds > 1 => {
+                let seconds = self.t.as_secs_f64() * f64::from(self.site.rng.i32(-20..=20));
+                (
+                    Fault::JumpWallClock { host, seconds },
+                    Some(Fault::JumpWallClock { host, seconds: -seconds }),
+                )
+            }
             _ => (Fault::Restart { host, elsewhere: false }, None),
         };
         self.site.push(at, begin);

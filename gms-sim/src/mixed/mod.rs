@@ -212,6 +212,6 @@ mod tests {
             .flatten();
         let kinds: BTreeSet<String> = steps.map(|step| kind(&step.fault)).collect();
         // All but `HangOutgoing`: the list grows with the enum.
-        assert_eq!(kinds.len(), 54, "{kinds:?}");
+        assert_eq!(kinds.len(), 55, "{kinds:?}");
     }
 }

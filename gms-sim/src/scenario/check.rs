@@ -203,7 +203,9 @@ pub(super) fn fault_of(fault: &Fault) -> Option<String> {
         Fault::Job(JobLine { lasts, .. }) if *lasts > SPAN_MAX => {
             Some(format!("lasts is {lasts:?}: at most 1000h"))
         }
-        Fault::Job(line) => share("fails", line.fails).or_else(|| share("hangs", line.hangs)),
+        Fault::Job(it) => [("fails", it.fails), ("hangs", it.hangs), ("strays", it.strays)]
+            .into_iter()
+            .find_map(|it| share(it.0, it.1)),
         Fault::StartWorker { host, via, fallback: Some(other) }
             if other == host || *via == Via::OwnMember =>
         {
@@ -268,6 +270,7 @@ fn hosts_of(fault: &Fault) -> Vec<Host> {
         | Fault::Drain { host, .. }
         | Fault::Starve { host, .. }
         | Fault::StopWorker { host }
+        | Fault::NameHost { host }
         | Fault::Drift { host, .. }
         | Fault::HostLoss { host, .. }
         | Fault::FlipFlop { host, .. } => vec![*host],

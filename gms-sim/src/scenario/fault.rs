@@ -410,4 +410,9 @@ pub enum Fault {
         /// Whether it drains.
         on: bool,
     },
+    /// The host gets a new name. Only the workers that start on a named host report their crontab.
+    NameHost {
+        /// The workers' host.
+        host: Host,
+    },
 }

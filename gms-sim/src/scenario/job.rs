@@ -29,6 +29,9 @@ pub struct JobLine {
     /// The share of runs that hang for 20 T.
     #[serde(default, deserialize_with = "share", skip_serializing_if = "is_default")]
     pub hangs: f64,
+    /// The share of good runs that leave work in the background, which their worker kills.
+    #[serde(default, deserialize_with = "share", skip_serializing_if = "is_default")]
+    pub strays: f64,
     /// How often a failed run is repeated.
     #[serde(default, skip_serializing_if = "is_default")]
     pub retries: u32,
@@ -147,4 +150,6 @@ pub enum JobCommand {
     Move,
     /// Has the cluster forget a job that no host has.
     Forget,
+    /// Ends the open run.
+    Stop,
 }

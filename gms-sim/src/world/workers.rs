@@ -8,14 +8,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use gms_core::clients::ClaimId;
 use gms_core::engine::ClaimRelease;
-use gms_core::worker::{Input, JobId, JobInput, Members, Output, Request, Worker};
+use gms_core::worker::{
+    CrontabCopy, CrontabReport, Input, JobId, JobInput, Members, Output, Request, Worker,
+};
 use gms_core::{RoleOptions, Timestamp};
 
 use crate::client::job::{JOB, default_period};
 use crate::client::{Client, Takes};
 use crate::clock::Clock;
 use crate::draws::Situation;
-use crate::jobs::{Daemon, Task, role_of};
+use crate::jobs::{CRONTAB, Daemon, HostName, Record, Task, role_of};
 use crate::network::Host;
 use crate::scenario::{JobLine, Via};
 
@@ -52,6 +54,10 @@ impl World {
         let number = self.truth.clients.len();
         self.truth.clients.push(Client::new(self.now, (number, host), Takes::Job, None, &mut self.rng));
         self.start_daemon(number, via, fallback);
+        // The cluster knows a member by its own name, which stays.
+        let names = self.job_host(host).names;
+        self.daemon(number).name =
+            (names > 0).then_some((host, if via == Via::OwnMember { 0 } else { names }));
     }
 
     /// The worker that follows the host's crontab.
@@ -76,6 +82,7 @@ impl World {
         let daemon = Daemon {
             worker: Worker::new(if via == Via::OwnMember { Members::Own } else { remote }),
             via,
+            name: None,
             members,
             tasks: BTreeMap::new(),
             tasks_made: 0,
@@ -227,11 +234,10 @@ impl World {
     fn crontab_of(&self, number: usize) -> BTreeMap<String, JobLine> {
         let (client, t) = (&self.truth.clients[number], self.scenario.member_timeout);
         let Some(job) = &client.job else {
-            return self.truth.jobs.hosts[&client.host]
-                .crontab
-                .values()
-                .map(|line| (role_of(line.job), *line))
-                .collect();
+            let lines = self.truth.jobs.hosts[&client.host].crontab.values();
+            let whole = (CRONTAB.to_owned(), JobLine { job: u8::MAX, ..JobLine::default() });
+            let whole = self.truth.jobs.daemons[&number].name.map(|_| whole);
+            return lines.map(|line| (role_of(line.job), *line)).chain(whole).collect();
         };
         // Job clients have the priorities 0, 1 and 2 in turn, and every other one preempts. Some runs outlast two slots.
         let line = JobLine {
@@ -245,14 +251,40 @@ impl World {
         BTreeMap::from([(JOB.to_owned(), line)])
     }
 
+    /// Returns the reports of `gms cron` for these lines, and records how they have changed. It runs no services.
+    fn report(
+        &mut self,
+        name: HostName,
+        lines: &BTreeMap<String, JobLine>,
+    ) -> BTreeMap<String, CrontabReport> {
+        let new: BTreeSet<u8> = lines.values().filter(|it| it.every.is_some()).map(|it| it.job).collect();
+        let jobs = &mut self.truth.jobs;
+        let old = jobs.reported.insert(name, new.clone()).unwrap_or_default();
+        jobs.log.extend(
+            (&old ^ &new).iter().map(|job| (self.now, *job, Record::Loaded(name, new.contains(job)))),
+        );
+        let mut copy = CrontabCopy::default();
+        copy.add_path(true);
+        new.iter().for_each(|job| copy.add_job(&role_of(*job), 0));
+        let (whole, mut all) = copy.reports(CRONTAB, format!("{name:?}").as_bytes(), b"");
+        all.insert(CRONTAB.into(), whole);
+        all
+    }
+
     /// Adds, replaces and removes jobs. One that has given up starts again, as under a service manager.
     fn load_crontab(&mut self, number: usize) {
         let (mut lines, mut inputs) = (self.crontab_of(number), Vec::new());
         let is_unit = self.truth.clients[number].job.is_none();
+        let mut reports = self.daemon(number).name.map(|name| self.report(name, &lines)).unwrap_or_default();
         let daemon = self.truth.jobs.daemons.get_mut(&number).expect("only a living worker acts");
         for (id, task) in daemon.tasks.iter_mut().filter(|(_, task)| !task.is_retired) {
             if lines.get(&task.role) == Some(&task.line) {
                 lines.remove(&task.role);
+                if let Some(report) = reports.remove(&task.role).filter(|it| task.report.as_ref() != Some(it))
+                {
+                    task.report = Some(report.clone());
+                    inputs.push(Input::Job(*id, JobInput::Crontab(report)));
+                }
                 continue;
             }
             task.is_retired = true;
@@ -263,7 +295,8 @@ impl World {
         }
         for (role, line) in lines {
             daemon.tasks_made += 1;
-            let (id, task) = (JobId(daemon.tasks_made), Task::new(role, line));
+            let (id, task) =
+                (JobId(daemon.tasks_made), Task { report: reports.remove(&role), ..Task::new(role, line) });
             inputs.push(Input::Add(id, task.spec(is_unit && daemon.via != Via::Claims)));
             daemon.tasks.insert(id, task);
         }

@@ -27,6 +27,11 @@ impl Rule for NoTimeVanishes {
         }
         let fault = if old.cluster == new.cluster {
             fault_of_step(&case, old, new)
+        // A power cut may undo the last result.
+        } else if new.progress.finished + 1 < old.progress.finished
+            && case.tally.admit(case.history.keeps_state(case.look, new.cluster)).is_some()
+        {
+            Some("a new cluster has lost the counts")
         } else {
             fault_of_gap(case.look, case.tally, &new.progress, new.period_ms, new.acts_since)
         };
@@ -45,7 +50,7 @@ fn counted(progress: &Progress) -> u64 {
 
 fn fault_of_step(case: &Case<'_>, old: &Seen, new: &Seen) -> Option<&'static str> {
     let (before, after) = (&old.progress, &new.progress);
-    if let Some((run, outcome @ (Outcome::Exited(_) | Outcome::TimedOut))) = after.last {
+    if let Some((run, outcome @ (Outcome::Exited(_) | Outcome::TimedOut | Outcome::Killed(_)))) = after.last {
         let real = case
             .history
             .attempts

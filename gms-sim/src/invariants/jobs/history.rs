@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gms_core::Timestamp;
 use gms_core::member::ClusterId;
-use gms_core::roles::{Outcome, Progress, Run};
+use gms_core::roles::{AnyOrder, Outcome, Progress, Run};
 
 use crate::client::job::MEMOS_SINCE;
 use crate::coverage::Exemption;
@@ -12,8 +12,8 @@ use crate::invariants::progress::{are_together, time_limit};
 use crate::invariants::schedules::may_go_on;
 use crate::jobs::Record;
 use crate::observe::Look;
-use crate::process::Process;
-use crate::scenario::JobLine;
+use crate::process::{Process, seed_host};
+use crate::scenario::{Fault, JobLine};
 
 /// How long a job may need to find an owner after a fault, in T.
 const SETTLES: u32 = 4;
@@ -23,6 +23,9 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 const SYNCS: u32 = 8;
 /// With more loss, an entry may take longer than the time limits allow.
 const ENTRY_LOSS_MAX: f64 = 0.5;
+
+/// For how many T a member that is cut off may keep a request to forget a job.
+const FORGETS_WITHIN: u32 = 30;
 
 /// The world begins in 1970, so its time is the true time of schedules.
 pub(super) const fn millis(at: Timestamp) -> u64 {
@@ -77,6 +80,12 @@ pub(in crate::invariants) struct History {
     pub(super) resumed_at: Timestamp,
     /// Whether any host has had the line without a hook. Such an owner drops notices.
     pub(super) lacked_hook: bool,
+    /// Whether any host has had the line without a schedule. Such an owner drops the progress.
+    pub(super) was_service: bool,
+    /// When and why a member last agreed to forget the job.
+    forgot: Option<(Timestamp, Exemption)>,
+    /// The slot of the run that an operator has last asked to stop.
+    pub(super) stopped_ms: Option<u64>,
 }
 
 impl History {
@@ -86,8 +95,21 @@ impl History {
                 self.attempts.push(Attempt { run, began: at, ended: Timestamp::FAR_FUTURE, outcome: None });
             }
             (Record::Ended(outcome), Some(last)) => (last.ended, last.outcome) = (at, outcome),
+            (Record::Forgot(reason), _) => self.forgot = Some((at, reason)),
+            (Record::Ordered(AnyOrder::Stop { slot_ms }), _) => self.stopped_ms = Some(slot_ms),
             _ => {}
         }
+    }
+
+    /// Exempts a job whose progress `cluster` may have lost.
+    pub(super) fn keeps_state(&self, look: Look<'_>, cluster: ClusterId) -> Result<(), Exemption> {
+        let began = self.attempts.last().map_or(Timestamp::ZERO, |last| last.began);
+        if let Some((at, reason)) = self.forgot {
+            reason.when(began < at + look.scenario.member_timeout * FORGETS_WITHIN)?;
+        }
+        Exemption::NoWorker.when(self.was_service)?;
+        Exemption::OldWire.when(has_had(look, |it| matches!(it, Fault::LimitWire { version: 1, .. })))?;
+        if self.seen.is_some_and(|old| old.cluster != cluster) { keeps_memos(look) } else { Ok(()) }
     }
 
     pub(super) fn see(&mut self, now: Timestamp, new: Seen) {
@@ -114,9 +136,7 @@ impl History {
     pub(super) fn follow_calm(&mut self, look: Look<'_>, job: u8) -> Result<Calm, Exemption> {
         let (before, prompt) = (self.calm.take(), self.prompt.take());
         can_schedule(look)?;
-        let limit = |since, timeouts| {
-            time_limit(look, since, timeouts) + PAUSE_MAX + look.truth.disks.slowest * SYNCS
-        };
+        let limit = |since, timeouts| limit(look, since, timeouts);
         self.prompt = Some((prompt.map_or(look.now, |(since, _)| since), limit(look.now, 2)));
         let line = common_line(look, job)?;
         let every = line.every.ok_or(Exemption::NoWorker)?;
@@ -126,7 +146,26 @@ impl History {
     }
 }
 
-fn can_schedule(look: Look<'_>) -> Result<(), Exemption> {
+/// So many T, and the delays that don't depend on T.
+pub(super) fn limit(look: Look<'_>, since: Timestamp, timeouts: u32) -> Duration {
+    time_limit(look, since, timeouts) + PAUSE_MAX + look.truth.disks.slowest * SYNCS
+}
+
+fn has_had(look: Look<'_>, is: fn(&Fault) -> bool) -> bool {
+    look.scenario.faults.iter().any(|step| look.began + step.at <= look.now && is(&step.fault))
+}
+
+/// Exempts a new cluster, unless all seeds have always had durable schedules.
+pub(super) fn keeps_memos(look: Look<'_>) -> Result<(), Exemption> {
+    Exemption::OldWire.when(has_had(look, |it| matches!(it, Fault::LimitWire { version: ..=2, .. })))?;
+    let has_lost = has_had(look, |it| {
+        matches!(it, Fault::LoseStateDir { .. } | Fault::DurableSchedules { on: false, .. })
+    });
+    let mut seeds = look.truth.seeds.names().iter().map(seed_host);
+    Exemption::NoMemo.when(has_lost || !seeds.all(|host| look.truth.disks.has_schedules(host)))
+}
+
+pub(super) fn can_schedule(look: Look<'_>) -> Result<(), Exemption> {
     are_together(look)?;
     may_go_on(look)?;
     let jobs = &look.truth.jobs;

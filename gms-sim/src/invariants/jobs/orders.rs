@@ -1,8 +1,9 @@
-//! Nothing scheduled starts during a confirmed pause, and a confirmed request gets its run (sc-10).
+//! Nothing scheduled starts during a confirmed pause, a confirmed request gets its run, and a stopped run no further attempt (sc-10, sc-23).
 
 use gms_core::Timestamp;
-use gms_core::roles::Order;
+use gms_core::roles::{AnyOrder, Run};
 
+use crate::coverage::Exemption;
 use crate::jobs::Record;
 
 use super::history::{Calm, History, Seen, millis};
@@ -18,6 +19,8 @@ pub(in crate::invariants) struct OrdersHold {
     undone_at: Timestamp,
     /// When the operator asked for a run that has not started.
     requested_at: Option<Timestamp>,
+    /// The attempt that was open when a stop was confirmed.
+    stopped: Option<Run>,
 }
 
 impl Rule for OrdersHold {
@@ -27,19 +30,28 @@ impl Rule for OrdersHold {
 
     fn record(&mut self, case: Case<'_>, at: Timestamp, record: Record) -> Result<(), String> {
         match record {
-            Record::Ordered(Order::Resume) => {
+            Record::Ordered(AnyOrder::Resume) => {
                 (self.paused_at, self.open_resumes) = (None, self.open_resumes + 1)
             }
-            Record::Confirmed(Order::Resume, _) => {
+            Record::Confirmed(AnyOrder::Resume, _) => {
                 (self.undone_at, self.open_resumes) = (at, self.open_resumes - 1)
             }
-            Record::Confirmed(Order::Pause, given) if self.open_resumes == 0 && self.undone_at < given => {
+            Record::Confirmed(AnyOrder::Pause, given) if self.open_resumes == 0 && self.undone_at < given => {
                 self.paused_at.get_or_insert(at);
             }
-            Record::Confirmed(Order::Run, given)
+            Record::Confirmed(AnyOrder::Run, given)
                 if case.history.attempts.last().is_none_or(|it| it.began < given) =>
             {
                 self.requested_at = Some(given);
+            }
+            Record::Confirmed(AnyOrder::Stop { slot_ms }, _) => {
+                self.stopped =
+                    case.history.seen.and_then(|it| it.progress.running).filter(|it| it.slot_ms == slot_ms);
+            }
+            Record::Started(run, _)
+                if self.stopped.is_some_and(|it| it.slot_ms == run.slot_ms && it.attempt < run.attempt) =>
+            {
+                return Err(format!("a stopped run got another attempt: {run:?}"));
             }
             Record::Started(run, _) => {
                 case.tally.check();
@@ -56,10 +68,15 @@ impl Rule for OrdersHold {
     }
 
     fn progress(&mut self, case: Case<'_>, new: &Seen) -> Result<(), String> {
-        // A cluster that begins anew has at best the memo of a minority.
-        let goes_on = |old: Seen| old.cluster == new.cluster || new.progress.from_ms <= old.progress.from_ms;
-        if !new.progress.has_orders || !case.history.seen.is_some_and(goes_on) {
-            (self.paused_at, self.undone_at) = (None, case.look.now);
+        let is_same = case.history.seen.is_some_and(|old| old.cluster == new.cluster);
+        let holds = Exemption::OldWire
+            .when(!new.progress.has_orders)
+            .and_then(|()| if is_same { Ok(()) } else { case.history.keeps_state(case.look, new.cluster) });
+        if case.tally.admit(holds).is_none() {
+            self.paused_at.take_if(|_| new.progress.paused_ms.is_none());
+            (self.stopped, self.undone_at) = (None, case.look.now);
+        } else if self.paused_at.is_some() && new.progress.paused_ms.is_none() {
+            return Err(format!("a confirmed pause is lost: {:?}", new.progress));
         }
         Ok(())
     }

@@ -63,7 +63,7 @@ fn fault_of_start(
     let calm = tally.admit(history.calm_at(last.ended))?;
     let earlier =
         history.attempts.iter().filter(|it| it.run.slot_ms == run.slot_ms && it.ended >= calm.since);
-    if last.outcome? == Outcome::Exited(0) {
+    if matches!(last.outcome?, Outcome::Exited(0) | Outcome::Killed(_)) {
         Some("a run was repeated after its success")
     } else if earlier.filter(|it| it.outcome.is_some()).count() > line.retries as usize {
         Some("a failed run was retried too often")
@@ -97,7 +97,9 @@ fn check_pace(history: &History, calm: Calm, now: Timestamp) -> Result<(), Strin
         let has_time = deadline < calm.slot_after(slot).min(slot + within)
             && history.resumed_at <= slot
             && calm.since <= slot;
-        if outcome != Outcome::Exited(0) && last.run.failures < line.retries && has_time && now > deadline {
+        let has_failed = !matches!(outcome, Outcome::Exited(0) | Outcome::Killed(_))
+            && history.stopped_ms < Some(last.run.slot_ms);
+        if has_failed && last.run.failures < line.retries && has_time && now > deadline {
             return Err(format!("a failed run was not retried: {last:?}"));
         }
     }

@@ -5,11 +5,14 @@ use std::time::Duration;
 use gms_core::clients::{self, ClaimId, ClaimRequest, ClaimState, SessionId, StoppedTurn};
 use gms_core::engine::{ClaimCall, ClaimRelease};
 use gms_core::wire::WireVersions;
-use gms_core::worker::{Answer, Call, Input, Obstacle, Reason, Renewal, Renewed, Request, Status};
+use gms_core::worker::{
+    Answer, CRONTABS_SINCE, Call, Input, Obstacle, Reason, Renewal, Renewed, Request, Status,
+};
 use gms_core::{ClaimError, RoleOptions, Timestamp, Token};
 
+use crate::coverage::Exemption;
 use crate::draws::Situation;
-use crate::jobs::Server;
+use crate::jobs::{PREFIX, Record, Server};
 use crate::network::Host;
 use crate::scenario::Via;
 
@@ -187,8 +190,14 @@ impl World {
                 engine.release_by_secret(now, vec![StoppedTurn::new(role, token, secret)]);
                 self.draws.note(Situation::ReleaseBySecret);
             }
+            Call::Forget(_) if engine.node().view().is_none_or(|it| it.wire_version() >= CRONTABS_SINCE) => {}
             Call::Forget(role) => {
+                let job = role.strip_prefix(PREFIX).and_then(|job| job.parse().ok());
                 engine.forget_role(role).map_err(|error| Obstacle::new(Reason::Refused, error))?;
+                self.truth
+                    .jobs
+                    .log
+                    .extend(job.map(|job| (self.now, job, Record::Forgot(Exemption::OldWire))));
             }
             Call::Wake(session) => {
                 server.woken.insert(session);

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use gms_core::engine::ClaimRelease;
 use gms_core::protocol::Command;
-use gms_core::roles::{Order, Run};
+use gms_core::roles::{AnyOrder, JobState, Run};
 use gms_core::worker::Input;
 
 use crate::client::job::Job;
 use crate::client::{Client, Takes};
+use crate::coverage::Exemption;
 use crate::draws::Situation;
-use crate::jobs::{JobHost, Record, role_of};
+use crate::jobs::{CRONTAB, JobHost, Record, role_of};
 use crate::network::Host;
 use crate::scenario::{Fault, JobCommand, Via};
 
@@ -33,6 +34,7 @@ impl World {
             Fault::Job(line) => drop(self.job_host(line.host).crontab.insert(line.job, line)),
             Fault::RemoveJob { host, job } => drop(self.job_host(host).crontab.remove(&job)),
             Fault::StartWorker { host, via, fallback } => self.set_unit(host, Some((via, fallback))),
+            Fault::NameHost { host } => self.job_host(host).names += 1,
             Fault::StopWorker { host } => self.set_unit(host, None),
             Fault::FailHealth { host, span } => self.job_host(host).unhealthy_until = self.now + span,
             Fault::LoseEntries { host, share } => self.job_host(host).entry_loss = share,
@@ -99,23 +101,26 @@ impl World {
     fn command_job(&mut self, host: Host, job: u8, command: JobCommand) -> Result<(), String> {
         let (index, role) = (self.answering(host)?, role_of(job));
         let process = &mut self.processes[index];
+        let open = process.view().and_then(|view| view.role_mark(&role)?.progress?.running);
         let (now, engine) = (process.clock.local(self.now), &mut process.engine);
         let order = match command {
-            JobCommand::Run => Some(Order::Run),
-            JobCommand::Pause => Some(Order::Pause),
-            JobCommand::Resume => Some(Order::Resume),
-            JobCommand::Ack => Some(Order::Acknowledge),
+            JobCommand::Run => Some(AnyOrder::Run),
+            JobCommand::Pause => Some(AnyOrder::Pause),
+            JobCommand::Resume => Some(AnyOrder::Resume),
+            JobCommand::Ack => Some(AnyOrder::Acknowledge),
+            JobCommand::Stop => Some(AnyOrder::Stop { slot_ms: open.ok_or("no run is open")?.slot_ms }),
             JobCommand::Move => {
                 engine.move_role(now, role.clone(), process.member.id).map_err(|error| error.to_string())?;
                 None
             }
             JobCommand::Forget => {
                 engine.forget_role(role.clone()).map_err(|error| error.to_string())?;
+                self.truth.jobs.log.push((self.now, job, Record::Forgot(Exemption::Forgotten)));
                 None
             }
         };
         if let Some(order) = order {
-            let id = engine.order(now, &role, order.into()).map_err(|error| error.to_string())?;
+            let id = engine.order(now, &role, order).map_err(|error| error.to_string())?;
             self.truth.jobs.orders.insert((host, id), (job, order, self.now));
             self.truth.jobs.log.push((self.now, job, Record::Ordered(order)));
         }
@@ -142,11 +147,16 @@ impl World {
         let units = self.truth.jobs.hosts.values().filter(|host| host.unit.is_some());
         let files: Vec<Vec<_>> =
             units.map(|host| host.crontab.values().map(|line| line.shared()).collect()).collect();
+        let view = self.up().find_map(|process| process.view());
+        let has_held_job = view
+            .is_some_and(|view| view.role_marks().any(|(job, _)| view.job(job).state == JobState::Dropped));
         for (situation, applies) in [
             (
                 Situation::SeveralJobs,
-                self.daemon(number).tasks.values().filter(|task| !task.is_retired).count() > 1,
+                self.daemon(number).tasks.values().filter(|it| !it.is_retired && it.role != CRONTAB).count()
+                    > 1,
             ),
+            (Situation::HeldJob, has_held_job),
             (Situation::RetriedRun, run.failures > 0),
             (Situation::ManualRun, run.is_manual),
             (Situation::UnequalFiles, files.windows(2).any(|pair| pair[0] != pair[1])),

@@ -181,7 +181,13 @@ impl World {
         }
         let (now, work) = (self.now, self.work_of(number, id));
         work.ends = work.ends.min(now);
+        let strays = self.task(number, id).line.strays;
         let outcome = match ended {
+            Ended::ByItself(0) if strays > 0.0 && self.rng.f64() < strays => {
+                self.draws.note(Situation::KilledWork);
+                self.tell_worker(number, Input::Job(id, JobInput::Daemonized));
+                Some(Outcome::Killed(0))
+            }
             Ended::ByItself(code) | Ended::Told(code @ 0) => Some(Outcome::Exited(code)),
             Ended::TimedOut => {
                 self.draws.note(Situation::TimedOutRun);
