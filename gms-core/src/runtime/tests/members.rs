@@ -254,9 +254,10 @@ async fn the_list_is_stale_without_a_majority() {
 
 #[gms_lab::test]
 async fn a_slow_reader_learns_why_members_went() {
+    let network = MemoryNetwork::new();
     let mut members = Vec::new();
     for n in 0..4 {
-        members.push(start(&MemoryNetwork::new(), n, builder(n).rejoin(false)).await.gms);
+        members.push(start(&network, n, builder(n).rejoin(false)).await.gms);
     }
     let (mut changes, mut views) = (members[0].watch_members(), members[0].watch_view());
     until(&mut changes, |change| matches!(change, MemberChange::Added(it) if it.name == "m3").then_some(()))
