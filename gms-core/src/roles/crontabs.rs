@@ -19,11 +19,11 @@ use crate::facts::Facts;
 use crate::member::Member;
 use crate::model::crontab::{CRONTAB_PREFIX, CrontabReport, Files, Hold, HostSet, Hosts, Listing, Origin};
 use crate::model::job::{AnyOrder, Class, RoleMark};
+use crate::token::Token;
 use crate::view::decoded::{JobChange, RequestTable};
 use crate::view::{Change, Having, View};
 use crate::wire::Feature;
 
-use super::jobs::next_token;
 use super::keys::key_hash;
 
 /// Member timeouts for which a host that is away still counts.
@@ -56,14 +56,20 @@ struct LiveCopy<'a> {
 
 struct Reconciler<'a> {
     facts: &'a Facts,
+    token: Token,
     /// By the hash of their role's name.
     crontabs: BTreeMap<u32, Crontab<'a>>,
     requested: BTreeMap<&'a str, Vec<Offer<'a>>>,
     changes: BTreeMap<String, Option<(Class, RoleMark)>>,
 }
 
-/// Returns `changes` with what the crontabs add to them, sorted by name.
-pub(super) fn follow(facts: &Facts, change: &Change, changes: Vec<JobChange>) -> Vec<JobChange> {
+/// Returns `changes` with what the crontabs add to them, sorted by name. `token` is the new view's token.
+pub(super) fn follow(
+    facts: &Facts,
+    change: &Change,
+    token: Token,
+    changes: Vec<JobChange>,
+) -> Vec<JobChange> {
     let view = &*facts.view;
     let records = || view.records().filter_map(|m| view.member_after(change, &m.id));
     let is_crontab = |role: &&str| role.starts_with(CRONTAB_PREFIX);
@@ -80,7 +86,7 @@ pub(super) fn follow(facts: &Facts, change: &Change, changes: Vec<JobChange>) ->
         requested.entry(role).or_default().extend(offers(record, &requests, role));
     }
     let changes = changes.into_iter().map(|it| (it.role, it.state)).collect();
-    let mut next = Reconciler { facts, crontabs, requested, changes };
+    let mut next = Reconciler { facts, token, crontabs, requested, changes };
     // One wrong clock must not end a host's grace. No run starts without cluster time either.
     if let Some(now_ms) = facts.cluster_time_ms() {
         next.observe_hosts(now_ms);
@@ -203,7 +209,7 @@ impl<'a> Reconciler<'a> {
         {
             let order = if is_dropped { AnyOrder::Pause } else { AnyOrder::Resume };
             let turn = view.role(role).filter(|it| it.member().is_some()).map(|it| view.turn_token(it));
-            progress.apply_command(order, (next_token(view), now_ms), turn, view.timing().member_timeout);
+            progress.apply_command(order, (self.token, now_ms), turn, view.timing().member_timeout);
         }
         let is_hidden = offers.is_empty() && (is_dropped || is_replaced || mark.is_hidden());
         mark.listing =

@@ -78,7 +78,7 @@ pub(crate) fn job_rows(
     rows
 }
 
-pub(super) fn next_token(view: &View) -> Token {
+fn next_token(view: &View) -> Token {
     Token(view.token().0.saturating_add(1))
 }
 
@@ -125,7 +125,7 @@ fn update_jobs(facts: &Facts, change: &Change, moves: &[Move], inherited: &[&str
         let differs = old != state.as_ref().map(|(class, mark)| (*class, Some(mark)));
         differs.then(|| JobChange { role: (*role).to_owned(), state })
     });
-    within_limits(view, crontabs::follow(facts, change, changes.collect()))
+    within_limits(view, crontabs::follow(facts, change, next_token(view), changes.collect()))
 }
 
 /// Returns when the first proposed run comes due, at most one member timeout from now.
