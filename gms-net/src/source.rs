@@ -35,7 +35,7 @@ impl Source {
 
     /// Sets the member's address. It has no effect unless the transport is bound to a wildcard.
     pub fn choose(&self, ip: Option<IpAddr>) {
-        let ip = ip.filter(|_| self.bound.is_none()).map(|ip| ip.to_canonical());
+        let ip = if self.bound.is_none() { ip.map(|ip| ip.to_canonical()) } else { None };
         *self.chosen.lock().unwrap_or_else(PoisonError::into_inner) = ip;
     }
 

@@ -126,7 +126,7 @@ pub(super) fn choose_again(
     let routed = better_ip(bound.addr.ip(), usable, seeds, &lasting_route_to);
     // A member that has joined keeps a working address, even if its host gains that of a seed.
     let may_move = routed.is_some() || usable.is_none() || !has_joined;
-    let ip = listed.first().copied().filter(|_| may_move).or(routed)?;
+    let ip = if may_move { listed.first().copied().or(routed)? } else { routed? };
     Some(fill(bound, |_| ip)).filter(|endpoint| endpoint.addr != current)
 }
 

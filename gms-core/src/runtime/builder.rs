@@ -370,7 +370,7 @@ impl Builder {
         let last_addresses = state_dir.as_ref().map(|dir| dir.last_addresses.clone());
         let last_of = |name: &SeedName| last_addresses.as_ref()?.of(name);
         let found = if follows_routes { resolve::resolve_once(seeds, &lookup, last_of) } else { Vec::new() };
-        let network = self.network.filter(|_| self.advertise.is_none());
+        let network = if self.advertise.is_none() { self.network } else { None };
         setup.endpoint = match &network {
             Some(network) => advertise::on_network(bound, network, &found)?[0],
             None => advertise::choose(bound, self.advertise, &found),
