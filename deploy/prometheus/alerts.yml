@@ -118,7 +118,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Cluster {{ $labels.cluster }} has the problem {{ $labels.code }}
-          description: Run `gms status` on a member whose `gms_problems` shows it, and follow the advice.
+          description: Run `gms status` on any member, and follow the advice.
 
       - alert: GmsMemberIsolated
         expr: gms_isolated == 1

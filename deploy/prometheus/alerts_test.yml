@@ -267,7 +267,7 @@ tests:
           - exp_labels: { cluster: orders, code: seeds_lag, severity: warning }
             exp_annotations:
               summary: Cluster orders has the problem seeds_lag
-              description: Run `gms status` on a member whose `gms_problems` shows it, and follow the advice.
+              description: Run `gms status` on any member, and follow the advice.
       - alertname: GmsNoSpareSeed
         eval_time: 6m
         exp_alerts:

@@ -177,6 +177,11 @@ impl Schedules {
         (self.token, self.vote.is_none(), self.vote, !self.is_distrusted())
     }
 
+    /// Whether this snapshot is older than the cluster of `view`.
+    pub(crate) const fn precedes(&self, view: &View) -> bool {
+        self.token.0 <= view.epoch
+    }
+
     /// Whether this snapshot comes from a later cluster than `other`.
     pub(crate) const fn succeeds(&self, other: &Self) -> bool {
         self.token.0.saturating_sub(other.token.0) > TOKEN_HEADROOM

@@ -75,6 +75,11 @@ impl Survey {
         self.replies.insert(member.to_string(), reply.map_or(Reply::Silent, read));
     }
 
+    /// Whether no member was asked.
+    pub fn is_empty(&self) -> bool {
+        self.replies.is_empty()
+    }
+
     /// Returns the member that takes the surveys of a large cluster for all, to spare the seeds.
     pub fn collector(status: &Status) -> Option<MemberId> {
         let mut members = status.members.iter().map(|row| &row.member);
@@ -117,10 +122,10 @@ impl Survey {
             // The member's own checks may have found it already, and can say more.
             let is_missed = row.status != MemberStatus::Alive
                 || status.seeds.iter().any(|seed| !seed.is_reachable && seed.member.as_ref() == Some(name));
-            let next = format!("run gms status on {name}; repair its network, or give it more CPU");
-            found.links.extend(
-                trouble.filter(|_| !is_missed).map(|it| Warning::new("member_unreachable", it, next)),
-            );
+            if let (Some(what), false) = (trouble, is_missed) {
+                let next = format!("run gms status on {name}; repair its network, or give it more CPU");
+                found.links.push(Warning::new("member_unreachable", what, next));
+            }
         }
         found.links.extend(broken_links(status, &reports, &absent, failover));
         found.problems = keys_differ(&reports).into_iter().chain(carried(own, &reports[1..])).collect();
@@ -242,6 +247,10 @@ fn carried(own: &Report, others: &[(&Member, &Report)]) -> Vec<Warning> {
     let mut said: BTreeSet<_> = own.problems.iter().filter_map(subject).collect();
     let all = others.iter().flat_map(|(member, report)| report.problems.iter().map(|it| (&member.name, it)));
     all.filter(|(_, it)| subject(it).is_none_or(|subject| said.insert(subject)))
-        .map(|(host, it)| Warning::new(&it.kind, format!("On {host}: {}", it.what), &it.next))
+        .map(|(host, it)| {
+            // Only a member that has seen the failure accepts `gms remove`.
+            let place = if it.kind == "member_missing" { format!("on {host}, ") } else { String::new() };
+            Warning::new(&it.kind, format!("On {host}: {}", it.what), place + &it.next)
+        })
         .collect()
 }

@@ -177,8 +177,9 @@ impl<'a> Failover<'a> {
             });
             // The job loses a candidate, and has no other usable one. The lost candidate need not be
             // usable: if its host is drained for maintenance, the job waits for it.
+            let is_useless = |site: Site<'_>| host.carries(site) || self.is_cut_off(site.member, &left);
             let lacks_host =
-                self.fit(view, &job).all(falls) && sites(view, &job).any(|(site, _)| falls(site));
+                self.fit(view, &job).all(is_useless) && sites(view, &job).any(|(site, _)| falls(site));
             if lacks_majority || lacks_host {
                 outage.stops.push(job);
             } else if owner(view, &job).is_some_and(falls) {

@@ -55,7 +55,7 @@ pub(crate) fn job_rows(
 ) -> Vec<RoleChange> {
     let view = &facts.view;
     let restored = restorer.restored(facts, next_token(view), facts.schedules_start_ms());
-    let services = if restored.is_some() { restorer.services() } else { Vec::new() };
+    let services = if restored.is_some() { restorer.services(view) } else { Vec::new() };
     let (mut jobs, mut terms) = (update_jobs(facts, change, moves, &services), view.terms());
     if let Some((restored, inherited)) = restored {
         // The sort is stable, so an inherited crontab takes the place of a new one.

@@ -178,10 +178,12 @@ impl Restorer {
         newest.into_iter().flat_map(|snapshot| &snapshot.rows).filter_map(|row| JobChange::read_crontab(row))
     }
 
-    /// Returns the services that had a standby, from the newest snapshot.
+    /// Returns the services that had a standby, from the newest snapshot of an earlier cluster.
     //= docs/protocol.md#ro-17
-    pub(super) fn services(&self) -> Vec<&str> {
-        let newest = self.snapshots.values().flatten().max_by_key(|snapshot| snapshot.rank());
+    pub(super) fn services(&self, view: &View) -> Vec<&str> {
+        // A seed that rejoins brings a snapshot of this cluster, with services that were forgotten since.
+        let earlier = self.snapshots.values().flatten().filter(|snapshot| snapshot.precedes(view));
+        let newest = earlier.max_by_key(|snapshot| snapshot.rank());
         let rows = newest.into_iter().flat_map(|snapshot| &snapshot.rows);
         rows.filter_map(|row| JobChange::read_service(row)).collect()
     }

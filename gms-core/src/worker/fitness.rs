@@ -72,7 +72,9 @@ impl Fitness {
 
     pub(super) fn report(&self) -> Report {
         let pausing = self.pause_ends.map(|_| Unfit::Pausing);
-        let trouble = self.troubles.values().next();
+        // One lapse is no problem yet, so it must not hide a trouble that is.
+        let is_minor = |trouble: &Trouble| *trouble == Trouble::Lapse && self.lapses < FAILURES_MAX;
+        let trouble = self.troubles.iter().min_by_key(|(it, _)| is_minor(it)).map(|(_, words)| words);
         let (unfit, detail) = match (&self.unhealthy, &self.detail) {
             (Some(why), _) => (Some(Unfit::Unhealthy), Some(why.clone())),
             _ if self.has_daemonized => (pausing, Some("the program put itself into the background".into())),

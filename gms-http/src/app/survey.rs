@@ -136,6 +136,8 @@ impl Surveyed for App {
         if self.surveys.younger_than(RENEW_AFTER).is_none() && self.surveys.turn.try_lock().is_ok() {
             tokio::spawn(async move { self.survey(Age::New).await.is_ok() });
         }
+        // A collector without a majority asks no member. Its survey would make the cluster look healthy.
+        let survey = survey.filter(|survey| !survey.is_empty());
         survey.and_then(|survey| serde_json::to_vec(&*survey).ok()).unwrap_or_default()
     }
 }

@@ -99,6 +99,27 @@ fn a_stopped_service_is_missed_through_restarts() {
 
 #[test]
 //= docs/protocol.md#ro-17
+fn a_returning_seed_revives_no_forgotten_service() {
+    let (dirs, addrs) = ([(); 3].map(|()| tempfile::tempdir().unwrap()), [(); 3].map(|()| free_addr()));
+    let start = |n: usize| {
+        let flags = ["--state-dir", dirs[n].path().to_str().unwrap()];
+        Member::start_at(&format!("m{n}"), &addrs[n], &addrs.each_ref().map(String::as_str), &flags)
+    };
+    let stop = |mut member: Member| (member.signal(Signal::TERM), member.ended());
+    let [first, _second, third] = [0, 1, 2].map(start);
+    let at = &first.http;
+    let _ = [host("h1", &first), host("h2", &first)].map(stop);
+    expect(&third.http, "status", 1, "no candidate is left");
+    stop(third);
+    expect(at, "jobs forget web", 0, "");
+    let _third = start(2);
+    wait(at, "the seed's snapshot is read", |health, _| {
+        health.quorum.reachable == 3 && health.schedules.is_none() && health.jobs.is_empty()
+    });
+}
+
+#[test]
+//= docs/protocol.md#ro-17
 fn programs_that_end_as_planned_are_not_missed() {
     let (members, dir) = (cluster(2), tempfile::tempdir().unwrap());
     let (at, seeds) = (&members[0].http, seeds(&members));
