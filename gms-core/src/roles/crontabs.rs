@@ -28,7 +28,7 @@ use super::keys::key_hash;
 
 /// Member timeouts for which a host that is away still counts.
 const GRACE: u32 = 120;
-/// So many hidden jobs stay while there is room, so that an old image can't revive them.
+/// This many hidden jobs stay while there is room, so that an old image can't revive them.
 const HIDDEN_KEPT: usize = 256;
 /// The others stay for a day.
 const HIDDEN_MS: u64 = 24 * 60 * 60 * 1_000;
@@ -166,8 +166,9 @@ impl<'a> Reconciler<'a> {
             let Some((class, old)) = self.state(role) else { continue };
             let mut mark = old.clone();
             self.follow_job(role, &mut mark, now_ms);
-            let listing = mark.listing.filter(|_| mark.is_hidden());
-            hidden.extend(listing.map(|it| (it.have != 0, mark.since_ms, role)));
+            if mark.is_hidden() {
+                hidden.extend(mark.listing.map(|it| (it.have != 0, mark.since_ms, role)));
+            }
             if mark != *old {
                 // A job that never had an owner has nothing to keep.
                 let is_kept = mark.progress.is_some() || !mark.is_hidden();
@@ -204,9 +205,8 @@ impl<'a> Reconciler<'a> {
             Hold::Free => Hold::Held,
             held => held,
         };
-        if let Some(progress) =
-            mark.progress.as_mut().filter(|_| hold != before && [hold, before].contains(&Hold::Held))
-        {
+        let changes_pause = hold != before && [hold, before].contains(&Hold::Held);
+        if changes_pause && let Some(progress) = &mut mark.progress {
             let order = if is_dropped { AnyOrder::Pause } else { AnyOrder::Resume };
             let turn = view.role(role).filter(|it| it.member().is_some()).map(|it| view.turn_token(it));
             progress.apply_command(order, (self.token, now_ms), turn, view.timing().member_timeout);
@@ -215,7 +215,8 @@ impl<'a> Reconciler<'a> {
         mark.listing =
             listing.map(|it| Listing { hold, hidden_ms: is_hidden.then_some(mark.since_ms), ..it });
         // Release 0.1.4 would list a hidden job as lacking an owner. With this field, it forgets the job.
-        mark.origin = if is_hidden { listing.map(|it| it.origin) } else { None };
+        // It must keep the hold while a stale host may return.
+        mark.origin = listing.filter(|it| is_hidden && it.have == 0).map(|it| it.origin);
         mark.had_standby &= !is_dropped;
     }
 
@@ -250,7 +251,9 @@ impl<'a> Reconciler<'a> {
         let hold = if was_dropped { Hold::Held } else { Hold::Free };
         let has_it = |id| lines(offers).any(|(host, line)| (host, line.crontab) == (id, origin.crontab));
         let have = hosts.set(|it| had_it(it.id) || has_it(it.id));
-        Some(Listing { origin, have, removed: 0, hold, hidden_ms: None })
+        // Without them, the hold would end permanently if the other hosts were away for a while.
+        let removed = if was_dropped { hosts.set(|_| true) & !have } else { 0 };
+        Some(Listing { origin, have, removed, hold, hidden_ms: None })
     }
 
     /// Counts the live copies. Returns whether hosts have dropped the job, and whether hosts without it

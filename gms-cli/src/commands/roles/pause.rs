@@ -11,7 +11,7 @@ use crate::exit::Failure;
 use crate::output;
 use crate::remote::{self, Writer};
 
-/// So many orders wait for the cluster together, each on a connection of its own.
+/// This many orders wait for the cluster together, each on a connection of its own.
 const BATCH: usize = 16;
 
 pub(super) fn pause(args: &PauseArgs) -> Result<(), Failure> {
@@ -58,15 +58,14 @@ fn schedules(member: &Writer) -> Result<Vec<Role>, Failure> {
     if all.stale == Some(true) {
         return Err(Failure::fault("the member is not in contact with the cluster: ask another with --at"));
     }
-    // To resume a job that its crontab holds back would let it run.
-    all.roles.retain(|role| {
-        role.job.as_ref().is_some_and(|job| job.schedule.is_some() && job.state != JobState::Dropped)
-    });
+    all.roles.retain(|role| role.job.as_ref().is_some_and(|job| job.schedule.is_some()));
     Ok(all.roles)
 }
 
+/// A job that its crontab holds back has a pause too, but `resume --all` must not let it run.
 fn is_paused(role: &Role) -> bool {
-    role.job.as_ref().and_then(|job| job.progress.as_ref()?.paused_ms).is_some()
+    let job = role.job.as_ref().filter(|job| job.state != JobState::Dropped);
+    job.and_then(|job| job.progress.as_ref()?.paused_ms).is_some()
 }
 
 fn order(

@@ -28,7 +28,7 @@ pub(crate) struct Hosts {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Host {
     pub(crate) id: u16,
-    /// When it was first seen.
+    /// When it last began to count.
     pub(crate) came_s: u32,
     presence: Presence,
 }
@@ -83,6 +83,10 @@ impl Hosts {
             _ => 0,
         };
         for host in &mut self.list {
+            // A blue-green deployment may alternate between two sets of names.
+            if host.presence == Presence::Gone && live.contains(&host.id) {
+                host.came_s = now_s;
+            }
             host.presence = match host.presence {
                 _ if live.contains(&host.id) => Presence::Here,
                 Presence::Here => Presence::Away(now_s),
