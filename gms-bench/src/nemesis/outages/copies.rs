@@ -3,8 +3,7 @@
 //! Each round has a crontab and jobs of its own. In each step, some hosts edit their file, restart, return with an older
 //! file, or return with a new name. [`Copies`] says from the files alone which jobs must run then, and which must not.
 //!
-//! A host that got a new name is away under its old one, and counts for a while. The judge does not know whether that time
-//! is over, so it promises only what holds either way.
+//! A host that got a new name is away under its old one. That counts for 120 T, which is longer than a round.
 
 use fastrand::Rng;
 use gms_api::Roles;
@@ -18,7 +17,7 @@ use crate::nemesis::dice;
 use crate::nemesis::report::{CLIENTS, RECOVERING, Report, Verdict};
 
 const RUNS: &str = "A job runs if most hosts have it, or none has removed it";
-const RESTS: &str = "Otherwise it does not run once half of the hosts have removed it";
+const RESTS: &str = "Otherwise it does not run once half of its hosts have removed it";
 const KEEPS: &str = "No job loses its pause, its counts or a due time";
 const NAMED: &str = "Status names each job that is held back, and one command lets it run";
 const UNDECIDED: &str = "too few hosts have the job, and too few have removed it";
@@ -89,15 +88,13 @@ impl Copies {
 
     /// Whether the job must run or must not, if either is promised.
     fn promise(&self, job: usize) -> Option<bool> {
-        // Those with this bit, less the others. Hosts that are away count only against the promise.
-        let lead = |set: fn(&Host) -> u8| {
-            let vote = |host| if set(host) >> job & 1 == 1 { 1 } else { -1 };
-            self.hosts.iter().map(vote).chain(self.away.iter().map(|host| vote(host).min(0))).sum::<i32>()
-        };
-        if self.has(job) && (self.ever_removed >> job & 1 == 0 || lead(|host| host.has) > 0) {
-            return Some(true);
+        let all = || self.hosts.iter().chain(&self.away);
+        let count = |set: fn(&Host) -> u8| all().filter(|host| set(host) >> job & 1 == 1).count();
+        let (having, removers) = (count(|host| host.has), count(|host| host.removed));
+        if self.ever_removed >> job & 1 == 0 || 2 * having > all().count() {
+            return self.has(job).then_some(true);
         }
-        (lead(|host| host.removed) >= 0).then_some(false)
+        (removers >= having).then_some(false)
     }
 }
 
@@ -252,14 +249,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn promises_hold_whether_or_not_old_names_count() {
+    fn old_names_count_among_the_hosts() {
         // Each step gives a host a file with the job or without it, and perhaps a new name.
         for (steps, promise) in [
             (&[(0, 1, false)][..], Some(true)),
             (&[(0, 1, false), (1, 1, false), (2, 1, false), (0, 0, false)], Some(true)),
-            (&[(0, 1, false), (1, 1, false), (0, 0, false)], None),
-            (&[(0, 1, false), (1, 1, false), (0, 0, false), (1, 0, false), (0, 1, true)], None),
-            (&[(0, 1, false), (1, 1, false), (0, 0, false), (1, 0, false), (2, 1, true)], Some(false)),
+            (&[(0, 1, false), (1, 1, false), (0, 0, false)], Some(false)),
+            (&[(0, 1, false), (1, 1, false), (0, 0, false), (1, 0, false), (0, 1, true)], Some(false)),
+            (&[(0, 1, false), (0, 0, false), (1, 1, false), (2, 1, true)], None),
         ] {
             let mut copies = Copies::default();
             steps.iter().for_each(|(place, file, is_new)| copies.set(*place, *file, *is_new));

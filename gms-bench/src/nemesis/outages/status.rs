@@ -47,6 +47,7 @@ enum Fault {
     CpuLimit,
     OneWayCut,
     ProgramMissingOnce,
+    #[strum(serialize = "no-fault")]
     Nothing,
     UdpCut,
     ProgramMissingTwice,
