@@ -178,8 +178,11 @@ impl<'a> Reconciler<'a> {
         // The jobs that a stale host still has go last.
         hidden.sort_unstable();
         let is_new = |role: &&str| view.job_state(role).is_none_or(|it| it.schedule.is_none());
-        let waiting = view.scheduled_roles().into_iter().filter(is_new).count();
-        let lacking = waiting.saturating_sub(view.room_for_schedules());
+        // A job may get its owner in the change that first requests it, and then needs its room at once.
+        let starting = self.changes.iter().filter(|(_, state)| matches!(state, Some((Class::Schedule, _))));
+        let waiting: BTreeSet<_> =
+            starting.map(|(role, _)| role.as_str()).chain(view.scheduled_roles()).filter(is_new).collect();
+        let lacking = waiting.len().saturating_sub(view.room_for_schedules());
         for (n, (_, since_ms, role)) in hidden.iter().enumerate() {
             if n < lacking || n + HIDDEN_KEPT < hidden.len() && now_ms.saturating_sub(*since_ms) > HIDDEN_MS {
                 self.changes.insert((*role).clone(), None);
