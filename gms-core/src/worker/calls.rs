@@ -57,6 +57,8 @@ pub enum Call {
     /// Makes the cluster forget the job with this name, unless it compares the hosts' crontabs itself.
     /// It does from [`CRONTABS_SINCE`](super::CRONTABS_SINCE), and other hosts may still have the job.
     Forget(String),
+    /// Deletes the state of a service that has done its work.
+    ForgetService(String),
 }
 
 /// One renewal of a session.

@@ -306,7 +306,7 @@ impl Claimant {
                 }
                 claim.handle_response(cx, sent, response);
             }
-            Call::RenewAll(_) | Call::Wake(_) | Call::Forget(_) => {
+            Call::RenewAll(_) | Call::Wake(_) | Call::Forget(_) | Call::ForgetService(_) => {
                 unreachable!("no candidate makes these calls")
             }
         }

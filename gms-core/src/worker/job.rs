@@ -126,7 +126,7 @@ impl WorkerJob {
         sent: SentRequest,
         response: Result<Answer, Obstacle>,
     ) {
-        if !matches!(sent.call, Call::Forget(_)) {
+        if !matches!(sent.call, Call::Forget(_) | Call::ForgetService(_)) {
             return self.candidate.handle_response(cx, &self.spec, sent, response);
         }
         let count = cx.members.len();
@@ -183,7 +183,12 @@ impl WorkerJob {
                 cx.log(Event::Removed);
             }
             self.removal = Some((tries + 1, Timestamp::FAR_FUTURE));
-            cx.call(tries % cx.members.len(), cx.open_timeout, Call::Forget(self.spec.name.clone()));
+            let call = if matches!(self.finish, Some(Finish::Exited(_))) {
+                Call::ForgetService
+            } else {
+                Call::Forget
+            };
+            cx.call(tries % cx.members.len(), cx.open_timeout, call(self.spec.name.clone()));
         }
         false
     }

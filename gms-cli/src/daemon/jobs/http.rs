@@ -214,6 +214,7 @@ impl Remote {
                 .release_by_secret(vec![StoppedTurn::new(role, token.0, secret.to_hex())])
                 .await
                 .map(drop),
+            Call::ForgetService(role) => client.forget_role(&role).await.map(drop),
             Call::Forget(role) => match client.view().await.map_err(obstacle)?.wire_version {
                 Some(version) if version < CRONTABS_SINCE.0 => client.forget_role(&role).await.map(drop),
                 _ => Ok(()),

@@ -57,11 +57,13 @@ impl Local {
                 let _ =
                     self.claims.remove(&id).expect("a claim is closed once").requests.send(Box::new(request));
             }
-            Call::Forget(name) => {
+            Call::Forget(_) if self.gms.view().is_none_or(|view| view.wire_version() >= CRONTABS_SINCE) => {
+                let _ = inputs.send(Input::Answer(request.id, Ok(Answer::Done)));
+            }
+            Call::Forget(name) | Call::ForgetService(name) => {
                 let (gms, inputs) = (self.gms.clone(), inputs.clone());
                 tokio::spawn(async move {
-                    let is_old = gms.view().is_some_and(|view| view.wire_version() < CRONTABS_SINCE);
-                    let answer = if is_old { gms.forget_role(name).await } else { Ok(()) };
+                    let answer = gms.forget_role(name).await;
                     let answer = answer.map_err(|error| Obstacle::new(Reason::Refused, error));
                     let _ = inputs.send(Input::Answer(request.id, answer.map(|()| Answer::Done)));
                 });

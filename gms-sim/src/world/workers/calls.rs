@@ -191,6 +191,9 @@ impl World {
                 self.draws.note(Situation::ReleaseBySecret);
             }
             Call::Forget(_) if engine.node().view().is_none_or(|it| it.wire_version() >= CRONTABS_SINCE) => {}
+            Call::ForgetService(role) => {
+                engine.forget_role(role).map_err(|error| Obstacle::new(Reason::Refused, error))?;
+            }
             Call::Forget(role) => {
                 let job = role.strip_prefix(PREFIX).and_then(|job| job.parse().ok());
                 engine.forget_role(role).map_err(|error| Obstacle::new(Reason::Refused, error))?;
