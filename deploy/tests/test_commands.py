@@ -26,12 +26,12 @@ shows secret gms jobs logs backup --follow
 gms jobs show backup | grep 'echo secret'
 gms jobs | grep backup; gms roles | grep backup
 gms jobs pause backup; gms jobs resume backup; gms jobs pause --all; gms jobs resume --all
-soon gms status
+soon sh -c 'gms status | grep "On b: --join"'
 gms doctor; gms config check; gms config show; gms config init
 gms members; gms view; gms history; gms why b; gms events --last 5
 gms key status; gms seeds; gms versions; gms recover
 {{ gms certs status 2>&1 || :; }} | grep 'needs --transport quic'
-shows first gms members --watch; shows healthy gms status --watch
+shows first gms members --watch; shows 'On b: --join' gms status --watch
 shows first env TERM=xterm script -qfc 'stty rows 40 cols 120; gms top' /dev/null
 soon gms jobs run long; shows begun gms jobs logs long --follow
 gms jobs stop long --wait; gms jobs ack long; gms jobs forget-standbys --all
@@ -73,7 +73,8 @@ class Commands(OneHost):
         host.sh("useradd --create-home --groups gms-admin operator1")
         host.sh(f"runuser -u {user} -- sh -ec 'gms config check; gms doctor'")
         host.sh("systemctl start gms gms-cron; gms wait")
-        # Some commands need another member, and a role that can move.
+        # Some commands need another member, and a role that can move. `gms seeds add` needs it to have
+        # the new list, which status reports until then.
         second = f"--name b --bind {SECOND} --join {FIRST},{SECOND} --http off --operators gms-admin"
         host.sh(f"systemd-run gms lead web {second} --state-dir /run/b --durable-schedules -- sleep 1h")
         self.until(host.can, "gms roles | grep '^web .* b '")

@@ -106,9 +106,13 @@ fn a_returning_seed_revives_no_forgotten_service() {
         Member::start_at(&format!("m{n}"), &addrs[n], &addrs.each_ref().map(String::as_str), &flags)
     };
     let stop = |mut member: Member| (member.signal(Signal::TERM), member.ended());
-    let [first, _second, third] = [0, 1, 2].map(start);
+    let [first, second, third] = [0, 1, 2].map(start);
     let at = &first.http;
-    let _ = [host("h1", &first), host("h2", &first)].map(stop);
+    let lead =
+        |at| Guard(gms(&["lead", "web", "--log", "off", "--at", at, "--", "sleep", "300"]).spawn().unwrap());
+    let hosts = [lead(at), lead(&second.http)];
+    first.wait_answer("GET /v1/roles/web", |role| role["candidates"][1].is_string());
+    let _ = hosts.map(|mut host| (host.signal(Signal::TERM), host.ended()));
     expect(&third.http, "status", 1, "no candidate is left");
     stop(third);
     expect(at, "jobs forget web", 0, "");

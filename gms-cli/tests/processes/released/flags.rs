@@ -22,7 +22,8 @@ fn commands_flags_and_defaults_remain() {
         names.extend(subcommands.map(|found| format!("{name} {}", &found[1])));
         let mut add = |fact| record.add(&format!("gms{name}"), fact);
         for found in argument.captures_iter(help) {
-            let flag = &found[2];
+            // No program passes a placeholder's name, so the record keeps the released one.
+            let flag = found[2].replace("<JOB|HOST>", "<MEMBER>");
             add(format!("{flag}{}", found.get(3).map_or("", |_| "=")));
             if let Some(short) = found.get(1) {
                 add(format!("{flag}(short={})", short.as_str()));

@@ -190,7 +190,7 @@ pub(crate) static CASES: &[Case] = &[
     case(&[FailedNoticeIsDropped], &FAILS, 2, "no hook has reported"),
     case(&[PauseHoldsManualRuns], &BY_HAND, 2, "never started"),
     case(&[ResultsAreSentOnce], &LOST_ENTRIES, 4, "runs follow their job's options"),
-    case(&[OrdersDontWaitForDisks], &POWER_CUT, 16, "a paused job ran"),
+    case(&[OrdersDontWaitForDisks], &POWER_CUT, 16, "a confirmed pause is lost"),
     case(&[AlarmsWaitForRun], &plain("a run hangs", jobs::run_hangs), 2, "reported Missed"),
     case(&[GapsAreSilent], &GAP, 2, "reported Gap"),
     case(&[GapsLastUntilRestore], &GAP, 2, "no older cluster can have run"),
