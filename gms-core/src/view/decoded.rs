@@ -264,6 +264,7 @@ impl View {
     }
 
     /// Whether the job has stored state, but no member requests it.
+    #[cfg(any(test, feature = "runtime"))]
     pub(crate) fn can_forget(&self, role: &str) -> bool {
         self.can_forget_without(role, None)
     }

@@ -29,7 +29,6 @@ pub(super) struct RolePageSummary {
     owners: Vec<MemberId>,
     /// Whether a role has no owner, but its last owner may still be working on it.
     has_blocked_role: bool,
-    #[cfg(any(test, feature = "runtime"))]
     has_handover: bool,
     has_free: bool,
     /// The page's job rows, decoded on first use: without and with the fields of wire version 3.
@@ -48,7 +47,6 @@ impl Row for Role {
         RolePageSummary {
             owners,
             has_blocked_role: rows.iter().any(|row| row.owner == Owner::Blocked && !is_job_row(&row.name)),
-            #[cfg(any(test, feature = "runtime"))]
             has_handover: rows.iter().any(|row| row.to.is_some()),
             has_free: rows.iter().any(|row| row.owner == Owner::Free),
             jobs: Default::default(),
