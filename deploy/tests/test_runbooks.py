@@ -97,7 +97,7 @@ class Runbooks(Systemd):
                 host.sh(f"printf '%s\\n' {' '.join(keys)} >/etc/gms/key; systemctl reload gms")
                 # Until the last host has the step, it looks just like one that was forgotten.
                 expected = set() if host == self.hosts[-1] else {"keys_differ"}
-                self.assertEqual([kinds(it) for it in self.hosts], [expected] * 3)
+                self.until(lambda it: all(kinds(each) == it for each in self.hosts), expected)
 
     def correct_a_line(self) -> None:
         host = self.hosts[1]

@@ -185,7 +185,8 @@ fn a_corrected_time_zone_takes_effect() {
     write(&host, "b", "@yearly echo a\n@yearly echo b");
     let _owner = host.spawn("gms cron b --time-zone UTC --at $GMS_AT");
     wait_until("it has both jobs", || says(&host, "jobs", "").matches("scheduled").count() == 2);
-    let script = r#"mount -t tmpfs none /etc; ln -s /usr/share/zoneinfo/Europe/Berlin /etc/localtime
+    let script = r#"cp /etc/passwd .; mount -t tmpfs none /etc; cp passwd /etc
+        ln -s /usr/share/zoneinfo/Europe/Berlin /etc/localtime
         gms cron b --at $GMS_AT & trap 'kill $!' EXIT
         until gms status | grep -q 'time zone is'; do sleep 0.1; done
         test "$(gms status | grep -c "time zone is Europe/Berlin; the others use UTC")" = 1
