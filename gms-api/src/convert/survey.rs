@@ -1,4 +1,4 @@
-//! What the other members add to the verdict: whom to ask, and what their replies mean.
+//! What the other members add to the verdict: which to ask, and what their replies mean.
 //!
 //! The view is the same everywhere, but a member knows only its own links, disk and keys. So the
 //! member that gives a verdict first takes a *survey*: it asks the others for their *reports*.
