@@ -1,7 +1,5 @@
 //! In round 0 only the coordinator proposes, everybody proposes in its own place, and a ballot has one value (vw-1).
 
-use std::collections::BTreeMap;
-
 use gms_core::Event;
 use gms_core::member::ClusterTag;
 use gms_core::protocol::message::{Ballot, FrameBody};
@@ -11,16 +9,14 @@ use gms_core::view::{Change, Digest, ViewId};
 use crate::coverage::{Exemption, Tally};
 use crate::observe::{Look, Observer};
 
+use super::recent::Recent;
 use super::views::Views;
-
-/// Ballots remembered.
-const BALLOTS_MAX: usize = 4_096;
 
 /// Remembers what was proposed under each ballot.
 #[derive(Debug, Default)]
 pub(crate) struct CoordinatorProposes {
     views: Views,
-    values: BTreeMap<(ClusterTag, ViewId, Ballot), Digest>,
+    values: Recent<(ClusterTag, ViewId, Ballot), Digest>,
     tally: Tally,
 }
 
@@ -35,10 +31,7 @@ impl CoordinatorProposes {
         let (ballot, change) = what;
         let me = look.processes[by].member();
         let digest = change.digest();
-        let known = *self.values.entry((cluster, change.base, ballot)).or_insert(digest);
-        if self.values.len() > BALLOTS_MAX {
-            self.values.pop_first();
-        }
+        let known = *self.values.note((cluster, change.base, ballot), digest);
         if known != digest {
             return Err(format!(
                 "{} proposed a second value under {ballot:?} in view {}",

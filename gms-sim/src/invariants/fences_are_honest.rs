@@ -14,10 +14,10 @@ use gms_core::{Event, MemberId, Timestamp};
 use crate::coverage::{Exemption, Tally};
 use crate::observe::{Look, Observer};
 
+use super::recent::Recent;
+
 /// Echoes carry their age in whole microseconds.
 const ROUNDING: Duration = Duration::from_micros(1);
-/// Grants remembered: those of bases long past are forgotten.
-const GRANTS_MAX: usize = 4_096;
 
 /// Follows what members echo and grant, by their own clocks.
 #[derive(Debug, Default)]
@@ -25,9 +25,9 @@ pub(crate) struct FencesAreHonest {
     /// Per granter and suspect: when the newest datagram echoed to the suspect was read.
     echoed: BTreeMap<(usize, usize), Timestamp>,
     /// Grants, by base, granter and suspect.
-    granted: BTreeSet<(ClusterTag, ViewId, usize, MemberId)>,
+    granted: Recent<(ClusterTag, ViewId, usize, MemberId)>,
     /// Who asked for fences itself: its own grant is not seen.
-    asked: BTreeSet<(ClusterTag, ViewId, usize, MemberId)>,
+    asked: Recent<(ClusterTag, ViewId, usize, MemberId)>,
     /// Verdicts that stand, by whose check and on whom: they outlive their view.
     verdicts: BTreeSet<(usize, MemberId)>,
     tally: Tally,
@@ -43,7 +43,7 @@ impl FencesAreHonest {
         let newest = self.echoed.entry((by, to)).or_insert(read_at);
         *newest = read_at.max(*newest);
         let subject = look.processes[to].member();
-        if self.granted.contains(&(head.cluster, head.view, by, subject.id)) {
+        if self.granted.contains_key(&(head.cluster, head.view, by, subject.id)) {
             let (me, name) = (&process.member().name, &subject.name);
             return Err(format!(
                 "{me} echoed {name}, for whose removal from view {} it had voted",
@@ -61,12 +61,10 @@ impl FencesAreHonest {
     ) -> Result<(), String> {
         let (cluster, base, subject) = vote;
         let key = (cluster, base, by, subject);
-        let is_new = self.granted.insert(key);
-        if self.granted.len() > GRANTS_MAX {
-            self.granted.pop_first();
-        }
+        let is_new = !self.granted.contains_key(&key);
+        self.granted.note(key, ());
         let Some(suspect) = look.process_of(&subject).filter(|_| is_new) else { return Ok(()) };
-        if self.tally.admit(Exemption::Unobserved.when(self.asked.contains(&key))).is_none() {
+        if self.tally.admit(Exemption::Unobserved.when(self.asked.contains_key(&key))).is_none() {
             return Ok(());
         }
         let process = &look.processes[by];
@@ -99,7 +97,7 @@ impl Observer for FencesAreHonest {
             StepKind::Event(Event::FinalCheckFailed { member, verdict: Verdict::Silent, .. }) => {
                 self.verdicts.insert((by, member.id));
                 if let Some(view) = look.processes[by].view() {
-                    self.asked.insert((view.cluster().tag(), view.id(), by, member.id));
+                    self.asked.note((view.cluster().tag(), view.id(), by, member.id), ());
                 }
                 Ok(())
             }
@@ -110,8 +108,9 @@ impl Observer for FencesAreHonest {
             StepKind::Event(Event::ViewInstalled(change)) => {
                 let view = &change.view;
                 self.verdicts.retain(|(of, id)| *of != by || view.contains(id));
-                let own = self.verdicts.iter().filter(|(of, _)| *of == by);
-                self.asked.extend(own.map(|(_, id)| (view.cluster().tag(), view.id(), by, *id)));
+                for (_, id) in self.verdicts.iter().filter(|(of, _)| *of == by) {
+                    self.asked.note((view.cluster().tag(), view.id(), by, *id), ());
+                }
                 Ok(())
             }
             StepKind::SentDatagram { datagram, .. } => self.said(look, by, &datagram.head),
@@ -122,9 +121,8 @@ impl Observer for FencesAreHonest {
                         self.granted(look, by, (cluster, *base, *member))?
                     }
                     FrameBody::Fence { base, members, .. } => {
-                        self.asked.extend(members.iter().map(|target| (cluster, *base, by, target.member)));
-                        if self.asked.len() > GRANTS_MAX {
-                            self.asked.pop_first();
+                        for target in members {
+                            self.asked.note((cluster, *base, by, target.member), ());
                         }
                     }
                     _ => {}

@@ -1,7 +1,5 @@
 //! A removal for silence names fences that were granted in its own base (vw-21).
 
-use std::collections::BTreeSet;
-
 use gms_core::MemberId;
 use gms_core::evidence::Verdict;
 use gms_core::member::ClusterTag;
@@ -12,13 +10,12 @@ use gms_core::view::{Change, ViewId};
 use crate::coverage::Tally;
 use crate::observe::{Look, Observer};
 
-/// Grants remembered: those of bases long past are forgotten.
-const GRANTS_MAX: usize = 8_192;
+use super::recent::Recent;
 
 /// Follows grants. What a proposer says to itself is not seen and is supposed.
 #[derive(Debug, Default)]
 pub(crate) struct FencesOfThisBase {
-    granted: BTreeSet<(ClusterTag, ViewId, MemberId, MemberId)>,
+    granted: Recent<(ClusterTag, ViewId, MemberId, MemberId)>,
     tally: Tally,
 }
 
@@ -30,7 +27,7 @@ impl FencesOfThisBase {
             let subject = removed.member;
             let voters = removed.evidence.fenced_by.iter().filter(|id| **id != removed.evidence.checker);
             let mut missing =
-                voters.filter(|id| !self.granted.contains(&(cluster, change.base, subject, **id)));
+                voters.filter(|id| !self.granted.contains_key(&(cluster, change.base, subject, **id)));
             if let Some(missing) = missing.next() {
                 let (voter, subject, base) = (name(missing), name(&subject), change.base);
                 return Err(format!("{voter:?} is said to have voted in view {base} to remove {subject:?}"));
@@ -48,10 +45,7 @@ impl Observer for FencesOfThisBase {
         let cluster = frame.head.cluster;
         match &frame.body {
             FrameBody::Fenced { base, member, .. } => {
-                self.granted.insert((cluster, *base, *member, look.processes[by].member().id));
-                if self.granted.len() > GRANTS_MAX {
-                    self.granted.pop_first();
-                }
+                self.granted.note((cluster, *base, *member, look.processes[by].member().id), ());
                 Ok(())
             }
             FrameBody::Prepare { change, .. } => self.proposed(look, cluster, change),
@@ -74,7 +68,7 @@ mod tests {
         let mut observer = FencesOfThisBase::default();
         assert_breaks(observer.proposed(world.look(), cluster, &change), "is said to have voted");
         for voter in 1..3 {
-            observer.granted.insert((cluster, base.id(), id(&world, 3), id(&world, voter)));
+            observer.granted.note((cluster, base.id(), id(&world, 3), id(&world, voter)), ());
         }
         assert_eq!(observer.proposed(world.look(), cluster, &change), Ok(()));
     }

@@ -1,6 +1,6 @@
 //! A view comes to be only when holders of a majority of its base's seats have accepted it under one ballot (p-4, vw-3).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use gms_core::member::ClusterTag;
 use gms_core::protocol::message::{Ballot, FrameBody};
@@ -11,11 +11,9 @@ use gms_core::{Event, MemberId, View};
 use crate::coverage::{Exemption, Tally};
 use crate::observe::{Look, Observer};
 
+use super::recent::Recent;
 use super::seats::Seats;
 use super::views::Views;
-
-/// Ballots remembered: those of bases long past are forgotten.
-const BALLOTS_MAX: usize = 4_096;
 
 type Key = (ClusterTag, ViewId, Ballot);
 
@@ -23,8 +21,8 @@ type Key = (ClusterTag, ViewId, Ballot);
 #[derive(Debug, Default)]
 pub(crate) struct MajorityDecides {
     views: Views,
-    proposals: BTreeMap<Key, (Digest, MemberId)>,
-    accepted: BTreeMap<Key, BTreeSet<MemberId>>,
+    proposals: Recent<Key, (Digest, MemberId)>,
+    accepted: Recent<Key, BTreeSet<MemberId>>,
     tally: Tally,
 }
 
@@ -41,9 +39,10 @@ impl MajorityDecides {
         if Seats::of(base, |id| *id == me.id).are_majority() {
             return Ok(());
         }
-        let ballots = self.proposals.iter().filter(|((cluster, id, _), (digest, _))| {
-            *cluster == view.cluster().tag() && *id == base.id() && *digest == view.digest()
-        });
+        let key = |round, place| (view.cluster().tag(), base.id(), Ballot { round, place });
+        // A lower place has the higher ballot.
+        let ballots = self.proposals.range(key(0, u32::MAX)..=key(u32::MAX, 0));
+        let ballots = ballots.filter(|(_, (digest, _))| *digest == view.digest());
         let mut most = Seats::of(base, |_| false);
         for (key, (_, proposer)) in ballots {
             let accepted = self.accepted.get(key);
@@ -67,17 +66,10 @@ impl Observer for MajorityDecides {
                 let (cluster, me) = (frame.head.cluster, look.processes[by].member().id);
                 match &frame.body {
                     FrameBody::Prepare { ballot, change } => {
-                        let key = (cluster, change.base, *ballot);
-                        self.proposals.entry(key).or_insert_with(|| (change.digest(), me));
-                        if self.proposals.len() > BALLOTS_MAX {
-                            self.proposals.pop_first();
-                        }
+                        self.proposals.note((cluster, change.base, *ballot), (change.digest(), me));
                     }
                     FrameBody::Accepted { ballot, base } => {
-                        self.accepted.entry((cluster, *base, *ballot)).or_default().insert(me);
-                        if self.accepted.len() > BALLOTS_MAX {
-                            self.accepted.pop_first();
-                        }
+                        self.accepted.note((cluster, *base, *ballot), BTreeSet::new()).insert(me);
                     }
                     _ => {}
                 }

@@ -54,6 +54,7 @@ mod one_view_per_number;
 mod pauses_are_noticed;
 mod priorities;
 mod progress;
+mod recent;
 mod removals_explained;
 mod roles;
 mod schedules;

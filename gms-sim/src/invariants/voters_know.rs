@@ -1,7 +1,5 @@
 //! Who accepts its own removal, by a verdict or an order, has no lease any more when it says so (st-3).
 
-use std::collections::BTreeMap;
-
 use gms_core::member::ClusterTag;
 use gms_core::protocol::message::{Ballot, FrameBody};
 use gms_core::trace::StepKind;
@@ -10,13 +8,12 @@ use gms_core::view::{Change, ViewId};
 use crate::coverage::Tally;
 use crate::observe::{Look, Observer};
 
-/// Proposals remembered.
-const BALLOTS_MAX: usize = 1_024;
+use super::recent::Recent;
 
 /// Remembers proposals that remove somebody.
 #[derive(Debug, Default)]
 pub(crate) struct VotersKnow {
-    proposals: BTreeMap<(ClusterTag, ViewId, Ballot), Change>,
+    proposals: Recent<(ClusterTag, ViewId, Ballot), Change, 1_024>,
     tally: Tally,
 }
 
@@ -51,10 +48,7 @@ impl Observer for VotersKnow {
             FrameBody::Prepare { ballot, change }
                 if !change.crashed.is_empty() || !change.expelled.is_empty() =>
             {
-                self.proposals.insert((cluster, change.base, *ballot), change.clone());
-                if self.proposals.len() > BALLOTS_MAX {
-                    self.proposals.pop_first();
-                }
+                self.proposals.note((cluster, change.base, *ballot), change.clone());
                 Ok(())
             }
             FrameBody::Accepted { ballot, base } => self.accepted(look, by, (cluster, *base, *ballot)),
@@ -77,7 +71,7 @@ mod tests {
         let base = view(&world);
         let vote = (base.cluster().tag(), base.id(), Ballot { round: 0, place: 0 });
         let mut observer = VotersKnow::default();
-        observer.proposals.insert(vote, removal(&world, evidence(&world, Verdict::Gone)));
+        observer.proposals.note(vote, removal(&world, evidence(&world, Verdict::Gone)));
         assert_eq!(observer.accepted(world.look(), 1, vote), Ok(()));
         let error = observer.accepted(world.look(), 2, vote).unwrap_err();
         assert!(error.starts_with("m2 votes for its own removal"), "{error}");
