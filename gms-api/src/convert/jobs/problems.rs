@@ -133,10 +133,14 @@ impl Problems {
 
     /// Two users with the same line have two jobs, but GMS gives them one name.
     fn users(&mut self, job: &JobStatus<'_>) {
-        let mut users = job
+        let users = job
             .candidacies
             .iter()
             .filter_map(|(member, it)| Some((it.report.detail.as_ref()?.strip_prefix(RUNS_AS)?, member, it)));
+        // A host that has no name for the user reports its number, and "0" may well be "root".
+        let is_name = |user: &str| user.parse::<u32>().is_err();
+        let has_names = users.clone().any(|it| is_name(it.0));
+        let mut users = users.filter(|it| is_name(it.0) == has_names);
         let Some(first) = users.next() else { return };
         let Some(other) = users.find(|other| other.0 != first.0) else { return };
         let [one, other] =

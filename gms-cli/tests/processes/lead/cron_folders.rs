@@ -96,7 +96,8 @@ fn one_line_of_two_users_shows_in_status() {
         write(&host, &format!("{user}/crontab"), "@daily ./backup");
         host.spawn(&format!("{env} gms cron {user}/crontab --at $GMS_AT"))
     };
-    let _both = ["ann", "bob"].map(start);
+    // The first has no name for its user, which may be either of the others.
+    let _all = ["1000", "ann", "bob"].map(start);
     crate::advice::follow(&host.member.http, "job_clash", "its own name", || {
         assert!(["ann on ", "bob on "].iter().all(|user| status(&host).contains(user)));
         write(&host, "bob/crontab", "# gms: name=bobs\n@daily ./backup");
