@@ -3,6 +3,7 @@
 //! Each driver runs one member with the defaults that its crate documents for a local network, and prints a [`Line`]
 //! whenever the set of members that it holds for alive changes: `DRIVER ADDRESS SIZE BALLAST [SEED…]`.
 
+pub mod gms;
 #[path = "../../src/harness/line.rs"]
 mod line;
 #[path = "../../src/measurements/scale/tally.rs"]
@@ -31,7 +32,10 @@ impl Arguments {
     ///
     /// One is missing or malformed.
     pub fn of_process() -> anyhow::Result<Self> {
-        let mut words = std::env::args().skip(1);
+        Self::of(std::env::args().skip(1))
+    }
+
+    fn of(mut words: impl Iterator<Item = String>) -> anyhow::Result<Self> {
         let (Some(me), Some(size), Some(ballast)) = (words.next(), words.next(), words.next()) else {
             anyhow::bail!("usage: DRIVER IP:PORT SIZE BALLAST [SEED…]");
         };

@@ -1,5 +1,6 @@
-//! A member of GMS as a process that prints what it sees: the driver whose counterparts for other systems are in
-//! `gms-bench/peers`. It uses the public interface alone.
+//! A member of GMS with a sentinel, as a process that prints what it sees. It uses the public interface alone.
+//!
+//! It also stands in for the small drivers of `gms-bench/peers` where those are not built.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -163,7 +163,18 @@ impl Tools {
         seeds: &[SocketAddr],
     ) -> Result<Vec<OsString>, Failure> {
         let seeds = seeds.iter().map(ToString::to_string);
+        let driver_args = [me.to_string(), size.to_string(), burden.ballast.to_string()].map(OsString::from);
         let mut words: Vec<OsString> = match system {
+            // A burden needs the sentinel, which a plain member does not have.
+            System::Gms(tuning)
+                if burden == Burden::default()
+                    && let Some(driver) = self.plain_driver(tuning.carrier) =>
+            {
+                let recipients = tuning.recipients.map(u64::from);
+                let settings = [Some(tuning.member_timeout_ms), tuning.heartbeat_interval_ms, recipients];
+                let settings = settings.map(|it| it.map_or_else(|| "-".into(), |it| it.to_string().into()));
+                [driver.into()].into_iter().chain(settings).chain(driver_args).collect()
+            }
             System::Gms(tuning) => {
                 let mut words: Vec<OsString> = vec![self.bench.clone().into(), "member".into()];
                 words.extend([me.to_string().into(), "--transport".into(), tuning.carrier.name().into()]);
@@ -186,17 +197,16 @@ impl Tools {
                 let drivers = self.drivers.as_ref().ok_or_else(|| {
                     Failure::fault(format!("there is no driver of {}: it was not built", peer.name()))
                 })?;
-                let driver = drivers.join(peer.name()).into();
-                vec![
-                    driver,
-                    me.to_string().into(),
-                    size.to_string().into(),
-                    burden.ballast.to_string().into(),
-                ]
+                [drivers.join(peer.name()).into()].into_iter().chain(driver_args).collect()
             }
         };
         words.extend(seeds.map(OsString::from));
         Ok(words)
+    }
+
+    /// The small program that embeds GMS as the other drivers embed their crates, if it is built.
+    fn plain_driver(&self, carrier: Carrier) -> Option<PathBuf> {
+        Some(self.drivers.as_ref()?.join(format!("gms-{}", carrier.name()))).filter(|path| path.exists())
     }
 }
 
