@@ -33,6 +33,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::io::RoleCommand;
 use crate::node::Node;
 use crate::roles::{Entry, OptionError, Report};
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::token::Token;
 
@@ -66,7 +67,7 @@ pub struct Clients {
     /// itself.
     own_roles: usize,
     /// The claims that fail instead of waiting, such as try-locks, until they get an offer.
-    attempts: BTreeMap<ClaimId, Attempt>,
+    attempts: SmallMap<ClaimId, Attempt>,
     sessions: Sessions,
     /// Releases from clients that have lost their member. This member forwards them.
     stopped: StoppedTurns,
@@ -570,10 +571,10 @@ impl Clients {
         let name = claim.request.name.clone();
         let queue = self.queues.get_mut(&name).expect("a queue lasts as long as its claims");
         let (cause, is_orphaned) = (claim.cause(), claim.is_lost && claim.request.is_job());
-        for (role, lease) in roles.iter().filter_map(|role| claim.leases.remove_entry(role)) {
-            queue.holders.remove(&role);
-            node.handle_role_command(&role, RoleCommand::GiveUp(lease.token));
-            node.turns_mut().blame(&role, lease.token, cause);
+        for (role, lease) in roles.iter().filter_map(|role| Some((role, claim.leases.remove(role)?))) {
+            queue.holders.remove(role);
+            node.handle_role_command(role, RoleCommand::GiveUp(lease.token));
+            node.turns_mut().blame(role, lease.token, cause);
         }
         self.dirty.insert(name.clone());
         if claim.is_waiting() || !claim.leases.is_empty() {

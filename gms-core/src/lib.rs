@@ -96,6 +96,7 @@ mod proof;
 mod reach;
 mod rejoin;
 mod seat_clocks;
+mod small_map;
 mod token;
 
 // Public only because an earlier release exported these paths. `#[deprecated]` on a module would

@@ -10,13 +10,13 @@
 //!
 //! Times are microseconds since 1970. Clocks agree if they are within the member timeout (T).
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::config::Timing;
 use crate::member::MemberId;
 use crate::quorum;
 use crate::seeds::{SEEDS_MAX, SeedName};
+use crate::small_map::SmallMap;
 use crate::time::{Timestamp, WallClock};
 use crate::view::View;
 
@@ -61,7 +61,7 @@ impl Reading {
 
 /// The newest reading of each other seat.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SeatClocks(BTreeMap<SeedName, Reading>);
+pub(crate) struct SeatClocks(SmallMap<SeedName, Reading>);
 
 impl SeatClocks {
     /// Returns readings in which every voter's clock always matches ours.

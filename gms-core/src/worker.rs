@@ -29,10 +29,11 @@ mod scheduler;
 mod session;
 mod spec;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use crate::clients::ClaimId;
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 
 use claim::OpenClaim;
@@ -55,9 +56,9 @@ const SESSION_AGAIN: u32 = 12;
 #[derive(Debug)]
 pub struct Worker {
     cx: Context,
-    jobs: BTreeMap<JobId, Box<WorkerJob>>,
+    jobs: SmallMap<JobId, Box<WorkerJob>>,
     /// The jobs with each name, oldest first. Only the first is at work.
-    names: BTreeMap<String, VecDeque<JobId>>,
+    names: SmallMap<String, VecDeque<JobId>>,
     timers: BTreeSet<(Timestamp, JobId)>,
 }
 
@@ -80,7 +81,7 @@ impl Worker {
             members: (0..count).map(|_| MemberState::default()).collect(),
             ..Context::default()
         };
-        Self { cx, jobs: BTreeMap::new(), names: BTreeMap::new(), timers: BTreeSet::new() }
+        Self { cx, jobs: SmallMap::new(), names: SmallMap::new(), timers: BTreeSet::new() }
     }
 
     /// Handles an input, and everything that is due.

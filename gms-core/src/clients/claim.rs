@@ -11,12 +11,12 @@
 //! A *job* is a role that is neither a lock nor a shard. An *own role* is claimed by the member's
 //! own process, and needs no renewals.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::model::request::Kind;
 use crate::node::Node;
 use crate::roles::{Cause, Progress, shard_of};
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::token::Token;
 
@@ -44,7 +44,7 @@ pub(super) struct Claim {
     pub(super) waits_until: Option<Timestamp>,
     /// Why the claim has ended. An ended claim is kept while its client may still be working.
     pub(super) end: Option<ClaimError>,
-    pub(super) leases: BTreeMap<String, ClientLease>,
+    pub(super) leases: SmallMap<String, ClientLease>,
     /// When the client was last heard.
     pub(super) renewed_at: Timestamp,
     /// Whether the client died or fell silent.
@@ -76,7 +76,7 @@ impl Claim {
             version: 1,
             waits_until: None,
             end: None,
-            leases: BTreeMap::new(),
+            leases: SmallMap::new(),
             renewed_at: now,
             is_lost: false,
             wait_status: (None, None),
@@ -128,7 +128,7 @@ impl Claim {
     }
 
     fn progress(&self, node: &Node) -> Option<Progress> {
-        let (role, lease) = self.request.schedule().and_then(|_| self.leases.first_key_value())?;
+        let (role, lease) = self.request.schedule().and_then(|_| self.leases.first())?;
         node.turns().progress(role, lease.token)
     }
 

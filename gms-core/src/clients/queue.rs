@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::io::RoleCommand;
 use crate::node::Node;
 use crate::roles::{MOVES_MAX, RequestOptions, Trouble};
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 
 use super::claim::{Claim, is_wanted_elsewhere};
@@ -35,7 +36,7 @@ pub(super) struct Queue {
     /// The claim that has waited longest comes first.
     pub(super) claims: Vec<ClaimId>,
     /// The claim that holds each role.
-    pub(super) holders: BTreeMap<String, ClaimId>,
+    pub(super) holders: SmallMap<String, ClaimId>,
     /// Roles with a new turn that has not been offered yet.
     pub(super) fresh: Vec<String>,
     /// Whether any client has had options (such as a priority) or a health report. If not, clients

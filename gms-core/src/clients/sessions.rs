@@ -14,6 +14,7 @@ use std::time::Duration;
 use crate::model::claim::{ClaimId, ClaimState};
 use crate::model::refusals::ClaimError;
 use crate::node::Node;
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::token::Token;
 
@@ -61,9 +62,9 @@ pub struct Renewed {
 
 #[derive(Debug, Default)]
 pub(super) struct Sessions {
-    open: BTreeMap<SessionId, Session>,
+    open: SmallMap<SessionId, Session>,
     /// The session of each claim, and the turns that it renews.
-    named: BTreeMap<ClaimId, (SessionId, Vec<(String, Token)>)>,
+    named: SmallMap<ClaimId, (SessionId, Vec<(String, Token)>)>,
     /// The open sessions that got updates since the driver last polled.
     woken: BTreeSet<SessionId>,
 }

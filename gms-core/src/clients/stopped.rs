@@ -9,13 +9,14 @@
 //! key. So it repeats the release to the voting members, until its view shows that the release is
 //! wrong or no longer needed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::member::is_name;
 use crate::model::secret::{StoppedTurn, TurnKey};
 use crate::node::Node;
 use crate::roles::Owner;
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::token::Token;
 use crate::view::View;
@@ -29,7 +30,7 @@ const FEW_RELEASES: usize = 128;
 #[derive(Debug, Default)]
 pub(super) struct StoppedTurns {
     /// Each release, and the time by which its role will have passed on anyway.
-    kept: BTreeMap<StoppedTurn, Timestamp>,
+    kept: SmallMap<StoppedTurn, Timestamp>,
     /// Those to send as soon as the member has a view.
     due: BTreeSet<StoppedTurn>,
     /// When to send all releases again, because messages can get lost.
@@ -114,7 +115,7 @@ impl Clients {
     /// Releases those of the turns that this member has lent.
     pub(crate) fn release_lent(&mut self, node: &mut Node, turns: &[StoppedTurn]) {
         // Each call to `release` visits all turns of its claim, so make one call per claim.
-        let mut by_claim: BTreeMap<ClaimId, Vec<(String, Token)>> = BTreeMap::new();
+        let mut by_claim: SmallMap<ClaimId, Vec<(String, Token)>> = SmallMap::new();
         for turn in turns {
             // `wish_name` is the name under which the role was requested: for a shard, its group.
             let queue = self.queues.get(node.turns().wish_name(&turn.role));

@@ -5,13 +5,12 @@
 //! majority blocks runs. In a [`View`], a *seat* is a seed's vote, and its *holder* is the member
 //! that casts it.
 
-use std::collections::BTreeMap;
-
 use crate::config::Timing;
 use crate::event::{State, Warning};
 use crate::member::{Member, MemberId};
 use crate::quorum;
 use crate::seeds::SeedName;
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::token::Token;
 use crate::view::{Having, View};
@@ -27,7 +26,7 @@ pub(super) struct Lags {
     /// The token of the last view examined. Tokens identify views, and grow with each.
     seen: Token,
     /// For each lagging voter: the token of the oldest view that it has not synced, and since when.
-    behind: BTreeMap<MemberId, (Token, Timestamp)>,
+    behind: SmallMap<MemberId, (Token, Timestamp)>,
 }
 
 impl Lags {

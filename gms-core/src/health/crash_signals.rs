@@ -10,7 +10,6 @@
 //! the kernel there later closes it, that can be [proof of death](crate::proof). This member then
 //! passes the proof to the coordinator, in its report that it suspects the successor.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::evidence::{Finding, ProbeOutcome};
@@ -21,6 +20,7 @@ use crate::io::{ProbeId, WatchId};
 use crate::member::MemberId;
 use crate::outbox::Outbox;
 use crate::proof::{NoProof, WatchEnd, WatchReport};
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::wire::Feature;
 
@@ -48,9 +48,9 @@ struct Watched {
 #[derive(Debug, Default)]
 pub(super) struct CrashSignals {
     watched: Option<Watched>,
-    probes: BTreeMap<ProbeId, CrashProbe>,
+    probes: SmallMap<ProbeId, CrashProbe>,
     /// What ended watch connections prove about members that have not responded since.
-    proofs: BTreeMap<MemberId, Result<(), NoProof>>,
+    proofs: SmallMap<MemberId, Result<(), NoProof>>,
 }
 
 impl CrashSignals {

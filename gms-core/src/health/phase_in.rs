@@ -13,12 +13,12 @@
 //! A peer that we hear has a connection already, so it stops being pending at once. Thus a release
 //! without this rule gets the heartbeats that it expects.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::facts::Facts;
 use crate::member::MemberId;
 use crate::reach;
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::view::ViewId;
 
@@ -37,14 +37,14 @@ const OTHER_BUILD_STEP: Duration = Duration::from_millis(100);
 #[derive(Debug)]
 pub(super) struct PhaseIn {
     /// When each became a possible recipient.
-    pending: BTreeMap<MemberId, Timestamp>,
+    pending: SmallMap<MemberId, Timestamp>,
     /// Members that joined after this view are new to us.
     seen: ViewId,
 }
 
 impl PhaseIn {
     pub(super) const fn new() -> Self {
-        Self { pending: BTreeMap::new(), seen: ViewId::NONE }
+        Self { pending: SmallMap::new(), seen: ViewId::NONE }
     }
 
     /// Whether some peer is pending.

@@ -8,7 +8,7 @@
 //! too late. So a member whose clock has stepped polls at once, and tags its requests with
 //! `AFTER_STEP`. If it is a voter, the recipients then poll it back.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use crate::facts::Facts;
 use crate::member::{Member, MemberId, ShortId};
@@ -16,6 +16,7 @@ use crate::message::{Asked, ClusterInfo, FrameBody};
 use crate::outbox::Outbox;
 use crate::seat_clocks::Reading;
 use crate::seeds::SEEDS_MAX;
+use crate::small_map::SmallMap;
 use crate::time::{Timestamp, WallClock};
 use crate::view::Having;
 
@@ -73,7 +74,7 @@ pub(crate) struct ClockPoll {
     round_at: Option<Timestamp>,
     /// The wall clock after its last step.
     last_step: WallClock,
-    awaited: BTreeMap<MemberId, Awaited>,
+    awaited: SmallMap<MemberId, Awaited>,
 }
 
 impl ClockPoll {

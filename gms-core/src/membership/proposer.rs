@@ -11,13 +11,14 @@
 //! The wire names differ from the Paxos paper: `FrameBody::Promise` is the request of phase 1, and
 //! `FrameBody::Prepare` is the request of phase 2.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::facts::Facts;
 use crate::member::MemberId;
 use crate::message::{Ballot, FrameBody, Refusal};
 use crate::outbox::Outbox;
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::view::{Change, View};
 
@@ -40,7 +41,7 @@ enum Stage {
     #[default]
     Idle,
     /// Phase 1: it collects promises.
-    Preparing { ballot: Ballot, promised: BTreeMap<MemberId, Option<(Ballot, Change)>> },
+    Preparing { ballot: Ballot, promised: SmallMap<MemberId, Option<(Ballot, Change)>> },
     /// Between the phases. `value` is what was accepted before, and must be proposed again.
     Promised { ballot: Ballot, value: Option<Change> },
     /// Phase 2: it collects votes.
@@ -255,7 +256,7 @@ impl Proposer {
         self.wait_until = None;
         self.busy_since.get_or_insert(facts.now);
         self.requested_at = facts.now;
-        self.stage = Stage::Preparing { ballot, promised: BTreeMap::new() };
+        self.stage = Stage::Preparing { ballot, promised: SmallMap::new() };
         self.send(facts, out);
     }
 
@@ -314,7 +315,7 @@ mod testing;
 /// Returns the change with the highest ballot among the promises. Ignores changes that don't apply
 /// to the base, since no correct voter accepts those.
 //= docs/protocol.md#vw-8
-fn accepted_before(facts: &Facts, promised: &BTreeMap<MemberId, Option<(Ballot, Change)>>) -> Option<Change> {
+fn accepted_before(facts: &Facts, promised: &SmallMap<MemberId, Option<(Ballot, Change)>>) -> Option<Change> {
     planted!(AcceptedIgnored => return None);
     let is_sound = |found: &&(Ballot, Change)| facts.view.apply(&found.1).is_ok();
     let found = promised.values().flatten().filter(is_sound).max_by_key(|(ballot, _)| *ballot);

@@ -9,13 +9,13 @@
 //! Only a new view (the next agreed member list) cancels a granted vote. So the proposer asks only
 //! if a majority looks possible, and proposes a view even if the suspect turns out to be alive.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::facts::Facts;
 use crate::member::MemberId;
 use crate::message::{CheckId, FenceTarget, FrameBody};
 use crate::outbox::Outbox;
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 
 /// The votes collected against one suspect. `check` identifies the failure detector's last direct
@@ -51,7 +51,7 @@ impl Requested {
 /// The removal votes that this member has requested in its installed view, by suspect.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RemovalVoteRequests {
-    requested: BTreeMap<MemberId, Requested>,
+    requested: SmallMap<MemberId, Requested>,
     retry_at: Option<Timestamp>,
     /// Whether a voter may have granted a vote against a member that is no longer a suspect.
     lift_due: bool,

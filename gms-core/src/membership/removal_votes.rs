@@ -10,7 +10,6 @@
 //! as silence, yet its messages are still acked. The voter first stops the acks, and grants once
 //! the last one is R old.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::contacts::{Contact, Record};
@@ -18,6 +17,7 @@ use crate::facts::Facts;
 use crate::member::MemberId;
 use crate::message::{CheckId, FenceTarget, FrameBody};
 use crate::outbox::Outbox;
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 
 /// The state of this member's vote on one suspect.
@@ -36,9 +36,9 @@ struct Vote {
 /// The removal votes requested from this member in its installed view.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RemovalVotes {
-    votes: BTreeMap<MemberId, Vote>,
+    votes: SmallMap<MemberId, Vote>,
     /// Suspects of earlier views that still get no acks, and until when.
-    lingering: BTreeMap<MemberId, Timestamp>,
+    lingering: SmallMap<MemberId, Timestamp>,
     /// The earliest time at which this member may grant a vote.
     may_grant_from: Timestamp,
 }

@@ -10,13 +10,14 @@
 //! Reports are datagrams, because streams may be what is broken. A wrong report costs time but
 //! never safety: it only blocks the role until the owner has certainly stopped.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::facts::Facts;
 use crate::member::{Member, MemberId};
 use crate::message::DatagramBody;
 use crate::outbox::Outbox;
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::view::table::Role;
 
@@ -24,9 +25,9 @@ use crate::view::table::Role;
 #[derive(Debug, Default)]
 pub(crate) struct Absences {
     /// By owner and voter: when the voter last reported the owner as silent.
-    missed: BTreeMap<(MemberId, MemberId), Timestamp>,
+    missed: SmallMap<(MemberId, MemberId), Timestamp>,
     /// Members that can't get a new record into the view, each with the version that the view has.
-    outdated: BTreeMap<MemberId, u32>,
+    outdated: SmallMap<MemberId, u32>,
     /// The roles that wait for such a record, by owner. `None` stands for all of its roles.
     stuck: BTreeSet<(MemberId, Option<String>)>,
     /// While this member's roles wait for its new record: the old version, and when the wait

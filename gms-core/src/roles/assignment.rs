@@ -15,11 +15,12 @@
 
 use std::cell::OnceCell;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::facts::Facts;
 use crate::member::{Member, MemberId};
 use crate::model::request::{ROLES_MAX, shard_of};
+use crate::small_map::SmallMap;
 use crate::token::Token;
 use crate::view::decoded::RequestTable;
 use crate::view::table::{Move, Owner, Role, RoleChange, shard_count};
@@ -80,8 +81,8 @@ pub(crate) fn assign(
     let new = next.new_roles();
     let known = facts.view.each_role().map(|role| role.name.as_str());
     let (mut loads, mut open) = (Loads::new(&next.records, &requests), Vec::new());
-    let mut held: BTreeMap<&str, Vec<Held<'_>>> = BTreeMap::new();
-    let (mut changes, mut waiting, mut scheduled) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
+    let mut held: SmallMap<&str, Vec<Held<'_>>> = SmallMap::new();
+    let (mut changes, mut waiting, mut scheduled) = (SmallMap::new(), SmallMap::new(), Vec::new());
     for name in known.chain(new.iter().map(String::as_str)) {
         match next.fate(name) {
             Fate::Stays => {
@@ -133,7 +134,7 @@ pub(crate) fn assign(
             next.spread(&scheduled).into_iter().map(|(job, to)| (job, RoleChange::to(job, Some(to)))),
         );
     }
-    changes.into_values().collect()
+    changes.into_iter().map(|(_, change)| change).collect()
 }
 
 /// The roles that `change` would take from their owners, or give to a candidate.
@@ -180,8 +181,8 @@ struct Assigner<'a> {
     tracker: &'a RoleTracker,
     records: Vec<&'a Member>,
     requests: &'a RequestTable,
-    counts: BTreeMap<&'a str, u16>,
-    rankings: BTreeMap<&'a str, Ranking<'a>>,
+    counts: SmallMap<&'a str, u16>,
+    rankings: SmallMap<&'a str, Ranking<'a>>,
     stale_versions: OnceCell<BTreeSet<(u32, u32)>>,
     /// Whether every member of the next view supports clients (other programs that take roles
     /// through a member). An old build would assume that a client dies with its member.

@@ -13,12 +13,13 @@
 //! Each job is a *role*, a name that one host owns at a time. One more role stands for the whole
 //! crontab. Hosts request roles as *candidates*, through a member's *record* in the view.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::facts::Facts;
 use crate::member::Member;
 use crate::model::crontab::{CRONTAB_PREFIX, CrontabReport, Files, Hold, HostSet, Hosts, Listing, Origin};
 use crate::model::job::{AnyOrder, Class, RoleMark};
+use crate::small_map::SmallMap;
 use crate::token::Token;
 use crate::view::decoded::{JobChange, RequestTable};
 use crate::view::{Change, Having, View};
@@ -58,9 +59,9 @@ struct Reconciler<'a> {
     facts: &'a Facts,
     token: Token,
     /// By the hash of their role's name.
-    crontabs: BTreeMap<u32, Crontab<'a>>,
-    requested: BTreeMap<&'a str, Vec<Offer<'a>>>,
-    changes: BTreeMap<String, Option<(Class, RoleMark)>>,
+    crontabs: SmallMap<u32, Crontab<'a>>,
+    requested: SmallMap<&'a str, Vec<Offer<'a>>>,
+    changes: SmallMap<String, Option<(Class, RoleMark)>>,
 }
 
 /// Returns `changes` with what the crontabs add to them, sorted by name. `token` is the new view's token.
@@ -75,13 +76,13 @@ pub(super) fn follow(
     let is_crontab = |role: &&str| role.starts_with(CRONTAB_PREFIX);
     let new = records().flat_map(Member::jobs).filter(is_crontab).map(|role| (role, Hosts::default()));
     let all = new.chain(view.crontabs().map(|(role, hosts)| (role, hosts.clone())));
-    let crontabs: BTreeMap<_, _> =
+    let crontabs: SmallMap<_, _> =
         all.map(|(role, hosts)| (key_hash(role), Crontab { role, hosts, ..Crontab::default() })).collect();
     let is_idle = crontabs.is_empty() && view.listings().next().is_none();
     if is_idle || !view.has(Feature::Crontabs) || view.is_restoring_schedules() {
         return changes;
     }
-    let (requests, mut requested) = (view.requests_after(change), BTreeMap::<_, Vec<_>>::new());
+    let (requests, mut requested) = (view.requests_after(change), SmallMap::<_, Vec<_>>::new());
     for (record, role) in records().flat_map(|m| m.jobs().map(move |role| (m, role))) {
         requested.entry(role).or_default().extend(offers(record, &requests, role));
     }
@@ -288,7 +289,7 @@ impl<'a> Reconciler<'a> {
     /// first to return would be a majority.
     //= docs/protocol.md#sc-20
     fn write_hosts(&mut self) {
-        for Crontab { role, hosts, .. } in std::mem::take(&mut self.crontabs).into_values() {
+        for (_, Crontab { role, hosts, .. }) in std::mem::take(&mut self.crontabs) {
             let (state, is_requested) = (self.state(role), self.requested.contains_key(role));
             let was_requested =
                 self.facts.view.records_having(Having::Roles).any(|m| m.job_index(role).is_some());

@@ -12,7 +12,6 @@
 //! that request it. A *slot* is the scheduled time of one run. A `Token` numbers a view, and also
 //! identifies the turns that start in it.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::facts::Facts;
@@ -20,6 +19,7 @@ use crate::member::{Member, MemberId, is_name};
 use crate::model::crontab::{CRONTAB_PREFIX, Hold};
 use crate::model::job::{AnyOrder, Cause, Class, JobUpdate, Progress, RoleMark};
 use crate::model::request::ROLES_MAX;
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::token::Token;
 use crate::view::decoded::{JobChange, RequestTable, SCHEDULES_MAX};
@@ -38,7 +38,7 @@ const ORPHANS_MAX: usize = 256;
 #[derive(Default)]
 struct JobInputs<'a> {
     change: Option<&'a RoleChange>,
-    updates: BTreeMap<MemberId, JobUpdate>,
+    updates: SmallMap<MemberId, JobUpdate>,
     /// The members that stop asking for it.
     quitters: Vec<MemberId>,
     /// Whether it is a service that had a standby in the previous cluster.
@@ -90,7 +90,7 @@ fn update_jobs(facts: &Facts, change: &Change, moves: &[Move], inherited: &[&str
         return Vec::new();
     }
     let requests = &view.requests_after(change);
-    let mut all: BTreeMap<&str, JobInputs<'_>> = BTreeMap::new();
+    let mut all: SmallMap<&str, JobInputs<'_>> = SmallMap::new();
     for role in &change.roles {
         all.entry(&role.role).or_default().change = Some(role);
     }

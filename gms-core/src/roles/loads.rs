@@ -8,10 +8,9 @@
 //!
 //! A member may take shards for several client programs, so loads are compared per client.
 
-use std::collections::BTreeMap;
-
 use crate::member::{Member, MemberId};
 use crate::model::request::shard_of;
+use crate::small_map::SmallMap;
 use crate::view::ViewId;
 use crate::view::decoded::RequestTable;
 use crate::view::table::{Owner, RoleChange};
@@ -25,10 +24,10 @@ pub(crate) const MOVES_MAX: usize = 4;
 /// How many roles each member will have, once all moves that are under way are done.
 #[derive(Debug, Default)]
 pub(super) struct Loads<'a> {
-    all: BTreeMap<MemberId, usize>,
-    shards: BTreeMap<(&'a str, MemberId), usize>,
+    all: SmallMap<MemberId, usize>,
+    shards: SmallMap<(&'a str, MemberId), usize>,
     /// How many clients share a member's shards of a group, if more than one.
-    weights: BTreeMap<(&'a str, MemberId), usize>,
+    weights: SmallMap<(&'a str, MemberId), usize>,
 }
 
 /// A role that keeps its owner in the next view. `to` is the target of a planned handover.
@@ -91,8 +90,8 @@ pub(super) fn even_out<'a>(
     held: &[Held<'a>],
     loads: &mut Loads<'a>,
 ) -> Vec<(&'a str, RoleChange)> {
-    let mut by_owner: BTreeMap<MemberId, Vec<&Held<'a>>> = BTreeMap::new();
-    let mut room: BTreeMap<MemberId, usize> = candidates.iter().map(|m| (m.id, MOVES_MAX)).collect();
+    let mut by_owner: SmallMap<MemberId, Vec<&Held<'a>>> = SmallMap::new();
+    let mut room: SmallMap<MemberId, usize> = candidates.iter().map(|m| (m.id, MOVES_MAX)).collect();
     for held in held {
         match held.to {
             None => by_owner.entry(held.owner).or_default().push(held),
@@ -103,7 +102,7 @@ pub(super) fn even_out<'a>(
     }
     // Shards are taken from the end, so those that moved last stay. This preserves an operator's
     // move.
-    by_owner.values_mut().for_each(|shards| shards.sort_by_key(|held| std::cmp::Reverse(held.since)));
+    by_owner.iter_mut().for_each(|(_, shards)| shards.sort_by_key(|held| std::cmp::Reverse(held.since)));
     let mut changes = Vec::new();
     // `planted!` lets a test inject a bug here.
     planted!(SharesStayUneven => return changes);

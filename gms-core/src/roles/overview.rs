@@ -6,13 +6,14 @@
 //! The summary combines three parts of the view: the job's owner, its stored state ("mark"), and
 //! the role requests ("wishes") in the members' entries ("records").
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::member::Member;
 use crate::model::candidacy::{Candidacy, Unfit};
 use crate::model::crontab::Hold;
 use crate::model::job::{Outcome, Progress, RoleMark, Run};
 use crate::model::request::{RoleRequest, shard_of};
+use crate::small_map::SmallMap;
 use crate::token::Token;
 use crate::view::table::Role;
 use crate::view::{Having, View};
@@ -194,7 +195,7 @@ impl View {
             for record in one.records_apart_from(other).filter(|record| !record.roles.is_empty()) {
                 let twin = other.member(&record.id);
                 if twin.is_none_or(|twin| twin.version != record.version) {
-                    let kept: BTreeMap<_, _> =
+                    let kept: SmallMap<_, _> =
                         twin.into_iter().flat_map(|twin| other.job_requests(twin)).collect();
                     let differ = one.job_requests(record).filter(|(name, it)| kept.get(name) != Some(it));
                     names.extend(differ.map(|(name, _)| name));

@@ -11,12 +11,13 @@
 //! Unfit candidates keep their schedule in force only for a while. Otherwise a broken host could
 //! keep the job from ever running.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::member::{Member, MemberId};
 use crate::model::candidacy::{Candidacy, Trouble};
 use crate::model::refusals::ScheduleConflict;
 use crate::model::request::shard_of;
+use crate::small_map::SmallMap;
 use crate::view::View;
 use crate::view::decoded::RequestTable;
 use crate::view::table::Role;
@@ -112,7 +113,7 @@ impl<'a> Ranking<'a> {
         records: &[&'a Member],
         requests: &'a RequestTable,
         now_ms: u64,
-    ) -> BTreeMap<&'a str, Self> {
+    ) -> SmallMap<&'a str, Self> {
         let described =
             records.iter().flat_map(|m| requests.named(m)).filter(|(.., it)| it.candidates.is_some());
         let roles: BTreeSet<&str> = described.map(|(_, role, _)| role).collect();

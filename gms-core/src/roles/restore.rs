@@ -16,8 +16,6 @@
 //! A `Token` numbers a view, and keeps growing from one cluster to the next. Schedules are
 //! *durable* if each run waits until a majority has recorded it on disk.
 
-use std::collections::BTreeMap;
-
 use crate::facts::Facts;
 use crate::member::{Member, MemberId};
 use crate::memo::{Memo, Schedules, Summary};
@@ -25,6 +23,7 @@ use crate::message::NoteBody;
 use crate::model::job::{Class, Progress, RoleMark, Terms};
 use crate::outbox::Outbox;
 use crate::quorum;
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::token::Token;
 use crate::view::View;
@@ -42,7 +41,7 @@ pub(crate) struct Restorer {
     /// When this member first saw that the cluster is restoring.
     since: Option<Timestamp>,
     /// The responses so far. `None` means that the member had no readable schedules.
-    snapshots: BTreeMap<MemberId, Option<Schedules>>,
+    snapshots: SmallMap<MemberId, Option<Schedules>>,
     has_requested: bool,
     /// The wall-clock time from which runs are safe, as first read after the grace period.
     after_grace_ms: Option<u64>,
@@ -252,10 +251,10 @@ impl Restorer {
 ///
 /// "Newest" goes by token, and a cluster's first token depends on the wall clock. So a cluster that
 /// started with a fast clock and ran nothing can leave the newest snapshot, with old progress.
-fn merge<'a>(snapshots: &[&'a Schedules]) -> BTreeMap<&'a str, RoleMark> {
+fn merge<'a>(snapshots: &[&'a Schedules]) -> SmallMap<&'a str, RoleMark> {
     let jobs =
         |snapshot: &&'a Schedules| snapshot.rows.iter().filter_map(|row| JobChange::read_schedule(row));
-    let mut marks: BTreeMap<_, _> = snapshots.iter().take(1).flat_map(jobs).collect();
+    let mut marks: SmallMap<_, _> = snapshots.iter().take(1).flat_map(jobs).collect();
     for (role, other) in snapshots.iter().skip(1).flat_map(jobs) {
         let known = marks.get_mut(role).and_then(|mark| mark.progress.as_mut());
         if let Some((known, other)) =

@@ -9,12 +9,11 @@
 //! A *candidate* is a program that offers to run a job: a member's own application, or a client of
 //! that member. Each member lists its candidates in its *record*, its entry in the view.
 
-use std::collections::BTreeMap;
-
 use crate::facts::Facts;
 use crate::member::{Member, MemberId};
 use crate::model::candidacy::Candidacy;
 use crate::model::job::{Cause, RoleMark};
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::view::Having;
 use crate::view::decoded::RequestTable;
@@ -36,7 +35,7 @@ type HostKey = (MemberId, u32);
 /// How many scheduled candidates each member has, and since when. A host that keeps restarting
 /// would cut runs short.
 #[derive(Debug, Default)]
-pub(super) struct Steadiness(BTreeMap<MemberId, (usize, Timestamp)>);
+pub(super) struct Steadiness(SmallMap<MemberId, (usize, Timestamp)>);
 
 impl Steadiness {
     pub(super) fn follow(&mut self, facts: &Facts) {
@@ -81,7 +80,7 @@ impl Spread<'_> {
         let applies = jobs.len() > 1 && self.facts.view.has(Feature::Crontabs);
         let Some(now_ms) = applies.then(|| self.facts.cluster_time_ms()).flatten() else { return moves };
         let (mut loads, mut leaving) =
-            (BTreeMap::<HostKey, usize>::new(), BTreeMap::<MemberId, usize>::new());
+            (SmallMap::<HostKey, usize>::new(), SmallMap::<MemberId, usize>::new());
         for job in jobs {
             let next =
                 job.to.and_then(|to| self.successor(job, self.record(to)?)).or_else(|| self.holder(job));

@@ -10,12 +10,12 @@
 //!
 //! A member that skipped a view can't know a blocked role's last owner, so it waits the full time.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::facts::Facts;
 use crate::member::{Member, MemberId};
 use crate::model::secret::{StoppedTurn, TurnKey};
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::token::Token;
 use crate::view::table::{Owner, Role};
@@ -40,14 +40,14 @@ pub(crate) struct RoleTracker {
     /// The newest view that was installed R ago or earlier.
     settled: ViewId,
     /// For blocked roles: the last owner and its turn, if this member saw the change.
-    deposed: BTreeMap<String, LastTurn>,
+    deposed: SmallMap<String, LastTurn>,
     /// For each role, the newest turn whose client has said that it has stopped.
-    released: BTreeMap<String, Token>,
+    released: SmallMap<String, Token>,
     /// For each member that was isolated: its turns up to this view have ended. They stay ended
     /// when contact returns.
-    lapsed: BTreeMap<MemberId, ViewId>,
+    lapsed: SmallMap<MemberId, ViewId>,
     /// Since when each role has waited for a change.
-    waiting: BTreeMap<String, Timestamp>,
+    waiting: SmallMap<String, Timestamp>,
     /// The earliest time in `waiting`, or when this member voted for the next view, if earlier.
     waiting_since: Option<Timestamp>,
     /// When to recheck, if the next heartbeat may be too late.

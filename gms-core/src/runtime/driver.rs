@@ -54,6 +54,7 @@ use crate::runtime::trace::{StepKind, Tracer};
 use crate::runtime::warnings::Warnings;
 use crate::runtime::watchdog_state::Watchdogs;
 use crate::seeds::SeedName;
+use crate::small_map::SmallMap;
 use crate::time::{Timestamp, WallClock};
 use crate::token::Token;
 use crate::transport::{Incoming, Transport, TransportError};
@@ -80,10 +81,10 @@ pub(super) struct Driver {
     shared: Arc<Shared>,
     listeners: BTreeMap<ClaimId, Listener>,
     /// Signals to each client session whether it has updates.
-    sessions: BTreeMap<SessionId, watch::Sender<bool>>,
+    sessions: SmallMap<SessionId, watch::Sender<bool>>,
     /// The application's new turns. Each is held back until its `RoleAcquired` event, to keep them
     /// in order.
-    granted: BTreeMap<(String, Token), (GrantSender, Grant)>,
+    granted: SmallMap<(String, Token), (GrantSender, Grant)>,
     /// How many names locks and other programs' roles use at this member. It caches the length of
     /// `Names::others`, so that most iterations need not take that mutex.
     other_names: usize,
@@ -112,9 +113,9 @@ pub(super) struct Driver {
     resolved: Vec<SeedName>,
     token_file: Option<TokenFile>,
     /// The callers that wait for the result of a check.
-    awaiting: BTreeMap<CommandToken, Reply<Result<Verdict, CommandError>>>,
+    awaiting: SmallMap<CommandToken, Reply<Result<Verdict, CommandError>>>,
     /// The callers that wait for the result of a job command, such as a pause.
-    orders: BTreeMap<OrderId, Reply<Result<Progress, OrderError>>>,
+    orders: SmallMap<OrderId, Reply<Result<Progress, OrderError>>>,
     commands: u64,
     last_now: Timestamp,
     incoming: Vec<Incoming>,
@@ -166,8 +167,8 @@ impl Driver {
             transport,
             shared,
             listeners: BTreeMap::new(),
-            sessions: BTreeMap::new(),
-            granted: BTreeMap::new(),
+            sessions: SmallMap::new(),
+            granted: SmallMap::new(),
             other_names: 0,
             installed: None,
             views,
@@ -188,8 +189,8 @@ impl Driver {
             state_writer: None,
             resolved: Vec::new(),
             token_file,
-            awaiting: BTreeMap::new(),
-            orders: BTreeMap::new(),
+            awaiting: SmallMap::new(),
+            orders: SmallMap::new(),
             commands: 0,
             last_now: now,
             incoming: Vec::new(),
@@ -512,7 +513,7 @@ impl Driver {
             self.notify_session(id);
         }
         // Deliver the remaining turns: those of locks have no `RoleAcquired` event.
-        std::mem::take(&mut self.granted).into_values().for_each(deliver);
+        std::mem::take(&mut self.granted).into_iter().for_each(|(_, grant)| deliver(grant));
         self.shared.kill_timer.renew(std::mem::take(&mut self.turns_changed));
         self.effects.flush().await?;
         self.list_members(&self.shared.published());

@@ -7,7 +7,6 @@
 //! Frames in flight are limited. Those to dead hosts pile up until they time out, so each
 //! destination has a small reserve that keeps live peers reachable.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::Arc;
@@ -23,6 +22,7 @@ use crate::io::{CheckHandle, CheckTarget, Destination, FrameToken, ProbeId, Send
 use crate::member::MemberId;
 use crate::message::{CheckAnswer, CheckRequest, DATAGRAM_BYTES_MAX, Datagram, Frame, Note};
 use crate::proof::{NoProof, WatchReport};
+use crate::small_map::SmallMap;
 use crate::transport::{Outgoing, ProbeReply, Transport, TransportError, Watch, WatchEnd};
 
 /// The limit on frames in flight: two proposals to each member of the largest cluster.
@@ -63,10 +63,10 @@ pub(super) struct Effects {
     transport: Arc<dyn Transport>,
     tasks: JoinSet<Done>,
     /// The running probes. Ids are never reused, so an insert replaces nothing.
-    probes: BTreeMap<ProbeId, AbortHandle>,
-    watches: BTreeMap<WatchId, AbortHandle>,
+    probes: SmallMap<ProbeId, AbortHandle>,
+    watches: SmallMap<WatchId, AbortHandle>,
     frames: usize,
-    frames_to: BTreeMap<Destination, usize>,
+    frames_to: SmallMap<Destination, usize>,
     frame_bytes: usize,
     responses: usize,
     /// Frames that could not be queued. They are reported in the next iteration.
@@ -83,10 +83,10 @@ impl Effects {
         Self {
             transport,
             tasks: JoinSet::new(),
-            probes: BTreeMap::new(),
-            watches: BTreeMap::new(),
+            probes: SmallMap::new(),
+            watches: SmallMap::new(),
             frames: 0,
-            frames_to: BTreeMap::new(),
+            frames_to: SmallMap::new(),
             frame_bytes: 0,
             responses: 0,
             rejected: Vec::new(),

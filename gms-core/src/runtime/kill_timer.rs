@@ -18,6 +18,7 @@ use std::time::Duration;
 use crate::clock;
 use crate::member::MemberId;
 use crate::roles::OptionError;
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 
 /// The lease under which turns run.
@@ -42,7 +43,7 @@ struct TimerState {
     /// time.
     running: BTreeMap<u64, IsOver>,
     /// The turns that have ended but are not dropped yet, each with its deadline.
-    ended: BTreeMap<u64, Timestamp>,
+    ended: SmallMap<u64, Timestamp>,
     guards: u64,
     /// What the kernel's timer is set to.
     armed: Option<Timestamp>,

@@ -3,7 +3,6 @@
 //! The loop records them, and `Gms::stats` reads them. A *final check* is the last test of a
 //! suspect. If it fails, the cluster agrees on a view (a member list) without that member.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
@@ -12,6 +11,7 @@ use std::time::Duration;
 use crate::event::Event;
 use crate::evidence::Verdict;
 use crate::member::MemberId;
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 
 /// How many failed checks are tracked until their removal. Further ones are not measured.
@@ -50,9 +50,9 @@ pub(super) struct Measures {
     view_agreement: Durations,
     false_suspicions: AtomicU64,
     /// Members whose check failed: when, and after how much silence. Only the loop uses it.
-    failed: Mutex<BTreeMap<MemberId, (Timestamp, Duration)>>,
+    failed: Mutex<SmallMap<MemberId, (Timestamp, Duration)>>,
     /// When each address sent its last heartbeat. Only the loop uses it.
-    heartbeats: Mutex<BTreeMap<SocketAddr, Timestamp>>,
+    heartbeats: Mutex<SmallMap<SocketAddr, Timestamp>>,
 }
 
 impl Measures {

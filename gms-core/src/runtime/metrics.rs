@@ -2,12 +2,12 @@
 //!
 //! `Metrics::of(&gms.stats(), &gms.status().await?).to_string()` is what Prometheus reads.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::event::{MemberStatus, State, Status};
 use crate::runtime::measures::Histogram;
 use crate::runtime::stats::Stats;
+use crate::small_map::SmallMap;
 
 mod jobs;
 #[cfg(feature = "metrics")]
@@ -234,7 +234,7 @@ impl List {
         tables: &[&Vec<(&'static str, u64)>],
     ) {
         // Some messages travel both as datagrams and on connections.
-        let mut totals = BTreeMap::new();
+        let mut totals = SmallMap::new();
         for (name, count) in tables.iter().flat_map(|rows| rows.iter()) {
             *totals.entry(*name).or_insert(0) += count;
         }

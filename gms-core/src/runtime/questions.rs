@@ -3,12 +3,11 @@
 //! A request (a [`Question`]) and its response are opaque bytes, matched by an id. They travel as
 //! *notes*, messages whose loss is not reported, so the caller needs a timeout.
 
-use std::collections::BTreeMap;
-
 use tokio::sync::{mpsc, oneshot};
 
 use crate::member::MemberId;
 use crate::message::NoteBody;
+use crate::small_map::SmallMap;
 
 /// The maximum size of a request or response.
 pub(super) const BYTES_MAX: usize = 256 << 10;
@@ -87,7 +86,7 @@ impl std::fmt::Debug for QuestionInbox {
 #[derive(Debug, Default)]
 pub(super) struct Questions {
     pub(super) inbox: Option<QuestionInbox>,
-    pending: BTreeMap<(MemberId, u64), oneshot::Sender<Vec<u8>>>,
+    pending: SmallMap<(MemberId, u64), oneshot::Sender<Vec<u8>>>,
     last_id: u64,
 }
 

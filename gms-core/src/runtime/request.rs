@@ -9,7 +9,6 @@
 //! task as a [`Grant`]. A future can be cancelled while its grant is in the channel, so both claims
 //! and grants release themselves when dropped.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -33,6 +32,7 @@ use crate::runtime::shared::Shared;
 use crate::runtime::watchdog_state::WatchdogState;
 use crate::seeds::SeedProgress;
 use crate::seeds::{SeedChange, SeedName};
+use crate::small_map::SmallMap;
 use crate::token::Token;
 
 /// The limit on queued client calls. It bounds the work of one iteration, and the wait of other
@@ -183,7 +183,7 @@ impl ClaimHandle {
         let (grants, receiver) = mpsc::unbounded_channel();
         let claim = Self::open(parts, request, permit, |claim| {
             let (name, claim) = (claim.name.clone(), Arc::downgrade(claim));
-            Listener::Local(LocalListener { name, claim, grants, turns: BTreeMap::new(), conflict: None })
+            Listener::Local(LocalListener { name, claim, grants, turns: SmallMap::new(), conflict: None })
         });
         (claim, receiver)
     }
@@ -285,7 +285,7 @@ pub(super) struct LocalListener {
     claim: Weak<ClaimHandle>,
     pub(super) grants: GrantSender,
     /// The running turns.
-    turns: BTreeMap<(String, Token), watch::Sender<TurnUpdate>>,
+    turns: SmallMap<(String, Token), watch::Sender<TurnUpdate>>,
     /// The last configuration conflict that was reported.
     conflict: Option<ClaimError>,
 }

@@ -7,7 +7,6 @@
 //! section 6, rule 9). If three hosts each took the first address, each would cast that seed's
 //! vote. So a name that resolves to this member and to another process is reported as *shared*.
 
-use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, ToSocketAddrs, UdpSocket};
 use std::sync::Arc;
@@ -22,6 +21,7 @@ use crate::member::canonical;
 use crate::runtime::advertise;
 use crate::runtime::advertise::is_local;
 use crate::seeds::SeedName;
+use crate::small_map::SmallMap;
 
 /// The initial interval between two lookups of a name.
 const REFRESH_MIN: Duration = Duration::from_millis(500);
@@ -92,7 +92,7 @@ struct Resolving {
 
 /// Keeps the addresses of host names current.
 pub(super) struct Resolver {
-    names: BTreeMap<SeedName, Resolving>,
+    names: SmallMap<SeedName, Resolving>,
     local: LocalAddresses,
     lookup: Lookup,
     found: mpsc::UnboundedSender<(SeedName, Vec<SocketAddr>)>,
@@ -103,7 +103,7 @@ impl Resolver {
     /// A resolver without names.
     pub(super) fn new(local: LocalAddresses, lookup: Lookup) -> Self {
         let (found, results) = mpsc::unbounded_channel();
-        Self { names: BTreeMap::new(), local, lookup, found, results }
+        Self { names: SmallMap::new(), local, lookup, found, results }
     }
 
     /// Resolves these names from now on, and no others.

@@ -7,7 +7,6 @@
 //! A *role* is a job or lock with one owner at a time. In a *handover*, the cluster has asked the
 //! owner to end its *turn* (its term of ownership). The *view* lists the members and the owners.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 
@@ -16,6 +15,7 @@ use crate::member::Member;
 use crate::message::DatagramBody;
 use crate::roles::appearance;
 use crate::seeds::SeedList;
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::token::Token;
 use crate::transport::{Certificate, CertificateStatus};
@@ -43,12 +43,12 @@ struct NonMember {
 /// The event loop's observations from which the warnings follow.
 #[derive(Debug, Default)]
 pub(super) struct Warnings {
-    non_members: BTreeMap<SocketAddr, NonMember>,
+    non_members: SmallMap<SocketAddr, NonMember>,
     shared_names: Vec<Warning>,
     /// The clock warnings that are already logged.
     wrong_clocks: Vec<Warning>,
     /// When each pending handover was first seen, by role and the owner's fencing token.
-    handovers: BTreeMap<(String, Token), Timestamp>,
+    handovers: SmallMap<(String, Token), Timestamp>,
 }
 
 impl Warnings {
@@ -137,7 +137,7 @@ fn fits(one: &SeedList, other: &SeedList) -> bool {
 
 /// Finds roles whose names differ only in spaces or invisible characters.
 pub(super) fn similar_roles(view: &View) -> impl Iterator<Item = Warning> {
-    let mut seen = BTreeMap::new();
+    let mut seen = SmallMap::new();
     let similar = view.each_role().filter(|role| role.member().is_some()).filter_map(move |role| {
         let twin = seen.insert(appearance(&role.name), &role.name)?;
         Some(Warning::SimilarRoles(twin.clone(), role.name.clone()))

@@ -5,7 +5,6 @@
 //! invariant, such as unique names or one member per seat (one of the cluster's votes). Digests
 //! chain the views, so a change never applies to a different view with the same number.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize};
@@ -17,6 +16,7 @@ use super::{Digest, View, ViewId, ViewMember};
 use crate::evidence::Evidence;
 use crate::member::{Member, MemberId};
 use crate::seeds::{SeedList, SeedName};
+use crate::small_map::SmallMap;
 use crate::token::Token;
 use crate::wire::Feature;
 
@@ -258,7 +258,7 @@ impl View {
 
     /// Returns the removals and updates, sorted by index, or `None` if an update is invalid.
     fn edits<'a>(&self, change: &'a Change, gone: &[usize]) -> Option<Vec<Edit<'a>>> {
-        let mut edits: BTreeMap<_, _> = gone.iter().map(|position| (*position, None)).collect();
+        let mut edits: SmallMap<_, _> = gone.iter().map(|position| (*position, None)).collect();
         for record in &change.updated {
             let position = self.place(&record.id)?;
             let old =

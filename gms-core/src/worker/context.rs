@@ -4,7 +4,7 @@
 //! at a time, and passes it this context. The job uses it to send requests, emit outputs and set
 //! its next wake-up.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use super::calls::{Call, JobId, Request};
@@ -12,6 +12,7 @@ use super::io::{Event, JobOutput, Output};
 use super::session::WorkerSession;
 use crate::clients::ClaimId;
 use crate::seat_clocks::owners_time;
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 
 #[derive(Debug, Default)]
@@ -29,8 +30,8 @@ pub(super) struct Context {
     /// Whether a second stop signal came. It also stops the runs that were allowed to finish.
     pub(super) is_stopped_twice: bool,
     /// The job of each open claim.
-    pub(super) claims: BTreeMap<ClaimId, JobId>,
-    pub(super) in_flight: BTreeMap<u64, SentRequest>,
+    pub(super) claims: SmallMap<ClaimId, JobId>,
+    pub(super) in_flight: SmallMap<u64, SentRequest>,
     pub(super) outputs: VecDeque<Output>,
     /// The job that is being advanced.
     pub(super) job: Option<JobId>,

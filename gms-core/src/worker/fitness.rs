@@ -7,7 +7,6 @@
 //! A host that only waits has not shown that its program works. So only a long turn without a
 //! failure resets the backoff.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +15,7 @@ use super::io::Event;
 use super::spec::JobSpec;
 use crate::model::crontab::CrontabReport;
 use crate::roles::{Report, Trouble, Unfit};
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 
 /// The first pause. It doubles each time: a program that fails on all hosts keeps moving between
@@ -40,7 +40,7 @@ pub(super) struct Fitness {
     /// Whether the last run left its work to a background process.
     pub(super) has_daemonized: bool,
     /// Each with its whole detail.
-    troubles: BTreeMap<Trouble, String>,
+    troubles: SmallMap<Trouble, String>,
     lapses: u32,
     lapse_shown_until: Option<Timestamp>,
     is_failing: bool,

@@ -7,11 +7,11 @@
 //! A lost response would hide some changes. So if a response is overdue, the worker starts a new
 //! session and lists all claims again. Throughout, `t` is the member timeout.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::calls::{Call, Renewal};
 use crate::clients::ClaimId;
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::token::Token;
 
@@ -42,9 +42,9 @@ pub(super) struct WorkerSession {
     /// Whether the member has responded in this session.
     pub(super) is_established: bool,
     /// The fencing token of the turn that each claim renews, or `None` if it renews no turn.
-    pub(super) claims: BTreeMap<ClaimId, Option<Token>>,
+    pub(super) claims: SmallMap<ClaimId, Option<Token>>,
     /// The changes that have not been sent yet.
-    changed: BTreeMap<ClaimId, Option<Token>>,
+    changed: SmallMap<ClaimId, Option<Token>>,
     forget: Vec<ClaimId>,
     /// Whether a change should interrupt the long poll.
     is_urgent: bool,

@@ -1,5 +1,7 @@
 //! Three hosts edit, break and restart their crontabs under the real proposer. A set of jobs is a byte, with a bit each.
 
+use std::collections::BTreeMap;
+
 use super::*;
 use crate::model::candidacy::{Candidacy, Report};
 use crate::model::job::JobUpdate;

@@ -11,7 +11,7 @@
 //! The hard case is a record that is still in flight. A view may yet accept it, so its replacement
 //! must not request anything that it gave up.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::member::Member;
 use crate::model::candidacy::Candidacy;
@@ -19,6 +19,7 @@ use crate::model::crontab::CRONTAB_PREFIX;
 use crate::model::request::{Kind, Requests, RoleWish, ShardsWish, WISHES_MAX, shard_names, shard_of};
 use crate::model::secret::TurnKey;
 use crate::roles::limits::next_wishes_max;
+use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::token::Token;
 use crate::wire::Feature;
@@ -165,7 +166,7 @@ impl Turns {
                 own.filter_map(|(role, wanted)| Some((shard_of(role)?.1, wanted))).collect()
             }
         };
-        let mut by_address: BTreeMap<&str, Vec<(u16, Token)>> = BTreeMap::new();
+        let mut by_address: SmallMap<&str, Vec<(u16, Token)>> = SmallMap::new();
         for (shard, wanted) in roles {
             if let Some(turn) = wanted.turn.filter(|turn| turn.ended.is_none())
                 && let Some(address) = wanted.address.as_ref().or(requested.options.address.as_ref())
@@ -185,7 +186,7 @@ impl Turns {
         is_able: impl Fn(&Wanted) -> bool,
         is_given_up: impl Fn(&str, Token) -> bool,
     ) -> Vec<RoleWish> {
-        let mut groups: BTreeMap<&str, (Token, ShardsWish)> = BTreeMap::new();
+        let mut groups: SmallMap<&str, (Token, ShardsWish)> = SmallMap::new();
         for (name, group) in &self.groups {
             groups.insert(name, (Token::NONE, ShardsWish { count: group.count, ..ShardsWish::default() }));
         }

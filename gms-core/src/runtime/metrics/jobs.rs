@@ -6,11 +6,10 @@
 //! A job runs on one member at a time, its *owner*. The *candidates* are those that offer to run
 //! it. A *notice* reports a failed run, a missed run or a gap.
 
-use std::collections::BTreeMap;
-
 use super::{CONTACTS_VIEW_MAX, Kind, List, Value, flag, number};
 use crate::event::Status;
 use crate::roles::{JobStatus, Progress};
+use crate::small_map::SmallMap;
 use crate::view::View;
 
 /// Each job with the value of its label.
@@ -107,7 +106,7 @@ impl List {
         value: &dyn Fn(&JobStatus<'_>) -> Option<f64>,
     ) {
         // The shards of a group add up to one sample.
-        let mut sums = BTreeMap::new();
+        let mut sums = SmallMap::new();
         for (role, value) in jobs.iter().filter_map(|(role, job)| Some((role, value(job)?))) {
             *sums.entry(role).or_insert(0.0) += value;
         }

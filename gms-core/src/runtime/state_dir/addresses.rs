@@ -3,15 +3,15 @@
 //! Each line of the file has a name and its address, and ends in `self` if that was the member's
 //! own. The addresses are only hints, so a damaged line is skipped.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 
 use crate::seeds::SeedName;
+use crate::small_map::SmallMap;
 
 /// The last address of each name, and whether it was this member's.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(in crate::runtime) struct LastAddresses(BTreeMap<SeedName, (SocketAddr, bool)>);
+pub(in crate::runtime) struct LastAddresses(SmallMap<SeedName, (SocketAddr, bool)>);
 
 impl LastAddresses {
     pub(super) fn parse(text: &str) -> Self {
