@@ -2,12 +2,13 @@
 
 #![allow(missing_docs, reason = "criterion's macros make public functions")]
 
+mod common;
+
 use std::hint::black_box;
 use std::time::Duration;
 
 use criterion::{Criterion, criterion_group, criterion_main};
-use gms_bench::measurements::stage::{FIRST_NUMBER, Stage, address};
-use gms_core::Timestamp;
+use gms_bench::measurements::stage::{FIRST_NUMBER, Stage};
 use gms_core::evidence::Reason;
 use gms_core::protocol::codec::{decode_datagram, decode_frame, encode_datagram, encode_frame};
 use gms_core::protocol::message::{
@@ -16,7 +17,7 @@ use gms_core::protocol::message::{
 };
 
 fn stage(members: usize) -> Stage {
-    let mut stage = Stage::new((0..members).map(address).collect(), Timestamp::from_millis(1000));
+    let mut stage = Stage::of(members);
     stage.note_sent(0, FIRST_NUMBER);
     stage
 }
@@ -102,5 +103,5 @@ fn heartbeat(criterion: &mut Criterion) {
     });
 }
 
-criterion_group!(benches, heartbeat, codec);
+criterion_group!(name = benches; config = common::brief(); targets = heartbeat, codec);
 criterion_main!(benches);

@@ -2,6 +2,8 @@
 
 #![allow(missing_docs, reason = "criterion's macros make public functions")]
 
+mod common;
+
 use std::time::Duration;
 
 use criterion::{Bencher, BenchmarkId, Criterion, criterion_group, criterion_main};
@@ -85,5 +87,5 @@ fn roles(criterion: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(benches, checks, views, roles);
+criterion_group!(name = benches; config = common::brief(); targets = checks, views, roles);
 criterion_main!(benches);

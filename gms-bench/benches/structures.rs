@@ -2,6 +2,8 @@
 
 #![allow(missing_docs, reason = "criterion's macros make public functions")]
 
+mod common;
+
 use std::hint::black_box;
 use std::net::SocketAddr;
 
@@ -38,7 +40,6 @@ fn rings(criterion: &mut Criterion) {
 
 fn views(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("view");
-    group.sample_size(20);
     for members in SIZES {
         let view = view(members);
         let someone = view.members()[members / 2].member.id;
@@ -57,5 +58,5 @@ fn views(criterion: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(benches, rings, views);
+criterion_group!(name = benches; config = common::brief(); targets = rings, views);
 criterion_main!(benches);

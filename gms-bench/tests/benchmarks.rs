@@ -90,7 +90,7 @@ fn a_killed_member_is_noticed_and_the_report_says_when() {
 
     // Reports of two runs become one.
     let (both, _) = dir.run("render new/folder/report.json new/folder/report.json --out both", 0);
-    assert!(both.contains(" (4) |"), "{both}");
+    assert!(both.contains(" (0 of 4 runs failed) |"), "{both}");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //! The text is written directly, so that it can carry a style sheet. With that, a chart follows the
 //! reader's light or dark theme.
 
-use super::Spread;
+use super::{Spread, time};
 
 /// Times under one heading, drawn from the top.
 pub(crate) struct Panel {
@@ -24,12 +24,7 @@ pub(crate) struct Entry {
 impl Entry {
     /// An entry that is labelled with its median.
     pub(crate) fn new(name: String, Spread { min, median, max, .. }: Spread, is_ours: bool) -> Self {
-        let label = match median {
-            ..1.0 => format!("{:.0} ms", median * 1e3),
-            ..10.0 => format!("{median:.1} s"),
-            _ => format!("{median:.0} s"),
-        };
-        Self { name, seconds: [min, median, max], label, is_ours }
+        Self { name, seconds: [min, median, max], label: time(median), is_ours }
     }
 }
 

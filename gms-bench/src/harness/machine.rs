@@ -1,9 +1,15 @@
 //! Describes the machine for reports, and asks for its resources.
 
+use std::time::Duration;
+
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::{Deserialize, Serialize};
 
-use super::Failure;
+use super::{Failure, Interrupt};
+
+/// A machine is idle if it uses less than this percentage of its CPU time for a second.
+const IDLE_PERCENT: u64 = 10;
+const IDLE_WAIT_SECONDS: u32 = 30;
 
 /// The machine and the programs.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -35,6 +41,43 @@ impl Machine {
             gms: env!("CARGO_PKG_VERSION").to_owned(),
         }
     }
+
+    /// The first two paragraphs of a report. `gms-bench headline` replaces both with its own.
+    pub(crate) fn heading(&self, title: &str) -> String {
+        let Self { gms, load, .. } = self;
+        format!("# {title}\n\nMeasured by gms-bench {gms} on {}, from a load of {load}.\n\n", self.text())
+    }
+
+    pub(crate) fn text(&self) -> String {
+        format!("{} × {} with Linux {}", self.processors, self.processor, self.kernel)
+    }
+}
+
+/// Waits a while for the machine to become idle. Returns its CPU use in the last second, in percent.
+///
+/// The load average would not do: it stays high for minutes after a large cluster has ended.
+pub(crate) fn wait_until_idle(interrupt: &Interrupt) -> Result<u64, Failure> {
+    let mut percent = 100;
+    for _ in 0..IDLE_WAIT_SECONDS {
+        let (busy_before, all_before) = cpu_ticks();
+        std::thread::sleep(Duration::from_secs(1));
+        interrupt.check()?;
+        let (busy, all) = cpu_ticks();
+        percent = 100 * busy.saturating_sub(busy_before) / all.saturating_sub(all_before).max(1);
+        if percent < IDLE_PERCENT {
+            break;
+        }
+    }
+    Ok(percent)
+}
+
+/// The busy ticks of all processors since boot, and all their ticks.
+fn cpu_ticks() -> (u64, u64) {
+    let stat = std::fs::read_to_string("/proc/stat").unwrap_or_default();
+    let ticks: Vec<u64> = stat.split_whitespace().skip(1).map_while(|word| word.parse().ok()).collect();
+    let [user, nice, system, idle, iowait, irq, softirq, ..] = ticks[..] else { return (0, 0) };
+    let busy = user + nice + system + irq + softirq;
+    (busy, busy + idle + iowait)
 }
 
 /// Memory that programs may still take, in GiB, where the system tells.
@@ -46,7 +89,11 @@ pub(crate) fn free_memory_gib() -> Option<u64> {
 }
 
 /// Lets this process and its children open as many descriptors as the hard limit allows, and returns that limit.
-pub(crate) fn raise_descriptors() -> Result<u64, Failure> {
+///
+/// # Errors
+///
+/// The system refuses that.
+pub fn raise_descriptors() -> Result<u64, Failure> {
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })
         .map_err(|error| Failure::fault(format!("the limit of descriptors can't be raised: {error}")))?;

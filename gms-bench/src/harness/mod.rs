@@ -42,15 +42,18 @@ pub use failure::Failure;
 pub(crate) use folder::{BENCH, Folder, LINES, RUNS, Tail};
 pub use interrupt::Interrupt;
 pub use line::{Line, now};
-pub(crate) use machine::{Machine, free_memory_gib, raise_descriptors};
+pub use machine::raise_descriptors;
+pub(crate) use machine::{Machine, free_memory_gib, wait_until_idle};
 pub(crate) use net::{Net, lab_obstacle};
-pub(crate) use output::{create_out, print, table, tell, write_file, write_json};
+pub(crate) use output::{
+    DASH, create_out, figure, print, progress_bar, table, tell, time, write_file, write_json,
+};
 pub(crate) use program::{ProgramArgs, Write, plain_program, write_lines};
 pub(crate) use python::PYTHON;
 pub use python::Python;
 pub(crate) use service::Service;
 pub use stats::Spread;
-pub(crate) use stats::median_interval;
+pub(crate) use stats::{median, median_interval};
 pub use system::{Burden, Peer, System, Tools, Tuning};
 pub(crate) use tethered::{Running, become_program};
 pub(crate) use transport::CLUSTER;

@@ -3,7 +3,12 @@
 use std::io::Write as _;
 use std::path::Path;
 
+use indicatif::{ProgressBar, ProgressStyle};
+
 use super::Failure;
+
+/// The cell of a table for something that was not measured.
+pub(crate) const DASH: &str = "–";
 
 /// Reports progress on standard error. Nobody would read a complaint that this failed.
 pub(crate) fn tell(text: &str) {
@@ -34,9 +39,35 @@ pub(crate) fn write_json(dir: &Path, name: &str, report: &impl serde::Serialize)
     write_file(dir, name, &(serde_json::to_string_pretty(report).map_err(failed)? + "\n"))
 }
 
-/// A table in Markdown.
+/// A progress bar on standard error. Dropping it clears it.
+pub(crate) fn progress_bar(steps: u64, template: &str) -> ProgressBar {
+    ProgressBar::new(steps).with_style(ProgressStyle::with_template(template).expect("the template is valid"))
+}
+
+/// A table in Markdown. It leaves out a column that has a [`DASH`] in every row.
 pub(crate) fn table<R: AsRef<[String]>>(head: &[&str], rows: impl IntoIterator<Item = R>) -> String {
-    let body: String =
-        rows.into_iter().map(|cells| format!("| {} |\n", cells.as_ref().join(" | "))).collect();
-    format!("| {} |\n|{}\n{body}", head.join(" | "), " --- |".repeat(head.len()))
+    let rows = Vec::from_iter(rows);
+    let body = Vec::from_iter(rows.iter().map(|row| Vec::from_iter(row.as_ref().iter().map(String::as_str))));
+    let is_shown = |column: usize| body.is_empty() || body.iter().any(|row| row.get(column) != Some(&DASH));
+    let line = |cells: &Vec<&str>| {
+        let shown = cells.iter().enumerate().filter(|(column, _)| is_shown(*column));
+        shown.map(|(_, cell)| format!("| {cell} ")).collect::<String>() + "|\n"
+    };
+    [head.to_vec(), vec!["---"; head.len()]].iter().chain(&body).map(line).collect()
+}
+
+/// A number with this many decimals, or a [`DASH`].
+pub(crate) fn figure(value: Option<f64>, decimals: usize) -> String {
+    value.map_or_else(|| DASH.into(), |value| format!("{value:.decimals$}"))
+}
+
+/// A time with three digits.
+pub(crate) fn time(seconds: f64) -> String {
+    match seconds {
+        ..0.01 => format!("{:.2} ms", seconds * 1e3),
+        ..0.1 => format!("{:.1} ms", seconds * 1e3),
+        ..1.0 => format!("{:.0} ms", seconds * 1e3),
+        ..10.0 => format!("{seconds:.2} s"),
+        _ => format!("{seconds:.1} s"),
+    }
 }

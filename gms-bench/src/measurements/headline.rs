@@ -1,20 +1,26 @@
 //! `gms-bench headline`: runs the measurements that the manual quotes, and writes a page for each.
 //!
 //! Each part is another command of this program, in a process of its own, so a failure ends only that part.
+//! The part `criterion` runs `cargo bench` instead.
+
+mod criterion;
 
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use gms_core::clock;
 use gms_lab::Lab;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 use crate::harness::args::program;
 use crate::harness::rivals::{printed, version_of};
-use crate::harness::{Failure, Interrupt, Machine, Peer, Running, create_out, drivers, myself, print, tell};
+use crate::harness::{
+    Failure, Interrupt, Machine, Peer, Running, create_out, drivers, myself, print, tell, wait_until_idle,
+};
 
 /// A part that takes longer is stuck. The slowest needs half as long.
 const PATIENCE: Duration = Duration::from_secs(8 * 60);
@@ -32,12 +38,20 @@ struct Part {
     quick: &'static str,
 }
 
+const CARGO_BENCH: &str = "cargo bench -p gms-bench";
 const QUICK_COMPARE: &str =
     "--peers none --members 3 --repeats 1 --member-timeout 2s --settle 0s --idle-for 1s";
 const QUICK_SCALE: &str = "--members 10 --kills 1 --member-timeout 2s --idle-for 1s";
 
 /// The largest clusters come last, because the kernel stays busy for a while after them.
-const PARTS: [Part; 9] = [
+const PARTS: [Part; 10] = [
+    Part {
+        name: "criterion",
+        title: "Criterion: UDP beside QUIC",
+        command: CARGO_BENCH,
+        full: "",
+        quick: "",
+    },
     Part {
         name: "heartbeats",
         title: "Heartbeats beside bare sockets",
@@ -110,11 +124,20 @@ impl Part {
 
     /// The others measure the library inside this program.
     fn takes_gms(&self) -> bool {
-        !self.runs("limits") && !self.runs("compare")
+        !self.runs("limits") && !self.runs("compare") && !self.runs(CARGO_BENCH)
     }
 
     fn takes_baseline(&self) -> bool {
         matches!(self.name, "leave" | "scale" | "thousand")
+    }
+
+    /// Returns why it is skipped, if it is.
+    fn obstacle(&self, is_quick: bool) -> Option<String> {
+        match self.name {
+            "takeover" => Lab::obstacle(),
+            "criterion" if is_quick => Some("it needs an optimised build, and has no tiny sizes".into()),
+            _ => None,
+        }
     }
 }
 
@@ -147,21 +170,26 @@ pub(crate) fn command(args: &HeadlineArgs) -> Result<(), Failure> {
         None if parts.iter().any(|part| part.takes_gms()) => Some(drivers::build_gms()?),
         named => named.clone(),
     };
+    // Cargo may replace this program's file, whose path can't be found after that.
+    let myself = myself()?;
+    // Builds must not count against a part's time. If one fails, so do the parts that need it.
     if !args.quick && parts.iter().any(|part| part.runs("compare")) {
-        // The build must not count against a part's time. If it fails, so do the parts that need it.
         drop(drivers::build(&Peer::ALL));
     }
-    let bench = Bench { args, myself: myself()?, gms, commit: commit(), interrupt: Interrupt::on_signals()? };
+    if !args.quick && parts.iter().any(|part| part.runs(CARGO_BENCH)) {
+        tell("building the criterion benchmarks; the first time takes some minutes");
+        drop(criterion::cargo_bench().arg("--no-run").status());
+    }
+    let bench = Bench { args, myself, gms, commit: commit(), interrupt: Interrupt::on_signals()? };
     let mut failed = Vec::new();
     for part in parts {
-        if part.runs("takeover")
-            && let Some(why) = Lab::obstacle()
-        {
+        if let Some(why) = part.obstacle(args.quick) {
             print(&format!("{}: skipped: {why}\n", part.name))?;
             continue;
         }
+        let busy = (!args.quick).then(|| wait_until_idle(&bench.interrupt)).transpose()?;
         let begun = clock::now();
-        let fault = bench.measure(part).unwrap_or_else(|error| Some(error.to_string()));
+        let fault = bench.measure(part, busy).unwrap_or_else(|error| Some(error.to_string()));
         bench.interrupt.check()?;
         let seconds = clock::now().since(begun).as_secs();
         match fault {
@@ -191,58 +219,72 @@ struct Bench<'a> {
 }
 
 impl Bench<'_> {
-    /// Runs a part and writes its page. Returns why it failed, if it did.
-    fn measure(&self, part: &Part) -> io::Result<Option<String>> {
+    /// Runs a part and writes its page. Returns why it failed, if it did. `busy` is the CPU use before it, in percent.
+    fn measure(&self, part: &Part, busy: Option<u64>) -> io::Result<Option<String>> {
         let scratch = tempfile::Builder::new().prefix("gms-bench-").tempdir()?;
-        let (mut command, head) = self.prepare(part);
-        if !part.runs("cron") {
-            command.arg("--out").arg(scratch.path());
+        let (mut command, line, versions) = self.prepare(part, scratch.path());
+        tell(&format!("{}: {line}", part.name));
+        let (stdout, begun) = (scratch.path().join("stdout"), clock::now());
+        let fault = self.wait(part, command.stdin(Stdio::null()).stdout(File::create(&stdout)?))?;
+        if self.interrupt.check().is_err() {
+            return Ok(fault);
         }
-        let stdout = scratch.path().join("stdout");
-        let fault = self.wait(Running(command.stdout(File::create(&stdout)?).spawn()?))?;
-        if self.interrupt.check().is_ok() {
-            let note = fault.as_ref().map(|why| format!("**This run failed:** {why}.\n\n"));
-            let text = fs::read_to_string(stdout)?;
-            let tables =
-                text.strip_prefix("# ").and_then(|rest| rest.split_once("\n\n")).map_or(&*text, |it| it.1);
-            let page = format!("{head}{}{tables}", note.unwrap_or_default());
-            fs::write(self.args.out.join(part.name).with_extension("md"), page)?;
-            keep_files(part, tables, scratch.path(), &self.args.out)?;
-        }
+        let (took, machine) = (clock::now().since(begun).as_secs(), Machine::here().text());
+        let busy = busy.map(|percent| format!(" The machine was {percent} % busy at the start."));
+        let note = fault.as_ref().map(|why| format!("**This run failed:** {why}.\n\n"));
+        let [busy, note] = [busy, note].map(Option::unwrap_or_default);
+        let text = if part.runs(CARGO_BENCH) {
+            criterion::tables(scratch.path())
+        } else {
+            fs::read_to_string(stdout)?
+        };
+        // A report's own heading has a title and names the machine, as this page does.
+        let tables = text.strip_prefix("# ").and_then(|rest| rest.splitn(3, "\n\n").nth(2)).unwrap_or(&text);
+        let page = format!(
+            "# {}\n\n`gms-bench headline` wrote this page at {}, on {machine}.{busy}{versions} This command \
+             took {took} s, not counting its build:\n\n```sh\n{line}\n```\n\n{note}{tables}",
+            part.title, self.commit,
+        );
+        fs::write(self.args.out.join(part.name).with_extension("md"), page)?;
+        keep_files(part, tables, scratch.path(), &self.args.out)?;
         Ok(fault)
     }
 
-    /// Returns a part's command, and the head of its page.
-    fn prepare(&self, part: &Part) -> (Command, String) {
+    /// Returns a part's command, the line that its page shows for it, and sentences on the builds that it measures.
+    fn prepare(&self, part: &Part, out: &Path) -> (Command, String, String) {
+        let mut versions = String::new();
+        if part.runs(CARGO_BENCH) {
+            let mut command = criterion::cargo_bench();
+            // Cargo does not pass SIGTERM on to a benchmark, so its whole group gets the signal.
+            command.env("CRITERION_HOME", out).process_group(0);
+            return (command, CARGO_BENCH.into(), versions);
+        }
         let mut line = format!("{} {}", part.command, if self.args.quick { part.quick } else { part.full });
         let mut command = Command::new(&self.myself);
-        command.arg("tethered").arg(&self.myself).args(line.split(' ')).stdin(Stdio::null());
-        let mut versions = String::new();
-        for (flag, name, build, is_taken) in [
-            ("--gms", "NEW", &self.gms, part.takes_gms()),
-            ("--baseline", "OLD", &self.args.baseline, part.takes_baseline()),
+        command.arg("tethered").arg(&self.myself).args(line.split(' '));
+        if !part.runs("cron") {
+            command.arg("--out").arg(out);
+        }
+        for (flag, subject, build, is_taken) in [
+            ("--gms", "The measured build", &self.gms, part.takes_gms()),
+            ("--baseline", "The baseline", &self.args.baseline, part.takes_baseline()),
         ] {
             if is_taken && let Some(build) = build {
                 // Without a slash, it would be looked up in PATH.
                 let build = Path::new(".").join(build);
                 let version = version_of(Command::new(&build).arg("--version"));
+                let version = version.as_deref().unwrap_or("unknown");
                 command.arg(flag).arg(build);
-                line += &format!(" {flag} {name}");
-                versions +=
-                    &format!(" {name} is gms {}.", version.as_deref().unwrap_or("of an unknown version"));
+                line += &format!(" {flag} gms-{version}");
+                versions += &format!(" {subject} is gms {version}.");
             }
         }
-        tell(&format!("{}: gms-bench {line}", part.name));
-        let Machine { processor, processors, kernel, load, .. } = Machine::here();
-        let head = format!(
-            "# {}\n\n`gms-bench headline` wrote this page at {}, on {processors} × {processor} with Linux {kernel}. \
-             The load was {load} at the start.{versions}\n\n```sh\ngms-bench {line}\n```\n\n",
-            part.title, self.commit,
-        );
-        (command, head)
+        (command, format!("gms-bench {line}"), versions)
     }
 
-    fn wait(&self, mut part: Running) -> io::Result<Option<String>> {
+    fn wait(&self, part: &Part, command: &mut Command) -> io::Result<Option<String>> {
+        let kill = if part.runs(CARGO_BENCH) { kill_process_group } else { kill_process };
+        let mut part = Running(command.spawn()?);
         let (mut deadline, mut is_stopping) = (clock::now() + PATIENCE, false);
         loop {
             let (status, is_late) = (part.0.try_wait()?, clock::now() > deadline);
@@ -253,7 +295,7 @@ impl Bench<'_> {
                 return Ok((!status.success()).then(|| status.to_string()));
             }
             if !is_stopping && (is_late || self.interrupt.check().is_err()) {
-                kill_process(Pid::from_child(&part.0), Signal::TERM)?;
+                kill(Pid::from_child(&part.0), Signal::TERM)?;
                 (deadline, is_stopping) = (clock::now() + GRACE, true);
             }
             std::thread::sleep(Duration::from_millis(250));
@@ -291,7 +333,7 @@ mod tests {
 
     #[test]
     fn every_part_is_a_valid_command() {
-        for part in &PARTS {
+        for part in PARTS.iter().filter(|part| !part.runs(CARGO_BENCH)) {
             for size in [part.full, part.quick] {
                 let gms = if part.takes_gms() { "--gms /bin/sh" } else { "" };
                 let baseline = if part.takes_baseline() { "--baseline /bin/sh" } else { "" };

@@ -221,10 +221,9 @@ mod tests {
 
     #[test]
     fn a_staged_node_sends_to_all_and_records_what_it_hears() {
-        let addresses: Vec<SocketAddr> = (1..=200).map(|n| SocketAddr::from(([10, 0, 0, n], 7790))).collect();
         // At first it sends more: contact is new.
         const WARM_UP: u64 = 3;
-        let mut stage = Stage::new(addresses, Timestamp::from_millis(1000));
+        let mut stage = Stage::of(200);
         for number in 0..8 {
             let mut sent = Vec::new();
             let count = stage.round(|to, datagram| sent.push((to, datagram.head.number)));

@@ -9,7 +9,7 @@ use crate::harness::{Carrier, System};
 /// Name and text of each chart that there are measurements for.
 pub(super) fn draw(report: &Report) -> Vec<(String, String)> {
     let mut charts = Vec::new();
-    let all: Vec<Scenario> = Scenario::ALL.into_iter().filter(|scenario| scenario.has_victims()).collect();
+    let all: Vec<Scenario> = Scenario::all().filter(|scenario| scenario.has_victims()).collect();
     for members in report.sizes() {
         let is_plain = |system: &System| !system.is_gms() || system.name() == "gms";
         let is_readable = |system: &System| !system.name().contains("recipients");
@@ -37,11 +37,8 @@ fn times(
 ) -> Option<String> {
     let panels = scenarios.iter().filter_map(|scenario| {
         let entry = |system: System| {
-            Some(Entry::new(
-                system.name(),
-                report.cell(members, *scenario, &system).times()?,
-                system.is_gms(),
-            ))
+            let times = report.cell(members, *scenario, &system).times()?;
+            Some(Entry::new(system.name(), times, system.is_gms()))
         };
         let systems = report.systems(members, &[*scenario]).into_iter();
         let mut entries: Vec<Entry> = systems.filter(&is_shown).filter_map(entry).collect();
@@ -74,7 +71,7 @@ fn title(scenario: Scenario, settings: &Settings) -> String {
 
 /// Bytes to the right, seconds upwards: nearer to the corner is better.
 fn curve(points: &[Point]) -> String {
-    let dot = |Point { system, bytes, seconds }: &Point| {
+    let dot = |Point { system, bytes, seconds, .. }: &Point| {
         let (line, label) = match system {
             // The line names the setting, and round values of T are enough. More labels would overlap.
             System::Gms(tuning) if tuning.carrier == Carrier::Udp => (

@@ -3,7 +3,16 @@
 use super::outcome::{Idle, Noticed};
 use super::report::{Cell, Report};
 use super::scenario::Scenario;
-use crate::harness::{System, table};
+use crate::harness::{DASH, System, figure, table, time};
+
+/// A cost of an idle member: its name, its value and its number of decimals.
+type Cost = (&'static str, fn(&Idle) -> Option<f64>, usize);
+const COSTS: [Cost; 4] = [
+    ("CPU ms/s", |idle| Some(idle.cpu_ms), 2),
+    ("packets/s", |idle| idle.packets, 1),
+    ("bytes/s", |idle| idle.bytes, 0),
+    ("RSS MiB", |idle| Some(idle.rss_mib), 1),
+];
 
 /// A run's time for who watches.
 pub(super) fn noticed(noticed: &Noticed) -> String {
@@ -31,15 +40,11 @@ pub(super) fn idle(idle: &Idle) -> String {
 
 /// The whole report.
 pub(super) fn render(report: &Report, charts: &[&str]) -> String {
-    let mut text = String::from("# GMS beside other membership systems\n\n");
-    text.push_str(&how(report));
+    let mut text = report.machine.heading("GMS beside other membership systems") + &how(report);
     for members in report.sizes() {
-        text.push_str(&detection(report, members));
-        text.push_str(&loss(report, members));
-        text.push_str(&costs(report, members));
+        text.extend([detection(report, members), loss(report, members), costs(report, members)]);
     }
-    text.push_str(&curve(report));
-    text.push_str(&losses_of_gms(report));
+    text.extend([curve(report), losses_of_gms(report)]);
     for chart in charts {
         text.push_str(&format!("\n![{}]({chart})\n", chart.trim_end_matches(".svg").replace('-', " ")));
     }
@@ -47,60 +52,40 @@ pub(super) fn render(report: &Report, charts: &[&str]) -> String {
 }
 
 fn how(report: &Report) -> String {
-    let (machine, settings) = (&report.machine, &report.settings);
-    let seconds = |ms: u64| ms as f64 / 1000.0;
-    let place = if settings.namespaces { "a network namespace of its own" } else { "loopback" };
-    let mut text = format!(
-        "Made by `gms-bench compare` of GMS {} on {} processors ({}), Linux {}, load {} at the start. Each member is a \
-         process with {place}; clusters stood for {} s before a fault. Other systems have the defaults that they \
-         document for local networks; {} means T = {} s.\n",
-        machine.gms,
-        machine.processors,
-        machine.processor,
-        machine.kernel,
-        machine.load,
-        seconds(settings.settle_ms),
-        "`gms`",
-        seconds(settings.member_timeout_ms),
-    );
-    for note in &report.notes {
-        text.push_str(&format!("\nNote: {note}.\n"));
-    }
-    text
+    let settings = &report.settings;
+    let place = if settings.namespaces { "in its own network namespace" } else { "on loopback" };
+    let [settle, t] = [settings.settle_ms, settings.member_timeout_ms].map(|ms| ms as f64 / 1000.0);
+    let notes: String = report.notes.iter().map(|note| format!("\nNote: {note}.\n")).collect();
+    format!(
+        "Each member is a process {place}. Each cluster first rests for {settle} s. GMS has a member timeout (T) \
+         of {t} s, and other systems have the defaults that they document for local networks.\n{notes}"
+    )
 }
 
-/// A duration as a person would say it.
-pub(super) fn time(seconds: f64) -> String {
-    if seconds < 1.0 { format!("{:.1} ms", seconds * 1e3) } else { format!("{seconds:.2} s") }
+/// A table under its heading, or nothing if it has no rows.
+fn section(title: &str, head: &[&str], rows: Vec<Vec<String>>) -> String {
+    if rows.is_empty() { String::new() } else { format!("\n## {title}\n\n{}", table(head, rows)) }
 }
 
 fn detection(report: &Report, members: usize) -> String {
-    let scenarios: Vec<Scenario> = Scenario::ALL.into_iter().filter(|s| s.has_victims()).collect();
+    let scenarios: Vec<Scenario> = Scenario::all().filter(|s| s.has_victims()).collect();
     let cell = |cell: &Cell| {
-        if cell.is_empty() {
-            return "–".to_owned();
-        }
-        let mut text = cell.times().map_or_else(
-            || "never".to_owned(),
-            |spread| format!("{} / {} ({})", time(spread.median), time(spread.max), spread.count),
-        );
+        let times = cell.times().map(|spread| format!("{} / {}", time(spread.median), time(spread.max)));
+        let mut text = times.unwrap_or_else(|| "never".into());
         if let Some(views) = cell.views.filter(|views| *views > 1) {
             text.push_str(&format!(", up to {views} views"));
         }
-        for (count, what) in [
-            (cell.unnoticed, "not noticed"),
-            (cell.failed, "failed"),
-            (cell.false_reports, "healthy members not seen"),
-        ] {
+        for (count, what) in
+            [(cell.unnoticed, "not noticed"), (cell.false_reports, "healthy members not seen")]
+        {
             if count > 0 {
                 text.push_str(&format!(", {count} {what}"));
             }
         }
         text
     };
-    let title =
-        format!("Fault to the last survivor that sees it, {members} members: median / largest (runs)");
-    by_scenario(report, members, &title, &scenarios, |scenario| name(report, scenario), cell)
+    let title = format!("Time until the last survivor knows, {members} members: median / largest");
+    by_scenario(report, members, &title, &scenarios, cell)
 }
 
 fn name(report: &Report, scenario: Scenario) -> String {
@@ -114,62 +99,43 @@ fn name(report: &Report, scenario: Scenario) -> String {
 }
 
 fn loss(report: &Report, members: usize) -> String {
-    let scenarios = [Scenario::LossAll, Scenario::LossOne];
     let title = format!(
-        "{} % loss for {} s, {members} members: how often a member stopped seeing a healthy one, in all runs (runs)",
+        "{} % loss for {} s, {members} members: how often a member stopped seeing a healthy one, in all runs",
         report.settings.loss_percent,
         report.settings.loss_for_ms / 1000
     );
-    let cell = |cell: &Cell| {
-        if cell.watched.is_empty() {
-            return if cell.failed > 0 { format!("{} failed", cell.failed) } else { "–".to_owned() };
-        }
-        let reports: usize = cell.watched.iter().map(|watched| watched.false_reports).sum();
-        format!("{reports} ({})", cell.watched.len())
-    };
-    by_scenario(report, members, &title, &scenarios, |scenario| scenario.name().to_owned(), cell)
+    let cell = |cell: &Cell| cell.under_loss.map_or_else(|| "unknown".into(), |count| count.to_string());
+    by_scenario(report, members, &title, &[Scenario::LossAll, Scenario::LossOne], cell)
 }
 
-/// A table with a row for each system and a column for each scenario; empty where nothing was run.
+/// A table with a row for each system, and a column for each scenario that was run.
 fn by_scenario(
     report: &Report,
     members: usize,
     title: &str,
     scenarios: &[Scenario],
-    head: impl Fn(Scenario) -> String,
-    cell: impl Fn(&Cell) -> String,
+    result: impl Fn(&Cell) -> String,
 ) -> String {
-    let ran = |scenario: &Scenario| {
-        report.runs.iter().any(|run| run.members == members && run.scenario == *scenario)
-    };
-    let scenarios: Vec<Scenario> = scenarios.iter().copied().filter(|scenario| ran(scenario)).collect();
-    if scenarios.is_empty() {
-        return String::new();
-    }
-    let heads: Vec<String> = scenarios.iter().copied().map(head).collect();
+    let heads: Vec<String> = scenarios.iter().map(|scenario| name(report, *scenario)).collect();
     let heads: Vec<&str> = ["system"].into_iter().chain(heads.iter().map(String::as_str)).collect();
-    let rows = report.systems(members, &scenarios).into_iter().map(|system| {
-        let cells = scenarios.iter().map(|scenario| cell(&report.cell(members, *scenario, &system)));
+    let rows = report.systems(members, scenarios).into_iter().map(|system| {
+        let cells = scenarios.iter().map(|scenario| match report.cell(members, *scenario, &system) {
+            Cell { runs: 0, .. } => DASH.into(),
+            cell => format!("{} ({} runs failed)", result(&cell), cell.failures()),
+        });
         Vec::from_iter([system.name()].into_iter().chain(cells))
     });
-    format!("\n## {title}\n\n{}", table(&heads, rows))
+    section(title, &heads, rows.collect())
 }
 
 fn costs(report: &Report, members: usize) -> String {
-    let systems = report.systems(members, &[Scenario::Idle]);
-    if systems.is_empty() {
-        return String::new();
-    }
-    let rows = systems.into_iter().map(|system| {
+    let rows = report.systems(members, &[Scenario::Idle]).into_iter().map(|system| {
         let cell = report.cell(members, Scenario::Idle, &system);
-        let show = |of: fn(&Idle) -> Option<f64>, digits: usize| {
-            cell.cost(of).map_or_else(|| "–".into(), |value| format!("{value:.digits$}"))
-        };
-        let (cpu, rss) = (show(|idle| Some(idle.cpu_ms), 2), show(|idle| Some(idle.rss_mib), 1));
-        [system.name(), cpu, show(|idle| idle.packets, 1), show(|idle| idle.bytes, 0), rss]
+        let costs = COSTS.map(|(_, of, decimals)| figure(cell.cost(of), decimals));
+        [&[system.name()][..], &costs, &[cell.failures()]].concat()
     });
-    let table = table(&["system", "CPU ms/s", "packets/s", "bytes/s", "RSS MiB"], rows);
-    format!("\n## Idle, {members} members, per member: medians\n\n{table}")
+    let head = [&["system"][..], &COSTS.map(|(name, ..)| name), &["failed runs"]].concat();
+    section(&format!("Idle, {members} members, per member: medians"), &head, rows.collect())
 }
 
 /// One point of the curve.
@@ -181,6 +147,7 @@ pub(super) struct Point {
     pub(super) bytes: f64,
     /// Seconds to notice a lost host.
     pub(super) seconds: f64,
+    failures: String,
 }
 
 /// The points of the curve, in the order of systems.
@@ -191,7 +158,7 @@ pub(super) fn points(report: &Report) -> Vec<Point> {
             let cell = report.cell(members, Scenario::Curve, &system);
             let bytes = cell.cost(|idle| idle.bytes);
             if let (Some(bytes), Some(times)) = (bytes, cell.times()) {
-                points.push(Point { system, bytes, seconds: times.median });
+                points.push(Point { system, bytes, seconds: times.median, failures: cell.failures() });
             }
         }
     }
@@ -199,65 +166,43 @@ pub(super) fn points(report: &Report) -> Vec<Point> {
 }
 
 fn curve(report: &Report) -> String {
-    let points = points(report);
-    if points.is_empty() {
-        return String::new();
-    }
-    let rows = points.iter().map(|it| [it.system.name(), format!("{:.0}", it.bytes), time(it.seconds)]);
-    let table = table(&["system", "bytes/s", "host lost"], rows);
-    format!("\n## Bytes against time to notice a lost host: medians\n\n{table}")
+    let row = |it: Point| vec![it.system.name(), format!("{:.0}", it.bytes), time(it.seconds), it.failures];
+    let rows = points(report).into_iter().map(row).collect();
+    let head = ["system", "bytes/s", "host lost", "failed runs"];
+    section("Bytes against time to notice a lost host: medians", &head, rows)
 }
 
 /// Where another system does better than GMS with its defaults.
 fn losses_of_gms(report: &Report) -> String {
-    let mut lines = Vec::new();
-    for members in report.sizes() {
-        for scenario in Scenario::ALL {
-            lines.extend(lost(report, members, scenario));
-        }
-    }
-    if lines.is_empty() {
-        return String::new();
-    }
-    format!("\n## Where others do better than `gms`\n\n{}", lines.concat())
+    let of_size = |members| Scenario::all().map(move |scenario| lost(report, members, scenario));
+    let lines: String = report.sizes().into_iter().flat_map(of_size).collect();
+    if lines.is_empty() { lines } else { format!("\n## Where others do better than `gms`\n\n{lines}") }
 }
 
-fn lost(report: &Report, members: usize, scenario: Scenario) -> Vec<String> {
-    let systems = report.systems(members, &[scenario]);
-    let Some(gms) = systems.iter().find(|system| system.is_gms()) else { return Vec::new() };
-    let own = report.cell(members, scenario, gms);
-    let mut lines = Vec::new();
+fn lost(report: &Report, members: usize, scenario: Scenario) -> String {
+    let (systems, mut lines) = (report.systems(members, &[scenario]), String::new());
+    let Some(gms) = systems.iter().find(|system| system.is_gms()) else { return lines };
     for peer in systems.iter().filter(|system| !system.is_gms()) {
-        let cell = report.cell(members, scenario, peer);
-        let mut compare = |what: &str, own: Option<f64>, other: Option<f64>, show: fn(f64) -> String| {
-            if let (Some(own), Some(other)) = (own, other)
+        let cells = [gms, peer].map(|system| report.cell(members, scenario, system));
+        let mut compare = |what: &str, of: &dyn Fn(&Cell) -> Option<f64>, show: &dyn Fn(f64) -> String| {
+            if let [Some(own), Some(other)] = cells.each_ref().map(of)
                 && other < own
             {
-                lines.push(format!(
-                    "- {}, {members} members, {what}: {} {}, gms {}\n",
-                    scenario.name(),
-                    peer.name(),
-                    show(other),
-                    show(own)
-                ));
+                let (scenario, peer, own, other) = (scenario.name(), peer.name(), show(own), show(other));
+                lines += &format!("- {scenario}, {members} members, {what}: {peer} {other}, gms {own}\n");
             }
         };
         if scenario.has_victims() {
-            let median = |cell: &Cell| cell.times().map(|spread| spread.median);
-            compare("time", median(&own), median(&cell), time);
+            compare("time", &|cell| Some(cell.times()?.median), &time);
         }
         if scenario == Scenario::Idle {
-            let two = |value: f64| format!("{value:.2}");
-            let whole = |value: f64| format!("{value:.0}");
-            compare("CPU ms/s", own.cost(|i| Some(i.cpu_ms)), cell.cost(|i| Some(i.cpu_ms)), two);
-            compare("bytes/s", own.cost(|i| i.bytes), cell.cost(|i| i.bytes), whole);
-            compare("RSS MiB", own.cost(|i| Some(i.rss_mib)), cell.cost(|i| Some(i.rss_mib)), two);
+            for (what, of, decimals) in COSTS {
+                compare(what, &|cell| cell.cost(of), &|value| figure(Some(value), decimals));
+            }
         }
-        let reports = |cell: &Cell| {
-            let sum: usize = cell.watched.iter().map(|watched| watched.false_reports).sum();
-            (!cell.watched.is_empty()).then_some(sum as f64)
-        };
-        compare("healthy members not seen", reports(&own), reports(&cell), |value| format!("{value:.0}"));
+        compare("healthy members not seen", &|cell| Some(cell.under_loss? as f64), &|count| {
+            count.to_string()
+        });
     }
     lines
 }

@@ -12,26 +12,31 @@ use crate::harness::{Burden, Failure, Interrupt, Line, System, Tools, Used, now}
 
 /// How runs are made.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub struct Manner {
+pub(super) struct Manner {
     /// Members of a cluster.
-    pub members: usize,
+    pub(super) members: usize,
     /// Victims of the scenarios that take several.
-    pub victims: usize,
+    pub(super) victims: usize,
     /// GiB that the victims of some scenarios hold.
-    pub ballast: u16,
+    pub(super) ballast: u16,
     /// Whether each member has a network namespace of its own.
-    pub in_lab: bool,
+    pub(super) in_lab: bool,
     /// How long a cluster stands before anything is done to it.
-    pub settle: Duration,
+    pub(super) settle: Duration,
     /// How long an idle one is watched.
-    pub idle_for: Duration,
+    pub(super) idle_for: Duration,
     /// How many percent of the packets are lost.
-    pub loss_percent: u8,
+    pub(super) loss_percent: u8,
     /// How long.
-    pub loss_for: Duration,
-    /// How long the removal of victims is waited for.
-    pub patience: Duration,
+    pub(super) loss_for: Duration,
 }
+
+/// How long a removal is waited for: longer than the slowest that was ever seen of any system.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+/// How long a new cluster rests before [`time_kills`] starts, and how long before each further kill.
+const FIRST_REST: Duration = Duration::from_secs(1);
+const REST: Duration = Duration::from_millis(300);
 
 /// How long a fault may take to be done: more, and it is unknown when it began for whom.
 const FAULT_MAX: Duration = Duration::from_millis(500);
@@ -40,11 +45,7 @@ const FAULT_MAX: Duration = Duration::from_millis(500);
 const HANG_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Sets up a cluster that stands and is left alone for a while.
-///
-/// # Errors
-///
-/// The cluster could not be set up, or the user has seen enough.
-pub fn set_up(
+pub(super) fn set_up(
     scenario: Scenario,
     system: &System,
     manner: &Manner,
@@ -61,11 +62,7 @@ pub fn set_up(
 }
 
 /// Does to a cluster what `scenario` says. Faults fall at a moment drawn by `chance`, since all systems work in periods.
-///
-/// # Errors
-///
-/// The fault can't be done, or the user has seen enough.
-pub fn inflict(
+pub(super) fn inflict(
     scenario: Scenario,
     cluster: &mut Members,
     manner: &Manner,
@@ -78,21 +75,36 @@ pub fn inflict(
         Scenario::Curve => {
             let idle = idle(cluster, manner)?;
             cluster.watch(Duration::from_millis(chance.u64(0..1000)))?;
-            let noticed = fault(cluster, Scenario::HostLoss, manner, chance)?;
-            Ok(Outcome::Curve { idle, noticed })
+            let victims = victims(cluster, Scenario::HostLoss, manner, chance);
+            Ok(Outcome::Curve { idle, noticed: fault(cluster, Scenario::HostLoss, &victims)? })
         }
-        _ => fault(cluster, scenario, manner, chance).map(Outcome::Noticed),
+        _ => fault(cluster, scenario, &victims(cluster, scenario, manner, chance)).map(Outcome::Noticed),
     }
 }
 
+/// Starts a cluster on loopback, and kills up to a tenth of it, one member at a time. The coordinator stays.
+///
+/// Returns how long the last survivor took to notice each kill.
+///
+/// # Errors
+///
+/// The cluster does not form, or a kill is not noticed.
+pub fn time_kills(tools: &Tools, system: &System, members: usize) -> Result<Vec<Duration>, Failure> {
+    let mut cluster =
+        Members::start(tools, system, members, Burden::default(), false, &Interrupt::default())?;
+    let (in_charge, mut dead, mut times) = (coordinator(&cluster), Vec::new(), Vec::new());
+    for victim in (0..members).rev().filter(|place| *place != in_charge).take(members.div_ceil(10)) {
+        cluster.watch(if dead.is_empty() { FIRST_REST } else { REST })?;
+        // The earlier victims stay in the list, so that they don't count as survivors.
+        dead.insert(0, victim);
+        let last_s = fault(&mut cluster, Scenario::Crash, &dead)?.last_s;
+        times.push(Duration::from_secs_f64(last_s.ok_or_else(|| Failure::fault("a kill was not noticed"))?));
+    }
+    Ok(times)
+}
+
 /// Takes victims away and waits until no survivor sees them.
-fn fault(
-    cluster: &mut Members,
-    scenario: Scenario,
-    manner: &Manner,
-    chance: &mut fastrand::Rng,
-) -> Result<Noticed, Failure> {
-    let victims = victims(cluster, scenario, manner, chance);
+fn fault(cluster: &mut Members, scenario: Scenario, victims: &[usize]) -> Result<Noticed, Failure> {
     let survivors: Vec<usize> = (0..cluster.size()).filter(|place| !victims.contains(place)).collect();
     let gone: BTreeSet<_> = victims.iter().map(|place| cluster.address(*place)).collect();
     let begun = now();
@@ -101,9 +113,9 @@ fn fault(
             let hosts: Vec<usize> = victims.iter().map(|place| place + 1).collect();
             cluster.hosts.net.lab()?.lose_hosts(&hosts)?;
         }
-        Scenario::Hang | Scenario::HangKilled => cluster.signal(&victims, Signal::STOP)?,
-        Scenario::CrashDump => cluster.signal(&victims, Signal::ABORT)?,
-        _ => cluster.signal(&victims, Signal::KILL)?,
+        Scenario::Hang | Scenario::HangKilled => cluster.signal(victims, Signal::STOP)?,
+        Scenario::CrashDump => cluster.signal(victims, Signal::ABORT)?,
+        _ => cluster.signal(victims, Signal::KILL)?,
     }
     let took = Duration::from_nanos(now() - begun);
     if took > FAULT_MAX {
@@ -115,9 +127,8 @@ fn fault(
     let noticed_by = |cluster: &Members, place: usize| {
         cluster.history(place).iter().find(|line| is_noticed(line)).map(|line| line.at - begun)
     };
-    cluster.reaches(manner.patience, |cluster| {
-        survivors.iter().all(|place| noticed_by(cluster, *place).is_some())
-    })?;
+    cluster
+        .reaches(PATIENCE, |cluster| survivors.iter().all(|place| noticed_by(cluster, *place).is_some()))?;
     let times: Vec<Option<u64>> = survivors.iter().map(|place| noticed_by(cluster, *place)).collect();
     let all = times.iter().copied().collect::<Option<Vec<u64>>>();
     let seconds = |nanos: u64| nanos as f64 / 1e9;
@@ -137,11 +148,14 @@ fn views(history: &[Line], begun: u64, ends: impl Fn(&Line) -> bool) -> Option<u
     Some(last.saturating_sub(before))
 }
 
+/// The place of the coordinator, or of the first member in a system that has none.
+fn coordinator(cluster: &Members) -> usize {
+    cluster.history(0).last().and_then(|line| cluster.place(line.coordinator?)).unwrap_or(0)
+}
+
 /// Who is taken away.
 fn victims(cluster: &Members, scenario: Scenario, manner: &Manner, chance: &mut fastrand::Rng) -> Vec<usize> {
-    let last = cluster.history(0).last();
-    let in_charge = last.and_then(|line| line.coordinator).and_then(|address| cluster.place(address));
-    let in_charge = in_charge.unwrap_or(0);
+    let (last, in_charge) = (cluster.history(0).last(), coordinator(cluster));
     // In the order of the view where there is one, else in that of joining: neighbours are the harder case for rings.
     let order: Vec<usize> = match last {
         Some(line) if line.view.is_some() => {
@@ -227,7 +241,7 @@ fn lost_from_sight(cluster: &Members, observers: &[usize], living: &[usize], beg
 }
 
 /// How long a run takes about, beside what it waits for.
-pub(crate) fn expected(scenario: Scenario, manner: &Manner) -> Duration {
+pub(super) fn expected(scenario: Scenario, manner: &Manner) -> Duration {
     let waits = match scenario {
         Scenario::Idle => manner.idle_for,
         Scenario::LossAll | Scenario::LossOne => manner.loss_for,

@@ -127,12 +127,9 @@ pub(crate) fn command(args: &CompareArgs) -> Result<(), Failure> {
 
 /// `gms-bench render`
 pub(crate) fn render(args: &RenderArgs) -> Result<(), Failure> {
-    let mut reports = args.reports.iter().map(|path| Report::read(path));
-    let first = reports.next().ok_or_else(|| Failure::Usage("name a report".into()))??;
-    let report = reports.try_fold(first, |mut all, more| {
-        all.absorb(more?);
-        Ok::<_, Failure>(all)
-    })?;
+    let (first, others) = args.reports.split_first().expect("clap requires one");
+    let mut report = Report::read(first)?;
+    others.iter().try_for_each(|path| Report::read(path).map(|other| report.absorb(other)))?;
     create_out(&args.out)?;
     write_out(&report, &args.out)
 }

@@ -1,6 +1,6 @@
 //! What is to be run, checked before anything starts.
 
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use super::CompareArgs;
@@ -13,8 +13,6 @@ use crate::harness::{Carrier, Failure, Peer, System, Tuning, free_memory_gib, la
 const CURVE: [f64; 5] = [1.0, 2.0, 3.0, 5.0, 8.0];
 /// The same for the leanest setting.
 const CURVE_LEAN: [f64; 5] = [1.0, 1.5, 2.0, 3.0, 5.0];
-/// How long a removal is waited for: longer than the slowest that was ever seen of any system.
-const PATIENCE: Duration = Duration::from_secs(120);
 
 /// How many members stand at once, in clusters side by side: as many as two processors hardly notice.
 const MEMBERS_AT_ONCE: usize = 200;
@@ -54,8 +52,8 @@ impl Plan {
         let mut notes = Vec::new();
         let peers = peers(args, &mut notes)?;
         let obstacle = lab_obstacle(args.loopback);
-        let wished = args.scenarios.clone().unwrap_or_else(|| Scenario::ALL.to_vec());
-        let ordered = Scenario::ALL.into_iter().filter(|scenario| wished.contains(scenario));
+        let ordered =
+            Scenario::all().filter(|it| args.scenarios.as_ref().is_none_or(|list| list.contains(it)));
         let (scenarios, left_out): (Vec<_>, Vec<_>) =
             ordered.partition(|scenario| obstacle.is_none() || !scenario.needs_lab());
         if let Some(why) = &obstacle {
@@ -81,7 +79,6 @@ impl Plan {
             idle_for: quick(args.idle_for, 5),
             loss_percent: args.loss,
             loss_for: quick(args.loss_for, 15),
-            patience: PATIENCE,
         };
         Ok(Self {
             peers,
@@ -95,33 +92,18 @@ impl Plan {
         })
     }
 
-    /// GMS with the settings asked for, over each transport.
-    fn gms(&self) -> impl Iterator<Item = Tuning> {
-        let tuning = Tuning::at(self.member_timeout);
-        self.carriers.iter().map(move |carrier| tuning.over(*carrier))
-    }
-
     /// The systems that a scenario is run for.
     fn systems(&self, scenario: Scenario) -> Vec<System> {
-        let mut systems: Vec<System> = self.gms().map(System::Gms).collect();
-        let first = self.carriers.first().copied().unwrap_or_default();
+        let asked = Tuning::at(self.member_timeout);
+        let mut tunings: Vec<Tuning> = self.carriers.iter().map(|carrier| asked.over(*carrier)).collect();
         if scenario == Scenario::Curve {
-            let seconds = |seconds: &f64| Duration::from_secs_f64(*seconds);
-            let full = CURVE.iter().map(|t| Tuning::at(seconds(t)));
-            let lean = CURVE_LEAN.iter().map(|t| Tuning::lean(seconds(t)));
-            systems.extend(full.chain(lean).map(|tuning| System::Gms(tuning.over(first))));
+            let first = self.carriers.first().copied().unwrap_or_default();
+            tunings.extend(CURVE.map(|t| Tuning::at(Duration::from_secs_f64(t)).over(first)));
+            tunings.extend(CURVE_LEAN.map(|t| Tuning::lean(Duration::from_secs_f64(t)).over(first)));
         }
-        systems.extend(self.peers.iter().copied().map(System::Peer));
-        // It has no way to be given memory.
-        systems.retain(|system| !scenario.is_heavy() || *system != System::Peer(Peer::Serf));
-        let mut seen = Vec::new();
-        systems.retain(|system| {
-            !seen.contains(system) && {
-                seen.push(system.clone());
-                true
-            }
-        });
-        systems
+        // serf has no way to be given memory.
+        let peers = self.peers.iter().copied().filter(|peer| !scenario.is_heavy() || *peer != Peer::Serf);
+        distinct(tunings.into_iter().map(System::Gms).chain(peers.map(System::Peer)))
     }
 
     /// Which systems run at once in a repetition.
@@ -155,6 +137,17 @@ impl Plan {
     }
 }
 
+/// Keeps the first of equal systems.
+pub(super) fn distinct(systems: impl Iterator<Item = System>) -> Vec<System> {
+    let mut kept = Vec::new();
+    for system in systems {
+        if !kept.contains(&system) {
+            kept.push(system);
+        }
+    }
+    kept
+}
+
 /// Leaves out scenarios for which this machine has too little memory. A core dump needs it twice.
 fn without_heavy(mut scenarios: Vec<Scenario>, args: &CompareArgs, notes: &mut Vec<String>) -> Vec<Scenario> {
     let free = free_memory_gib().unwrap_or(u64::MAX);
@@ -170,14 +163,9 @@ fn without_heavy(mut scenarios: Vec<Scenario>, args: &CompareArgs, notes: &mut V
 
 /// The peers that are there.
 fn peers(args: &CompareArgs, notes: &mut Vec<String>) -> Result<Vec<Peer>, Failure> {
-    let wished: Vec<Peer> = match &args.peers {
-        Some(list) => list.iter().copied().flatten().collect(),
-        None => Peer::ALL.to_vec(),
-    };
-    let mut peers: Vec<Peer> = Peer::ALL.into_iter().filter(|peer| wished.contains(peer)).collect();
-    let has_serf =
-        || Command::new("serf").arg("version").stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok();
-    if peers.contains(&Peer::Serf) && !has_serf() {
+    let is_wished = |peer: &Peer| args.peers.as_ref().is_none_or(|list| list.contains(&Some(*peer)));
+    let mut peers: Vec<Peer> = Peer::ALL.into_iter().filter(is_wished).collect();
+    if peers.contains(&Peer::Serf) && Command::new("serf").arg("version").output().is_err() {
         if args.peers.is_some() {
             return Err(Failure::Usage(
                 "the program serf is not installed: install it or leave it out".into(),

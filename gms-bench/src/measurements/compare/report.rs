@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::outcome::{Idle, Outcome, Run, Watched};
-use super::plan::Plan;
+use super::outcome::{Idle, Outcome, Run};
+use super::plan::{Plan, distinct};
 use super::scenario::Scenario;
-use crate::harness::{Carrier, Failure, Machine, Spread, System, Tuning};
+use crate::harness::{Carrier, Failure, Machine, Spread, System, Tuning, median};
 
 /// Largest report read: that of ten thousand runs fits.
 const REPORT_BYTES_MAX: u64 = 64 << 20;
@@ -114,12 +114,7 @@ impl Report {
     /// The systems that were run in clusters of this size, in these scenarios: GMS first, then by name.
     pub(super) fn systems(&self, members: usize, scenarios: &[Scenario]) -> Vec<System> {
         let runs = self.runs.iter().filter(|run| run.members == members && scenarios.contains(&run.scenario));
-        let mut systems: Vec<System> = Vec::new();
-        for run in runs {
-            if !systems.contains(&run.system) {
-                systems.push(run.system.clone());
-            }
-        }
+        let mut systems = distinct(runs.map(|run| run.system.clone()));
         systems.sort_by_key(|system| match system {
             System::Gms(tuning) => {
                 let default = Tuning::at(Duration::from_millis(self.settings.member_timeout_ms));
@@ -135,19 +130,16 @@ impl Report {
     /// What came of the runs of one cell of a table.
     pub(super) fn cell(&self, members: usize, scenario: Scenario, system: &System) -> Cell {
         let mut cell = Cell::default();
-        let runs = self.runs.iter();
-        for run in
-            runs.filter(|run| run.members == members && run.scenario == scenario && run.system == *system)
-        {
-            cell.add(&run.outcome);
-        }
+        let runs = self.runs.iter().filter(|run| run.members == members && run.scenario == scenario);
+        runs.filter(|run| run.system == *system).for_each(|run| cell.add(&run.outcome));
         cell
     }
 }
 
 /// The runs of one scenario and one system.
-#[derive(Clone, PartialEq, Debug, Default)]
+#[derive(Debug, Default)]
 pub(super) struct Cell {
+    pub(super) runs: usize,
     /// Seconds to the last survivor, of the runs in which all noticed.
     pub(super) last_s: Vec<f64>,
     /// Runs in which some survivor did not.
@@ -158,14 +150,15 @@ pub(super) struct Cell {
     pub(super) views: Option<u64>,
     /// Healthy members wrongly not seen, in all runs.
     pub(super) false_reports: usize,
-    /// Runs under loss.
-    pub(super) watched: Vec<Watched>,
+    /// How often that happened under loss, if such a run has a result.
+    pub(super) under_loss: Option<usize>,
     /// Costs.
     pub(super) idle: Vec<Idle>,
 }
 
 impl Cell {
     fn add(&mut self, outcome: &Outcome) {
+        self.runs += 1;
         match outcome {
             Outcome::Noticed(noticed) | Outcome::Curve { noticed, .. } => {
                 match noticed.last_s {
@@ -175,7 +168,7 @@ impl Cell {
                 self.views = self.views.max(noticed.views);
                 self.false_reports += noticed.false_reports;
             }
-            Outcome::Watched(watched) => self.watched.push(watched.clone()),
+            Outcome::Watched(watched) => *self.under_loss.get_or_insert(0) += watched.false_reports,
             Outcome::Idle(_) => {}
             Outcome::Failed(_) => self.failed += 1,
         }
@@ -191,11 +184,11 @@ impl Cell {
 
     /// The median of one cost.
     pub(super) fn cost(&self, of: impl Fn(&Idle) -> Option<f64>) -> Option<f64> {
-        Spread::of(self.idle.iter().filter_map(of)).map(|spread| spread.median)
+        median(self.idle.iter().filter_map(of))
     }
 
-    /// Whether nothing was run.
-    pub(super) fn is_empty(&self) -> bool {
-        *self == Self::default()
+    /// How many of the runs have no result, such as `0 of 3`.
+    pub(super) fn failures(&self) -> String {
+        format!("{} of {}", self.failed + self.unnoticed, self.runs)
     }
 }

@@ -10,14 +10,14 @@ use std::sync::Barrier;
 use std::thread;
 use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::ProgressBar;
 
 use super::outcome::{Outcome, Run};
 use super::plan::Plan;
 use super::report::Report;
 use super::scenario::Scenario;
 use super::{markdown, measure};
-use crate::harness::{Failure, Interrupt, System, Tools, tell};
+use crate::harness::{Failure, Interrupt, System, Tools, progress_bar, tell};
 
 /// Makes all runs. The report has those that were made, also when it ends early.
 pub(super) fn run_all(
@@ -33,69 +33,51 @@ pub(super) fn run_all(
             for group in plan.groups(*scenario, repeat) {
                 let named: Vec<String> = group.iter().map(System::name).collect();
                 bar.set_message(format!("{} · {}", scenario.name(), named.join(", ")));
-                let one = Turn { scenario: *scenario, repeat, plan, tools, interrupt, bar: &bar };
-                report.runs.extend(one.run(group, &mut chance)?);
+                let runs = run_group(plan, tools, interrupt, *scenario, &group, &mut chance)?;
+                for (system, outcome) in group.into_iter().zip(runs) {
+                    bar.suspend(|| tell(&line(*scenario, &system, repeat, &outcome)));
+                    bar.inc(1);
+                    let (scenario, members) = (*scenario, plan.manner.members);
+                    report.runs.push(Run { scenario, system, members, repeat, outcome });
+                }
             }
         }
     }
-    bar.finish_and_clear();
     Ok(())
 }
 
-/// One scenario for some systems.
-struct Turn<'a> {
+/// Runs a scenario for all these systems at once.
+fn run_group(
+    plan: &Plan,
+    tools: &Tools,
+    interrupt: &Interrupt,
     scenario: Scenario,
-    repeat: usize,
-    plan: &'a Plan,
-    tools: &'a Tools,
-    interrupt: &'a Interrupt,
-    bar: &'a ProgressBar,
-}
-
-impl Turn<'_> {
-    /// Runs the scenario for each of these at once.
-    fn run(&self, systems: Vec<System>, chance: &mut fastrand::Rng) -> Result<Vec<Run>, Failure> {
-        let gate = Barrier::new(systems.len());
-        let systems = systems.into_iter().map(|system| (system, chance.fork()));
-        thread::scope(|scope| {
-            let gate = &gate;
-            let running: Vec<_> = systems
-                // Members end with the thread that started them: it stays until they are not needed any more.
-                .map(|(system, chance)| scope.spawn(move || self.run_one(system, gate, chance)))
-                .collect();
-            running.into_iter().map(|one| one.join().expect("a run does not panic")).collect()
-        })
-    }
-
-    fn run_one(&self, system: System, gate: &Barrier, mut chance: fastrand::Rng) -> Result<Run, Failure> {
-        let (scenario, manner) = (self.scenario, &self.plan.manner);
-        let mut cluster = measure::set_up(scenario, &system, manner, self.tools, self.interrupt);
-        // Also of a cluster that failed: the others wait for it.
+    systems: &[System],
+    chance: &mut fastrand::Rng,
+) -> Result<Vec<Outcome>, Failure> {
+    let gate = Barrier::new(systems.len());
+    let run = |system, mut chance| {
+        let mut cluster = measure::set_up(scenario, system, &plan.manner, tools, interrupt);
+        // Also for a cluster that failed, because the others wait for it.
         gate.wait();
-        let ran = match &mut cluster {
-            Ok(cluster) => measure::inflict(scenario, cluster, manner, &mut chance),
-            Err(failure) => Err(failure.clone()),
-        };
+        let standing = cluster.as_mut().map_err(|failure| failure.clone());
+        let ran = standing.and_then(|cluster| measure::inflict(scenario, cluster, &plan.manner, &mut chance));
         gate.wait();
-        drop(cluster);
-        let outcome = match ran {
-            Ok(outcome) => outcome,
-            Err(Failure::Interrupted) => return Err(Failure::Interrupted),
-            Err(failure) => Outcome::Failed(failure.to_string()),
-        };
-        self.bar.suspend(|| tell(&line(scenario, &system, self.repeat, &outcome)));
-        self.bar.inc(1);
-        Ok(Run { scenario, system, members: manner.members, repeat: self.repeat, outcome })
-    }
+        match ran {
+            Err(Failure::Fault(why) | Failure::Usage(why)) => Ok(Outcome::Failed(why)),
+            other => other,
+        }
+    };
+    thread::scope(|scope| {
+        // Members end with the thread that started them, so it stays until they are no longer needed.
+        let seeded = systems.iter().map(|system| (system, chance.fork()));
+        let running = Vec::from_iter(seeded.map(|(system, chance)| scope.spawn(move || run(system, chance))));
+        running.into_iter().map(|one| one.join().expect("a run does not panic")).collect()
+    })
 }
 
 fn progress(plan: &Plan) -> ProgressBar {
-    let bar = ProgressBar::with_draw_target(Some(plan.count()), ProgressDrawTarget::stderr());
-    let style =
-        ProgressStyle::with_template("{wide_bar} {pos}/{len} runs, {elapsed} of about {prefix}  {msg}");
-    if let Ok(style) = style {
-        bar.set_style(style);
-    }
+    let bar = progress_bar(plan.count(), "{wide_bar} {pos}/{len} runs, {elapsed} of about {prefix}  {msg}");
     bar.set_prefix(humantime::format_duration(Duration::from_secs(plan.expected().as_secs())).to_string());
     bar.enable_steady_tick(Duration::from_secs(1));
     bar

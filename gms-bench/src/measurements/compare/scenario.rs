@@ -1,21 +1,10 @@
 //! The faults that are compared.
 
+use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
 /// What is done to a cluster.
-#[derive(
-    Clone,
-    Copy,
-    PartialEq,
-    Eq,
-    PartialOrd,
-    Ord,
-    Debug,
-    Serialize,
-    Deserialize,
-    clap::ValueEnum,
-    strum::IntoStaticStr,
-)]
+#[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize, ValueEnum, strum::IntoStaticStr)]
 #[serde(rename_all = "kebab-case")]
 #[strum(serialize_all = "kebab-case")]
 pub enum Scenario {
@@ -39,31 +28,19 @@ pub enum Scenario {
     HostLoss,
     /// The same for several hosts at one moment, neighbours in the view
     HostLossSeveral,
+    /// Bytes per second and time to notice a lost host, at several settings of GMS
+    Curve,
     /// Packets of all members are lost by chance
     LossAll,
     /// Packets to and from one member are lost by chance
     LossOne,
-    /// Bytes per second and time to notice a lost host, at several settings of GMS
-    Curve,
 }
 
 impl Scenario {
     /// All of them, in the order in which they are run.
-    pub const ALL: [Self; 13] = [
-        Self::Idle,
-        Self::Crash,
-        Self::CrashCoordinator,
-        Self::CrashSeveral,
-        Self::CrashHeavy,
-        Self::CrashDump,
-        Self::Hang,
-        Self::HangKilled,
-        Self::HostLoss,
-        Self::HostLossSeveral,
-        Self::Curve,
-        Self::LossAll,
-        Self::LossOne,
-    ];
+    pub fn all() -> impl Iterator<Item = Self> {
+        Self::value_variants().iter().copied()
+    }
 
     /// Its name on the command line and in reports.
     pub fn name(self) -> &'static str {

@@ -21,13 +21,11 @@ fn idle(cpu_ms: f64, bytes: f64) -> Idle {
 fn report() -> Report {
     let serf = System::Peer(Peer::Serf);
     let lean = System::Gms(Tuning::lean(std::time::Duration::from_millis(3330)));
-    let run = |scenario, system: &System, repeat, outcome| Run {
-        scenario,
-        system: system.clone(),
-        members: 10,
-        repeat,
-        outcome,
+    let run = |scenario, system: &System, repeat, outcome| {
+        let system = system.clone();
+        Run { scenario, system, members: 10, repeat, outcome }
     };
+    let unharmed = Watched { false_reports: 0, members_reported: 0 };
     Report {
         format: FORMAT,
         machine: Machine {
@@ -59,12 +57,7 @@ fn report() -> Report {
             run(Scenario::Idle, &gms(), 1, Outcome::Idle(idle(0.5, 711.0))),
             run(Scenario::Idle, &serf, 1, Outcome::Idle(idle(1.9, 314.0))),
             run(Scenario::Idle, &lean, 1, Outcome::Idle(idle(0.4, 310.0))),
-            run(
-                Scenario::LossAll,
-                &gms(),
-                1,
-                Outcome::Watched(Watched { false_reports: 0, members_reported: 0 }),
-            ),
+            run(Scenario::LossAll, &gms(), 1, Outcome::Watched(unharmed)),
             run(Scenario::LossAll, &serf, 1, Outcome::Failed("no".into())),
         ],
     }
@@ -75,33 +68,34 @@ fn the_report_names_medians_spread_failures_and_where_others_are_better() {
     let expected = "\
 # GMS beside other membership systems
 
-Made by `gms-bench compare` of GMS 0.1.0 on 2 processors (Some CPU), Linux 6.18, load 0.10 at the start. \
-Each member is a process with a network namespace of its own; clusters stood for 10 s before a fault. \
-Other systems have the defaults that they document for local networks; `gms` means T = 5 s.
+Measured by gms-bench 0.1.0 on 2 × Some CPU with Linux 6.18, from a load of 0.10.
+
+Each member is a process in its own network namespace. Each cluster first rests for 10 s. \
+GMS has a member timeout (T) of 5 s, and other systems have the defaults that they document for local networks.
 
 Note: left out: serf: no.
 
-## Fault to the last survivor that sees it, 10 members: median / largest (runs)
+## Time until the last survivor knows, 10 members: median / largest
 
 | system | crash | host-loss |
 | --- | --- | --- |
-| gms | 20.1 ms / 30.2 ms (2), up to 2 views | 6.80 s / 6.80 s (1) |
-| serf | 5.50 s / 5.50 s (1), 1 not noticed | 5.50 s / 5.50 s (1) |
+| gms | 20.1 ms / 30.2 ms, up to 2 views (0 of 2 runs failed) | 6.80 s / 6.80 s (0 of 1 runs failed) |
+| serf | 5.50 s / 5.50 s, 1 not noticed (1 of 2 runs failed) | 5.50 s / 5.50 s (0 of 1 runs failed) |
 
-## 20 % loss for 120 s, 10 members: how often a member stopped seeing a healthy one, in all runs (runs)
+## 20 % loss for 120 s, 10 members: how often a member stopped seeing a healthy one, in all runs
 
 | system | loss-all |
 | --- | --- |
-| gms | 0 (1) |
-| serf | 1 failed |
+| gms | 0 (0 of 1 runs failed) |
+| serf | unknown (1 of 1 runs failed) |
 
 ## Idle, 10 members, per member: medians
 
-| system | CPU ms/s | packets/s | bytes/s | RSS MiB |
-| --- | --- | --- | --- | --- |
-| gms | 0.50 | 9.0 | 711 | 5.6 |
-| gms (T 3.33 s, interval 1.665 s, recipients 1) | 0.40 | 9.0 | 310 | 5.6 |
-| serf | 1.90 | 9.0 | 314 | 5.6 |
+| system | CPU ms/s | packets/s | bytes/s | RSS MiB | failed runs |
+| --- | --- | --- | --- | --- | --- |
+| gms | 0.50 | 9.0 | 711 | 5.6 | 0 of 1 |
+| gms (T 3.33 s, interval 1.665 s, recipients 1) | 0.40 | 9.0 | 310 | 5.6 | 0 of 1 |
+| serf | 1.90 | 9.0 | 314 | 5.6 | 0 of 1 |
 
 ## Where others do better than `gms`
 
@@ -132,7 +126,7 @@ fn charts_show_every_scenario_that_was_run() {
     assert_eq!(names, ["at-a-glance-10.svg", "time-to-notice-10.svg"]);
     for (name, svg) in &charts {
         for label in
-            ["One process is killed", "drops off the network", ">gms<", ">serf<", ">20 ms<", ">5.5 s<"]
+            ["One process is killed", "drops off the network", ">gms<", ">serf<", ">20.1 ms<", ">5.50 s<"]
         {
             assert!(svg.contains(label), "{name}: {label}");
         }

@@ -2,7 +2,6 @@
 
 use std::hint::black_box;
 
-use gms_core::Timestamp;
 use gms_core::protocol::codec::{decode_datagram, encode_datagram};
 use gms_core::protocol::message::Datagram;
 
@@ -14,8 +13,7 @@ const COUNT: u64 = 50_000;
 
 /// A heartbeat of a member that has run for a day.
 pub(super) fn sample() -> Datagram {
-    let addresses = (1..=3).map(|n| ([10, 0, 0, n], 7790).into()).collect();
-    let mut stage = Stage::new(addresses, Timestamp::from_millis(1000));
+    let mut stage = Stage::of(3);
     stage.note_sent(0, FIRST_NUMBER);
     stage.heartbeat(0, FIRST_NUMBER)
 }
@@ -33,9 +31,8 @@ pub(super) fn heartbeat_ns() -> f64 {
     (thread_cpu() - begun) as f64 / COUNT as f64
 }
 
-/// Bytes of a heartbeat of a member that has run for a day.
-pub(super) fn heartbeat_bytes() -> usize {
-    let mut bytes = Vec::new();
-    encode_datagram(&sample(), &mut bytes).expect("a heartbeat fits");
-    bytes.len()
+pub(super) fn encoded(heartbeat: &Datagram) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(64);
+    encode_datagram(heartbeat, &mut bytes).expect("a heartbeat fits");
+    bytes
 }

@@ -16,8 +16,9 @@ use gms_core::view::View;
 use nix::sys::socket::{setsockopt, sockopt::UdpGsoSegment};
 
 use super::cipher::Cipher;
+use super::failed;
 use crate::harness::{Failure, thread_cpu};
-use crate::measurements::stage::{FIRST_NUMBER, ME, heartbeat};
+use crate::measurements::stage::{FIRST_NUMBER, ME, Stage, heartbeat};
 
 /// Heartbeats of one sender in one call.
 const SEGMENTS: u64 = 8;
@@ -39,17 +40,22 @@ const RESTS_MAX: u32 = 1000;
 
 /// A thread that sends heartbeats of all members but the node to it, until dropped.
 #[derive(Debug)]
-pub struct Load {
-    stop: Arc<AtomicBool>,
-    cpu: Arc<AtomicU64>,
-    taken: Arc<AtomicU64>,
+pub(super) struct Load {
+    shared: Arc<Shared>,
     thread: Option<JoinHandle<()>>,
+}
+
+#[derive(Debug, Default)]
+struct Shared {
+    stop: AtomicBool,
+    cpu: AtomicU64,
+    taken: AtomicU64,
+    /// The number of the last datagram that each member has heard from the node.
+    heard: Vec<AtomicU64>,
 }
 
 /// A socket on loopback.
 pub(super) fn socket() -> Result<(UdpSocket, SocketAddr), Failure> {
-    let failed =
-        |error: std::io::Error| Failure::fault(format!("a socket on loopback can't be opened: {error}"));
     let socket = UdpSocket::bind("127.0.0.1:0").map_err(failed)?;
     let address = socket.local_addr().map_err(failed)?;
     Ok((socket, address))
@@ -61,33 +67,16 @@ pub(super) fn window(buffer_bytes: usize) -> u64 {
 }
 
 impl Load {
-    /// Starts to send from these sockets, one for each member of the view but the node, in its order. `heard` holds
-    /// what each last heard of the node. Never are more than `window` under way.
-    ///
-    /// # Errors
-    ///
-    /// The kernel does not know segmentation offload, or gives no thread.
-    pub fn start(
-        to: SocketAddr,
+    /// Starts to send to the node of `stage`, from one socket for each other member, in the order of the view. At most
+    /// `window` heartbeats are under way. They are sealed if there is a cipher.
+    pub(super) fn start(
+        stage: &Stage,
         sockets: Arc<Vec<UdpSocket>>,
-        view: View,
-        heard: Arc<Vec<AtomicU64>>,
-        window: u64,
-    ) -> Result<Self, Failure> {
-        Self::start_with(None, to, sockets, view, heard, window)
-    }
-
-    /// Like [`Self::start`], and seals each heartbeat if there is a cipher.
-    pub(super) fn start_with(
         cipher: Option<Cipher>,
-        to: SocketAddr,
-        sockets: Arc<Vec<UdpSocket>>,
-        view: View,
-        heard: Arc<Vec<AtomicU64>>,
         window: u64,
     ) -> Result<Self, Failure> {
-        let places: Vec<usize> = (0..view.len()).filter(|place| *place != ME).collect();
-        let mut writer = Writer { view, cipher, plain: Vec::new(), bytes: Vec::new() };
+        let (to, places) = (stage.addresses()[ME], Vec::from_iter(stage.others()));
+        let mut writer = Writer { view: stage.view.clone(), cipher, plain: Vec::new(), bytes: Vec::new() };
         let length = writer.segments(0, FIRST_NUMBER, 1).len() / SEGMENTS as usize;
         for socket in sockets.iter() {
             let size = i32::try_from(length).unwrap_or(0);
@@ -97,51 +86,54 @@ impl Load {
                 ))
             })?;
         }
-        let (stop, cpu) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-        let taken = Arc::new(AtomicU64::new(0));
-        let (stopped, spent, told) = (Arc::clone(&stop), Arc::clone(&cpu), Arc::clone(&taken));
+        let heard = (0..stage.addresses().len()).map(|place| stage.heard_by(place).into()).collect();
+        let shared = Arc::new(Shared { heard, ..Shared::default() });
+        let on_thread = Arc::clone(&shared);
         let run = move || {
+            let Shared { stop, cpu, taken, heard } = &*on_thread;
             let mut number = FIRST_NUMBER;
             let mut sent = 0;
-            while !stopped.load(Ordering::Relaxed) {
+            while !stop.load(Ordering::Relaxed) {
                 for (socket, place) in sockets.iter().zip(&places) {
                     let echoed = heard[*place].load(Ordering::Relaxed).clamp(1, ECHOED_MAX);
                     // What is not sent counts as lost below.
                     let _ = socket.send_to(writer.segments(*place, number, echoed), to);
                     sent += SEGMENTS;
                     let mut rests = 0;
-                    while sent - told.load(Ordering::Relaxed).min(sent) >= window {
+                    while sent - taken.load(Ordering::Relaxed).min(sent) >= window {
                         std::thread::sleep(REST);
                         rests += 1;
-                        if stopped.load(Ordering::Relaxed) {
+                        if stop.load(Ordering::Relaxed) {
                             return;
                         }
                         if rests > RESTS_MAX {
-                            sent = told.load(Ordering::Relaxed);
+                            sent = taken.load(Ordering::Relaxed);
                         }
                     }
                     if place % PLACES_PER_LOOK == 0 {
-                        spent.store(thread_cpu(), Ordering::Relaxed);
+                        cpu.store(thread_cpu(), Ordering::Relaxed);
                     }
                 }
                 number += SEGMENTS;
             }
         };
-        let thread = std::thread::Builder::new()
-            .name("load".into())
-            .spawn(run)
-            .map_err(|error| Failure::fault(format!("the system gives no thread: {error}")))?;
-        Ok(Self { stop, cpu, taken, thread: Some(thread) })
+        let thread = std::thread::Builder::new().name("load".into()).spawn(run).map_err(failed)?;
+        Ok(Self { shared, thread: Some(thread) })
     }
 
     /// Nanoseconds of processor time that it has taken, up to a moment ago.
-    pub fn cpu(&self) -> u64 {
-        self.cpu.load(Ordering::Relaxed)
+    pub(super) fn cpu(&self) -> u64 {
+        self.shared.cpu.load(Ordering::Relaxed)
     }
 
     /// Tells that the reader has taken so many more.
-    pub fn taken(&self, count: u64) {
-        self.taken.fetch_add(count, Ordering::Relaxed);
+    pub(super) fn taken(&self, count: u64) {
+        self.shared.taken.fetch_add(count, Ordering::Relaxed);
+    }
+
+    /// Lets all played members hear the node's datagram with this number.
+    pub(super) fn hear(&self, number: u64) {
+        self.shared.heard.iter().for_each(|heard| heard.store(number, Ordering::Relaxed));
     }
 }
 
@@ -172,7 +164,7 @@ impl Writer {
 
 impl Drop for Load {
     fn drop(&mut self) {
-        self.stop.store(true, Ordering::Relaxed);
+        self.shared.stop.store(true, Ordering::Relaxed);
         if let Some(thread) = self.thread.take() {
             drop(thread.join());
         }

@@ -6,8 +6,8 @@
 
 mod cipher;
 mod codec;
+mod fan_out;
 mod load;
-mod quic;
 mod receive;
 mod report;
 mod send;
@@ -15,15 +15,22 @@ mod send;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use gms_core::config::MEMBERS_MAX;
 
 use crate::harness::args::measured;
-use crate::harness::{Failure, Interrupt, create_out, print, raise_descriptors, write_file, write_json};
+use crate::harness::{
+    Carrier, Failure, Interrupt, Machine, create_out, print, progress_bar, raise_descriptors, write_file,
+    write_json,
+};
+use report::LimitsReport;
 
-pub use load::Load;
+pub use fan_out::FanOut;
 pub use receive::Receiver;
-pub use report::{Batched, LimitsReport, Rate};
+pub use report::Rate;
 pub use send::Sender;
+
+/// The descriptors of a peer over QUIC: its sockets and its event loop, once for GMS and once for quinn.
+const QUIC_DESCRIPTORS: usize = 12;
 
 /// One way of heartbeats.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
@@ -59,96 +66,75 @@ pub(crate) struct LimitsArgs {
 /// `gms-bench limits`
 pub(crate) fn command(args: &LimitsArgs) -> Result<(), Failure> {
     args.out.as_deref().map_or(Ok(()), create_out)?;
-    let interrupt = Interrupt::on_signals()?;
-    let (report, ended) = measure(args, &interrupt)?;
-    if !report.is_empty() {
-        print(&report.markdown())?;
+    let heading = Machine::here().heading("Heartbeats beside bare sockets");
+    let mut report = LimitsReport { peers: args.peers.into(), ..LimitsReport::default() };
+    let ended = measure(args, &mut report);
+    // What was measured up to a failure is worth keeping.
+    if report.pairs() > 0 {
+        let text = heading + &report.markdown(matches!(ended, Err(Failure::Fault(_))));
+        print(&text)?;
         if let Some(dir) = &args.out {
-            write_file(dir, "limits.md", &report.markdown())?;
+            write_file(dir, "limits.md", &text)?;
             write_json(dir, "limits.json", &report)?;
         }
     }
     ended
 }
 
-/// What was measured, and why that is not all.
-fn measure(args: &LimitsArgs, interrupt: &Interrupt) -> Result<(LimitsReport, Result<(), Failure>), Failure> {
-    let peers = usize::from(args.peers);
-    // Each peer has a socket.
-    let (needed, allowed) = (peers as u64 + 100, raise_descriptors()?);
+fn measure(args: &LimitsArgs, report: &mut LimitsReport) -> Result<(), Failure> {
+    let (peers, time, interrupt) = (report.peers, args.time, Interrupt::on_signals()?);
+    // Each peer has a socket for each way.
+    let (needed, allowed) = (2 * peers + 100, usize::try_from(raise_descriptors()?).unwrap_or(usize::MAX));
     if allowed < needed {
         return Err(Failure::fault(format!(
             "{needed} descriptors are needed and {allowed} allowed: raise the hard limit (ulimit -Hn), or use fewer --peers"
         )));
     }
-    let mut report = LimitsReport::new(peers);
-    let bar = ProgressBar::with_draw_target(Some(args.repeats.into()), ProgressDrawTarget::stderr());
-    if let Ok(style) = ProgressStyle::with_template("{wide_bar} {pos}/{len} pairs  {msg}") {
-        bar.set_style(style);
-    }
-    let mut receiver = Receiver::new(peers)?;
+    let (mut receiver, mut sender) = (Receiver::new(peers)?, Sender::new(peers)?);
     report.window = receiver.window();
-    report.heartbeat_bytes = codec::heartbeat_bytes();
-    let mut sender = Sender::new(peers)?;
-    let mut ended = Ok(());
-    for pair in 0..args.repeats {
-        // Which of the two is first changes, since the first one warms the caches of the other.
-        let subjects = (&mut receiver, &mut sender);
-        ended = measure_pair(args, interrupt, &bar, subjects, pair % 2 == 0, &mut report);
-        match ended {
-            Ok(()) => bar.inc(1),
-            Err(Failure::Interrupted) => break,
-            Err(failure) => return Err(failure),
+    report.heartbeat_bytes = codec::encoded(&codec::sample()).len();
+    report.codec_ns = (0..args.repeats).map(|_| codec::heartbeat_ns()).collect();
+    let wants = |way| args.only.is_none_or(|only| only == way);
+    // The order within a pair alternates, because the first one warms the caches for the other.
+    let orders = |transport: &'static str| {
+        let bar = progress_bar(args.repeats.into(), "{wide_bar} {pos}/{len} pairs over {msg}");
+        bar.with_message(transport).wrap_iter((0..args.repeats).map(|pair| pair % 2 == 0))
+    };
+    for bare_first in orders("UDP") {
+        let LimitsReport { received, sent, received_with_key, sent_with_key, batched, .. } = report;
+        let keyed_limits = [&mut batched.received_with_key, &mut batched.sent_with_key];
+        for (has_key, [received, sent], [received_limit, sent_limit]) in [
+            (false, [received, sent], [&mut batched.received, &mut batched.sent]),
+            (true, [received_with_key, sent_with_key], keyed_limits),
+        ] {
+            (receiver.has_key, sender.has_key) = (has_key, has_key);
+            interrupt.check()?;
+            if wants(Way::Received) {
+                let pair = both(&mut receiver, bare_first, |r| r.bare(time), |r| r.through_a_member(time))?;
+                received.push(pair);
+                received_limit.push(receiver.batched(time)?);
+            }
+            interrupt.check()?;
+            if wants(Way::Sent) {
+                sent.push(both(&mut sender, bare_first, |s| s.bare(time), |s| s.through_a_member(time))?);
+                sent_limit.push(sender.batched(time)?);
+            }
         }
     }
-    bar.finish_and_clear();
-    Ok((report, ended))
+    if wants(Way::Quic) {
+        report.quic_peers = peers.min(MEMBERS_MAX).min((allowed - needed) / QUIC_DESCRIPTORS).max(2);
+        let own = FanOut::over(Carrier::Quic, report.quic_peers)?;
+        let bare = FanOut::bare(report.quic_peers).map_err(failed)?;
+        for bare_first in orders("QUIC") {
+            interrupt.check()?;
+            report.quic.push(both(&mut (), bare_first, |()| bare.rate(time), |()| own.rate(time))?);
+        }
+    }
+    Ok(())
 }
 
-/// A pair of each kind that is wanted.
-fn measure_pair(
-    args: &LimitsArgs,
-    interrupt: &Interrupt,
-    bar: &ProgressBar,
-    (receiver, sender): (&mut Receiver, &mut Sender),
-    bare_first: bool,
-    report: &mut LimitsReport,
-) -> Result<(), Failure> {
-    let wants = |way| args.only.is_none_or(|only| only == way);
-    let batched = &mut report.batched;
-    let kinds = [
-        (false, (&mut report.received, &mut batched.received), (&mut report.sent, &mut batched.sent)),
-        (
-            true,
-            (&mut report.received_with_key, &mut batched.received_with_key),
-            (&mut report.sent_with_key, &mut batched.sent_with_key),
-        ),
-    ];
-    for (has_key, (received, received_limit), (sent, sent_limit)) in kinds {
-        (receiver.has_key, sender.has_key) = (has_key, has_key);
-        interrupt.check()?;
-        if wants(Way::Received) {
-            bar.set_message("receiving");
-            let pair = both(receiver, bare_first, |r| r.bare(args.time), |r| r.through_a_member(args.time))?;
-            received.push(pair);
-            received_limit.push(receiver.batched(args.time)?);
-        }
-        interrupt.check()?;
-        if wants(Way::Sent) {
-            bar.set_message("sending");
-            let pair = both(sender, bare_first, |s| s.bare(args.time), |s| s.through_a_member(args.time))?;
-            sent.push(pair);
-            sent_limit.push(sender.batched(args.time)?);
-        }
-    }
-    interrupt.check()?;
-    if wants(Way::Quic) {
-        bar.set_message("over QUIC");
-        let own = |(): &mut ()| quic::through_transports(args.time);
-        report.quic.push(both(&mut (), bare_first, |()| quic::bare(args.time), own)?);
-    }
-    report.codec_ns.push(codec::heartbeat_ns());
-    Ok(())
+fn failed(error: impl std::fmt::Display) -> Failure {
+    Failure::fault(format!("heartbeats on loopback failed: {error}"))
 }
 
 /// Both measurements of a pair, in this order or the other.

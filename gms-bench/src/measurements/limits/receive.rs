@@ -3,7 +3,6 @@
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use gms_core::clock;
@@ -11,17 +10,17 @@ use gms_core::protocol::codec::decode_datagram;
 use gms_core::protocol::input::Input;
 use gms_core::transport::{Incoming, Transport as _};
 use gms_net::batch;
+use gms_net::socket::RECEIVE_BUFFER_BYTES;
 use gms_udp::UdpTransport;
 use mio::{Events, Interest, Poll, Token};
 
 use super::cipher::{self, Cipher};
+use super::failed;
 use super::load::{self, Load};
 use super::report::Rate;
 use crate::harness::{Failure, nanos, now, process_cpu, thread_cpu};
-use crate::measurements::stage::Stage;
+use crate::measurements::stage::{ME, Stage};
 
-/// Bytes asked for the receive buffer, as the transport asks.
-const BUFFER_BYTES: usize = 4 << 20;
 /// As large as the transport's: a byte more than a datagram may have.
 const DATAGRAM_BYTES: usize = 1201;
 /// How long load is on at least before the count begins.
@@ -30,10 +29,6 @@ const WARM_UP: Duration = Duration::from_millis(50);
 const WARM_UP_HEARTBEATS: usize = 32;
 /// How long the wait for them is, at most.
 const WARM_UP_MAX: Duration = Duration::from_secs(10);
-
-fn failed(error: impl std::fmt::Display) -> Failure {
-    Failure::fault(format!("receiving on loopback failed: {error}"))
-}
 
 /// Senders, and what they send to.
 #[derive(Debug)]
@@ -48,7 +43,7 @@ pub struct Receiver {
 /// A socket on loopback, with a receive buffer as the transport has.
 fn reader() -> Result<(UdpSocket, SocketAddr), Failure> {
     let (socket, address) = load::socket()?;
-    socket2::SockRef::from(&socket).set_recv_buffer_size(BUFFER_BYTES).map_err(failed)?;
+    socket2::SockRef::from(&socket).set_recv_buffer_size(RECEIVE_BUFFER_BYTES).map_err(failed)?;
     Ok((socket, address))
 }
 
@@ -59,8 +54,7 @@ impl Receiver {
     ///
     /// There are no descriptors for so many.
     pub fn new(senders: usize) -> Result<Self, Failure> {
-        let sockets = (0..senders).map(|_| load::socket()).collect::<Result<Vec<_>, _>>()?;
-        let (sockets, addresses) = sockets.into_iter().unzip();
+        let (sockets, addresses) = (0..senders).map(|_| load::socket()).collect::<Result<_, _>>()?;
         let granted = socket2::SockRef::from(&reader()?.0).recv_buffer_size().map_err(failed)?;
         Ok(Self { senders: Arc::new(sockets), addresses, window: load::window(granted), has_key: false })
     }
@@ -72,26 +66,12 @@ impl Receiver {
     }
 
     /// The stage of a node at `me`, and the load on it.
-    fn under_load(
-        &self,
-        me: SocketAddr,
-        cipher: Option<Cipher>,
-    ) -> Result<(Stage, Load, Arc<Vec<AtomicU64>>), Failure> {
+    fn under_load(&self, me: SocketAddr, cipher: Option<Cipher>) -> Result<(Stage, Load), Failure> {
         let mut addresses = self.addresses.clone();
-        addresses.insert(crate::measurements::stage::ME, me);
+        addresses.insert(ME, me);
         let stage = Stage::new(addresses, clock::now());
-        let heard: Arc<Vec<AtomicU64>> = Arc::new(
-            (0..stage.addresses().len()).map(|place| AtomicU64::new(stage.heard_by(place))).collect(),
-        );
-        let load = Load::start_with(
-            cipher,
-            me,
-            Arc::clone(&self.senders),
-            stage.view.clone(),
-            Arc::clone(&heard),
-            self.window,
-        )?;
-        Ok((stage, load, heard))
+        let load = Load::start(&stage, Arc::clone(&self.senders), cipher, self.window)?;
+        Ok((stage, load))
     }
 
     /// A loop that reads and forgets.
@@ -128,7 +108,7 @@ impl Receiver {
         let mut events = Events::with_capacity(16);
         let cipher = || self.has_key.then(|| Cipher::new(self.senders.len() + 1, [1; 8]));
         let opener = cipher();
-        let (_stage, load, _) = self.under_load(address, cipher())?;
+        let (_stage, load) = self.under_load(address, cipher())?;
         let mut read_until = |end: u64| -> Result<u64, Failure> {
             let mut count = 0;
             while now() < end {
@@ -168,8 +148,8 @@ impl Receiver {
         let io = transport.hand_over_io().ok_or_else(|| failed("the transport keeps its thread"))?;
         let io = runtime.spawn(io);
         runtime.block_on(async {
-            let (stage, load, heard) = self.under_load(me, cipher.transpose().map_err(failed)?)?;
-            let mut member = Member { stage, transport, heard, load, arrived: Vec::new() };
+            let (stage, load) = self.under_load(me, cipher.transpose().map_err(failed)?)?;
+            let mut member = Member { stage, transport, load, arrived: Vec::new() };
             let (warm_at, late_at) = (now() + nanos(WARM_UP), now() + nanos(WARM_UP_MAX));
             let mut heard = member.run_until(warm_at).await?;
             while heard < (self.senders.len() * WARM_UP_HEARTBEATS) as u64 && now() < late_at {
@@ -209,7 +189,6 @@ fn read_some(socket: &mio::net::UdpSocket, buffer: &mut [u8], opener: Option<&Ci
 struct Member {
     stage: Stage,
     transport: UdpTransport,
-    heard: Arc<Vec<AtomicU64>>,
     load: Load,
     arrived: Vec<Incoming>,
 }
@@ -237,7 +216,7 @@ impl Member {
             // What it sends is not sent here; the played members hear it all the same.
             let mut number = 0;
             if stage.drain(|_, datagram| number = datagram.head.number) > 0 {
-                self.heard.iter().for_each(|place| place.store(number, Ordering::Relaxed));
+                self.load.hear(number);
             }
         }
         Ok(count)

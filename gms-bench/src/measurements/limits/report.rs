@@ -1,24 +1,11 @@
 //! What the pairs amount to.
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
-use crate::harness::{Spread, median_interval};
-
-/// Peers over QUIC: more would measure how a machine switches between threads.
-pub(super) const QUIC_PEERS: usize = 8;
-/// Largest time to encode and decode a heartbeat, in nanoseconds.
-const CODEC_NS_MAX: f64 = 150.0;
-/// Largest heartbeat that is not sealed, in bytes.
-const HEARTBEAT_BYTES_MAX: usize = 48;
-/// Least share of the bare loop, in percent.
-const RECEIVED_MIN: f64 = 60.0;
-const SENT_MIN: f64 = 80.0;
-const WITH_KEY_MIN: f64 = 100.0;
-/// Least share of what quinn alone carries, in percent.
-const QUIC_MIN: f64 = 80.0;
+use crate::harness::{DASH, Spread, figure, median, median_interval, table};
 
 /// How many datagrams went through in what time.
-#[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Debug, Default, Serialize)]
 pub struct Rate {
     /// Datagrams.
     pub datagrams: u64,
@@ -45,8 +32,8 @@ impl Rate {
 }
 
 /// The bare loop with batches: one rate beside each pair of the same name.
-#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-pub struct Batched {
+#[derive(Clone, PartialEq, Debug, Default, Serialize)]
+pub(super) struct Batched {
     pub(super) received: Vec<Rate>,
     pub(super) sent: Vec<Rate>,
     pub(super) received_with_key: Vec<Rate>,
@@ -54,107 +41,97 @@ pub struct Batched {
 }
 
 /// All pairs: the bare loop, then GMS.
-#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-pub struct LimitsReport {
+#[derive(Clone, PartialEq, Debug, Default, Serialize)]
+pub(super) struct LimitsReport {
     /// How many peers were sent to and heard.
-    pub peers: usize,
+    pub(super) peers: usize,
+    /// How many they were over QUIC, where a peer takes more descriptors.
+    pub(super) quic_peers: usize,
     /// How many heartbeats were under way at most while receiving.
-    pub window: u64,
+    pub(super) window: u64,
     /// Received.
-    pub received: Vec<(Rate, Rate)>,
+    pub(super) received: Vec<(Rate, Rate)>,
     /// Sent.
-    pub sent: Vec<(Rate, Rate)>,
+    pub(super) sent: Vec<(Rate, Rate)>,
     /// Received with a key, beside a loop with the same cipher.
-    #[serde(default)]
-    pub received_with_key: Vec<(Rate, Rate)>,
+    pub(super) received_with_key: Vec<(Rate, Rate)>,
     /// Sent with a key, beside a loop with the same cipher.
-    #[serde(default)]
-    pub sent_with_key: Vec<(Rate, Rate)>,
-    /// From one endpoint to another over QUIC: through quinn alone, then through gms-quic.
-    #[serde(default)]
-    pub quic: Vec<(Rate, Rate)>,
+    pub(super) sent_with_key: Vec<(Rate, Rate)>,
+    /// From one endpoint to its peers over QUIC: through quinn alone, then through gms-quic.
+    pub(super) quic: Vec<(Rate, Rate)>,
     /// The limit.
-    #[serde(default)]
-    pub batched: Batched,
+    pub(super) batched: Batched,
     /// Nanoseconds to encode a heartbeat and decode it.
-    pub codec_ns: Vec<f64>,
-    /// Bytes of the largest heartbeat.
-    pub heartbeat_bytes: usize,
+    pub(super) codec_ns: Vec<f64>,
+    /// Bytes of a typical heartbeat.
+    pub(super) heartbeat_bytes: usize,
 }
 
 impl LimitsReport {
-    /// An empty report.
-    pub fn new(peers: usize) -> Self {
-        Self { peers, ..Self::default() }
+    /// How many pairs were measured.
+    pub(super) fn pairs(&self) -> usize {
+        let kinds = [&self.received, &self.sent, &self.received_with_key, &self.sent_with_key, &self.quic];
+        kinds.map(Vec::len).iter().sum()
     }
 
-    /// Whether nothing was measured.
-    pub(crate) fn is_empty(&self) -> bool {
-        [&self.received, &self.sent, &self.quic].iter().all(|pairs| pairs.is_empty())
-    }
-
-    /// For people.
-    pub fn markdown(&self) -> String {
-        let mut text = format!(
-            "# Heartbeats against bare sockets, {} peers\n\n\
-             At most {} are under way to the one socket that receives. Over QUIC there are {} peers.\n\n\
-             | what | bare loop, per second | batched loop, per second | GMS, per second | share of the bare loop: median (smallest to largest) | share of the batched loop | CPU each, bare / GMS | demanded | held |\n\
-             | --- | --- | --- | --- | --- | --- | --- | --- | --- |\n",
-            self.peers, self.window, QUIC_PEERS,
-        );
-        let Batched { received, sent, received_with_key, sent_with_key } = &self.batched;
-        text.extend([
-            row("received, decoded and recorded", &self.received, received, RECEIVED_MIN),
-            row("encoded and sent to distinct peers", &self.sent, sent, SENT_MIN),
-            row("received with a key", &self.received_with_key, received_with_key, WITH_KEY_MIN),
-            row("sent with a key", &self.sent_with_key, sent_with_key, WITH_KEY_MIN),
-            row("over QUIC: encoded, sent, received, decoded; beside quinn", &self.quic, &[], QUIC_MIN),
-        ]);
-        if let Some(spread) = Spread::of(self.codec_ns.iter().copied()) {
-            let held = |is_held: bool| if is_held { "yes" } else { "**no**" };
-            text.push_str(&format!(
-                "\n| what | measured | demanded | held |\n| --- | --- | --- | --- |\n\
-                 | a heartbeat encoded and decoded | {:.0} ns ({:.0} to {:.0}) | less than {CODEC_NS_MAX} ns | {} |\n\
-                 | largest heartbeat, not sealed | {} bytes | at most {HEARTBEAT_BYTES_MAX} bytes | {} |\n",
-                spread.median,
-                spread.min,
-                spread.max,
-                held(spread.median < CODEC_NS_MAX),
-                self.heartbeat_bytes,
-                held(self.heartbeat_bytes <= HEARTBEAT_BYTES_MAX),
-            ));
+    /// The tables. A failed pair ends the measurement, so there is at most one.
+    pub(super) fn markdown(&self, has_failed: bool) -> String {
+        let (failed, batched) = (usize::from(has_failed), &self.batched);
+        let udp = [
+            row("received, decoded and recorded", &self.received, &batched.received),
+            row("encoded and sent", &self.sent, &batched.sent),
+            row("received with a key", &self.received_with_key, &batched.received_with_key),
+            row("sent with a key", &self.sent_with_key, &batched.sent_with_key),
+        ];
+        let quic = [row("encoded, sent, received and decoded", &self.quic, &[])];
+        let mut text =
+            format!("Medians of paired runs. Failed pairs: {failed} of {}.\n", self.pairs() + failed);
+        text += &section(&format!("UDP, {} peers", self.peers), "the bare loop", &udp);
+        text += &section(&format!("QUIC, {} peers", self.quic_peers), "plain quinn", &quic);
+        if let Some(Spread { min, median, max, .. }) = Spread::of(self.codec_ns.iter().copied()) {
+            text += &format!(
+                "\nA typical heartbeat has {} bytes before encryption. Encoding and decoding it takes \
+                 {median:.0} ns ({min:.0} to {max:.0}).\n",
+                self.heartbeat_bytes
+            );
         }
         text
     }
 }
 
-fn row(what: &str, pairs: &[(Rate, Rate)], batched: &[Rate], least: f64) -> String {
-    let median = |of: fn(&(Rate, Rate)) -> f64| Spread::of(pairs.iter().map(of)).map_or(0.0, |s| s.median);
-    let shares = pairs.iter().map(|(bare, own)| own.per_second() / bare.per_second() * 100.0);
-    let interval =
-        median_interval(shares.clone()).map(|(low, high)| format!("; 95 % interval {low:.0} to {high:.0}"));
-    let (Some(shares), interval) = (Spread::of(shares), interval.unwrap_or_default()) else {
+fn section(title: &str, bare: &str, rows: &[Option<[String; 7]>]) -> String {
+    if rows.iter().all(Option::is_none) {
         return String::new();
-    };
-    let cell = |spread: Option<Spread>, unit| {
-        spread.map_or_else(|| "–".into(), |it| format!("{:.0}{unit}", it.median))
-    };
-    let limit = cell(Spread::of(batched.iter().map(Rate::per_second)), "");
-    let of_limit =
-        pairs.iter().zip(batched).map(|((_, own), limit)| own.per_second() / limit.per_second() * 100.0);
-    let of_limit = cell(Spread::of(of_limit), " %");
-    format!(
-        "| {what} | {:.0} | {limit} | {:.0} | {:.0} % ({:.0} to {:.0}, {} pairs{interval}) | {of_limit} | {:.0} / {:.0} ns | at least {least} % | {} |\n",
-        median(|pair| pair.0.per_second()),
-        median(|pair| pair.1.per_second()),
-        shares.median,
-        shares.min,
-        shares.max,
-        shares.count,
-        median(|pair| pair.0.cpu_ns()),
-        median(|pair| pair.1.cpu_ns()),
-        if shares.median >= least { "yes" } else { "**no**" },
-    )
+    }
+    let (share, cpu) = (format!("share of {bare} (range)"), format!("CPU each, GMS / {bare}"));
+    let head = [
+        "heartbeats a second",
+        "GMS",
+        bare,
+        "the batched loop",
+        &share,
+        "share of the batched loop (range)",
+        &cpu,
+    ];
+    format!("\n## {title}\n\n{}", table(&head, rows.iter().flatten()))
+}
+
+fn row(what: &str, pairs: &[(Rate, Rate)], batched: &[Rate]) -> Option<[String; 7]> {
+    let (bare, own): (Vec<Rate>, Vec<Rate>) = pairs.iter().copied().unzip();
+    let speed = |rates: &[Rate]| figure(median(rates.iter().map(Rate::per_second)), 0);
+    let cpu = |rates: &[Rate]| median(rates.iter().map(Rate::cpu_ns));
+    let cpu = format!("{:.0} / {:.0} ns", cpu(&own)?, cpu(&bare)?);
+    let (of_bare, of_batched) = (share(&own, &bare), share(&own, batched));
+    Some([what.into(), speed(&own), speed(&bare), speed(batched), of_bare, of_batched, cpu])
+}
+
+/// Compares each rate with the one that was measured beside it.
+fn share(own: &[Rate], other: &[Rate]) -> String {
+    let shares = own.iter().zip(other).map(|(own, other)| own.per_second() / other.per_second() * 100.0);
+    let Some(Spread { min, median, max, .. }) = Spread::of(shares.clone()) else { return DASH.into() };
+    let interval =
+        median_interval(shares).map(|(low, high)| format!("; 95 % interval {low:.0} to {high:.0}"));
+    format!("{median:.0} % ({min:.0} to {max:.0}{})", interval.unwrap_or_default())
 }
 
 #[cfg(test)]
@@ -166,7 +143,7 @@ mod tests {
         let rate = |datagrams| Rate { datagrams, seconds: 2.0, cpu_seconds: 1.0 };
         let report = LimitsReport {
             peers: 3,
-            window: 4096,
+            quic_peers: 2,
             received: vec![(rate(1000), rate(500)), (rate(2000), rate(1400)), (rate(400), rate(200))],
             sent: vec![(rate(100), rate(90))],
             quic: vec![(rate(200), rate(180))],
@@ -175,16 +152,15 @@ mod tests {
             heartbeat_bytes: 49,
             ..LimitsReport::default()
         };
-        let expected = "# Heartbeats against bare sockets, 3 peers\n\n\
-            At most 4096 are under way to the one socket that receives. Over QUIC there are 8 peers.\n\n\
-            | what | bare loop, per second | batched loop, per second | GMS, per second | share of the bare loop: median (smallest to largest) | share of the batched loop | CPU each, bare / GMS | demanded | held |\n\
-            | --- | --- | --- | --- | --- | --- | --- | --- | --- |\n\
-            | received, decoded and recorded | 500 | 1000 | 250 | 50 % (50 to 70, 3 pairs) | 40 % | 1000000 / 2000000 ns | at least 60 % | **no** |\n\
-            | encoded and sent to distinct peers | 50 | – | 45 | 90 % (90 to 90, 1 pairs) | – | 10000000 / 11111111 ns | at least 80 % | yes |\n\
-            | over QUIC: encoded, sent, received, decoded; beside quinn | 100 | – | 90 | 90 % (90 to 90, 1 pairs) | – | 5000000 / 5555556 ns | at least 80 % | yes |\n\
-            \n| what | measured | demanded | held |\n| --- | --- | --- | --- |\n\
-            | a heartbeat encoded and decoded | 120 ns (100 to 160) | less than 150 ns | yes |\n\
-            | largest heartbeat, not sealed | 49 bytes | at most 48 bytes | **no** |\n";
-        assert_eq!(report.markdown(), expected);
+        let lines = [
+            "Failed pairs: 1 of 6.\n\n## UDP, 3 peers\n",
+            "| received, decoded and recorded | 250 | 500 | 1000 | 50 % (50 to 70) | 40 % (25 to 50) | 2000000 / 1000000 ns |",
+            "| encoded and sent | 45 | 50 | – | 90 % (90 to 90) | – | 11111111 / 10000000 ns |\n\n## QUIC, 2 peers\n",
+            "| heartbeats a second | GMS | plain quinn | share of plain quinn (range) | CPU each, GMS / plain quinn |",
+            "| encoded, sent, received and decoded | 90 | 100 | 90 % (90 to 90) | 5555556 / 5000000 ns |",
+            "has 49 bytes before encryption. Encoding and decoding it takes 120 ns (100 to 160).",
+        ];
+        let text = report.markdown(true);
+        lines.iter().for_each(|line| assert!(text.contains(line), "{line}\n{text}"));
     }
 }

@@ -8,22 +8,17 @@ use gms_core::Timestamp;
 use gms_core::protocol::codec::encode_datagram;
 use gms_core::transport::{Outgoing, Transport as _};
 use gms_net::batch::{self, BATCH};
+use gms_net::socket::SEND_BUFFER_BYTES;
 use gms_udp::UdpTransport;
 
 use super::cipher::{self, Cipher};
-use super::load;
 use super::report::Rate;
+use super::{codec, failed, load};
 use crate::harness::{Failure, nanos, now, thread_cpu};
 use crate::measurements::stage::{FIRST_NUMBER, ME, Stage, heartbeat};
 
 /// Bytes asked for the buffers of those that never read, so that thousands of them take little memory.
 const IGNORED_BYTES: usize = 4096;
-/// Bytes asked for the send buffer, as the transport asks.
-const BUFFER_BYTES: usize = 4 << 20;
-
-fn failed(error: impl std::fmt::Display) -> Failure {
-    Failure::fault(format!("sending on loopback failed: {error}"))
-}
 
 /// Where heartbeats go to: sockets that nobody reads.
 #[derive(Debug)]
@@ -44,8 +39,8 @@ impl Sender {
     ///
     /// There are no descriptors for so many.
     pub fn new(receivers: usize) -> Result<Self, Failure> {
-        let sockets = (0..receivers).map(|_| load::socket()).collect::<Result<Vec<_>, _>>()?;
-        let (sockets, addresses): (Vec<UdpSocket>, Vec<SocketAddr>) = sockets.into_iter().unzip();
+        let sockets = (0..receivers).map(|_| load::socket());
+        let (sockets, addresses): (Vec<UdpSocket>, Vec<SocketAddr>) = sockets.collect::<Result<_, _>>()?;
         for socket in &sockets {
             socket2::SockRef::from(socket).set_recv_buffer_size(IGNORED_BYTES).map_err(failed)?;
         }
@@ -104,14 +99,12 @@ impl Sender {
         mut round: impl FnMut(&mio::net::UdpSocket, &[u8], Option<&mut Cipher>) -> Result<(), Failure>,
     ) -> Result<Rate, Failure> {
         let (socket, _) = load::socket()?;
-        socket2::SockRef::from(&socket).set_send_buffer_size(BUFFER_BYTES).map_err(failed)?;
+        socket2::SockRef::from(&socket).set_send_buffer_size(SEND_BUFFER_BYTES).map_err(failed)?;
         socket.set_nonblocking(true).map_err(failed)?;
         let socket = mio::net::UdpSocket::from_std(socket);
-        let mut bytes = Vec::new();
-        encode_datagram(&heartbeat(&self.stage.view, 0, FIRST_NUMBER, FIRST_NUMBER), &mut bytes)
-            .map_err(failed)?;
+        let bytes = codec::encoded(&heartbeat(&self.stage.view, 0, FIRST_NUMBER, FIRST_NUMBER));
         let mut cipher = self.has_key.then(|| Cipher::new(self.addresses.len(), [1; 8]));
-        let mut rate = Rate { datagrams: 0, seconds: 0.0, cpu_seconds: 0.0 };
+        let mut rate = Rate::default();
         let end = now() + nanos(time);
         while now() < end {
             let (begun, cpu) = (now(), thread_cpu());
@@ -131,7 +124,7 @@ impl Sender {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().map_err(failed)?;
         runtime.block_on(async {
             let transport = cipher::transport(self.has_key).await.map_err(failed)?;
-            let mut rate = Rate { datagrams: 0, seconds: 0.0, cpu_seconds: 0.0 };
+            let mut rate = Rate::default();
             let end = now() + nanos(time);
             let mut batch = Batch::default();
             // The first datagram to a peer derives its key, which the bare loop also does ahead.
@@ -154,9 +147,7 @@ impl Sender {
             let stats = transport.stats();
             transport.close().await;
             if stats.datagrams_unsent > 0 || !self.stage.is_connected() {
-                return Err(Failure::fault(
-                    "the kernel did not take all datagrams, or the node lost contact",
-                ));
+                return Err(failed("the kernel did not take all datagrams, or the node lost contact"));
             }
             Ok(rate)
         })

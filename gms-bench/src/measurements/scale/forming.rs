@@ -5,15 +5,10 @@ use std::process::{Command, Stdio};
 use serde::Serialize;
 
 use super::crowd::{Crowd, SEEDS};
-use super::report::time;
+use super::report::formed;
 use super::run::{Run, seconds};
 use super::{Contender, Setup};
-use crate::harness::{Failure, Running, now};
-
-const HEAD: &str = "\
-| members | system | starting all | formed after | removed, isolated | whole again after | removed, isolated by then | seeds isolated |
-| --- | --- | --- | --- | --- | --- | --- | --- |
-";
+use crate::harness::{DASH, Failure, Running, now, table, time};
 
 /// One try.
 #[derive(Debug, Serialize)]
@@ -44,40 +39,45 @@ impl Try {
     }
 
     /// Whether this build formed without harm, and came back. A baseline is not judged.
-    pub(super) fn is_sound(&self) -> bool {
+    fn is_sound(&self) -> bool {
         let is_back = self.starved.as_ref().is_none_or(|starved| starved.whole_again_s.is_some());
         !self.formed.system.is_ours() || self.formed.is_sound() && is_back
     }
 
-    pub(super) fn row(&self) -> String {
-        let Run { members, system, started_s, healthy_removed, healthy_isolated, .. } = &self.formed;
-        let (started, formed) = (time(*started_s), super::report::formed(&self.formed));
-        let starved = self.starved.as_ref().map_or_else(
-            || "– | –".into(),
-            |starved| {
-                let after = |span: f64| if span > 0.0 { time(span) } else { "at once".into() };
-                let whole = starved.whole_again_s.map_or_else(|| "not in time".into(), after);
-                format!("{whole} | {}, {}", starved.removed, starved.isolated)
-            },
-        );
-        let seeds = self.starved.as_ref().map_or(self.formed.seeds_isolated, |it| it.seeds_isolated);
-        let harm = format!("{healthy_removed}, {healthy_isolated}");
-        format!("| {members} | {system} | {started} | {formed} | {harm} | {starved} | {seeds} of {SEEDS} |\n")
+    fn row(&self) -> [String; 7] {
+        let Self { formed: run, starved } = self;
+        let harm = format!("{}, {}", run.healthy_removed, run.healthy_isolated);
+        let [whole, later_harm] = starved.as_ref().map_or_else(|| [DASH; 2].map(Into::into), Starved::cells);
+        let seeds = starved.as_ref().map_or(run.seeds_isolated, |it| it.seeds_isolated);
+        let cluster = format!("{} × {}", run.members, run.system);
+        [cluster, time(run.started_s), formed(run), harm, whole, later_harm, format!("{seeds} of {SEEDS}")]
     }
 }
 
+impl Starved {
+    fn cells(&self) -> [String; 2] {
+        let after = |span: f64| if span > 0.0 { time(span) } else { "at once".into() };
+        let whole = self.whole_again_s.map_or_else(|| "not in time".into(), after);
+        [whole, format!("{}, {}", self.removed, self.isolated)]
+    }
+}
+
+pub(super) fn failures(tries: &[Try]) -> usize {
+    tries.iter().filter(|each| !each.is_sound()).count()
+}
+
 pub(super) fn markdown(tries: &[Try]) -> String {
-    tries.iter().fold(HEAD.into(), |text, each| text + &each.row())
+    let (harm, later) = ("removed, isolated", "removed, isolated by then");
+    let head =
+        ["members", "starting all", "formed after", harm, "whole again after", later, "seeds isolated"];
+    let table = table(&head, tries.iter().map(Try::row));
+    format!("{table}\nFailed tries: {} of {}. A baseline is not judged.\n", failures(tries), tries.len())
 }
 
 fn starve(setup: &Setup, crowd: &mut Crowd<'_>, mut run: Run) -> Result<Starved, Failure> {
     let spin = |_| {
-        let mut command = Command::new(&setup.tools.bench);
-        command
-            .args(["tethered", "sh", "-c", "while :; do :; done"])
-            .stdin(Stdio::null())
-            .spawn()
-            .map(Running)
+        let words = ["tethered", "sh", "-c", "while :; do :; done"];
+        Command::new(&setup.tools.bench).args(words).stdin(Stdio::null()).spawn().map(Running)
     };
     let loops: Result<Vec<_>, _> = (0..setup.args.busy).map(spin).collect();
     let loops = loops.map_err(|error| Failure::fault(format!("a busy loop can't start: {error}")))?;

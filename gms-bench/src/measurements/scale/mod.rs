@@ -94,13 +94,14 @@ pub(crate) struct ScaleArgs {
 }
 
 /// What is measured at each size.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, strum::Display, clap::ValueEnum)]
+#[derive(Clone, Copy, PartialEq, Debug, Default, serde::Serialize, strum::Display, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 enum Contender {
     /// The limit: one process writes to all others, which sleep in `read`.
     #[strum(to_string = "bare fan-out")]
     Bare,
     /// A small program that embeds the library.
+    #[default]
     #[strum(to_string = "GMS")]
     Gms,
     /// The command `gms run`.
@@ -174,7 +175,7 @@ fn try_forming(setup: &Setup, cases: &[(Contender, usize)]) -> Result<(), Failur
         write_file(&setup.args.out, "forming.md", &forming::markdown(&tries))?;
     }
     print(&forming::markdown(&tries))?;
-    match tries.iter().filter(|each| !each.is_sound()).count() {
+    match forming::failures(&tries) {
         0 => Ok(()),
         failed => Err(Failure::fault(format!("gms run failed in {failed} of its tries: see the table"))),
     }
@@ -182,13 +183,8 @@ fn try_forming(setup: &Setup, cases: &[(Contender, usize)]) -> Result<(), Failur
 
 fn measure(setup: &Setup, cases: impl Iterator<Item = (Contender, usize)>) -> Result<(), Failure> {
     let (args, machine, mut runs) = (&setup.args, Machine::here(), Vec::new());
-    let note = if args.evidence {
-        ""
-    } else {
-        "- `gms run` has `--json --no-evidence`. Builds before 0.1.4 print the evidence anyway.\n"
-    };
-    let markdown = |runs: &[Run]| report::markdown(runs, args.patience) + note;
-    let mut ended = Ok(());
+    let (mut tried, mut ended) = (0, Ok(()));
+    let markdown = |runs: &[Run], tried| report::markdown(runs, tried, args.patience, args.evidence);
     for (system, members) in cases {
         tell(&format!("{members} members: {system}"));
         match Run::measure(setup, system, members) {
@@ -203,12 +199,13 @@ fn measure(setup: &Setup, cases: impl Iterator<Item = (Contender, usize)>) -> Re
                 break;
             }
         }
+        tried += 1;
         // After each run, so that an interruption loses only one.
         write_file(&args.out, "scale.json", &json(args, &machine, &runs))?;
-        write_file(&args.out, "scale.md", &markdown(&runs))?;
+        write_file(&args.out, "scale.md", &markdown(&runs, tried))?;
         write_file(&args.out, "scale.svg", &report::chart(&runs))?;
     }
-    print(&markdown(&runs))?;
+    print(&markdown(&runs, tried))?;
     ended?;
     match runs.iter().find(|run| run.system.is_ours() && !run.is_sound()) {
         Some(run) => {

@@ -2,71 +2,61 @@
 
 use std::time::Duration;
 
+use clap::ValueEnum as _;
 use gms_core::config::AUTO_RECIPIENTS_VIEW_MAX;
 
 use super::Contender;
 use super::run::{Cost, Fault, Run};
 use crate::harness::chart::{self, Entry, Panel};
+use crate::harness::{DASH, figure, table, time};
 
 /// The size for which a seed's cost is estimated.
 const ESTIMATED: usize = 10_000;
 
-const TIMES_HEAD: &str = "\
-| members | system | starting all | formed after | a kill (range) | a leave (range) | a lost host | coordinator killed | a tenth killed | healthy members removed, isolated |
-| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |
-";
-const COSTS_HEAD: &str = "
-| members | idle | CPU ms/s | packets sent/s | bytes sent/s | private MiB |
-| --- | --- | --- | --- | --- | --- |
-";
-const RATIOS_HEAD: &str = "
-| members | system | a kill / the bare fan-out | a tenth killed / a kill | a member's idle CPU / the baseline's | a seed's idle CPU / the baseline's |
-| --- | --- | --- | --- | --- | --- |
-";
 const LEGEND: &str = "\
-- \"GMS\" is a small program that embeds the library. In the bare fan-out, one process writes to all others.
+- A run fails if its cluster does not form, misses a fault, or removes or isolates a healthy member.
 - An isolated member has lost its lease for a while.
-- A dash means that it was not measured.
+- \"GMS\" is a small program that embeds the library. In the bare fan-out, one process writes to all others.
 ";
+const NO_EVIDENCE: &str =
+    "- `gms run` has `--json --no-evidence`. Builds before 0.1.4 print the evidence anyway.\n";
 
-/// The tables, and what follows from them.
-pub(super) fn markdown(runs: &[Run], patience: Duration) -> String {
-    let mut text = String::from(TIMES_HEAD);
-    text.extend(runs.iter().map(times_row));
-    text.push_str(COSTS_HEAD);
-    for run in runs {
-        let seed = run.seed.filter(|_| run.system != Contender::Foca);
-        text.extend(run.member.map(|cost| cost_row(run.members, &format!("{} member", run.system), cost)));
-        text.extend(seed.map(|cost| cost_row(run.members, &format!("{} seed", run.system), cost)));
-    }
-    text.extend(estimate(runs).map(|cost| cost_row(ESTIMATED, "GMS seed, **estimated**", cost)));
-    text.push_str(RATIOS_HEAD);
-    text.extend(runs.iter().filter(|run| run.system.is_ours()).map(|run| ratios_row(run, runs)));
-    text.push('\n');
+/// A row of a table: the size of the cluster, the system, and the further cells.
+type Row = (usize, String, Vec<String>);
+
+/// The tables, and what follows from them. `tried` includes the runs that ended without a result.
+pub(super) fn markdown(runs: &[Run], tried: usize, patience: Duration, has_evidence: bool) -> String {
+    let failed = tried - runs.iter().filter(|run| run.is_sound()).count();
+    let mut text = format!("Failed runs: {failed} of {tried}.\n\n");
+    let head = ["starting all", "formed after", "healthy members removed, isolated"];
+    text += &section(&head, runs.iter().map(forming_row));
+    let head = ["fault", "until all know: median (range)", "missed"];
+    let faults = |run| Fault::value_variants().iter().filter_map(move |fault| fault_row(run, *fault));
+    text += &section(&head, runs.iter().flat_map(faults));
+    text += &section(&["idle CPU ms/s", "packets sent/s", "bytes sent/s", "private MiB"], cost_rows(runs));
+    let (member, seed) = ("a member's idle CPU / the baseline's", "a seed's idle CPU / the baseline's");
+    let head = ["a kill / the bare fan-out", "a tenth killed / a kill", member, seed];
+    text += &section(&head, runs.iter().filter(|run| run.system.is_ours()).map(|run| ratios_row(run, runs)));
     if text.contains("not in time") {
-        text.push_str(&format!("- \"Not in time\" means not within {}.\n", time(patience.as_secs_f64())));
+        text += &format!("- \"Not in time\" means not within {}.\n", time(patience.as_secs_f64()));
     }
-    text.push_str(LEGEND);
-    text
+    text + LEGEND + if has_evidence { "" } else { NO_EVIDENCE }
 }
 
-fn times_row(run: &Run) -> String {
-    let noticed = |fault| match run.spread(fault) {
-        Some(times) if times.count == 1 => time(times.median),
-        Some(times) => format!("{} ({} to {})", time(times.median), time(times.min), time(times.max)),
-        None if run.noticed_s.iter().any(|(kind, _)| *kind == fault) => "not in time".into(),
-        None => "–".into(),
-    };
-    let faults = [Fault::Kill, Fault::Leave, Fault::LoseHost, Fault::KillCoordinator, Fault::KillTenth]
-        .map(noticed)
-        .join(" | ");
-    let formed = formed(run);
-    let Run { members, system, healthy_removed, healthy_isolated, .. } = run;
-    let started = time(run.started_s);
-    let seeds =
-        if *healthy_isolated > 0 { format!(" (seeds: {})", run.seeds_isolated) } else { String::new() };
-    let harm = format!("{healthy_removed}, {healthy_isolated}{seeds}");
-    format!("| {members} | {system} | {started} | {formed} | {faults} | {harm} |\n")
+/// A table of the rows that have a figure, or nothing if none has.
+fn section(head: &[&str], rows: impl IntoIterator<Item = Row>) -> String {
+    let rows = rows.into_iter().filter(|(.., cells)| cells.iter().any(|cell| cell != DASH));
+    let rows =
+        Vec::from_iter(rows.map(|(size, system, cells)| [vec![size.to_string(), system], cells].concat()));
+    if rows.is_empty() { String::new() } else { table(&[&["members", "system"], head].concat(), rows) + "\n" }
+}
+
+fn forming_row(run: &Run) -> Row {
+    let mut harm = format!("{}, {}", run.healthy_removed, run.healthy_isolated);
+    if run.healthy_isolated > 0 {
+        harm += &format!(" (seeds: {})", run.seeds_isolated);
+    }
+    (run.members, run.system.to_string(), vec![time(run.started_s), formed(run), harm])
 }
 
 pub(super) fn formed(run: &Run) -> String {
@@ -74,13 +64,33 @@ pub(super) fn formed(run: &Run) -> String {
         .map_or_else(|| format!("not in time: the shortest list had {} members", run.fewest_seen), time)
 }
 
-fn cost_row(members: usize, who: &str, Cost { cpu_ms, packets, bytes, private_mib }: Cost) -> String {
-    let [packets, bytes] =
-        [packets, bytes].map(|rate| rate.map_or_else(|| "–".into(), |rate| format!("{rate:.0}")));
-    format!("| {members} | {who} | {cpu_ms:.2} | {packets} | {bytes} | {private_mib:.1} |\n")
+fn fault_row(run: &Run, fault: Fault) -> Option<Row> {
+    let times = || run.noticed_s.iter().filter(|(kind, _)| *kind == fault);
+    let noticed = match run.spread(fault) {
+        Some(times) if times.count == 1 => time(times.median),
+        Some(times) => format!("{} ({} to {})", time(times.median), time(times.min), time(times.max)),
+        None if times().count() > 0 => "not in time".into(),
+        None => return None,
+    };
+    let missed = format!("{} of {}", times().filter(|(_, time)| time.is_none()).count(), times().count());
+    Some((run.members, run.system.to_string(), vec![fault.to_string(), noticed, missed]))
 }
 
-fn ratios_row(run: &Run, runs: &[Run]) -> String {
+fn cost_rows(runs: &[Run]) -> Vec<Row> {
+    let cells = |Cost { cpu_ms, packets, bytes, private_mib }| {
+        vec![format!("{cpu_ms:.2}"), figure(packets, 0), figure(bytes, 0), format!("{private_mib:.1}")]
+    };
+    let mut rows = Vec::new();
+    for run in runs {
+        let seed = run.seed.filter(|_| run.system != Contender::Foca);
+        rows.extend(run.member.map(|cost| (run.members, format!("{} member", run.system), cells(cost))));
+        rows.extend(seed.map(|cost| (run.members, format!("{} seed", run.system), cells(cost))));
+    }
+    rows.extend(estimate(runs).map(|cost| (ESTIMATED, "GMS seed, **estimated**".into(), cells(cost))));
+    rows
+}
+
+fn ratios_row(run: &Run, runs: &[Run]) -> Row {
     let beside = |system| runs.iter().find(|other| other.system == system && other.members == run.members);
     let (bare, baseline) = (beside(Contender::Bare), beside(Contender::Baseline));
     // The baseline is a `gms run`, which does more than the library.
@@ -93,9 +103,8 @@ fn ratios_row(run: &Run, runs: &[Run]) -> String {
         cpu(run.member).zip(baseline.and_then(|baseline| cpu(baseline.member))),
         cpu(run.seed).zip(baseline.and_then(|baseline| cpu(baseline.seed))),
     ];
-    let cells =
-        pairs.map(|pair| pair.map_or_else(|| "–".into(), |(above, below)| format!("{:.2}", above / below)));
-    format!("| {} | {} | {} |\n", run.members, run.system, cells.join(" | "))
+    let cells = pairs.map(|pair| figure(pair.map(|(above, below)| above / below), 2));
+    (run.members, run.system.to_string(), cells.into())
 }
 
 /// Extends the line through the two largest clusters: a seed exchanges one heartbeat with each member.
@@ -126,14 +135,6 @@ pub(super) fn chart(runs: &[Run]) -> String {
     chart::bars("Time until all members know of a kill", &panels)
 }
 
-pub(super) fn time(seconds: f64) -> String {
-    match seconds {
-        ..0.01 => format!("{:.1} ms", seconds * 1e3),
-        ..1.0 => format!("{:.0} ms", seconds * 1e3),
-        _ => format!("{seconds:.1} s"),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -141,24 +142,26 @@ mod tests {
     #[test]
     fn the_estimate_extends_two_large_clusters() {
         let runs = [run(100, 50.0), run(500, 6.0), run(1000, 11.0)];
-        let text = markdown(&runs, Duration::from_secs(30));
-        assert!(text.ends_with(LEGEND) && !text.contains("Not in time"), "{text}");
-        assert!(text.contains("| 10000 | GMS seed, **estimated** | 101.00 | – | – | 4.0 |"));
+        let text = text(&runs);
+        assert!(text.ends_with(LEGEND) && !text.contains("Not in time") && !text.contains(DASH), "{text}");
+        assert!(text.contains("| 10000 | GMS seed, **estimated** | 101.00 | 4.0 |"), "{text}");
         assert!(estimate(&runs[..2]).is_none());
     }
 
     #[test]
     fn one_unnoticed_kill_spoils_the_run() {
         let run = Run { noticed_s: vec![(Fault::Kill, Some(0.1)), (Fault::Kill, None)], ..run(10, 1.0) };
-        assert_eq!(times_row(&run), "| 10 | GMS | 1.0 s | 2.0 s | not in time | – | – | – | – | 0, 0 |\n");
         assert!(!run.is_sound());
-        assert!(markdown(&[run], Duration::from_secs(30)).contains("not within 30.0 s.\n"));
+        let text = text(&[run]);
+        assert!(text.starts_with("Failed runs: 1 of 1.") && text.contains("not within 30.0 s.\n"), "{text}");
+        assert!(text.contains("| 10 | GMS | 1.00 s | 2.00 s | 0, 0 |\n"), "{text}");
+        assert!(text.contains("| 10 | GMS | a kill | not in time | 1 of 2 |\n\n"), "{text}");
     }
 
     #[test]
     fn a_lost_lease_shows_whether_seeds_lost_theirs() {
         let run = Run { healthy_isolated: 4, seeds_isolated: 1, ..run(10, 1.0) };
-        assert!(times_row(&run).ends_with("| 0, 4 (seeds: 1) |\n"));
+        assert!(text(&[run]).contains("| 0, 4 (seeds: 1) |\n"));
     }
 
     #[test]
@@ -170,22 +173,15 @@ mod tests {
             Run { system: Contender::Baseline, ..run(10, 1.0) },
             Run { system: Contender::Baseline, ..run(100, 6.0) },
         ];
-        assert_eq!(ratios_row(&runs[0], &runs), "| 100 | gms run | 4.00 | 2.50 | – | 0.50 |\n");
+        assert_eq!(ratios_row(&runs[0], &runs).2, ["4.00", "2.50", DASH, "0.50"]);
+    }
+
+    fn text(runs: &[Run]) -> String {
+        markdown(runs, runs.len(), Duration::from_secs(30), true)
     }
 
     fn run(members: usize, cpu_ms: f64) -> Run {
-        Run {
-            system: Contender::Gms,
-            members,
-            started_s: 1.0,
-            formed_s: Some(2.0),
-            fewest_seen: members,
-            noticed_s: Vec::new(),
-            seed: Some(Cost { cpu_ms, packets: None, bytes: None, private_mib: 4.0 }),
-            member: None,
-            healthy_removed: 0,
-            healthy_isolated: 0,
-            seeds_isolated: 0,
-        }
+        let seed = Some(Cost { cpu_ms, packets: None, bytes: None, private_mib: 4.0 });
+        Run { members, started_s: 1.0, formed_s: Some(2.0), seed, ..Run::default() }
     }
 }

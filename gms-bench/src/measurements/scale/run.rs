@@ -16,13 +16,18 @@ const SAMPLE: usize = 40;
 const QUIET_PER_MEMBER: Duration = Duration::from_micros(1500);
 
 /// What is done to a cluster.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, clap::ValueEnum)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, clap::ValueEnum, strum::Display)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Fault {
+    #[strum(to_string = "a kill")]
     Kill,
+    #[strum(to_string = "a leave")]
     Leave,
+    #[strum(to_string = "a lost host")]
     LoseHost,
+    #[strum(to_string = "coordinator killed")]
     KillCoordinator,
+    #[strum(to_string = "a tenth killed")]
     KillTenth,
 }
 
@@ -36,7 +41,7 @@ pub(super) struct Cost {
 }
 
 /// What was measured. A time is `None` if patience ran out.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub(super) struct Run {
     pub(super) system: Contender,
     pub(super) members: usize,
@@ -73,12 +78,7 @@ impl Run {
             started_s: seconds(begun, started),
             formed_s: crowd.last(|seen| seen.whole_at)?.map(|at| seconds(started, at)),
             fewest_seen: crowd.seen.iter().map(|seen| seen.size).min().unwrap_or(0),
-            noticed_s: Vec::new(),
-            seed: None,
-            member: None,
-            healthy_removed: 0,
-            healthy_isolated: 0,
-            seeds_isolated: 0,
+            ..Self::default()
         };
         Ok((crowd, run))
     }

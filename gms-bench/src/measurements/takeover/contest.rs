@@ -6,7 +6,7 @@ mod report;
 mod schedule;
 mod soak;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ValueEnum as _;
@@ -91,7 +91,12 @@ pub(super) fn command(args: &TakeoverArgs) -> Result<(), Failure> {
     // What was measured up to a failure is worth keeping.
     if !report.rows.is_empty() {
         print(&report.markdown())?;
-        contest.out.as_deref().map_or(Ok(()), |out| write_out(&report, out))?;
+        if let Some(out) = &contest.out {
+            let json = serde_json::to_string(&report).expect("a report has only text and numbers") + "\n";
+            write_file(out, "takeover.md", &report.markdown())?;
+            write_file(out, "takeover.json", &json)?;
+            write_file(out, "takeover.svg", &report.chart())?;
+        }
     }
     interrupt.check().and(ran)?;
     if report.rows.iter().any(|row| row.system == OURS && row.has_overlap()) {
@@ -164,11 +169,4 @@ fn start(
 
 fn or_all<'a, T>(named: &'a [T], all: &'a [T]) -> &'a [T] {
     if named.is_empty() { all } else { named }
-}
-
-fn write_out(report: &Report, out: &Path) -> Result<(), Failure> {
-    let json = serde_json::to_string(report).expect("a report has only text and numbers") + "\n";
-    write_file(out, "takeover.md", &report.markdown())?;
-    write_file(out, "takeover.json", &json)?;
-    write_file(out, "takeover.svg", &report.chart())
 }

@@ -3,7 +3,8 @@
 use crate::harness::{Hit, guardian_hits};
 
 /// A fault, or a planned end.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum, strum::Display)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Fault {
     /// SIGKILL of `gms lead`
     Kill,
@@ -28,22 +29,6 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Its name on the command line.
-    pub(super) const fn name(self) -> &'static str {
-        match self {
-            Self::Kill => "kill",
-            Self::Stop => "stop",
-            Self::Drain => "drain",
-            Self::Leave => "leave",
-            Self::Remove => "remove",
-            Self::Partition => "partition",
-            Self::Restart => "restart",
-            Self::Freeze => "freeze",
-            Self::Guardians => "guardians",
-            Self::KillTree => "kill-tree",
-        }
-    }
-
     /// What happens to `gms lead`, its outer and its inner guardian, and the program, in this repetition.
     pub(super) fn hits(self, repeat: usize) -> [Hit; 4] {
         use Hit::{Kill, Nothing, Stop};

@@ -111,7 +111,7 @@ fn measure(
     for turn in 0..clusters.len() {
         // The builds take turns at going first.
         let build = (turn + repeat) % clusters.len();
-        let name = format!("{:>3}  {:<9}{}", repeat + 1, fault.name(), ["", "  baseline"][build]);
+        let name = format!("{:>3}  {fault:<9}{}", repeat + 1, ["", "  baseline"][build]);
         let excuse = [Excuse::Nothing, Excuse::Everything][build];
         let took = round(&mut clusters[build], fault, repeat, args.member_timeout, excuse);
         pair[build] = took.map_err(|failure| match failure {
@@ -126,7 +126,7 @@ fn measure(
 fn times_table(faults: &[Fault], times: &[Vec<Pair>]) -> String {
     let rows = faults.iter().zip(times).filter_map(|(fault, times)| {
         let Spread { count, median, max, .. } = Spread::of(times.iter().filter_map(|pair| pair[0]))?;
-        Some([fault.name().into(), count.to_string(), millis(median), millis(max)])
+        Some([fault.to_string(), count.to_string(), millis(median), millis(max)])
     });
     table(&["fault", "takeovers", "median", "largest"], rows)
 }
@@ -137,7 +137,7 @@ fn pairs_table(faults: &[Fault], times: &[Vec<Pair>]) -> String {
         let Spread { median, max, .. } = Spread::of(times.iter().filter_map(|pair| pair[1]))?;
         let Spread { count, median: difference, .. } = Spread::of(differences())?;
         let slower = format!("{} of {count} pairs", differences().filter(|ms| *ms > 0.0).count());
-        Some([fault.name().into(), millis(median), millis(max), format!("{difference:+.1} ms"), slower])
+        Some([fault.to_string(), millis(median), millis(max), format!("{difference:+.1} ms"), slower])
     });
     let head =
         ["fault", "baseline's median", "baseline's largest", "median difference", "slower than the baseline"];

@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::OURS;
 use crate::harness::chart::{self, Panel};
 use crate::harness::rivals::Settings;
-use crate::harness::{Machine, Spread, table};
+use crate::harness::{self, DASH, Machine, Spread, table};
 
 /// How long a takeover is waited for.
 pub(super) const PATIENCE: Duration = Duration::from_secs(40);
@@ -78,7 +78,7 @@ impl Row {
 impl Report {
     pub(super) fn leave_out(&mut self, note: String) {
         if !self.left_out.contains(&note) {
-            crate::harness::tell(&format!("left out: {note}"));
+            harness::tell(&format!("left out: {note}"));
             self.left_out.push(note);
         }
     }
@@ -90,13 +90,12 @@ impl Report {
     }
 
     pub(super) fn markdown(&self) -> String {
-        let Machine { processor, processors, kernel, load, .. } = &self.machine;
         let systems = self.rows.iter().map(|row| vec![row.name(), row.version.clone(), row.timeouts.clone()]);
         let left_out: String = self.left_out.iter().map(|note| format!("\nLeft out: {note}.\n")).collect();
         format!(
-            "# Takeover\n\nMedian time from the fault to the next holder's program. The best of each kind of \
-             settings is bold.\n\n{}\n{LEGEND}\n\n## All rounds\n\n{}\n## Setup\n\n\
-             {processors} × {processor}, Linux {kernel}, load {load} at the start.\n\n{}{left_out}",
+            "{}Median time from the fault to the next holder's program. The best of each kind of \
+             settings is bold.\n\n{}\n{LEGEND}\n\n## All rounds\n\n{}\n## Setup\n\n{}{left_out}",
+            self.machine.heading("Takeover"),
             self.medians(),
             self.details(),
             table(&["system", "version", "timeouts"], systems),
@@ -115,16 +114,13 @@ impl Report {
             title: case.title().into(),
             entries: self.rows.iter().filter_map(|row| entry(row, case)).collect(),
         };
-        chart::ranges(
-            "Time until the job runs on another host",
-            &Vec::from_iter(self.cases().map(panel)),
-            LEGEND,
-        )
+        let panels = Vec::from_iter(self.cases().map(panel));
+        chart::ranges("Time until the job runs on another host", &panels, LEGEND)
     }
 
     fn medians(&self) -> String {
         let text = |row: &Row, case| {
-            let Some(cell) = row.cell(case) else { return "–".into() };
+            let Some(cell) = row.cell(case) else { return DASH.into() };
             let alike = self.rows.iter().filter(|other| other.settings == row.settings);
             let is_best = alike
                 .filter_map(|other| other.cell(case))
@@ -143,29 +139,25 @@ impl Report {
             let Cell { spread: Spread { count, min, median, max, .. }, overlaps } = row.cell(case)?;
             let takeovers = row.rounds_of(case).filter(|round| round.ms.is_some()).count();
             let stopped = match case {
-                _ if takeovers == 0 => "–".into(),
+                _ if takeovers == 0 => DASH.into(),
                 Case::Freeze if overlaps == 0 => "frozen".into(),
                 _ => format!("{} of {takeovers}", takeovers - overlaps),
             };
             let [min, median, max] = [min, median, max].map(time);
-            Some([case.title().into(), row.name(), count.to_string(), min, median, max, stopped])
+            let failed = format!("{} of {count}", count - takeovers);
+            Some([case.title().into(), row.name(), failed, min, median, max, stopped])
         };
         let lines = self.cases().flat_map(|case| self.rows.iter().filter_map(move |row| line(case, row)));
-        table(&["case", "system", "rounds", "least", "median", "largest", "old program had stopped"], lines)
+        let head =
+            ["case", "system", "failed rounds", "least", "median", "largest", "old program had stopped"];
+        table(&head, lines)
     }
 }
 
-/// Milliseconds with three digits.
+/// The time of a takeover.
 pub(super) fn time(ms: f64) -> String {
-    match ms {
-        ..10.0 => format!("{ms:.2} ms"),
-        ..100.0 => format!("{ms:.1} ms"),
-        ..1e3 => format!("{ms:.0} ms"),
-        ..1e4 => format!("{:.2} s", ms / 1e3),
-        // A median may lie halfway to a takeover that never came.
-        _ if ms < NEVER_MS / 2.0 => format!("{:.1} s", ms / 1e3),
-        _ => format!("none in {} s", PATIENCE.as_secs()),
-    }
+    // A median may lie halfway to a takeover that never came.
+    if ms < NEVER_MS / 2.0 { harness::time(ms / 1e3) } else { format!("none in {} s", PATIENCE.as_secs()) }
 }
 
 /// What happens to the holder of the job.

@@ -6,7 +6,7 @@ use super::entrant::Entrant;
 use super::programs::Program;
 use super::report::time;
 use crate::harness::rivals::HOSTS;
-use crate::harness::{Failure, nanos, now, tell};
+use crate::harness::{Failure, nanos, now, table, tell};
 
 const TICK: Duration = Duration::from_millis(200);
 const LAST_LINE: Duration = Duration::from_secs(1);
@@ -37,27 +37,26 @@ pub(super) fn run(
     drop(loops);
     // A program that is alive gets to write a line after the end.
     std::thread::sleep(LAST_LINE);
-    let mut all_deaths = Vec::new();
-    let mut text = format!(
-        "No fault for {}, beside {busy} busy loops.\n\n\
-         | system | version | timeouts | programs that died | needless takeovers | time without a program |\n\
-         | --- | --- | --- | --- | --- | --- |\n",
-        humantime::format_duration(span)
-    );
+    let (mut all_deaths, mut rows) = (Vec::new(), Vec::new());
     for entrant in entrants {
         entrant.read()?;
         let (row, (starts, idle)) = (&entrant.row, harm(&entrant.programs.0, begun, end));
         let idle = if idle == 0 { "none".into() } else { time(idle as f64 / 1e6) };
         let died = deaths(&entrant.programs.0, begun, end);
         all_deaths.push(died);
-        text += &format!(
-            "| {} | {} | {} | {died} | {starts} | {idle} |\n",
-            row.name(),
-            row.version,
-            row.timeouts
-        );
+        let [died, starts] = [died, starts].map(|count| count.to_string());
+        rows.push([row.name(), row.version.clone(), row.timeouts.clone(), died, starts, idle]);
     }
-    Ok((text + "\n", all_deaths))
+    let head = [
+        "system",
+        "version",
+        "timeouts",
+        "programs that died",
+        "needless takeovers",
+        "time without a program",
+    ];
+    let (span, table) = (humantime::format_duration(span), table(&head, rows));
+    Ok((format!("No fault for {span}, beside {busy} busy loops.\n\n{table}\n"), all_deaths))
 }
 
 /// How many programs died within a span, whether or not another one followed.
