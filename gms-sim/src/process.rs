@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fastrand::Rng;
-use gms_api::convert::LocalState;
+use gms_api::convert::{LocalState, Survey};
 use gms_core::config::{Config, Timing};
 use gms_core::engine::{Engine, Input, Setup};
 use gms_core::event::StopReason;
@@ -193,6 +193,15 @@ impl Process {
     pub fn health(&self, now: Timestamp) -> gms_api::Health {
         let (local, now_ms) = (self.clock.local(now), self.clock.unix_us(now) / 1_000);
         gms_api::convert::health(&self.node().status(local), &self.engine.warnings(local), now_ms)
+    }
+
+    /// What `gms status --without` says there, without asking other members.
+    #[doc(hidden)]
+    pub fn outage(&self, now: Timestamp, host: &str) -> Option<gms_api::Outage> {
+        let (local, mut survey) = (self.local_state(now), Survey::default());
+        // An empty reply leaves a member unchecked. A seed without any reply would count as absent.
+        local.status.members.iter().for_each(|row| survey.add(row.member.id, Some(&[])));
+        local.outage(&survey, host)
     }
 
     /// This member's part of the verdict.
