@@ -5,12 +5,11 @@ pub(crate) mod job;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use fastrand::Rng;
 use gms_core::clients::{ClaimId, ClaimRequest, ClaimState, StoppedTurn, TurnDeadline, TurnSecret};
 use gms_core::{Timestamp, Token};
 use serde::{Deserialize, Serialize};
 
-use crate::clock::{Clock, DRIFT_PPM_MAX};
+use crate::clock::Clock;
 use crate::network::Host;
 use job::{JOB, Job};
 
@@ -67,7 +66,7 @@ struct Turn {
 }
 
 /// One client. If it takes jobs, a worker makes its calls, and this has only its clock and its troubles.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Client {
     number: usize,
     /// The host of its member.
@@ -92,31 +91,8 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    pub(crate) fn new(
-        now: Timestamp,
-        (number, host): (usize, Host),
-        takes: Takes,
-        hold: Option<Duration>,
-        rng: &mut Rng,
-    ) -> Self {
-        let mut clock = Clock::new(now, 0);
-        clock.set_drift(now, rng.i32(-DRIFT_PPM_MAX..=DRIFT_PPM_MAX));
-        Self {
-            number,
-            host,
-            takes,
-            job: None,
-            hold,
-            clock,
-            is_alive: true,
-            frozen_until: now,
-            cut_until: now,
-            delay: Duration::ZERO,
-            claim: None,
-            turns: BTreeMap::new(),
-            released: BTreeMap::new(),
-            stopped: Vec::new(),
-        }
+    pub(crate) fn new(number: usize, host: Host, takes: Takes, hold: Option<Duration>, clock: Clock) -> Self {
+        Self { number, host, takes, hold, clock, is_alive: true, ..Self::default() }
     }
 
     /// The name that it asks for, or what all such names begin with.
@@ -157,12 +133,8 @@ impl Client {
         self.claim = Some((id, state.version));
         let (known, local) = (self.turns.len(), self.clock.local(now));
         for told in state.turns.iter().filter(|told| self.released.get(&told.role) < Some(&told.token)) {
-            let new = Turn {
-                deadline: TurnDeadline::default(),
-                done_at: Timestamp::FAR_FUTURE,
-                work: None,
-                secret: told.secret,
-            };
+            let (deadline, done_at) = (TurnDeadline::default(), Timestamp::FAR_FUTURE);
+            let new = Turn { deadline, done_at, work: None, secret: told.secret };
             self.turns.entry((id, told.role.clone(), told.token)).or_insert(new);
         }
         for ((_, role, token), turn) in &mut self.turns {
@@ -179,13 +151,8 @@ impl Client {
             }
             let work = *turn.work.get_or_insert_with(|| {
                 turn.done_at = self.hold.map_or(turn.done_at, |hold| turn.done_at.min(now + hold));
-                all.push(Work {
-                    client: self.number,
-                    role: role.clone(),
-                    token: *token,
-                    began: now,
-                    ends: now,
-                });
+                let (role, token) = (role.clone(), *token);
+                all.push(Work { client: self.number, role, token, began: now, ends: now });
                 all.len() - 1
             });
             all[work].ends = self.clock.world(local + remaining);

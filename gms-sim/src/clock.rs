@@ -10,7 +10,7 @@ pub(crate) const DRIFT_PPM_MAX: i32 = 100_000;
 const MILLION: i128 = 1_000_000;
 
 /// Maps the world's time to one process's time and back.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Clock {
     /// How much faster than the world it runs, in parts per million.
     drift_ppm: i32,

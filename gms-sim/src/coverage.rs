@@ -67,6 +67,7 @@ impl Coverage {
     pub fn summary(&self) -> String {
         let mut total = Tally::default();
         self.0.values().for_each(|tally| total.add(tally));
+        let exempt: u64 = total.exempt.values().sum();
         // The other exemptions skip a check. These pardon a promise that did not hold.
         let pardons = [
             Exemption::StoppedClock,
@@ -76,10 +77,7 @@ impl Coverage {
         ];
         match pardons.iter().find(|reason| total.exempt.contains_key(reason)) {
             Some(reason) => format!("a promise did not hold because its assumption did not: {reason}"),
-            None => format!(
-                "all promises held where they were checked ({} exempt)",
-                total.exempt.values().sum::<u64>()
-            ),
+            None => format!("all promises held where they were checked ({exempt} exempt)"),
         }
     }
 }

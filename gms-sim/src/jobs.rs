@@ -109,7 +109,7 @@ pub(crate) struct Server {
 }
 
 /// One job of a worker.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Task {
     pub(crate) role: String,
     pub(crate) line: JobLine,
@@ -145,17 +145,8 @@ impl Calendar for Every {
 }
 
 impl Task {
-    pub(crate) const fn new(role: String, line: JobLine) -> Self {
-        Self {
-            role,
-            line,
-            report: None,
-            is_retired: false,
-            is_healthy: !line.health,
-            turn: None,
-            program: None,
-            hook: None,
-        }
+    pub(crate) fn new(role: String, line: JobLine) -> Self {
+        Self { role, line, is_healthy: !line.health, ..Self::default() }
     }
 
     pub(crate) fn spec(&self, is_in_crontab: bool) -> JobSpec {

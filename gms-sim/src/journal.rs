@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use gms_core::Event;
-use gms_core::protocol::message::{DatagramBody, FrameBody, Head};
+use gms_core::protocol::message::{DatagramBody, FrameBody, Head, Installation};
 use gms_core::trace::{StepKind, TraceSink, TraceStep};
 
 use crate::run::Spectator;
@@ -113,11 +113,11 @@ fn frame_text(body: &FrameBody) -> String {
             let (round, place, makes) = (ballot.round, ballot.place, change.makes());
             format!("Prepare round {round} place {place} makes {makes}: {}", change_text(change))
         }
-        FrameBody::Install(gms_core::protocol::message::Installation::Changes(changes)) => {
+        FrameBody::Install(Installation::Changes(changes)) => {
             let each = changes.iter().map(|d| format!("{}: {}", d.change.makes(), change_text(&d.change)));
             format!("Install {}", each.collect::<Vec<_>>().join(" | "))
         }
-        FrameBody::Install(gms_core::protocol::message::Installation::Whole { view, rest }) => {
+        FrameBody::Install(Installation::Whole { view, rest }) => {
             format!("Install whole view {} of {}, which rests for {rest:?}", view.id(), view.len())
         }
         FrameBody::FindCoordinator { .. } | FrameBody::Coordinator(_) | FrameBody::Join { .. } => {

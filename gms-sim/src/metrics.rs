@@ -33,7 +33,7 @@ pub struct SeenView {
 }
 
 /// Counters of one run, from its first phase on.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Metrics {
     since: Timestamp,
     /// Datagrams sent.
@@ -76,29 +76,8 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    pub(crate) const fn new(since: Timestamp) -> Self {
-        Self {
-            since,
-            datagrams: 0,
-            datagram_bytes: 0,
-            frames: 0,
-            frame_bytes: 0,
-            detections: Vec::new(),
-            views: BTreeMap::new(),
-            sizes: BTreeSet::new(),
-            suspicions: 0,
-            false_suspicions: 0,
-            removals: 0,
-            removals_of_running: Vec::new(),
-            cleared: 0,
-            isolations: 0,
-            exclusions: 0,
-            joins_failed: 0,
-            leaves_timed_out: 0,
-            coordinator_changes: 0,
-            joined: BTreeMap::new(),
-            removed: BTreeSet::new(),
-        }
+    pub(crate) fn new(since: Timestamp) -> Self {
+        Self { since, ..Self::default() }
     }
 
     /// Since when is counted.
@@ -148,8 +127,7 @@ impl Metrics {
             let id = removed.member.id;
             if self.removed.insert(id) {
                 self.removals += 1;
-                let is_false = removed.evidence.verdict == Verdict::Silent && runs(look, &id);
-                if is_false {
+                if removed.evidence.verdict == Verdict::Silent && runs(look, &id) {
                     self.removals_of_running.push(id);
                 }
             }
@@ -168,8 +146,5 @@ impl Metrics {
 
 /// Whether a member's process runs and its host is on the network.
 fn runs(look: Look<'_>, id: &MemberId) -> bool {
-    look.process_of(id).is_some_and(|index| {
-        let process = &look.processes[index];
-        process.is_running() && look.network.host(process.host()).is_some_and(|host| !host.is_down)
-    })
+    look.process_of(id).is_some_and(|index| look.is_present(&look.processes[index]))
 }

@@ -1,14 +1,15 @@
 //! How a run is watched: everything that happens at a process is shown to observers, with the world beside it.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
-use gms_core::Timestamp;
 use gms_core::member::ShortId;
 use gms_core::trace::StepKind;
+use gms_core::{Timestamp, View};
 
 use crate::coverage::Tally;
-use crate::network::Network;
+use crate::network::{Host, Network};
 use crate::process::Process;
 use crate::scenario::{Fault, Scenario};
 use crate::truth::Truth;
@@ -32,7 +33,7 @@ pub struct Look<'a> {
     pub queued: usize,
 }
 
-impl Look<'_> {
+impl<'a> Look<'a> {
     /// The process with this member id.
     pub fn process_of(&self, id: &gms_core::MemberId) -> Option<usize> {
         self.truth.process_of(id)
@@ -48,6 +49,21 @@ impl Look<'_> {
     /// Whether a process runs on a host that is on the network.
     pub(crate) fn is_present(&self, process: &Process) -> bool {
         process.is_running() && !self.network.is_down(process.host())
+    }
+
+    /// The views of the processes that are up.
+    pub(crate) fn views(self) -> impl Iterator<Item = &'a Arc<View>> {
+        self.processes.iter().filter(|process| process.is_up()).filter_map(Process::view)
+    }
+
+    /// Whether the member on a host can give its clients a turn.
+    pub(crate) fn serves(&self, host: Host) -> bool {
+        self.processes.iter().any(|it| it.host == host && it.may_act(self.now) && !it.engine.setup().drains)
+    }
+
+    /// Whether such a fault of the scenario has happened.
+    pub(crate) fn has_had(&self, is: fn(&Fault) -> bool) -> bool {
+        self.scenario.faults.iter().any(|step| self.began + step.at <= self.now && is(&step.fault))
     }
 
     /// What broke at this moment.

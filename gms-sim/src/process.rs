@@ -70,7 +70,7 @@ pub struct Process {
     /// When the process began, with its first incarnation.
     pub(crate) born_at: Timestamp,
     /// Since when it has tried to get in without waiting, over its incarnations.
-    wanted_since: Timestamp,
+    pub(crate) wanted_since: Timestamp,
     pub(crate) is_alive: bool,
     pub(crate) running: Running,
     /// Since when its loop has run without being held.
@@ -129,11 +129,8 @@ impl Process {
     /// A process that begins to join.
     pub(crate) fn start(now: Timestamp, setup: Setup, clock: Clock, rng: &mut Rng) -> Self {
         let (id, seed) = draw(rng);
-        Self::new(
-            now,
-            Engine::new(clock.local(now), setup, id, seed).expect("the scenario was validated"),
-            clock,
-        )
+        let engine = Engine::new(clock.local(now), setup, id, seed).expect("the scenario was validated");
+        Self::new(now, engine, clock)
     }
 
     /// The next incarnation of this process.
@@ -211,11 +208,6 @@ impl Process {
         LocalState::new(&self.engine.setup().config.cluster_name, self.status(now), warnings, now_ms)
     }
 
-    /// The seed list that it was started with.
-    pub(crate) const fn join(&self) -> &SeedList {
-        &self.engine.setup().config.seeds
-    }
-
     /// Where it runs.
     pub const fn host(&self) -> Host {
         self.host
@@ -224,16 +216,6 @@ impl Process {
     /// Whether a cluster with these seeds lets it in.
     pub(crate) fn fits(&self, seeds: &SeedList) -> bool {
         self.node().seeds().is_near(seeds)
-    }
-
-    /// The port at which it listens.
-    pub(crate) const fn port(&self) -> u16 {
-        PORT + self.slot
-    }
-
-    /// Since when it has tried to get in without waiting, over its incarnations.
-    pub(crate) const fn wanted_since(&self) -> Timestamp {
-        self.wanted_since
     }
 
     /// When it started, in the world's time.

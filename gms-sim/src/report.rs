@@ -28,12 +28,8 @@ impl Delays {
         let Some(max) = delays.last() else { return Self::default() };
         // The nearest rank: the smallest case that so many of a hundred do not exceed.
         let rank = |percent: usize| delays[(delays.len() * percent).div_ceil(100).saturating_sub(1)];
-        Self {
-            count: delays.len(),
-            median_ms: Some(ms(rank(50))),
-            p99_ms: Some(ms(rank(99))),
-            max_ms: Some(ms(*max)),
-        }
+        let [median_ms, p99_ms, max_ms] = [rank(50), rank(99), *max].map(|delay| Some(ms(delay)));
+        Self { count: delays.len(), median_ms, p99_ms, max_ms }
     }
 }
 
@@ -227,15 +223,9 @@ impl fmt::Display for Report {
 /// The first numbers of a list, in words.
 fn numbers<T: fmt::Display>(all: &[T]) -> String {
     const SHOWN: usize = 16;
-    let mut text = String::new();
-    for (place, number) in all.iter().take(SHOWN).enumerate() {
-        text += if place == 0 { ": " } else { ", " };
-        text += &number.to_string();
-    }
-    if all.len() > SHOWN {
-        text += ", …";
-    }
-    text
+    let mut shown: Vec<String> = all.iter().take(SHOWN).map(ToString::to_string).collect();
+    shown.extend((all.len() > SHOWN).then(|| "…".into()));
+    if shown.is_empty() { String::new() } else { format!(": {}", shown.join(", ")) }
 }
 
 #[cfg(test)]

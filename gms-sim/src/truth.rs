@@ -79,8 +79,8 @@ pub struct Truth {
     by_id: BTreeMap<MemberId, usize>,
     by_short: BTreeMap<ShortId, usize>,
     calm_since: Option<Timestamp>,
-    /// When the world was last changed by anything but time.
-    changed_at: Timestamp,
+    /// When the last fault happened, or when the frames that it held up arrived.
+    pub(crate) changed_at: Timestamp,
     losses: Vec<Loss>,
     /// Per hearing process, per heard one.
     heard: Vec<BTreeMap<usize, Heard>>,
@@ -196,11 +196,6 @@ impl Truth {
         true
     }
 
-    /// When the last fault happened, or when the frames that it held up arrived.
-    pub(crate) const fn changed_at(&self) -> Timestamp {
-        self.changed_at
-    }
-
     /// Something happens to the world.
     pub(crate) const fn note_change(&mut self, now: Timestamp) {
         self.changed_at = now;
@@ -210,11 +205,7 @@ impl Truth {
     /// wait behind it.
     pub(crate) fn note_calm(&mut self, now: Timestamp, calm: bool, all_arrived: Timestamp) {
         self.changed_at = now.max(all_arrived);
-        if !calm {
-            self.calm_since = None;
-        } else if self.calm_since.is_none() {
-            self.calm_since = Some(now);
-        }
+        self.calm_since = calm.then(|| self.calm_since.unwrap_or(now));
     }
 
     pub(crate) fn lost(&mut self, now: Timestamp, processes: &[Process], process: usize, kind: LossKind) {
@@ -230,13 +221,8 @@ impl Truth {
         let Some(before) = self.newest.replace(Arc::clone(view)) else { return };
         let process = |id: &MemberId| self.process_of(id).map(|index| &processes[index]);
         // A member may never have got the view that let it in.
-        let knew = || {
-            before
-                .members()
-                .iter()
-                .filter(|m| m.joined_in < before.id())
-                .filter_map(|m| process(&m.member.id))
-        };
+        let informed = || before.members().iter().filter(|m| m.joined_in < before.id());
+        let knew = || informed().filter_map(|m| process(&m.member.id));
         let remembers = |holder: &Process| {
             let stored = holder.engine.setup().stored_memo.as_ref();
             stored.is_some_and(|memo| memo.rest() >= before.timing().removal_silence())
@@ -278,12 +264,9 @@ impl Truth {
         let Some(from) = self.by_short.get(&head.sender).copied() else { return };
         // What a stranger numbers is not remembered: it may become a member and have been overtaken by its own datagrams.
         // Who is about to come in has the view before it says so.
-        let shared = hearer
-            .node()
-            .view_in_place()
-            .filter(|view| view.cluster().tag() == head.cluster && view.contains(&processes[from].member.id));
-        let Some(view) = shared else { return };
-        if head.number == 0 || head.recipient != hearer.member.id.short() {
+        let Some(view) = hearer.node().view_in_place() else { return };
+        let is_shared = view.cluster().tag() == head.cluster && view.contains(&processes[from].member.id);
+        if !is_shared || head.number == 0 || head.recipient != hearer.member.id.short() {
             return;
         }
         let heard = self.heard[by].entry(from).or_default();

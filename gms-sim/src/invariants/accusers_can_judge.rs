@@ -62,15 +62,13 @@ mod tests {
     fn an_accuser_that_hears_nobody_or_is_isolated_is_seen() {
         let mut world = formed(4);
         let accused = id(&world, 3);
-        assert_breaks(AccusersCanJudge::default().judge(world.look(), 1, &accused), "has heard nobody since");
+        let judged = |world: &crate::World| AccusersCanJudge::default().judge(world.look(), 1, &accused);
+        assert_breaks(judged(&world), "has heard nobody since");
         world.inflict(Fault::Down { host: 3 });
         world.run_for(T);
-        assert_eq!(AccusersCanJudge::default().judge(world.look(), 1, &accused), Ok(()));
+        assert_eq!(judged(&world), Ok(()));
         world.inflict(Fault::Down { host: 1 });
         world.run_for(T);
-        assert_breaks(
-            AccusersCanJudge::default().judge(world.look(), 1, &accused),
-            "is isolated and accuses",
-        );
+        assert_breaks(judged(&world), "is isolated and accuses");
     }
 }

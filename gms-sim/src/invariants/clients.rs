@@ -43,12 +43,8 @@ pub(super) fn wanted(look: Look<'_>, since: Timestamp) -> Vec<(String, bool)> {
     let is_served = |name| {
         look.truth.client_work().iter().rev().any(|work| work.ends >= since && work.role.starts_with(name))
     };
-    look.truth
-        .clients
-        .iter()
-        .filter(|client| is_waiting(look, client))
-        .map(|client| (client.name().to_owned(), is_served(client.name())))
-        .collect()
+    let waiting = look.truth.clients.iter().filter(|client| is_waiting(look, client));
+    waiting.map(|client| (client.name().to_owned(), is_served(client.name()))).collect()
 }
 
 /// Whether a client is healthy, and waits at a member that could serve it.
@@ -58,18 +54,13 @@ pub(super) fn is_waiting(look: Look<'_>, client: &Client) -> bool {
         // The jobs of crontabs have their own invariants.
         None => !matches!(client.takes, Takes::TryLock | Takes::Job),
     };
-    wants_turn
-        && client.is_well(look.now)
-        && look.processes.iter().any(|process| {
-            process.host == client.host && process.may_act(look.now) && !process.engine.setup().drains
-        })
+    wants_turn && client.is_well(look.now) && look.serves(client.host)
 }
 
 /// A job waits for wire version 2 (sc-5), and may wait while another candidate has another schedule (sc-7).
 fn can_be_scheduled(look: Look<'_>, job: &Job) -> bool {
     let mut others =
         look.truth.clients.iter().filter(|client| client.is_alive).flat_map(|client| &client.job);
-    let mut views =
-        look.processes.iter().filter(|process| process.is_up()).filter_map(|process| process.view());
-    others.all(|other| other.every == job.every) && views.all(|view| view.wire_version() >= SCHEDULES_SINCE)
+    others.all(|other| other.every == job.every)
+        && look.views().all(|view| view.wire_version() >= SCHEDULES_SINCE)
 }

@@ -73,19 +73,14 @@ impl Observer for GoneIsGone {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::{T, evidence, installed, removal, view};
+    use super::super::testing::{T, evidence, installed, removal, scenario, view};
     use super::*;
     use crate::{Fault, Scenario, World};
 
     #[test]
     fn only_a_recent_false_refusal_excuses_a_verdict() {
         for (detection, is_excused) in [(CrashDetection::Fast, true), (CrashDetection::Strict, false)] {
-            let scenario = Scenario {
-                members: 3,
-                member_timeout: T,
-                crash_detection: Some(detection),
-                ..Scenario::default()
-            };
+            let scenario = Scenario { crash_detection: Some(detection), ..scenario(3) };
             let mut world = World::new(scenario, Vec::new()).unwrap();
             let next = installed(&view(&world), &removal(&world, evidence(&world, Verdict::Gone)));
             let judged = |world: &World| GoneIsGone::default().step(world.look(), 0, &StepKind::Event(&next));

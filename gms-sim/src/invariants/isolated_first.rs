@@ -1,22 +1,22 @@
 //! Who is removed for silence has no lease any more, by its own clock, and never gets one again under that id (p-5).
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use gms_core::event::ViewChange;
 use gms_core::evidence::Verdict;
 use gms_core::member::ClusterId;
 use gms_core::trace::StepKind;
 use gms_core::view::ViewId;
-use gms_core::{Event, Timestamp, View};
+use gms_core::{Event, Timestamp};
 
 use crate::coverage::Tally;
 use crate::observe::{Look, Observer};
+use crate::process::Process;
 
 /// Remembers which processes are out of which view, for silence.
 #[derive(Debug, Default)]
 pub(crate) struct IsolatedFirst {
-    out: BTreeMap<usize, (ClusterId, ViewId)>,
+    out: BTreeMap<usize, Out>,
     tally: Tally,
 }
 
@@ -34,25 +34,29 @@ impl IsolatedFirst {
 
     /// Whether a process that is out may act.
     fn judge(&mut self, look: Look<'_>, process: usize) -> Result<(), String> {
-        let Some((cluster, number)) = self.out.get(&process) else { return Ok(()) };
+        let Some(&(cluster, number)) = self.out.get(&process) else { return Ok(()) };
         let process = &look.processes[process];
-        // A joiner that never saw the view with it may have been let in again since.
-        let is_out = |view: &Arc<View>| view.cluster() == *cluster && view.id() < *number;
         // A stopped process can't say anything, and its clock goes on: its deadline must have passed all the same.
         let local = process.clock.local(look.now);
-        if !process.view().is_some_and(is_out) || !process.claims_lease_beyond(local) {
-            self.tally.check();
+        let Some(until) = lease_beyond(local, process, (cluster, number), &mut self.tally) else {
             return Ok(());
-        }
-        let Some(()) = self.tally.admit(process.knows_the_time()) else { return Ok(()) };
-        let until = process.lease_until();
-        let left = if until == Timestamp::FAR_FUTURE {
-            String::from("for ever")
-        } else {
-            format!("for {:?}", until.since(local))
         };
-        Err(format!("{} is out of view {number} and has a lease {left}", process.member().name))
+        let is_endless = until == Timestamp::FAR_FUTURE;
+        let left = if is_endless { "ever".into() } else { format!("{:?}", until.since(local)) };
+        Err(format!("{} is out of view {number} and has a lease for {left}", process.member().name))
     }
+}
+
+/// A cluster, and its first view without some member.
+pub(super) type Out = (ClusterId, ViewId);
+
+/// The end of a lease that a removed process claims beyond `limit` on its own clock, unless that is exempt.
+pub(super) fn lease_beyond(limit: Timestamp, of: &Process, out: Out, tally: &mut Tally) -> Option<Timestamp> {
+    // A joiner that never saw the view with it may have been let in again since, or by another cluster.
+    let is_out = of.view().is_some_and(|view| view.cluster() == out.0 && view.id() < out.1);
+    let is_late = is_out && of.claims_lease_beyond(limit);
+    tally.admit(if is_late { of.knows_the_time() } else { Ok(()) })?;
+    is_late.then(|| of.lease_until())
 }
 
 impl Observer for IsolatedFirst {
@@ -78,13 +82,11 @@ mod tests {
     fn the_removal_of_a_member_with_a_lease_is_seen() {
         let mut world = formed(3);
         let next = installed(&view(&world), &removal(&world, evidence(&world, Verdict::Silent)));
-        assert_breaks(
-            IsolatedFirst::default().step(world.look(), 0, &StepKind::Event(&next)),
-            "has a lease for",
-        );
+        let judged = |look: Look<'_>| IsolatedFirst::default().step(look, 0, &StepKind::Event(&next));
+        assert_breaks(judged(world.look()), "has a lease for");
         world.inflict(Fault::Down { host: 2 });
         world.run_for(T * 5 / 4);
-        assert_eq!(IsolatedFirst::default().step(world.look(), 0, &StepKind::Event(&next)), Ok(()));
+        assert_eq!(judged(world.look()), Ok(()));
     }
 
     #[test]

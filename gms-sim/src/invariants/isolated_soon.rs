@@ -2,22 +2,21 @@
 //! p-5).
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use gms_core::event::ViewChange;
 use gms_core::evidence::Verdict;
-use gms_core::member::ClusterId;
 use gms_core::trace::StepKind;
-use gms_core::view::ViewId;
-use gms_core::{Event, Timestamp, View};
+use gms_core::{Event, Timestamp};
 
 use crate::coverage::Tally;
 use crate::observe::{Look, Observer};
 
+use super::isolated_first::{Out, lease_beyond};
+
 /// Remembers out of which cluster each process is, and by when, on its own clock, its lease there must have ended.
 #[derive(Debug, Default)]
 pub(crate) struct IsolatedSoon {
-    limits: BTreeMap<usize, (ClusterId, ViewId, Timestamp)>,
+    limits: BTreeMap<usize, (Out, Timestamp)>,
     tally: Tally,
 }
 
@@ -28,24 +27,17 @@ impl IsolatedSoon {
             let Some(process) = look.process_of(&removed.id) else { continue };
             let local = look.processes[process].clock.local(look.now);
             let limit = local + change.view.timing().member_timeout;
-            self.limits.entry(process).or_insert_with(|| (change.view.cluster(), change.view.id(), limit));
+            self.limits.entry(process).or_insert_with(|| ((change.view.cluster(), change.view.id()), limit));
             self.judge(look, process)?;
         }
         Ok(())
     }
 
     fn judge(&mut self, look: Look<'_>, process: usize) -> Result<(), String> {
-        let Some((cluster, number, limit)) = self.limits.get(&process) else { return Ok(()) };
+        let Some(&(out, limit)) = self.limits.get(&process) else { return Ok(()) };
         let process = &look.processes[process];
-        // A joiner that never saw the view with it may have been let in again since, or by another cluster.
-        let is_out = |view: &Arc<View>| view.cluster() == *cluster && view.id() < *number;
-        if !process.view().is_some_and(is_out) || !process.claims_lease_beyond(*limit) {
-            self.tally.check();
-            return Ok(());
-        }
-        let Some(()) = self.tally.admit(process.knows_the_time()) else { return Ok(()) };
-        let until = process.lease_until();
-        let (name, beyond) = (&process.member().name, until.since(*limit));
+        let Some(until) = lease_beyond(limit, process, out, &mut self.tally) else { return Ok(()) };
+        let (name, beyond) = (&process.member().name, until.since(limit));
         Err(format!("{name} is out and has a lease for {beyond:?} too long"))
     }
 }

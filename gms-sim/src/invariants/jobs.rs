@@ -69,13 +69,7 @@ pub(super) struct EachJob<R> {
 }
 
 impl<R: Rule> Observer for EachJob<R> {
-    fn name(&self) -> &'static str {
-        R::NAME
-    }
-
-    fn tally(&self) -> Tally {
-        self.tally.clone()
-    }
+    reported_as!(R::NAME);
 
     fn inflicted(&mut self, _: Look<'_>, fault: &Fault) {
         match fault {

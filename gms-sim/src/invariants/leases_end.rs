@@ -26,12 +26,8 @@ impl Observer for LeasesEnd {
         if lease.number > number || lease.number == number && (local < until || lease.until <= until) {
             return Ok(());
         }
-        let ago = local.since(until);
-        Err(format!(
-            "lease {} of {} ended {ago:?} ago and is valid again",
-            lease.number,
-            process.member().name
-        ))
+        let (name, ago) = (&process.member().name, local.since(until));
+        Err(format!("lease {} of {name} ended {ago:?} ago and is valid again", lease.number))
     }
 }
 

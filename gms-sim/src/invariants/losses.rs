@@ -100,15 +100,8 @@ impl Group {
         let had_errors_left =
             lost.iter().all(|index| look.network.has_errors_left(look.now, look.processes[*index].host()));
         let (at, view) = (first.at, Arc::clone(view));
-        (!lost.is_empty()).then_some(Self {
-            at,
-            counts_from: at,
-            view,
-            lost,
-            survivors,
-            is_alone,
-            had_errors_left,
-        })
+        let group = Self { at, counts_from: at, view, lost, survivors, is_alone, had_errors_left };
+        (!group.lost.is_empty()).then_some(group)
     }
 
     /// Moves the deadline as far as p-2 allows for a later loss.
@@ -155,12 +148,8 @@ impl Group {
         let mut seeds = self.view.office().filter_map(|member| look.process_of(&member.id));
         Exemption::Churn.when(seeds.any(|index| has_churned(&index)))?;
         Exemption::Returned.when(self.lost.iter().any(has_churned))?;
-        let witnesses: Vec<usize> = self
-            .survivors
-            .iter()
-            .copied()
-            .filter(|index| carries_on(look, *index) && !has_churned(index))
-            .collect();
+        let stays = |index: &usize| carries_on(look, *index) && !has_churned(index);
+        let witnesses: Vec<usize> = self.survivors.iter().copied().filter(stays).collect();
         // A process that takes a seat meanwhile can't vouch for anybody's silence until R later (st-4).
         let votes = |id: &MemberId| look.process_of(id).is_some_and(|index| witnesses.contains(&index));
         Exemption::NoMajority.when(!Seats::of(&self.view, votes).are_majority())?;
@@ -183,11 +172,8 @@ impl Group {
             let mut lost = self.lost.iter().map(|index| look.processes[*index].member());
             if let Some(late) = lost.find(|lost| process.view().is_some_and(|view| view.contains(&lost.id))) {
                 let (name, after) = (&process.member().name, look.now.since(self.at));
-                return Err(format!(
-                    "{name} still has {} in its view, lost {after:?} ago with {}",
-                    late.name,
-                    self.names(look)
-                ));
+                let (late, all) = (&late.name, self.names(look));
+                return Err(format!("{name} still has {late} in its view, lost {after:?} ago with {all}"));
             }
         }
         Ok(())

@@ -63,12 +63,8 @@ impl Observer for BestCandidateOwns {
             };
             said.schedule == schedule && is_better
         });
-        better.map_or(Ok(()), |(m, said)| {
-            Err(format!(
-                "{name} has the job with priority {own}, and {} waits with {}",
-                m.name, said.priority
-            ))
-        })
+        let Some((m, said)) = better else { return Ok(()) };
+        Err(format!("{name} has the job with priority {own}, and {} waits with {}", m.name, said.priority))
     }
 }
 

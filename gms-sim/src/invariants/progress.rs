@@ -7,7 +7,6 @@ use gms_core::event::State;
 use gms_core::{MemberId, Timestamp, Token, View};
 
 use crate::coverage::{Exemption, Tally};
-use crate::network::PORT;
 use crate::observe::{Look, Observer};
 use crate::process::{Process, Running, seed_host};
 
@@ -35,7 +34,7 @@ impl Observer for Progress {
             return Ok(());
         }
         self.next_look = look.now + look.scenario.member_timeout / LOOKS_PER_TIMEOUT;
-        let newest = up(look).filter_map(Process::view).map(|view| view.token()).max().unwrap_or_default();
+        let newest = look.views().map(|view| view.token()).max().unwrap_or_default();
         if newest != self.newest.0 {
             self.newest = (newest, look.now);
         }
@@ -44,7 +43,7 @@ impl Observer for Progress {
             Exemption::Settling.when(look.now < quiet + bound).map(|()| (quiet, bound))
         });
         let Some((quiet, bound)) = self.tally.admit(case) else { return Ok(()) };
-        let is_due = |process: &Process| look.now >= process.wanted_since() + bound;
+        let is_due = |process: &Process| look.now >= process.wanted_since + bound;
         for process in look.processes.iter().filter(|process| process.exists()) {
             if !process.is_up() || !is_due(process) {
                 self.tally.exempt(Exemption::Rejoining);
@@ -66,15 +65,14 @@ pub(super) fn quiet_since(look: Look<'_>) -> Result<Timestamp, Exemption> {
     Exemption::Sick.when(up(look).any(|process| process.is_sick))?;
     let seeds = &look.truth.seeds;
     // Seeds with different lists don't found a cluster together (st-1).
-    let is_seed =
-        |p: &Process, host| p.host() == host && p.port() == PORT && p.node().seeds().has_names_of(seeds);
+    let is_seed = |p: &Process, host| p.host() == host && p.slot == 0 && p.node().seeds().has_names_of(seeds);
     let runs = |host: &usize| {
         up(look).any(|process| {
             is_seed(process, *host) && is_reached(look, process) && look.truth.suits(process).is_ok()
         })
     };
     let running = seeds.names().iter().map(seed_host).filter(runs).count();
-    Exemption::NoMajority.when(running <= seeds.len() - running).map(|()| look.truth.changed_at())
+    Exemption::NoMajority.when(running <= seeds.len() - running).map(|()| look.truth.changed_at)
 }
 
 /// So many T by the slowest clock, and more if packets were lost after `since`.

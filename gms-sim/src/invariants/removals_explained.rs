@@ -63,10 +63,8 @@ fn is_proven(base: &View, subject: &MemberId, evidence: &Evidence) -> Result<(),
     if met || (refused && (second || accused || base.len() <= 2)) {
         return Ok(());
     }
-    Err(format!(
-        "the checker's connection brought {:?}, the verifiers {:?}",
-        evidence.probe, evidence.verifiers
-    ))
+    let Evidence { probe, verifiers, .. } = evidence;
+    Err(format!("the checker's connection brought {probe:?}, the verifiers {verifiers:?}"))
 }
 
 impl Observer for RemovalsExplained {
@@ -111,12 +109,9 @@ mod tests {
         let second = VerifierReport { by: id(&world, 1), finding: Some(Finding::Refused) };
         assert_eq!(judged(silent.clone()), None);
         assert_eq!(judged(Evidence { verifiers: vec![second], ..gone.clone() }), None);
-        let accusation = |by| Accusation {
-            by: id(&world, by),
-            reason: Reason::Refused,
-            silent_for: T / 100,
-            age: T / 100,
-        };
+        let age = T / 100;
+        let accusation =
+            |by| Accusation { by: id(&world, by), reason: Reason::Refused, silent_for: age, age };
         assert_eq!(judged(Evidence { accusations: vec![accusation(1)], ..gone.clone() }), None);
         let own = Evidence { accusations: vec![accusation(0)], checker: id(&world, 0), ..gone.clone() };
         assert!(judged(own).is_some(), "the checker's own accusation is no second refusal");

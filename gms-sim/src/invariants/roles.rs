@@ -118,15 +118,13 @@ impl Observer for RolesAreOwned {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::T;
+    use super::super::testing::{T, scenario};
     use super::*;
-    use crate::scenario::Scenario;
-    use crate::world::World;
+    use crate::{Scenario, World};
 
     /// Three members of which one owns a role.
     fn working() -> World {
-        let scenario = Scenario { members: 3, roles: 1, member_timeout: T, ..Scenario::default() };
-        let mut world = World::new(scenario, Vec::new()).unwrap();
+        let mut world = World::new(Scenario { roles: 1, ..scenario(3) }, Vec::new()).unwrap();
         let owned = |world: &World| world.processes().iter().any(|p| p.node().turn("r0").is_some());
         assert!(world.run_until(world.now() + T * 5, owned), "somebody takes it");
         world

@@ -29,8 +29,9 @@ struct Seen {
 }
 
 /// How many slots are running or in one of the counts.
-fn counted(progress: &Progress) -> u64 {
-    progress.finished + progress.missed + progress.interrupted + u64::from(progress.running.is_some())
+pub(super) fn counted(progress: &Progress) -> u64 {
+    let is_running = progress.running.is_some_and(|run| !run.is_manual);
+    progress.finished + progress.missed + progress.interrupted + u64::from(is_running)
 }
 
 /// The newest process of each seed, dead or alive. It has the host's clock.
@@ -55,11 +56,10 @@ fn have_right_clocks(look: Look<'_>) -> Result<(), Exemption> {
 /// Exempts the time for which a new cluster may wait for a seed, and that in which too few disks work.
 /// Neither holds unless status names the cause.
 fn have_memos(look: Look<'_>) -> Result<(), Exemption> {
-    let views = || look.processes.iter().filter(|it| it.is_up()).filter_map(Process::view);
     let lacks_seed =
-        views().any(|view| view.is_restoring_schedules() && view.holders().any(|it| it.is_none()));
+        look.views().any(|view| view.is_restoring_schedules() && view.holders().any(|it| it.is_none()));
     let is_durable = seed_hosts(look).any(|it| look.truth.disks.has_schedules(it.host));
-    let since = look.truth.changed_at();
+    let since = look.truth.changed_at;
     let may_wait = lacks_seed && look.now < since + time_limit(look, since, WAITS[usize::from(is_durable)]);
     let can_sync =
         seed_hosts(look).filter(|it| look.is_present(it) && !look.truth.disks.fails(it.host)).count();
@@ -250,7 +250,7 @@ impl SlotsAreCounted {
         if !jobs.any(|client| is_waiting(look, client)) || self.tally.admit(is_well()).is_none() {
             self.moved_at = look.now;
         }
-        let since = self.moved_at.max(look.truth.changed_at());
+        let since = self.moved_at.max(look.truth.changed_at);
         let changed = look.truth.clients.iter().filter_map(|client| client.job.as_ref()?.every).max();
         if look.now.since(since)
             > time_limit(look, since, STALL_MAX) + changed.unwrap_or_default() + look.truth.disks.slowest * 4

@@ -96,13 +96,8 @@ impl SchedulesSurvive {
             look.processes.iter().any(|it| it.host == *host && it.exists() && Some(it.born_at) == born_at)
         };
         let seeds: BTreeSet<Host> = new.seeds.names().iter().map(seed_host).collect();
-        let is_turned_off = |fault: &Fault| matches!(fault, Fault::DurableSchedules { on: false, .. });
-        let is_durable = old.is_durable
-            && !look
-                .scenario
-                .faults
-                .iter()
-                .any(|step| look.began + step.at <= look.now && is_turned_off(&step.fault));
+        let was_turned_off = look.has_had(|fault| matches!(fault, Fault::DurableSchedules { on: false, .. }));
+        let is_durable = old.is_durable && !was_turned_off;
         let is_intact = |host: &Host| runs_on(host) || is_durable && look.truth.disks.has_schedules(*host);
         let host_of = |member: &Member| look.process_of(&member.id).map(|index| look.processes[index].host);
         let intact = seeds.iter().filter(|host| is_intact(host)).count();
@@ -117,10 +112,8 @@ impl SchedulesSurvive {
         let could_fetch =
             2 * present > seeds.len() && quiet_since(look).is_ok_and(|since| look.now > since + t * 6);
         if 2 * intact > seeds.len() && (!has_waited || could_fetch) {
-            return Err(format!(
-                "{lost} slots are lost, though {intact} of {} seeds remember them",
-                seeds.len()
-            ));
+            let all = seeds.len();
+            return Err(format!("{lost} slots are lost, though {intact} of {all} seeds remember them"));
         }
         // A cluster in between may have known nothing, and its memos say so.
         let is_known = present > 0 && self.foundings.len() == 1;

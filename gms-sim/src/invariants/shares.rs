@@ -6,7 +6,6 @@ use gms_core::{Timestamp, View};
 
 use crate::coverage::Tally;
 use crate::observe::{Look, Observer};
-use crate::process::Process;
 use crate::scenario::SHARDS;
 
 use super::progress::{are_together, time_limit};
@@ -31,24 +30,16 @@ impl Observer for SharesAreEven {
             return Ok(());
         }
         self.next_look = look.now + look.scenario.member_timeout / 8;
-        let newest = look
-            .processes
-            .iter()
-            .filter(|process| process.is_up())
-            .filter_map(Process::view)
-            .max_by_key(|view| view.token());
+        let newest = look.views().max_by_key(|view| view.token());
         let applies = self.tally.admit(are_together(look)).is_some();
         let Some(view) = newest.filter(|view| applies && !is_even(view)) else {
             self.uneven_since = None;
             return Ok(());
         };
         let since = *self.uneven_since.get_or_insert(look.now);
-        if look.now.since(since) > time_limit(look, since, UNEVEN_MAX) {
-            return Err(format!(
-                "shards have been spread unevenly for {:?}: {:?}",
-                look.now.since(since),
-                shares(view)
-            ));
+        let lasted = look.now.since(since);
+        if lasted > time_limit(look, since, UNEVEN_MAX) {
+            return Err(format!("shards have been spread unevenly for {lasted:?}: {:?}", shares(view)));
         }
         Ok(())
     }
@@ -72,27 +63,18 @@ fn shares(view: &View) -> BTreeMap<&str, usize> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
     use std::time::Duration;
 
-    use super::super::testing::T;
+    use super::super::testing::{T, scenario, view};
     use super::*;
-    use crate::scenario::{Fault, Scenario};
-    use crate::world::World;
+    use crate::{Fault, Scenario, World};
 
     #[test]
     fn a_newcomer_gets_its_share_and_one_that_does_not_is_seen() {
         // Without a first phase, no operator moves anything.
-        let scenario = Scenario {
-            members: 3,
-            shards: 12,
-            member_timeout: T,
-            run_for: Duration::ZERO,
-            ..Scenario::default()
-        };
+        let scenario = Scenario { shards: 12, run_for: Duration::ZERO, ..scenario(3) };
         let mut world = World::new(scenario, Vec::new()).unwrap();
         world.run_for(T * 7);
-        let view = |world: &World| Arc::clone(world.processes()[0].view().unwrap());
         let spread = |world: &World| shares(&view(world)).into_values().collect::<Vec<_>>();
         assert_eq!(spread(&world), [4, 4, 4]);
         let mut observer = SharesAreEven { uneven_since: Some(world.now()), ..SharesAreEven::default() };

@@ -96,8 +96,7 @@ fn only_lets_in(change: &ViewChange) -> bool {
 }
 
 fn keeps_all(change: &ViewChange) -> bool {
-    let ViewChange { left, crashed, expelled, gone, .. } = change;
-    left.is_empty() && crashed.is_empty() && expelled.is_empty() && gone.is_empty()
+    change.departed().next().is_none()
 }
 
 #[cfg(test)]

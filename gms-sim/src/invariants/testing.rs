@@ -14,10 +14,14 @@ use crate::world::World;
 /// T of the test worlds.
 pub(super) const T: Duration = Duration::from_secs(1);
 
+/// So many members with that T. Up to three of them are seeds.
+pub(super) fn scenario(members: usize) -> Scenario {
+    Scenario { members, seeds: members.min(3), member_timeout: T, ..Scenario::default() }
+}
+
 /// A world of `members` in one view, calm for long.
 pub(super) fn formed(members: usize) -> World {
-    let scenario = Scenario { members, seeds: members.min(3), member_timeout: T, ..Scenario::default() };
-    let mut world = World::new(scenario, Vec::new()).unwrap();
+    let mut world = World::new(scenario(members), Vec::new()).unwrap();
     world.run_for(T * 6);
     world
 }
@@ -75,14 +79,8 @@ pub(super) fn installed(base: &View, change: &Change) -> Event {
 
 /// The event of a view that a process installed as its first.
 pub(super) fn first(view: &Arc<View>) -> Event {
-    Event::ViewInstalled(Arc::new(ViewChange {
-        view: Arc::clone(view),
-        joined: Vec::new(),
-        left: Vec::new(),
-        crashed: Vec::new(),
-        expelled: Vec::new(),
-        gone: Vec::new(),
-    }))
+    let (view, (joined, left, crashed, expelled, gone)) = (Arc::clone(view), Default::default());
+    Event::ViewInstalled(Arc::new(ViewChange { view, joined, left, crashed, expelled, gone }))
 }
 
 /// The invariant must be broken, with these words in its explanation.

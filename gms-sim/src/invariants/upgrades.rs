@@ -45,18 +45,12 @@ impl Observer for NobodyIsLockedOut {
                 {
                     // Only a member that can come back during the rest is sure to get in.
                     let was_away = process.runs_since.max(process.born_at) > founded;
-                    match look
-                        .truth
-                        .conditions
-                        .were_fair_since(founded)
-                        .and_then(|_| Exemption::Returned.when(was_away))
-                    {
-                        Err(exemption) => self.tally.exempt(exemption),
-                        Ok(()) => {
-                            let name = &process.member.name;
-                            return Err(format!("{name} speaks {joiner}, and the new cluster uses {used}"));
-                        }
-                    }
+                    let was_fair = look.truth.conditions.were_fair_since(founded);
+                    let Err(exemption) = was_fair.and_then(|()| Exemption::Returned.when(was_away)) else {
+                        let name = &process.member.name;
+                        return Err(format!("{name} speaks {joiner}, and the new cluster uses {used}"));
+                    };
+                    self.tally.exempt(exemption);
                 }
             }
             _ => {}

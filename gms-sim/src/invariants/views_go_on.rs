@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use gms_core::event::{Subject, ViewChange};
+use gms_core::event::{ExpelledMember, Subject, ViewChange};
 use gms_core::evidence::Evidence;
-use gms_core::protocol::message::{FrameBody, Installation};
+use gms_core::protocol::message::{Decided, FrameBody, Installation};
 use gms_core::roles::{Owner, Role, RoleChange};
 use gms_core::trace::StepKind;
 use gms_core::view::{Change, Crashed, Digest, Expelled, ViewMember};
@@ -61,16 +61,14 @@ fn digest_of(base: &View, change: &ViewChange, coordinator: MemberId) -> Digest 
     let ids = |subjects: &[Subject]| -> Vec<MemberId> { subjects.iter().map(|subject| subject.id).collect() };
     let crashed =
         |id: &MemberId, evidence: &Arc<Evidence>| Crashed { member: *id, evidence: Arc::clone(evidence) };
+    let expelled =
+        |e: &ExpelledMember| Expelled { member: e.member.id, reason: e.reason.clone(), by: e.by.clone() };
     let joined = ids(&change.joined).into_iter().filter_map(|id| change.view.member(&id)).cloned();
     let made = Change {
         joined: joined.map(Arc::new).collect(),
         left: ids(&change.left),
         crashed: change.crashed.iter().map(|r| crashed(&r.member.id, &r.evidence)).collect(),
-        expelled: change
-            .expelled
-            .iter()
-            .map(|e| Expelled { member: e.member.id, reason: e.reason.clone(), by: e.by.clone() })
-            .collect(),
+        expelled: change.expelled.iter().map(expelled).collect(),
         updated: updated(base, &change.view),
         roles: [roles(base, &change.view), marks(base, &change.view)].concat(),
         seeds: Some(change.view.seeds()).filter(|seeds| *seeds != base.seeds()).cloned(),
@@ -123,11 +121,7 @@ impl Observer for ViewsGoOn {
             StepKind::SentFrame { frame, .. } => {
                 let FrameBody::Install(Installation::Changes(changes)) = &frame.body else { return Ok(()) };
                 let wrong = changes.iter().find(|decided| decided.change.digest() != decided.digest);
-                let links = |pair: &[_]| match pair {
-                    [first, second] => links_to(first, second),
-                    _ => true,
-                };
-                let broken = changes.windows(2).any(|pair| !links(pair));
+                let broken = changes.windows(2).any(|pair| !links_to(&pair[0], &pair[1]));
                 match wrong {
                     Some(decided) => {
                         Err(format!("view {} is sent with a wrong digest", decided.change.makes()))
@@ -141,10 +135,7 @@ impl Observer for ViewsGoOn {
     }
 }
 
-fn links_to(
-    first: &gms_core::protocol::message::Decided,
-    second: &gms_core::protocol::message::Decided,
-) -> bool {
+fn links_to(first: &Decided, second: &Decided) -> bool {
     second.change.base == first.change.makes() && second.change.base_digest == first.digest
 }
 

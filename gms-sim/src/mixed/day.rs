@@ -24,7 +24,8 @@ pub(super) struct Day {
     jumped: BTreeSet<Host>,
     now: Duration,
     end: Duration,
-    faults: Vec<Step>,
+    /// What has happened.
+    pub(super) faults: Vec<Step>,
 }
 
 /// Draws one fault, or a few that belong together.
@@ -44,11 +45,6 @@ impl Day {
             end: scenario.run_for,
             faults: Vec::new(),
         }
-    }
-
-    /// What happened.
-    pub(super) fn faults(self) -> Vec<Step> {
-        self.faults
     }
 
     /// So many thousandths of T.
@@ -80,14 +76,10 @@ impl Day {
         self.hosts - 1
     }
 
-    fn left(&self) -> Duration {
-        self.end.saturating_sub(self.now)
-    }
-
     /// A span of a few T that ends with the day.
     fn span(&mut self) -> Duration {
         let thousandths = self.rng.u64(50..5_000);
-        self.thousandths(thousandths).min(self.left())
+        self.thousandths(thousandths).min(self.end.saturating_sub(self.now))
     }
 
     /// Draws from tables, by weight, until the day is over.
@@ -152,8 +144,7 @@ impl Day {
                 _ => {}
             }
         }
-        let end = self.end;
-        self.faults.retain(|step| step.at <= end);
+        self.faults.retain(|step| step.at <= self.end);
     }
 
     /// Any of the processes are killed at one instant. Each is started again at once, soon or later.
@@ -184,8 +175,7 @@ impl Day {
         }
         self.wait(100, 3_000);
         self.push(Fault::Up { host });
-        let end = self.end;
-        self.faults.retain(|step| step.at <= end);
+        self.faults.retain(|step| step.at <= self.end);
     }
 
     pub(super) fn process(&mut self) {

@@ -10,7 +10,7 @@ use crate::scenario::{Fault, Scenario};
 
 use super::day::Day;
 use super::site::Site;
-use super::{HEAL_FOR, member_timeout, recipients, transport};
+use super::{empty_day, member_timeout, recipients};
 
 /// The member timeout of `--profile wan`. It is longer than the default, so a founder that lacks it waits too little.
 const LONG_TIMEOUT: Duration = Duration::from_secs(15);
@@ -22,32 +22,24 @@ const CLOCK_AHEAD_MAX: f64 = 12.0 * 3_600.0;
 /// members with different settings, and wrong wall clocks.
 pub fn maintenance(seed: u64) -> Scenario {
     let mut rng = Rng::with_seed(seed ^ 0x7570_6b65_6570_0000);
-    let (work, seeds, member_timeout): (fn(&mut Site<'_>), _, _) = match seed % 5 {
+    let (work, seeds, t): (fn(&mut Site<'_>), _, _) = match seed % 5 {
         0 => (move_seeds, 3, member_timeout(seed)),
         1 => (upgrade, [1, 3][rng.usize(0..2)], member_timeout(seed)),
         2 => (change_schedule, 3, member_timeout(seed)),
         3 => (vary_settings, 3, LONG_TIMEOUT),
         _ => (set_clocks, [3, 5][rng.usize(0..2)], member_timeout(seed)),
     };
-    let mut scenario = Scenario {
-        members: rng.usize(seeds.max(3)..=6),
-        seeds,
-        seed,
-        member_timeout,
-        run_for: member_timeout * 20,
-        heal_for: member_timeout * HEAL_FOR,
-        heartbeat_recipients: recipients(seed),
-        transport: transport(seed),
-        roles: rng.u16(1..=2),
-        ..Scenario::default()
-    };
+    let (members, roles) = (rng.usize(seeds.max(3)..=6), rng.u16(1..=2));
+    let (run_for, heartbeat_recipients) = (t * 20, recipients(seed));
+    let mut scenario =
+        Scenario { members, seeds, roles, run_for, heartbeat_recipients, ..empty_day(seed, t) };
     let mut day = Day::new(&scenario, rng.fork());
     match rng.u32(0..4) {
         0 => {}
         1 => day.draw(&[(4, Day::outage), (1, Day::process), (1, Day::cuts)]),
         _ => day.draw(&[(1, Day::outage)]),
     }
-    scenario.faults = day.faults();
+    scenario.faults = day.faults;
     let site = &mut Site { scenario: &mut scenario, rng };
     work(site);
     change_addresses(site);

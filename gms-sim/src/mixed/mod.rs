@@ -68,15 +68,11 @@ pub fn scenario(seed: u64) -> Scenario {
     let mut scenario = Scenario {
         members,
         seeds: seeds(seed),
-        seed,
-        member_timeout,
         run_for: member_timeout * rng.u32(15_000..25_000) / 1_000,
-        heal_for: member_timeout * HEAL_FOR,
         heartbeat_recipients: recipients(seed),
-        transport: transport(seed),
         roles: roles(seed),
         shards: shards(seed),
-        ..Scenario::default()
+        ..empty_day(seed, member_timeout)
     };
     scenario.lists = lists(&scenario);
     let mut day = Day::new(&scenario, rng);
@@ -96,12 +92,18 @@ pub fn scenario(seed: u64) -> Scenario {
             ]);
         }
     }
-    scenario.faults = day.faults();
+    scenario.faults = day.faults;
     scenario.faults.extend(forgets(&scenario));
     site::add(&mut scenario);
     scenario.faults.extend(clients::steps(&scenario));
     scenario.faults.sort_by_key(|step| step.at);
     scenario
+}
+
+/// What all kinds of days have in common.
+fn empty_day(seed: u64, t: Duration) -> Scenario {
+    let (heal_for, transport) = (t * HEAL_FOR, transport(seed));
+    Scenario { seed, member_timeout: t, heal_for, transport, ..Scenario::default() }
 }
 
 /// On some days trackers on the way forget connections, though nothing else is wrong.
@@ -203,14 +205,10 @@ mod tests {
 
     #[test]
     fn all_kinds_of_faults_are_drawn() {
-        let kind = |fault: &Fault| {
-            let text = format!("{fault:?}");
-            text.split([' ', '{']).next().unwrap_or_default().to_owned()
-        };
         let steps = (0..100)
             .flat_map(|seed| [scenario, maintenance, restarts, crontabs].map(|draw| draw(seed).faults))
             .flatten();
-        let kinds: BTreeSet<String> = steps.map(|step| kind(&step.fault)).collect();
+        let kinds: BTreeSet<&str> = steps.map(|step| (&step.fault).into()).collect();
         // All but `HangOutgoing`: the list grows with the enum.
         assert_eq!(kinds.len(), 55, "{kinds:?}");
     }

@@ -9,23 +9,15 @@ use crate::network::Host;
 use crate::scenario::{Fault, Scenario};
 
 use super::site::Site;
-use super::{HEAL_FOR, member_timeout, transport};
+use super::{empty_day, member_timeout};
 
 /// The day of restarts of a seed. Of four seeds in a row, one has no state directories, one has them, and two also have
 /// durable schedules.
 pub fn restarts(seed: u64) -> Scenario {
     let mut rng = Rng::with_seed(seed ^ 0x7265_7374_6172_7473);
     let (seeds, t) = ([3, 3, 3, 3, 5, 1, 2][rng.usize(0..7)], member_timeout(seed));
-    let mut scenario = Scenario {
-        members: seeds + rng.usize(0..=1),
-        seeds,
-        seed,
-        member_timeout: t,
-        run_for: t * 40,
-        heal_for: t * HEAL_FOR,
-        transport: transport(seed),
-        ..Scenario::default()
-    };
+    let members = seeds + rng.usize(0..=1);
+    let mut scenario = Scenario { members, seeds, run_for: t * 40, ..empty_day(seed, t) };
     let site = &mut Site { scenario: &mut scenario, rng };
     let (has_disks, is_durable) = (!seed.is_multiple_of(4), seed % 4 >= 2);
     for host in 0..site.scenario.members {

@@ -137,10 +137,7 @@ impl Link {
                 return Some(format!("{name} is 0: nothing would ever pass, cut the link instead"));
             }
         }
-        if self.bandwidth == Some(0) {
-            return Some(String::from("bandwidth is 0: cut the link instead"));
-        }
-        None
+        (self.bandwidth == Some(0)).then(|| String::from("bandwidth is 0: cut the link instead"))
     }
 
     /// Draws one packet's time on the way.
@@ -153,6 +150,11 @@ impl Link {
             transit += self.tail.mul_f64(rng.f64());
         }
         transit
+    }
+
+    /// Whether it limits neither sizes nor the rate, and lets connections work.
+    pub(super) fn is_open(&self) -> bool {
+        self.bandwidth.is_none() && self.mtu.or(self.stream_mtu).is_none() && self.streams == StreamMode::Work
     }
 
     /// Whether a datagram of `bytes` is too large.

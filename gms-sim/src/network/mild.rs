@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{HostState, Link, Network, StreamMode};
+use super::{HostState, Link, Network};
 
 /// The largest share of packets that a mild network loses on any path.
 pub(crate) const MILD_LOSS: f64 = 0.02;
@@ -12,16 +12,10 @@ const LOCAL_DELAY: Duration = Duration::from_millis(5);
 impl Network {
     /// Whether all hosts that are on the network reach each other, with little loss and a delay of at most T/100.
     pub(crate) fn is_mild(&self, t: Duration) -> bool {
-        let is_open = |link: &Link| {
-            link.bandwidth.is_none()
-                && link.mtu.is_none()
-                && link.stream_mtu.is_none()
-                && link.streams == StreamMode::Work
-        };
         self.cuts.is_empty()
             && !self.is_partitioned
             && self.hosts.iter().all(HostState::is_open)
-            && self.all_links().all(is_open)
+            && self.all_links().all(Link::is_open)
             && self.worst_loss() <= MILD_LOSS
             && self.worst_delay() <= LOCAL_DELAY.max(t / 100)
     }

@@ -119,7 +119,8 @@ impl HostState {
 pub struct Network {
     rng: Rng,
     hosts: Vec<HostState>,
-    default: Link,
+    /// What all links do that have nothing of their own.
+    pub(crate) default: Link,
     links: BTreeMap<(Host, Host), Link>,
     cuts: BTreeSet<(Host, Host)>,
     is_partitioned: bool,
@@ -129,16 +130,8 @@ pub struct Network {
 
 impl Network {
     pub(crate) fn new(seed: u64, default: Link) -> Self {
-        let (hosts, links, cuts) = (Vec::new(), BTreeMap::new(), BTreeSet::new());
-        Self {
-            rng: Rng::with_seed(seed),
-            hosts,
-            default,
-            links,
-            cuts,
-            is_partitioned: false,
-            handshakes: None,
-        }
+        let (hosts, links, cuts, handshakes) = Default::default();
+        Self { rng: Rng::with_seed(seed), hosts, default, links, cuts, is_partitioned: false, handshakes }
     }
 
     /// The state of a host, made if there was none.
@@ -157,18 +150,9 @@ impl Network {
         self.host(host).is_none_or(|state| state.is_down)
     }
 
-    /// Sets what all links do that have nothing of their own.
-    pub(crate) fn set_default(&mut self, link: Link) {
-        self.default = link;
-    }
-
     /// Sets what one direction between two hosts does.
     pub(crate) fn set_link(&mut self, from: Host, to: Host, link: Link) {
         self.links.insert((from, to), link);
-    }
-
-    pub(crate) const fn default_link(&self) -> &Link {
-        &self.default
     }
 
     /// Nothing passes from `from` to `to`.
@@ -201,8 +185,7 @@ impl Network {
 
     /// Whether packets pass from `from` to `to`, loss by chance aside.
     pub fn passes(&self, from: Host, to: Host) -> bool {
-        let is_up = |host| self.host(host).is_some_and(|state| !state.is_down);
-        if !is_up(from) || !is_up(to) {
+        if self.is_down(from) || self.is_down(to) {
             return false;
         }
         if from == to {
@@ -253,10 +236,7 @@ impl Network {
         let slow = self.default.delay_mean > Duration::from_millis(5) || self.default.tail_chance > 0.0;
         !slow
             && self.default.loss == 0.0
-            && self.default.bandwidth.is_none()
-            && self.default.mtu.is_none()
-            && self.default.stream_mtu.is_none()
-            && self.default.streams == StreamMode::Work
+            && self.default.is_open()
             && self.links.is_empty()
             && self.cuts.is_empty()
             && !self.is_partitioned

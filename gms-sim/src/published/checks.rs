@@ -84,12 +84,8 @@ pub(super) const NO_VIEW: Check = Check::new("no view changes", |outcome| {
 
 /// One view takes all lost members out.
 pub(super) const ONE_VIEW: Check = Check::new("one view change", |outcome| {
-    let report = Report::new(outcome);
-    if report.views == 1 {
-        Ok(())
-    } else {
-        Err(format!("there were {}: {:?}", report.views, report.view_numbers))
-    }
+    let Report { views, view_numbers, .. } = Report::new(outcome);
+    if views == 1 { Ok(()) } else { Err(format!("there were {views}: {view_numbers:?}")) }
 });
 
 /// All survivors see all losses within 1.25 T and a little for the network.

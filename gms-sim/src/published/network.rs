@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::network::{Host, Link};
 use crate::scenario::{Fault, Scenario, Start};
 
-use super::checks::{COMPLETE, HEALTHY_STAY, NO_VIEW, TOGETHER};
+use super::checks::{COMPLETE, HEALTHY_STAY, NO_VIEW, TOGETHER, faulty};
 use super::processes::{at, long_trouble, scenario, spread};
 use super::{Check, Published};
 
@@ -30,13 +30,8 @@ pub fn flip_flop(members: usize, seed: u64) -> Published {
     // Excluded at 10 s, and back; again; then after 6 T at least, 12 T, 24 T: three more times at most.
     let few_views =
         Check::new("each faulty member is excluded at most four times in five minutes", |outcome| {
-            let (exclusions, faulty) =
-                (outcome.metrics.exclusions as usize, super::checks::faulty(outcome).len());
-            if exclusions <= 4 * faulty {
-                Ok(())
-            } else {
-                Err(format!("{exclusions} exclusions of {faulty}"))
-            }
+            let (count, faulty) = (outcome.metrics.exclusions as usize, faulty(outcome).len());
+            if count <= 4 * faulty { Ok(()) } else { Err(format!("{count} exclusions of {faulty}")) }
         });
     Published {
         name: format!("r3-flip-flop-{members}"),

@@ -10,10 +10,13 @@ use gms_core::wire::WireVersions;
 
 use crate::network::{HOSTS_MAX, Host};
 
-use super::{Fault, JobLine, Scenario, ScenarioError, Via};
+use super::{Fault, JobLine, Scenario, ScenarioError, Step, Via};
 
 /// Longest first and second phase.
 const SPAN_MAX: Duration = Duration::from_secs(1_000 * 3_600);
+
+/// The advice for a fault after the end of the run.
+const EARLIER: &str = "let it happen earlier or lengthen it (`for`, --for)";
 
 /// Longest jump of a wall clock, in seconds: thirty years.
 pub(super) const JUMP_MAX: f64 = 1e9;
@@ -56,22 +59,14 @@ impl Scenario {
             }
         }
         self.timing().resolve().map_err(|error| ScenarioError::Value(error.to_string()))?;
-        for step in &self.faults {
-            if let Some(fault) = fault_of(&step.fault) {
-                return wrong(format!("fault at {:?}: {fault}", step.at));
-            }
-            if let Fault::KillProxy { host } = step.fault
-                && !self.has_proxy(host, step.at)
-            {
-                return wrong(format!(
-                    "fault at {:?}: host {host} has no proxy, start one with do = \"proxy\"",
-                    step.at
-                ));
-            }
-            if step.at > self.run_for {
-                let text = format!("fault at {:?}: the run ends at {:?}", step.at, self.run_for);
-                return wrong(format!("{text}, let it happen earlier or lengthen it (`for`, --for)"));
-            }
+        for Step { at, fault } in &self.faults {
+            let problem = fault_of(fault).or_else(|| match *fault {
+                Fault::KillProxy { host } if !self.has_proxy(host, *at) => {
+                    Some(format!("host {host} has no proxy, start one with do = \"proxy\""))
+                }
+                _ => (*at > self.run_for).then(|| format!("the run ends at {:?}, {EARLIER}", self.run_for)),
+            });
+            problem.map_or(Ok(()), |problem| wrong(format!("fault at {at:?}: {problem}")))?;
         }
         Ok(())
     }
@@ -93,9 +88,8 @@ impl Scenario {
     }
 
     fn has_proxy(&self, on: Host, at: Duration) -> bool {
-        self.faults
-            .iter()
-            .any(|step| step.at <= at && matches!(step.fault, Fault::Proxy { host, .. } if host == on))
+        let is_proxy = |step: &Step| matches!(step.fault, Fault::Proxy { host, .. } if host == on);
+        self.faults.iter().any(|step| step.at <= at && is_proxy(step))
     }
 
     /// How many seeds there are: no more than members.
@@ -141,10 +135,8 @@ impl Scenario {
 
     /// Says of a host that none starts there, and where they do.
     pub(super) fn no_process(&self, host: Host) -> String {
-        format!(
-            "host {host} has no process: members start on hosts 0 to {}, others with do = \"start\"",
-            self.members - 1
-        )
+        let last = self.members - 1;
+        format!("host {host} has no process: members start on hosts 0 to {last}, others with do = \"start\"")
     }
 }
 

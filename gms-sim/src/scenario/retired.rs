@@ -26,11 +26,8 @@ pub(super) fn remove_keys(table: &mut DeTable<'_>, warnings: &mut Vec<String>) {
 /// Lowers a number of seeds that was valid once.
 pub(super) fn limit_seeds(scenario: &mut Scenario, warnings: &mut Vec<String>) {
     if (SEEDS_MAX + 1..=FORMER_SEEDS_MAX).contains(&scenario.seeds) {
-        warnings.push(format!(
-            "`seeds` is {}, but only the first {SEEDS_MAX} members can be seeds",
-            scenario.seeds
-        ));
-        scenario.seeds = SEEDS_MAX;
+        let seeds = std::mem::replace(&mut scenario.seeds, SEEDS_MAX);
+        warnings.push(format!("`seeds` is {seeds}, but only the first {SEEDS_MAX} members can be seeds"));
     }
 }
 

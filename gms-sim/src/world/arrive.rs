@@ -8,7 +8,7 @@ use gms_core::protocol::input::SendFailure;
 use gms_core::protocol::message::Message;
 use gms_core::trace::StepKind;
 
-use crate::network::StreamMode;
+use crate::network::{PORT, StreamMode};
 use crate::process::{Process, Running};
 
 use super::{Arrival, Item, Parcel, Route, World};
@@ -29,7 +29,7 @@ impl World {
                 self.recycle(bytes);
             }
             Item::Datagram { host, port, from, bytes } => match self.owner(host, port) {
-                Some(index) if self.processes[index].is_up() && !self.is_off(index) => {
+                Some(index) if self.processes[index].is_up() && !self.net.is_down(host) => {
                     self.arrive(index, Arrival::Datagram { from, at: self.now, bytes });
                 }
                 None => {
@@ -48,9 +48,7 @@ impl World {
                 }
             }
             Item::Begin { host, slot, after } => {
-                if self.listener(host, crate::network::PORT + slot).is_none()
-                    && self.processes[after].is_alive
-                {
+                if self.listener(host, PORT + slot).is_none() && self.processes[after].is_alive {
                     self.reincarnate(after);
                 }
             }
@@ -63,18 +61,11 @@ impl World {
             Item::Synced { process } => self.finish_write(process),
             Item::MemoSynced { process } => self.finish_memo(process),
             Item::Awake { host } => self.wake_machine(host),
-            Item::WatchOpens { process, watch, host, port } => {
-                self.open_watch(process, watch, (host, port));
-            }
+            Item::WatchOpens { process, watch, host, port } => self.open_watch(process, watch, (host, port)),
             Item::FlipFlop { host, outward, lossy, period, until } => {
                 self.flip_flop(host, outward, lossy, period, until);
             }
         }
-    }
-
-    /// Whether a process's machine is off the network.
-    fn is_off(&self, index: usize) -> bool {
-        self.net.host(self.processes[index].host).is_some_and(|host| host.is_down)
     }
 
     fn recycle(&mut self, bytes: Vec<u8>) {
@@ -100,21 +91,16 @@ impl World {
         let mode = self.net.stream_mode(from_host, to_host, bytes.len());
         let state = self.net.host(to_host).cloned().unwrap_or_default();
         let is_refused = state.refuses() || mode == StreamMode::Refuse;
+        let is_outgoing = matches!(parcel.to, Route::Listener(..));
         if is_refused || (to.is_none() && state.stand_in().is_none()) {
-            let failure = match parcel.to {
-                Route::Listener(..) => SendFailure::Refused,
-                Route::Process(_) => SendFailure::Broken,
-            };
-            return self.push_result(back, from, Input::FrameFailed { token, failure });
+            let failure = if is_outgoing { SendFailure::Refused } else { SendFailure::Broken };
+            return self.fail_frame(back, from, token, failure);
         }
         if mode == StreamMode::Break {
-            let failure = SendFailure::Broken;
-            return self.push_result(back, from, Input::FrameFailed { token, failure });
+            return self.fail_frame(back, from, token, SendFailure::Broken);
         }
-        let is_outgoing = matches!(parcel.to, Route::Listener(..));
         if mode == StreamMode::Hang || is_outgoing && self.net.host_mut(from_host).hangs_outgoing {
-            let failed = Input::FrameFailed { token, failure: SendFailure::TimedOut };
-            return self.push_result(parcel.give_up_at, from, failed);
+            return self.fail_frame(parcel.give_up_at, from, token, SendFailure::TimedOut);
         }
         // The kernel takes the bytes whether or not anybody reads them; a squatter's does the same.
         if let Some(to) = to {
@@ -128,8 +114,7 @@ impl World {
             return;
         }
         if self.processes[index].is_held(self.now) {
-            self.processes[index].hold(arrival);
-            return;
+            return self.processes[index].hold(arrival);
         }
         self.read(index, arrival);
     }

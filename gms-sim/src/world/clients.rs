@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
-use gms_core::clients::{ClaimId, ClaimState, StoppedTurn, TurnSecret};
+use gms_core::clients::{ClaimId, StoppedTurn, TurnSecret};
 use gms_core::engine::{ClaimCall, ClaimRelease};
 use gms_core::roles::Owner;
 use gms_core::{ClaimError, Timestamp, Token};
 
 use crate::client::{Client, Takes};
+use crate::clock::{Clock, DRIFT_PPM_MAX};
 use crate::network::Host;
 use crate::scenario::Fault;
 
-use super::{Item, World};
+use super::{Item, News, World};
 
 /// The least time that a message takes between a client and its member.
 const TRANSIT: Duration = Duration::from_micros(50);
@@ -30,7 +31,7 @@ pub(super) enum ClientItem {
     /// The member on this host reads its word that turns have stopped.
     Stopped(Host, Vec<StoppedTurn>),
     /// It reads news, which it asked for at that time on its clock.
-    News(ClaimId, Timestamp, Result<ClaimState, ClaimError>),
+    News(ClaimId, Timestamp, News),
 }
 
 #[derive(Clone, Debug)]
@@ -41,9 +42,16 @@ pub(super) enum Call {
 }
 
 impl World {
+    /// Adds a client whose clock drifts, and returns its number.
+    pub(super) fn add_client(&mut self, host: Host, takes: Takes, hold: Option<Duration>) -> usize {
+        let (number, mut clock) = (self.truth.clients.len(), Clock::new(self.now, 0));
+        clock.set_drift(self.now, self.rng.i32(-DRIFT_PPM_MAX..=DRIFT_PPM_MAX));
+        self.truth.clients.push(Client::new(number, host, takes, hold, clock));
+        number
+    }
+
     pub(super) fn start_client(&mut self, host: Host, takes: Takes, hold: Option<Duration>) {
-        let number = self.truth.clients.len();
-        self.truth.clients.push(Client::new(self.now, (number, host), takes, hold, &mut self.rng));
+        let number = self.add_client(host, takes, hold);
         self.plan(self.now, number, ClientItem::Tick);
     }
 
@@ -171,11 +179,8 @@ impl World {
         let Some(index) = self.resident(client.host) else { return };
         let process = &mut self.processes[index];
         if process.is_held(self.now) {
-            return self.plan(
-                self.now + self.scenario.member_timeout / 10,
-                number,
-                ClientItem::Call(id, call),
-            );
+            let again = self.now + self.scenario.member_timeout / 10;
+            return self.plan(again, number, ClientItem::Call(id, call));
         }
         let (now, engine) = (process.clock.local(self.now), &mut process.engine);
         let mut answer = None;
@@ -196,7 +201,7 @@ impl World {
     }
 
     /// A member has news of a claim.
-    pub(super) fn tell_client(&mut self, id: ClaimId, state: Result<ClaimState, ClaimError>) {
+    pub(super) fn tell_client(&mut self, id: ClaimId, state: News) {
         self.transmit(self.claimants[id.0 as usize], ClientItem::News(id, Timestamp::ZERO, state));
     }
 

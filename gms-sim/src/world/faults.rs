@@ -34,50 +34,17 @@ impl World {
 
     fn apply_one(&mut self, fault: Fault) {
         match fault {
-            Fault::Start { host } => {
-                if self.resident(host).is_none() {
-                    self.start(host, 0);
-                }
-            }
+            Fault::Start { host } if self.resident(host).is_none() => self.start(host, 0),
             Fault::Crash { host } => self.crash(host),
             Fault::Restart { host, elsewhere } => {
                 let slot = self.resident(host).map_or(0, |index| self.processes[index].slot);
                 self.crash(host);
                 self.start(host, if elsewhere { (slot + 1) % 1_000 } else { slot });
             }
-            Fault::Stop { host } => {
-                if let Some(index) = self.process_on(host) {
-                    self.truth.lost(self.now, &self.processes, index, LossKind::Stopped);
-                    self.set_running(index, Running::Stopped);
-                }
-            }
-            Fault::Continue { host } => {
-                if let Some(index) = self.process_on(host) {
-                    self.set_running(index, Running::Yes);
-                }
-            }
-            Fault::Starve { host, share, period } => {
-                if let Some(index) = self.process_on(host) {
-                    let starved = Running::Starved { since: self.now, share, period };
-                    self.set_running(index, if share < 1.0 { starved } else { Running::Yes });
-                }
-            }
-            Fault::Suspend { host, span, clock_stops } => {
+            Fault::Suspend { host, span, .. } => {
                 self.apply_to_network(Fault::Down { host });
-                if let Some(index) = self.process_on(host) {
-                    self.set_running(index, Running::Stopped);
-                    if clock_stops {
-                        self.processes[index].stop_clock(self.now);
-                    }
-                }
+                self.apply_to_process(&fault);
                 self.queue.push(self.now + span, Item::Awake { host });
-            }
-            Fault::Drift { host, ppm } => {
-                if let Some(index) = self.process_on(host) {
-                    self.processes[index].clock.set_drift(self.now, ppm);
-                    self.processes[index].wake = None;
-                    self.plan_wake(index);
-                }
             }
             Fault::JumpWallClock { host, seconds } => {
                 // The next process on the host takes the clock of the last one.
@@ -85,36 +52,13 @@ impl World {
                     process.clock.jump_wall((seconds * 1_000.0) as i64);
                 }
             }
-            Fault::Leave { host } => {
-                if let Some(index) = self.process_on(host) {
-                    self.processes[index].is_leaving = true;
-                    self.command(index, Command::Leave);
-                }
-            }
-            Fault::Expel { host, by } => self.expel(host, by),
-            Fault::Sick { host, sick } => {
-                if let Some(index) = self.process_on(host) {
-                    self.set_sick(index, sick);
-                }
-            }
-            fault => self.apply_to_settings(fault),
-        }
-    }
-
-    fn apply_to_settings(&mut self, fault: Fault) {
-        match fault {
             Fault::AddSeed { .. }
             | Fault::RemoveSeed { .. }
             | Fault::Recover { .. }
             | Fault::SetSeeds { .. } => self.operate(fault),
-            Fault::ChangeAddress { host } => self.change_address(host),
-            fault if self.install(&fault) || self.apply_to_jobs(&fault) => {}
-            fault => self.apply_to_clients(fault),
-        }
-    }
-
-    fn apply_to_clients(&mut self, fault: Fault) {
-        match fault {
+            _ if self.apply_to_process(&fault).is_some()
+                || self.install(&fault)
+                || self.apply_to_jobs(&fault) => {}
             Fault::Client { host, takes, hold } => self.start_client(host, takes, hold),
             Fault::KillClients { host, .. }
             | Fault::FreezeClients { host, .. }
@@ -122,6 +66,55 @@ impl World {
             | Fault::DelayClients { host, .. } => self.trouble_clients(host, &fault),
             fault => self.apply_to_network(fault),
         }
+    }
+
+    /// Applies a fault to the process that is up on its host. Returns `None` without such a process,
+    /// and for faults of other kinds.
+    fn apply_to_process(&mut self, fault: &Fault) -> Option<()> {
+        match *fault {
+            Fault::Stop { host } => {
+                let index = self.process_on(host)?;
+                self.truth.lost(self.now, &self.processes, index, LossKind::Stopped);
+                self.set_running(index, Running::Stopped);
+            }
+            Fault::Continue { host } => self.set_running(self.process_on(host)?, Running::Yes),
+            Fault::Starve { host, share, period } => {
+                let starved = Running::Starved { since: self.now, share, period };
+                self.set_running(self.process_on(host)?, if share < 1.0 { starved } else { Running::Yes });
+            }
+            Fault::Suspend { host, clock_stops, .. } => {
+                let index = self.process_on(host)?;
+                self.set_running(index, Running::Stopped);
+                if clock_stops {
+                    self.processes[index].stop_clock(self.now);
+                }
+            }
+            Fault::Drift { host, ppm } => {
+                let index = self.process_on(host)?;
+                self.processes[index].clock.set_drift(self.now, ppm);
+                self.processes[index].wake = None;
+                self.plan_wake(index);
+            }
+            Fault::Leave { host } => {
+                let index = self.process_on(host)?;
+                self.processes[index].is_leaving = true;
+                self.command(index, Command::Leave);
+            }
+            Fault::Expel { host, by } => {
+                let member = self.processes[self.process_on(host)?].member.id;
+                let reason = String::from("the scenario says so");
+                self.command(self.process_on(by)?, Command::Remove { member, reason });
+            }
+            Fault::ChangeAddress { host } => {
+                let index = self.process_on(host)?;
+                let endpoint = Endpoint::single(address(host, (self.processes[index].slot + 1) % 1_000));
+                self.arrive(index, super::Arrival::Result(Box::new(Input::AddressChanged(endpoint))));
+            }
+            Fault::Sick { host, sick } => self.set_sick(self.process_on(host)?, sick),
+            Fault::Drain { host, on } => self.command(self.process_on(host)?, Command::Drain(on)),
+            _ => return None,
+        }
+        Some(())
     }
 
     fn apply_to_network(&mut self, fault: Fault) {
@@ -137,14 +130,8 @@ impl World {
                     self.truth.lost(self.now, &self.processes, index, LossKind::HostLost);
                 }
             }
-            Fault::Up { host } => {
-                self.net.host_mut(host).is_down = false;
-            }
-            Fault::Loss { share } => {
-                let mut link = self.net.default_link().clone();
-                link.loss = share;
-                self.net.set_default(link);
-            }
+            Fault::Up { host } => self.net.host_mut(host).is_down = false,
+            Fault::Loss { share } => self.net.default.loss = share,
             Fault::HostLoss { host, inward, outward } => {
                 let state = self.net.host_mut(host);
                 (state.loss_in, state.loss_out) = (inward, outward);
@@ -156,7 +143,7 @@ impl World {
                 self.net.host_mut(from.max(to));
                 self.net.set_link(from, to, link);
             }
-            Fault::Links { link } => self.net.set_default(link),
+            Fault::Links { link } => self.net.default = link,
             Fault::Streams { host, mode } => self.net.host_mut(host).streams = mode,
             Fault::Forget { host } => self.forget_connections(host),
             Fault::Reject { host, on } => self.net.host_mut(host).rejects = on,
@@ -221,12 +208,6 @@ impl World {
         self.command(self.process_on(host).expect("a member runs there"), command);
     }
 
-    fn change_address(&mut self, host: Host) {
-        let Some(index) = self.process_on(host) else { return };
-        let endpoint = Endpoint::single(address(host, (self.processes[index].slot + 1) % 1_000));
-        self.arrive(index, super::Arrival::Result(Box::new(Input::AddressChanged(endpoint))));
-    }
-
     fn set_sick(&mut self, index: usize, sick: bool) {
         self.processes[index].is_sick = sick;
         self.command(index, Command::SetSick(sick));
@@ -247,19 +228,10 @@ impl World {
         self.lose_server(host);
     }
 
-    fn expel(&mut self, host: Host, by: Host) {
-        let (Some(index), Some(operator)) = (self.process_on(host), self.process_on(by)) else { return };
-        let member = self.processes[index].member.id;
-        let reason = String::from("the scenario says so");
-        self.command(operator, Command::Remove { member, reason });
-    }
-
     pub(super) fn wake_machine(&mut self, host: Host) {
         self.truth.note_change(self.now);
         self.net.host_mut(host).is_down = false;
-        if let Some(index) = self.process_on(host) {
-            self.set_running(index, Running::Yes);
-        }
+        self.apply_to_process(&Fault::Continue { host });
         self.note_calm();
     }
 
@@ -274,11 +246,7 @@ impl World {
         let ends = self.now >= until;
         let share = if lossy && !ends { 1.0 } else { 0.0 };
         let state = self.net.host_mut(host);
-        if outward {
-            state.loss_out = share;
-        } else {
-            state.loss_in = share;
-        }
+        *(if outward { &mut state.loss_out } else { &mut state.loss_in }) = share;
         if !ends {
             let next = Item::FlipFlop { host, outward, lossy: !lossy, period, until };
             self.queue.push((self.now + period).min(until), next);

@@ -19,11 +19,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fastrand::Rng;
+use gms_core::clients::ClaimState;
 use gms_core::engine::{Input, Output};
 use gms_core::member::MemberId;
 use gms_core::protocol::output::{FrameToken, WatchId};
 use gms_core::trace::TraceSink;
-use gms_core::{Timestamp, Token, View};
+use gms_core::{ClaimError, Timestamp, Token, View};
 
 use crate::draws::Draws;
 use crate::metrics::Metrics;
@@ -46,6 +47,9 @@ const GENESIS: Timestamp = Timestamp::from_millis(3_600_000);
 /// Events at one instant after which time is taken to stand still.
 const EVENTS_PER_INSTANT_MAX: u64 = 2_000_000;
 
+/// What a member says about a claim.
+type News = Result<ClaimState, ClaimError>;
+
 /// A frame on its way.
 #[derive(Debug)]
 struct Parcel {
@@ -67,81 +71,40 @@ enum Route {
 /// What happens next.
 #[derive(Debug)]
 enum Item {
-    Datagram {
-        host: Host,
-        port: u16,
-        from: SocketAddr,
-        bytes: Vec<u8>,
-    },
+    /// A datagram reaches a host.
+    Datagram { host: Host, port: u16, from: SocketAddr, bytes: Vec<u8> },
+    /// A frame does.
     Parcel(Box<Parcel>),
-    Arrival {
-        process: usize,
-        arrival: Arrival,
-    },
-    Wake {
-        process: usize,
-        plan: u64,
-    },
+    /// Something is there for a process.
+    Arrival { process: usize, arrival: Arrival },
+    /// The timer of a process is due, unless a later plan has replaced this one.
+    Wake { process: usize, plan: u64 },
     /// A starved process gets its share again.
-    Resume {
-        process: usize,
-        since: Timestamp,
-    },
-    Begin {
-        host: Host,
-        slot: u16,
-        after: usize,
-    },
+    Resume { process: usize, since: Timestamp },
+    /// The next incarnation of a process begins.
+    Begin { host: Host, slot: u16, after: usize },
+    /// A fault of the scenario is due.
     Fault(Box<Fault>),
-    Client {
-        client: usize,
-        item: Box<clients::ClientItem>,
-    },
-    Worker {
-        worker: usize,
-        item: Box<workers::WorkerItem>,
-    },
+    /// Something happens to a client.
+    Client { client: usize, item: Box<clients::ClientItem> },
+    /// Something happens to a worker.
+    Worker { worker: usize, item: Box<workers::WorkerItem> },
     /// A watch connection reaches the other end's kernel.
-    WatchOpens {
-        process: usize,
-        watch: WatchId,
-        host: Host,
-        port: u16,
-    },
+    WatchOpens { process: usize, watch: WatchId, host: Host, port: u16 },
     /// An application stops working on a role.
-    WorkEnds {
-        process: usize,
-        role: String,
-        token: Token,
-    },
+    WorkEnds { process: usize, role: String, token: Token },
     /// An operator wants a role elsewhere.
-    Move {
-        role: String,
-    },
+    Move { role: String },
     /// An operator repeats a command that was refused.
-    Order {
-        order: Box<Fault>,
-        until: Timestamp,
-    },
+    Order { order: Box<Fault>, until: Timestamp },
     /// A write to a state directory ends.
-    Synced {
-        process: usize,
-    },
-    /// The same for its rest.
-    MemoSynced {
-        process: usize,
-    },
+    Synced { process: usize },
+    /// The same for a process's memo.
+    MemoSynced { process: usize },
     /// A machine that slept wakes.
-    Awake {
-        host: Host,
-    },
-    FlipFlop {
-        host: Host,
-        outward: bool,
-        lossy: bool,
-        period: Duration,
-        until: Timestamp,
-    },
+    Awake { host: Host },
+    /// A host's link enters its next phase.
+    FlipFlop { host: Host, outward: bool, lossy: bool, period: Duration, until: Timestamp },
 }
 
 /// Everything: processes, network, time.
@@ -382,17 +345,13 @@ impl World {
     /// Holds or resumes a process's loop.
     fn set_running(&mut self, index: usize, running: Running) {
         let process = &mut self.processes[index];
+        process.running = running;
+        if running == Running::Yes {
+            process.runs_since = self.now;
+        }
         if running != Running::Stopped {
             process.start_clock(self.now);
-        }
-        process.running = running;
-        match running {
-            Running::Yes => {
-                process.runs_since = self.now;
-                self.catch_up(index);
-            }
-            Running::Stopped => {}
-            Running::Starved { .. } => self.catch_up(index),
+            self.catch_up(index);
         }
     }
 }

@@ -7,7 +7,7 @@ use gms_core::{Timestamp, Token, View};
 
 use crate::network::{Host, PORT, address};
 use crate::process::{seed_host, seed_name};
-use crate::scenario::Fault;
+use crate::scenario::{Fault, Scenario};
 
 use super::{Item, World};
 
@@ -38,16 +38,12 @@ impl World {
             && let Some(list) = self.truth.seeds.changed(&SeedChange::Add(seed_name(host)))
         {
             self.crash(host);
-            self.start_with(host, 0, list);
+            self.launch(host, 0, list, |_| {});
         }
         // `set-seeds` takes many steps, and goes on to the end of the run.
-        let patience = if matches!(order, Fault::SetSeeds { .. }) {
-            self.scenario.run_for
-        } else {
-            self.scenario.member_timeout * PATIENCE
-        };
-        let until = self.now + patience;
-        self.insist(order, until.min(self.began + self.scenario.run_for));
+        let Scenario { run_for, member_timeout: t, .. } = self.scenario;
+        let until = self.now + if matches!(order, Fault::SetSeeds { .. }) { run_for } else { t * PATIENCE };
+        self.insist(order, until.min(self.began + run_for));
     }
 
     /// Gives a command, and plans to repeat it if the member refuses.
@@ -87,8 +83,8 @@ impl World {
         }
         // The operator confirms only what is true: no process runs there with an older list.
         let is_current = |name: &&SeedName| {
-            self.resident(seed_host(name))
-                .is_none_or(|index| self.processes[index].join().has_names_of(view.seeds()))
+            let setup = self.resident(seed_host(name)).map(|index| self.processes[index].engine.setup());
+            setup.is_none_or(|setup| setup.config.seeds.has_names_of(view.seeds()))
         };
         let confirmed: Vec<SeedName> =
             view.seeds().names().iter().chain(view.retired_seed()).filter(is_current).cloned().collect();
@@ -106,9 +102,8 @@ impl World {
         let addresses = hosts.iter().map(|host| (seed_name(*host), address(*host, 0))).collect();
         let seeds = SeedList::new(hosts.iter().copied().map(seed_name)).map_err(|error| error.to_string())?;
         let process = &mut self.processes[index];
-        let progress = process
-            .engine
-            .step_seeds(process.clock.local(self.now), Target { seeds, addresses, confirmed: Vec::new() });
+        let target = Target { seeds, addresses, confirmed: Vec::new() };
+        let progress = process.engine.step_seeds(process.clock.local(self.now), target);
         self.truth.note_change(self.now);
         self.timeout(index);
         match progress.map_err(|error| error.to_string())? {

@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
-use gms_core::clients::{ClaimId, ClaimState};
+use gms_core::Token;
+use gms_core::clients::ClaimId;
 use gms_core::engine::{ClaimCall, ClaimRelease, Input};
 use gms_core::protocol::Command;
-use gms_core::{ClaimError, Token};
 
 use crate::scenario::SHARDS;
 
-use super::{Item, World};
+use super::{Item, News, World};
 
 /// How many turns end because the work is done: one in so many.
 const DONE_EACH: u32 = 3;
@@ -40,7 +40,7 @@ impl World {
     }
 
     /// The application takes each turn that it is offered, as the runtime does. Events tell it when to work.
-    pub(super) fn take_offers(&mut self, index: usize, id: ClaimId, state: Result<ClaimState, ClaimError>) {
+    pub(super) fn take_offers(&mut self, index: usize, id: ClaimId, state: News) {
         let turns = state.expect("the application never ends its claims").turns;
         let renew = ClaimCall::Renew(turns.into_iter().map(|turn| (turn.role, turn.token)).collect());
         let process = &mut self.processes[index];
@@ -88,9 +88,8 @@ impl World {
             return self.end_work_in(self.scenario.member_timeout / 20, process, &role, token);
         }
         (self.enter)(self.processes[index].host);
-        self.processes[index]
-            .engine
-            .release_claim(claim_for(&role), ClaimRelease::Turns(vec![(role, token)]));
+        let (claim, turns) = (claim_for(&role), vec![(role, token)]);
+        self.processes[index].engine.release_claim(claim, ClaimRelease::Turns(turns));
         self.drain(index);
     }
 

@@ -6,14 +6,16 @@ use std::time::Duration;
 use gms_core::engine::{Input, Output};
 use gms_core::event::StopReason;
 use gms_core::evidence::ProbeOutcome;
-use gms_core::protocol::codec;
+use gms_core::protocol::codec::{EncodeError, encode_datagram, encode_frame, encode_note};
 use gms_core::protocol::input::{CheckHandle, SendFailure, WatchEnd};
-use gms_core::protocol::message::{CheckAnswer, DATAGRAM_BYTES_MAX, Datagram, Frame};
+use gms_core::protocol::message::{CheckAnswer, DATAGRAM_BYTES_MAX, Datagram};
 use gms_core::protocol::output::{CheckTarget, Destination, FrameToken, ProbeId};
 use gms_core::{Event, Timestamp, View};
 
 use crate::network::{Squatter, StreamMode, address, host_of};
 
+use super::roles::OWN_SHARDS;
+use super::workers::WORKER_CLAIMS;
 use super::{Arrival, Item, Parcel, Route, World};
 
 /// Bytes of a check's question, about.
@@ -27,23 +29,25 @@ impl World {
         match output {
             Output::Send { to, datagram } => self.send_datagram(from, to, &datagram),
             Output::SendStream { to, frame, deadline, token } => {
-                self.send_frame(from, to, &frame, deadline, token);
+                self.send_on_stream(from, to, encoded(&*frame, encode_frame), deadline, token);
             }
-            Output::SendFrameInDatagram { to, frame } => self.send_frame_in_datagram(from, to.addr, &frame),
+            Output::SendFrameInDatagram { to, frame } => {
+                let bytes = encoded(&*frame, encode_frame);
+                if bytes.len() <= DATAGRAM_BYTES_MAX {
+                    self.send_packet(from, to.addr, bytes);
+                }
+            }
             Output::SendNote { to, note, deadline } => {
-                let mut bytes = Vec::new();
-                codec::encode_note(&note, &mut bytes).expect("what a node sends can be encoded");
+                let bytes = encoded(&*note, encode_note);
                 self.send_on_stream(from, Destination::Address(to), bytes, deadline, UNREPORTED);
             }
             Output::SendNoteInDatagram { to, note } => {
-                let mut bytes = Vec::new();
-                codec::encode_note(&note, &mut bytes).expect("what a node sends can be encoded");
+                let bytes = encoded(&*note, encode_note);
                 assert!(bytes.len() <= DATAGRAM_BYTES_MAX, "a piece fits a datagram");
                 self.send_packet(from, to, bytes);
             }
             Output::SendDatagramOnStream { to, datagram, deadline } => {
-                let mut bytes = Vec::new();
-                codec::encode_datagram(&datagram, &mut bytes).expect("what a node sends can be encoded");
+                let bytes = encoded(&*datagram, encode_datagram);
                 self.send_on_stream(from, Destination::Address(to), bytes, deadline, UNREPORTED);
             }
             Output::StartProbe { probe, target, deadline } => self.start_probe(from, probe, target, deadline),
@@ -58,19 +62,15 @@ impl World {
                 self.end_check(from, handle, outcome);
             }
             Output::Event(event) => self.follow_event(from, &event),
-            Output::StopProbe { probe } => {
-                self.streams.close_probe(from, probe);
-            }
+            Output::StopProbe { probe } => _ = self.streams.close_probe(from, probe),
             Output::StartWatch { watch, address, handshake } => {
                 self.start_watch(from, watch, address, handshake)
             }
             Output::StopWatch { watch } => self.watches.stop(from, watch),
             Output::StoreSeeds(list) => self.store_seeds(from, list),
             Output::StoreMemo(memo) => self.store_memo(from, *memo),
-            Output::Claim(id, state) if id >= super::roles::OWN_SHARDS => self.take_offers(from, id, state),
-            Output::Claim(id, state) if id >= super::workers::WORKER_CLAIMS => {
-                self.pass_news(from, id, state)
-            }
+            Output::Claim(id, state) if id >= OWN_SHARDS => self.take_offers(from, id, state),
+            Output::Claim(id, state) if id >= WORKER_CLAIMS => self.pass_news(from, id, state),
             Output::Claim(id, state) => self.tell_client(id, state),
             Output::Told { from: sender, body } => self.hear(from, sender, body),
             Output::Ended(reason) => self.end_incarnation(from, &reason),
@@ -83,26 +83,15 @@ impl World {
     fn send_datagram(&mut self, from: usize, to: std::net::SocketAddr, datagram: &Datagram) {
         let mut bytes = self.spare.pop().unwrap_or_default();
         bytes.clear();
-        codec::encode_datagram(datagram, &mut bytes).expect("what a node sends can be encoded");
+        encode_datagram(datagram, &mut bytes).expect("what a node sends can be encoded");
         self.send_packet(from, to, bytes);
-    }
-
-    fn send_frame_in_datagram(&mut self, from: usize, to: std::net::SocketAddr, frame: &Frame) {
-        let mut bytes = Vec::new();
-        codec::encode_frame(frame, &mut bytes).expect("what a node sends can be encoded");
-        if bytes.len() <= DATAGRAM_BYTES_MAX {
-            self.send_packet(from, to, bytes);
-        }
     }
 
     fn send_packet(&mut self, from: usize, to: std::net::SocketAddr, bytes: Vec<u8>) {
         let process = &self.processes[from];
         let (host, source) = (process.host, address(process.host, process.slot));
         self.metrics.count_datagram(bytes.len());
-        let Some((to_host, port)) = host_of(to) else {
-            self.spare.push(bytes);
-            return;
-        };
+        let Some((to_host, port)) = host_of(to) else { return self.spare.push(bytes) };
         let [first, second] = self.net.carry_datagram(self.now, host, to_host, bytes.len());
         if let Some(at) = second {
             let bytes = bytes.clone();
@@ -112,19 +101,6 @@ impl World {
             Some(at) => self.queue.push(at, Item::Datagram { host: to_host, port, from: source, bytes }),
             None => self.spare.push(bytes),
         }
-    }
-
-    fn send_frame(
-        &mut self,
-        from: usize,
-        to: Destination,
-        frame: &Frame,
-        deadline: Duration,
-        token: FrameToken,
-    ) {
-        let mut bytes = Vec::new();
-        codec::encode_frame(frame, &mut bytes).expect("what a node sends can be encoded");
-        self.send_on_stream(from, to, bytes, deadline, token);
     }
 
     fn send_on_stream(
@@ -140,10 +116,7 @@ impl World {
             Destination::Address(addr) => host_of(addr).map(|(host, port)| Route::Listener(host, port)),
             Destination::Reply(handle) => self.streams.reply_to(handle).map(Route::Process),
         };
-        let Some(route) = route else {
-            let failure = SendFailure::Broken;
-            return self.push_result(self.now, from, Input::FrameFailed { token, failure });
-        };
+        let Some(route) = route else { return self.fail_frame(self.now, from, token, SendFailure::Broken) };
         let give_up_at = self.now + deadline;
         self.dispatch(Parcel { from, to: route, token, bytes, give_up_at, tries: 0 });
     }
@@ -175,8 +148,7 @@ impl World {
         parcel.tries += 1;
         let at = self.now + pause;
         if at >= parcel.give_up_at {
-            let failed = Input::FrameFailed { token: parcel.token, failure: SendFailure::TimedOut };
-            return self.push_result(parcel.give_up_at, parcel.from, failed);
+            return self.fail_frame(parcel.give_up_at, parcel.from, parcel.token, SendFailure::TimedOut);
         }
         self.queue.push(at, Item::Parcel(Box::new(parcel)));
     }
@@ -189,8 +161,7 @@ impl World {
         let Some((to, port)) = host_of(target.address) else {
             return self.push_result(self.now, from, done(ProbeOutcome::Unreachable));
         };
-        self.net.host_mut(to);
-        let state = self.net.host(to).expect("made in the line before");
+        let state = self.net.host_mut(to);
         let (refuses, squatter) = (state.refuses(), state.stand_in());
         let mode = self.net.stream_mode(host, to, CHECK_BYTES);
         let passes = self.net.passes_both_ways(host, to);
@@ -230,6 +201,10 @@ impl World {
             let at = self.now + self.net.transit(host, to);
             self.push_result(at, asker, Input::ProbeDone { probe, outcome });
         }
+    }
+
+    pub(super) fn fail_frame(&mut self, at: Timestamp, from: usize, token: FrameToken, failure: SendFailure) {
+        self.push_result(at, from, Input::FrameFailed { token, failure });
     }
 
     pub(super) fn push_result(&mut self, at: Timestamp, process: usize, input: Input) {
@@ -282,4 +257,10 @@ impl World {
             _ => self.newest = Some(Arc::clone(view)),
         }
     }
+}
+
+fn encoded<T>(message: &T, encode: fn(&T, &mut Vec<u8>) -> Result<(), EncodeError>) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    encode(message, &mut bytes).expect("what a node sends can be encoded");
+    bytes
 }

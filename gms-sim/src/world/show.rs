@@ -7,7 +7,7 @@ use gms_core::trace::{StepKind, TraceStep};
 
 use crate::coverage::Coverage;
 
-use super::{Look, Observer, Violation, World};
+use super::{Look, Observer, World};
 
 impl World {
     /// What each observer has checked and exempted so far, including the time in which the members formed.
@@ -45,8 +45,7 @@ impl World {
     pub(super) fn show(&mut self, index: usize, kind: &StepKind<'_>) {
         self.truth.note(self.now, &self.processes, index, kind);
         let queued = self.queue.len();
-        let Self { now, began, processes, net, truth, scenario, observers, metrics, sink, violation, .. } =
-            self;
+        let Self { now, began, processes, net, truth, scenario, metrics, sink, .. } = self;
         let look = Look { now: *now, began: *began, processes, network: net, truth, scenario, queued };
         metrics.note(look, index, kind);
         if let Some(sink) = sink {
@@ -54,11 +53,7 @@ impl World {
             let (at, wall) = (process.clock.local(*now), process.clock.wall(*now));
             sink.0.record(TraceStep { at, wall, me: &process.member, kind: kind.clone() });
         }
-        for observer in observers {
-            if let Err(text) = observer.step(look, index, kind) {
-                violation.get_or_insert_with(|| look.violation(observer.name(), text));
-            }
-        }
+        self.observe(|observer, look| observer.step(look, index, kind));
     }
 
     pub(super) fn observe(&mut self, mut ask: impl FnMut(&mut dyn Observer, Look<'_>) -> Result<(), String>) {
@@ -73,7 +68,7 @@ impl World {
     }
 
     pub(crate) fn break_with(&mut self, invariant: &'static str, text: String) {
-        let after = self.elapsed();
-        self.violation.get_or_insert(Violation { invariant, at: self.now, after, text });
+        let violation = self.look().violation(invariant, text);
+        self.violation.get_or_insert(violation);
     }
 }

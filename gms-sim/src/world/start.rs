@@ -66,7 +66,7 @@ impl World {
         true
     }
 
-    fn installation(&mut self, host: Host) -> &mut Installation {
+    pub(super) fn installation(&mut self, host: Host) -> &mut Installation {
         self.installations.entry(host).or_default()
     }
 
@@ -162,10 +162,6 @@ impl World {
         } else if !join.is_near(&self.truth.seeds) {
             self.truth.conditions.note_broken_assumption("seed lists differ in more than one entry");
         }
-        self.start_with(host, slot, join);
-    }
-
-    pub(super) fn start_with(&mut self, host: Host, slot: u16, join: SeedList) {
         self.launch(host, slot, join, |_| {});
     }
 
@@ -177,7 +173,7 @@ impl World {
         self.launch(host, 0, self.truth.seeds.clone(), change);
     }
 
-    fn launch(&mut self, host: Host, slot: u16, join: SeedList, change: impl FnOnce(&mut Setup)) {
+    pub(super) fn launch(&mut self, host: Host, slot: u16, join: SeedList, change: impl FnOnce(&mut Setup)) {
         (self.enter)(host);
         let clock = Clock::new(self.now, self.wall_shift_of(host));
         let mut setup = setup(&self.scenario, (host, slot), join);
@@ -235,8 +231,7 @@ impl World {
 
     /// By how many milliseconds a machine's wall clock is wrong: as it was, else anything up to a quarter of R either way.
     fn wall_shift_of(&mut self, host: Host) -> i64 {
-        let known = self.processes.iter().rev().find(|process| process.host == host);
-        if let Some(known) = known {
+        if let Some(known) = self.processes.iter().rfind(|process| process.host == host) {
             return known.clock.wall_shift_ms();
         }
         let quarter = self.scenario.member_timeout * 5 / 16;

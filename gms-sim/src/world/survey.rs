@@ -6,9 +6,8 @@ use gms_core::member::MemberId;
 use gms_core::protocol::message::NoteBody;
 
 use crate::network::Host;
-use crate::process::Arrival;
 
-use super::{Item, World};
+use super::World;
 
 impl World {
     /// Has the member on `host` take a survey, and runs until it is over. Returns it with that
@@ -19,9 +18,8 @@ impl World {
         let (mut survey, asked) = Survey::start(&self.processes[index].status(self.now));
         // No earlier survey has this number, so their late replies don't count.
         let (id, started_at) = (self.events, self.now);
-        asked
-            .iter()
-            .for_each(|(member, _)| self.tell(index, *member, NoteBody::Ask { id, bytes: Vec::new() }));
+        let question = || NoteBody::Ask { id, bytes: Vec::new() };
+        asked.iter().for_each(|(member, _)| self.tell(index, *member, question()));
         for (member, time) in asked {
             self.run_until(started_at + time, |world| world.replies.contains_key(&(id, member)));
             survey.add(member, self.replies.remove(&(id, member)).as_deref());
@@ -34,10 +32,7 @@ impl World {
         match body {
             NoteBody::Ask { id, .. } => {
                 // A host with a limited wire version stands for an older release, which has no report.
-                let is_old = self
-                    .installations
-                    .get(&self.processes[index].host)
-                    .is_some_and(|it| it.wire_limit.is_some());
+                let is_old = self.installation(self.processes[index].host).wire_limit.is_some();
                 let bytes =
                     if is_old { Vec::new() } else { self.processes[index].local_state(self.now).reply() };
                 self.tell(index, from, NoteBody::Answer { id, bytes });
@@ -48,7 +43,6 @@ impl World {
     }
 
     fn tell(&mut self, process: usize, to: MemberId, body: NoteBody) {
-        let arrival = Arrival::Result(Box::new(Input::Tell { to, body }));
-        self.queue.push(self.now, Item::Arrival { process, arrival });
+        self.push_result(self.now, process, Input::Tell { to, body });
     }
 }

@@ -13,18 +13,23 @@ use gms_core::worker::{
 };
 use gms_core::{RoleOptions, Timestamp};
 
+use crate::client::Takes;
 use crate::client::job::{JOB, default_period};
-use crate::client::{Client, Takes};
 use crate::clock::Clock;
 use crate::draws::Situation;
 use crate::jobs::{CRONTAB, Daemon, HostName, Record, Task, role_of};
 use crate::network::Host;
 use crate::scenario::{JobLine, Via};
 
-use super::{Item, World};
+use super::{Item, News, World};
 
 /// The claims of workers begin here. Each has its worker's number in the upper half.
 pub(super) const WORKER_CLAIMS: ClaimId = ClaimId(1 << 62);
+
+/// The role and the options of a new claim.
+type Wish = (String, RoleOptions);
+/// The lines of a crontab, by role.
+type Lines = BTreeMap<String, JobLine>;
 
 /// What happens to one worker, or on its behalf.
 #[derive(Debug)]
@@ -37,7 +42,7 @@ pub(super) enum WorkerItem {
     Guard(JobId),
     HookEnds(JobId),
     /// The member on this host reads a request. One that opens a claim comes with its role and options.
-    Call(Host, Request, Option<Box<(String, RoleOptions)>>),
+    Call(Host, Request, Option<Box<Wish>>),
     /// The member on this host looks at the requests that wait.
     Poll(Host),
     /// The member on this host sees the connection of a claim close.
@@ -51,8 +56,7 @@ impl World {
         if self.unit_on(host).is_some() || via == Via::OwnMember && self.resident(host).is_none() {
             return;
         }
-        let number = self.truth.clients.len();
-        self.truth.clients.push(Client::new(self.now, (number, host), Takes::Job, None, &mut self.rng));
+        let number = self.add_client(host, Takes::Job, None);
         self.start_daemon(number, via, fallback);
         // The cluster knows a member by its own name, which stays.
         let names = self.job_host(host).names;
@@ -66,13 +70,8 @@ impl World {
     }
 
     fn daemons_on(&self, host: Host) -> Vec<usize> {
-        self.truth
-            .jobs
-            .daemons
-            .keys()
-            .copied()
-            .filter(|number| self.truth.clients[*number].host == host)
-            .collect()
+        let numbers = self.truth.jobs.daemons.keys().copied();
+        numbers.filter(|number| self.truth.clients[*number].host == host).collect()
     }
 
     fn start_daemon(&mut self, number: usize, via: Via, fallback: Option<Host>) {
@@ -231,7 +230,7 @@ impl World {
     }
 
     /// The lines that a worker should follow, by role.
-    fn crontab_of(&self, number: usize) -> BTreeMap<String, JobLine> {
+    fn crontab_of(&self, number: usize) -> Lines {
         let (client, t) = (&self.truth.clients[number], self.scenario.member_timeout);
         let Some(job) = &client.job else {
             let lines = self.truth.jobs.hosts[&client.host].crontab.values();
@@ -252,17 +251,12 @@ impl World {
     }
 
     /// Returns the reports of `gms cron` for these lines, and records how they have changed. It runs no services.
-    fn report(
-        &mut self,
-        name: HostName,
-        lines: &BTreeMap<String, JobLine>,
-    ) -> BTreeMap<String, CrontabReport> {
+    fn report(&mut self, name: HostName, lines: &Lines) -> BTreeMap<String, CrontabReport> {
         let new: BTreeSet<u8> = lines.values().filter(|it| it.every.is_some()).map(|it| it.job).collect();
         let jobs = &mut self.truth.jobs;
         let old = jobs.reported.insert(name, new.clone()).unwrap_or_default();
-        jobs.log.extend(
-            (&old ^ &new).iter().map(|job| (self.now, *job, Record::Loaded(name, new.contains(job)))),
-        );
+        let loaded = |job: &u8| (self.now, *job, Record::Loaded(name, new.contains(job)));
+        jobs.log.extend(old.symmetric_difference(&new).map(loaded));
         let mut copy = CrontabCopy::default();
         copy.add_path(true);
         new.iter().for_each(|job| copy.add_job(&role_of(*job), 0));

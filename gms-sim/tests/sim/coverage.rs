@@ -109,9 +109,8 @@ fn pardoned_failures_show_in_the_summary() {
 #[test]
 fn the_reference_names_every_invariant_and_exemption() {
     let page = include_str!("../../../docs/reference/simulator.md");
-    let sentences =
-        include_str!("../../src/coverage/exemption.rs").split("impl fmt::Display").nth(1).unwrap();
-    let exemptions = sentences.split('"').skip(1).step_by(2);
+    let source = include_str!("../../src/coverage/exemption.rs");
+    let exemptions = source.split("to_string = \"").skip(1).filter_map(|rest| rest.split('"').next());
     for text in invariants::all().iter().map(|invariant| invariant.name()).chain(exemptions) {
         assert!(page.contains(text), "{text}");
     }

@@ -1,10 +1,10 @@
 //! Whatever moves a schedule forward counts the times that it passes, and no gap is longer than it must be (sc-5, sc-8, sc-15).
 
-use gms_core::roles::{Outcome, Progress};
+use gms_core::roles::Outcome;
 
 use crate::client::job::through_ms;
 use crate::coverage::Exemption;
-use crate::invariants::schedules::fault_of_gap;
+use crate::invariants::schedules::{counted, fault_of_gap};
 
 use super::history::{Seen, millis};
 use super::{Case, Rule};
@@ -18,11 +18,8 @@ impl Rule for NoTimeVanishes {
     fn progress(&mut self, case: Case<'_>, new: &Seen) -> Result<(), String> {
         let Some(old) = &case.history.seen else { return Ok(()) };
         // Below version 3, a manual run looks like a scheduled one.
-        if case
-            .tally
-            .admit(Exemption::OldWire.when(old.progress.has_orders != new.progress.has_orders))
-            .is_none()
-        {
+        let has_changed_wire = old.progress.has_orders != new.progress.has_orders;
+        if case.tally.admit(Exemption::OldWire.when(has_changed_wire)).is_none() {
             return Ok(());
         }
         let fault = if old.cluster == new.cluster {
@@ -35,27 +32,15 @@ impl Rule for NoTimeVanishes {
         } else {
             fault_of_gap(case.look, case.tally, &new.progress, new.period_ms, new.acts_since)
         };
-        match fault {
-            Some(fault) => Err(format!("{fault}: {:?} became {:?}", old.progress, new.progress)),
-            None => Ok(()),
-        }
+        fault.map_or(Ok(()), |fault| Err(format!("{fault}: {:?} became {:?}", old.progress, new.progress)))
     }
-}
-
-/// How many slots are running or in one of the counts.
-fn counted(progress: &Progress) -> u64 {
-    let is_running = progress.running.is_some_and(|run| !run.is_manual);
-    progress.finished + progress.missed + progress.interrupted + u64::from(is_running)
 }
 
 fn fault_of_step(case: &Case<'_>, old: &Seen, new: &Seen) -> Option<&'static str> {
     let (before, after) = (&old.progress, &new.progress);
     if let Some((run, outcome @ (Outcome::Exited(_) | Outcome::TimedOut | Outcome::Killed(_)))) = after.last {
-        let real = case
-            .history
-            .attempts
-            .iter()
-            .rfind(|it| (it.run.slot_ms, it.run.attempt) == (run.slot_ms, run.attempt));
+        let attempts = &case.history.attempts;
+        let real = attempts.iter().rfind(|it| (it.run.slot_ms, it.run.attempt) == (run.slot_ms, run.attempt));
         if real.and_then(|it| it.outcome) != Some(outcome) {
             return Some("a result is not what the program did");
         }

@@ -14,7 +14,6 @@ use gms_core::{Timestamp, Token, View};
 use crate::coverage::{Exemption, Tally};
 use crate::jobs::{HostName, Record, role_of};
 use crate::observe::{Look, Observer};
-use crate::process::Process;
 
 use super::history::{can_schedule, keeps_memos, limit};
 
@@ -132,7 +131,7 @@ impl MajorityOfCopies {
             self.hosts.extend(self.gone.drain(..).map(|host| (host, Timestamp::ZERO)));
         }
         let is_calm = rules_apply.and_then(|()| can_schedule(look)).and_then(|()| are_heard(look));
-        self.troubled_at = self.troubled_at.max(if is_calm.is_ok() { look.truth.changed_at() } else { now });
+        self.troubled_at = self.troubled_at.max(if is_calm.is_ok() { look.truth.changed_at } else { now });
         let has_settled = now > self.troubled_at + limit(look, self.troubled_at, 6);
         if self.tally.admit(is_calm.and_then(|()| Exemption::Settling.when(!has_settled))).is_none() {
             return;
@@ -189,9 +188,7 @@ impl MajorityOfCopies {
 /// Whether each worker can tell its member of all its lines. A new line waits for the last run of the old one.
 fn are_heard(look: Look<'_>) -> Result<(), Exemption> {
     look.truth.jobs.daemons.values().try_for_each(|daemon| {
-        let serves =
-            |it: &Process| it.host == daemon.members[0] && it.may_act(look.now) && !it.engine.setup().drains;
-        Exemption::NoWorker.when(daemon.is_stopping || !look.processes.iter().any(serves))?;
+        Exemption::NoWorker.when(daemon.is_stopping || !look.serves(daemon.members[0]))?;
         Exemption::UnequalFiles.when(daemon.tasks.values().any(|task| task.is_retired))
     })
 }

@@ -108,7 +108,7 @@ impl History {
             reason.when(began < at + look.scenario.member_timeout * FORGETS_WITHIN)?;
         }
         Exemption::NoWorker.when(self.was_service)?;
-        Exemption::OldWire.when(has_had(look, |it| matches!(it, Fault::LimitWire { version: 1, .. })))?;
+        Exemption::OldWire.when(look.has_had(|it| matches!(it, Fault::LimitWire { version: 1, .. })))?;
         if self.seen.is_some_and(|old| old.cluster != cluster) { keeps_memos(look) } else { Ok(()) }
     }
 
@@ -151,16 +151,11 @@ pub(super) fn limit(look: Look<'_>, since: Timestamp, timeouts: u32) -> Duration
     time_limit(look, since, timeouts) + PAUSE_MAX + look.truth.disks.slowest * SYNCS
 }
 
-fn has_had(look: Look<'_>, is: fn(&Fault) -> bool) -> bool {
-    look.scenario.faults.iter().any(|step| look.began + step.at <= look.now && is(&step.fault))
-}
-
 /// Exempts a new cluster, unless all seeds have always had durable schedules.
 pub(super) fn keeps_memos(look: Look<'_>) -> Result<(), Exemption> {
-    Exemption::OldWire.when(has_had(look, |it| matches!(it, Fault::LimitWire { version: ..=2, .. })))?;
-    let has_lost = has_had(look, |it| {
-        matches!(it, Fault::LoseStateDir { .. } | Fault::DurableSchedules { on: false, .. })
-    });
+    Exemption::OldWire.when(look.has_had(|it| matches!(it, Fault::LimitWire { version: ..=2, .. })))?;
+    let has_lost = look
+        .has_had(|it| matches!(it, Fault::LoseStateDir { .. } | Fault::DurableSchedules { on: false, .. }));
     let mut seeds = look.truth.seeds.names().iter().map(seed_host);
     Exemption::NoMemo.when(has_lost || !seeds.all(|host| look.truth.disks.has_schedules(host)))
 }
@@ -187,9 +182,7 @@ fn common_line(look: Look<'_>, job: u8) -> Result<JobLine, Exemption> {
                 task.is_retired || *common.get_or_insert_with(|| task.line.shared()) != task.line.shared(),
             )?;
             Exemption::NoWorker.when(daemon.is_stopping)?;
-            let serves =
-                |it: &Process| it.host == client.host && it.may_act(look.now) && !it.engine.setup().drains;
-            can_run |= task.is_healthy && look.processes.iter().any(serves);
+            can_run |= task.is_healthy && look.serves(client.host);
         }
     }
     Exemption::NoWorker.when(!can_run)?;

@@ -21,19 +21,12 @@ impl Rule for RunsFollowOptions {
     fn record(&mut self, case: Case<'_>, at: Timestamp, record: Record) -> Result<(), String> {
         let Record::Started(run, line) = record else { return Ok(()) };
         case.tally.check();
-        match fault_of_start(case, at, run, &line) {
-            Some(fault) => Err(format!("{fault}: {run:?}")),
-            None => Ok(()),
-        }
+        fault_of_start(case, at, run, &line).map_or(Ok(()), |fault| Err(format!("{fault}: {run:?}")))
     }
 }
 
-fn fault_of_start(
-    Case { look, history, tally }: Case<'_>,
-    at: Timestamp,
-    run: Run,
-    line: &JobLine,
-) -> Option<&'static str> {
+fn fault_of_start(case: Case<'_>, at: Timestamp, run: Run, line: &JobLine) -> Option<&'static str> {
+    let Case { look, history, tally } = case;
     if run.attempt == 1 && !run.is_manual && !run.slot_ms.is_multiple_of(line.every?.as_millis() as u64) {
         return Some("a time ran that the schedule lacks");
     }

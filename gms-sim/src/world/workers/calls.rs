@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use gms_core::clients::{self, ClaimId, ClaimRequest, ClaimState, SessionId, StoppedTurn};
+use gms_core::clients::{self, ClaimId, ClaimRequest, SessionId, StoppedTurn};
 use gms_core::engine::{ClaimCall, ClaimRelease};
 use gms_core::wire::WireVersions;
 use gms_core::worker::{
     Answer, CRONTABS_SINCE, Call, Input, Obstacle, Reason, Renewal, Renewed, Request, Status,
 };
-use gms_core::{ClaimError, RoleOptions, Timestamp, Token};
+use gms_core::{ClaimError, Timestamp, Token};
 
 use crate::coverage::Exemption;
 use crate::draws::Situation;
@@ -16,10 +16,12 @@ use crate::jobs::{PREFIX, Record, Server};
 use crate::network::Host;
 use crate::scenario::Via;
 
-use super::{WORKER_CLAIMS, WorkerItem, World};
+use super::{News, WORKER_CLAIMS, Wish, WorkerItem, World};
 
 /// The least time that a message takes between a worker and a member.
 const TRANSIT: Duration = Duration::from_micros(50);
+
+type Reply = Result<Answer, Obstacle>;
 
 /// A worker's id for a claim or a session, as its member knows it.
 const fn global(number: usize, id: u64) -> u64 {
@@ -31,7 +33,7 @@ const fn local(id: ClaimId) -> (usize, ClaimId) {
     (((id.0 - WORKER_CLAIMS.0) >> 32) as usize, ClaimId(id.0 as u32 as u64))
 }
 
-fn unavailable() -> Result<Answer, Obstacle> {
+fn unavailable() -> Reply {
     Err(Obstacle::new(Reason::Unavailable, "the member does not answer"))
 }
 
@@ -43,21 +45,16 @@ impl World {
         let mut opens = None;
         if let Call::Open(_, job, report) = &request.call {
             let task = &daemon.tasks[job];
-            opens = Some(Box::new((
-                task.role.clone(),
-                task.options().report(report.clone().unwrap_or_default()),
-            )));
+            let options = task.options().report(report.clone().unwrap_or_default());
+            opens = Some(Box::new((task.role.clone(), options)));
         }
         if daemon.via != Via::OwnMember {
             let loss = self.job_host(self.truth.clients[number].host).entry_loss;
             if matches!(request.call, Call::Propose(..)) && self.rng.f64() < loss {
                 return self.tell_worker(number, Input::Answer(id, unavailable()));
             }
-            self.plan_for(
-                self.now + request.timeout,
-                number,
-                WorkerItem::Input(Input::Answer(id, unavailable())),
-            );
+            let timeout = WorkerItem::Input(Input::Answer(id, unavailable()));
+            self.plan_for(self.now + request.timeout, number, timeout);
         }
         self.convey(number, to, WorkerItem::Call(to, request, opens));
     }
@@ -75,7 +72,7 @@ impl World {
         }
     }
 
-    fn reply(&mut self, number: usize, from: Host, id: u64, answer: Result<Answer, Obstacle>) {
+    fn reply(&mut self, number: usize, from: Host, id: u64, answer: Reply) {
         self.convey(number, from, WorkerItem::Input(Input::Answer(id, answer)));
     }
 
@@ -83,7 +80,7 @@ impl World {
         self.daemon(number).servers.entry(host).or_default()
     }
 
-    fn status(&self, number: usize, state: Result<ClaimState, ClaimError>) -> Result<Status, Obstacle> {
+    fn status(&self, number: usize, state: News) -> Result<Status, Obstacle> {
         let mut status = Status::from(state?);
         if let Some(turn) = &mut status.turn
             && self.truth.clients[number].job.as_ref().is_some_and(|job| job.ignores_cluster_time)
@@ -93,13 +90,7 @@ impl World {
         Ok(status)
     }
 
-    pub(super) fn serve_request(
-        &mut self,
-        number: usize,
-        host: Host,
-        request: Request,
-        opens: Option<(String, RoleOptions)>,
-    ) {
+    pub(super) fn serve_request(&mut self, number: usize, host: Host, request: Request, opens: Option<Wish>) {
         let Some(index) = self.resident(host) else {
             return self.reply(number, host, request.id, unavailable());
         };
@@ -110,12 +101,8 @@ impl World {
         let is_old = limit.is_some_and(|limit| limit < WireVersions::of_this_build().newest);
         let wait = match &request.call {
             Call::RenewAll(_) | Call::Wake(_) | Call::ReleaseBySecret(..) if is_old => {
-                return self.reply(
-                    number,
-                    host,
-                    request.id,
-                    Err(Obstacle::new(Reason::Unsupported, "no such route")),
-                );
+                let unknown = Obstacle::new(Reason::Unsupported, "no such route");
+                return self.reply(number, host, request.id, Err(unknown));
             }
             Call::Watch(_, _, wait) => *wait,
             Call::RenewAll(renewal) => {
@@ -126,9 +113,7 @@ impl World {
             }
             call => {
                 let answer = match (call, opens) {
-                    (Call::Open(id, ..), Some((role, options))) => {
-                        self.open_for(number, index, *id, role, options)
-                    }
+                    (Call::Open(id, ..), Some(wish)) => self.open_for(number, index, *id, wish),
                     _ => self.call_for(number, index, call.clone()),
                 };
                 self.reply(number, host, request.id, answer);
@@ -141,14 +126,7 @@ impl World {
         self.serve_waiting(number, host);
     }
 
-    fn open_for(
-        &mut self,
-        number: usize,
-        index: usize,
-        id: ClaimId,
-        role: String,
-        options: RoleOptions,
-    ) -> Result<Answer, Obstacle> {
+    fn open_for(&mut self, number: usize, index: usize, id: ClaimId, (role, options): Wish) -> Reply {
         let is_own = self.daemon(number).via == Via::OwnMember;
         let (process, claim) = (&mut self.processes[index], ClaimId(global(number, id.0)));
         let (host, now) = (process.host, process.clock.local(self.now));
@@ -163,7 +141,7 @@ impl World {
     }
 
     /// Answers a call that does not wait.
-    fn call_for(&mut self, number: usize, index: usize, call: Call) -> Result<Answer, Obstacle> {
+    fn call_for(&mut self, number: usize, index: usize, call: Call) -> Reply {
         let process = &mut self.processes[index];
         let (host, now, engine) = (process.host, process.clock.local(self.now), &mut process.engine);
         let daemon = self.truth.jobs.daemons.get_mut(&number).expect("only a living worker acts");
@@ -197,10 +175,8 @@ impl World {
             Call::Forget(role) => {
                 let job = role.strip_prefix(PREFIX).and_then(|job| job.parse().ok());
                 engine.forget_role(role).map_err(|error| Obstacle::new(Reason::Refused, error))?;
-                self.truth
-                    .jobs
-                    .log
-                    .extend(job.map(|job| (self.now, job, Record::Forgot(Exemption::OldWire))));
+                let forgot = job.map(|job| (self.now, job, Record::Forgot(Exemption::OldWire)));
+                self.truth.jobs.log.extend(forgot);
             }
             Call::Wake(session) => {
                 server.woken.insert(session);
@@ -240,13 +216,7 @@ impl World {
         }
     }
 
-    fn renew_all(
-        &mut self,
-        number: usize,
-        index: usize,
-        asked: &Renewal,
-        arrived: Timestamp,
-    ) -> Result<Answer, Obstacle> {
+    fn renew_all(&mut self, number: usize, index: usize, asked: &Renewal, arrived: Timestamp) -> Reply {
         let (host, mut renewal) = (self.processes[index].host, clients::Renewal::new(arrived));
         let (server, claim) = (self.server(number, host), |id: &ClaimId| ClaimId(global(number, id.0)));
         renewal.claims =
@@ -263,12 +233,7 @@ impl World {
     }
 
     /// A member has news of a worker's claim.
-    pub(in crate::world) fn pass_news(
-        &mut self,
-        index: usize,
-        claim: ClaimId,
-        state: Result<ClaimState, ClaimError>,
-    ) {
+    pub(in crate::world) fn pass_news(&mut self, index: usize, claim: ClaimId, state: News) {
         let ((number, id), host) = (local(claim), self.processes[index].host);
         let Some(daemon) = self.truth.jobs.daemons.get(&number) else { return };
         if daemon.via != Via::OwnMember {
@@ -288,10 +253,9 @@ impl World {
             if daemon.via == Via::OwnMember && daemon.members[0] == host {
                 self.end_daemon(number);
             } else if let Some(server) = daemon.servers.remove(&host) {
-                server
-                    .waiting
-                    .iter()
-                    .for_each(|(request, ..)| self.reply(number, host, request.id, unavailable()));
+                for (request, ..) in server.waiting {
+                    self.reply(number, host, request.id, unavailable());
+                }
             }
         }
     }
@@ -300,11 +264,8 @@ impl World {
     pub(super) fn hang_up(&mut self, number: usize, how: &ClaimRelease) {
         let host = self.truth.clients[number].host;
         for id in self.server(number, host).claims.keys().copied().collect::<Vec<_>>() {
-            self.plan_for(
-                self.now + TRANSIT,
-                number,
-                WorkerItem::HangUp(host, ClaimId(global(number, id.0)), how.clone()),
-            );
+            let item = WorkerItem::HangUp(host, ClaimId(global(number, id.0)), how.clone());
+            self.plan_for(self.now + TRANSIT, number, item);
         }
     }
 

@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use gms_core::engine::ClaimRelease;
-use gms_core::protocol::Command;
 use gms_core::roles::{AnyOrder, JobState, Run};
 use gms_core::worker::Input;
 
+use crate::client::Takes;
 use crate::client::job::Job;
-use crate::client::{Client, Takes};
 use crate::coverage::Exemption;
 use crate::draws::Situation;
 use crate::jobs::{CRONTAB, JobHost, Record, role_of};
@@ -42,11 +41,6 @@ impl World {
                 Ok(()) => self.draws.note(command),
                 Err(reason) => self.note_refusal(fault, &reason),
             },
-            Fault::Drain { host, on } => {
-                if let Some(index) = self.process_on(host) {
-                    self.command(index, Command::Drain(on));
-                }
-            }
             Fault::KillClients { host, proof } => {
                 self.daemons_on(host).into_iter().for_each(|number| self.kill_daemon(number, proof));
                 return false;
@@ -69,12 +63,10 @@ impl World {
     }
 
     fn start_job_client(&mut self, host: Host, hold: Option<Duration>, every: Option<Duration>) {
-        let number = self.truth.clients.len();
-        let (mut client, job) =
-            (Client::new(self.now, (number, host), Takes::Job, hold, &mut self.rng), Job::new(number, every));
+        let number = self.add_client(host, Takes::Job, hold);
+        let job = Job::new(number, every);
         let via = if job.ignores_cluster_time { Via::Claims } else { Via::Session };
-        client.job = Some(job);
-        self.truth.clients.push(client);
+        self.truth.clients[number].job = Some(job);
         self.start_daemon(number, via, None);
     }
 
@@ -150,12 +142,10 @@ impl World {
         let view = self.up().find_map(|process| process.view());
         let has_held_job = view
             .is_some_and(|view| view.role_marks().any(|(job, _)| view.job(job).state == JobState::Dropped));
+        let jobs =
+            self.daemon(number).tasks.values().filter(|it| !it.is_retired && it.role != CRONTAB).count();
         for (situation, applies) in [
-            (
-                Situation::SeveralJobs,
-                self.daemon(number).tasks.values().filter(|it| !it.is_retired && it.role != CRONTAB).count()
-                    > 1,
-            ),
+            (Situation::SeveralJobs, jobs > 1),
             (Situation::HeldJob, has_held_job),
             (Situation::RetriedRun, run.failures > 0),
             (Situation::ManualRun, run.is_manual),

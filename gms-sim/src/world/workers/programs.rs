@@ -45,11 +45,8 @@ impl World {
                 }
             }
             JobOutput::Record(..) => {
-                self.plan_for(
-                    self.now + t / 100,
-                    number,
-                    WorkerItem::Input(Input::Job(id, JobInput::Recorded)),
-                );
+                let recorded = WorkerItem::Input(Input::Job(id, JobInput::Recorded));
+                self.plan_for(self.now + t / 100, number, recorded);
             }
             JobOutput::Notify(notice, _) => {
                 let at = self.now + (t / 8).mul_f64(self.rng.f64());
