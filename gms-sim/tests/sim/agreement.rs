@@ -1,9 +1,7 @@
 //! Coordinators that are lost at one exact step of a decision.
 
-use gms_sim::{Fault, Scenario, World};
-
-use crate::cluster::{Cluster as _, acceptors, begin};
-use crate::{at, scenario, seconds};
+use crate::cluster::{acceptors, begin};
+use crate::*;
 
 /// Five members of which the last dies; at the moment when `is_there` the coordinator's host is lost. Returns the
 /// world afterwards, with the number of the view before.

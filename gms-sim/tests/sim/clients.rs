@@ -1,5 +1,6 @@
 //! Clients of members, and clusters in which locks cause one view after another.
 
+use gms_core::roles::Progress;
 use gms_sim::Work;
 
 use crate::*;
@@ -8,12 +9,14 @@ pub(crate) const fn keeps(second: u64, host: usize, takes: Takes) -> Step {
     at(second, Fault::Client { host, takes, hold: None })
 }
 
-const fn hammers(host: usize, takes: Takes) -> Step {
-    at(0, Fault::Client { host, takes, hold: Some(Duration::ZERO) })
-}
-
 pub(crate) fn work(outcome: &Outcome, client: usize) -> Vec<&Work> {
     outcome.world.look().truth.client_work().iter().filter(|work| work.client == client).collect()
+}
+
+/// The progress of the clients' job, as the first member with a view has it.
+pub(crate) fn job_progress(world: &World) -> Progress {
+    let view = world.up().find_map(|process| process.view()).expect("a member has a view");
+    view.role_mark("client-job").and_then(|mark| mark.progress).expect("the job has a schedule")
 }
 
 /// How long a client of m4 waits for the role after this happens to m3, whose client has it.
@@ -60,23 +63,20 @@ fn shards_are_spread_over_clients() {
 
 /// Five members for seven seconds, with a T of one second.
 fn busy(mut faults: Vec<Step>) -> Scenario {
-    faults.extend([0, 1, 1, 2].map(|host| hammers(host, Takes::NewLocks)));
+    let (takes, hold) = (Takes::NewLocks, Some(Duration::ZERO));
+    faults.extend([0, 1, 1, 2].map(|host| at(0, Fault::Client { host, takes, hold })));
     faults.sort_by_key(|step| step.at);
     Scenario { network: delayed(millis(5)), ..quick(5, 7, faults) }
 }
 
 #[test]
 //= docs/protocol.md#vw-1
-fn busy_locks_keep_no_lost_host_in() {
-    let outcome = run(busy(vec![at(3, Fault::Down { host: 4 })]));
-    assert!(outcome.world.processes()[0].view().unwrap().by_name("m4").is_none());
-}
-
-#[test]
 //= docs/protocol.md#vw-21
-fn busy_locks_keep_no_deaf_seed_in() {
-    let outcome = run(busy(vec![at(2, Fault::HostLoss { host: 2, inward: 1.0, outward: 0.0 })]));
-    assert!(outcome.world.processes()[0].view().unwrap().by_name("m2").is_none());
+fn busy_locks_keep_no_lost_or_deaf_host_in() {
+    let deaf = at(2, Fault::HostLoss { host: 2, inward: 1.0, outward: 0.0 });
+    for (step, name) in [(at(3, Fault::Down { host: 4 }), "m4"), (deaf, "m2")] {
+        assert!(run(busy(vec![step])).world.processes()[0].view().unwrap().by_name(name).is_none(), "{name}");
+    }
 }
 
 #[test]

@@ -1,28 +1,20 @@
-//! A scheduled job on hosts whose wall clocks are wrong by hours.
+//! A scheduled job on hosts whose wall clocks are wrong by hours. T is one second, so a slot comes every 1.5 s.
 
 use gms_core::event::Warning;
 use gms_sim::run::run_with;
 
-use crate::clients::{keeps, work};
+use crate::clients::{job_progress, keeps, work};
 use crate::*;
 
 const HOUR: f64 = 3_600.0;
-const JOB: &str = "client-job";
 
 const fn jump(second: u64, host: usize, hours: f64) -> Step {
     at(second, Fault::JumpWallClock { host, seconds: hours * HOUR })
 }
 
-/// Four members with a T of one second, so a slot comes every 1.5 s.
-fn day(run_for: u64, faults: Vec<Step>) -> Scenario {
-    quick(4, run_for, faults)
-}
-
 /// How far the newest slot that has started is behind the true time. The invariants see to it that none is early.
 fn lag(world: &World) -> Duration {
-    let view = world.processes().iter().find_map(|process| process.view()).expect("a member has a view");
-    let progress =
-        view.role_mark(JOB).expect("the job has a schedule").progress.expect("the job has a schedule");
+    let progress = job_progress(world);
     let run = progress.running.or_else(|| Some(progress.last?.0)).expect("the job has run");
     Duration::from_nanos(world.now().as_nanos()).saturating_sub(Duration::from_millis(run.slot_ms))
 }
@@ -44,7 +36,7 @@ fn future_schedules(outcome: &Outcome) -> Vec<Warning> {
 fn a_clock_that_was_ahead_stops_nothing() {
     let mut seen = Vec::new();
     let faults = vec![keeps(0, 0, Takes::Job), jump(5, 0, 9.0), jump(8, 0, -9.0)];
-    let outcome = run_with(day(20, faults), |world| seen.extend(named(world))).unwrap();
+    let outcome = run_with(quick(4, 20, faults), |world| seen.extend(named(world))).unwrap();
     assert_eq!(outcome.violation, None);
     assert!(lag(&outcome.world) < seconds(6));
     seen.dedup();
@@ -54,7 +46,7 @@ fn a_clock_that_was_ahead_stops_nothing() {
 
 #[test]
 fn a_slow_coordinator_stops_nothing() {
-    let outcome = run(day(20, vec![keeps(0, 3, Takes::Job), jump(5, 0, -0.9)]));
+    let outcome = run(quick(4, 20, vec![keeps(0, 3, Takes::Job), jump(5, 0, -0.9)]));
     assert!(lag(&outcome.world) < seconds(6));
     assert_eq!(named(&outcome.world), [("m0".into(), -54)]);
 }
@@ -62,7 +54,7 @@ fn a_slow_coordinator_stops_nothing() {
 #[test]
 fn a_corrected_clock_counts_as_right_at_once() {
     let faults = vec![keeps(0, 3, Takes::Job), jump(3, 1, 9.0), jump(14, 1, -9.0), jump(15, 2, 9.0)];
-    assert!(lag(&run(day(30, faults)).world) < seconds(6));
+    assert!(lag(&run(quick(4, 30, faults)).world) < seconds(6));
 }
 
 #[test]
@@ -72,7 +64,7 @@ fn a_host_with_a_wrong_clock_only_stands_in() {
     let mut faults: Vec<Step> = [1, 2, 3].map(|host| keeps(0, host, Takes::Job)).into();
     faults.push(jump(10, 3, 2.0));
     faults.extend([1, 2].map(|host| at(30, Fault::KillClients { host, proof: true })));
-    let outcome = run(day(40, faults));
+    let outcome = run(quick(4, 40, faults));
     let began = outcome.world.look().began;
     let works = |from, to| {
         work(&outcome, 2).iter().any(|it| it.began < began + seconds(to) && it.ends > began + seconds(from))
@@ -83,11 +75,11 @@ fn a_host_with_a_wrong_clock_only_stands_in() {
 #[test]
 fn a_new_schedule_waits_until_clocks_agree() {
     let faults = vec![at(0, Fault::Crash { host: 2 }), jump(0, 1, -0.9), keeps(2, 3, Takes::Job)];
-    let waiting = run(day(15, faults.clone()));
+    let waiting = run(quick(4, 15, faults.clone()));
     assert_eq!(work(&waiting, 0).len(), 0);
     assert_eq!(named(&waiting.world), [("m0".into(), 54), ("m1".into(), -54)]);
     // The owner has no seat, so it hears of the correction with its next round, up to 2 T later.
-    let mended = run(day(33, [faults, vec![jump(15, 1, 0.9)]].concat()));
+    let mended = run(quick(4, 33, [faults, vec![jump(15, 1, 0.9)]].concat()));
     assert!(lag(&mended.world) < seconds(6));
 }
 
@@ -95,7 +87,7 @@ fn a_new_schedule_waits_until_clocks_agree() {
 fn a_progress_in_the_future_is_named() {
     let all = |second, hours| [0, 1, 2].map(|host| jump(second, host, hours));
     let faults = [&[keeps(0, 0, Takes::Job)][..], &all(5, 2.0), &all(12, -2.0)].concat();
-    let warnings = future_schedules(&run(day(15, faults)));
+    let warnings = future_schedules(&run(quick(4, 15, faults)));
     let [warning] = &warnings[..] else { panic!("{warnings:?}") };
     assert!(warning.to_string().contains("client-job is 120 min ahead"), "{warning}");
 }

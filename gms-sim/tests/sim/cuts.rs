@@ -15,6 +15,11 @@ fn with_kills(case: Case) -> impl Iterator<Item = Case> {
     kills.map(move |kill_after| Case { kill_after, ..case.clone() }).filter(Case::leaves_majority)
 }
 
+/// Waits that put a cut at different phases of the heartbeats.
+fn phases() -> impl Iterator<Item = Duration> {
+    (0..17).step_by(short_or_full(6, 1)).map(|phase| T / 5 * phase / 17)
+}
+
 /// Returns the longest time without an owner. `number` picks the phase of the heartbeats, and
 /// whether the case runs again while clients take locks.
 fn longest_gap(number: u32, case: &Case) -> Duration {
@@ -43,8 +48,8 @@ fn sweep(cases: Vec<Case>) {
 fn an_owner_that_reaches_no_seed_is_replaced() {
     for cluster in Cluster::with_each_owner(4, 3).take(3) {
         let others = (0..3).filter(|seed| *seed != cluster.owner);
-        let cuts = others.flat_map(|seed| Cut::between(cluster.owner, seed, Cut::EVERYTHING)).collect();
-        let gap = Case { cluster, cuts, kill_after: None }.run(T).unwrap();
+        let cuts = others.flat_map(|seed| Cut::between(cluster.owner, seed, Cut::EVERYTHING));
+        let gap = cluster.cut(cuts).run(T).unwrap();
         assert!(!gap.is_zero(), "the owner did not lose its lease");
     }
 }
@@ -54,11 +59,8 @@ fn an_owner_that_reaches_no_seed_is_replaced() {
 //= docs/protocol.md#ro-2
 fn a_deaf_coordinator_does_not_name_itself() {
     let cluster = Cluster::with_each_owner(3, 3).next().unwrap();
-    let cuts = Cut::between(0, 1, 0b0011).chain(Cut::between(2, 0, 0b0001)).collect();
-    let case = Case { cluster, cuts, kill_after: None };
-    for phase in (0..17).step_by(short_or_full(6, 1)) {
-        case.run(T / 5 * phase / 17).unwrap();
-    }
+    let case = cluster.cut(Cut::between(0, 1, 0b0011).chain(Cut::between(2, 0, 0b0001)));
+    phases().try_for_each(|wait| case.run(wait).map(drop)).unwrap();
 }
 
 /// m3 keeps its lease through m0 and m1, until the view that removes m0.
@@ -67,19 +69,15 @@ fn a_deaf_coordinator_does_not_name_itself() {
 fn a_blocked_role_avoids_a_member_that_needs_the_removed_seed() {
     let cluster = Cluster::with_each_owner(5, 3).next().unwrap();
     let links = [(1, 0, 0b1111), (2, 0, 0b1101), (3, 2, 0b1011), (4, 1, 0b1011), (4, 2, 0b1011)];
-    let cuts = links.into_iter().flat_map(|(a, b, kind)| Cut::between(a, b, kind)).collect();
-    let case = Case { cluster, cuts, kill_after: None };
-    for phase in (0..17).step_by(short_or_full(6, 1)) {
-        case.run(T / 5 * phase / 17).unwrap();
-    }
+    let case = cluster.cut(links.into_iter().flat_map(|(a, b, kind)| Cut::between(a, b, kind)));
+    phases().try_for_each(|wait| case.run(wait).map(drop)).unwrap();
 }
 
 #[test]
 //= docs/protocol.md#vw-25
 fn an_owner_without_streams_keeps_its_role() {
     for cluster in Cluster::with_each_owner(4, 3) {
-        let cuts = Cut::streams_of(cluster.owner, cluster.members).collect();
-        let case = Case { cluster, cuts, kill_after: None };
+        let case = cluster.cut(Cut::streams_of(cluster.owner, cluster.members));
         assert_eq!([case.run(T), case.run_without_notes()], [const { Ok(Duration::ZERO) }; 2], "{cluster:?}");
     }
 }
@@ -87,15 +85,14 @@ fn an_owner_without_streams_keeps_its_role() {
 #[test]
 fn candidates_without_streams_delay_no_takeover() {
     for cluster in Cluster::with_each_owner(7, 3).filter(|cluster| cluster.owner == 1) {
-        let cuts = (3..7).flat_map(|host| Cut::streams_of(host, cluster.members)).collect();
-        let case = Case { cluster, cuts, kill_after: None };
-        for phase in (0..17).step_by(short_or_full(6, 1)) {
-            let mut world = case.begin(T / 5 * phase / 17);
+        let case = cluster.cut((3..7).flat_map(|host| Cut::streams_of(host, cluster.members)));
+        for wait in phases() {
+            let mut world = case.begin(wait);
             world.inflict(Fault::Down { host: cluster.owner });
             let has_moved = |world: &World| case::turn(world).is_some_and(|(host, _)| host != cluster.owner);
             world.run_until(world.now() + T * 17 / 10, has_moved);
             let turn = case::turn(&world);
-            assert!(turn.is_some_and(|(host, _)| host >= 3), "{turn:?} in phase {phase}");
+            assert!(turn.is_some_and(|(host, _)| host >= 3), "{turn:?} after {wait:?}");
         }
     }
 }
@@ -105,10 +102,9 @@ fn candidates_without_streams_delay_no_takeover() {
 fn three_seeds_bear_every_cut_at_one() {
     let mut cases = Vec::new();
     for cluster in Cluster::with_each_owner(3, 3) {
-        for (host, kinds) in (0..3).flat_map(|host| (1..=u8::MAX).map(move |kinds| (host, kinds))) {
+        for (host, kinds) in pairs(0..3, 1..=u8::MAX) {
             let one = Cut::between(host, (host + 1) % 3, kinds & Cut::EVERYTHING);
-            let cuts = one.chain(Cut::between(host, (host + 2) % 3, kinds >> 4)).collect();
-            cases.push(Case { cluster, cuts, kill_after: None });
+            cases.push(cluster.cut(one.chain(Cut::between(host, (host + 2) % 3, kinds >> 4))));
         }
     }
     sweep(cases);
@@ -118,11 +114,10 @@ fn three_seeds_bear_every_cut_at_one() {
 fn one_member_is_cut_from_any_others() {
     let mut cases = Vec::new();
     for cluster in Cluster::with_each_owner(4, 3) {
-        for (host, kind) in (0..4).flat_map(|host| (1..=Cut::EVERYTHING).map(move |kind| (host, kind))) {
+        for (host, kind) in pairs(0..4, 1..=Cut::EVERYTHING) {
             for set in (1..16).filter(|set| set >> host & 1 == 0) {
                 let others = (0..4).filter(|other| set >> other & 1 == 1);
-                let cuts = others.flat_map(|other| Cut::between(host, other, kind)).collect();
-                cases.push(Case { cluster, cuts, kill_after: None });
+                cases.push(cluster.cut(others.flat_map(|other| Cut::between(host, other, kind))));
             }
         }
     }
@@ -148,7 +143,7 @@ fn draw(cluster: Cluster, rng: &mut Rng) -> Case {
     let links = (0..cluster.members).flat_map(|a| (0..a).map(move |b| (a, b)));
     let links = links.filter(|(a, b)| !spared.contains(a) || !spared.contains(b));
     let mut kind = || kinds.get(rng.usize(..4)).copied().unwrap_or_default();
-    Case { cluster, cuts: links.flat_map(|(a, b)| Cut::between(a, b, kind())).collect(), kill_after: None }
+    cluster.cut(links.flat_map(|(a, b)| Cut::between(a, b, kind())))
 }
 
 #[test]

@@ -9,11 +9,10 @@ use gms_core::member::ClusterId;
 use gms_core::protocol::message::FrameBody;
 use gms_core::trace::StepKind;
 use gms_core::{Event, View};
-use gms_sim::network::{Link, StreamMode};
-use gms_sim::{Fault, Look, Observer, Scenario, World, invariants};
+use gms_sim::{Look, Observer, invariants};
 
-use crate::cluster::{Cluster as _, T, plain};
-use crate::sweep::{Sweep, short_or_full};
+use crate::cluster::{T, plain};
+use crate::*;
 use site::Site;
 
 fn bytes_of_a_run(jobs: u64, wire: u8) -> usize {
@@ -92,7 +91,7 @@ fn deltas_survive_bad_links_new_coordinators_and_other_versions() {
         let mut observers = invariants::all();
         observers.push(Box::new(SameRecords::default()));
         let scenario = Scenario { roles: 30, rejoin: true, ..plain(seed, 4, 3) };
-        let (mut world, mut rng) = (World::new(scenario, observers).unwrap(), fastrand::Rng::with_seed(seed));
+        let (mut world, mut rng) = (World::new(scenario, observers).unwrap(), Rng::with_seed(seed));
         world.pass(T * 2);
         // Only frames in datagrams are lost, repeated and reordered.
         let link = Link { loss: 0.05, duplicate: 0.2, reorder: 0.3, delay_mean: T / 200, ..Link::default() };

@@ -8,8 +8,7 @@ use crate::cluster::{empty, plain, told};
 use crate::*;
 
 const MEMBERS: usize = 48;
-const SECOND: Duration = Duration::from_secs(1);
-const T: Duration = Duration::from_secs(5);
+const SECOND: Duration = seconds(1);
 /// All pairs of [`MEMBERS`] together take 9 s, like those of 127 members on two cores.
 const CPU: Duration = Duration::from_millis(8);
 const ROUND_TRIPS_MS: [u64; 2] = [1, 80];
@@ -59,9 +58,7 @@ fn connecting_all_pairs_at_once_removes_members() {
         world.wait(T * 4, |world| world.is_whole(3));
         world.charge_handshakes(CPU);
         start_eager(&mut world, 3..MEMBERS);
-        world.wait(T * 4, |world| {
-            world.up().any(|process| process.host() == 0) && world.up().count() < MEMBERS
-        });
+        world.wait(T * 4, |world| world.up().any(|it| it.host() == 0) && world.up().count() < MEMBERS);
     }
 }
 

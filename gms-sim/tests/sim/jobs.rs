@@ -1,9 +1,8 @@
 //! Crontabs under the real worker. The scripts also serve the planted faults.
 
-use gms_core::roles::{Outcome, Progress};
-use gms_sim::Scenario;
+use gms_core::roles::{Outcome, Progress, RoleMark};
 
-use crate::{run, seconds};
+use crate::*;
 
 const DURABLE: &str = "{ at = '0s', do = 'state-dir', hosts = '0-2', sync = '200ms' },
     { at = '0s', do = 'durable-schedules', hosts = '0-2', on = true },";
@@ -22,23 +21,31 @@ pub(crate) fn crontab(seed: u64, line: &str, faults: &str) -> Scenario {
     Scenario::from_toml(&text).expect("a valid scenario")
 }
 
+pub(crate) fn mark(world: &World) -> RoleMark {
+    world.up().find_map(|process| process.view()?.role_mark("job-0")).expect("the job has had an owner")
+}
+
+pub(crate) fn progress(world: &World) -> Progress {
+    mark(world).progress.expect("the job has a schedule")
+}
+
 /// The job's progress at the end of a script, for each way to get turns.
 fn ends(script: impl Fn(u64) -> Scenario) -> [Progress; 3] {
-    [0, 1, 2].map(|seed| {
-        let world = run(script(seed)).world;
-        world
-            .up()
-            .find_map(|process| process.view()?.role_mark("job-0")?.progress)
-            .expect("the job has had an owner")
-    })
+    [0, 1, 2].map(|seed| progress(&run(script(seed)).world))
+}
+
+/// The world after so many seconds, for each way to get turns.
+pub(crate) fn after(time: u64, line: &str, faults: &str) -> [World; 3] {
+    [0, 1, 2].map(|seed| run(Scenario { run_for: seconds(time), ..crontab(seed, line, faults) }).world)
+}
+
+const fn counts(progress: Progress) -> (u64, u64) {
+    (progress.finished, progress.missed)
 }
 
 pub(crate) fn always_fails(seed: u64) -> Scenario {
-    crontab(
-        seed,
-        "every = '20s', fails = 1, retries = 2, retry_delay = '1s', on_failure = true, hook_fails = true",
-        "",
-    )
+    let line = "fails = 1, retries = 2, retry_delay = '1s', on_failure = true, hook_fails = true";
+    crontab(seed, &format!("every = '20s', {line}"), "")
 }
 
 pub(crate) fn workers_return_late(seed: u64) -> Scenario {
@@ -84,30 +91,20 @@ pub(crate) fn changed_while_due(seed: u64) -> Scenario {
 }
 
 pub(crate) fn paused_while_due(seed: u64) -> Scenario {
-    while_due(
-        seed,
-        "{ at = '20s', do = 'roles', host = 0, command = 'pause' }, { at = '30s', do = 'roles', host = 0, command = 'resume' }",
-    )
+    let faults = "{ at = '20s', do = 'roles', host = 0, command = 'pause' },
+        { at = '30s', do = 'roles', host = 0, command = 'resume' }";
+    while_due(seed, faults)
 }
 
 #[test]
 //= docs/protocol.md#sc-14
 fn times_are_missed_while_a_run_hangs() {
-    let hangs = |line: &str, faults: &str| {
-        ends(|seed| Scenario {
-            run_for: seconds(25),
-            ..crontab(seed, &format!("every = '8s', hangs = 1, {line}"), faults)
-        })
-    };
     let drain = "{ at = '10s', do = 'drain', hosts = '0-2', on = true }";
     // Without a limit, the time at 22 s may still run.
     for (line, faults, missed) in [("start_within = '1s'", drain, 2), ("on_failure = true", "", 1)] {
-        for it in hangs(line, faults) {
-            assert_eq!(
-                (it.running.unwrap().attempt, it.finished, it.missed, it.passed_ms),
-                (1, 0, missed, Some(it.from_ms)),
-                "{line}"
-            );
+        for it in after(25, &format!("every = '8s', hangs = 1, {line}"), faults).iter().map(progress) {
+            let found = (it.running.unwrap().attempt, it.finished, it.missed, it.passed_ms);
+            assert_eq!(found, (1, 0, missed, Some(it.from_ms)), "{line}");
         }
     }
 }
@@ -116,24 +113,20 @@ fn times_are_missed_while_a_run_hangs() {
 fn a_hung_run_is_still_watched_after_a_lower_wire_version_has_dropped_its_pause() {
     let faults = "{ at = '8s', do = 'roles', host = 0, command = 'pause' },
         { at = '9s', do = 'limit-wire', host = 0, version = 2 }, { at = '11s', do = 'limit-wire', host = 0, version = 3 }";
-    let script = |seed| Scenario {
-        run_for: seconds(18),
-        ..crontab(seed, "every = '8s', hangs = 1, start_within = '1s'", faults)
-    };
-    assert_eq!(ends(script).map(|it| (it.finished, it.missed)), [(0, 1); 3]);
+    let worlds = after(18, "every = '8s', hangs = 1, start_within = '1s'", faults);
+    assert_eq!(worlds.each_ref().map(progress).map(counts), [(0, 1); 3]);
 }
 
 #[test]
 //= docs/protocol.md#sc-8
 fn a_time_that_comes_while_the_cluster_waits_for_a_seed_runs_late() {
-    assert_eq!(ends(seed_stays_down).map(|it| (it.finished, it.missed)), [(4, 0); 3]);
+    assert_eq!(ends(seed_stays_down).map(counts), [(4, 0); 3]);
 }
 
 #[test]
 //= docs/protocol.md#sc-5
 //= docs/protocol.md#sc-15
 fn a_due_time_runs_or_is_counted_after_a_change_or_a_pause() {
-    let counts = |it: Progress| (it.finished, it.missed);
     assert_eq!(ends(changed_while_due).map(counts), [(4, 0); 3]);
     let lacks_it = |seed| while_due(seed, "{ at = '20s', do = 'job', hosts = '0-2', every = '40s' }");
     assert_eq!(ends(lacks_it).map(counts), [(1, 1); 3]);
@@ -146,18 +139,16 @@ fn a_due_time_runs_or_is_counted_after_a_change_or_a_pause() {
 fn a_failing_job_uses_its_retries_and_empties_its_queue_of_notices() {
     for progress in ends(always_fails) {
         let (last, outcome) = progress.last.unwrap();
-        assert_eq!(
-            (progress.finished, last.attempt, outcome, progress.notices[0]),
-            (2, 3, Outcome::Exited(1), None)
-        );
+        let found = (progress.finished, last.attempt, outcome, progress.notices[0]);
+        assert_eq!(found, (2, 3, Outcome::Exited(1), None));
     }
 }
 
 #[test]
 //= docs/protocol.md#sc-10
 fn a_pause_leaves_its_time_out_and_a_late_start_counts_it() {
-    assert_eq!(ends(run_during_pause).map(|it| (it.finished, it.missed)), [(1, 0); 3]);
-    assert_eq!(ends(workers_return_late).map(|it| (it.finished, it.missed)), [(1, 1); 3]);
+    assert_eq!(ends(run_during_pause).map(counts), [(1, 0); 3]);
+    assert_eq!(ends(workers_return_late).map(counts), [(1, 1); 3]);
 }
 
 #[test]

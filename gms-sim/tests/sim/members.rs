@@ -1,8 +1,6 @@
 //! Members that are lost one by one, restarted again and again, and views of many.
 
-use gms_sim::{Fault, Report, Scenario, Step};
-
-use crate::{assert_ends_with, at, millis, run, scenario};
+use crate::*;
 
 #[test]
 //= docs/protocol.md#st-2

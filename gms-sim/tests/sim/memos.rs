@@ -1,13 +1,9 @@
 //! A rare job, and hosts that are down at its time.
 
-use std::time::Duration;
-
 use gms_core::roles::Progress;
-use gms_sim::run::Outcome;
-use gms_sim::{Fault, Scenario, Step, Takes};
 
-use crate::clients::keeps;
-use crate::{at, run, scenario, seconds};
+use crate::clients::{job_progress, keeps};
+use crate::*;
 
 /// The world begins at a full hour and forms within 2 s. So slots come about 18 s and 38 s after the first fault.
 const EVERY: Duration = Duration::from_secs(20);
@@ -20,7 +16,7 @@ fn outage(down: &[usize], mut faults: Vec<Step>) -> Outcome {
         faults.extend([Fault::Up { host }, Fault::Start { host }].map(|fault| at(44, fault)));
     }
     faults.sort_by_key(|step| step.at);
-    run(Scenario { member_timeout: seconds(1), ..scenario(3, 56, faults) })
+    run(quick(3, 56, faults))
 }
 
 fn disks(is_durable: bool) -> Vec<Step> {
@@ -31,12 +27,7 @@ fn disks(is_durable: bool) -> Vec<Step> {
 
 /// How many slots have run, how many are missed, and whether there is a gap.
 fn account(outcome: &Outcome) -> (u64, u64, bool) {
-    let view = outcome.world.up().find_map(|process| process.view()).expect("a member has a view");
-    let Progress { finished, interrupted, running, missed, gap, .. } = view
-        .role_mark("client-job")
-        .expect("the job has a schedule")
-        .progress
-        .expect("the job has a schedule");
+    let Progress { finished, interrupted, running, missed, gap, .. } = job_progress(&outcome.world);
     (finished + interrupted + u64::from(running.is_some()), missed, gap.is_some())
 }
 

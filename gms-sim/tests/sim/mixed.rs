@@ -28,8 +28,9 @@ fn no_bad_day_breaks_an_invariant_and_all_of_them_heal() {
     Sweep { fixed: 0..short_or_full(6, 250), percent: 28 }.run(|seed| {
         let day = mixed::scenario(seed);
         assert_holds(&day, |_| false);
-        if let Some(day) = with_all_heartbeats(&day) {
-            assert_holds(&day, |_| false);
+        // Most bugs have shown on days with heartbeats to everybody.
+        if day.heartbeat_recipients.is_some() {
+            assert_holds(&Scenario { heartbeat_recipients: None, ..day }, |_| false);
         }
     });
 }
@@ -52,13 +53,6 @@ fn schedules_survive_days_of_restarts() {
 fn days_of_crontabs_break_no_invariant() {
     Sweep { fixed: 0..short_or_full(2, 100), percent: 12 }
         .run(|seed| assert_holds(&mixed::crontabs(seed), |_| false));
-}
-
-/// The same day with heartbeats to everybody, where it has them go to the seeds and few others: most of what seeds found, they
-/// found so.
-fn with_all_heartbeats(scenario: &Scenario) -> Option<Scenario> {
-    scenario.heartbeat_recipients?;
-    Some(Scenario { heartbeat_recipients: None, ..scenario.clone() })
 }
 
 #[test]

@@ -1,9 +1,8 @@
 //! Networks that lose, double and overtake, and links that come and go.
 
-use gms_sim::network::{Link, StreamMode};
-use gms_sim::{Fault, Report, Scenario, Start};
+use gms_sim::Start;
 
-use crate::{T, assert_ends_with, assert_untouched, at, delayed, millis, quick, run, scenario, seconds};
+use crate::*;
 
 #[test]
 fn an_hour_in_which_a_fifth_of_everything_is_lost_removes_nobody() {

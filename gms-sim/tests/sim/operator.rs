@@ -1,7 +1,6 @@
 //! An operator changes the seed list or recovers the cluster, while a role has an owner.
 
-use gms_sim::invariants;
-
+use crate::cluster::begin;
 use crate::*;
 
 fn run_with_role(faults: Vec<Step>) -> Outcome {
@@ -36,7 +35,7 @@ fn the_coordinator_gives_up_its_seat() {
 #[test]
 //= docs/protocol.md#vw-14
 fn a_leaver_waits_for_a_new_seed_to_take_its_seat() {
-    let mut world = World::new(scenario(5, 60, Vec::new()), invariants::all()).unwrap();
+    let mut world = begin(scenario(5, 60, Vec::new()));
     let cluster = world.processes()[0].view().unwrap().cluster();
     world.inflict(Fault::AddSeed { host: 3, by: 1 });
     let patience = Duration::from_secs(20);
@@ -50,16 +49,12 @@ fn a_leaver_waits_for_a_new_seed_to_take_its_seat() {
 
 #[test]
 fn a_refused_change_is_reported() {
-    let outcome = run_with_role(vec![
-        at(1, Fault::AddSeed { host: 3, by: 1 }),
-        at(20, Fault::RemoveSeed { host: 0, by: 1 }),
-    ]);
+    let faults = vec![at(1, Fault::AddSeed { host: 3, by: 1 }), at(20, Fault::RemoveSeed { host: 0, by: 1 })];
+    let outcome = run_with_role(faults);
     assert_seeds(&outcome, 5, &[0, 1, 2, 3]);
     let refused = outcome.world.refused_commands();
-    assert!(
-        matches!(refused, [only] if only.starts_with("remove-seed") && only.contains("--join")),
-        "{refused:?}"
-    );
+    let [only] = refused else { panic!("{refused:?}") };
+    assert!(only.starts_with("remove-seed") && only.contains("--join"), "{only}");
 }
 
 #[test]
@@ -121,8 +116,7 @@ fn a_member_comes_back_at_its_new_address() {
 //= docs/protocol.md#wr-7
 fn the_wire_version_follows_the_oldest_member() {
     let old = [1, 2].map(|host| at(0, Fault::LimitWire { host, version: 1 }));
-    let mut world =
-        World::new(Scenario { roles: 2, ..scenario(5, 110, old.into()) }, invariants::all()).unwrap();
+    let mut world = begin(Scenario { roles: 2, ..scenario(5, 110, old.into()) });
     let steps = [restart(0), Fault::LimitWire { host: 1, version: 2 }, Fault::Crash { host: 2 }];
     let versions = steps.map(|fault| {
         world.inflict(fault);

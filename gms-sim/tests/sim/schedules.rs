@@ -1,19 +1,8 @@
 //! One scheduled job among hosts that differ in their clocks, builds or crontabs, or that all stop.
 
-use gms_core::roles::{Outcome, RoleMark};
-use gms_sim::{Scenario, World};
+use gms_core::roles::Outcome;
 
-use crate::jobs::crontab;
-use crate::{run, seconds};
-
-fn mark(world: &World) -> RoleMark {
-    world.up().find_map(|process| process.view()?.role_mark("job-0")).expect("the job has had an owner")
-}
-
-/// The world after so many seconds, for each way to get turns.
-fn after(time: u64, line: &str, faults: &str) -> [World; 3] {
-    [0, 1, 2].map(|seed| run(Scenario { run_for: seconds(time), ..crontab(seed, line, faults) }).world)
-}
+use crate::jobs::{after, mark, progress};
 
 /// Gives the job to the last host.
 fn prefer_m2(line: &str) -> String {
@@ -28,7 +17,7 @@ fn a_run_waits_for_its_hosts_clock() {
     let [small, large] = [-0.4, -0.8].map(|step| {
         let jump = format!("{{ at = '5s', do = 'jump-wall-clock', host = 2, seconds = {step} }}");
         after(22, line, &(prefer_m2(line) + &jump)).map(|world| {
-            let (run, _) = mark(&world).progress.unwrap().last.unwrap();
+            let (run, _) = progress(&world).last.unwrap();
             run.started_ms - run.slot_ms
         })
     });
@@ -103,7 +92,7 @@ fn a_schedule_that_began_ahead_needs_a_resume() {
         { at = '5s', do = 'jump-wall-clock', hosts = '0-2', seconds = -1200 },
         { at = '7s', do = 'roles', host = 0, command = 'run' }, { at = '9s', do = 'roles', host = 0, command = 'resume' }";
     for world in after(22, "every = '20s'", ahead) {
-        assert_eq!(mark(&world).progress.unwrap().finished, 1);
+        assert_eq!(progress(&world).finished, 1);
         assert!(world.draws().never().contains(&"command=run"), "the member refuses the run");
     }
 }

@@ -33,38 +33,17 @@ fn all_members_without_a_seat_may_go() {
     assert_ends_with(&run(Scenario { rejoin: false, ..scenario(9, 40, faults) }), 3);
 }
 
-/// Whether `host` is in a pattern of bits.
-const fn is_in(pattern: u32, host: usize) -> bool {
-    pattern & (1 << host) != 0
-}
-
-#[track_caller]
-fn assert_is_one_view(outcome: &Outcome, members: usize, case: std::fmt::Arguments<'_>) {
-    assert!(outcome.world.is_in_one_view(members), "{case}: {}", Report::new(outcome));
-}
-
 #[test]
 //= docs/protocol.md#st-6
-fn whoever_is_restarted_at_once_is_in_one_cluster() {
-    for pattern in 1_u32..1 << 5 {
-        let restarted = (0..5).filter(|host| is_in(pattern, *host));
-        let faults = restarted.map(|host| at(10, restart(host))).collect();
-        let outcome = run(Scenario { seed: pattern.into(), ..scenario(5, 10 + 25, faults) });
-        assert_is_one_view(&outcome, 5, format_args!("{pattern:#b}"));
-    }
-}
-
-#[test]
-//= docs/protocol.md#st-6
-fn whoever_is_started_again_later_is_in_one_cluster() {
-    for pattern in 1_u32..1 << 5 {
-        for pause in [1, 10] {
-            let hosts = || (0..5).filter(|host| is_in(pattern, *host));
-            let crash = hosts().map(|host| at(10, Fault::Crash { host }));
-            let faults = crash.chain(hosts().map(|host| at(10 + pause, Fault::Start { host }))).collect();
-            let outcome = run(Scenario { seed: pattern.into(), ..scenario(5, 10 + pause + 25, faults) });
-            assert_is_one_view(&outcome, 5, format_args!("{pattern:#b} after {pause} s"));
-        }
+fn whoever_is_started_again_is_in_one_cluster() {
+    for (pattern, pause) in pairs(1_u32..1 << 5, [0, 1, 10]) {
+        let hosts = || (0..5).filter(|host| pattern & (1 << host) != 0);
+        let crash =
+            hosts().map(|host| at(10, if pause == 0 { restart(host) } else { Fault::Crash { host } }));
+        let start = hosts().filter(|_| pause > 0).map(|host| at(10 + pause, Fault::Start { host }));
+        let faults = crash.chain(start).collect();
+        let outcome = run(Scenario { seed: pattern.into(), ..scenario(5, 10 + pause + 25, faults) });
+        assert!(outcome.world.is_in_one_view(5), "{pattern:#b} after {pause} s: {}", Report::new(&outcome));
     }
 }
 
@@ -80,7 +59,7 @@ fn a_partition_and_a_restart_leave_one_cluster() {
             at(40, Fault::Heal),
         ];
         let outcome = run(scenario(5, 40 + 25, faults));
-        assert_is_one_view(&outcome, 5, format_args!("{cut}, {restarted}"));
+        assert!(outcome.world.is_in_one_view(5), "{cut}, {restarted}: {}", Report::new(&outcome));
     }
 }
 

@@ -1,8 +1,6 @@
 //! Members whose application says that it is unwell, for good: they answer, and count as silent.
 
-use gms_sim::{Fault, Report, Scenario};
-
-use crate::{at, run, scenario};
+use crate::*;
 
 #[test]
 //= docs/protocol.md#st-4

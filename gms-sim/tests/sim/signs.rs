@@ -31,7 +31,7 @@ fn whoever_dies_of_ten_is_out_at_once() {
 #[test]
 //= docs/protocol.md#fd-19
 fn a_frozen_member_that_is_killed_in_its_final_check_is_out_at_once() {
-    for (host, seed) in (1..4).flat_map(|host| (0..5).map(move |seed| (host, seed))) {
+    for (host, seed) in pairs(1..4, 0..5) {
         let faults = vec![at(4, Fault::Stop { host }), at(9, Fault::Crash { host })];
         let faults = faults.into_iter().map(|step| Step { at: step.at + T / 25 * seed, ..step }).collect();
         // The invariants hold the time limit.
@@ -101,8 +101,7 @@ fn where_datagrams_alone_show_a_death_the_next_in_turn_finds_it() {
     let mut slower = 0;
     for seed in 0..10 {
         // Anywhere in an interval.
-        let faults =
-            vec![Step { at: Duration::from_millis(7_000 + seed * 137), fault: Fault::Crash { host: 3 } }];
+        let faults = vec![Step { at: millis(7_000 + seed * 137), fault: Fault::Crash { host: 3 } }];
         let outcome = run(Scenario { seed, ..by_datagrams(10, 12, faults) });
         assert_ends_with(&outcome, 9);
         let slowest = outcome.metrics.detections.iter().map(|d| d.after).max().expect("somebody saw it");

@@ -2,16 +2,15 @@
 
 use std::ops::ControlFlow;
 
-use gms_sim::run::{self, Spectator};
-use gms_sim::scenario::Start;
-use gms_sim::{Fault, Scenario, World};
+use gms_sim::Start;
+use gms_sim::run::Spectator;
 
-use crate::{at, scenario, seconds};
+use crate::*;
 
 #[test]
 fn a_crashed_member_is_out_of_all_views() {
     let faults = vec![at(2, Fault::Crash { host: 3 })];
-    let outcome = crate::run(scenario(5, 30, faults));
+    let outcome = run(scenario(5, 30, faults));
     assert!(outcome.world.is_in_one_view(4), "{:?}", outcome.metrics);
     assert_eq!(outcome.metrics.detections.len(), 4);
 }
@@ -20,7 +19,7 @@ fn a_crashed_member_is_out_of_all_views() {
 fn healing_starts_no_process_where_none_ever_ran() {
     let scenario = Scenario { heal_for: seconds(30), ..scenario(2, 1, Vec::new()) };
     assert!(scenario.seeds > scenario.members);
-    assert_eq!(crate::run(scenario).world.processes().len(), 2);
+    assert_eq!(run(scenario).world.processes().len(), 2);
 }
 
 #[test]

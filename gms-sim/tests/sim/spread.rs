@@ -1,24 +1,17 @@
 //! Scheduled jobs spread over hosts of equal priority.
 
-use std::fmt::Write as _;
-
 use gms_core::roles::Cause;
-use gms_sim::Scenario;
 
-use crate::run;
+use crate::*;
 
 /// Host 0 has nine jobs before the others start. Returns each job's last owner, and why it has moved there.
 fn ends(seed: u64, priorities: [i32; 3], faults: &str) -> Vec<(usize, Option<Cause>)> {
     let via = ["session", "own-member", "claims"][seed as usize % 3];
     let mut text = format!("members = 3\nseed = {seed}\nmember_timeout = '1s'\nfor = '60s'\nfault = [\n");
-    for (job, host) in (0..9).flat_map(|job| (0..3).map(move |host| (job, host))) {
+    for (job, host) in pairs(0..9, 0..3) {
         let line = format!("every = '{}s', lasts = '1s', start_within = '500ms', no_retry = true", 3 + job);
-        let priority = priorities[host];
-        writeln!(
-            text,
-            "{{ at = '0s', do = 'job', host = {host}, job = {job}, priority = {priority}, {line} }},"
-        )
-        .expect("a string takes any text");
+        let place = format!("host = {host}, job = {job}, priority = {}", priorities[host]);
+        text += &format!("{{ at = '0s', do = 'job', {place}, {line} }},\n");
     }
     let start =
         |at, hosts| format!("{{ at = '{at}', do = 'start-worker', hosts = '{hosts}', via = '{via}' }},");
@@ -65,12 +58,8 @@ fn jobs_stay_where_an_operator_moves_them() {
 
 #[test]
 fn a_host_that_keeps_restarting_gets_no_share() {
-    let restart = |at: u32| {
-        let again = at + 1;
-        format!(
-            "{{ at = '{at}s', do = 'stop-worker', host = 2 }}, {{ at = '{again}s', do = 'start-worker', host = 2 }},"
-        )
-    };
+    let step = |at: u32, what| format!("{{ at = '{at}s', do = '{what}-worker', host = 2 }},");
+    let restart = |at| step(at, "stop") + &step(at + 1, "start");
     let faults: String = (5..60).step_by(5).map(restart).collect();
     assert_eq!(shares(&ends(0, [0; 3], &faults)), [5, 4, 0]);
 }

@@ -5,10 +5,9 @@ use std::cell::{Cell, RefCell};
 use gms_core::protocol::Command;
 use gms_core::protocol::planted::{Planted, PlantedGuard, plant};
 use gms_core::wire::WireVersion;
-use gms_sim::network::Host;
-use gms_sim::{Fault, Scenario, World};
 
-use crate::cluster::{Cluster as _, T, empty, plain};
+use crate::cluster::{T, empty, plain};
+use crate::*;
 
 thread_local! {
     /// The hosts that run the next build, one bit each.

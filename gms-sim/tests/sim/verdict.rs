@@ -8,16 +8,14 @@
 mod site;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use fastrand::Rng;
 use gms_api::{Grade, Health};
 use gms_core::protocol::planted::{Planted, plant};
-use gms_sim::network::Host;
-use gms_sim::{Fault, Process, World};
+use gms_sim::Process;
 
 use self::site::{Damage, PERIOD, Site, T};
-use crate::sweep::{Sweep, in_parallel, short_or_full};
+use crate::sweep::in_parallel;
+use crate::*;
 
 /// The planted faults that only these days find.
 pub(crate) const PLANTED: [Planted; 4] = [
@@ -73,8 +71,10 @@ fn a_false_promise_is_caught() {
     });
 }
 
+/// An error says what went wrong.
+type Judged = Result<(), String>;
 /// What happens once the site is healthy.
-type Plot = fn(&mut Day) -> Result<(), String>;
+type Plot = fn(&mut Day) -> Judged;
 
 /// Returns what the day has tried, or else what went wrong.
 fn play(seed: u64, plot: Plot) -> Result<Vec<&'static str>, String> {
@@ -83,15 +83,11 @@ fn play(seed: u64, plot: Plot) -> Result<Vec<&'static str>, String> {
     // The other sweeps run the invariants, which would make these days several times as slow.
     let world = World::new(site.scenario(seed), Vec::new()).expect("a valid scenario");
     let mut day = Day { seen: site.kinds(), site, damage: Vec::new(), world, rng };
-    match day.become_healthy().map_err(|text| format!("new: {text}")).and_then(|()| plot(&mut day)) {
-        Ok(()) => Ok(day.seen),
-        Err(text) => Err(format!(
-            "seed {seed}, after {:?}: {text}\n  {:?}\n  {:?}",
-            day.world.elapsed(),
-            day.damage,
-            day.site
-        )),
-    }
+    let judged = day.become_healthy().map_err(|text| format!("new: {text}")).and_then(|()| plot(&mut day));
+    let (after, Day { seen, damage, site, .. }) = (day.world.elapsed(), day);
+    judged
+        .map(|()| seen)
+        .map_err(|text| format!("seed {seed}, after {after:?}: {text}\n  {damage:?}\n  {site:?}"))
 }
 
 struct Day {
@@ -103,7 +99,7 @@ struct Day {
 }
 
 impl Day {
-    fn take_at_word(&mut self) -> Result<(), String> {
+    fn take_at_word(&mut self) -> Judged {
         for _ in 0..self.rng.u8(..=2) {
             self.add_damage();
             self.world.run_for(T.mul_f64(self.rng.f64()));
@@ -119,7 +115,7 @@ impl Day {
     }
 
     /// Status may need time to notice a loss, but must not turn healthy meanwhile either.
-    fn lose_more(&mut self) -> Result<(), String> {
+    fn lose_more(&mut self) -> Judged {
         let left =
             |day: &Self| day.site.jobs().map(|job| day.site.hosts_left(job, &day.damage)).collect::<Vec<_>>();
         let is_healthy = |it: &Health| it.health == Grade::Healthy;
@@ -146,7 +142,7 @@ impl Day {
     }
 
     /// One job's problem keeps the verdict degraded, and would hide that another job has vanished.
-    fn expect_dead_jobs_named(&mut self) -> Result<(), String> {
+    fn expect_dead_jobs_named(&mut self) -> Judged {
         for health in self.verdicts().iter().filter(|it| it.health == Grade::Degraded) {
             let is_dead = |job: &u8| {
                 self.site.hosts_left(*job, &self.damage) == 0 && self.site.is_missed(*job, 0, &self.damage)
@@ -183,11 +179,7 @@ impl Day {
     }
 
     /// Looks twice in each T, and returns the last complaint if the time runs out.
-    fn wait_for(
-        &mut self,
-        limit: Duration,
-        check: impl Fn(&mut Self) -> Result<(), String>,
-    ) -> Result<(), String> {
+    fn wait_for(&mut self, limit: Duration, check: impl Fn(&mut Self) -> Judged) -> Judged {
         let deadline = self.world.now() + limit;
         loop {
             self.world.run_for(T / 2);
@@ -199,7 +191,7 @@ impl Day {
     }
 
     /// Every member has to say so, and to allow as many failures as the seeds do.
-    fn become_healthy(&mut self) -> Result<(), String> {
+    fn become_healthy(&mut self) -> Judged {
         let since = self.world.now();
         self.wait_for(T * HEALS_IN, |day| {
             if let Some(job) = day.site.jobs().find(|job| !day.world.has_worked_since(*job, since)) {
@@ -214,7 +206,7 @@ impl Day {
     }
 
     /// Asks any member. Both its summary and `--without` are promises.
-    fn kill_if_allowed(&mut self) -> Result<(), String> {
+    fn kill_if_allowed(&mut self) -> Judged {
         let mut up = self.hosts_up();
         let asked = self.rng.choice(up.iter().copied()).and_then(|host| self.world.survey(host));
         let Some((asked, survey)) = asked else { return Ok(()) };
@@ -276,8 +268,6 @@ impl Day {
 fn describe(health: &Health) -> String {
     let Health { asked, health, members, quorum, one_host, problems, .. } = health;
     let problems: Vec<_> = problems.iter().map(|it| (&it.kind, &it.what)).collect();
-    format!(
-        "{asked} says {health:?}, {} of {members} may fail, one host {one_host:?}, {problems:?}",
-        quorum.may_lose
-    )
+    let may_lose = quorum.may_lose;
+    format!("{asked} says {health:?}, {may_lose} of {members} may fail, one host {one_host:?}, {problems:?}")
 }

@@ -63,6 +63,11 @@ impl Cluster {
         world
     }
 
+    /// The case with these cuts, in which nobody is killed.
+    pub(crate) fn cut(self, cuts: impl Iterator<Item = Cut>) -> Case {
+        Case { cluster: self, cuts: cuts.collect(), kill_after: None }
+    }
+
     pub(crate) fn start_without_notes(self) -> World {
         let mut world = self.start();
         (0..self.members).for_each(|host| world.inflict(Fault::LimitWire { host, version: 2 }));
@@ -92,9 +97,8 @@ impl Cut {
 
     /// TCP between `host` and all others.
     pub(crate) fn streams_of(host: Host, members: usize) -> impl Iterator<Item = Self> {
-        (0..members)
-            .filter(move |other| *other != host)
-            .flat_map(move |other| Self::between(host, other, 0b1010))
+        let others = (0..members).filter(move |other| *other != host);
+        others.flat_map(move |other| Self::between(host, other, 0b1010))
     }
 
     pub(crate) fn fault(self) -> Fault {

@@ -2,7 +2,7 @@
 
 use gms_core::protocol::Command;
 
-use super::case::{Case, Cluster, Cut, T, turn};
+use super::case::{Cluster, Cut, T, turn};
 use crate::*;
 
 fn warnings(world: &World, host: Host) -> Vec<String> {
@@ -62,7 +62,7 @@ fn a_seed_without_streams_votes_for_one_that_restarted() {
     for cluster in Cluster::with_each_owner(3, 3) {
         for (cut, restarted) in pairs(0..3, 0..3).filter(|(cut, host)| host != cut && *host != cluster.owner)
         {
-            let case = Case { cluster, cuts: Cut::streams_of(cut, 3).collect(), kill_after: None };
+            let case = cluster.cut(Cut::streams_of(cut, 3));
             let mut world = case.begin(Duration::ZERO);
             world.inflict(Fault::Restart { host: restarted, elsewhere: false });
             keep_turn(&mut world, T * 7, (&case, restarted));
@@ -79,7 +79,7 @@ fn a_seed_without_streams_votes_for_one_that_restarted() {
 fn the_only_candidate_has_no_streams_and_a_large_record() {
     for cluster in Cluster::with_each_owner(4, 3).take(2) {
         for host in (0..4).filter(|host| *host != cluster.owner) {
-            let case = Case { cluster, cuts: Cut::streams_of(host, 4).collect(), kill_after: None };
+            let case = cluster.cut(Cut::streams_of(host, 4));
             let mut world = case.begin(Duration::ZERO);
             world.command_on(host, large_tags());
             world.inflict(Fault::Client { host, takes: Takes::Role, hold: Some(T * 60) });
@@ -100,8 +100,7 @@ fn a_failed_watch_shows_cut_streams_in_a_quiet_cluster() {
     let mut world = cluster.start();
     world.inflict(Fault::Streams { host: 4, mode: StreamMode::Hang });
     // The simulated network has no keepalive that would end the watches.
-    world.inflict(Fault::DropWatches { host: 4, on: true });
-    world.inflict(Fault::DropWatches { host: 0, on: true });
+    world.each([4, 0], |host| Fault::DropWatches { host, on: true });
     world.inflict(Fault::Forget { host: 4 });
     keep_turn(&mut world, T * 4, cluster);
     for seed in 0..3 {
@@ -116,7 +115,7 @@ fn an_owner_without_datagrams_keeps_enough_lease() {
     for (cluster, kind) in pairs(Cluster::with_each_owner(4, 3), [0b0001, 0b0100, 0b0101]) {
         let host = cluster.owner;
         let cuts = (0..4).filter(|other| *other != host).flat_map(|other| Cut::between(host, other, kind));
-        let case = Case { cluster, cuts: cuts.collect(), kill_after: None };
+        let case = cluster.cut(cuts);
         let mut world = case.begin(T * u32::from(kind) / 30);
         let mut until = world.processes()[host].lease_until();
         world.run_until(world.now() + T * 4, |world| {

@@ -97,16 +97,12 @@ impl Site {
     fn settle(&mut self) {
         loop {
             let (number, end) = (self.view().number(), self.now + TICK * 8);
-            let is_level = |site: &Self| {
-                site.engines
-                    .iter()
-                    .all(|it| it.node().view().is_some_and(|view| view.id() == site.view().id()))
-            };
-            self.wait(|site| site.now >= end && is_level(site));
+            let has_it =
+                |it: &Engine, site: &Self| it.node().view().is_some_and(|view| view.id() == site.view().id());
+            self.wait(|site| site.now >= end && site.engines.iter().all(|it| has_it(it, site)));
             if self.view().number() == number {
-                return assert!(
-                    self.engines.iter().all(|it| it.node().view() == self.engines[0].node().view())
-                );
+                let first = self.engines[0].node().view();
+                return assert!(self.engines.iter().all(|it| it.node().view() == first));
             }
         }
     }
@@ -157,10 +153,8 @@ impl Site {
             Some(Step::Run(_)) => planner.finish(Outcome::Exited(0)),
             _ => None,
         };
-        if let Some(entry) = entry {
-            self.engines[host]
-                .call_claim(self.now, ClaimId(job), ClaimCall::Propose(entry))
-                .expect("it has the turn");
+        if let Some(call) = entry.map(ClaimCall::Propose) {
+            self.engines[host].call_claim(self.now, ClaimId(job), call).expect("it has the turn");
         }
     }
 

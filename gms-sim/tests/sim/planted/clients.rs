@@ -1,8 +1,8 @@
 //! Scripts in which clients compete for one role.
 
+use super::scripts::T;
+use crate::clients::keeps;
 use crate::*;
-
-const T: Duration = Duration::from_secs(1);
 
 /// A client of m3 gets the role, one of m4 waits, and then these happen, each after so many milliseconds.
 fn rivals(seed: u64, hold: Option<Duration>, troubles: &[(u64, Fault)]) -> Scenario {
@@ -10,7 +10,7 @@ fn rivals(seed: u64, hold: Option<Duration>, troubles: &[(u64, Fault)]) -> Scena
     let mut faults = vec![client(Duration::ZERO, 3), client(T * 2, 4)];
     let at = |millis: u64| T * 3 + Duration::from_millis(millis + seed * 37 % 250);
     faults.extend(troubles.iter().map(|(millis, fault)| Step { at: at(*millis), fault: fault.clone() }));
-    Scenario { seed, member_timeout: T, run_for: T * 8, faults, ..Scenario::default() }
+    Scenario { seed, ..quick(5, 8, faults) }
 }
 
 pub(crate) fn member_crashes(seed: u64) -> Scenario {
@@ -47,25 +47,20 @@ pub(crate) fn turns_are_short(seed: u64) -> Scenario {
 /// Four clients share a scheduled job. Their turns end in mid-run, and at last all seeds restart.
 pub(crate) fn job_moves(seed: u64) -> Scenario {
     let client = |host| Fault::Client { host, takes: Takes::Job, hold: Some(T * 4) };
-    let starts = [1, 3, 4, 4].map(|host| Step { at: Duration::ZERO, fault: client(host) });
-    let restarts = [0, 1, 2].map(|host| Step { at: T * 24, fault: restart(host) });
-    let faults = starts.into_iter().chain(restarts).collect();
-    Scenario { seed, member_timeout: T, run_for: T * 32, faults, ..Scenario::default() }
+    let starts = [1, 3, 4, 4].map(|host| at(0, client(host)));
+    let faults = starts.into_iter().chain([0, 1, 2].map(|host| at(24, restart(host)))).collect();
+    Scenario { seed, ..quick(5, 32, faults) }
 }
 
 /// The host that is coordinator and owner has its clock nine hours ahead.
 pub(crate) fn clock_is_ahead(seed: u64) -> Scenario {
-    let faults = vec![
-        Step { at: Duration::ZERO, fault: Fault::Client { host: 0, takes: Takes::Job, hold: None } },
-        Step { at: T * 3, fault: Fault::JumpWallClock { host: 0, seconds: 9.0 * 3_600.0 } },
-    ];
-    Scenario { seed, member_timeout: T, run_for: T * 10, faults, ..Scenario::default() }
+    let ahead = at(3, Fault::JumpWallClock { host: 0, seconds: 9.0 * 3_600.0 });
+    Scenario { seed, ..quick(5, 10, vec![keeps(0, 0, Takes::Job), ahead]) }
 }
 
 fn job_with(seed: u64, faults: impl IntoIterator<Item = (Duration, Fault)>) -> Scenario {
-    let client = (Duration::ZERO, Fault::Client { host: 0, takes: Takes::Job, hold: None });
-    let faults = [client].into_iter().chain(faults).map(|(at, fault)| Step { at, fault }).collect();
-    Scenario { seed, members: 3, member_timeout: T, run_for: T * 26, faults, ..Scenario::default() }
+    let steps = faults.into_iter().map(|(at, fault)| Step { at, fault });
+    Scenario { seed, ..quick(3, 26, [keeps(0, 0, Takes::Job)].into_iter().chain(steps).collect()) }
 }
 
 /// m2 is cut off before a slot, and returns as the seeds that ran it restart.

@@ -19,24 +19,13 @@ pub(crate) fn moment(seed: u64) -> u64 {
 
 /// Nothing passes between `host` and each of `others`, either way.
 pub(crate) fn apart(ms: u64, host: usize, others: &[usize]) -> Vec<Step> {
-    let both = |other: &usize| {
-        [at(ms, Fault::Cut { from: host, to: *other }), at(ms, Fault::Cut { from: *other, to: host })]
-    };
-    others.iter().flat_map(both).collect()
+    let ways = others.iter().flat_map(|&other| [(host, other), (other, host)]);
+    ways.map(|(from, to)| at(ms, Fault::Cut { from, to })).collect()
 }
 
 /// All members are seeds.
 pub(crate) fn scenario(seed: u64, members: usize, seconds: u64, faults: Vec<Step>) -> Scenario {
-    Scenario {
-        members,
-        seeds: members,
-        seed,
-        member_timeout: T,
-        run_for: Duration::from_secs(seconds),
-        heal_for: Duration::from_secs(60),
-        faults,
-        ..Scenario::default()
-    }
+    Scenario { seeds: members, seed, heal_for: T * 60, ..quick(members, seconds, faults) }
 }
 
 /// Keeps the cluster at wire version 2, in which neither channel stands in for the other.
@@ -96,8 +85,7 @@ pub(crate) fn stays_behind_with_friends(seed: u64) -> Scenario {
 pub(crate) fn cleared_before_it_died(seed: u64) -> Scenario {
     let mut faults = apart(0, 6, &[0, 4, 5]);
     faults.push(at(4_000 + Rng::with_seed(seed).u64(0..500), Fault::Crash { host: 6 }));
-    let strict = Some(CrashDetection::Strict);
-    Scenario { seeds: 5, crash_detection: strict, ..scenario(seed, 7, 8, faults) }
+    Scenario { seeds: 5, crash_detection: Some(CrashDetection::Strict), ..scenario(seed, 7, 8, faults) }
 }
 
 /// What m4 gets comes late, and what it sends is lost from a moment on.
@@ -180,10 +168,7 @@ pub(crate) fn lost_after_another(seed: u64) -> Scenario {
 /// All hear m4 and nobody else: they are isolated and say so, which is no contact. m4 has no seat, so it accuses and checks nobody.
 pub(crate) fn the_middle_of_a_star(seed: u64) -> Scenario {
     let cut = 2_000 + Rng::with_seed(seed).u64(0..500);
-    let faults = (0..4).flat_map(|host| {
-        let others: Vec<usize> = (host + 1..4).collect();
-        apart(cut, host, &others)
-    });
+    let faults = (0..4).flat_map(|host| apart(cut, host, &Vec::from_iter(host + 1..4)));
     Scenario { seeds: 3, ..scenario(seed, 5, 7, faults.collect()) }
 }
 
@@ -208,8 +193,6 @@ pub(crate) fn views_change_while_votes_come(seed: u64) -> Scenario {
     let mut faults: Vec<Step> =
         [1, 2].map(|from| at(1_000, Fault::Link { from, to: 0, link: link.clone() })).into();
     faults.push(at(2_000, Fault::Down { host: 4 }));
-    for host in 5..10 {
-        faults.push(at(3_300 + rng.u64(0..1_200), Fault::Start { host }));
-    }
+    faults.extend((5..10).map(|host| at(3_300 + rng.u64(0..1_200), Fault::Start { host })));
     scenario(seed, 5, 8, faults)
 }

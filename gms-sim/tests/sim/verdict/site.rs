@@ -2,14 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::time::Duration;
 
-use fastrand::Rng;
-use gms_sim::network::Host;
+use gms_sim::Transport;
 use gms_sim::scenario::{JobLine, Via};
-use gms_sim::{Fault, Scenario, Transport};
 
-use crate::{at, seconds};
+use crate::*;
 
 pub(super) const T: Duration = seconds(1);
 /// The time between two runs, in T.
@@ -108,32 +105,22 @@ impl Site {
             faults.push(Fault::DurableSchedules { host, on: self.is_durable });
             faults.extend(self.disk(host, SYNC).into_iter().chain(self.worker(host)));
         }
-        Scenario {
-            members: self.hosts(),
-            seeds: self.seeds,
-            seed,
-            member_timeout: T,
-            transport: if seed.is_multiple_of(2) { Transport::Udp } else { Transport::Quic },
-            faults: faults.into_iter().map(|fault| at(0, fault)).collect(),
-            ..Scenario::default()
-        }
+        let transport = if seed.is_multiple_of(2) { Transport::Udp } else { Transport::Quic };
+        let faults = faults.into_iter().map(|fault| at(0, fault)).collect();
+        Scenario { seeds: self.seeds, seed, transport, ..quick(self.hosts(), 60, faults) }
     }
 
     /// What is special about it.
     pub(super) fn kinds(&self) -> Vec<&'static str> {
         let bare = || (0..self.seeds).filter(|host| !self.hosts[*host].has_directory);
         let is_durable = self.is_durable && 2 * bare().count() < self.seeds;
+        let has_bare_witness = bare().any(|it| self.is_witness(it));
+        let mut job_hosts = self.jobs.iter().flat_map(|job| &job.hosts);
         let kinds = [
             ("durable", is_durable),
-            (
-                "durable, with a witness without a directory",
-                is_durable && bare().any(|it| self.is_witness(it)),
-            ),
+            ("durable, with a witness without a directory", is_durable && has_bare_witness),
             ("mixed versions", self.older.is_some()),
-            (
-                "a remote client",
-                self.jobs.iter().flat_map(|job| &job.hosts).any(|it| self.worker_host(*it) != *it),
-            ),
+            ("a remote client", job_hosts.any(|it| self.worker_host(*it) != *it)),
             ("a job on one host", !self.jobs_on_one_host().is_empty()),
         ];
         kinds.into_iter().filter_map(|(kind, applies)| applies.then_some(kind)).collect()
@@ -181,11 +168,8 @@ impl Site {
     pub(super) fn has_lost_a_last_standby(&self, damage: &[(Host, Damage)]) -> bool {
         let ends = [Damage::PowerCut, Damage::DeadWorker, Damage::StoppedWorker];
         let is_left = |host: &&Host| ends.iter().all(|end| !damage.contains(&(**host, *end)));
-        self.remembers_standbys()
-            && self
-                .jobs
-                .iter()
-                .any(|job| job.hosts.len() > 1 && job.hosts.iter().filter(is_left).count() == 1)
+        let has_lost = |job: &Job| job.hosts.len() > 1 && job.hosts.iter().filter(is_left).count() == 1;
+        self.remembers_standbys() && self.jobs.iter().any(has_lost)
     }
 
     pub(super) fn draw_damage(&self, rng: &mut Rng) -> (Host, Damage) {
@@ -232,9 +216,7 @@ impl Site {
             }
             Damage::CutTo(_) | Damage::Loss(_) => vec![Fault::Heal],
             Damage::Drained => vec![Fault::Drain { host, on: false }],
-            Damage::HungDisk => {
-                self.disk(host, SYNC).into_iter().chain([Fault::Restart { host, elsewhere: false }]).collect()
-            }
+            Damage::HungDisk => self.disk(host, SYNC).into_iter().chain([restart(host)]).collect(),
             Damage::WrongClock(seconds) => self.cause(host, Damage::WrongClock(-seconds)),
         }
     }
@@ -251,11 +233,8 @@ impl Site {
     }
 
     fn worker(&self, host: Host) -> Option<Fault> {
-        let (via, fallback) = if self.hosts[host].has_remote_worker {
-            (Via::Session, Some(host))
-        } else {
-            (self.hosts[host].via, None)
-        };
+        let Machine { via, has_remote_worker, .. } = self.hosts[host];
+        let (via, fallback) = if has_remote_worker { (Via::Session, Some(host)) } else { (via, None) };
         (!self.is_witness(host)).then(|| Fault::StartWorker { host: self.worker_host(host), via, fallback })
     }
 
