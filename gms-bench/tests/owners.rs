@@ -177,11 +177,8 @@ fn play_with_client(client: (Worker, Route), fault: Fault) -> nemesis::Report {
     clients[0] = client;
     let workload = Some(Workload { claim: Claim::Role, clients });
     // The second fault ends a careless client, which would never ask for another turn.
-    let end = (client.0 == Worker::Careless).then_some(Step {
-        fault: Fault::Client(0, [Hit::Kill; 4]),
-        from: 4.0,
-        until: Some(4.1),
-    });
+    let kill = Step { fault: Fault::Client(0, [Hit::Kill; 4]), from: 4.0, until: Some(4.1) };
+    let end = (client.0 == Worker::Careless).then_some(kill);
     let steps = [Step { fault, from: 0.0, until: Some(4.0) }].into_iter().chain(end).collect();
     nemesis.play(&Round { number: 1, owner: 0, workload, steps }).expect("the harness works");
     nemesis.finish()

@@ -117,10 +117,8 @@ impl Lab {
         for host in lab.hosts() {
             let namespace = lab.namespace(host);
             ip(&["netns", "add", &namespace])?;
-            let line = format!(
-                "link add v{host} type veth peer name eth0 netns {namespace}\nlink set v{host} master br0\nlink set v{host} up\n"
-            );
-            commands.push_str(&line);
+            commands += &format!("link add v{host} type veth peer name eth0 netns {namespace}\n");
+            commands += &format!("link set v{host} master br0\nlink set v{host} up\n");
         }
         ip_batch(&bridge, &commands)?;
         for host in lab.hosts() {
@@ -304,8 +302,7 @@ fn remove_namespaces(doomed: impl Fn(&str) -> bool) {
     let list = Command::new("ip").args(["netns", "list"]).output();
     let list = list.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default();
     for name in list.lines().filter_map(|line| line.split_whitespace().next()).filter(|name| doomed(name)) {
-        let removed = Command::new("ip").args(["netns", "del", name]).output();
-        drop(removed);
+        drop(ip(&["netns", "del", name]));
     }
 }
 
@@ -319,26 +316,20 @@ fn enter(namespace: &str) -> Command {
 
 /// Runs a script of `nft` in a namespace, as one transaction.
 fn nft(namespace: &str, script: &str) -> Result<(), LabError> {
-    let mut command = enter(namespace);
-    command.args(["nft", "-f", "-"]);
-    run(command, script)
+    run(enter(namespace).args(["nft", "-f", "-"]), script)
 }
 
 fn ip(arguments: &[&str]) -> Result<(), LabError> {
-    let mut command = Command::new("ip");
-    command.args(arguments);
-    run(command, "")
+    run(Command::new("ip").args(arguments), "")
 }
 
 /// Runs commands of `ip`, one a line, in a namespace, in one process.
 fn ip_batch(namespace: &str, commands: &str) -> Result<(), LabError> {
-    let mut command = Command::new("ip");
-    command.args(["-n", namespace, "-batch", "-"]);
-    run(command, commands)
+    run(Command::new("ip").args(["-n", namespace, "-batch", "-"]), commands)
 }
 
 /// Runs a command with `input` and waits for its success.
-fn run(mut command: Command, input: &str) -> Result<(), LabError> {
+fn run(command: &mut Command, input: &str) -> Result<(), LabError> {
     let words = command.get_args().map(|word| word.to_string_lossy().into_owned());
     let name = [command.get_program().to_string_lossy().into_owned()].into_iter().chain(words);
     let name = name.collect::<Vec<_>>().join(" ");

@@ -219,9 +219,8 @@ impl Lab {
     }
 
     fn in_names(&self, script: &str) -> Result<(), LabError> {
-        let mut command = Command::new("sh");
-        command.args(["-ec", script]).current_dir(self.names.as_ref().expect("the network has names"));
-        run(command, "")
+        let folder = self.names.as_ref().expect("the network has names");
+        run(Command::new("sh").args(["-ec", script]).current_dir(folder), "")
     }
 
     /// Lets the rest of a command look names up in this lab, if the lab has any.
@@ -269,7 +268,5 @@ impl Lab {
 }
 
 fn sh(namespace: &str, script: &str) -> Result<(), LabError> {
-    let mut command = enter(namespace);
-    command.args(["sh", "-ec", script]);
-    run(command, "")
+    run(enter(namespace).args(["sh", "-ec", script]), "")
 }

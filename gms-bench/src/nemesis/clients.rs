@@ -54,11 +54,8 @@ impl Client {
     ) -> Result<(), Failure> {
         let ended = self.service.reap();
         if let Some(at) = self.dismissed_at {
-            self.service
-                .main()
-                .filter(|_| now() > at + nanos(self.t))
-                .into_iter()
-                .for_each(Process::kill_tree);
+            let overdue = self.service.main().filter(|_| now() > at + nanos(self.t));
+            overdue.into_iter().for_each(Process::kill_tree);
             return Ok(());
         }
         if let Some(status) = ended.filter(|_| !self.is_killed) {
@@ -191,10 +188,8 @@ impl Client {
             Some(75) => report.count("gms lock lost"),
             _ => {
                 let (kind, host) = (self.workload.kind(self.place), name(self.place));
-                report.add(
-                    Check::Clients,
-                    Verdict::Broken(format!("{kind} on {host} ended by itself ({status})")),
-                );
+                let ended = format!("{kind} on {host} ended by itself ({status})");
+                report.add(Check::Clients, Verdict::Broken(ended));
             }
         }
     }

@@ -55,11 +55,8 @@ impl Hosts {
             Fault::Path(place, fault) => {
                 client_at(&mut self.clients, place)?.set_path(Some(fault), &self.cluster)?
             }
-            Fault::Signal(..)
-            | Fault::Client(..)
-            | Fault::Cut(..)
-            | Fault::Loss(..)
-            | Fault::Firewall(..) => {}
+            Fault::Signal(..) | Fault::Client(..) => {}
+            Fault::Cut(..) | Fault::Loss(..) | Fault::Firewall(..) => {}
         }
         // Under faults a member may refuse a command. One that timed out may still take effect, so it stays on record.
         report.count(&format!("{}{}", fault.kind(), if answer.is_ok() { "" } else { " (unconfirmed)" }));
@@ -125,8 +122,7 @@ impl Hosts {
 
     /// The first place from this one on whose member can take a command.
     fn operator(&self, first: usize) -> usize {
-        let is_hit =
-            |place| self.faults.iter().any(|(_, fault)| fault.target() == Some(place) || fault.ends(place));
+        let is_hit = |place| self.faults.iter().any(|(_, it)| it.target() == Some(place) || it.ends(place));
         (first..first + HOSTS).map(|place| place % HOSTS).find(|place| !is_hit(*place)).unwrap_or(0)
     }
 
@@ -169,5 +165,10 @@ fn filters(fault: &Fault) -> Vec<Filter> {
     };
     let pairs = (0..HOSTS).flat_map(|from| (0..HOSTS).map(move |to| (from, to)));
     let pairs = pairs.filter(|(from, to)| links.contains(*from, *to));
-    pairs.map(|(from, to)| Filter { from: from + 1, to: to + 1, packets, percent }).collect()
+    pairs.map(|(from, to)| filter(from, to, packets, percent)).collect()
+}
+
+/// The lab counts its hosts from 1.
+pub(super) const fn filter(from: usize, to: usize, packets: Packets, percent: u8) -> Filter {
+    Filter { from: from + 1, to: to + 1, packets, percent }
 }

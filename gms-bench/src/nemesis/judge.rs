@@ -16,6 +16,8 @@ const BRIEF: u64 = 55;
 /// From a member's turn to its program's first line, three processes have to start.
 const PROGRAM_START: u64 = 100_000_000;
 
+const TOO_SHORT: &str = "the faults changed before an owner was due";
+
 /// A time in which the faults don't change.
 #[derive(Clone, Debug)]
 pub(super) struct Phase {
@@ -74,11 +76,8 @@ impl Record {
         let is_changing =
             self.phases[..phases.end].iter().any(|phase| phase.faults.contains(&Fault::ChangeSeeds));
         let seeds = if is_changing { SEEDS..=SEEDS + 1 } else { self.seeds..=self.seeds };
-        Conditions {
-            faults: self.phases[phases].iter().flat_map(|phase| &phase.faults).collect(),
-            seeds,
-            workload: self.workload,
-        }
+        let faults = self.phases[phases].iter().flat_map(|phase| &phase.faults).collect();
+        Conditions { faults, seeds, workload: self.workload }
     }
 
     fn claim(&self) -> Option<Claim> {
@@ -129,11 +128,8 @@ impl Judge<'_> {
             // A slow start explains only the end of the gap.
             let starting = next.saturating_sub(held_up).clamp(gap.start, gap.end);
             if starting > since + limit + self.stalled(since..starting) {
-                let what = if gap.start > since + limit {
-                    "the job did not keep its owner"
-                } else {
-                    "no owner in time"
-                };
+                let had_owner = gap.start > since + limit;
+                let what = if had_owner { "the job did not keep its owner" } else { "no owner in time" };
                 let [from, to, due] = [gap.start, gap.end, since + limit].map(|at| at as f64 / 1e9);
                 return Verdict::Broken(format!(
                     "{what}: nobody worked from {from:.3} to {to:.3}; due at {due:.3}"
@@ -141,7 +137,7 @@ impl Judge<'_> {
             } else if waited > limit {
                 doubt = Some(STALLED);
             } else if next > time.end {
-                doubt = doubt.or(Some("the faults changed before an owner was due"));
+                doubt = doubt.or(Some(TOO_SHORT));
             } else {
                 longest = longest.max(Some(waited));
             }
@@ -151,12 +147,10 @@ impl Judge<'_> {
             && time.end < time.start + limit.min(INTACT * self.record.t)
             && time.end < self.end
         {
-            doubt = doubt.or(Some("the faults changed before an owner was due"));
+            doubt = doubt.or(Some(TOO_SHORT));
         }
-        doubt.map_or_else(
-            || Verdict::Held(longest.unwrap_or(0) as f64 / self.record.t as f64),
-            Verdict::Exempt,
-        )
+        let waited = longest.unwrap_or(0) as f64 / self.record.t as f64;
+        doubt.map_or(Verdict::Held(waited), Verdict::Exempt)
     }
 
     /// Whether the cause of a stop may come at any time in the phase. The wait for the next owner then counts from the stop.
@@ -237,10 +231,8 @@ impl Judge<'_> {
     }
 
     fn stalled(&self, time: Range<u64>) -> u64 {
-        self.stalls
-            .iter()
-            .map(|stall| stall.end.min(time.end).saturating_sub(stall.start.max(time.start)))
-            .sum()
+        let within = |stall: &Range<u64>| stall.end.min(time.end).saturating_sub(stall.start.max(time.start));
+        self.stalls.iter().map(within).sum()
     }
 }
 

@@ -20,7 +20,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 pub(super) use self::calendar::Calendar;
-use self::calendar::Span;
 use self::plan::{ALL, Outage, Round};
 use self::site::{Site, UNITS};
 use super::Options;
@@ -144,7 +143,7 @@ impl Outages {
         self.catch_up("the outage")?;
         self.heal(&round)?;
         self.until_whole()?;
-        self.calendar.add_outage(Span { round: number, time: start..now(), cause: round.outage.cause() });
+        self.calendar.add_outage(number, start..now(), round.outage.cause());
         if let Some(place) = round.lost_directory.filter(|_| round.is_diskless) {
             self.restart(place, "a new state directory")?;
         }

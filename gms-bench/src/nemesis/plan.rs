@@ -129,23 +129,14 @@ impl Dice {
     fn fault(&mut self, is_first: bool) -> Fault {
         use Firewall::{DropOld, RejectAll, RejectUdp, ResetAll, ResetNew};
         use Hit::{Kill, Nothing, Stop};
+        use Packets::{All, Tcp, Udp};
         let is_at_owner = self.rng.u8(..4) < if is_first { 3 } else { 1 };
         let place = if is_at_owner { self.owner } else { self.rng.usize(..HOSTS) };
         let everybody: Vec<usize> = (0..HOSTS).collect();
+        let (alone, supervisors) = (|hit| [hit, Nothing, Nothing, Nothing], |hit| [hit, hit, hit, Nothing]);
         match self.rng.u8(..34) {
-            0..3 => Fault::Signal(
-                place,
-                self.pick(&[[Kill, Nothing, Nothing, Nothing], [Kill, Kill, Kill, Nothing], [Kill; 4]]),
-            ),
-            3..6 => Fault::Signal(
-                place,
-                self.pick(&[
-                    [Stop, Nothing, Nothing, Nothing],
-                    [Stop, Stop, Stop, Nothing],
-                    [Stop; 4],
-                    [Stop; 4],
-                ]),
-            ),
+            0..3 => Fault::Signal(place, self.pick(&[alone(Kill), supervisors(Kill), [Kill; 4]])),
+            3..6 => Fault::Signal(place, self.pick(&[alone(Stop), supervisors(Stop), [Stop; 4], [Stop; 4]])),
             6 => Fault::Signal(self.owner, self.pick(&supervisor_hits())),
             7 => Fault::Signal(self.owner, [Nothing, Nothing, Nothing, self.pick(&[Kill, Stop])]),
             8 => Fault::Restart(everybody.into_iter().filter(|place| Some(*place) != self.spared).collect()),
@@ -154,10 +145,7 @@ impl Dice {
             11 => Fault::Remove(place),
             12 => Fault::Drain(place),
             13 => Fault::Move(self.rng.usize(..HOSTS)),
-            14..22 => Fault::Cut(
-                self.links(place),
-                self.pick(&[Packets::All, Packets::All, Packets::Udp, Packets::Tcp]),
-            ),
+            14..22 => Fault::Cut(self.links(place), self.pick(&[All, All, Udp, Tcp])),
             22 => Fault::Loss(Links::between(&everybody, &everybody), MILD_LOSS),
             23..25 => Fault::Loss(self.links(place), self.rng.u8(10..=70)),
             25..28 => Fault::Firewall(place, self.pick(&[ResetNew, ResetAll, RejectUdp, RejectAll, DropOld])),

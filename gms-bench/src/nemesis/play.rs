@@ -67,12 +67,8 @@ impl Nemesis {
     /// The harness has failed, even a restart of everything does not help, or the user interrupts.
     pub fn play(&mut self, round: &Round) -> Result<(), Failure> {
         self.report.round = round.number;
-        self.note(&format!(
-            "round {}: {} seeds, owner {}",
-            round.number,
-            self.hosts.seeds,
-            name(round.owner)
-        ));
+        let (seeds, owner) = (self.hosts.seeds, name(round.owner));
+        self.note(&format!("round {}: {seeds} seeds, owner {owner}", round.number));
         let begun = match round.workload {
             Some(workload) => self.start_clients(workload, round.owner),
             None => self.hand_job_to(round.owner),
@@ -189,10 +185,8 @@ impl Nemesis {
         self.hosts.clients.clear();
         (0..HOSTS).for_each(|place| self.hosts.kill(place));
         if !self.until_whole()? {
-            return Err(Failure::fault(format!(
-                "the cluster does not form:{}",
-                self.hosts.cluster.last_words()
-            )));
+            let last_words = self.hosts.cluster.last_words();
+            return Err(Failure::fault(format!("the cluster does not form:{last_words}")));
         }
         self.record = Record::new(self.record.t, self.hosts.seeds, now());
         Ok(())
@@ -263,10 +257,8 @@ impl Nemesis {
             let view = this.hosts.cluster.json(place, "view");
             let ids: Vec<_> = view["members"].as_array()?.iter().map(|member| member["id"].clone()).collect();
             // Each turn of a lock makes a new view, and so does each scheduled run.
-            Some((
-                ids,
-                view["token"].as_u64().filter(|_| !this.hosts.has_clients && !this.hosts.has_schedule),
-            ))
+            let is_quiet = !this.hosts.has_clients && !this.hosts.has_schedule;
+            Some((ids, view["token"].as_u64().filter(|_| is_quiet)))
         };
         let before = view(self, owner);
         self.wait_until(self.after(CALM))?;
@@ -326,11 +318,8 @@ impl Nemesis {
         (self.noted_stints..self.hosts.cluster.turns.stints.len()).for_each(|stint| self.count_turn(stint));
         for stint in &self.hosts.cluster.turns.stints[self.noted_stints..] {
             let (since, ms) = (stint.first as f64 / 1e9, stint.held_up / 1_000_000);
-            self.hosts.journal.note(&format!(
-                "  {} works since {since:.3}, token {}, held up for {ms} ms",
-                name(stint.place),
-                stint.token
-            ));
+            let (host, token) = (name(stint.place), stint.token);
+            self.note(&format!("  {host} works since {since:.3}, token {token}, held up for {ms} ms"));
             let turn = self.workload.map(|workload| format!("turn of {}", workload.kind(stint.place)));
             self.report.count(turn.as_deref().unwrap_or("program start"));
             self.noted_stints += 1;

@@ -67,13 +67,13 @@ struct Tally {
 
 impl Tally {
     /// Returns the finding, if it is one.
-    fn add(&mut self, verdict: Verdict) -> Option<String> {
+    fn add(&mut self, verdict: Verdict, round: u64) -> Option<String> {
         match verdict {
             Verdict::Held(value) => (self.held, self.worst) = (self.held + 1, self.worst.max(value)),
             Verdict::Exempt(why) => *self.exempt.entry(why).or_default() += 1,
             Verdict::Broken(finding) => {
                 self.broken += 1;
-                return Some(finding);
+                return Some(format!("round {round}: {finding}"));
             }
         }
         None
@@ -154,15 +154,11 @@ impl Report {
     }
 
     pub(super) fn add(&mut self, check: Check, verdict: Verdict) {
-        if let Some(finding) = self.tallies.entry(check).or_default().add(verdict) {
-            self.add_finding(&finding);
-        }
+        self.findings.extend(self.tallies.entry(check).or_default().add(verdict, self.round));
     }
 
     pub(super) fn add_notice(&mut self, verdict: Verdict) {
-        if let Some(finding) = self.notices.add(verdict) {
-            self.add_finding(&finding);
-        }
+        self.findings.extend(self.notices.add(verdict, self.round));
     }
 
     /// Makes this the report of a run with these checks. It lists them even if they judge nothing.
@@ -171,9 +167,7 @@ impl Report {
     }
 
     pub(super) fn add_probe(&mut self, title: &'static str, verdict: Verdict) {
-        if let Some(finding) = self.probes.entry(title).or_default().add(verdict) {
-            self.add_finding(&finding);
-        }
+        self.findings.extend(self.probes.entry(title).or_default().add(verdict, self.round));
     }
 
     fn write_writes(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -5,7 +5,7 @@ use std::io::Write as _;
 use tempfile::NamedTempFile;
 
 use super::{HOSTS, wall_clock};
-use crate::harness::{Carrier, Cluster, Failure, name};
+use crate::harness::{Carrier, Cluster, Failure, GMS, name};
 
 /// The files that the members read. Each generation is made once, by the build under test, in a folder of its own.
 #[derive(Debug)]
@@ -51,29 +51,20 @@ impl Secrets {
         std::fs::create_dir_all(cluster.folder.path().join(&dir)).map_err(failed)?;
         // A host whose clock is hours behind would refuse to start with certificates that are new.
         let yesterday = wall_clock::shifted_by(-86_400.0).join("' '");
-        let gms = |words: &[&str]| {
-            cluster
-                .run(0, &format!("env '{yesterday}' ./{} {}", crate::harness::GMS, words.join(" ")))
-                .map(drop)
-        };
+        let gms = |words: &str| cluster.run(0, &format!("env '{yesterday}' ./{GMS} {words}")).map(drop);
         match self.transport {
-            Carrier::Udp => gms(&["keygen", "--out", &format!("{dir}/gms.key")]),
+            Carrier::Udp => gms(&format!("keygen --out {dir}/gms.key")),
             Carrier::Quic | Carrier::QuicTcp => {
-                gms(&["certs", "ca", "--out", &dir])?;
-                (0..HOSTS).try_for_each(|place| {
-                    gms(&["certs", "member", &name(place), "--ca", &dir, "--out", &dir])
-                })
+                gms(&format!("certs ca --out {dir}"))?;
+                (0..HOSTS)
+                    .map(name)
+                    .try_for_each(|it| gms(&format!("certs member {it} --ca {dir} --out {dir}")))
             }
         }
     }
 
-    /// Members are to use the first of these generations, and to accept all of them.
-    fn install(
-        &self,
-        cluster: &Cluster,
-        generations: &[usize],
-        missed: Option<usize>,
-    ) -> Result<(), Failure> {
+    /// Members are to accept all of these generations, and to use the first.
+    fn install(&self, cluster: &Cluster, accepted: &[usize], missed: Option<usize>) -> Result<(), Failure> {
         let dir = cluster.folder.path();
         let join = |file: &str, generations: &[usize], prefix: &str| {
             let mut joined = NamedTempFile::new_in(dir)?;
@@ -85,12 +76,10 @@ impl Secrets {
         };
         let install = |host: String| {
             if self.transport == Carrier::Udp {
-                return join("gms.key", generations, &format!("{host}-"));
+                return join("gms.key", accepted, &format!("{host}-"));
             }
-            ["pem", "key"]
-                .iter()
-                .try_for_each(|end| join(&format!("{host}.{end}"), &generations[..1], ""))?;
-            join("ca.pem", generations, &format!("{host}-"))
+            ["pem", "key"].iter().try_for_each(|end| join(&format!("{host}.{end}"), &accepted[..1], ""))?;
+            join("ca.pem", accepted, &format!("{host}-"))
         };
         (0..HOSTS).filter(|place| Some(*place) != missed).map(name).try_for_each(install).map_err(failed)
     }

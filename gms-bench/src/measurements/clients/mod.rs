@@ -159,12 +159,8 @@ impl<'a> Bench<'a> {
                     theirs.push(self.count_locks(lockers, etcd, place, clients, names)?.per_second);
                 }
             }
-            let ratio = ratio(&ours, &theirs);
-            print(&format!(
-                "| {clients} | {names} | {} | {} | {ratio} |\n",
-                cell(&ours, 0),
-                cell(&theirs, 0)
-            ))?;
+            let (ratio, ours, theirs) = (ratio(&ours, &theirs), cell(&ours, 0), cell(&theirs, 0));
+            print(&format!("| {clients} | {names} | {ours} | {theirs} | {ratio} |\n"))?;
         }
         Ok(())
     }

@@ -69,11 +69,8 @@ impl Client {
             self.queue(cluster, &at, &job).filter(|all| *all == 2)
         })?;
         // What is left of etcd's lease depends on its last renewal, which comes every third of the 10 s.
-        std::thread::sleep(Duration::from_millis(rng.u64(if self == Self::Etcdctl {
-            0..3333
-        } else {
-            100..300
-        })));
+        let pause_ms = if self == Self::Etcdctl { 0..3333 } else { 100..300 };
+        std::thread::sleep(Duration::from_millis(rng.u64(pause_ms)));
         let tree = holder.main().map_or_else(Vec::new, Process::tree);
         let killed = now();
         if self == Self::LeadsMember {
@@ -105,9 +102,8 @@ impl Client {
     fn queue(self, cluster: &Cluster, at: &str, job: &str) -> Option<usize> {
         let ask = |line: String| cluster.run(0, &line).ok()?.parse::<Value>().ok();
         if self == Self::Etcdctl {
-            return ask(format!("etcdctl --write-out=json get --prefix {job}/"))?["kvs"]
-                .as_array()
-                .map(Vec::len);
+            let keys = ask(format!("etcdctl --write-out=json get --prefix {job}/"))?;
+            return keys["kvs"].as_array().map(Vec::len);
         }
         let roles = ask(format!("./gms roles --json --at {at}"))?;
         let role = roles["roles"].as_array()?.iter().find(|role| role["role"] == job)?;

@@ -155,10 +155,8 @@ fn bytes(args: &CronArgs, subjects: &[Subject<'_>], interrupt: &Interrupt) -> Re
             let sent = traffic::measure((runner, build), args, jobs, interrupt)?;
             let (run, idle) = (sent.per_run / 1e3, sent.per_idle_second / 1e3);
             let ratio = run / *first.get_or_insert(run);
-            print(&format!(
-                "| {runner}{} | {jobs} | {run:.1} kB | {ratio:.2} | {idle:.1} kB |\n",
-                build.label
-            ))?;
+            let label = build.label;
+            print(&format!("| {runner}{label} | {jobs} | {run:.1} kB | {ratio:.2} | {idle:.1} kB |\n"))?;
         }
     }
     Ok(())

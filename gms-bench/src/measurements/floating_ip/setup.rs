@@ -31,9 +31,8 @@ impl Keeper {
                 vec![keepalived(cluster, PREFERRED, high)?, keepalived(cluster, BACKUP, low)?]
             }
         };
-        lines
-            .iter()
-            .enumerate()
+        (0..)
+            .zip(&lines)
             .map(|(place, line)| cluster.start(place, "keeper", line).map(Service::new))
             .collect()
     }

@@ -80,11 +80,8 @@ impl<'a> Rounds<'a> {
     ) -> Result<Self, Failure> {
         let failed = |error: std::io::Error| Failure::fault(format!("a cluster can't be set up: {error}"));
         let (mut cluster, recipe) = (hosts(entry.build(), interrupt)?, entry.recipe(args));
-        let freezers: Vec<_> = versions
-            .iter()
-            .map(|version| Cgroup::freezer(*version))
-            .collect::<Result<_, _>>()
-            .map_err(failed)?;
+        let freezers: Result<Vec<_>, _> = versions.iter().copied().map(Cgroup::freezer).collect();
+        let freezers = freezers.map_err(failed)?;
         cluster.cgroups = freezers.iter().map(|freezer| freezer.root.clone()).collect();
         cluster.write("writers.sh", include_str!("writers.sh"))?;
         for place in 0..HOSTS {
@@ -148,11 +145,8 @@ impl<'a> Rounds<'a> {
             return Ok(None);
         }
         let pipe = self.cluster.folder.path().join(format!("go-{}", run.place));
-        let _go = File::options()
-            .read(true)
-            .write(true)
-            .open(&pipe)
-            .map_err(|error| Failure::fault(format!("{} can't be opened: {error}", pipe.display())))?;
+        let failed = |error| Failure::fault(format!("{} can't be opened: {error}", pipe.display()));
+        let _go = File::options().read(true).write(true).open(&pipe).map_err(failed)?;
         self.until(WARM_UP, |judge| judge.have_all_written() || judge.owner() != Some(run))?;
         let tree = self.clients[run.place].main().map_or_else(Vec::new, Process::tree);
         let client = tree.first().and_then(Process::executable);

@@ -126,10 +126,8 @@ fn only_clients_with_several_members_must_fail_over() {
     for (route, resumed, finding) in
         [(Route::Tcp, 600, ""), (Route::Tcp, 601, LATE), (Route::Socket, 1900, "")]
     {
-        assert_eq!(
-            found(&with_clients(Claim::Role, route, &faults), &[(0, 0, 100), (0, resumed, END)]),
-            finding
-        );
+        let record = with_clients(Claim::Role, route, &faults);
+        assert_eq!(found(&record, &[(0, 0, 100), (0, resumed, END)]), finding);
     }
 }
 
@@ -176,16 +174,9 @@ fn record(phases: &[(u64, &[Fault])]) -> Record {
 
 /// From place, first and last write. Tokens count from 0.
 fn stints(work: &[(usize, u64, u64)]) -> Vec<Stint> {
-    let stint = |(token, &(place, first, last))| Stint {
-        token,
-        place,
-        pid: 1,
-        first: first * S,
-        last: last * S,
-        told_at: None,
-        held_up: 0,
-    };
-    (0..).zip(work).map(stint).collect()
+    let stint =
+        |token, place, first, last| Stint { token, place, pid: 1, first, last, told_at: None, held_up: 0 };
+    (0..).zip(work).map(|(token, &(place, first, last))| stint(token, place, first * S, last * S)).collect()
 }
 
 fn judge(record: &Record, stints: &[Stint], stalls: &[Range<u64>]) -> Report {

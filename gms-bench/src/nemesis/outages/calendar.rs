@@ -39,10 +39,10 @@ pub(super) const KINDS: [&str; 7] = [
 
 /// An outage, from its first fault until the site was whole again.
 #[derive(Clone, Debug)]
-pub(super) struct Span {
-    pub(super) round: u64,
-    pub(super) time: Range<u64>,
-    pub(super) cause: Cause,
+struct Span {
+    round: u64,
+    time: Range<u64>,
+    cause: Cause,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -88,8 +88,8 @@ struct Job {
     policy: Policy,
     timetable: Timetable,
     slots: BTreeMap<u64, Slot>,
-    /// The token, slot and attempt of the run that began last.
-    newest: (u64, u64, u32),
+    /// The run that began last.
+    newest: Run,
     began_at: u64,
     orders: Orders,
     notices: Vec<Notice>,
@@ -135,6 +135,9 @@ enum End {
     Failure,
 }
 
+/// The token, slot and attempt of a run.
+type Run = (u64, u64, u32);
+
 /// What is wrong with a line, if anything. `None` if it can't be read.
 type Followed = Option<Result<(), &'static str>>;
 
@@ -153,8 +156,8 @@ impl Calendar {
         self.begins = self.booted + at;
     }
 
-    pub(super) fn add_outage(&mut self, outage: Span) {
-        self.outages.push(outage);
+    pub(super) fn add_outage(&mut self, round: u64, time: Range<u64>, cause: Cause) {
+        self.outages.push(Span { round, time, cause });
     }
 
     pub(super) fn begin_older_build(&mut self, at: u64) {
@@ -261,13 +264,8 @@ impl Calendar {
             [what, role, time, token, attempt, manual, edition, host] => {
                 let run = (token.parse().ok()?, slot_of(time)?, attempt.parse().ok()?);
                 if what == "begin" {
-                    return self.follow_start(
-                        at,
-                        role,
-                        run,
-                        manual.parse().ok()?,
-                        (edition.parse().ok()?, host),
-                    );
+                    let origin = (edition.parse().ok()?, host);
+                    return self.follow_start(at, role, run, manual.parse().ok()?, origin);
                 }
                 if what == "hang" {
                     self.hung_at = at;
@@ -279,20 +277,18 @@ impl Calendar {
         Some(Ok(()))
     }
 
+    /// `origin` is the edition of the run's crontab, and its host.
     fn follow_start(
         &mut self,
         at: u64,
         role: &str,
-        run: (u64, u64, u32),
+        run: Run,
         is_manual: bool,
-        (edition, host): (u64, &str),
+        origin: (u64, &str),
     ) -> Followed {
-        let (job, time) = (self.jobs.get_mut(role)?, run.1);
-        let order = job.begin(
-            run,
-            is_manual,
-            Attempt { host: host.into(), began: at, last_line: at, ..Attempt::default() },
-        );
+        let (job, time, (edition, host)) = (self.jobs.get_mut(role)?, run.1, origin);
+        let attempt = Attempt { host: host.into(), began: at, last_line: at, ..Attempt::default() };
+        let order = job.begin(run, is_manual, attempt);
         // A notice of missed times may have named this run before it began.
         job.match_notices();
         let manual_runs = job.slots.values().filter(|slot| slot.is_manual).count();
@@ -301,12 +297,10 @@ impl Calendar {
         let is_late = self.booted + at > time + nanos(START_WITHIN) + self.slack;
         let is_slow = self.slow_clock.as_ref().is_some_and(|(slow, since)| slow == host && *since < at);
         let is_early_there = is_slow && self.booted + at + PRECISION < time + self.lag;
+        let is_paused = job.orders.forbid(time.saturating_sub(self.booted));
         let faults = [
             (is_manual && manual_runs > job.orders.requests, "is a manual run that nobody asked for"),
-            (
-                !is_manual && job.orders.forbid(time.saturating_sub(self.booted)),
-                "ran although its job was paused",
-            ),
+            (!is_manual && is_paused, "ran although its job was paused"),
             (is_outdated, "comes from an old crontab"),
             (is_drained, "comes from a drained host"),
             (self.booted + at + PRECISION < time, "began before its time"),
@@ -430,7 +424,7 @@ impl Calendar {
 
 impl Job {
     /// Notes the start of a run, and checks that it may follow the one before.
-    fn begin(&mut self, run: (u64, u64, u32), is_manual: bool, attempt: Attempt) -> Result<(), &'static str> {
+    fn begin(&mut self, run: Run, is_manual: bool, attempt: Attempt) -> Result<(), &'static str> {
         let (token, time, number) = run;
         let (slot, before) = (self.slots.entry(time).or_default(), self.newest);
         (self.newest, self.began_at, slot.is_manual) = (run, attempt.began, is_manual);
@@ -443,7 +437,7 @@ impl Job {
         ])
     }
 
-    fn follow_work(&mut self, at: u64, what: &str, run: (u64, u64, u32), report: &mut Report) -> Followed {
+    fn follow_work(&mut self, at: u64, what: &str, run: Run, report: &mut Report) -> Followed {
         let attempt = self.slots.get_mut(&run.1)?.attempts.iter_mut().rfind(|it| it.number == run.2)?;
         attempt.last_line = at;
         match what {

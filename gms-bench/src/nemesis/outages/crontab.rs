@@ -94,12 +94,8 @@ pub(super) struct Crontab {
 impl Crontab {
     pub(super) fn draw(seed: u64, jobs: usize) -> Self {
         let policies = (0..jobs).map(|job| Policy::draw(seed, job)).collect();
-        Self {
-            edition: 0,
-            policies,
-            periods: (0..jobs).map(|job| period(job, jobs)).collect(),
-            removed: None,
-        }
+        let periods = (0..jobs).map(|job| period(job, jobs)).collect();
+        Self { edition: 0, policies, periods, removed: None }
     }
 
     pub(super) const fn jobs(&self) -> usize {

@@ -3,11 +3,13 @@
 use std::ops::Range;
 
 use super::Outages;
-use super::calendar::{Cause, Span};
+use super::calendar::Cause;
 use super::crontab::role;
 use super::plan::{ALL, Change, Order, PACKAGED, Round, Trouble, Versions};
 use crate::harness::{Failure, name, nanos, now};
 use crate::nemesis::report::{Check, Verdict};
+
+type Answer = Result<(), Failure>;
 
 impl Outages {
     /// Spreads the orders over the round's pause. The outage follows the last one at once.
@@ -167,11 +169,7 @@ impl Outages {
         self.site.restart(place)?;
         self.until_whole()?;
         self.catch_up(reason)?;
-        self.calendar.add_outage(Span {
-            round: self.report.round,
-            time: start..now(),
-            cause: Cause::StopOfOne,
-        });
+        self.calendar.add_outage(self.report.round, start..now(), Cause::StopOfOne);
         Ok(())
     }
 
@@ -179,16 +177,13 @@ impl Outages {
         self.until_confirmed(|this| this.command(host, words))
     }
 
-    pub(super) fn command(&self, host: usize, words: &[&str]) -> Result<(), Failure> {
+    pub(super) fn command(&self, host: usize, words: &[&str]) -> Answer {
         self.site.journal.note(&format!("  {}: gms {}", name(host), words.join(" ")));
         self.site.cluster.gms(host, words).map(drop)
     }
 
     /// Repeats an order until the cluster confirms it. Returns the time that this took.
-    fn until_confirmed(
-        &mut self,
-        give: impl Fn(&mut Self) -> Result<(), Failure>,
-    ) -> Result<Range<u64>, Failure> {
+    fn until_confirmed(&mut self, give: impl Fn(&mut Self) -> Answer) -> Result<Range<u64>, Failure> {
         let start = now();
         while let Err(refusal) = give(self) {
             self.site.journal.note(&format!("  {refusal}"));

@@ -43,10 +43,7 @@ impl Outage {
         match self {
             Self::Restart => &ALL,
             Self::Stop(place) => std::slice::from_ref(place),
-            Self::Kill(places)
-            | Self::PowerCut(places)
-            | Self::KillMembers(places)
-            | Self::KillClients(places) => places,
+            Self::Kill(at) | Self::PowerCut(at) | Self::KillMembers(at) | Self::KillClients(at) => at,
             Self::Cuts(..) => &[],
         }
     }
@@ -86,23 +83,14 @@ pub(super) struct Versions {
 /// What the operator does on a host.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Order {
-    Run {
-        job: usize,
-        host: usize,
-    },
+    /// `gms roles run`
+    Run { job: usize, host: usize },
     /// The pause lasts until the site is whole again.
-    Pause {
-        job: usize,
-        host: usize,
-    },
-    Ack {
-        job: usize,
-        host: usize,
-    },
-    Move {
-        job: usize,
-        to: usize,
-    },
+    Pause { job: usize, host: usize },
+    /// `gms roles ack`
+    Ack { job: usize, host: usize },
+    /// `gms roles move`
+    Move { job: usize, to: usize },
     /// The drain lasts until all hosts are back, or the member ends.
     Drain(usize),
     /// Puts a wrong line into the crontab. An edit follows.

@@ -160,12 +160,9 @@ impl Site {
     /// Keeps the cluster open to an older member while there is one. A limit ends with the member that has it.
     pub(super) fn limit_wire_version(&self) -> Result<(), Failure> {
         let limit = if self.versions.has_older_member && self.older_is_0_1_3 { "3" } else { "newest" };
-        for place in
-            ALL.into_iter().filter(|place| *place != PACKAGED && self.hosts[*place].start_at.is_some())
-        {
-            self.cluster.gms(place, &["versions", "limit", limit])?;
-        }
-        Ok(())
+        let mut up =
+            ALL.into_iter().filter(|place| *place != PACKAGED && self.hosts[*place].start_at.is_some());
+        up.try_for_each(|place| self.cluster.gms(place, &["versions", "limit", limit]).map(drop))
     }
 
     /// Sets a host's clock wrong by so many seconds. Its processes notice within a second.
@@ -350,29 +347,27 @@ impl Site {
                 report.count(as_client);
                 let mut command = self.cron(place, report);
                 command.push(at.clone());
-                let is_older = place == PACKAGED && self.versions.has_older_client;
-                self.hosts[place].daemons[CLIENT] = Some(self.launch(place, is_older, command, CLIENT)?);
+                self.hosts[place].daemons[CLIENT] = Some(self.launch(place, CLIENT, command)?);
             }
             if has_service && self.hosts[place].daemons[SERVICE].is_none() {
                 let work = format!("while echo >>ran-{WEB}; do sleep 0.5; done");
                 let command = ["lead", WEB, &at, "--", &self.program(), "-c", &work].map(Into::into).into();
-                self.hosts[place].daemons[SERVICE] = Some(self.launch(place, false, command, SERVICE)?);
+                self.hosts[place].daemons[SERVICE] = Some(self.launch(place, SERVICE, command)?);
             }
         }
         Ok(())
     }
 
     fn reap(&mut self, place: usize, report: &mut Report) {
-        let (host, mut notes) = (&mut self.hosts[place], Vec::new());
+        let host = &mut self.hosts[place];
         for (unit, daemon) in host.daemons.iter_mut().enumerate() {
             let Some(status) = daemon.as_mut().and_then(|daemon| daemon.service.reap()) else { continue };
             let excuse = daemon.take().and_then(|it| it.excuse).filter(|_| status.code() == Some(REFUSED));
             host.start_at = host.start_at.map(|_| now() + nanos(RESTART_AFTER));
             let ended = format!("{} ended by itself ({status})", log(place, unit));
-            notes.push(format!("  {ended}"));
+            self.journal.note(&format!("  {ended}"));
             report.add(Check::Whole, excuse.map_or(Verdict::Broken(ended), Verdict::Exempt));
         }
-        notes.iter().for_each(|note| self.journal.note(note));
     }
 
     fn cron(&self, place: usize, report: &mut Report) -> Vec<String> {
@@ -385,34 +380,31 @@ impl Site {
     }
 
     fn launch_member(&self, place: usize, mut words: Vec<String>) -> Result<Daemon, Failure> {
-        let (host, is_older) = (&self.hosts[place], place == PACKAGED && self.versions.has_older_member);
+        let host = &self.hosts[place];
         words.push(format!("--transport={}", self.options.transport.name()));
         words.push(format!("--http={}", self.cluster.http(place)));
         if host.has_state_dir {
-            words.extend([
-                format!("--state-dir={}/state", host.disk.point.display()),
-                "--durable-schedules".into(),
-            ]);
+            words.push(format!("--state-dir={}/state", host.disk.point.display()));
+            words.push("--durable-schedules".into());
         }
         words.extend(host.timeout.map(|timeout| format!("--member-timeout={}ms", timeout.as_millis())));
         words.extend(self.cluster.member_flags(place, ALL.len()));
         words.extend(self.secrets.flags(place));
-        let mut member = self.launch(place, is_older, words, MEMBER)?;
+        let mut member = self.launch(place, MEMBER, words)?;
         if host.timeout.is_some() {
             member.excuse = Some("a member with another timeout was refused, and started again");
-        } else if is_older {
+        } else if self.is_older(place, MEMBER) {
             member.excuse = Some("an older member was refused, and started again");
         }
         Ok(member)
     }
 
-    fn launch(
-        &self,
-        place: usize,
-        is_older: bool,
-        command: Vec<String>,
-        unit: usize,
-    ) -> Result<Daemon, Failure> {
+    const fn is_older(&self, place: usize, unit: usize) -> bool {
+        let Versions { has_older_member, has_older_client } = self.versions;
+        place == PACKAGED && (unit == MEMBER && has_older_member || unit == CLIENT && has_older_client)
+    }
+
+    fn launch(&self, place: usize, unit: usize, command: Vec<String>) -> Result<Daemon, Failure> {
         let folder = self.cluster.folder.path();
         let host = &self.hosts[place];
         let mut words = host.disk.enter(folder).to_vec();
@@ -420,7 +412,7 @@ impl Site {
         words.extend([programs(place), "env".into(), "GMS_LOG_FORMAT=json".into()]);
         words.extend(wall_clock::set_by(&folder.join(clock(place))));
         words.push(match &self.older {
-            Some(older) if is_older => older.display().to_string(),
+            Some(older) if self.is_older(place, unit) => older.display().to_string(),
             _ => format!("./{}", crate::harness::GMS),
         });
         words.extend(command);

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use gms_api::Outage;
-use gms_lab::{Filter, Packets};
+use gms_lab::Packets;
 use strum::IntoEnumIterator as _;
 
 use super::Outages;
@@ -15,6 +15,7 @@ use super::site::{CLIENT, SERVICE, UNITS, WEB};
 use crate::harness::cgroup::Cgroup;
 use crate::harness::{BENCH, Failure, Running, name, now};
 use crate::nemesis::dice;
+use crate::nemesis::inflict::filter;
 use crate::nemesis::report::{CLIENTS, INTACT, RECOVERING, Report, Verdict};
 
 const YES: &str = "After a yes of --without, every job goes on";
@@ -105,12 +106,7 @@ impl Outages {
     fn break_things(&mut self, faults: &[Placed], loops: u8) -> Result<Option<Limit>, Failure> {
         let (mut filters, mut limit) = (Vec::new(), None);
         for &(fault, places @ [one, other, _]) in faults {
-            let link = |from: usize, to: usize, packets| Filter {
-                from: from + 1,
-                to: to + 1,
-                packets,
-                percent: 100,
-            };
+            let link = |from, to, packets| filter(from, to, packets, 100);
             let cut = |packets| [link(one, other, packets), link(other, one, packets)];
             match fault {
                 Fault::Nothing => {}

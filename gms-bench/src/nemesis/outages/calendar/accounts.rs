@@ -93,11 +93,9 @@ impl Calendar {
     /// When all hosts stop, only its own may know how an attempt ended.
     fn was_lost_in_a_stop(&self, attempt: &Attempt) -> bool {
         let at = attempt.last_line;
+        let mut downtimes = self.lost_hosts.iter().filter(|(host, _)| *host == attempt.host);
         self.outages_over(at, at).any(|cause| cause == Cause::StopOfAll)
-            && self
-                .lost_hosts
-                .iter()
-                .any(|(host, down)| *host == attempt.host && down.start <= at + SECOND && at < down.end)
+            && downtimes.any(|(_, down)| down.start <= at + SECOND && at < down.end)
     }
 
     /// Whether an outage may have kept this failure from the cluster.

@@ -22,10 +22,8 @@ fn operated(operate: impl Fn(&mut Calendar), lines: &[&[Line]], report: &mut Rep
     operate(&mut calendar);
     for (at, what, slot, token, attempt) in lines.concat() {
         let manual = slot % 6 != 0 && slot % 2 == 0;
-        calendar.add_line(
-            &format!("{at}.00 {what} job0 1970-01-01T00:00:{slot:02}Z {token} {attempt} {manual} 0 m1\n"),
-            report,
-        );
+        let run = format!("job0 1970-01-01T00:00:{slot:02}Z {token} {attempt}");
+        calendar.add_line(&format!("{at}.00 {what} {run} {manual} 0 m1\n"), report);
     }
     calendar
 }
@@ -45,11 +43,7 @@ fn findings(lines: &[&[Line]], logged: &[&str], outage: Range<u64>) -> String {
     for fields in logged {
         calendar.add_logged(&format!(r#"{{"fields":{{"role":"job0","run":{fields}}}}}"#)).unwrap();
     }
-    calendar.add_outage(Span {
-        round: 1,
-        time: outage.start * SECOND..outage.end * SECOND,
-        cause: Cause::Fault,
-    });
+    calendar.add_outage(1, outage.start * SECOND..outage.end * SECOND, Cause::Fault);
     calendar.judge(14 * SECOND, &mut report);
     report.findings().join("\n")
 }
@@ -180,7 +174,7 @@ impl Story<'_> {
             calendar.add_line(&format!("{at} notice job0 1970-01-01T00:00:{slot:02}Z {rest}"), &mut report);
         }
         if let Some((from, until, cause)) = self.outage {
-            calendar.add_outage(Span { round: 1, time: from * SECOND..until * SECOND, cause });
+            calendar.add_outage(1, from * SECOND..until * SECOND, cause);
         }
         calendar.judge(self.until * SECOND, &mut report);
         report.to_string()
@@ -218,12 +212,8 @@ fn a_failure_needs_its_notice() {
 fn a_log_does_not_stand_in_for_a_notice() {
     let log: fn(&mut Calendar) =
         |it| it.add_logged(&format!(r#"{{"fields":{{"role":"job0","run":{MISSED}}}}}"#)).unwrap();
-    let missed = Story {
-        lines: &[&SECOND_RUN],
-        outage: Some((5, 12, Cause::Fault)),
-        operate: Some(log),
-        ..Story::with(|_| {})
-    };
+    let outage = Some((5, 12, Cause::Fault));
+    let missed = Story { lines: &[&SECOND_RUN], outage, operate: Some(log), ..Story::with(|_| {}) };
     missed.breaks("neither a success nor a notice");
     Story { notices: &[(12, 12, "0 missed - 1")], ..missed }.holds();
 }
@@ -358,10 +348,8 @@ fn a_removed_line_has_no_times() {
 
 #[test]
 fn a_run_waits_for_its_hosts_clock() {
-    let slow = Story {
-        operate: Some(|it| (it.slow_clock, it.lag) = (Some(("m1".into(), 0)), SECOND)),
-        ..Story::with(|_| {})
-    };
+    let set_clock: fn(&mut Calendar) = |it| (it.slow_clock, it.lag) = (Some(("m1".into(), 0)), SECOND);
+    let slow = Story { operate: Some(set_clock), ..Story::with(|_| {}) };
     Story { lines: &[&FIRST], ..slow }.breaks("by its host's clock");
     Story { lines: &[&[(7, "begin", 6, 7, 1), FIRST[1]]], ..slow }.holds();
 }
