@@ -69,29 +69,8 @@ impl LocalState {
     /// What would stop without `host`, if the cluster knows it.
     pub fn outage(&self, survey: &Survey, host: &str) -> Option<Outage> {
         let (failover, Findings { links, unchecked, .. }) = self.analyse(survey);
-        let found = failover.without(host)?;
-        let jobs = |names: &[String]| {
-            let jobs = names.iter().filter(|name| !name.starts_with(CRONTAB_PREFIX));
-            let view = self.status.view.as_deref();
-            let mut jobs: Vec<String> =
-                jobs.map(|name| view.and_then(|it| it.group_of(name)).unwrap_or(name).into()).collect();
-            jobs.dedup();
-            jobs
-        };
-        let stops = jobs(&found.stops);
-        Some(Outage {
-            host: host.into(),
-            exit_code: match found.lost {
-                Some(Majority::Contact | Majority::Certificates) => 2,
-                _ => u8::from(!stops.is_empty()),
-            },
-            has_member: found.has_member,
-            lost_majority: found.lost.map(|majority| variant_name(majority).into()),
-            stops,
-            moves: jobs(&found.moves),
-            stale: self.status.is_stale(),
-            notes: links.into_iter().chain(unchecked).collect(),
-        })
+        let notes = links.into_iter().chain(unchecked).collect();
+        Some(Outage { notes, ..outage_by(&self.status, &failover, host)? })
     }
 
     fn analyse(&self, survey: &Survey) -> (Failover<'_>, Findings) {
@@ -131,4 +110,44 @@ pub fn health(status: &Status, warnings: &[event::Warning], now_ms: u64) -> Heal
     let view = view(status.view.as_deref().map_or("", |view| view.cluster_name()), status, warnings);
     let roles = owners_by(status, &Failover::of(status, warnings), now_ms);
     Health::of(&view, &seeds(status), &roles, &History::default(), now_ms)
+}
+
+/// What would stop without `host`, if the cluster knows it. Unlike [`LocalState::outage`], it needs no survey.
+pub fn outage(status: &Status, warnings: &[event::Warning], host: &str) -> Option<Outage> {
+    outage_by(status, &Failover::of(status, warnings), host)
+}
+
+fn outage_by(status: &Status, failover: &Failover<'_>, host: &str) -> Option<Outage> {
+    let found = failover.without(host)?;
+    let jobs = |names: &[String]| {
+        let jobs = names.iter().filter(|name| !name.starts_with(CRONTAB_PREFIX));
+        let view = status.view.as_deref();
+        let mut jobs: Vec<String> =
+            jobs.map(|name| view.and_then(|it| it.group_of(name)).unwrap_or(name).into()).collect();
+        jobs.dedup();
+        jobs
+    };
+    let stops = jobs(&found.stops);
+    Some(Outage {
+        host: host.into(),
+        exit_code: match found.lost {
+            Some(Majority::Contact | Majority::Certificates) => 2,
+            _ => u8::from(!stops.is_empty()),
+        },
+        has_member: found.has_member,
+        lost_majority: found.lost.map(|majority| variant_name(majority).into()),
+        stops,
+        moves: jobs(&found.moves),
+        stale: status.is_stale(),
+        notes: Vec::new(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn an_outage_needs_no_survey() {
+        let without = |host| crate::convert::outage(&crate::testing::alone(), &[], host);
+        assert!(without("m1").is_some_and(|outage| outage.has_member) && without("m9").is_none());
+    }
 }
