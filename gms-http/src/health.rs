@@ -45,12 +45,8 @@ pub fn metrics(stats: &Stats, status: &Status, health: &Health, certificate_expi
     for problem in &health.problems {
         *problems.entry(&problem.kind).or_default() += 1;
     }
-    gauge(
-        "gms_healthy",
-        "",
-        "1 if the status is healthy.",
-        &[("", (health.health == Grade::Healthy).into())],
-    );
+    let is_healthy = health.health == Grade::Healthy;
+    gauge("gms_healthy", "", "1 if the status is healthy.", &[("", is_healthy.into())]);
     gauge("gms_problems", "code", "Problems in the status, by their code.", &Vec::from_iter(problems));
     gauge(
         "gms_hosts_spare",
@@ -58,12 +54,8 @@ pub fn metrics(stats: &Stats, status: &Status, health: &Health, certificate_expi
         "Hosts that may fail, counting the seeds' links, disks, clocks and certificates.",
         &[("", health.quorum.may_lose as u64)],
     );
-    gauge(
-        "gms_jobs_on_one_host",
-        "",
-        "Jobs that would stop with one host.",
-        &[("", health.one_host.len() as u64)],
-    );
+    let on_one_host = health.one_host.len() as u64;
+    gauge("gms_jobs_on_one_host", "", "Jobs that would stop with one host.", &[("", on_one_host)]);
     gauge(
         "gms_certificate_expiry_timestamp_seconds",
         "",

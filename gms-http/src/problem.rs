@@ -19,13 +19,28 @@ impl Problem {
         Self { status, detail: detail.into(), code: None }
     }
 
+    pub(crate) fn invalid(detail: impl Into<String>) -> Self {
+        Self::new(StatusCode::UNPROCESSABLE_ENTITY, detail)
+    }
+
+    pub(crate) fn conflict(detail: impl Into<String>) -> Self {
+        Self::new(StatusCode::CONFLICT, detail)
+    }
+
+    pub(crate) fn not_found(detail: impl Into<String>) -> Self {
+        Self::new(StatusCode::NOT_FOUND, detail)
+    }
+
+    pub(crate) fn unavailable(detail: impl Into<String>) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, detail)
+    }
+
     pub(crate) fn with_code(self, code: &'static str) -> Self {
         Self { code: Some(code), ..self }
     }
 
     pub(crate) fn stuck() -> Self {
-        Self::new(
-            StatusCode::SERVICE_UNAVAILABLE,
+        Self::unavailable(
             "the protocol's loop did not answer in time: look at the member's log and load, then try again",
         )
     }
@@ -34,28 +49,22 @@ impl Problem {
 impl From<CommandError> for Problem {
     fn from(error: CommandError) -> Self {
         match error {
-            CommandError::NoSuchMember => Self::new(
-                StatusCode::NOT_FOUND,
-                "the member left the view in this moment: ask GET /v1/view who is in it",
-            ),
-            CommandError::NotNow => Self::new(
-                StatusCode::CONFLICT,
+            CommandError::NoSuchMember => {
+                Self::not_found("the member left the view in this moment: ask GET /v1/view who is in it")
+            }
+            CommandError::NotNow => Self::conflict(
                 "this member can't do that now, since it is not in a view, isolated or leaving: ask another member, \
                  or try again when GET /readyz answers 200",
             ),
-            CommandError::Needed => Self::new(
-                StatusCode::CONFLICT,
+            CommandError::Needed => Self::conflict(
                 "the cluster needs this member for a majority of its seeds: first start a seed that is down (gms seeds \
                  shows them), or add one with gms seeds add",
             ),
-            CommandError::Record(fault) => Self::new(StatusCode::UNPROCESSABLE_ENTITY, fault.to_string()),
-            CommandError::WireVersion(all) => Self::new(
-                StatusCode::CONFLICT,
-                format!("not every member speaks that wire version: all of them speak {all}"),
-            ),
-            CommandError::Stopped => {
-                Self::new(StatusCode::SERVICE_UNAVAILABLE, "this member has stopped: ask another member")
+            CommandError::Record(fault) => Self::invalid(fault.to_string()),
+            CommandError::WireVersion(all) => {
+                Self::conflict(format!("not every member speaks that wire version: all of them speak {all}"))
             }
+            CommandError::Stopped => Self::unavailable("this member has stopped: ask another member"),
         }
     }
 }
@@ -64,7 +73,7 @@ impl From<SeedsError> for Problem {
     fn from(error: SeedsError) -> Self {
         match error {
             SeedsError::Command(error) => error.into(),
-            error => Self::new(StatusCode::CONFLICT, error.to_string()),
+            error => Self::conflict(error.to_string()),
         }
     }
 }
@@ -74,9 +83,9 @@ impl From<MoveError> for Problem {
         match error {
             MoveError::Command(error) => error.into(),
             MoveError::Refused(refusal @ MoveRefusal::NoSuchRole { .. }) => {
-                Self::new(StatusCode::NOT_FOUND, refusal.to_string())
+                Self::not_found(refusal.to_string())
             }
-            MoveError::Refused(refusal) => Self::new(StatusCode::CONFLICT, refusal.to_string()),
+            MoveError::Refused(refusal) => Self::conflict(refusal.to_string()),
         }
     }
 }
@@ -85,10 +94,8 @@ impl From<ForgetError> for Problem {
     fn from(error: ForgetError) -> Self {
         match error {
             ForgetError::Command(error) => error.into(),
-            ForgetError::Unknown(_) => {
-                Self::new(StatusCode::NOT_FOUND, error.to_string()).with_code("unknown_role")
-            }
-            _ => Self::new(StatusCode::CONFLICT, error.to_string()),
+            ForgetError::Unknown(_) => Self::not_found(error.to_string()).with_code("unknown_role"),
+            _ => Self::conflict(error.to_string()),
         }
     }
 }
@@ -97,11 +104,9 @@ impl From<OrderError> for Problem {
     fn from(error: OrderError) -> Self {
         match error {
             OrderError::Command(error) => error.into(),
-            OrderError::NoSchedule(_) => {
-                Self::new(StatusCode::NOT_FOUND, error.to_string()).with_code("unknown_role")
-            }
+            OrderError::NoSchedule(_) => Self::not_found(error.to_string()).with_code("unknown_role"),
             OrderError::Unconfirmed => Self::new(StatusCode::GATEWAY_TIMEOUT, error.to_string()),
-            _ => Self::new(StatusCode::CONFLICT, error.to_string()),
+            _ => Self::conflict(error.to_string()),
         }
     }
 }

@@ -104,7 +104,7 @@ pub(crate) fn standalone(app: Arc<App>, access: Access, limits: &Limits) -> Rout
 
 async fn nothing_here(uri: Uri) -> Problem {
     let detail = format!("there is nothing at {}: open / in a browser, or see /v1/openapi.json", uri.path());
-    Problem::new(StatusCode::NOT_FOUND, detail)
+    Problem::not_found(detail)
 }
 
 async fn wrong_method(uri: Uri) -> Problem {

@@ -238,7 +238,7 @@ impl RunKeeper {
             && view.as_ref().is_some_and(|view| view.role(role).is_none() && view.role_mark(role).is_none())
         {
             let detail = format!("there is no job {}: gms jobs lists the jobs", label(role));
-            return Err(Problem::new(StatusCode::NOT_FOUND, detail).with_code("unknown_role"));
+            return Err(Problem::not_found(detail).with_code("unknown_role"));
         }
         unfinished::complete(view.as_deref(), &mut all);
         all.silent.sort_unstable();
@@ -261,7 +261,7 @@ impl RunKeeper {
         kept.iter_mut().for_each(|kept| unfinished::settle(view.as_deref(), role, &mut kept.run));
         kept.ok_or_else(|| {
             let detail = format!("{name} does not keep that run: gms jobs logs lists those there are");
-            Problem::new(StatusCode::NOT_FOUND, detail).with_code("unknown_run")
+            Problem::not_found(detail).with_code("unknown_run")
         })
     }
 

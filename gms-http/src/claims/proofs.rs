@@ -38,7 +38,7 @@ impl Proofs {
     pub(crate) fn open(&self, peer: Option<Arc<Peer>>, body: &[u8]) -> Result<String, Problem> {
         let refuse = |why: String| {
             let detail = format!("{why}: claim without a proof");
-            Problem::new(StatusCode::UNPROCESSABLE_ENTITY, detail).with_code("no_pidfd")
+            Problem::invalid(detail).with_code("no_pidfd")
         };
         let peer = peer.ok_or_else(|| refuse("a proof needs the member's Unix socket".into()))?;
         let pidfd = AsyncFd::with_interest(identity::pidfd(&peer, body).map_err(refuse)?, Interest::READABLE)

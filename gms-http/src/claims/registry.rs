@@ -3,8 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use axum::http::StatusCode;
-
 use crate::problem::Problem;
 
 pub(super) struct Registry<T>(Arc<Mutex<BTreeMap<String, T>>>);
@@ -20,7 +18,7 @@ impl<T> Registry<T> {
         let mut bytes = [0; 16];
         getrandom::fill(&mut bytes).map_err(|error| {
             let detail = format!("this member gets no random numbers ({error}): use another member");
-            Problem::new(StatusCode::SERVICE_UNAVAILABLE, detail)
+            Problem::unavailable(detail)
         })?;
         let id = format!("{:032x}", u128::from_ne_bytes(bytes));
         self.values().insert(id.clone(), value);

@@ -69,7 +69,7 @@ async fn register(
 }
 
 fn wanted(request: &ClaimRequest) -> Result<clients::ClaimRequest, Problem> {
-    let wrong = |detail: &str| Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, detail));
+    let wrong = |detail: &str| Err(Problem::invalid(detail));
     let wanted = match (&request.role, &request.lock, &request.shards, request.count) {
         (Some(name), None, None, None) => clients::ClaimRequest::role(name),
         (None, Some(name), None, None) => clients::ClaimRequest::lock(name),
@@ -103,7 +103,7 @@ fn trusted<In>(call: &Call<In>, mut report: Report) -> Report {
 }
 
 fn read_report(report: Report) -> Result<roles::Report, Problem> {
-    convert::read_report(report).ok_or_else(|| Problem::new(StatusCode::UNPROCESSABLE_ENTITY, REPORT_SHAPE))
+    convert::read_report(report).ok_or_else(|| Problem::invalid(REPORT_SHAPE))
 }
 
 pub(super) async fn report(call: Call<Report>) -> Result<Claim, Problem> {
@@ -121,8 +121,7 @@ pub(super) async fn define(call: Call<gms_api::Definition>) -> Result<Claim, Pro
     let (claim, definition) =
         (call.app.claims.counted(&call.name)?, call.body(r#"send {"command": "TEXT"}"#)?);
     let (definer, state) = (call.app.claims.definer(&call.name), claim.state()?);
-    let refusal =
-        || Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "locks and shards have no command: use a role");
+    let refusal = || Problem::invalid("locks and shards have no command: use a role");
     definer.ok_or_else(refusal)?.send_replace(definition);
     Ok(convert::claim(call.name, state))
 }
@@ -130,7 +129,7 @@ pub(super) async fn define(call: Call<gms_api::Definition>) -> Result<Claim, Pro
 pub(super) async fn propose(call: Call<Entry>) -> Result<Claim, Problem> {
     let claim = call.app.claims.counted(&call.name)?;
     let entry = convert::read_entry(&call.body(ENTRY_SHAPE)?);
-    let entry = entry.ok_or_else(|| Problem::new(StatusCode::UNPROCESSABLE_ENTITY, ENTRY_SHAPE))?;
+    let entry = entry.ok_or_else(|| Problem::invalid(ENTRY_SHAPE))?;
     Ok(convert::claim(call.name, claim.propose(entry).await?))
 }
 
@@ -196,7 +195,7 @@ pub(super) async fn release_by_secret(call: Call<ReleaseRequest>) -> Result<Rele
     {
         let secret = TurnSecret::from_hex(&turn.secret).ok_or_else(|| {
             let detail = "a secret has 32 hexadecimal digits: send the one that came with the turn";
-            Problem::new(StatusCode::UNPROCESSABLE_ENTITY, detail)
+            Problem::invalid(detail)
         })?;
         turns.push(StoppedTurn::new(turn.role, Token(turn.token), secret));
     }

@@ -20,8 +20,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(5);
 /// Streams the events after `Last-Event-ID`, or else from now on.
 pub(super) async fn follow(call: Call, readers: Arc<Semaphore>) -> Result<impl IntoResponse, Problem> {
     let room = readers.try_acquire_owned().map_err(|_| {
-        Problem::new(
-            StatusCode::SERVICE_UNAVAILABLE,
+        Problem::unavailable(
             "too many follow this member's events already: end some of them, or ask another member",
         )
     })?;

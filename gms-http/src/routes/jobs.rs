@@ -1,6 +1,5 @@
 //! The past of jobs: where they moved, and why.
 
-use axum::http::StatusCode;
 use gms_api::{JobChange, JobState, JobStory, Role, StoryLine, Timeline, convert};
 use gms_core::clock;
 use gms_core::roles::label;
@@ -30,7 +29,7 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<JobStory, Proble
             let detail = format!(
                 "{me} knows no job {name:?}, and a lock leaves no trace once it is released: gms jobs lists the jobs"
             );
-            return Err(Problem::new(StatusCode::NOT_FOUND, detail).with_code("unknown_role"));
+            return Err(Problem::not_found(detail).with_code("unknown_role"));
         }
         _ if status.is_stale() => {
             story.advice.push("Ask another member with --at.".into());

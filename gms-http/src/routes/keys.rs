@@ -1,6 +1,5 @@
 //! The requests about keys and certificates.
 
-use axum::http::StatusCode;
 use gms_api::{Certificates, Keys, MemberKey, convert};
 use gms_core::transport::DropReason;
 
@@ -16,7 +15,7 @@ pub(super) async fn list(Call { app, .. }: Call) -> Result<Keys, Problem> {
             }
             None => "this member is embedded in a program, and does not show keys: ask one that gms runs",
         };
-        return Err(Problem::new(StatusCode::NOT_FOUND, detail));
+        return Err(Problem::not_found(detail));
     };
     let (status, own, heard) = (app.status().await?, source.own(), source.heard());
     let mut answer = Keys::default();
@@ -44,7 +43,7 @@ pub(super) async fn list(Call { app, .. }: Call) -> Result<Keys, Problem> {
 pub(super) async fn certificates(Call { app, .. }: Call) -> Result<Certificates, Problem> {
     let Some(seen) = app.control.certificate_status() else {
         let detail = "this member checks no certificates: that needs --transport quic and --tls-cert; for keys, see gms key status";
-        return Err(Problem::new(StatusCode::NOT_FOUND, detail));
+        return Err(Problem::not_found(detail));
     };
     Ok(convert::certificates(&app.status().await?, &seen))
 }

@@ -1,6 +1,5 @@
 //! The requests about the members of the cluster.
 
-use axum::http::StatusCode;
 use gms_api::{Checked, Member, MemberAccepted, ReasonRequest, View, convert};
 use gms_core::event::{MemberRow, Status};
 use gms_core::member::MemberId;
@@ -59,7 +58,7 @@ pub(super) fn find<'a>(status: &'a Status, name: &str) -> Result<&'a MemberRow, 
     rows.find(|row| row.member.name == name || row.member.id.to_string() == name).ok_or_else(|| {
         let known: Vec<_> = status.members.iter().map(|row| row.member.name.as_str()).collect();
         let known = if known.is_empty() { String::from("none yet") } else { known.join(", ") };
-        Problem::new(StatusCode::NOT_FOUND, format!("there is no member {name:?}; members are: {known}"))
+        Problem::not_found(format!("there is no member {name:?}; members are: {known}"))
     })
 }
 
@@ -68,14 +67,14 @@ async fn other_member(app: &App, name: &str, verb: &str) -> Result<(MemberId, St
     let member = &find(&status, name)?.member;
     if member.id == status.me.id {
         let detail = format!("{name:?} is the member asked, which can't {verb} itself: ask another member");
-        return Err(Problem::new(StatusCode::CONFLICT, detail));
+        return Err(Problem::conflict(detail));
     }
     Ok((member.id, member.name.clone()))
 }
 
 fn wrong_reason() -> Problem {
     let detail = format!("a reason of 1 to {REASON_BYTES_MAX} bytes is needed: send {{\"reason\": \"…\"}}");
-    Problem::new(StatusCode::UNPROCESSABLE_ENTITY, detail)
+    Problem::invalid(detail)
 }
 
 /// The reason in the body, which may be empty.

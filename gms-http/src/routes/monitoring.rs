@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use axum::http::uri::Authority;
-use axum::http::{HeaderName, StatusCode, header};
+use axum::http::{HeaderName, header};
 use gms_api::convert::{self, variant_name};
 use gms_api::{Health, Healthy, Outage, Ready, Target, routes};
 use gms_core::event::State;
@@ -29,7 +29,7 @@ pub(super) async fn ready(call: Call) -> Result<Ready, Problem> {
         State::Excluded => "it is out of the view: it joins again by itself unless it runs with --no-rejoin",
         State::Leaving => "it is leaving: ask another member",
     };
-    Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, format!("not ready ({}): {why}", variant_name(state))))
+    Err(Problem::unavailable(format!("not ready ({}): {why}", variant_name(state))))
 }
 
 pub(super) async fn status(Call { app, .. }: Call) -> Result<Health, Problem> {
@@ -43,7 +43,7 @@ pub(super) async fn outage(Call { app, name, .. }: Call) -> Result<Outage, Probl
     app.local_state().await?.outage(&survey, &name).ok_or_else(|| {
         let detail =
             format!("no member, seed or client is called {name:?}: gms members lists those that run");
-        Problem::new(StatusCode::NOT_FOUND, detail).with_code("unknown_host")
+        Problem::not_found(detail).with_code("unknown_host")
     })
 }
 

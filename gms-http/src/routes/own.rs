@@ -17,7 +17,7 @@ const PAUSES_SINCE: u8 = 3;
 pub(super) async fn config(Call { app, .. }: Call) -> Result<Config, Problem> {
     let Some(mut config) = app.extras.config.clone() else {
         let detail = "this member is embedded in a program, and has no flags: GET /v1/view shows its timing";
-        return Err(Problem::new(StatusCode::NOT_FOUND, detail));
+        return Err(Problem::not_found(detail));
     };
     let status = app.status().await?;
     config.timing = convert::timing(&status.timing);
@@ -33,10 +33,10 @@ pub(super) async fn leave(call: Call) -> Result<Left, Problem> {
             StatusCode::GATEWAY_TIMEOUT,
             "no view without this member was decided in time: it ends, and the others remove it as silent",
         )),
-        other => Err(Problem::new(
-            StatusCode::CONFLICT,
-            format!("the member stopped for another reason: {}", variant_name(&other).replace('_', " ")),
-        )),
+        other => Err(Problem::conflict(format!(
+            "the member stopped for another reason: {}",
+            variant_name(&other).replace('_', " ")
+        ))),
     }
 }
 
@@ -49,7 +49,7 @@ pub(super) async fn change_tags(call: Call<TagsRequest>) -> Result<TagsAccepted,
     const SHAPE: &str = r#"send {"set": {"KEY": "VALUE"}} or {"remove": ["KEY"]}"#;
     let TagsRequest { set, remove, .. } = call.body(SHAPE)?;
     if set.is_empty() && remove.is_empty() {
-        return Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, format!("no tag is named: {SHAPE}")));
+        return Err(Problem::invalid(format!("no tag is named: {SHAPE}")));
     }
     let status = call.app.status().await?;
     // The member would keep the tags for later, but a script takes success to mean that others get them.
@@ -79,7 +79,7 @@ pub(super) async fn limit_wire_version(call: Call<LimitRequest>) -> Result<Limit
                  gms jobs resume, or stop them on all hosts and forget them",
                 paused.join(", ")
             );
-            return Err(Problem::new(StatusCode::CONFLICT, detail).with_code("paused_jobs"));
+            return Err(Problem::conflict(detail).with_code("paused_jobs"));
         }
     }
     call.app.control.limit_wire_version(limit.map(WireVersion)).await?;

@@ -1,6 +1,5 @@
 //! `GET /v1/explain/{name}` and `GET /v1/history`: what the member remembers.
 
-use axum::http::StatusCode;
 use gms_api::convert::whole_millis;
 use gms_api::{History, HistoryQuery, Story};
 use gms_core::event::{MemberStatus, State};
@@ -29,13 +28,10 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
             }
             Ok(story)
         }
-        None => Err(Problem::new(
-            StatusCode::NOT_FOUND,
-            format!(
-                "{} has never seen a member {name:?}: check the name, or ask a member that runs for longer, with --at",
-                now.me
-            ),
-        )),
+        None => Err(Problem::not_found(format!(
+            "{} has never seen a member {name:?}: check the name, or ask a member that runs for longer, with --at",
+            now.me
+        ))),
     }
 }
 

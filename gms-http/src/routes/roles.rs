@@ -1,6 +1,5 @@
 //! The requests about roles.
 
-use axum::http::StatusCode;
 use gms_api::{
     Accepted, Forgotten, MoveAccepted, MoveRequest, Ordered, Role, Roles, RolesQuery, TurnId, convert,
 };
@@ -33,7 +32,7 @@ pub(super) async fn one(Call { app, name, .. }: Call) -> Result<Role, Problem> {
         } else {
             format!("no member wants the role {name:?}: GET /v1/roles lists those there are")
         };
-        Problem::new(StatusCode::NOT_FOUND, detail)
+        Problem::not_found(detail)
     })
 }
 
@@ -44,7 +43,7 @@ pub(super) async fn show(call: Call) -> Result<gms_api::Definitions, Problem> {
 pub(super) async fn active(Call { app, name, .. }: Call) -> Result<TurnId, Problem> {
     let Some(token) = in_time(async { Ok(app.control.active_turn(&name).await) }).await? else {
         let detail = format!("no turn in {name:?} runs here now: GET /v1/roles shows the owners");
-        return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, detail));
+        return Err(Problem::unavailable(detail));
     };
     Ok(TurnId::new(name, token.0))
 }

@@ -1,6 +1,5 @@
 //! The last runs of a job, and their output.
 
-use axum::http::StatusCode;
 use gms_api::{OutputRequest, PastRun, RunOutput, Runs};
 
 use super::call::Call;
@@ -41,13 +40,10 @@ pub(super) async fn keep(call: Call<RunOutput>) -> Result<PastRun, Problem> {
     let told = call.body(RUN_SHAPE)?;
     let known: &[_] = if told.run.exit_code.is_some() { &OUTCOMES_WITH_CODE } else { &OUTCOMES };
     if !known.contains(&told.run.outcome.as_str()) {
-        return Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, RUN_SHAPE));
+        return Err(Problem::invalid(RUN_SHAPE));
     }
     if !gms_core::member::is_name(&call.name) {
-        return Err(Problem::new(
-            StatusCode::UNPROCESSABLE_ENTITY,
-            "a role has 1 to 64 bytes and no control characters",
-        ));
+        return Err(Problem::invalid("a role has 1 to 64 bytes and no control characters"));
     }
     let party = call.caller.party(&call.app).await;
     if !call.caller.is_operator {

@@ -1,6 +1,5 @@
 //! The requests about seeds.
 
-use axum::http::StatusCode;
 use gms_api::{Accepted, RecoverRequest, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest, convert};
 use gms_core::seeds::{SeedChange, SeedList, SeedName, SeedProgress};
 use gms_core::{CommandError, SeedsError};
@@ -18,12 +17,7 @@ pub(super) async fn change(call: Call<SeedsRequest>) -> Result<Accepted, Problem
     let change = match (&body.add, &body.remove) {
         (Some(seed), None) => SeedChange::Add(name(seed)?),
         (None, Some(seed)) => SeedChange::Remove(name(seed)?),
-        _ => {
-            return Err(Problem::new(
-                StatusCode::UNPROCESSABLE_ENTITY,
-                format!("one seed at a time: {SHAPE}"),
-            ));
-        }
+        _ => return Err(Problem::invalid(format!("one seed at a time: {SHAPE}"))),
     };
     call.app.control.change_seeds(change, names(&body.confirm)?).await?;
     Ok(convert::accepted())
@@ -31,11 +25,10 @@ pub(super) async fn change(call: Call<SeedsRequest>) -> Result<Accepted, Problem
 
 pub(super) async fn step(call: Call<SeedsStepRequest>) -> Result<SeedsStep, Problem> {
     const SHAPE: &str = r#"send {"seeds": ["HOST:PORT", …]} with the whole list"#;
-    let invalid = |why: String| Problem::new(StatusCode::UNPROCESSABLE_ENTITY, why);
     let body = call.body(SHAPE)?;
-    let seeds = SeedList::new(names(&body.seeds)?).map_err(|error| invalid(error.to_string()))?;
+    let seeds = SeedList::new(names(&body.seeds)?).map_err(|error| Problem::invalid(error.to_string()))?;
     if seeds.is_empty() {
-        return Err(invalid(format!("no seed is named: {SHAPE}")));
+        return Err(Problem::invalid(format!("no seed is named: {SHAPE}")));
     }
     let step = call.app.control.step_seeds(&seeds, &names(&body.confirm)?).await;
     match step {
@@ -52,7 +45,7 @@ pub(super) async fn recover(call: Call<RecoverRequest>) -> Result<Accepted, Prob
     const SHAPE: &str = r#"send {"lost": ["HOST:PORT", …]} with every seed that is off for good"#;
     let body = call.body(SHAPE)?;
     if body.lost.is_empty() {
-        return Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, format!("no seed is named: {SHAPE}")));
+        return Err(Problem::invalid(format!("no seed is named: {SHAPE}")));
     }
     call.app.control.recover(names(&body.lost)?).await?;
     Ok(convert::accepted())
@@ -63,5 +56,5 @@ fn names(seeds: &[String]) -> Result<Vec<SeedName>, Problem> {
 }
 
 fn name(seed: &str) -> Result<SeedName, Problem> {
-    SeedName::parse(seed).map_err(|error| Problem::new(StatusCode::UNPROCESSABLE_ENTITY, error.to_string()))
+    SeedName::parse(seed).map_err(|error| Problem::invalid(error.to_string()))
 }

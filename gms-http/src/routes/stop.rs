@@ -44,7 +44,7 @@ async fn open_slot(app: &App, name: &str, meant: Option<u64>) -> Result<u64, Pro
         view.role(name).ok_or_else(|| OrderError::NoSchedule(name.into()))?;
         let detail =
             format!("{shown} has no schedule, and so no run to stop: stop its program where it was started");
-        return Err(Problem::new(StatusCode::CONFLICT, detail).with_code("no_schedule"));
+        return Err(Problem::conflict(detail).with_code("no_schedule"));
     };
     match progress.running {
         Some(run) if meant.is_none_or(|slot_ms| slot_ms == run.slot_ms) => Ok(run.slot_ms),
@@ -76,10 +76,10 @@ async fn check_owner(app: &App, name: &str, slot_ms: u64) -> Result<Option<Strin
             label(name),
             run.member
         );
-        return Err(Problem::new(StatusCode::CONFLICT, detail).with_code("old_owner"));
+        return Err(Problem::conflict(detail).with_code("old_owner"));
     }
 }
 
 fn no_run(what: String) -> Problem {
-    Problem::new(StatusCode::CONFLICT, format!("{what}, so nothing was stopped")).with_code("no_run")
+    Problem::conflict(format!("{what}, so nothing was stopped")).with_code("no_run")
 }

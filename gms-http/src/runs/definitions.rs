@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use axum::http::StatusCode;
 use gms_api::{Definition, Definitions};
 use gms_core::roles::label;
 use tokio::sync::watch;
@@ -44,7 +43,7 @@ impl RunKeeper {
     pub(crate) async fn definitions(&self, role: &str) -> Result<Definitions, Problem> {
         let Some(view) = self.view().await?.filter(|view| view.is_job(role)) else {
             let detail = format!("this member knows no job {}: gms jobs lists the jobs", label(role));
-            return Err(Problem::new(StatusCode::NOT_FOUND, detail).with_code("unknown_role"));
+            return Err(Problem::not_found(detail).with_code("unknown_role"));
         };
         let hosts: BTreeMap<_, _> =
             view.candidacies(role).into_iter().map(|(it, _)| (it.name.clone(), it.id)).collect();

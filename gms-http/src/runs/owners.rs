@@ -126,7 +126,7 @@ impl RunKeeper {
             let answer = self.ask::<Vec<Standing>>(member.id, &question, ANSWER_MAX).await;
             answer.ok().and_then(|mut all| all.pop()).ok_or_else(|| {
                 let detail = format!("{} has not said whose job {} is: try again", member.name, label(name));
-                Problem::new(StatusCode::SERVICE_UNAVAILABLE, detail).with_code("undecided")
+                Problem::unavailable(detail).with_code("undecided")
             })
         };
         let asking: Vec<_> = members.iter().take(ASKED_MAX).map(|member| ask(member)).collect();
