@@ -2,10 +2,9 @@
 
 mod command;
 mod incidents;
+mod markup;
 mod matching;
-mod mermaid;
 mod model;
-mod plantuml;
 mod svg;
 mod text;
 mod traces;
@@ -61,8 +60,8 @@ impl Format {
     fn render(self, sequence: &Sequence) -> String {
         match self {
             Self::Svg => svg::render(sequence),
-            Self::Mermaid => mermaid::render(sequence),
-            Self::PlantUml => plantuml::render(sequence),
+            Self::Mermaid => markup::mermaid(sequence),
+            Self::PlantUml => markup::plantuml(sequence),
         }
     }
 }

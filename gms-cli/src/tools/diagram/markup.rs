@@ -1,0 +1,66 @@
+//! The diagram in the languages of Mermaid and PlantUML.
+
+use super::model::{Arrow, RowKind, Sequence};
+use super::text::time;
+
+pub(super) fn mermaid(sequence: &Sequence) -> String {
+    let lane = |n, name| format!("    participant L{n} as {name}\n");
+    let arrow = |arrow: &Arrow, text| {
+        format!("    L{}{}L{}: {text}\n", arrow.from, if arrow.arrived { "->>" } else { "--x" }, arrow.to)
+    };
+    let note = |n, text| format!("    Note over L{n}: {text}\n");
+    format!("sequenceDiagram\n{}", lines(sequence, escape_mermaid, lane, arrow, note))
+}
+
+pub(super) fn plantuml(sequence: &Sequence) -> String {
+    let lane = |n, name| format!("participant \"{name}\" as L{n}\n");
+    let arrow = |arrow: &Arrow, text| {
+        format!("L{} {} L{} : {text}\n", arrow.from, if arrow.arrived { "->" } else { "-->x" }, arrow.to)
+    };
+    let note = |n, text| format!("note over L{n} : {text}\n");
+    format!("@startuml\nhide footbox\n{}@enduml\n", lines(sequence, escape_plantuml, lane, arrow, note))
+}
+
+/// One line for each lane, arrow and note.
+fn lines(
+    sequence: &Sequence,
+    escape: fn(&str) -> String,
+    lane: impl Fn(usize, String) -> String,
+    arrow: impl Fn(&Arrow, String) -> String,
+    note: impl Fn(usize, String) -> String,
+) -> String {
+    let mut out: String = sequence.lanes.iter().enumerate().map(|(n, name)| lane(n, escape(name))).collect();
+    for row in &sequence.rows {
+        let timed = |text: &str| format!("{} ms {}", time(row.at_ns), escape(text));
+        match &row.kind {
+            RowKind::Arrows { arrows, label } => out.extend(arrows.iter().map(|it| arrow(it, timed(label)))),
+            RowKind::Note { lanes, text, .. } => out.extend(lanes.iter().map(|n| note(*n, timed(text)))),
+        }
+    }
+    out
+}
+
+/// Characters with a meaning to Mermaid as their entity codes.
+fn escape_mermaid(text: &str) -> String {
+    let mut out = String::new();
+    for c in text.chars() {
+        match c {
+            '#' | ';' | '<' | '>' | '"' => out.push_str(&format!("#{};", u32::from(c))),
+            c if c.is_control() => out.push(' '),
+            c => out.push(c),
+        }
+    }
+    out
+}
+
+/// Quotes, and the backslash that starts PlantUML's own escapes, as characters that have no meaning to it.
+fn escape_plantuml(text: &str) -> String {
+    text.chars()
+        .map(|c| match c {
+            '"' => '\'',
+            '\\' => '/',
+            c if c.is_control() => ' ',
+            c => c,
+        })
+        .collect()
+}
