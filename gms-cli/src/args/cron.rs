@@ -87,13 +87,7 @@ pub(crate) struct CronArgs {
     #[arg(long, env = "GMS_TIME_ZONE", value_name = "ZONE", value_parser = schedule::time_zone, hide_short_help = true)]
     pub(crate) time_zone: Option<TimeZone>,
     /// Program that sends the output of a crontab's jobs to MAILTO
-    #[arg(
-        long,
-        env = "GMS_SENDMAIL",
-        value_name = "FILE",
-        default_value = Self::SENDMAIL,
-        hide_short_help = true
-    )]
+    #[arg(long, env = "GMS_SENDMAIL", value_name = "FILE", default_value = Self::SENDMAIL)]
     pub(crate) sendmail: PathBuf,
     /// Pass the variables of gms on to a crontab's jobs, except those that begin with GMS_
     #[arg(long, env = "GMS_KEEP_ENV", value_parser = BoolishValueParser::new(), hide_short_help = true)]
@@ -151,13 +145,7 @@ pub(crate) struct JobOptions {
     #[arg(long, env = "GMS_WAIT_FOR_BACKGROUND", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = values::boolean, hide_short_help = true)]
     pub(crate) wait_for_background: Option<bool>,
     /// A free job goes to the host with the highest priority [default: 0]
-    #[arg(
-        long,
-        env = "GMS_PRIORITY",
-        value_name = "N",
-        allow_negative_numbers = true,
-        hide_short_help = true
-    )]
+    #[arg(long, env = "GMS_PRIORITY", value_name = "N", allow_negative_numbers = true)]
     pub(crate) priority: Option<i32>,
 }
 

@@ -97,13 +97,7 @@ fn order(
 }
 
 pub(super) fn failure(error: Error) -> Failure {
-    match &error.kind {
-        // A member that has the route gives its 404 a code.
-        ErrorKind::Refused(problem) if problem.status == 404 && problem.code.is_none() => Failure::fault(
-            format!("the member at {} is too old to operate jobs this way: upgrade it", error.address),
-        ),
-        _ => error.into(),
-    }
+    remote::failure(error, "operate jobs this way")
 }
 
 /// Waits until an idle owner has started the run. Nothing else tells an old client, which ignores the request.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::Duration;
 
-use gms_api::{Event, EventKind};
+use gms_api::{Event, EventKind, ViewSummary};
 use gms_core::{Timestamp, clock};
 
 use super::children::{Member, Message, free_ports};
@@ -32,19 +32,6 @@ pub(super) enum Verbosity {
     Messages,
 }
 
-/// A view as a member reported it.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct SeenView {
-    /// Its number.
-    pub(super) number: u64,
-    /// Its digest.
-    pub(super) digest: String,
-    /// Its coordinator.
-    pub(super) coordinator: String,
-    /// Its members.
-    pub(super) members: Vec<String>,
-}
-
 /// What a member reported.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Seen {
@@ -53,7 +40,7 @@ pub(super) struct Seen {
     /// Whether its stdout is closed.
     pub(super) ended: bool,
     /// The newest view.
-    pub(super) view: Option<SeenView>,
+    pub(super) view: Option<ViewSummary>,
     /// Who left a view since the round began, for whatever reason.
     pub(super) removed: BTreeSet<String>,
     /// How many views it installed.
@@ -226,12 +213,7 @@ impl Cluster {
         if let EventKind::Joined(view) | EventKind::Rejoined(view) | EventKind::ViewInstalled { view, .. } =
             &event.kind
         {
-            seen.view = Some(SeenView {
-                number: view.view,
-                digest: view.digest.clone(),
-                coordinator: view.coordinator.clone(),
-                members: view.members.clone(),
-            });
+            seen.view = Some(view.clone());
         }
     }
 
@@ -243,11 +225,9 @@ impl Cluster {
                     let words = self.member(name).map(Member::last_words).unwrap_or_default();
                     text.push_str(&format!("; {name} has ended ({words})"));
                 }
-                Some(view) => text.push_str(&format!(
-                    "; {name} has view {} of {}",
-                    view.number,
-                    view.members.join(", ")
-                )),
+                Some(view) => {
+                    text.push_str(&format!("; {name} has view {} of {}", view.view, view.members.join(", ")))
+                }
                 None => text.push_str(&format!("; {name} has no view")),
             }
         }

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use gms_api::ViewSummary;
 use gms_core::{Timestamp, clock};
 use rustix::process::Signal;
 
-use super::cluster::{Cluster, Seen, SeenView};
+use super::cluster::{Cluster, Seen};
 use super::notice::Scene;
 use super::plan::Plan;
 use crate::args::Fault;
@@ -28,7 +29,7 @@ pub(super) struct Death {
     /// Who was first in office before.
     pub(super) coordinator: String,
     /// The survivors' view.
-    pub(super) view: Option<SeenView>,
+    pub(super) view: Option<ViewSummary>,
     /// From the fault to each survivor's view without the victims.
     pub(super) took: Vec<(String, Duration)>,
     /// Views from the fault to that one.
@@ -78,7 +79,7 @@ pub(super) fn play(plan: &Plan, cluster: &mut Cluster) -> Result<Death, Failure>
     let mut death = Death {
         coordinator,
         took: Vec::new(),
-        views: view.as_ref().map_or(0, |view| view.number.saturating_sub(before.number)),
+        views: view.as_ref().map_or(0, |view| view.view.saturating_sub(before.view)),
         view,
         back: Vec::new(),
         noticed: Vec::new(),
@@ -109,7 +110,7 @@ pub(super) fn play(plan: &Plan, cluster: &mut Cluster) -> Result<Death, Failure>
 }
 
 /// The view of the members for which `of` holds, if all of them have the same.
-fn agreed(seen: &BTreeMap<String, Seen>, of: impl Fn(&String) -> bool) -> Option<SeenView> {
+fn agreed(seen: &BTreeMap<String, Seen>, of: impl Fn(&String) -> bool) -> Option<ViewSummary> {
     let mut views = seen.iter().filter(|(name, _)| of(name)).map(|(_, s)| s.view.as_ref());
     let first = views.next()??;
     views.all(|view| view == Some(first)).then(|| first.clone())
@@ -152,7 +153,7 @@ fn revive(
 }
 
 /// What is not as it must be once the survivors have their view.
-fn problem(seen: &BTreeMap<String, Seen>, victims: &[String], before: &SeenView) -> Option<String> {
+fn problem(seen: &BTreeMap<String, Seen>, victims: &[String], before: &ViewSummary) -> Option<String> {
     for (name, seen) in seen.iter().filter(|(name, _)| !victims.contains(name)) {
         if let Some(other) = seen.removed.iter().find(|removed| !victims.contains(removed)) {
             return Some(format!("{name} saw {other} removed, to which nothing had happened"));
@@ -219,11 +220,9 @@ mod tests {
 
     #[test]
     fn only_removals_after_the_fault_are_a_problem() {
-        let view = |members: &[&str]| SeenView {
-            number: 1,
-            digest: String::new(),
-            coordinator: "m1".into(),
-            members: members.iter().copied().map(String::from).collect(),
+        let view = |members: &[&str]| -> ViewSummary {
+            let view = serde_json::json!({ "view": 1, "token": 1, "digest": "", "coordinator": "m1", "members": members });
+            serde_json::from_value(view).unwrap()
         };
         let removed = BTreeSet::from(["m2".to_owned()]);
         let m1 = Seen { view: Some(view(&["m1", "m2"])), removed, ..Seen::default() };

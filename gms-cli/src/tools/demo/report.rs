@@ -74,7 +74,7 @@ impl Death {
             let changes = if self.views == 1 { "change" } else { "changes" };
             out.push_str(&format!(
                 "All of them have view {} (digest {}), after {} {changes} of the list.\n",
-                view.number, view.digest, self.views
+                view.view, view.digest, self.views
             ));
         }
         out
@@ -95,7 +95,7 @@ impl Death {
         json!({
             "victims": self.victims,
             "coordinator": self.coordinator,
-            "view": self.view.as_ref().map(|v| v.number),
+            "view": self.view.as_ref().map(|v| v.view),
             "digest": self.view.as_ref().map(|v| v.digest.clone()),
             "views": self.views,
             "survivors": survivors,
