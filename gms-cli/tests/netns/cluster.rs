@@ -4,13 +4,15 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use gms_lab::Lab;
 use serde_json::Value;
+
+use crate::Guard;
 
 /// Longest wait for something that must happen. Far more than the protocol takes, since machines are busy.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
@@ -107,9 +109,10 @@ type Launch = dyn Fn(&Lab, usize) -> Command;
 
 /// A cluster with one member on each host, `h1`, `h2`, …; its processes end when it is dropped.
 pub(crate) struct Cluster {
+    /// Dropped before their network.
+    members: Vec<Guard>,
     /// The network below.
     pub(crate) lab: Lab,
-    members: Vec<Child>,
     launch: Box<Launch>,
     /// For members that start later.
     send: Sender<Line>,
@@ -138,7 +141,7 @@ impl Cluster {
     pub(crate) fn launch(lab: Lab, launch: impl Fn(&Lab, usize) -> Command + 'static) -> Self {
         let (send, lines) = channel();
         let members = lab.hosts().map(|host| spawn(launch(&lab, host), host, &send)).collect();
-        Self { lab, members, launch: Box::new(launch), send, lines, history: Vec::new(), chatter: Vec::new() }
+        Self { members, lab, launch: Box::new(launch), send, lines, history: Vec::new(), chatter: Vec::new() }
     }
 
     /// The names of the members on these hosts.
@@ -179,14 +182,14 @@ impl Cluster {
     pub(crate) fn restart(&mut self, hosts: &[usize]) {
         hosts.iter().for_each(|host| self.kill(*host));
         for host in hosts {
-            self.members[host - 1].wait().expect("it was killed");
+            self.members[host - 1].0.wait().expect("it was killed");
             self.lab.reboot(*host).expect("the network changes");
             self.members[host - 1] = spawn((self.launch)(&self.lab, *host), *host, &self.send);
         }
     }
 
     pub(crate) fn kill(&mut self, host: usize) {
-        self.members[host - 1].kill().expect("it runs");
+        self.members[host - 1].0.kill().expect("it runs");
     }
 
     /// Fails the test if members of two clusters could act at one moment.
@@ -293,11 +296,6 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         self.history.iter().for_each(|event| gms_lab::stalls::scan(&event.value.to_string()));
-        for member in &mut self.members {
-            // Fails only for a process that has ended already.
-            drop(member.kill());
-            drop(member.wait());
-        }
     }
 }
 
@@ -312,16 +310,12 @@ fn name(host: usize) -> String {
     format!("h{host}")
 }
 
-fn spawn(mut command: Command, host: usize, lines: &Sender<Line>) -> Child {
-    let mut child = command
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("gms starts");
+fn spawn(mut command: Command, host: usize, lines: &Sender<Line>) -> Guard {
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().expect("gms starts");
     forward(child.stdout.take().expect("a pipe"), host, lines.clone());
     forward(child.stderr.take().expect("a pipe"), host, lines.clone());
-    child
+    Guard(child)
 }
 
 /// Sends each line of `stream` on, until it ends.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use gms_lab::Lab;
@@ -11,23 +11,12 @@ use gms_lab::send_signal;
 use rustix::process::{Pid, Signal};
 
 use crate::cluster::PATIENCE;
-use crate::turn;
+use crate::{Guard, turn};
 
 const ADDRESS: &str = "10.214.77.200";
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/floating-ip.sh");
 /// The host that only helps to decide, and looks where the address is.
 const WITNESS: usize = 3;
-
-struct Members(Vec<Child>);
-
-impl Drop for Members {
-    fn drop(&mut self) {
-        for member in &mut self.0 {
-            drop(member.kill());
-            drop(member.wait());
-        }
-    }
-}
 
 #[test]
 #[ignore = "needs root, ip and nft"]
@@ -35,12 +24,12 @@ fn an_address_moves_to_the_other_host() {
     let _turn = turn();
     gms_lab::require(&["arping", "-V"]);
     let lab = Lab::new(3).expect("a network");
-    let mut members = Members(lab.hosts().map(|host| start(&lab, host, "1s", &[])).collect());
+    let mut members: Vec<_> = lab.hosts().map(|host| start(&lab, host, "1s", &[])).collect();
     let first = until_one_has_it(&lab, None);
     // The witness has talked to the address, and sends to the first host until it hears otherwise.
     let neighbour = ["neigh", "replace", ADDRESS, "lladdr", &mac(first), "dev", "eth0", "nud", "reachable"];
     assert!(run(&lab, "ip", &neighbour).1);
-    members.0[first - 1].kill().expect("it runs");
+    members[first - 1].0.kill().expect("it runs");
     let next = until_one_has_it(&lab, Some(first));
     let deadline = Instant::now() + PATIENCE;
     while !run(&lab, "ip", &["neigh", "show", ADDRESS]).0.contains(&mac(next)) {
@@ -57,14 +46,10 @@ fn the_address_follows_nginx() {
     let [first, _second] = [1, 2].map(|host| nginx(&lab, host, dir.path()));
     let check = ["--health-cmd", "curl -fsS --noproxy '*' localhost/health", "--health-interval", "200ms"];
     let member = |host| {
-        start(
-            &lab,
-            host,
-            "3s",
-            &[&check[..], &["--preempt-after", "200ms", &format!("--priority=-{host}")]].concat(),
-        )
+        let priority = format!("--priority=-{host}");
+        start(&lab, host, "3s", &[&check[..], &["--preempt-after", "200ms", &priority]].concat())
     };
-    let _members = Members(lab.hosts().map(member).collect());
+    let _members: Vec<_> = lab.hosts().map(member).collect();
     until_served_by(&lab, 1);
     drop(first);
     until_served_by(&lab, 2);
@@ -85,12 +70,12 @@ fn the_address_of_a_killed_or_frozen_script_ends_before_the_next_begins() {
     let lab = Lab::new(3).expect("a network");
     for (address, prefix, signal) in [(ADDRESS, 24, Signal::KILL), ("2001:db8::200", 64, Signal::STOP)] {
         let script = |host| script(&lab, host, &format!("{address}/{prefix}"));
-        let old = Members(vec![script(1).env("FLOATING_IP_WAIT", "0").spawn().expect("it starts")]);
+        let old = Guard(script(1).env("FLOATING_IP_WAIT", "0").spawn().expect("it starts"));
         until("the first host has the address", || has(&lab, 1, address));
         let neighbour = ["neigh", "replace", address, "lladdr", &mac(1), "dev", "eth0", "nud", "reachable"];
         assert!(run(&lab, "ip", &neighbour).1);
-        send_signal(Pid::from_child(&old.0[0]), signal).expect("it runs");
-        let _new = Members(vec![script(2).spawn().expect("it starts")]);
+        send_signal(Pid::from_child(&old.0), signal).expect("it runs");
+        let _new = Guard(script(2).spawn().expect("it starts"));
         until("the second host has the address", || has(&lab, 2, address));
         assert!(!has(&lab, 1, address), "two hosts have {address}");
         until("the witness hears of the move", || {
@@ -116,7 +101,7 @@ fn the_script_needs_arping_and_sets_its_pace() {
     std::fs::write(&arping, "#!/bin/sh\necho >> calls").expect("the folder is writable");
     std::fs::set_permissions(arping, std::fs::Permissions::from_mode(0o755)).expect("the file is ours");
     let began = Instant::now();
-    let _script = Members(vec![script.spawn().expect("it starts")]);
+    let _script = Guard(script.spawn().expect("it starts"));
     until("arping runs three times", || calls.metadata().is_ok_and(|calls| calls.len() >= 3));
     assert!(began.elapsed() >= Duration::from_secs(2), "more than one broadcast a second");
 }
@@ -141,14 +126,14 @@ fn until(what: &str, is_true: impl Fn() -> bool) {
 }
 
 /// Starts a server that answers with the number of its host.
-fn nginx(lab: &Lab, host: usize, dir: &Path) -> Members {
+fn nginx(lab: &Lab, host: usize, dir: &Path) -> Guard {
     let file = dir.join(format!("{host}.conf"));
     let server = format!("http {{ access_log off; server {{ listen 80; return 200 {host}; }} }}");
     let config =
         format!("daemon off; master_process off; pid {host}.pid; error_log stderr; events {{}} {server}");
     std::fs::write(&file, config).expect("the folder is writable");
     let server = lab.command_on(host, Path::new("nginx")).arg("-p").arg(dir).arg("-c").arg(file).spawn();
-    Members(vec![server.expect("nginx starts")])
+    Guard(server.expect("nginx starts"))
 }
 
 /// Waits until the witness reaches `host` at the address. It asks the hosts themselves whether both have it, because
@@ -167,26 +152,18 @@ fn until_served_by(lab: &Lab, host: usize) {
     }
 }
 
-fn start(lab: &Lab, host: usize, t: &str, flags: &[&str]) -> Child {
+fn start(lab: &Lab, host: usize, t: &str, flags: &[&str]) -> Guard {
     let address = |host| format!("{}:7790", Lab::ip_of(host));
     let seeds = lab.hosts().map(address).collect::<Vec<_>>().join(",");
     let mut command = lab.command_on(host, Path::new(env!("CARGO_BIN_EXE_gms")));
     command.args(if host == WITNESS { &["run"][..] } else { &["lead", "vip"] });
-    command.args([
-        "--insecure",
-        "--name",
-        &format!("h{host}"),
-        "--bind",
-        &address(host),
-        "--join",
-        &seeds,
-        "--member-timeout",
-        t,
-    ]);
+    command.args(["--insecure", "--name", &format!("h{host}"), "--bind", &address(host)]);
+    command.args(["--join", &seeds, "--member-timeout", t]);
     if host != WITNESS {
         command.args(flags).args(["--", SCRIPT, &format!("{ADDRESS}/24"), "eth0"]);
     }
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("gms starts")
+    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    Guard(command.spawn().expect("gms starts"))
 }
 
 /// Waits until the address is on one host, and not on `old`. It must never be on two.

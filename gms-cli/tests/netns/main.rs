@@ -14,6 +14,7 @@ mod floating_ip;
 mod networks;
 
 use std::collections::BTreeSet;
+use std::process::Child;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -195,4 +196,15 @@ fn turn() -> MutexGuard<'static, ()> {
     let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
     assert_eq!(Lab::obstacle(), None, "the test can't run here");
     turn
+}
+
+/// A process that does not outlive its test.
+struct Guard(Child);
+
+impl Drop for Guard {
+    fn drop(&mut self) {
+        // Fails only for a process that has ended already.
+        drop(self.0.kill());
+        drop(self.0.wait());
+    }
 }

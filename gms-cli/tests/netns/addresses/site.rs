@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -14,6 +14,7 @@ use gms_lab::Lab;
 use tempfile::TempDir;
 
 use super::embedded;
+use crate::Guard;
 use crate::cluster::PATIENCE;
 
 const GMS: &str = env!("CARGO_BIN_EXE_gms");
@@ -31,6 +32,8 @@ pub(super) enum Family {
 }
 
 pub(super) struct Site {
+    /// Dropped before their network and their files.
+    members: BTreeMap<usize, Guard>,
     pub(super) lab: Lab,
     pub(super) transport: &'static str,
     /// The value of `--join`.
@@ -38,20 +41,19 @@ pub(super) struct Site {
     family: Family,
     folder: TempDir,
     addresses: BTreeMap<usize, IpAddr>,
-    members: BTreeMap<usize, Child>,
 }
 
 impl Site {
     /// Hosts without addresses, and the seeds `s1` to `s3`, which don't resolve yet.
     pub(super) fn new(hosts: usize, transport: &'static str, family: Family) -> Self {
         let site = Self {
+            members: BTreeMap::new(),
             lab: Lab::new(hosts).expect("the network is made"),
             transport,
             seeds: "s1,s2,s3".into(),
             family,
             folder: TempDir::new().expect("a folder"),
             addresses: BTreeMap::new(),
-            members: BTreeMap::new(),
         };
         let strip = match family {
             Family::V4 => "echo 1 >/proc/sys/net/ipv6/conf/all/disable_ipv6",
@@ -125,7 +127,7 @@ impl Site {
 
     pub(super) fn kill(&mut self, host: usize) {
         let mut member = self.members.remove(&host).expect("it was started");
-        member.kill().and_then(|()| member.wait()).expect("it ends");
+        member.0.kill().and_then(|()| member.0.wait()).expect("it ends");
     }
 
     /// Runs `gms`, and checks its exit code and a part of its output. Returns the output.
@@ -205,7 +207,7 @@ impl Site {
     fn spawn(&mut self, host: usize, command: &mut Command) {
         let log = File::create(self.folder.path().join(format!("h{host}.log"))).expect("a file");
         command.stdout(log.try_clone().expect("a descriptor")).stderr(log);
-        self.members.insert(host, command.spawn().expect("it starts"));
+        self.members.insert(host, Guard(command.spawn().expect("it starts")));
     }
 
     /// Runs its arguments on `host`.
@@ -214,15 +216,5 @@ impl Site {
         command.args(["--mount", "sh", "-ec", WITH_OWN_NAMES, "sh"]).current_dir(&self.folder);
         command.env("GMS_NAME", format!("h{host}")).env("RESOLV_MULTI", "on").stdin(Stdio::null());
         command
-    }
-}
-
-impl Drop for Site {
-    fn drop(&mut self) {
-        for member in self.members.values_mut() {
-            // Fails only for a process that has ended already.
-            drop(member.kill());
-            drop(member.wait());
-        }
     }
 }
