@@ -1,7 +1,5 @@
 //! Who may command a member that has `--operators`, and how commands find the package's member.
 
-use tempfile::TempDir;
-
 use crate::support::*;
 
 /// A group that the tests' user is not in. As the members' own user, it is an operator all the same.
@@ -18,8 +16,8 @@ fn start(dir: &TempDir, name: &str, join: &[&str], operators: &str) -> (Member, 
 }
 
 fn outcome_of_show(at: &str) -> String {
-    let output = run(&["jobs", "show", "job", "--at", at]);
-    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    let (_, stdout, stderr) = streams(&mut gms(&["jobs", "show", "job", "--at", at]));
+    stdout + &stderr
 }
 
 /// Posts until the answer has this status. A busy machine may cost a member its lease for a moment.
@@ -37,10 +35,8 @@ fn the_port_has_no_way_to_an_operators_job() {
     let (b, at_b) = start(&dir, "b", &[&a.addr], GROUP);
     // A stranger comes first, at a member where the job has no candidate.
     let rival = json!({ "role": "job", "priority": 9, "schedule": "other", "preempt_after_ms": 0 });
-    let renew = format!(
-        "POST /v1/claims/{}/renew",
-        post_until(&b, "/v1/claims", &rival, 200)["id"].as_str().unwrap()
-    );
+    let opened = post_until(&b, "/v1/claims", &rival, 200);
+    let renew = format!("POST /v1/claims/{}/renew", opened["id"].as_str().unwrap());
     let lead = ["lead", "job", "--at", &at_a, "--schedule", SCHEDULE, "--", "echo", "private"];
     let mut job = Guard(gms(&lead).stdout(Stdio::null()).spawn().unwrap());
     let mut claim = (200, json!({ "turns": [] }));
@@ -72,8 +68,7 @@ fn the_port_has_no_way_to_an_operators_job() {
     let shown = outcome_of_show(&at_open);
     assert!(!shown.contains("private") && shown.contains("only to members that have --operators"), "{shown}");
     // While no host asks for the job, its last run says whose it is.
-    send_signal(Pid::from_child(&job.0), Signal::TERM).unwrap();
-    job.ended();
+    job.end_by(Signal::TERM);
     b.wait_answer("GET /v1/roles/job", |role| role["job"]["candidates"] == json!([]));
     all_is_refused();
     printed(&["lock", "other", "--at", &b.http, "true"]);
@@ -133,10 +128,9 @@ fn on_packaged_host(script: &str) {
     gms_lab::require(&[&["unshare"][..], &unshare, &[probe]].concat());
     let mut command = build("unshare", &unshare);
     command.arg(format!("{HOST}{script}")).env("PROGRAM", gms(&[]).get_program());
-    let output =
-        finish(command.env("UNIT", concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/systemd/gms.service")));
-    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
-    assert!(output.status.success(), "{stderr}\n{stdout}");
+    command.env("UNIT", concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/systemd/gms.service"));
+    let (code, stdout, stderr) = streams(&mut command);
+    assert_eq!(code, 0, "{stderr}\n{stdout}");
 }
 
 #[test]

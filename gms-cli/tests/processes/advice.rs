@@ -5,14 +5,12 @@ mod simulated;
 mod surveys;
 
 use std::collections::BTreeSet;
-use std::path::Path;
-use std::time::{Duration, Instant};
 
-use gms_api::client::Client;
+use gms_api::client::{Blocking, Client};
 use gms_api::{Grade, Health, PROBLEM_CODES};
 use regex::Regex;
 
-use crate::support::DEADLINE;
+use crate::support::*;
 
 #[test]
 fn every_problem_is_listed_documented_and_mended() {
@@ -44,7 +42,7 @@ fn read(path: impl AsRef<Path>) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path);
     match path.read_dir() {
         Ok(entries) => entries.map(|entry| read(entry.unwrap().path())).collect(),
-        Err(_) => String::from_utf8_lossy(&std::fs::read(path).unwrap()).into_owned(),
+        Err(_) => String::from_utf8_lossy(&fs::read(path).unwrap()).into_owned(),
     }
 }
 
@@ -74,18 +72,14 @@ fn is_clear(health: &Health, code: &str) -> bool {
 
 #[track_caller]
 fn wait(at: &str, what: &str, is: impl Fn(&Health, &str) -> bool) {
-    let deadline = Instant::now() + DEADLINE;
-    loop {
+    let ask = || {
         let client = Client::new(at);
         // The caller may be in a runtime itself.
         let asking = std::thread::spawn(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-            runtime.block_on(async { (client.status().await, client.metrics().await) })
+            Blocking::new(client).unwrap().ask(async |client| (client.status().await, client.metrics().await))
         });
-        match asking.join().unwrap() {
-            (Ok(health), Ok(metrics)) if is(&health, &metrics) => return,
-            (health, _) => assert!(Instant::now() < deadline, "waited in vain until {what}: {health:#?}"),
-        }
-        std::thread::sleep(Duration::from_millis(50));
-    }
+        let (health, metrics) = asking.join().unwrap();
+        (health.as_ref().is_ok_and(|health| metrics.is_ok_and(|metrics| is(health, &metrics))), health)
+    };
+    drop(until(what, ask, |(holds, _)| *holds));
 }

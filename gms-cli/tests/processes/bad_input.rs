@@ -1,6 +1,5 @@
 //! Bad input: one sentence that says what and what to do, the documented exit code, nothing left running.
 
-use std::io::{BufRead as _, BufReader};
 use std::net::{TcpListener, UdpSocket};
 
 use crate::support::*;
@@ -8,16 +7,16 @@ use crate::support::*;
 /// Flags that every member of these tests has.
 const QUIET: [&str; 8] = ["run", "--log", "off", "--bind", "127.0.0.1:0", "--http", "127.0.0.1:0", "--json"];
 
-fn refused(more: &[&str]) -> (i32, String) {
-    outcome(&[&QUIET, more].concat())
+#[track_caller]
+fn refused(code: i32, more: &[&str], parts: &[&str]) -> String {
+    ends_with(code, &[&QUIET, more].concat(), parts)
 }
 
 #[test]
 fn an_address_in_use_ends_with_one() {
     let taken = UdpSocket::bind("127.0.0.1:0").unwrap();
     let addr = taken.local_addr().unwrap().to_string();
-    let (code, said) = outcome(&["run", "--log", "off", "--http", "off", "--bind", &addr]);
-    assert_eq!(code, 1, "{said}");
+    let said = ends_with(1, &["run", "--log", "off", "--http", "off", "--bind", &addr], &[]);
     assert_has(&said, &["--bind", &addr, "choose another port"]);
     assert_eq!(said.lines().count(), 1, "{said}");
 }
@@ -27,24 +26,17 @@ fn a_busy_http_port_ends_with_one() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = taken.local_addr().unwrap().to_string();
     let said = ends_with(1, &["run", "--log", "off", "--bind", "127.0.0.1:0", "--http", &addr], &[]);
-    assert_eq!(
-        said,
-        format!(
-            "gms: --http {addr} is in use: choose another port, 0 to pick one, or off for no HTTP interface\n"
-        )
-    );
+    let advice = "choose another port, 0 to pick one, or off for no HTTP interface";
+    assert_eq!(said, format!("gms: --http {addr} is in use: {advice}\n"));
 }
 
 #[test]
 fn a_second_job_is_led_to_one_member() {
     let first = Member::start("first", &[]);
-    let second =
-        |http| outcome(&["lead", "b", "--alone", "--bind", &first.addr, "--http", http, "--", "true"]);
-    let (code, said) = second(&first.http);
+    let second = |http| gms(&["lead", "b", "--alone", "--bind", &first.addr, "--http", http, "--", "true"]);
     let way = format!("`gms run` once, and each job with `gms lead NAME --at {} ", first.http);
-    assert!(code == 1 && said.contains("by the member first") && said.contains(&way), "{said}");
-    let (code, said) = second("off");
-    assert!(code == 1 && said.contains("one `gms run` on this host, and give each job --at"), "{said}");
+    complains(&mut second(&first.http), 1, &["by the member first", &way]);
+    complains(&mut second("off"), 1, &["one `gms run` on this host, and give each job --at"]);
 }
 
 #[test]
@@ -55,9 +47,7 @@ fn errors_name_the_variable_that_is_wrong() {
         ("soon", &["config", "show"], "invalid value 'soon' for 'GMS_MEMBER_TIMEOUT': not a duration"),
         ("5s", &["run", "--member-timeout", "1ms"], "gms: --member-timeout is 1ms"),
     ] {
-        let output = gms(flags).env("GMS_MEMBER_TIMEOUT", value).output().unwrap();
-        let said = String::from_utf8(output.stderr).unwrap();
-        assert!(output.status.code() == Some(2) && said.contains(expected), "{said}");
+        complains(gms(flags).env("GMS_MEMBER_TIMEOUT", value), 2, &[expected]);
     }
 }
 
@@ -96,28 +86,24 @@ fn bad_flags_and_values_end_with_two() {
         (&["--on-event", "/nonexistent/program"], "--on-event"),
         (&["--http-secret", "/nonexistent/secret"], "--http-secret"),
     ] {
-        let (code, said) = refused(flags);
-        assert_eq!(code, 2, "{flags:?}: {said}");
-        assert!(said.contains(hint), "{flags:?}: {said}");
+        refused(2, flags, &[hint]);
     }
 }
 
 #[test]
 fn a_misspelt_log_level_is_refused() {
     for level in ["debugg", "gms=debugg", "info,debugg"] {
-        let said = ends_with(2, &["run", "--log", level], &[]);
         let hint = "\"debugg\" is no level: write off, error, warn, info, debug or trace";
-        assert!(said.contains(hint), "{said}");
+        ends_with(2, &["run", "--log", level], &[hint]);
     }
 }
 
 #[test]
 fn a_dead_seed_ends_with_three_and_is_listed_with_its_answer() {
     let dead = free_addr();
-    let (code, said) = refused(&["--join", &dead, "--join-timeout", "1s", "--member-timeout", "1s"]);
-    assert_eq!(code, 3, "{said}");
-    assert!(said.contains(&format!("seed {dead} refused the connection")), "{said}");
-    assert!(said.contains("0 of 1 seeds are up, and 1 are needed"), "{said}");
+    let flags = ["--join", &dead, "--join-timeout", "1s", "--member-timeout", "1s"];
+    let answer = format!("seed {dead} refused the connection");
+    refused(3, &flags, &[&answer, "0 of 1 seeds are up, and 1 are needed"]);
 }
 
 #[test]
@@ -126,10 +112,8 @@ fn too_few_seeds_to_found_with_are_counted_and_one_that_does_not_resolve_is_list
     let seeds = format!("{own},{dead},no-such-host.invalid:7790");
     let line =
         format!("run --log off --http off --bind {own} --join {seeds} --join-timeout 2s --member-timeout 1s");
-    let (code, said) = outcome(&words(&line));
-    assert_eq!(code, 3, "{said}");
-    assert!(said.contains("1 of 3 seeds are up, and 2 are needed"), "{said}");
-    assert!(said.contains("seed no-such-host.invalid:7790 does not resolve"), "{said}");
+    let answer = "seed no-such-host.invalid:7790 does not resolve";
+    ends_with(3, &words(&line), &["1 of 3 seeds are up, and 2 are needed", answer]);
 }
 
 #[test]
@@ -152,9 +136,8 @@ fn a_member_says_what_its_seeds_answer_while_it_waits() {
 fn an_empty_variable_counts_as_unset() {
     let mut member = gms(&["run", "--bind", "127.0.0.1:0", "--http", "off", "--json"]);
     let member = member.env("GMS_JOIN", "").env("GMS_MEMBER_TIMEOUT", "").env("GMS_LOG", "");
-    let mut member = Guard(member.stdout(Stdio::piped()).spawn().unwrap());
-    let events = BufReader::new(member.0.stdout.take().unwrap()).lines().map_while(Result::ok);
-    let joined = events.into_iter().find(|line| line.contains("\"event\":\"joined\""));
+    let (_member, mut events) = Guard::with_lines(member);
+    let joined = events.find(|line| line.contains("\"event\":\"joined\""));
     assert!(joined.is_some(), "it founds a cluster, since it has no seeds");
 }
 
@@ -174,21 +157,18 @@ fn a_seed_given_several_times_is_one_seed() {
 #[test]
 fn a_second_member_of_the_same_name_ends_with_three() {
     let members = cluster(1);
-    let (code, said) = refused(&["--name", "m1", "--join", &members[0].addr, "--member-timeout", "1s"]);
-    assert_eq!(code, 3, "{said}");
-    assert!(said.contains("the name \"m1\" is in use by a live member: choose another"), "{said}");
+    let flags = ["--name", "m1", "--join", &members[0].addr, "--member-timeout", "1s"];
+    refused(3, &flags, &["the name \"m1\" is in use by a live member: choose another"]);
 }
 
 #[test]
 fn a_joiner_of_another_cluster_or_timing_is_told_both_values() {
     let members = cluster(1);
     let seed = &members[0].addr;
-    let (code, said) = refused(&["--name", "x", "--join", seed, "--member-timeout", "2s"]);
-    assert_eq!(code, 3, "{said}");
-    assert!(said.contains("member-timeout is 1s at the seed that was asked, but 2s"), "{said}");
+    let flags = ["--name", "x", "--join", seed, "--member-timeout", "2s"];
+    refused(3, &flags, &["member-timeout is 1s at the seed that was asked, but 2s"]);
     let line = format!("--name x --cluster other --join {seed} --join-timeout 1s --member-timeout 1s");
-    let (code, said) = refused(&words(&line));
-    assert_eq!(code, 3, "{said}");
+    let said = refused(3, &words(&line), &[]);
     let (first, _) = said.split_once('\n').unwrap();
     let advice = "belongs to cluster \"default\": start this member with the cluster name \"default\"";
     assert!(first.contains(&format!("seed {seed} {advice}")), "{said}");
@@ -207,21 +187,12 @@ fn a_seed_that_does_not_fit_is_told_of_while_the_member_waits() {
 
 #[test]
 fn random_bytes_to_every_port_change_nothing() {
-    use std::io::Write as _;
     let mut members = cluster(3);
     let (_, before) = members[0].http("GET /v1/view", "");
     let udp = UdpSocket::bind("127.0.0.1:0").unwrap();
     // A fixed sequence: a failure comes again.
-    let mut state = 0x9e37_79b9_u32;
-    let mut random = |length: usize| -> Vec<u8> {
-        let mut next = || {
-            state ^= state << 13;
-            state ^= state >> 17;
-            state ^= state << 5;
-            state as u8
-        };
-        (0..length).map(|_| next()).collect()
-    };
+    let mut rng = fastrand::Rng::with_seed(1);
+    let mut random = |length: usize| -> Vec<u8> { (0..length).map(|_| rng.u8(..)).collect() };
     for length in (0..1200).step_by(13) {
         for member in &members {
             udp.send_to(&random(length), &member.addr).unwrap();
@@ -253,8 +224,6 @@ fn a_client_without_a_member_is_told_what_to_do() {
 #[test]
 fn completions_are_written_for_each_shell() {
     for shell in ["bash", "zsh", "fish"] {
-        let output = run(&["completions", shell]);
-        assert!(output.status.success());
-        assert!(String::from_utf8_lossy(&output.stdout).contains("member-timeout"), "{shell}");
+        assert!(printed(&["completions", shell]).contains("member-timeout"), "{shell}");
     }
 }

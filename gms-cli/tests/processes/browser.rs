@@ -2,7 +2,6 @@
 //!
 //! Run these tests apart from the others, whose members a browser would starve.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 
 use crate::jobs::{host, seed};
@@ -20,16 +19,11 @@ struct Browser {
 impl Browser {
     fn start() -> Self {
         gms_lab::require(&["chromedriver", "--version"]);
-        let started = Command::new("chromedriver").arg("--port=0").stdout(Stdio::piped()).spawn();
-        let mut driver = Guard(started.unwrap());
-        let mut lines = BufReader::new(driver.0.stdout.take().unwrap()).lines().map_while(Result::ok);
+        let (driver, mut lines) = Guard::with_lines(Command::new("chromedriver").arg("--port=0"));
         let port =
             lines.find_map(|line| Some(line.split_once("successfully on port ")?.1.to_owned())).unwrap();
-        let mut browser = Self {
-            _driver: driver,
-            addr: format!("127.0.0.1:{}", port.trim_end_matches('.')),
-            window: String::new(),
-        };
+        let addr = format!("127.0.0.1:{}", port.trim_end_matches('.'));
+        let mut browser = Self { _driver: driver, addr, window: String::new() };
         let mut args =
             vec!["--headless", "--disable-gpu", "--disable-background-networking", "--disable-sync"];
         // Chromium refuses to start its sandbox as root.
@@ -52,10 +46,8 @@ impl Browser {
         let mut reader = BufReader::new(stream);
         let mut length = 0;
         for line in reader.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty()) {
-            if let Some((name, value)) =
-                line.split_once(':').filter(|(name, _)| name.eq_ignore_ascii_case("content-length"))
-            {
-                length = value.trim().parse().unwrap_or_else(|_| panic!("{name}: {value}"));
+            if let Some(value) = line.to_ascii_lowercase().strip_prefix("content-length:") {
+                length = value.trim().parse().unwrap();
             }
         }
         let mut body = vec![0; length];
@@ -65,16 +57,20 @@ impl Browser {
         value
     }
 
+    /// Sends a command to the browser's window.
+    fn post(&self, path: &str, body: &Value) -> Value {
+        self.ask(&format!("POST {}/{path}", self.window), body)
+    }
+
     fn open(&self, url: &str) {
-        self.ask(&format!("POST {}/url", self.window), &json!({ "url": url }));
+        self.post("url", &json!({ "url": url }));
     }
 
     /// Sends a command of WebDriver, such as `click`, to the element that `css` selects.
     fn act(&self, css: &str, command: &str, body: &Value) {
-        let found = self
-            .ask(&format!("POST {}/element", self.window), &json!({ "using": "css selector", "value": css }));
+        let found = self.post("element", &json!({ "using": "css selector", "value": css }));
         let element = found.as_object().unwrap().values().next().unwrap().as_str().unwrap();
-        self.ask(&format!("POST {}/element/{element}/{command}", self.window), body);
+        self.post(&format!("element/{element}/{command}"), body);
     }
 
     fn click(&self, css: &str) {
@@ -85,20 +81,18 @@ impl Browser {
     fn emulate_phone(&self) {
         let params = json!({ "width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": false });
         let command = json!({ "cmd": "Emulation.setDeviceMetricsOverride", "params": params });
-        self.ask(&format!("POST {}/goog/cdp/execute", self.window), &command);
+        self.post("goog/cdp/execute", &command);
     }
 
     /// Waits until the text of the element `id` satisfies `test`, an expression over `text`.
     fn wait_text(&self, id: &str, test: &str) {
-        let limits = json!({ "script": DEADLINE.as_millis() as u64 });
-        self.ask(&format!("POST {}/timeouts", self.window), &limits);
+        self.post("timeouts", &json!({ "script": DEADLINE.as_millis() as u64 }));
         let script = format!(
             "const done = arguments[0]; const look = () => {{
                const text = document.getElementById('{id}').textContent;
                if ({test}) done(text); else setTimeout(look, 20); }}; look();"
         );
-        let body = json!({ "script": script, "args": [] });
-        self.ask(&format!("POST {}/execute/async", self.window), &body);
+        self.post("execute/async", &json!({ "script": script, "args": [] }));
     }
 }
 

@@ -1,8 +1,5 @@
 //! Certificates of members over QUIC: demanded, looked at, replaced, and at their end.
 
-use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
-
 use gms_quic::certs::{self, Validity};
 
 use crate::advice::follow;
@@ -10,18 +7,12 @@ use crate::jobs::expect;
 use crate::quic::{QUIC, cluster};
 use crate::support::*;
 
-fn flag(dir: &Path, name: &str) -> String {
-    dir.join(name).display().to_string()
-}
-
 /// Makes a member's certificate in `dir`, anew if there was one.
-fn certify(dir: &Path, ca: &Path, cluster: &str) {
+fn certify(dir: &TempDir, cluster: &str) {
     for file in ["m.pem", "m.key"] {
-        drop(std::fs::remove_file(dir.join(file)));
+        drop(fs::remove_file(dir.file(file)));
     }
-    let (ca, dir) = (ca.display().to_string(), dir.display().to_string());
-    let made = run(&["certs", "member", "m", "--cluster", cluster, "--ca", &ca, "--out", &dir]);
-    assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+    stdout(&mut dir.command(&format!("certs member m --cluster {cluster} --ca . --out .")));
 }
 
 #[test]
@@ -30,26 +21,25 @@ fn certificates_are_demanded_looked_at_and_read_again_at_hangup() {
     let out = dir.path().display().to_string();
     assert!(run(&["certs", "ca", "--out", &out]).status.success());
     ends_with(2, &["certs", "ca", "--out", &out], &["exists: move it away first"]);
-    certify(dir.path(), dir.path(), "default");
-    let (cert, key, ca) = (flag(dir.path(), "m.pem"), flag(dir.path(), "m.key"), flag(dir.path(), "ca.pem"));
+    certify(&dir, "default");
+    let [cert, key, ca] = ["m.pem", "m.key", "ca.pem"].map(|name| dir.file(name));
     let tls = ["--tls-cert", &cert, "--tls-key", &key, "--tls-ca", &ca];
     let mut members = cluster(&[&tls[..], &["--log", "info"]].concat());
 
     let (seed, seeds) = (members[0].addr.clone(), seeds(&members));
     let join = ["run", "--bind", "127.0.0.1:0", "--http", "off", "--join", &seeds, "--join-timeout", "2s"];
-    let (code, said) = outcome(&[&join[..], &QUIC[..]].concat());
     let reason = format!("seed {seed} does not accept this member's certificate");
-    assert!(code == 3 && said.contains(&reason) && said.contains("give this member a certificate"), "{said}");
+    ends_with(3, &[&join[..], &QUIC[..]].concat(), &[&reason, "give this member a certificate"]);
 
-    certify(dir.path(), dir.path(), "billing");
+    certify(&dir, "billing");
     ends_with(2, &[&join[..], &QUIC[..], &tls[..]].concat(), &["not for this cluster"]);
     members[1].signal(Signal::HUP);
     members[1].wait_log("the certificates in use stay");
     members[1].wait_warning("the certificates in use stay");
-    let table = String::from_utf8(run(&["certs", "status", "--at", &members[1].http]).stdout).unwrap();
+    let table = shown(&["certs", "status", "--at", &members[1].http]);
     assert_has(&table, &["m2 refuses its changed files", "not for this cluster"]);
 
-    certify(dir.path(), dir.path(), "default");
+    certify(&dir, "default");
     for member in &members {
         member.signal(Signal::HUP);
         member.wait_log("certificates were read again");
@@ -68,18 +58,18 @@ fn certificates_without_a_sensible_time_or_cluster_are_not_made() {
     let out = dir.path().display().to_string();
     for time in ["3000000d", "36501d", "59s", "1ms", "0s"] {
         for what in [&["ca"][..], &["member", "m"]] {
-            let (code, said) = outcome(&[&["certs"], what, &["--out", &out, "--valid-for", time]].concat());
-            assert!(code == 2 && said.contains("--valid-for") && said.contains("1m to 36500d"), "{said}");
+            let args = [&["certs"], what, &["--out", &out, "--valid-for", time]].concat();
+            ends_with(2, &args, &["--valid-for", "1m to 36500d"]);
         }
     }
     ends_with(0, &["certs", "ca", "--out", &out, "--valid-for", "36500d"], &[]);
-    let (code, said) = outcome(&["certs", "member", "m", "--cluster", "", "--ca", &out, "--out", &out]);
-    assert!(code == 2 && said.contains("cluster name \"\" must have"), "{said}");
+    let nameless = ["certs", "member", "m", "--cluster", "", "--ca", &out, "--out", &out];
+    ends_with(2, &nameless, &["cluster name \"\" must have"]);
 }
 
 /// A folder with a CA's certificate and a member's; the paths of the member's flags.
 struct Folder {
-    dir: tempfile::TempDir,
+    dir: TempDir,
     flags: Vec<String>,
 }
 
@@ -87,7 +77,7 @@ impl Folder {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let files = [("--tls-cert", "m.pem"), ("--tls-key", "m.key"), ("--tls-ca", "ca.pem")];
-        let files = files.into_iter().flat_map(|(name, file)| [name.into(), flag(dir.path(), file)]);
+        let files = files.into_iter().flat_map(|(name, file)| [name.into(), dir.file(file)]);
         let flags = QUIC.map(String::from).into_iter().chain(files).collect();
         Self { dir, flags }
     }
@@ -95,12 +85,22 @@ impl Folder {
     /// Writes certificates of a CA of its own, valid for so long.
     fn fill(&self, ca_valid: Validity, member_valid: Validity) {
         let ca = certs::authority("CA of a test", ca_valid).unwrap();
-        let member = certs::member(&ca, "default", "m", member_valid).unwrap();
-        for (name, text) in [("ca.pem", &ca.cert), ("m.pem", &member.cert), ("m.key", &member.key)] {
-            let file = self.dir.path().join(name);
-            std::fs::write(&file, text).unwrap();
-            std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o600)).unwrap();
-        }
+        self.trust(&ca.cert);
+        self.issue(&ca, member_valid);
+    }
+
+    fn trust(&self, cas: &str) {
+        self.dir.write_with_mode("ca.pem", 0o600, cas);
+    }
+
+    /// Writes a new certificate of the member.
+    fn issue(&self, ca: &certs::Pem, valid: Validity) {
+        self.put(&certs::member(ca, "default", "m", valid).unwrap());
+    }
+
+    fn put(&self, own: &certs::Pem) {
+        self.dir.write_with_mode("m.pem", 0o600, &own.cert);
+        self.dir.write_with_mode("m.key", 0o600, &own.key);
     }
 
     fn flags(&self) -> Vec<&str> {
@@ -121,15 +121,13 @@ fn the_flag_that_named_the_wrong_file_is_named() {
     let folder = Folder::new();
     folder.fill(Validity::ended(Duration::from_secs(60), Duration::from_secs(3600)), day());
     let flags = folder.flags();
-    let refused = || outcome(&[&["run", "--bind", "127.0.0.1:0", "--http", "off"][..], &flags].concat());
-    let (code, said) = refused();
-    let ca = format!("gms: --tls-ca {}: its certificate expired at ", flag(folder.dir.path(), "ca.pem"));
-    assert!(code == 2 && said.contains(&ca), "{said}");
+    let run = [&["run", "--bind", "127.0.0.1:0", "--http", "off"][..], &flags].concat();
+    let ca = folder.dir.file("ca.pem");
+    ends_with(2, &run, &[&format!("gms: --tls-ca {ca}: its certificate expired at ")]);
+
     folder.fill(day(), day());
-    let key = flag(folder.dir.path(), "m.key");
-    std::fs::write(&key, "").unwrap();
-    let (code, said) = refused();
-    assert!(code == 2 && said.contains(&format!("gms: --tls-key {key}: holds no private key")), "{said}");
+    let key = folder.dir.write("m.key", "");
+    ends_with(2, &run, &[&format!("gms: --tls-key {key}: holds no private key")]);
 }
 
 #[test]
@@ -153,22 +151,13 @@ fn the_end_of_a_certificate_is_told_ahead_and_when_it_is_there() {
 #[test]
 fn expired_certificates_show_until_each_is_renewed() {
     let ca = certs::authority("gms CA", day()).unwrap();
-    let (folders, addrs) = ([(); 3].map(|()| Folder::new()), [(); 3].map(|()| free_addr()));
-    let issue = |n: usize, valid| {
-        let made = certs::member(&ca, "default", "m", valid).unwrap();
-        for (file, text) in [("ca.pem", &ca.cert), ("m.pem", &made.cert), ("m.key", &made.key)] {
-            std::fs::write(folders[n].dir.path().join(file), text).unwrap();
-        }
-    };
+    let (folders, hosts) = ([(); 3].map(|()| Folder::new()), Hosts::new(3));
+    let issue = |n: usize, valid| folders[n].issue(&ca, valid);
     let start = |n: usize| {
+        folders[n].trust(&ca.cert);
         issue(n, day());
         // With the default timeout, a busy machine breaks no connection that could not be made again.
-        let mut command =
-            gms(&["run", "--name", &format!("m{n}"), "--bind", &addrs[n], "--join", &addrs.join(",")]);
-        Member::spawn(
-            "m",
-            command.args(["--http", "127.0.0.1:0", "--json", "--log", "off"]).args(folders[n].flags()),
-        )
+        Member::spawn("m", hosts.member(gms(&["run"]), n, "--log off").args(folders[n].flags()))
     };
     let [first, _second, third] = [0, 1, 2].map(start);
     let at = &first.http;
@@ -195,56 +184,38 @@ fn expired_certificates_show_until_each_is_renewed() {
 #[test]
 fn a_foreign_ca_is_warned_of_and_the_way_through_both_is_not() {
     let folder = Folder::new();
-    let file = |name: &str| folder.dir.path().join(name);
+    let own = || certs::Pem { cert: folder.dir.read("m.pem"), key: folder.dir.read("m.key") };
     folder.fill(day(), day());
-    let first = std::fs::read_to_string(file("ca.pem")).unwrap();
+    let (first, before) = (folder.dir.read("ca.pem"), own());
     let member =
         Member::start_at("m1", "127.0.0.1:0", &[], &[&folder.flags()[..], &["--log", "info"]].concat());
-    let told = || {
-        member.signal(Signal::HUP);
-        member.wait_log_until("certificates were read again")
-    };
-    let is_warned =
-        |lines: &[String]| lines.iter().any(|line| line.contains("WARN") && line.contains("of another CA"));
-    let own = |name: &str| std::fs::read_to_string(file(name)).unwrap();
-    let before = (own("m.pem"), own("m.key"));
     folder.fill(day(), day());
-    let (second, after) = (own("ca.pem"), (own("m.pem"), own("m.key")));
-    let put = |ca: &str, (cert, key): &(String, String)| {
-        for (name, text) in [("ca.pem", ca), ("m.pem", cert), ("m.key", key)] {
-            std::fs::write(file(name), text).unwrap();
-        }
-    };
+    let (second, after) = (folder.dir.read("ca.pem"), own());
     let both = format!("{first}{second}");
-    for (ca, own) in [(&both, &before), (&both, &after), (&second, &after)] {
-        put(ca, own);
-        let said = told();
-        assert!(!is_warned(&said), "{said:?}");
+    for (ca, own, is_foreign) in
+        [(&both, &before, false), (&both, &after, false), (&second, &after, false), (&first, &before, true)]
+    {
+        folder.trust(ca);
+        folder.put(own);
+        member.signal(Signal::HUP);
+        let said = member.wait_log_until("certificates were read again");
+        let is_warned = said.iter().any(|line| line.contains("WARN") && line.contains("of another CA"));
+        assert_eq!(is_warned, is_foreign, "{said:?}");
     }
-    put(&first, &before);
-    let said = told();
-    assert!(is_warned(&said), "{said:?}");
 }
 
 #[test]
 fn a_member_that_is_left_out_of_a_new_ca_loses_its_rights() {
     let [old, new] = [(); 2].map(|()| certs::authority("gms CA", day()).unwrap());
     let (folders, addrs) = ([(); 3].map(|()| Folder::new()), [(); 3].map(|()| free_addr()));
-    let put =
-        |n: usize, file: &str, text: &str| std::fs::write(folders[n].dir.path().join(file), text).unwrap();
-    let issue = |n: usize, ca: &certs::Pem| {
-        let made = certs::member(ca, "default", "m", day()).unwrap();
-        put(n, "m.pem", &made.cert);
-        put(n, "m.key", &made.key);
-    };
     let mut members = [0, 1, 2].map(|n| {
-        put(n, "ca.pem", &format!("{}{}", old.cert, new.cert));
-        issue(n, &old);
+        folders[n].trust(&format!("{}{}", old.cert, new.cert));
+        folders[n].issue(&old, day());
         Member::start_at(&format!("m{n}"), &addrs[n], &[&addrs.join(",")], &folders[n].flags())
     });
     members.iter_mut().for_each(Member::wait_lease);
 
-    (0..2).for_each(|n| issue(n, &new));
+    (0..2).for_each(|n| folders[n].issue(&new, day()));
     members[0].wait_answer("GET /v1/certificates", |answer| {
         let is_signed = |row: &&Value| {
             let ca = &answer["authorities"][usize::from(row["name"] != "m2")];
@@ -252,25 +223,20 @@ fn a_member_that_is_left_out_of_a_new_ca_loses_its_rights() {
         };
         answer["members"].as_array().into_iter().flatten().filter(is_signed).count() == 3
     });
-    let table = String::from_utf8(run(&["certs", "status", "--at", &members[0].http]).stdout).unwrap();
+    let table = shown(&["certs", "status", "--at", &members[0].http]);
     assert_eq!(table.matches("m0 trusts the CA").count(), 2, "{table}");
     let end = table.lines().find(|line| line.starts_with("m0  ")).unwrap().rsplit(' ').next().unwrap();
     let left = humantime::parse_rfc3339(end).unwrap().elapsed().unwrap_err().duration();
     assert_eq!(left.as_secs() / 3600, 23, "{table}");
 
-    (0..2).for_each(|n| put(n, "ca.pem", &new.cert));
+    (0..2).for_each(|n| folders[n].trust(&new.cert));
     let view = members[0].wait_gone("crashed", "m2");
     // It still runs, so its roles must wait for the end of its lease.
     assert_eq!(view["removals"][0]["evidence"]["verdict"], "silent", "{view}");
     members[2].wait_event("lease_ended");
     members[2].wait_answer("GET /v1/seeds", |answer| {
-        answer["seeds"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .filter(|it| it["answer_kind"] == "other_certificate")
-            .count()
-            == 2
+        let seeds = answer["seeds"].as_array().into_iter().flatten();
+        seeds.filter(|it| it["answer_kind"] == "other_certificate").count() == 2
     });
     members[0].wait_answer("GET /v1/view", |view| view["state"] == "member");
 }
@@ -279,10 +245,9 @@ fn a_member_that_is_left_out_of_a_new_ca_loses_its_rights() {
 fn a_key_that_others_can_read_is_warned_of() {
     let folder = Folder::new();
     folder.fill(day(), day());
-    let key = folder.dir.path().join("m.key");
-    std::fs::set_permissions(&key, std::fs::Permissions::from_mode(0o644)).unwrap();
+    folder.dir.chmod("m.key", 0o644);
     let said = folder.start().wait_log("open to others than its owner (mode 644)");
-    assert!(said.contains("WARN") && said.contains(&format!("chmod 600 {}", key.display())), "{said}");
+    assert_has(&said, &["WARN", &format!("chmod 600 {}", folder.dir.file("m.key"))]);
 }
 
 #[test]
@@ -293,8 +258,7 @@ fn a_hangup_ends_no_member_without_certificates() {
         member.signal(Signal::HUP);
         member.wait_log("there is no key or certificate to read again; the member goes on");
         assert!(member.is_running());
-        member.signal(Signal::TERM);
-        assert_eq!(member.ended(), Some(0));
+        assert_eq!(member.end_by(Signal::TERM), Some(0));
     }
 }
 
@@ -304,11 +268,8 @@ fn the_http_interface_speaks_https() {
     let ca = certs::authority("CA of a test", day()).unwrap();
     let hosts = [String::from("127.0.0.1")];
     let member = certs::member_with_hosts(&ca, "default", "m", &hosts, day()).unwrap();
-    let [ca_file, cert, key] =
-        [("ca.pem", &ca.cert), ("m.pem", &member.cert), ("m.key", &member.key)].map(|(name, text)| {
-            std::fs::write(folder.dir.path().join(name), text).unwrap();
-            flag(folder.dir.path(), name)
-        });
+    let files = [("ca.pem", &ca.cert), ("m.pem", &member.cert), ("m.key", &member.key)];
+    let [ca_file, cert, key] = files.map(|(name, text)| folder.dir.write(name, text));
     let mut member = Member::start_at("m1", "127.0.0.1:0", &[], &["--http-cert", &cert, "--http-key", &key]);
     member.wait_view(&["m1"]);
     let at = format!("https://{}", member.http);
@@ -316,6 +277,6 @@ fn the_http_interface_speaks_https() {
     ends_with(2, &["members", "--at", &at], &["needs --http-ca FILE"]);
     ends_with(1, &["members", "--at", &member.http], &["begin with https://"]);
     // A CA that has signed nothing here.
-    std::fs::write(&ca_file, certs::authority("another CA", day()).unwrap().cert).unwrap();
+    fs::write(&ca_file, certs::authority("another CA", day()).unwrap().cert).unwrap();
     ends_with(1, &["members", "--at", &at, "--http-ca", &ca_file], &["can't be trusted"]);
 }

@@ -1,8 +1,6 @@
 //! HTTP and the client commands against running members.
 
-use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
-use std::os::unix::fs::PermissionsExt as _;
 
 use crate::support::*;
 
@@ -20,9 +18,7 @@ fn members_and_view_show_the_cluster() {
     let view: Value = serde_json::from_str(&printed(&["view", "--at", at, "--json"])).unwrap();
     assert_eq!((&view["me"], &view["state"]), (&"m2".into(), &"member".into()));
     assert_eq!(view["quorum"]["may_lose"], 1, "{view}");
-    assert!(
-        printed(&["view", "--at", at]).contains("seeds        3 of 3 reachable, 2 needed, 1 may be lost")
-    );
+    assert_has(&printed(&["view", "--at", at]), &["seeds        3 of 3 reachable, 2 needed, 1 may be lost"]);
 }
 
 #[test]
@@ -37,8 +33,8 @@ fn commands_reach_the_cluster() {
     members[0].wait_event("member_cleared");
     printed(&["suspect", "m2", "--at", &at]);
     members[0].wait_event("member_cleared");
-    let (code, warning) = outcome(&["remove", "m3", "--reason", "scrapped", "--at", &at]);
-    assert!(code == 0 && warning.contains("m3 will join again as a new member"), "{warning}");
+    let warning = "m3 will join again as a new member";
+    ends_with(0, &["remove", "m3", "--reason", "scrapped", "--at", &at], &[warning]);
     let view = members[0].wait_gone("expelled", "m3");
     assert_eq!(view["expulsions"][0]["reason"], "scrapped");
     assert_eq!(members[2].wait_event("excluded")["reason"], "scrapped");
@@ -56,8 +52,7 @@ fn a_member_without_its_majority_makes_clients_end_with_six() {
     members[1].signal(Signal::STOP);
     members[2].signal(Signal::STOP);
     members[0].wait_event("isolated");
-    let (code, _) = outcome(&["view", "--at", &members[0].http]);
-    assert_eq!(code, 6);
+    ends_with(6, &["view", "--at", &members[0].http], &[]);
     let (status, why) = members[0].http("GET /readyz", "");
     assert_eq!(status, 503, "{why}");
     assert_eq!(members[0].http("GET /healthz", "").0, 200);
@@ -75,9 +70,7 @@ fn a_member_alone_starts_before_it_joins() {
 #[test]
 fn events_are_followed_until_the_member_stops() {
     let mut members = cluster(2);
-    let mut follower =
-        Guard(gms(&["events", "--json", "--at", &members[1].http]).stdout(Stdio::piped()).spawn().unwrap());
-    let lines = BufReader::new(follower.0.stdout.take().unwrap()).lines();
+    let (mut follower, lines) = Guard::with_lines(&mut gms(&["events", "--json", "--at", &members[1].http]));
     // A first event proves that the follower listens: until it comes, members join and leave.
     let seed = seeds(&members);
     let mut extra = Member::start("m3", &[&seed]);
@@ -85,7 +78,7 @@ fn events_are_followed_until_the_member_stops() {
     extra.signal(Signal::TERM);
     members[1].wait_gone("left", "m3");
     members[1].signal(Signal::TERM);
-    let events: Vec<Value> = lines.map(|line| serde_json::from_str(&line.unwrap()).unwrap()).collect();
+    let events: Vec<Value> = lines.map(|line| serde_json::from_str(&line).unwrap()).collect();
     assert_eq!(events.last().unwrap()["event"], "stopped", "{events:?}");
     assert!(follower.ended().success());
 }
@@ -110,47 +103,29 @@ fn a_reader_of_events_resumes_where_it_broke() {
 #[test]
 fn the_program_of_on_event_gets_each_event_and_a_hung_one_holds_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let script = |name: &str, body: &str| {
-        let path = dir.path().join(name);
-        std::fs::write(&path, format!("#!/bin/sh\n{body}\n")).unwrap();
-        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).unwrap();
-        path.display().to_string()
-    };
-    let log = dir.path().join("log");
-    let noting = script(
-        "noting",
-        &format!("cat >> {log}; echo \"$GMS_EVENT\" | head -c 1 >> {log}", log = log.display()),
-    );
+    let script = |name: &str, body: &str| dir.write_with_mode(name, 0o755, format!("#!/bin/sh\n{body}\n"));
+    let log = dir.file("log");
+    let noting = script("noting", &format!("cat >> {log}; echo \"$GMS_EVENT\" | head -c 1 >> {log}"));
     let hung = script("hung", "exec sleep 1000");
     let mut first = Member::start_at("m1", "127.0.0.1:0", &[], &["--on-event", &noting]);
     first.wait_event("joined");
     let seed = first.addr.clone();
     let mut second = Member::start_at("m2", "127.0.0.1:0", &[&seed], &["--on-event", &hung]);
     second.wait_event("joined");
-    second.signal(Signal::TERM);
-    assert_eq!(second.ended(), Some(0));
+    assert_eq!(second.end_by(Signal::TERM), Some(0));
     first.wait_gone("left", "m2");
-    first.signal(Signal::TERM);
-    assert_eq!(first.ended(), Some(0));
-    let noted = std::fs::read_to_string(&log).unwrap();
-    assert!(noted.contains("\"event\":\"started\"") && noted.contains("\"event\":\"joined\""), "{noted}");
+    assert_eq!(first.end_by(Signal::TERM), Some(0));
+    assert_has(&dir.read("log"), &["\"event\":\"started\"", "\"event\":\"joined\""]);
 }
 
 #[test]
 fn a_reader_that_never_reads_holds_neither_the_member_nor_its_end() {
-    let mut member = Guard(
-        gms(&["run", "--bind", "127.0.0.1:0", "--http", "off", "--log", "trace", "--member-timeout", "1s"])
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap(),
-    );
+    let run = words("run --bind 127.0.0.1:0 --http off --log trace --member-timeout 1s");
+    let mut member = Guard::piped(&mut gms(&run));
     let mut line = String::new();
     BufReader::new(member.0.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
     assert!(line.contains("started"), "{line}");
-    send_signal(Pid::from_child(&member.0), Signal::TERM).unwrap();
-    assert!(member.ended().success());
+    assert!(member.end_by(Signal::TERM).success());
 }
 
 #[test]
@@ -171,18 +146,14 @@ fn seeds_are_listed_added_and_removed_one_at_a_time() {
 #[test]
 fn a_survivor_goes_on_without_seeds_that_are_lost_for_good() {
     let mut members = cluster(3);
-    let survivor = members.remove(0);
+    let mut survivor = members.remove(0);
     let at = survivor.http.clone();
     ends_with(1, &["recover", "--lost", &members[0].addr, "--at", &at], &["a majority of the seeds works"]);
     let lost = seeds(&members);
     drop(members);
-    let mut survivor = survivor;
     survivor.wait_event("isolated");
-    until(
-        "the lost seeds",
-        || printed(&["recover", "--at", &at]),
-        |it| it.contains(&format!("--lost {lost}")),
-    );
+    let advice = format!("--lost {lost}");
+    until("the lost seeds", || printed(&["recover", "--at", &at]), |it| it.contains(&advice));
     printed(&["recover", "--lost", &lost, "--at", &at]);
     survivor.wait_event("excluded");
     survivor.wait_event("lease_started");

@@ -98,8 +98,7 @@ fn a_coordinator_that_leaves_is_listed_as_left_and_succeeded() {
 fn a_restart_on_the_same_address_replaces_its_predecessor_in_one_view() {
     let mut members = cluster(3);
     let addr = members[2].addr.clone();
-    members[2].signal(Signal::KILL);
-    members[2].ended();
+    members[2].end_by(Signal::KILL);
     let mut again = Member::start_at("m3", &addr, &[&seeds(&members)], &[]);
     again.wait_view(&["m1", "m2", "m3"]);
     members[0].wait_gone("crashed", "m3");

@@ -1,6 +1,5 @@
 //! The demo, as a stranger starts it.
 
-use std::io::{BufRead as _, BufReader};
 use std::process::Output;
 use std::sync::{Mutex, PoisonError};
 
@@ -40,10 +39,10 @@ fn so_it_is_over_quic_and_a_coordinator_too() {
 #[test]
 fn members_with_a_key_drop_a_killed_one() {
     let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("gms.key").display().to_string();
+    let file = dir.file("gms.key");
     assert!(run(&["keygen", "--out", &file]).status.success());
     assert_eq!(report(&["--key", &file])["ok"], true);
-    std::fs::write(&file, "no key").unwrap();
+    fs::write(&file, "no key").unwrap();
     let output = run(&["demo", "--key", &file]);
     assert_eq!(output.status.code(), Some(2), "{}", String::from_utf8_lossy(&output.stderr));
 }
@@ -84,8 +83,7 @@ fn the_story_is_short_and_plain() {
         assert!(text.contains("the same member list") && text.contains("Every survivor dropped"), "{text}");
         assert!(!text.contains("SuspectMembers") && !text.contains('\u{1b}'), "{text}");
         if args.contains(&"stop") {
-            let steps = ["heartbeat request", "suspect report", "began the final check"];
-            assert!(steps.iter().all(|step| text.contains(step)), "{text}");
+            assert_has(&text, &["heartbeat request", "suspect report", "began the final check"]);
         }
     }
 }
@@ -93,12 +91,11 @@ fn the_story_is_short_and_plain() {
 #[test]
 fn a_leaver_raises_no_suspicion() {
     let dir = tempfile::tempdir().unwrap();
-    let picture = dir.path().join("leave.svg").display().to_string();
+    let picture = dir.file("leave.svg");
     let text = story(&["--members", "3", "--fault", "leave", "--verbose", "--diagram", &picture]);
-    assert!(text.contains("is asked to leave (SIGTERM)") && text.contains(": Leave(m"), "{text}");
-    assert!(text.contains("told m") && text.contains("Everyone else dropped"), "{text}");
+    assert_has(&text, &["is asked to leave (SIGTERM)", ": Leave(m", "told m", "Everyone else dropped"]);
     assert!(!text.contains("suspects"), "{text}");
-    assert!(std::fs::read_to_string(&picture).unwrap().starts_with("<svg"));
+    assert!(fs::read_to_string(&picture).unwrap().starts_with("<svg"));
 }
 
 #[test]
@@ -106,10 +103,8 @@ fn each_round_is_a_line() {
     let text = story(&["--members", "3", "--repeat", "2"]);
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!(lines.len(), 4, "{text}");
-    assert!(
-        lines[1].starts_with("   2  m") && lines[1].contains("killed, dropped by every survivor"),
-        "{text}"
-    );
+    assert!(lines[1].starts_with("   2  m"), "{text}");
+    assert_has(lines[1], &["killed, dropped by every survivor"]);
     assert!(lines[3].starts_with("2 rounds: median "), "{text}");
 }
 
@@ -127,28 +122,21 @@ fn nonsense_ends_with_two() {
 
 /// Pids of the processes that `parent` started.
 fn children(parent: u32) -> Vec<i32> {
-    let listed =
-        std::fs::read_to_string(format!("/proc/{parent}/task/{parent}/children")).unwrap_or_default();
+    let listed = fs::read_to_string(format!("/proc/{parent}/task/{parent}/children")).unwrap_or_default();
     listed.split_whitespace().filter_map(|pid| pid.parse().ok()).collect()
 }
 
 fn interrupted_by(signal: Signal) {
     // A killed demo can't remove its temporary files: here they go with the test.
     let dir = tempfile::tempdir().unwrap();
-    let child = gms(&["demo", "--members", "3", "--member-timeout", "5s"])
-        .env("TMPDIR", dir.path())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut demo = Guard(child);
-    let mut lines = BufReader::new(demo.0.stdout.take().unwrap()).lines();
-    let first = lines.next().unwrap().unwrap();
+    let mut command = gms(&["demo", "--members", "3", "--member-timeout", "5s"]);
+    let (mut demo, mut lines) = Guard::with_lines(command.env("TMPDIR", dir.path()));
+    let first = lines.next().unwrap();
     let members = children(demo.0.id());
     assert_eq!(members.len(), 3, "{first}");
-    demo.signal(signal);
-    demo.ended();
+    demo.end_by(signal);
     let runs = |pid: &i32| {
-        let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
         !stat.is_empty() && !stat.contains(") Z ")
     };
     wait_until("the members end with their demo", || !members.iter().any(runs));

@@ -1,8 +1,6 @@
 //! The jobs of three hosts follow from the crontabs that they have now.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::path::{Path, PathBuf};
 
 use crate::advice;
 use crate::support::*;
@@ -60,9 +58,7 @@ fn a_typo_a_reboot_and_a_deletion_spare_other_jobs() {
     site.wait_jobs(|jobs| jobs.keys().eq(&["kept", "typo"]));
     site.reboot();
     let at = &site.members[0].http;
-    advice::follow(at, "job_dropped", "gms jobs resume doomed", || {
-        site.order("doomed", "resume");
-    });
+    advice::follow(at, "job_dropped", "gms jobs resume doomed", || site.order("doomed", "resume"));
     (0..3).for_each(|n| site.write(n, "app", &(kept.clone() + &line("typo", "0 3 * * * true"))));
     site.wait_jobs(|jobs| {
         jobs["typo"]["job"]["state"] == "paused" && jobs["doomed"]["job"]["state"] == "scheduled"
@@ -89,9 +85,7 @@ fn a_typo_a_reboot_and_a_deletion_spare_other_jobs() {
 #[test]
 fn different_jobs_with_one_name_show_in_status() {
     let (member, dir) = (Member::start("m", &[]), tempfile::tempdir().unwrap());
-    let write = |app, name| {
-        fs::write(dir.path().join(app), format!("APP={app}\n{name}\n@yearly ./report\n")).unwrap()
-    };
+    let write = |app, name| dir.write(app, format!("APP={app}\n{name}\n@yearly ./report\n"));
     let _crons = ["staging", "production"].map(|app| {
         write(app, "");
         cron(&dir.path().join(app), &member)
@@ -103,7 +97,7 @@ fn different_jobs_with_one_name_show_in_status() {
 fn a_mistake_among_many_jobs_shows_in_status() {
     let (member, dir) = (Member::start("m", &[]), tempfile::tempdir().unwrap());
     let lines: String = (0..70).map(|n| format!("@yearly echo {n}\n")).collect();
-    fs::write(dir.path().join("app"), lines + "0 25 * * * true\n").unwrap();
+    dir.write("app", lines + "0 25 * * * true\n");
     let _cron = cron(dir.path(), &member);
     member.wait_answer("GET /v1/roles", |all| {
         (0..=70_usize).all(|n| all["roles"][n]["candidates"][0].is_string())
@@ -161,8 +155,7 @@ impl Site {
 
     fn stop_cron(&mut self, n: usize) {
         if let Some(mut cron) = self.crons[n].take() {
-            cron.signal(Signal::TERM);
-            assert!(cron.ended().success());
+            assert!(cron.end_by(Signal::TERM).success());
         }
     }
 
@@ -176,8 +169,8 @@ impl Site {
     }
 
     fn write(&self, n: usize, file: &str, lines: &str) {
-        let draft = self.hosts.dir.path().join("draft");
-        fs::write(&draft, format!("HOME={}\nMAILTO=\"\"\n{lines}", self.hosts.dir.path().display())).unwrap();
+        let dir = &self.hosts.dir;
+        let draft = dir.write("draft", format!("HOME={}\nMAILTO=\"\"\n{lines}", dir.path().display()));
         fs::rename(draft, self.folder(n).join(file)).unwrap();
     }
 
@@ -196,7 +189,7 @@ impl Site {
 
     /// The scheduled times that have run, in seconds.
     fn runs(&self) -> BTreeSet<i64> {
-        let runs = fs::read_to_string(self.hosts.dir.path().join("runs")).unwrap_or_default();
+        let runs = self.hosts.dir.read("runs");
         runs.lines().map(|time| time.parse::<jiff::Timestamp>().unwrap().as_second()).collect()
     }
 
@@ -204,13 +197,8 @@ impl Site {
     fn sizes(&self) -> [u64; 2] {
         let memory = self.members.iter().map(|member| {
             let status = fs::read_to_string(format!("/proc/{}/status", member.pid())).unwrap();
-            status
-                .split_whitespace()
-                .skip_while(|word| *word != "RssAnon:")
-                .nth(1)
-                .unwrap()
-                .parse::<u64>()
-                .unwrap()
+            let mut words = status.split_whitespace().skip_while(|word| *word != "RssAnon:");
+            words.nth(1).unwrap().parse::<u64>().unwrap()
         });
         [memory.sum(), bytes(&self.hosts.dir.path().join("state")) >> 10]
     }

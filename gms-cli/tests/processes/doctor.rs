@@ -1,8 +1,6 @@
 //! `gms doctor` beside running members.
 
-use serde_json::Value;
-
-use crate::support::{cluster_with, free_addr, run, seeds};
+use crate::support::*;
 
 /// Exit code, and the result and text of each check about a seed.
 fn diagnosed(more: &[&str], join: &str) -> (i32, Vec<(String, String)>) {
@@ -48,10 +46,9 @@ fn what_the_cluster_would_refuse_is_found() {
         let problems = |bind: &str, more: &[&str]| {
             let flags =
                 ["doctor", "--transport", transport, "--http", "off", "--bind", bind, "--join", &join];
-            let output = run(&[&flags, more].concat());
-            let report = String::from_utf8(output.stdout).unwrap();
+            let (code, report, _) = streams(gms(&flags).args(more));
             let problems: String = report.lines().filter_map(|line| line.strip_prefix("problem  ")).collect();
-            assert_eq!(output.status.code(), Some(i32::from(!problems.is_empty())), "{report}");
+            assert_eq!(code, i32::from(!problems.is_empty()), "{report}");
             problems
         };
         let (name, addr) = (first.name.as_str(), first.addr.as_str());

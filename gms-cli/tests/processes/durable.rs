@@ -1,8 +1,6 @@
 //! What must survive a power cut is synced. These tests read the system calls with `strace`.
 
-use std::process::Command;
-
-use crate::support::free_addr;
+use crate::support::*;
 
 /// Runs `gms` in an empty folder. Checks that it syncs `file`, and that its last step is to sync the folder.
 fn assert_synced(args: &str, file: &str) {
@@ -12,7 +10,7 @@ fn assert_synced(args: &str, file: &str) {
     let mut strace = Command::new("strace");
     strace.args(["-fy", "-o", "calls", "-e", "trace=/fsync|rename", env!("CARGO_BIN_EXE_gms")]);
     let output = strace.args(args.split(' ')).current_dir(&folder).output().unwrap();
-    let calls = std::fs::read_to_string(folder.join("calls")).unwrap();
+    let calls = fs::read_to_string(folder.join("calls")).unwrap();
     assert!(calls.contains(&format!("/{file}>")), "{calls}\n{output:?}");
     let last = calls.lines().rfind(|line| line.contains('(')).unwrap();
     assert!(last.contains("fsync(") && last.contains(&format!("<{}>", folder.display())), "{calls}");

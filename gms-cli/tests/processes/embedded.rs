@@ -1,8 +1,6 @@
 //! The commands against a member that is embedded in this test.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
-use std::process::Stdio;
 
 use gms_api::client::Client;
 use gms_core::{EventStream, Gms};
@@ -12,7 +10,7 @@ use gms_udp::UdpTransport;
 use rustls::crypto::{CryptoProvider, ring};
 use tokio::time::timeout;
 
-use crate::support::{self, DEADLINE, Guard, ends_with, run};
+use crate::support::*;
 
 async fn member() -> (Gms, EventStream) {
     let transport = UdpTransport::bind("127.0.0.1:0").await.unwrap();
@@ -31,11 +29,7 @@ pub(crate) async fn mounted(options: Options) -> (Gms, String) {
 }
 
 async fn operate(gms: &Gms, at: &str, secret: &[&str]) {
-    let ask = |args: &[&str]| {
-        let output = run(&[args, &["--at", at]].concat());
-        assert!(output.status.success(), "{args:?}: {output:?}");
-        String::from_utf8(output.stdout).unwrap()
-    };
+    let ask = |args: &[&str]| printed(&[args, &["--at", at]].concat());
     let mut role = gms.role("job").unwrap();
     let turn = timeout(DEADLINE, role.next()).await.unwrap().unwrap();
     let mut events = Client::new(at).events(Some("0")).await.unwrap();
@@ -63,7 +57,7 @@ async fn commands_work_against_a_served_member() {
 #[gms_lab::test(flavor = "multi_thread")]
 async fn commands_work_against_a_mounted_router() {
     let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&file, "sesame\n").unwrap();
+    fs::write(&file, "sesame\n").unwrap();
     let (gms, at) = mounted(Options::new().secret("sesame").unwrap()).await;
     operate(&gms, &at, &["--http-secret", file.path().to_str().unwrap()]).await;
 }
@@ -83,7 +77,7 @@ async fn https_ignores_the_programs_rustls_provider() {
     let ca = certs::authority("CA of a test", valid()).unwrap();
     let own = certs::member_with_hosts(&ca, "shop", "app", &["127.0.0.1".into()], valid()).unwrap();
     let pem = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&pem, format!("{}{}", own.cert, own.key)).unwrap();
+    fs::write(&pem, format!("{}{}", own.cert, own.key)).unwrap();
     let (gms, events) = member().await;
     let server =
         gms_http::serve(&gms, events, "127.0.0.1:0", Options::new().tls(&pem, &pem).unwrap()).unwrap();
@@ -111,7 +105,7 @@ async fn a_stopped_server_has_written_its_history() {
     gms.leave().await;
     // Started this late, the recorder has all its work still to do.
     gms_http::serve(&gms, events, "127.0.0.1:0", Options::new().history_file(&file).unwrap()).unwrap().stop();
-    assert!(std::fs::read_to_string(&file).unwrap().contains(r#""event":"stopped""#));
+    assert!(fs::read_to_string(&file).unwrap().contains(r#""event":"stopped""#));
 }
 
 #[gms_lab::test(flavor = "multi_thread")]
@@ -120,8 +114,8 @@ async fn top_shows_an_embedded_member() {
     gms_lab::require(&["script", "-qec", "true", "/dev/null"]);
     let (_gms, at) = mounted(Options::new()).await;
     let line = format!(r#"stty rows 30 cols 120; exec "$PROGRAM" top --at {at}"#);
-    let mut command = support::build("script", &["-qec", &line, "/dev/null"]);
-    command.env("PROGRAM", support::gms(&[]).get_program()).env("TERM", "xterm");
+    let mut command = build("script", &["-qec", &line, "/dev/null"]);
+    command.env("PROGRAM", gms(&[]).get_program()).env("TERM", "xterm");
     let mut terminal = Guard(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap());
     let (mut keys, screen) = (terminal.0.stdin.take().unwrap(), terminal.0.stdout.take().unwrap());
     let user = std::thread::spawn(move || {

@@ -1,6 +1,6 @@
 //! A member starts on a full disk, because it needs none of its files to take part.
 
-use crate::support::{Member, build, gms};
+use crate::support::*;
 
 #[test]
 #[ignore = "needs user namespaces"]

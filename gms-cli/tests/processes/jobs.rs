@@ -1,15 +1,11 @@
 //! What operators see of jobs. The library reports each trouble at the moment that a test chooses.
 
-use std::time::Duration;
-
 use gms_core::roles::{Outcome, Planner, Report, Step, Unfit};
 use gms_core::{Gms, RoleOptions, Turn, clock};
-use rustix::process::Signal;
-use serde_json::json;
 use tokio::time::timeout;
 
 use crate::advice::follow;
-use crate::support::{DEADLINE, Member, build, free_addr, gms, released, run, until};
+use crate::support::*;
 
 /// A host that asks for the job `web`.
 pub(crate) fn host(name: &str, seed: &Member) -> Member {
@@ -34,10 +30,10 @@ pub(crate) fn seed(name: &str, more: &[&str]) -> Member {
 pub(crate) fn expect(at: &str, line: &str, code: i32, text: &str) -> String {
     let args: Vec<&str> = line.split(' ').chain(["--at", at]).collect();
     let ask = || {
-        let output = run(&args);
-        (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+        let (ended, stdout, stderr) = streams(&mut gms(&args));
+        (ended, stdout + &stderr)
     };
-    until(&format!("gms {line} says {text:?}"), ask, |said| said.0 == Some(code) && said.1.contains(text)).1
+    until(&format!("gms {line} says {text:?}"), ask, |said| said.0 == code && said.1.contains(text)).1
 }
 
 async fn expect_metric(at: &str, line: &str) {
@@ -59,7 +55,7 @@ async fn embedded() -> (Gms, String) {
 #[test]
 fn a_job_is_followed_until_it_is_forgotten() {
     let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("history").display().to_string();
+    let file = dir.file("history");
     let mut first = seed("seed", &["--history-file", &file]);
     let (at, h1, h2) = (first.http.clone(), host("h1", &first), host("h2", &first));
     expect(&h2.http, "why web", 0, "h1 had web.");
@@ -78,8 +74,7 @@ fn a_job_is_followed_until_it_is_forgotten() {
     expect(&at, "roles", 0, "no member wants a role");
     expect(&at, "roles forget web", 1, "no role \"web\"");
 
-    first.signal(Signal::TERM);
-    first.ended();
+    first.end_by(Signal::TERM);
     expect(&seed("seed", &["--history-file", &file]).http, "why web", 0, "the cluster forgot web");
 }
 
@@ -115,9 +110,8 @@ async fn status_names_each_trouble_of_a_job() {
 async fn start_run(turn: &Turn, planner: &mut Planner, slots: &[u64]) {
     loop {
         let progress = turn.progress().unwrap();
-        match planner
-            .step(&progress, clock::unix_us() / 1000, |time| slots.iter().copied().find(|it| *it > time))
-        {
+        let slot_after = |time| slots.iter().copied().find(|it| *it > time);
+        match planner.step(&progress, clock::unix_us() / 1000, slot_after) {
             Step::Run(_) => return,
             Step::Propose(entry) => turn.propose(entry),
             Step::Wait(_) | Step::Done => {}
@@ -175,14 +169,11 @@ async fn shards_are_summed_up_and_locks_left_out() {
 
 #[test]
 fn a_new_cluster_is_discovered_and_starting() {
-    let seeds = [free_addr(), free_addr()];
-    let start = |name, bind| {
-        let mut command = gms(&["run", "--name", name, "--bind", bind, "--join", &seeds.join(",")]);
-        Member::spawn(name, command.args(["--http", "127.0.0.1:0", "--json", "--member-timeout", "1m"]))
-    };
-    let first = start("m1", &seeds[0]);
+    let hosts = Hosts::new(2);
+    let start = |n| Member::spawn("m", hosts.member(gms(&["run"]), n, "--member-timeout 1m"));
+    let first = start(0);
     assert_eq!(first.get("/v1/sd")[0]["targets"], json!([first.http]));
-    let _second = start("m2", &seeds[1]);
+    let _second = start(1);
     expect(&first.http, "status", 1, "starting: ");
 }
 

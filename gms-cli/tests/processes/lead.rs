@@ -19,7 +19,7 @@ mod overview;
 mod realtime;
 mod renewals;
 mod runs;
-pub(crate) mod scene;
+mod scene;
 mod schedules;
 mod sessions;
 mod standby;
@@ -29,17 +29,17 @@ mod users;
 mod watched;
 
 use std::collections::BTreeMap;
-use std::io::{BufRead as _, BufReader};
-use std::process::Stdio;
 
-use gms_lab::send_signal;
-use rustix::process::{Pid, Signal};
-
-pub(crate) use crate::support::wait_until;
-use crate::support::{Guard, Hosts, Member, free_addr, gms, outcome, until};
+use crate::support::*;
+use host::{Host, T, both_ways};
+use scene::{Scene, WORK, expect_end, works};
 
 /// A program that writes who it is every few milliseconds, until it is told to stop.
 const PROGRAM: &str = r#"trap 'exit 0' TERM; while :; do echo "$GMS_TOKEN $WHO" >> out; sleep 0.005; done"#;
+
+/// The signals that `gms` passes on to its program.
+const PASSED_ON: [(Signal, &str); 4] =
+    [(Signal::HUP, "HUP"), (Signal::QUIT, "QUIT"), (Signal::USR1, "USR1"), (Signal::USR2, "USR2")];
 
 struct Cluster {
     members: BTreeMap<usize, Member>,
@@ -59,6 +59,11 @@ impl Cluster {
         self.members.insert(n, Member::spawn(&format!("m{n}"), lead));
     }
 
+    fn assert_no_overlap(&self) {
+        let turns = self.hosts.turns();
+        assert!(turns.is_sorted_by_key(|turn| turn.0), "two programs ran at the same time: {turns:?}");
+    }
+
     /// Waits for the turn after the first `known` ones. Returns who has it.
     fn next_owner(&self, known: usize) -> usize {
         until("the next turn", || self.hosts.turns(), |turns| turns.len() > known)[known].1
@@ -76,8 +81,7 @@ fn the_program_runs_on_one_member_at_a_time() {
     cluster.members[&stopped].signal(Signal::TERM);
     assert_eq!(cluster.members.remove(&stopped).unwrap().ended(), Some(0));
     assert_ne!(cluster.next_owner(2), stopped);
-    let tokens: Vec<u64> = cluster.hosts.turns().into_iter().map(|(token, _)| token).collect();
-    assert!(tokens.is_sorted(), "two programs ran at the same time: {tokens:?}");
+    cluster.assert_no_overlap();
 }
 
 #[test]
@@ -96,6 +100,14 @@ fn the_pause_grows_from_turn_to_turn() {
     assert!(said.iter().any(|line| line.contains("started again in 400ms")), "{said:#?}");
 }
 
+/// A lone member that runs a shell program in `dir`, and ends with it.
+fn alone(dir: &TempDir, program: &str) -> Command {
+    let mut command = dir.command("lead job --alone --exit --http 127.0.0.1:0 --member-timeout 1s");
+    command.args(["--bind", &free_addr(), "--", "sh", "-c", program]);
+    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    command
+}
+
 #[test]
 fn any_two_watchers_may_fail() {
     let (kill, stop) = (Signal::KILL, Signal::STOP);
@@ -108,17 +120,12 @@ fn any_two_watchers_may_fail() {
         [None, Some(kill), Some(kill)],
     ] {
         let dir = tempfile::tempdir().unwrap();
-        let file = dir.path().join("pid");
         // It starts a process that leaves its group.
-        let program = r#"setsid sh -c 'echo $$ > "$OUT.new"; mv "$OUT.new" "$OUT"; exec sleep 1000' & wait"#;
-        let mut command = gms(&["lead", "job", "--alone", "--exit", "--http", "127.0.0.1:0"]);
-        command.args(["--bind", &free_addr(), "--member-timeout", "1s", "--", "sh", "-c", program]);
-        command.env("OUT", &file).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        let member = Guard(command.spawn().unwrap());
-        wait_until("the program runs", || file.exists());
-        let left: Pid = pid(std::fs::read_to_string(&file).unwrap().trim());
-        let first = Some(Pid::from_child(&member.0));
-        let watchers: Vec<Pid> = std::iter::successors(first, |pid| only_child(*pid)).take(3).collect();
+        let program = "setsid sh -c 'echo $$ > pid.new; mv pid.new pid; exec sleep 1000' & wait";
+        let member = Guard::start(&mut alone(&dir, program));
+        dir.wait_for("pid", "\n");
+        let left = pid(dir.read("pid").trim());
+        let watchers = guardians(&member);
         for (watcher, hit) in watchers.iter().zip(hits) {
             if let Some(signal) = hit {
                 send_signal(*watcher, signal).unwrap();
@@ -132,12 +139,14 @@ fn any_two_watchers_may_fail() {
     }
 }
 
-fn pid(text: &str) -> Pid {
-    Pid::from_raw(text.parse().unwrap()).unwrap()
+fn arguments(pid: Pid) -> Vec<u8> {
+    fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default()
 }
 
-fn arguments(pid: Pid) -> Vec<u8> {
-    std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default()
+/// The supervisor, its outer and its inner guardian.
+fn guardians(job: &Guard) -> [Pid; 3] {
+    let outer = only_child(job.pid()).unwrap();
+    [job.pid(), outer, only_child(outer).unwrap()]
 }
 
 /// The only child besides the sentinel and hooks.
@@ -146,14 +155,13 @@ fn only_child(parent: Pid) -> Option<Pid> {
 }
 
 fn children(parent: Pid) -> Vec<Pid> {
-    let tasks = std::fs::read_dir(format!("/proc/{parent}/task")).unwrap().map_while(Result::ok);
-    let children =
-        tasks.map(|task| std::fs::read_to_string(task.path().join("children")).unwrap_or_default());
+    let tasks = fs::read_dir(format!("/proc/{parent}/task")).unwrap().map_while(Result::ok);
+    let children = tasks.map(|task| fs::read_to_string(task.path().join("children")).unwrap_or_default());
     children.collect::<String>().split_whitespace().map(pid).collect()
 }
 
 fn is_sentinel(process: Pid) -> bool {
-    std::fs::read_to_string(format!("/proc/{process}/comm")).is_ok_and(|name| name == "gms-sentinel\n")
+    fs::read_to_string(format!("/proc/{process}/comm")).is_ok_and(|name| name == "gms-sentinel\n")
 }
 
 /// Whether it is there, and not only waits for its parent to take note of its end.
@@ -166,32 +174,19 @@ fn the_program_moves_to_the_member_that_an_operator_names() {
     let cluster = Cluster::start();
     let owner = cluster.next_owner(0);
     let to = (owner + 1) % 3;
-    let order = [
-        "roles",
-        "move",
-        "job",
-        "--to",
-        &format!("m{to}"),
-        "--at",
-        &cluster.members[&((owner + 2) % 3)].http,
-    ];
+    let at = &cluster.members[&((owner + 2) % 3)].http;
+    let order = ["roles", "move", "job", "--to", &format!("m{to}"), "--at", at];
     // The others may join after the first has begun.
     until("the move", || outcome(&order), |(code, _)| *code == 0);
     assert_eq!(cluster.next_owner(1), to);
-    let tokens: Vec<u64> = cluster.hosts.turns().into_iter().map(|(token, _)| token).collect();
-    assert!(tokens.is_sorted(), "two programs ran at the same time: {tokens:?}");
+    cluster.assert_no_overlap();
 }
 
 #[test]
 fn a_program_can_end_its_member() {
-    let run = |program: &str, more: &[&str]| {
-        let bind = free_addr();
-        let args =
-            ["lead", "job", "--alone", "--member-timeout", "1s", "--http", "127.0.0.1:0", "--bind", &bind];
-        outcome(&[&args[..], more, &["--", "sh", "-c", program]].concat())
-    };
-    assert_eq!(run("exit 7", &["--exit"]).0, 7);
-    assert_eq!(run(r#"test "$GMS_ROLE" = job && test "$GMS_TOKEN" -gt 0"#, &["--exit"]).0, 0);
+    let dir = tempfile::tempdir().unwrap();
+    says(&mut alone(&dir, "exit 7"), 7, "");
+    says(&mut alone(&dir, r#"test "$GMS_ROLE" = job && test "$GMS_TOKEN" -gt 0"#), 0, "");
 }
 
 #[test]
@@ -199,23 +194,16 @@ fn a_program_can_end_its_member() {
 fn a_dead_sentinel_holds_nobody_up() {
     let dir = tempfile::tempdir().unwrap();
     let program = "touch runs; until test -e end; do sleep 0.01; done; exit 7";
-    let mut command = gms(&["lead", "job", "--alone", "--exit", "--http", "127.0.0.1:0"]);
-    command.args(["--bind", &free_addr(), "--member-timeout", "1s", "--", "sh", "-c", program]);
-    command.current_dir(&dir).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    let mut member = Guard(command.spawn().unwrap());
+    let mut member = Guard::start(&mut alone(&dir, program));
     wait_until("the program runs", || dir.path().join("runs").exists());
-    let sentinel = children(Pid::from_child(&member.0)).into_iter().find(|child| is_sentinel(*child));
+    let sentinel = children(member.pid()).into_iter().find(|child| is_sentinel(*child));
     send_signal(sentinel.expect("it has a sentinel"), Signal::KILL).unwrap();
-    std::fs::write(dir.path().join("end"), "").unwrap();
+    dir.write("end", "");
     assert_eq!(member.ended().code(), Some(7));
 }
 
 #[test]
 fn what_can_not_work_is_refused() {
-    let (code, why) = outcome(&["lead", "job", "--", "true"]);
-    assert_eq!(code, 2);
-    assert!(why.contains("name the seeds, or add --alone"), "{why}");
-    let (code, why) = outcome(&["lead", "job", "--alone", "--", "/nowhere/at-all"]);
-    assert_eq!(code, 2);
-    assert!(why.contains("name an executable file"), "{why}");
+    ends_with(2, &["lead", "job", "--", "true"], &["name the seeds, or add --alone"]);
+    ends_with(2, &["lead", "job", "--alone", "--", "/nowhere/at-all"], &["name an executable file"]);
 }

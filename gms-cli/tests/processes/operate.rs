@@ -1,16 +1,10 @@
 //! What operators do to a scheduled job, and what they see when a cluster forgets.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::process::Command;
-use std::time::Duration;
-
-use rustix::process::Signal;
-use tempfile::TempDir;
 
 use crate::advice::follow;
 use crate::jobs::expect;
-use crate::support::{DEADLINE, MEMBER_TIMEOUT, Member, free_addr, gms, outcome, until, wait_until};
+use crate::support::*;
 
 /// `gms lead backup` as the member `a`. The flags follow.
 fn lead(schedule: &str) -> Command {
@@ -30,8 +24,8 @@ impl Site {
 
     pub(crate) fn start(schedule: &str, flags: &[&str]) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        fs::write(dir.path().join("job"), "").unwrap();
-        fs::write(dir.path().join("secret"), Self::SECRET).unwrap();
+        dir.write("job", "");
+        dir.write("secret", Self::SECRET);
         let mut command = lead(schedule);
         command.args(["--alone", "--bind", "127.0.0.1:0", "--member-timeout", "1s"]).args(flags);
         let member = Member::spawn("a", command.args(["--", "sh", "job"]).current_dir(&dir));
@@ -40,15 +34,13 @@ impl Site {
     }
 
     pub(crate) fn script(&self, text: &str) {
-        fs::write(self.dir.path().join("job"), text).unwrap();
+        self.dir.write("job", text);
     }
 
     /// Runs a command once.
     #[track_caller]
     fn order(&self, line: &str, code: i32, complaint: &str) {
-        let args: Vec<_> = line.split(' ').chain(["--at", &self.member.http]).collect();
-        let said = outcome(&args);
-        assert!(said.0 == code && said.1.contains(complaint), "gms {line}: {said:?}");
+        complains(gms(&words(line)).args(["--at", &self.member.http]), code, &[complaint]);
     }
 }
 
@@ -77,9 +69,8 @@ fn a_failure_is_acknowledged_or_run_again() {
     site.script("true");
     site.order("roles run backup --wait", 0, "");
     site.order("status", 0, "");
-    assert!(
-        metric(member, "last_success_timestamp_seconds") > metric(member, "known_since_timestamp_seconds")
-    );
+    let time = |name| metric(member, &format!("{name}_timestamp_seconds"));
+    assert!(time("last_success") > time("known_since"));
     assert_eq!(metric(member, "notices_total"), Some(2.0));
     expect(at, "history", 0, "an operator asked for a run of backup");
     expect(at, "history", 0, "an operator acknowledged the failure of backup");

@@ -1,13 +1,8 @@
 //! A scheduled time that comes due while all hosts are down.
 
-use std::fs;
-use std::path::PathBuf;
-use std::process::Command;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
-use serde_json::Value;
-
-use crate::support::{Hosts, Member, build, gms, outcome, released, wait_until};
+use crate::support::*;
 
 const DURABLE: &str = "--durable-schedules";
 const JOB: &str = "GET /v1/roles/job";
@@ -68,8 +63,7 @@ fn a_stay_with_release_0_1_2_leaves_no_intact_memo() {
 
 #[test]
 fn durable_schedules_need_a_state_directory() {
-    let (code, said) = outcome(&["run", "--bind", "127.0.0.1:0", "--http", "off", DURABLE]);
-    assert!(code == 2 && said.contains("needs --state-dir"), "{code}: {said}");
+    ends_with(2, &["run", "--bind", "127.0.0.1:0", "--http", "off", DURABLE], &["needs --state-dir"]);
 }
 
 /// Seeds with one job, which is due once at `due` and then not for an hour.
@@ -104,17 +98,14 @@ impl Site {
 
     /// Waits until both copies of a host's memo have the schedule.
     fn wait_stored(&self, host: usize) {
-        let has_it = |file| {
-            String::from_utf8_lossy(&fs::read(self.state(host).join(file)).unwrap_or_default())
-                .contains("@every")
-        };
+        let read = |file| fs::read(self.state(host).join(file)).unwrap_or_default();
+        let has_it = |file| String::from_utf8_lossy(&read(file)).contains("@every");
         wait_until("the schedule is stored", || ["memo.a", "memo.b"].into_iter().all(has_it));
     }
 
     fn copy(&self) -> Self {
         let copy = Self { hosts: Hosts { addrs: self.hosts.addrs.clone(), ..Hosts::new(0) }, ..*self };
-        let status = Command::new("cp").arg("-r").args([self.state(0), copy.state(0)]).status();
-        assert!(status.unwrap().success());
+        stdout(Command::new("cp").arg("-r").args([self.state(0), copy.state(0)]));
         copy
     }
 
@@ -131,10 +122,8 @@ impl Site {
         let start = |host| {
             let schedule = format!("@every {}s", self.period);
             let mut lead = self.member(gms(&["lead", "job", "--schedule", &schedule, self.flag]), host);
-            Member::spawn(
-                &format!("m{host}"),
-                lead.args(["--", "sh", "-c", "echo $GMS_SCHEDULED_AT >> runs"]),
-            )
+            lead.args(["--", "sh", "-c", "echo $GMS_SCHEDULED_AT >> runs"]);
+            Member::spawn(&format!("m{host}"), lead)
         };
         (0..self.hosts.addrs.len()).map(start).collect()
     }

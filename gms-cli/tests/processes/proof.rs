@@ -3,23 +3,15 @@
 #[path = "../../../gms-conformance/src/proxy.rs"]
 mod proxy;
 
-use rustix::process::Signal;
 use tokio::runtime::Runtime;
 
-use crate::support::{Member, free_addr, gms, run, words};
-
-fn said(args: &[&str]) -> String {
-    String::from_utf8(run(args).stdout).unwrap()
-}
+use crate::support::*;
 
 /// A seed, and the owner of a role, which the seed watches.
 fn seed_and_owner(owner_flags: &[&str]) -> (Member, Member) {
     let start = |name, command: &[&str], flags: &[&str]| {
-        let mut command = gms(command);
-        command
-            .args(["--name", name, "--json", "--http", "127.0.0.1:0", "--member-timeout", "2s"])
-            .args(flags);
-        Member::spawn(name, command)
+        let common = ["--name", name, "--json", "--http", "127.0.0.1:0", "--member-timeout", "2s"];
+        Member::spawn(name, gms(command).args(common).args(flags))
     };
     let seed = start("seed", &["run", "--bind", "127.0.0.1:0"], &[]);
     let flags = [owner_flags, &["--", "sleep", "600"]].concat();
@@ -31,8 +23,7 @@ fn seed_and_owner(owner_flags: &[&str]) -> (Member, Member) {
 fn expect_cause(seed: &mut Member, cause: &str, words: &str) {
     assert_eq!(seed.wait_event("takeover_waits")["cause"], cause);
     seed.wait_answer("GET /v1/explain/owner", |story| story.to_string().contains(words));
-    let story = said(&["why", "owner", "--at", &seed.http]);
-    assert!(story.contains("Its jobs waited") && story.contains(words), "{story}");
+    assert_has(&shown(&["why", "owner", "--at", &seed.http]), &["Its jobs waited", words]);
 }
 
 #[test]
@@ -47,7 +38,7 @@ fn why_names_the_proxy() {
 #[test]
 fn why_names_the_old_wire_version() {
     let (mut seed, owner) = seed_and_owner(&["--bind", &free_addr()]);
-    said(&["versions", "limit", "1", "--at", &seed.http]);
+    shown(&["versions", "limit", "1", "--at", &seed.http]);
     seed.wait_answer("GET /v1/view", |view| view["wire_version"] == 1);
     owner.signal(Signal::KILL);
     expect_cause(&mut seed, "old_wire", "wire version 1");
@@ -64,8 +55,7 @@ fn the_doctor_warns_of_a_proxy() {
         {
             let line =
                 format!("doctor --transport {transport} --http off --bind {} --join {join}", free_addr());
-            let report = said(&words(&line));
-            assert!(report.contains(expected), "{report}");
+            assert_has(&shown(&words(&line)), &[expected]);
         }
     }
 }

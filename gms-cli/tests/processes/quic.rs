@@ -1,8 +1,6 @@
 //! Clusters over QUIC: the same life as over UDP, and what does not fit.
 
-use rustix::process::Signal;
-
-use crate::support::{Member, cluster_with, free_addr, outcome, seeds};
+use crate::support::*;
 
 pub(crate) const QUIC: [&str; 2] = ["--transport", "quic"];
 
@@ -22,8 +20,7 @@ fn a_killed_coordinator_and_a_stopped_member_are_found_and_a_leaver_leaves() {
     members[2].wait_gone("joined", "m2");
     members[0].signal(Signal::KILL);
     members[2].wait_gone("crashed", "m1");
-    members[1].signal(Signal::TERM);
-    assert_eq!(members[1].ended(), Some(0));
+    assert_eq!(members[1].end_by(Signal::TERM), Some(0));
     members[2].wait_gone("left", "m2");
 }
 
@@ -31,8 +28,7 @@ fn a_killed_coordinator_and_a_stopped_member_are_found_and_a_leaver_leaves() {
 fn a_restart_on_the_same_address_replaces_its_predecessor_in_one_view() {
     let mut members = cluster(&[]);
     let mut last = members.pop().unwrap();
-    last.signal(Signal::KILL);
-    last.ended();
+    last.end_by(Signal::KILL);
     let seed = format!("{},{}", seeds(&members), last.addr);
     let mut again = Member::start_at("m3", &last.addr, &[&seed], &QUIC);
     again.wait_event("joined");
@@ -46,11 +42,8 @@ fn members_of_different_transports_say_so() {
     let quic = Member::start_at("m1", "127.0.0.1:0", &[], &QUIC);
     let join = ["run", "--bind", "127.0.0.1:0", "--http", "off", "--join-timeout", "2s", "--join"];
     for (seed, flags) in [(&udp.addr, &QUIC[..]), (&quic.addr, &[])] {
-        let (code, said) = outcome(&[&join[..], &[seed], flags].concat());
-        let reason = format!(
-            "seed {seed} speaks another transport: start this member with the transport of the others"
-        );
-        assert!(code == 3 && said.contains(&reason), "{said}");
+        let why = "speaks another transport: start this member with the transport of the others";
+        complains(gms(&join).arg(seed).args(flags), 3, &[&format!("seed {seed} {why}")]);
     }
 }
 
@@ -59,16 +52,14 @@ fn a_cluster_moves_to_the_other_transport_and_back() {
     let dir = tempfile::tempdir().unwrap();
     let addrs = [free_addr(), free_addr(), free_addr()];
     let start = |n: usize, transport: &str| {
-        let state = dir.path().join(n.to_string());
-        let flags = ["--transport", transport, "--state-dir", state.to_str().unwrap()];
+        let flags = ["--transport", transport, "--state-dir", &dir.file(&n.to_string())];
         Member::start_at(&format!("m{n}"), &addrs[n], &[&addrs.join(",")], &flags)
     };
     let mut members = [0, 1, 2].map(|n| start(n, "udp"));
     members.iter_mut().for_each(Member::wait_lease);
     for transport in ["quic", "udp"] {
         let restart = |member: &mut Member, n| {
-            member.signal(Signal::TERM);
-            member.ended();
+            member.end_by(Signal::TERM);
             *member = start(n, transport);
         };
         restart(&mut members[0], 0);
@@ -91,10 +82,7 @@ fn a_cluster_moves_to_the_other_transport_and_back() {
 fn a_joiner_names_the_ip_version_it_lacks() {
     for transport in ["udp", "quic"] {
         let join = ["--bind", "127.0.0.1:0", "--http", "off", "--join", "[::1]:9", "--join-timeout", "2s"];
-        let (code, said) = outcome(&[&["run", "--transport", transport][..], &join].concat());
-        assert!(
-            code == 3 && said.contains("uses an IP version") && said.contains("--bind [::]:PORT"),
-            "{said}"
-        );
+        let mut run = gms(&["run", "--transport", transport]);
+        complains(run.args(join), 3, &["uses an IP version", "--bind [::]:PORT"]);
     }
 }

@@ -14,11 +14,7 @@ mod record;
 mod rolling;
 mod schedules;
 
-use std::process::Command;
-
-use serde_json::Value;
-
-use crate::support::{Member, gms, stdout, until};
+use crate::support::*;
 
 /// The folders of what the releases wrote. Each has the name of its commit.
 const V0_1_0: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/bd52e3c");
@@ -37,7 +33,7 @@ fn since(first: &str) -> impl Iterator<Item = &'static str> {
 }
 
 fn recorded(release: &str, file: &str) -> String {
-    std::fs::read_to_string(format!("{release}/{file}")).unwrap()
+    fs::read_to_string(format!("{release}/{file}")).unwrap()
 }
 
 fn recorded_json(release: &str, file: &str) -> Value {
@@ -51,10 +47,9 @@ fn assert_kept(path: &str, old: &Value, new: &Value) {
             fields.iter().for_each(|(key, old)| assert_kept(&format!("{path}.{key}"), old, &new[key]));
         }
         Value::Array(items) => {
-            items
-                .iter()
-                .enumerate()
-                .for_each(|(at, old)| assert_kept(&format!("{path}[{at}]"), old, &new[at]));
+            for (at, old) in items.iter().enumerate() {
+                assert_kept(&format!("{path}[{at}]"), old, &new[at]);
+            }
         }
         _ => assert_eq!(old, new, "{path}: the release (left), this build (right)"),
     }
@@ -75,4 +70,10 @@ fn alone(flags: &str) -> Command {
 /// Waits until `member` may act in a view of `size` members.
 fn wait_ready(member: &Member, size: usize) {
     stdout(&mut command(&format!("wait --ready --members {size} --timeout 50s --at {}", member.http)));
+}
+
+fn wait_wire_version(members: &[Member], version: u64) {
+    for member in members {
+        member.wait_answer("GET /v1/view", |view| view["wire_version"] == version);
+    }
 }

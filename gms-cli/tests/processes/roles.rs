@@ -12,7 +12,7 @@ fn lead(role: &str, name: &str, bind: &str, join: &str) -> Member {
 }
 
 fn printed(command: &str, at: &Member) -> String {
-    String::from_utf8(run(&[command, "--at", &at.http]).stdout).unwrap()
+    shown(&[command, "--at", &at.http])
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn roles_that_look_alike_are_told_apart() {
 fn status_reports_a_stuck_move() {
     let seed = free_addr();
     let owner = lead("job", "m1", &seed, &seed);
-    let program = owner.wait_log("at work").rsplit(' ').next().unwrap().parse().ok().and_then(Pid::from_raw);
+    let program = pid(owner.wait_log("at work").rsplit(' ').next().unwrap());
     let _next = lead("job", "m2", "127.0.0.1:0", &seed);
     owner.wait_answer("GET /v1/roles/job", |role| role["candidates"] == json!(["m1", "m2"]));
     let listed = |query| owner.get(&format!("/v1/roles{query}"))["roles"][0].clone();
@@ -73,9 +73,7 @@ fn status_reports_a_stuck_move() {
     assert_eq!((&brief["owner"], &brief["job"]["candidates"]), (&json!("m1"), &json!([])));
     assert_eq!(owner.http("POST /v1/roles/job/move", r#"{"to": "m2"}"#).0, 202);
     owner.wait_warning("the move to m2 is stuck");
-    follow(&owner.http, "stuck_handover", "it must end", || {
-        send_signal(program.unwrap(), Signal::KILL).unwrap()
-    });
+    follow(&owner.http, "stuck_handover", "it must end", || send_signal(program, Signal::KILL).unwrap());
 }
 
 #[test]

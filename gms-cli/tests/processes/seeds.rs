@@ -1,7 +1,5 @@
 //! Mistakes in `--join` that would make several clusters.
 
-use std::io::Write as _;
-
 use tempfile::NamedTempFile;
 
 use crate::advice::follow;
@@ -21,13 +19,12 @@ fn a_longer_list_founds_no_second_cluster() {
         let event = other.wait(|e| e["event"] == "waiting" || e["event"] == "lease_started");
         assert!(event["advice"].to_string().contains("gms seeds add"), "{event}");
     }
-    let said = String::from_utf8(run(&["status", "--at", &others[0].http]).stdout).unwrap();
+    let said = shown(&["status", "--at", &others[0].http]);
     assert!(said.contains("has other seeds") && !said.contains("is this member"), "{said}");
     first.wait_log("gms seeds add");
     first.wait_warning(&format!("{} has other seeds", addrs[1]));
 
-    first.signal(Signal::KILL);
-    first.ended();
+    first.end_by(Signal::KILL);
     let mut first = Member::start_at("m1", &addrs[0], &[&all], &[]);
     first.wait_view(&["m1", "m2", "m3"]);
 }

@@ -1,10 +1,8 @@
 //! A member under a service manager, which the test plays.
 
-use std::io::Read as _;
 use std::os::unix::net::UnixDatagram;
-use std::process::Stdio;
 
-use crate::support::{DEADLINE, Guard, build, free_addr, gms, outcome};
+use crate::support::*;
 
 #[test]
 fn a_service_manager_learns_that_the_member_is_ready_and_works() {
@@ -29,9 +27,9 @@ fn a_service_manager_learns_that_the_member_is_ready_and_works() {
 fn a_member_raises_its_open_file_limit() {
     let script = r#"ulimit -Sn 100 && ulimit -Hn 900 && exec "$0" run --bind 127.0.0.1:0 --http off --json"#;
     let mut shell = build("sh", &["-c", script, env!("CARGO_BIN_EXE_gms")]);
-    let mut member = Guard(shell.stdout(Stdio::piped()).spawn().unwrap());
-    member.0.stdout.as_mut().unwrap().read_exact(&mut [0]).expect("the member reports its start");
-    let limits = std::fs::read_to_string(format!("/proc/{}/limits", member.0.id())).unwrap();
+    let (member, mut events) = Guard::with_lines(&mut shell);
+    events.next().expect("the member reports its start");
+    let limits = fs::read_to_string(format!("/proc/{}/limits", member.0.id())).unwrap();
     let line = limits.lines().find_map(|line| line.strip_prefix("Max open files")).unwrap();
     assert_eq!(line.split_whitespace().collect::<Vec<_>>(), ["900", "900", "files"]);
 }
@@ -41,7 +39,7 @@ fn an_early_notice_needs_no_majority() {
     let dir = tempfile::tempdir().unwrap();
     let manager = UnixDatagram::bind(dir.path().join("notify")).unwrap();
     manager.set_read_timeout(Some(DEADLINE)).unwrap();
-    let path = dir.path().join("gms.sock").display().to_string();
+    let path = dir.file("gms.sock");
     let at = format!("unix:{path}");
     let mut member = gms(&["run", "--bind", "127.0.0.1:0", "--http", "off", "--join", &free_addr()]);
     member.args(["--notify-early", "--socket", &at]).env("NOTIFY_SOCKET", dir.path().join("notify"));
@@ -55,6 +53,5 @@ fn an_early_notice_needs_no_majority() {
 
 #[test]
 fn a_socket_needs_a_path() {
-    let (code, said) = outcome(&["run", "--bind", "127.0.0.1:0", "--http", "off", "--socket", "unix:"]);
-    assert!(code == 2 && said.contains("the path is missing"), "{said}");
+    ends_with(2, &words("run --bind 127.0.0.1:0 --http off --socket unix:"), &["the path is missing"]);
 }

@@ -1,29 +1,24 @@
 //! `gms seeds set` and `--state-dir`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io::{BufRead as _, BufReader};
-use std::path::PathBuf;
 
 use rustix::process::test_kill_process;
 
 use crate::advice::follow;
+use crate::jobs::seed;
 use crate::support::*;
 
 /// Hosts 0 to 4, each with an address and a state directory.
 struct Site {
     members: BTreeMap<usize, Member>,
     addrs: [String; 5],
-    dir: tempfile::TempDir,
+    dir: TempDir,
 }
 
 impl Site {
     fn new() -> Self {
-        Self {
-            members: BTreeMap::new(),
-            addrs: std::array::from_fn(|_| free_addr()),
-            dir: tempfile::tempdir().unwrap(),
-        }
+        let (addrs, dir) = (ALL.map(|_| free_addr()), tempfile::tempdir().unwrap());
+        Self { members: BTreeMap::new(), addrs, dir }
     }
 
     fn running(hosts: &[usize], join: &[usize]) -> Self {
@@ -90,27 +85,14 @@ impl Site {
 
     /// Waits for the job, and checks that it was started once and still runs with that token.
     fn assert_one_run(&self) -> Pid {
-        let file = self.dir.path().join("runs");
-        let runs = || fs::read_to_string(&file).unwrap_or_default();
-        self.members
-            .values()
-            .next()
-            .unwrap()
-            .wait_answer("GET /v1/roles/job", |role| runs().ends_with(&format!(" {}\n", role["token"])));
-        let runs = runs();
+        let has_run = |role: &Value| self.dir.read("runs").ends_with(&format!(" {}\n", role["token"]));
+        self.members.values().next().unwrap().wait_answer("GET /v1/roles/job", has_run);
+        let runs = self.dir.read("runs");
         assert_eq!(runs.lines().count(), 1, "{runs}");
-        let program = Pid::from_raw(runs.split(' ').next().unwrap().parse().unwrap()).unwrap();
+        let program = pid(runs.split(' ').next().unwrap());
         test_kill_process(program).unwrap();
         program
     }
-}
-
-fn assert_fails(command: &mut Command, code: i32, text: &str) {
-    let output = finish(command);
-    assert!(
-        output.status.code() == Some(code) && String::from_utf8_lossy(&output.stderr).contains(text),
-        "{output:?}"
-    );
 }
 
 const ALL: [usize; 5] = [0, 1, 2, 3, 4];
@@ -124,8 +106,7 @@ fn one_host_grows_to_five_without_a_break() {
     for (host, warning) in [(0, "--join is out of date"), (4, "which this member takes over")] {
         let mut doctor = gms(&["doctor", "--bind", &site.addrs[host], "--join", &site.list(&[0])]);
         doctor.args(["--name", &format!("h{host}"), "--http", "off"]).env("GMS_STATE_DIR", site.state(host));
-        let said = stdout(&mut doctor);
-        assert!(said.contains(warning), "{said}");
+        assert_has(&stdout(&mut doctor), &[warning]);
     }
     // One has the list to come, and one a copy of the first settings.
     site.start(&[3], &ALL);
@@ -166,12 +147,11 @@ fn an_interrupted_change_goes_on_elsewhere() {
     let obstacle = site.state(2).join("seeds.new");
     fs::create_dir(&obstacle).unwrap();
     let list = site.list(&[0, 1, 2]);
-    let mut command = Guard(site.setting(0, &list, "50s").stdout(Stdio::piped()).spawn().unwrap());
-    let said = BufReader::new(command.0.stdout.take().unwrap()).lines().next().unwrap().unwrap();
-    assert_eq!(said, format!("added {}", site.addrs[1]));
-    drop(command);
+    let (command, mut said) = Guard::with_lines(&mut site.setting(0, &list, "50s"));
+    assert_eq!(said.next().unwrap(), format!("added {}", site.addrs[1]));
+    drop((said, command));
     site.members[&2].wait_warning("can't be stored");
-    assert_fails(&mut site.setting(1, &list, "2s"), 1, "not stored yet at h2");
+    complains(&mut site.setting(1, &list, "2s"), 1, &["not stored yet at h2"]);
 
     site.kill(&ALL);
     site.start(&[0, 1, 2], &[0]);
@@ -187,11 +167,10 @@ fn a_change_waits_for_its_member_to_join() {
     site.start(&[1], &[0, 1]);
     let list = site.list(&[0, 1]);
     let mut command = site.setting(1, &list, "50s");
-    let operator = std::thread::spawn(move || finish(&mut command));
-    assert_fails(&mut site.setting(1, &list, "2s"), 1, "this member is joining");
+    let operator = std::thread::spawn(move || stdout(&mut command));
+    complains(&mut site.setting(1, &list, "2s"), 1, &["this member is joining"]);
     site.start(&[0], &[0]);
-    let output = operator.join().unwrap();
-    assert!(output.status.success(), "{output:?}");
+    operator.join().unwrap();
     site.wait_one_cluster(&[0, 1]);
 }
 
@@ -200,13 +179,10 @@ fn two_operators_do_not_fight_for_ever() {
     let site = Site::running(&ALL, &[0]);
     site.assert_one_run();
     let commands = [[0, 1, 2], [0, 3, 4]].map(|seeds| site.setting(seeds[1], &site.list(&seeds), "50s"));
-    for operator in commands.map(|mut command| std::thread::spawn(move || finish(&mut command))) {
-        let output = operator.join().unwrap();
-        assert!(
-            output.status.success() || String::from_utf8_lossy(&output.stderr).contains("somebody else"),
-            "{output:?}"
-        );
-    }
+    side_by_side(commands, |mut command| {
+        let (code, _, said) = streams(&mut command);
+        assert!(code == 0 || said.contains("somebody else"), "{said}");
+    });
     site.set(0, &ALL);
     site.assert_one_run();
 }
@@ -250,7 +226,7 @@ fn a_sole_seed_with_company_limits_its_program() {
     site.start(&[1], &[0]);
     site.wait_one_cluster(&[0]);
     // This waits for a member that never comes, and gives the guardians time to hear of the others.
-    assert_fails(&mut site.setting(0, &site.list(&[0, 3]), "1s"), 1, "no member has the address");
+    complains(&mut site.setting(0, &site.list(&[0, 3]), "1s"), 1, &["no member has the address"]);
     let program = site.assert_one_run();
     site.members[&0].signal(Signal::STOP);
     site.members[&1].wait_answer("GET /v1/view", |_| test_kill_process(program).is_err());
@@ -276,8 +252,8 @@ fn needs_restarts(program: &str) {
     site.wait_one_cluster(&[0]);
     site.set(1, &[0]);
     let mut set = site.setting(1, &site.list(&[0, 1]), "50s");
-    assert_fails(&mut set, 1, "older release: h0. Restart them with --state-dir");
-    assert_fails(&mut site.setting(0, &site.list(&[0, 1]), "50s"), 1, "`gms seeds add`");
+    complains(&mut set, 1, &["older release: h0. Restart them with --state-dir"]);
+    complains(&mut site.setting(0, &site.list(&[0, 1]), "50s"), 1, &["`gms seeds add`"]);
     let added = outcome(&["seeds", "add", &site.addrs[1], "--at", &site.members[&1].http]);
     assert_eq!(added, (0, String::new()));
     site.members[&0].wait_answer("GET /v1/seeds", |seeds| seeds["outdated"] == json!(["h0"]));
@@ -287,21 +263,20 @@ fn needs_restarts(program: &str) {
 fn mistakes_are_named_and_change_nothing() {
     let mut site = Site::running(&[0, 1], &[0]);
     site.set(0, &[0]);
-    assert_fails(&mut site.setting(0, &site.list(&[0, 1, 2]), "2s"), 1, "no member has the address");
+    complains(&mut site.setting(0, &site.list(&[0, 1, 2]), "2s"), 1, &["no member has the address"]);
     let ten: Vec<String> = (1..=10).map(|n| format!("127.0.0.{n}")).collect();
-    assert_fails(&mut site.setting(0, &ten.join("; "), "2s"), 2, "10 seeds are too many");
+    complains(&mut site.setting(0, &ten.join("; "), "2s"), 2, &["10 seeds are too many"]);
     assert_eq!(site.members[&0].http("POST /v1/seeds/step", r#"{"seeds": []}"#).0, 422);
     site.wait_one_cluster(&[0]);
 
     let mut run = site.configure(gms(&["run"]), 2, &[0]);
-    assert_fails(run.arg("--state-dir").arg(site.state(1)), 2, "another member uses it");
-    site.members[&1].signal(Signal::TERM);
-    site.members.get_mut(&1).unwrap().ended();
+    complains(run.arg("--state-dir").arg(site.state(1)), 2, &["another member uses it"]);
+    site.members.get_mut(&1).unwrap().end_by(Signal::TERM);
     let file = site.state(1).join("seeds");
     let edited = fs::read_to_string(&file).unwrap().replace(&site.addrs[0], &site.addrs[2]);
     for (text, why) in [(edited, "checksum"), (String::new(), "damaged"), ("#".repeat(70_000), "64 KiB")] {
         fs::write(&file, &text).unwrap();
-        assert_fails(&mut run, 2, why);
+        complains(&mut run, 2, &[why]);
         assert_eq!(fs::read_to_string(&file).unwrap(), text);
     }
 }
@@ -309,16 +284,13 @@ fn mistakes_are_named_and_change_nothing() {
 #[test]
 fn a_restart_with_a_shorter_timeout_outlasts_the_old_leases() {
     let dir = tempfile::tempdir().unwrap();
-    let start = |timeout: &str| {
-        let mut run =
-            gms(&["run", "--bind", "127.0.0.1:0", "--http", "127.0.0.1:0", "--json", "--log", "warn"]);
-        Member::spawn("a", run.args(["--member-timeout", timeout, "--state-dir"]).arg(dir.path()))
-    };
+    let state = dir.path().to_str().unwrap();
+    let start = |timeout| seed("a", &["--log", "warn", "--member-timeout", timeout, "--state-dir", state]);
     let copies = || ["memo.a", "memo.b"].map(|name| fs::read(dir.path().join(name)).unwrap_or_default());
     let first = start("4s");
     wait_until("the memo", || matches!(copies(), [one, other] if !one.is_empty() && one == other));
     drop(first);
-    fs::write(dir.path().join("memo.a"), "gms mem").unwrap();
+    dir.write("memo.a", "gms mem");
     let began = Instant::now();
     let mut second = start("400ms");
     second.wait_log("memo.a is damaged");

@@ -1,31 +1,26 @@
 //! The simulation, as a stranger starts it.
 
-use std::io::{BufRead as _, BufReader, Read as _};
-
 use crate::support::*;
 
 /// Flags of a small cluster.
 const SMALL: [&str; 7] = ["simulate", "--members", "5", "--member-timeout", "1s", "--for", "15s"];
 
 fn simulated(more: &[&str]) -> (i32, String, String) {
-    let output = run(&[&SMALL, more].concat());
-    let text = |bytes| String::from_utf8(bytes).unwrap();
-    (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
+    streams(gms(&SMALL).args(more))
+}
+
+/// The output of a run that must succeed.
+#[track_caller]
+fn report(more: &[&str]) -> String {
+    stdout(gms(&SMALL).args(more))
 }
 
 #[test]
 fn a_death_is_reported_for_people() {
     let (code, told, said) = simulated(&[]);
     assert_eq!((code, said.as_str()), (0, ""), "{told}");
-    for part in [
-        "5 members, member timeout 1.00 s, seed 0",
-        "lost         1",
-        "removed      1",
-        "4 members alive, all in view",
-        "times real time",
-    ] {
-        assert!(told.contains(part), "{told}");
-    }
+    assert_has(&told, &["5 members, member timeout 1.00 s, seed 0", "lost         1", "removed      1"]);
+    assert_has(&told, &["4 members alive, all in view", "times real time"]);
 }
 
 #[test]
@@ -43,10 +38,8 @@ fn reports_count_checked_and_exempt_cases() {
 
 /// Runs a scenario file of the simulator's own tests.
 fn stored(name: &str) -> (i32, String, String) {
-    let output =
-        run(&["simulate", "--scenario", &format!("{}/../gms-sim/tests/{name}", env!("CARGO_MANIFEST_DIR"))]);
-    let text = |bytes| String::from_utf8(bytes).unwrap();
-    (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
+    let file = format!("{}/../gms-sim/tests/{name}", env!("CARGO_MANIFEST_DIR"));
+    streams(&mut gms(&["simulate", "--scenario", &file]))
 }
 
 #[test]
@@ -66,11 +59,9 @@ fn retired_scenario_keys_get_one_warning_each() {
 fn the_same_seed_is_the_same_report_and_trace() {
     let dir = tempfile::tempdir().unwrap();
     let twice = ["first.jsonl", "second.jsonl"].map(|name| {
-        let file = dir.path().join(name).display().to_string();
-        let (code, told, said) =
-            simulated(&["--loss", "2%", "--crash", "1", "--seed", "9", "--json", "--trace", &file]);
-        assert_eq!(code, 0, "{said}");
-        (told, std::fs::read(file).unwrap())
+        let file = dir.file(name);
+        let told = report(&["--loss", "2%", "--crash", "1", "--seed", "9", "--json", "--trace", &file]);
+        (told, fs::read(file).unwrap())
     });
     assert_eq!(twice[0], twice[1]);
     let report: Value = serde_json::from_str(&twice[0].0).unwrap();
@@ -82,11 +73,7 @@ fn the_same_seed_is_the_same_report_and_trace() {
 
 #[test]
 fn the_same_seeds_are_the_same_sum_whichever_core_is_first() {
-    let [first, second] = [(); 2].map(|()| {
-        let (code, told, said) = simulated(&["--loss", "1%", "--seeds", "5", "--json"]);
-        assert_eq!(code, 0, "{said}");
-        told
-    });
+    let [first, second] = [(); 2].map(|()| report(&["--loss", "1%", "--seeds", "5", "--json"]));
     assert_eq!(first, second);
     let report: Value = serde_json::from_str(&first).unwrap();
     assert_eq!((&report["done"], &report["simulated_ms"]), (&5.into(), &75_000.into()));
@@ -98,12 +85,8 @@ fn documented(after: &str) -> Vec<String> {
     let (_, table) = text.split_once(after).unwrap();
     let rows =
         table.lines().skip_while(|line| !line.starts_with("| `")).take_while(|line| line.starts_with("| `"));
-    let cells = rows.map(|row| row.split('|').nth(1).unwrap().to_owned());
-    cells
-        .flat_map(|cell| {
-            cell.split(',').map(|field| field.trim().trim_matches('`').to_owned()).collect::<Vec<_>>()
-        })
-        .collect()
+    let fields = rows.flat_map(|row| row.split('|').nth(1).unwrap().split(','));
+    fields.map(|field| field.trim().trim_matches('`').to_owned()).collect()
 }
 
 fn keys(report: &Value) -> Vec<String> {
@@ -118,18 +101,16 @@ fn the_report_has_the_documented_fields() {
         (&["--json"][..], "One run adds these fields:"),
         (&["--seeds", "2", "--json"], "With `--seeds`, the report adds these fields instead"),
     ] {
-        let (code, told, said) = simulated(flags);
-        assert_eq!(code, 0, "{said}");
         let mut expected = [documented("## The report as JSON"), documented(table)].concat();
         expected.sort_unstable();
-        assert_eq!(keys(&serde_json::from_str(&told).unwrap()), expected);
+        assert_eq!(keys(&report(flags).parse().unwrap()), expected);
     }
 }
 
 #[test]
 fn an_invariant_that_breaks_ends_with_one_and_its_scenario_breaks_again() {
     let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("small.toml").display().to_string();
+    let file = dir.file("small.toml");
     // Nothing heals within a millisecond.
     let hasty = ["--crash", "1", "--crash-detection", "strict", "--at", "14s", "--heal", "1ms"];
     let (code, told, said) = simulated(&[&hasty[..], &["--seeds", "3", "--json", "--save", &file]].concat());
@@ -138,38 +119,23 @@ fn an_invariant_that_breaks_ends_with_one_and_its_scenario_breaks_again() {
     let report: Value = serde_json::from_str(&told).unwrap();
     assert_eq!((&report["ok"], &report["done"]), (&false.into(), &1.into()));
     let violation = &report["violation"];
-    assert_eq!(violation["scenario"], std::fs::read_to_string(&file).unwrap());
+    assert_eq!(violation["scenario"], fs::read_to_string(&file).unwrap());
     assert!(!violation["steps"].as_array().unwrap().is_empty());
     let command = violation["command"].as_str().unwrap();
     assert!(command.ends_with("--heal 1ms --seed 0") && !command.contains("--seeds"), "{command}");
-    let (code, _, again) = {
-        let output = run(&["simulate", "--scenario", &file]);
-        (output.status.code().unwrap(), output.stdout, String::from_utf8(output.stderr).unwrap())
-    };
-    assert_eq!((code, again), (1, said));
+    assert_eq!(outcome(&["simulate", "--scenario", &file]), (1, said));
 }
 
 #[test]
 fn flags_become_a_file_that_is_the_same_run() {
     let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("world.toml").display().to_string();
     let flags = ["--crash", "1", "--leave", "1", "--loss", "1%", "--seed", "4"];
-    let (code, toml, said) = simulated(&[&flags[..], &["--print-scenario"]].concat());
-    assert_eq!(code, 0, "{said}");
-    std::fs::write(&file, toml).unwrap();
+    let file = dir.write("world.toml", report(&[&flags[..], &["--print-scenario"]].concat()));
     let (_, by_flags, _) = simulated(&[&flags[..], &["--json"]].concat());
-    let output = run(&["simulate", "--scenario", &file, "--json"]);
-    let by_file = String::from_utf8(output.stdout).unwrap();
-    let mut child = Guard(
-        gms(&["simulate", "--scenario", "-", "--json"])
-            .stdin(std::fs::File::open(&file).unwrap())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap(),
-    );
-    let mut by_stdin = String::new();
-    child.0.stdout.take().unwrap().read_to_string(&mut by_stdin).unwrap();
-    assert_eq!(by_stdin, by_file);
+    let by_file = shown(&["simulate", "--scenario", &file, "--json"]);
+    let by_stdin =
+        gms(&["simulate", "--scenario", "-", "--json"]).stdin(fs::File::open(&file).unwrap()).output();
+    assert_eq!(String::from_utf8(by_stdin.unwrap().stdout).unwrap(), by_file);
     assert_eq!(by_file, by_flags.replace(r#""workload":"flags""#, r#""workload":"scenario""#));
 }
 
@@ -195,16 +161,14 @@ fn bad_flags_end_with_two() {
         (&["--seeds", "0"], "1..=1000000000"),
         (&["--trace", "/nonexistent/trace"], "--trace /nonexistent/trace can't be written"),
     ] {
-        let (code, _, said) = simulated(flags);
-        assert_eq!(code, 2, "{flags:?}: {said}");
-        assert!(said.contains(hint), "{flags:?}: {said}");
+        complains(gms(&SMALL).args(flags), 2, &[hint]);
     }
 }
 
 #[test]
 fn bad_files_end_with_two_and_name_the_line() {
     let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("bad.toml").display().to_string();
+    let file = dir.file("bad.toml");
     for (text, hint) in [
         (
             "members = 5\nmembrs = 4\n",
@@ -217,7 +181,7 @@ fn bad_files_end_with_two_and_name_the_line() {
         ),
         ("members = 70000\n", "members is 70000"),
     ] {
-        std::fs::write(&file, text).unwrap();
+        fs::write(&file, text).unwrap();
         let said = ends_with(2, &["simulate", "--scenario", &file], &[hint]);
         assert_eq!(said.lines().count(), 1, "{said}");
     }
@@ -225,23 +189,19 @@ fn bad_files_end_with_two_and_name_the_line() {
 
 #[test]
 fn published_scenarios_are_listed() {
-    let output = run(&["simulate", "--published", "list"]);
-    let text = String::from_utf8(output.stdout).unwrap();
-    assert!(output.status.success());
-    assert!(text.contains("r2-crashes-1000 "), "{text}");
+    assert_has(&printed(&["simulate", "--published", "list"]), &["r2-crashes-1000 "]);
 }
 
 /// What a long run prints that is interrupted once it has begun.
 fn interrupted(more: &[&str]) -> String {
     let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("trace.jsonl");
-    let trace = file.display().to_string();
+    let trace = dir.file("trace.jsonl");
     let args = [&["simulate", "--members", "5", "--for", "900h", "--trace", &trace], more].concat();
-    let mut child = Guard(gms(&args).stdout(Stdio::piped()).spawn().unwrap());
+    let (mut child, mut lines) = Guard::with_lines(&mut gms(&args));
     // It runs, and watches for signals, once there is something in the trace.
-    wait_until("something is traced", || file.metadata().is_ok_and(|meta| meta.len() > 0));
+    wait_until("something is traced", || fs::metadata(&trace).is_ok_and(|meta| meta.len() > 0));
     child.signal(Signal::INT);
-    let line = BufReader::new(child.0.stdout.take().unwrap()).lines().next().unwrap().unwrap();
+    let line = lines.next().unwrap();
     assert_eq!(child.ended().code(), Some(130));
     line
 }

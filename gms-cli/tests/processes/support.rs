@@ -2,19 +2,22 @@
 
 use std::borrow::BorrowMut;
 use std::fmt::Debug;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
-use std::path::PathBuf;
+use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Child, Output};
 use std::sync::mpsc::{Receiver, channel};
 
 // Nearly every test needs these too.
+pub(crate) use std::fs;
+pub(crate) use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+pub(crate) use std::path::{Path, PathBuf};
 pub(crate) use std::process::{Command, Stdio};
 pub(crate) use std::time::{Duration, Instant};
 
 pub(crate) use gms_lab::{free_addr, send_signal};
 pub(crate) use rustix::process::{Pid, Signal};
 pub(crate) use serde_json::{Value, json};
+pub(crate) use tempfile::TempDir;
 
 /// How long anything may take on a loaded machine.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(180);
@@ -52,32 +55,58 @@ pub(crate) fn run(args: &[&str]) -> Output {
 
 /// The same for any command.
 pub(crate) fn finish(command: &mut Command) -> Output {
-    let mut child =
-        Guard(command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap());
-    let drain = |stream: Option<Box<dyn std::io::Read + Send>>| {
-        std::thread::spawn(move || {
-            let mut bytes = Vec::new();
-            stream.unwrap().read_to_end(&mut bytes).unwrap();
-            bytes
-        })
-    };
-    let stdout = drain(child.0.stdout.take().map(|s| Box::new(s) as _));
-    let stderr = drain(child.0.stderr.take().map(|s| Box::new(s) as _));
-    let status = child.ended();
-    Output { status, stdout: stdout.join().unwrap(), stderr: stderr.join().unwrap() }
+    let mut child = Guard::piped(command);
+    let stdout = drain(child.0.stdout.take().unwrap());
+    let stderr = drain(child.0.stderr.take().unwrap());
+    Output { status: child.ended(), stdout: stdout.join().unwrap(), stderr: stderr.join().unwrap() }
+}
+
+fn drain(mut stream: impl std::io::Read + Send + 'static) -> std::thread::JoinHandle<Vec<u8>> {
+    std::thread::spawn(move || {
+        let mut bytes = Vec::new();
+        stream.read_to_end(&mut bytes).unwrap();
+        bytes
+    })
+}
+
+/// The exit code of a command, its stdout and its stderr.
+pub(crate) fn streams(command: &mut Command) -> (i32, String, String) {
+    let output = finish(command);
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    (output.status.code().unwrap_or(-1), text(output.stdout), text(output.stderr))
+}
+
+/// What the program prints on stdout, whatever its exit code.
+pub(crate) fn shown(args: &[&str]) -> String {
+    streams(&mut gms(args)).1
+}
+
+/// Runs a command, and checks its exit code and that it prints `text`. Returns stdout and stderr.
+#[track_caller]
+pub(crate) fn says(command: &mut Command, code: i32, text: &str) -> String {
+    let (ended, stdout, stderr) = streams(command);
+    let said = stdout + &stderr;
+    assert!(ended == code && said.contains(text), "{command:?} should say {text:?}: {ended}: {said:.5000}");
+    said
 }
 
 /// Exit code, and what was said on stderr.
 pub(crate) fn outcome(args: &[&str]) -> (i32, String) {
-    let output = run(args);
-    (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&output.stderr).into_owned())
+    let (code, _, said) = streams(&mut gms(args));
+    (code, said)
 }
 
 /// Runs the program, which must end with `code` and say each of `parts` on stderr. Returns all that it said.
 #[track_caller]
 pub(crate) fn ends_with(code: i32, args: &[&str], parts: &[&str]) -> String {
-    let (ended, said) = outcome(args);
-    assert_eq!(ended, code, "{args:?}: {said}");
+    complains(&mut gms(args), code, parts)
+}
+
+/// The same for any command.
+#[track_caller]
+pub(crate) fn complains(command: &mut Command, code: i32, parts: &[&str]) -> String {
+    let (ended, _, said) = streams(command);
+    assert_eq!(ended, code, "{command:?}: {said}");
     assert_has(&said, parts);
     said
 }
@@ -85,7 +114,7 @@ pub(crate) fn ends_with(code: i32, args: &[&str], parts: &[&str]) -> String {
 #[track_caller]
 pub(crate) fn assert_has(text: &str, parts: &[&str]) {
     for part in parts {
-        assert!(text.contains(part), "{part:?} is not in: {text}");
+        assert!(text.contains(part), "{part:?} is not in: {text:.5000}");
     }
 }
 
@@ -138,10 +167,88 @@ fn poll<T: Debug>(
     }
 }
 
+/// Runs `test` for all cases at the same time.
+pub(crate) fn side_by_side<T: Send>(cases: impl IntoIterator<Item = T>, test: impl Fn(T) + Sync) {
+    let test = &test;
+    std::thread::scope(|scope| cases.into_iter().for_each(|case| drop(scope.spawn(move || test(case)))));
+}
+
+pub(crate) fn pid(text: &str) -> Pid {
+    Pid::from_raw(text.parse().unwrap()).unwrap()
+}
+
+/// The test harness hides what `eprintln!` writes in a test that passes.
+pub(crate) fn say(text: &str) {
+    drop(writeln!(std::io::stderr(), "{text}"));
+}
+
+/// A test's folder, in which programs also note what they do.
+pub(crate) trait Files {
+    fn dir(&self) -> &Path;
+
+    /// The path of a file, for a flag.
+    fn file(&self, name: &str) -> String {
+        self.dir().join(name).display().to_string()
+    }
+
+    /// The text of a file, which may be missing.
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.file(name)).unwrap_or_default()
+    }
+
+    /// Writes a file, and returns its path.
+    fn write(&self, name: &str, content: impl AsRef<[u8]>) -> String {
+        fs::write(self.file(name), content).unwrap();
+        self.file(name)
+    }
+
+    fn write_with_mode(&self, name: &str, mode: u32, content: impl AsRef<[u8]>) -> String {
+        self.write(name, content);
+        self.chmod(name, mode);
+        self.file(name)
+    }
+
+    fn chmod(&self, name: &str, mode: u32) {
+        fs::set_permissions(self.file(name), fs::Permissions::from_mode(mode)).unwrap();
+    }
+
+    /// The program in this folder. Only spaces separate the arguments.
+    fn command(&self, line: &str) -> Command {
+        let mut command = gms(&line.split_terminator(' ').collect::<Vec<_>>());
+        command.current_dir(self.dir());
+        command
+    }
+
+    /// Prints a log after a failure, and checks it for a stall of the machine.
+    fn show_log(&self, file: &str) {
+        let log = self.read(file);
+        gms_lab::stalls::scan(&log);
+        say(&format!("{file}:\n{log}"));
+    }
+
+    fn wait_for(&self, file: &str, text: &str) {
+        wait_until(&format!("{file} says {text:?}"), || self.read(file).contains(text));
+    }
+
+    /// Waits for a start of the program, counted from 0. Returns its process and its token.
+    fn program(&self, nth: usize) -> (Pid, u64) {
+        wait_until("the program starts", || self.read("starts").lines().count() > nth);
+        let starts = self.read("starts");
+        let (process, token) = starts.lines().nth(nth).unwrap().split_once(' ').unwrap();
+        (pid(process), token.parse().unwrap())
+    }
+}
+
+impl Files for TempDir {
+    fn dir(&self) -> &Path {
+        self.path()
+    }
+}
+
 /// Hosts `m0`, `m1`, … that keep their addresses and a common folder when their members restart.
 pub(crate) struct Hosts {
     pub(crate) addrs: Vec<String>,
-    pub(crate) dir: tempfile::TempDir,
+    pub(crate) dir: TempDir,
 }
 
 impl Hosts {
@@ -166,7 +273,7 @@ impl Hosts {
 
     /// The complete lines of a file, which may be missing.
     pub(crate) fn lines(&self, file: &str) -> Vec<String> {
-        let text = std::fs::read_to_string(self.path(file)).unwrap_or_default();
+        let text = self.dir.read(file);
         text.split_inclusive('\n').filter_map(|line| Some(line.strip_suffix('\n')?.into())).collect()
     }
 
@@ -185,6 +292,32 @@ impl Hosts {
 pub(crate) struct Guard(pub(crate) Child);
 
 impl Guard {
+    pub(crate) fn start(command: &mut Command) -> Self {
+        Self(command.spawn().unwrap())
+    }
+
+    /// Starts a command without input, and with pipes for its output.
+    pub(crate) fn piped(command: &mut Command) -> Self {
+        Self::start(command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()))
+    }
+
+    /// Starts a command, and returns the lines of its stdout too.
+    pub(crate) fn with_lines(command: &mut Command) -> (Self, impl Iterator<Item = String> + use<>) {
+        let mut process = Self::start(command.stdout(Stdio::piped()));
+        let lines = BufReader::new(process.0.stdout.take().unwrap()).lines().map(Result::unwrap);
+        (process, lines)
+    }
+
+    pub(crate) fn pid(&self) -> Pid {
+        Pid::from_child(&self.0)
+    }
+
+    /// Sends a signal, and waits for its end.
+    pub(crate) fn end_by(&mut self, signal: Signal) -> std::process::ExitStatus {
+        self.signal(signal);
+        self.ended()
+    }
+
     /// Waits for its end.
     pub(crate) fn ended(&mut self) -> std::process::ExitStatus {
         // Nothing tells the end of a child that can be waited for with a deadline.
@@ -194,7 +327,7 @@ impl Guard {
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        send_signal(Pid::from_child(&self.0), signal).unwrap();
+        send_signal(self.pid(), signal).unwrap();
     }
 }
 
@@ -239,9 +372,7 @@ impl Member {
 
     /// Starts a command that runs a member with `--json`.
     pub(crate) fn spawn(name: &str, mut command: impl BorrowMut<Command>) -> Self {
-        let command = command.borrow_mut();
-        let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
-        let mut process = Guard(child.unwrap());
+        let mut process = Guard::piped(command.borrow_mut());
         let (logged, log) = channel();
         let (send, events) = channel();
         let send_too = send.clone();
@@ -256,7 +387,7 @@ impl Member {
                     continue;
                 }
                 // For whoever looks at a test that failed.
-                drop(writeln!(std::io::stderr(), "{line}"));
+                say(&line);
                 if logged.send(line).is_err() {
                     break;
                 }
@@ -270,15 +401,8 @@ impl Member {
                 }
             }
         });
-        let mut member = Self {
-            name: name.into(),
-            addr: String::new(),
-            http: String::new(),
-            process,
-            events,
-            log,
-            seen: Vec::new(),
-        };
+        let (addr, http, seen) = Default::default();
+        let mut member = Self { name: name.into(), addr, http, process, events, log, seen };
         let started = member.wait(|e| e["event"] == "started");
         member.addr = started["addr"].as_str().unwrap().to_owned();
         member.http = started["http"].as_str().unwrap().to_owned();
@@ -356,6 +480,11 @@ impl Member {
         self.process.signal(signal);
     }
 
+    /// Sends a signal, and waits for the exit code.
+    pub(crate) fn end_by(&mut self, signal: Signal) -> Option<i32> {
+        self.process.end_by(signal).code()
+    }
+
     /// Exit code.
     pub(crate) fn ended(&mut self) -> Option<i32> {
         self.process.ended().code()
@@ -389,9 +518,8 @@ impl Member {
     /// Waits for a warning with this text, and checks that `gms status` reports it.
     pub(crate) fn wait_warning(&self, text: &str) {
         self.wait_answer("GET /v1/view", |view| view["warnings"].to_string().contains(text));
-        let output = run(&["status", "--at", &self.http]);
-        let said = String::from_utf8_lossy(&output.stdout);
-        assert!(output.status.code() == Some(1) && said.contains(text), "{said}");
+        let (code, said, _) = streams(&mut gms(&["status", "--at", &self.http]));
+        assert!(code == 1 && said.contains(text), "{said}");
     }
 
     /// The body of an answer that is no JSON.

@@ -1,7 +1,6 @@
 //! At the limit of tasks, `gms` starts or says why not.
 
-use crate::lead::wait_until;
-use crate::support::{Guard, build, gms};
+use crate::support::*;
 
 /// Lets another user reach the program.
 const MAY_READ: &str = "--inh-caps=+dac_read_search --ambient-caps=+dac_read_search";
@@ -22,8 +21,7 @@ fn each_refused_thread_is_explained() {
             let log = tempfile::NamedTempFile::new().unwrap();
             limited.arg(gms(&[]).get_program()).args(command.split(' '));
             limited.stdout(log.as_file().try_clone().unwrap()).stderr(log.as_file().try_clone().unwrap());
-            let (mut process, read) =
-                (Guard(limited.spawn().unwrap()), || std::fs::read_to_string(&log).unwrap());
+            let (mut process, read) = (Guard(limited.spawn().unwrap()), || fs::read_to_string(&log).unwrap());
             // A member that only lacks the processes for its program keeps trying.
             let mut ended = || process.0.try_wait().unwrap();
             wait_until("it ends or tries again", || ended().is_some() || read().contains("started again"));

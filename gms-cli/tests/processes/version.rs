@@ -1,8 +1,6 @@
 //! `gms --version`.
 
-use std::process::Command;
-
-use crate::support::{build, finish};
+use crate::support::*;
 
 fn is_commit(name: &str) -> bool {
     let mut git = Command::new("git");
@@ -12,8 +10,7 @@ fn is_commit(name: &str) -> bool {
 
 #[test]
 fn the_commit_follows_the_version() {
-    let printed = finish(&mut build(env!("CARGO_BIN_EXE_gms"), &["--version"])).stdout;
-    let printed = String::from_utf8(printed).unwrap();
+    let printed = stdout(&mut build(env!("CARGO_BIN_EXE_gms"), &["--version"]));
     // Scripts take the second word.
     let rest = printed.strip_prefix(concat!("gms ", env!("CARGO_PKG_VERSION"))).unwrap();
     match rest.strip_prefix(" (").and_then(|rest| rest.strip_suffix(")\n")) {

@@ -1,15 +1,13 @@
 //! Clients learn when an answer is wrong or incomplete.
 
-use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
 use std::os::unix::net::UnixListener;
-use std::time::Duration;
 
 use gms_api::EventKind;
 use gms_api::client::Client;
 use tokio::time::timeout;
 
-use crate::support::{DEADLINE, Member, outcome, run};
+use crate::support::*;
 
 /// Starts a server that gives every request the same answer, and returns its address.
 pub(crate) fn server(status: &str, length: usize, body: &str) -> String {
@@ -35,10 +33,9 @@ fn commands_fail_clearly_against_other_servers() {
         (server("200 OK", 6, "{\"me\":"), "broke off"),
     ] {
         for (command, code) in [("status", 3), ("drain", 1), ("leave", 1), ("roles", 1), ("events", 1)] {
-            let output = run(&[command, "--at", &at]);
+            let (ended, told, said) = streams(&mut gms(&[command, "--at", &at]));
             let expected = if command == "events" { "is no gms member" } else { expected };
-            assert_eq!((output.status.code(), output.stdout.len()), (Some(code), 0), "{command}: {output:?}");
-            assert!(String::from_utf8_lossy(&output.stderr).contains(expected), "{command}: {output:?}");
+            assert!(ended == code && told.is_empty() && said.contains(expected), "{command}: {told}{said}");
         }
     }
 }
@@ -100,15 +97,10 @@ async fn a_fallback_never_gets_another_members_leave() {
 #[test]
 fn a_wrong_secret_is_not_called_missing() {
     let folder = tempfile::tempdir().unwrap();
-    let [right, wrong] = ["right", "wrong"].map(|secret| {
-        let file = folder.path().join(secret);
-        std::fs::write(&file, secret).unwrap();
-        file.display().to_string()
-    });
+    let [right, wrong] = ["right", "wrong"].map(|secret| folder.write(secret, secret));
     let member = Member::start_at("a", "127.0.0.1:0", &[], &["--http-secret", &right]);
     for (flags, expected) in [(&["--http-secret", &wrong][..], "the secret is wrong"), (&[], "writes need")] {
-        let (code, said) = outcome(&[&["leave", "--at", &member.http], flags].concat());
-        assert!(code == 1 && said.contains(expected), "{said}");
+        complains(gms(&["leave", "--at", &member.http]).args(flags), 1, &[expected]);
     }
 }
 

@@ -1,21 +1,18 @@
 //! Hosts that are patched, lost and retired.
 
-use std::fs;
-
 use gms_core::Gms;
 use gms_core::roles::Report;
-use rustix::process::Signal;
 
 use super::{follow, wait};
 use crate::jobs::{expect, host, seed};
-use crate::support::{Guard, Member, build, cluster, finish, free_addr, gms, run, seeds};
+use crate::support::*;
 
 /// Waits until status has this text and no problem. On a busy machine, datagrams that are read late count as lost.
 #[track_caller]
 fn expect_sound(at: &str, text: &str) {
     wait(at, &format!("status says {text:?}"), |health, _| {
         health.problems.iter().all(|it| it.kind == "packet_loss")
-            && String::from_utf8_lossy(&run(&["status", "--at", at]).stdout).contains(text)
+            && shown(&["status", "--at", at]).contains(text)
     });
 }
 
@@ -52,7 +49,7 @@ fn status_says_what_a_host_takes_with_it() {
 fn a_dead_seed_is_replaced_and_given_up() {
     let (dir, addrs) = (tempfile::tempdir().unwrap(), [(); 4].map(|()| free_addr()));
     let start = |n: usize| {
-        let state = dir.path().join(n.to_string()).display().to_string();
+        let state = dir.file(&n.to_string());
         Member::start_at(&format!("m{n}"), &addrs[n], &[&addrs[..3].join(",")], &["--state-dir", &state])
     };
     let [dead, first, second, _new] = [0, 1, 2, 3].map(start);
@@ -87,7 +84,7 @@ fn a_service_is_left_on_one_host() {
 fn a_stopped_service_is_missed_through_restarts() {
     let (dir, addr) = (tempfile::tempdir().unwrap(), free_addr());
     let start = || Member::start_at("seed", &addr, &[&addr], &["--state-dir", dir.path().to_str().unwrap()]);
-    let stop = |mut member: Member| (member.signal(Signal::TERM), member.ended());
+    let stop = |mut member: Member| member.end_by(Signal::TERM);
     let seed = start();
     let _ = [host("h1", &seed), host("h2", &seed)].map(stop);
     expect(&seed.http, "status", 1, "no candidate is left");
@@ -105,14 +102,14 @@ fn a_returning_seed_revives_no_forgotten_service() {
         let flags = ["--state-dir", dirs[n].path().to_str().unwrap()];
         Member::start_at(&format!("m{n}"), &addrs[n], &addrs.each_ref().map(String::as_str), &flags)
     };
-    let stop = |mut member: Member| (member.signal(Signal::TERM), member.ended());
+    let stop = |mut member: Member| member.end_by(Signal::TERM);
     let [first, second, third] = [0, 1, 2].map(start);
     let at = &first.http;
     let lead =
         |at| Guard(gms(&["lead", "web", "--log", "off", "--at", at, "--", "sleep", "300"]).spawn().unwrap());
     let hosts = [lead(at), lead(&second.http)];
     first.wait_answer("GET /v1/roles/web", |role| role["candidates"][1].is_string());
-    let _ = hosts.map(|mut host| (host.signal(Signal::TERM), host.ended()));
+    let _ = hosts.map(|mut host| host.end_by(Signal::TERM));
     expect(&third.http, "status", 1, "no candidate is left");
     stop(third);
     expect(at, "jobs forget web", 0, "");
@@ -137,7 +134,7 @@ fn programs_that_end_as_planned_are_not_missed() {
             Guard(gms(&args).current_dir(&dir).spawn().unwrap())
         });
         members[0].wait_answer(&format!("GET /v1/roles/{job}"), |role| role["candidates"][1].is_string());
-        fs::write(dir.path().join(job), "").unwrap();
+        dir.write(job, "");
         assert!(both.iter_mut().all(|it| it.ended().success()));
         wait(at, "the job is gone", |health, _| health.jobs.is_empty());
     }
@@ -147,15 +144,10 @@ fn programs_that_end_as_planned_are_not_missed() {
 #[ignore = "needs user namespaces"]
 //= docs/protocol.md#ro-17
 fn clients_of_one_member_count_by_their_hosts() {
-    // On loopback, the names of hosts don't count.
-    let in_namespaces = |script: &str| {
-        let script = format!("ip link set lo up; ip addr add 10.0.0.1/32 dev lo; hostname h0\n{script}");
-        let mut command = build("unshare", &["-rnupf", "--mount-proc", "--kill-child", "sh", "-ec", &script]);
-        command.arg(gms(&[]).get_program());
-        command
-    };
     gms_lab::require(&["unshare", "-rn", "ip", "link"]);
-    let script = r#"export GMS_AT=127.0.0.1:7781
+    // On loopback, the names of hosts don't count.
+    let script = r#"ip link set lo up; ip addr add 10.0.0.1/32 dev lo; hostname h0
+        export GMS_AT=127.0.0.1:7781
         says() { until "$0" $1 2>&1 | grep -q "$2"; do sleep 0.1; done; }
         lead() { unshare -u sh -c 'hostname $1; exec "$0" lead web --at $GMS_AT -- sleep 300' "$0" $1 & }
         "$0" run --name m --bind 10.0.0.1:7790 --insecure --http $GMS_AT &
@@ -164,9 +156,9 @@ fn clients_of_one_member_count_by_their_hosts() {
         lead h1; lead h2; says 'roles --json' 'h2 via m'
         kill $!; says status 'web has lost its last standby'
         "$0" status --without h1"#;
-    let output = finish(&mut in_namespaces(script));
-    let said = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.code() == Some(2) && said.contains("the cluster would stop"), "{output:?}");
+    let mut command = build("unshare", &["-rnupf", "--mount-proc", "--kill-child", "sh", "-ec", script]);
+    let (code, said, errors) = streams(command.arg(gms(&[]).get_program()));
+    assert!(code == 2 && said.contains("the cluster would stop"), "{said}{errors}");
 }
 
 #[gms_lab::test(flavor = "multi_thread")]
@@ -187,9 +179,7 @@ async fn a_failing_standby_is_repaired() {
 #[test]
 fn crontabs_are_corrected() {
     let (seed, dir) = (seed("seed", &[]), tempfile::tempdir().unwrap());
-    let write = |file: &str, line: &str| {
-        fs::write(dir.path().join(file), format!("# gms: name=x\n{line}\n")).unwrap()
-    };
+    let write = |file: &str, line: &str| dir.write(file, format!("# gms: name=x\n{line}\n"));
     let start = |file| {
         write(file, "@yearly true");
         let mut command = gms(&["cron", file, "--crontab-name", "all", "--name", file, "--join", &seed.addr]);

@@ -147,10 +147,8 @@ fn a_broken_disk_leaves_no_host_to_spare() {
     site.apply(hang(2, T * 1000));
     site.follow("seeds_lag", "repair their --state-dir", |site| {
         assert_eq!(site.health().quorum.may_lose, 0);
-        assert_eq!(
-            (site.without("m1").lost_majority.as_deref(), site.without("m1").exit_code),
-            (Some("disks"), 1)
-        );
+        let outage = site.without("m1");
+        assert_eq!((outage.lost_majority.as_deref(), outage.exit_code), (Some("disks"), 1));
         assert_eq!(site.without("m2").exit_code, 0);
         site.apply([Fault::Crash { host: 1 }]);
         site.follow("schedules_not_stored", "start those seeds", |site| {
@@ -179,10 +177,8 @@ fn a_wrong_clock_leaves_no_host_to_spare() {
     let mut site = Site::new(job(&[0, 1], T * 2));
     site.apply([Fault::JumpWallClock { host: 2, seconds: -3600.0 }]);
     site.follow("wrong_clock", "synchronise", |site| {
-        assert_eq!(
-            (site.health().quorum.may_lose, site.without("m1").lost_majority.as_deref()),
-            (0, Some("clocks"))
-        );
+        assert_eq!(site.health().quorum.may_lose, 0);
+        assert_eq!(site.without("m1").lost_majority.as_deref(), Some("clocks"));
         site.apply([Fault::JumpWallClock { host: 2, seconds: 3600.0 }]);
     });
     assert_eq!(site.health().quorum.may_lose, 1);
@@ -249,11 +245,8 @@ fn bad_links_are_repaired() {
         site
     };
     let heal = |site: &mut Site| site.apply([Fault::Heal]);
-    broken(Fault::HostLoss { host: 3, inward: 0.0, outward: 0.3 }).follow(
-        "packet_loss",
-        "repair the network",
-        heal,
-    );
+    let loss = Fault::HostLoss { host: 3, inward: 0.0, outward: 0.3 };
+    broken(loss).follow("packet_loss", "repair the network", heal);
     broken(Fault::Cut { from: 3, to: 0 }).follow("member_silent", "packets get lost", heal);
     broken(Fault::Streams { host: 0, mode: StreamMode::Break }).follow("one_channel", "TCP and UDP", heal);
 }

@@ -1,28 +1,17 @@
 //! The problems that the member which is asked can't see by itself.
 
-use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
-use std::process::Stdio;
-
 use gms_core::Gms;
-use rustix::process::Signal;
 
 use super::follow;
 use crate::jobs::{expect, seed};
-use crate::support::{Guard, Member, cluster, free_addr, gms, printed};
+use crate::support::*;
 
 /// Three seeds with a key file each. With the default timeout, a stopped one stays in the view for a while.
-fn patient_seeds(dir: &tempfile::TempDir, key: &str) -> [Member; 3] {
-    let addrs = [(); 3].map(|()| free_addr());
+fn patient_seeds(hosts: &Hosts, key: &str) -> [Member; 3] {
     let seeds = [0, 1, 2].map(|n| {
         let name = format!("m{n}");
-        fs::write(dir.path().join(&name), key).unwrap();
-        fs::set_permissions(dir.path().join(&name), fs::Permissions::from_mode(0o600)).unwrap();
-        let mut command = gms(&["run", "--name", &name, "--key", &name, "--bind", &addrs[n], "--json"]);
-        Member::spawn(
-            &name,
-            command.args(["--join", &addrs.join(","), "--http", "127.0.0.1:0"]).current_dir(dir),
-        )
+        hosts.dir.write_with_mode(&name, 0o600, key);
+        Member::spawn(&name, hosts.member(gms(&["run", "--key", &name]), n, ""))
     });
     expect(&seeds[0].http, "status", 0, "1 may fail");
     seeds
@@ -30,11 +19,11 @@ fn patient_seeds(dir: &tempfile::TempDir, key: &str) -> [Member; 3] {
 
 #[test]
 fn one_seed_speaks_for_the_others() {
-    let (dir, [old, new]) = (tempfile::tempdir().unwrap(), [(); 2].map(|()| printed(&["keygen"])));
-    let seeds = patient_seeds(&dir, &old);
+    let (hosts, [old, new]) = (Hosts::new(3), [(); 2].map(|()| printed(&["keygen"])));
+    let seeds = patient_seeds(&hosts, &old);
     let at = &seeds[0].http;
     let deploy = |n: usize, text: &str| {
-        fs::write(dir.path().join(&seeds[n].name), text).unwrap();
+        hosts.dir.write(&seeds[n].name, text);
         seeds[n].signal(Signal::HUP);
     };
     let both = format!("{old}\n{new}");
@@ -46,8 +35,7 @@ fn one_seed_speaks_for_the_others() {
     deploy(2, &both);
 
     seeds[2].signal(Signal::STOP);
-    let said = printed(&["status", "--without", "m2", "--at", at]);
-    assert!(said.contains("m2 does not answer m0"), "{said}");
+    assert_has(&printed(&["status", "--without", "m2", "--at", at]), &["m2 does not answer m0"]);
     expect(at, "status --without m1", 2, "the cluster would stop");
     seeds[2].signal(Signal::CONT);
 }
@@ -81,7 +69,7 @@ async fn a_large_cluster_shares_its_surveys() {
 #[test]
 fn a_seed_that_keeps_failing_is_no_spare() {
     let mut members = cluster(3);
-    let (at, seeds) = (members[0].http.clone(), crate::support::seeds(&members));
+    let (at, seeds) = (members[0].http.clone(), seeds(&members));
     for _ in 0..3 {
         let addr = members.pop().unwrap().addr.clone();
         members[0].wait_gone("crashed", "m3");

@@ -2,37 +2,31 @@
 
 use gms_api::View;
 use gms_api::testing::sample;
-use serde_json::{Value, json};
 
-use super::{Folder, RUN, assert_has, says};
-use crate::support::{Member, gms};
+use super::*;
 use crate::wrong_answers::server;
 
 const HOSTILE: &str = "x\x1b[2J\u{9b}\u{202e}\r\nforged";
 
 #[track_caller]
 fn assert_harmless(said: &str) {
-    assert_has(said, "\\nforged");
+    assert_has(said, &["\\nforged"]);
     assert!(!said.contains(['\x1b', '\u{9b}', '\u{202e}', '\r']) && !said.contains("\nforged"), "{said:?}");
 }
 
 #[test]
 fn reasons_and_tags_stay_text() {
-    let mut a = Member::start_at(
-        "a",
-        "127.0.0.1:0",
-        &[],
-        &["--log", "info", "--log-format", "json", "--tag", &format!("t={HOSTILE}")],
-    );
+    let flags = ["--log", "info", "--log-format", "json", "--tag", &format!("t={HOSTILE}")];
+    let mut a = Member::start_at("a", "127.0.0.1:0", &[], &flags);
     let mut b = Member::start_at("b", "127.0.0.1:0", &[&a.addr], &["--no-rejoin"]);
     a.wait_view(&["a", "b"]);
     b.wait_view(&["a", "b"]);
     for command in ["suspect", "remove"] {
-        says(&mut gms(&[command, "b", "--reason", HOSTILE, "--at", &a.http]), 0);
+        says(&mut gms(&[command, "b", "--reason", HOSTILE, "--at", &a.http]), 0, "");
     }
     a.wait_gone("expelled", "b");
     assert_harmless(&a.wait_log("forged"));
-    let ask = |line: &str| says(gms(&[]).args(line.split(' ')).args(["--at", &a.http]), 0);
+    let ask = |line: &str| says(gms(&[]).args(line.split(' ')).args(["--at", &a.http]), 0, "");
     for line in ["why b", "history", "events --last 50", "members"] {
         assert_harmless(&ask(line));
         assert_harmless(&ask(&format!("{line} --json")));
@@ -50,7 +44,7 @@ fn answers_of_a_server_stay_text() {
         let body = body.to_string();
         let at = server(status, body.len(), &body);
         for command in ["view", "members", "versions"] {
-            assert_harmless(&says(&mut gms(&[command, "--at", &at]), code));
+            assert_harmless(&says(&mut gms(&[command, "--at", &at]), code, ""));
         }
     }
 }
@@ -67,10 +61,10 @@ fn arguments_and_files_stay_text() {
         ("diagram", folder.read("a.jsonl").replace("\"a\"", &quoted), 0),
     ] {
         folder.write("file", content);
-        assert_harmless(&folder.says(&format!("{command} file"), code));
+        assert_harmless(&folder.says(&format!("{command} file"), code, ""));
     }
     for flag in ["--key", "--profile"] {
-        assert_harmless(&folder.says(&format!("{RUN} {flag} {HOSTILE}"), 2));
+        assert_harmless(&folder.says(&format!("{RUN} {flag} {HOSTILE}"), 2, ""));
     }
     folder.write(HOSTILE, folder.read("gms.key"));
     assert_harmless(&folder.member(&format!("--key {HOSTILE}")).wait_log("uses key"));

@@ -1,10 +1,6 @@
 //! Every kind of file: saved in other ways, too large, endless or damaged.
 
-use std::fs::File;
-use std::process::Command;
-
-use super::{Folder, RUN, assert_has, says};
-use crate::support::{build, gms};
+use super::*;
 
 const QUIC: &str = "--transport quic --tls-ca ca.pem --tls-cert a.pem --tls-key a.key";
 const HTTPS: &str = "--http-cert web.pem --http-key web.key --http-secret secret";
@@ -18,27 +14,26 @@ fn files_are_read_as_editors_save_them() {
     ];
     for save in editors {
         let folder = Folder::new();
-        folder.says("certs member web --host 127.0.0.1", 0);
+        folder.says("certs member web --host 127.0.0.1", 0, "");
         folder.write("secret", "swordfish\n");
         folder.write("gms.toml", "name = \"é\"\n");
         let token: u64 = folder.read("token").trim().parse().unwrap();
         let printed = || {
             ["diagram a.jsonl", "simulate --scenario scenario.toml --print-scenario"]
-                .map(|line| folder.says(line, 0))
+                .map(|line| folder.says(line, 0, ""))
         };
         let before = printed();
-        for name in
-            "gms.key token secret gms.toml ca.pem ca.key a.pem a.key web.pem web.key a.jsonl scenario.toml"
-                .split(' ')
-        {
+        let names =
+            "gms.key token secret gms.toml ca.pem ca.key a.pem a.key web.pem web.key a.jsonl scenario.toml";
+        for name in words(names) {
             folder.write(name, save(&folder.read(name)));
         }
         assert_eq!(printed(), before);
-        folder.says("certs member new", 0);
+        folder.says("certs member new", 0, "");
         let mut member = folder.member(&format!("--key gms.key --token-file token {HTTPS}"));
         assert!(member.wait_event("joined")["token"].as_u64().unwrap() > token);
         let write = format!("tag set a=1 --at https://{} --http-ca ca.pem --http-secret secret", member.http);
-        assert_has(&folder.says(&write, 0), "tags of é");
+        folder.says(&write, 0, "tags of é");
         folder.member(QUIC).wait_event("joined");
     }
 }
@@ -68,23 +63,15 @@ fn huge_and_endless_files_are_refused() {
         ("simulate --scenario FILE".into(), 2, "16 MiB"),
         ("diagram FILE".into(), 2, "is no trace"),
     ];
-    File::create(folder.path("huge")).unwrap().set_len(3 << 30).unwrap();
-    says(&mut capped(&folder, "mkfifo fifo && mkdir dir"), 0);
+    fs::File::create(folder.file("huge")).unwrap().set_len(3 << 30).unwrap();
+    says(&mut capped(&folder, "mkfifo fifo && mkdir dir"), 0, "");
     // Side by side, because several wait for the pipe's writer.
-    std::thread::scope(|scope| {
-        for (line, code, limit) in &readers {
-            let folder = &folder;
-            scope.spawn(move || {
-                for file in ["huge", "/dev/zero", "fifo", "dir"] {
-                    let said = says(
-                        &mut capped(folder, &format!("exec \"$0\" {}", line.replace("FILE", file))),
-                        *code,
-                    );
-                    assert_has(&said, file);
-                    let causes = [*limit, "plain file", "nobody writes", "is a directory", "is a folder"];
-                    assert!(causes.iter().any(|cause| said.contains(cause)), "{line}: {said}");
-                }
-            });
+    side_by_side(readers, |(line, code, limit)| {
+        for file in ["huge", "/dev/zero", "fifo", "dir"] {
+            let script = format!("exec \"$0\" {}", line.replace("FILE", file));
+            let said = says(&mut capped(&folder, &script), code, file);
+            let causes = [limit, "plain file", "nobody writes", "is a directory", "is a folder"];
+            assert!(causes.iter().any(|cause| said.contains(cause)), "{line}: {said}");
         }
     });
 }
@@ -104,8 +91,7 @@ fn costly_content_gets_a_short_refusal() {
         (scenario, fault.repeat(1000), "more than 1000000 hosts"),
     ] {
         folder.write("big", content);
-        let said = says(&mut capped(&folder, &format!("exec \"$0\" {command} big")), 2);
-        assert_has(&said, cause);
+        let said = says(&mut capped(&folder, &format!("exec \"$0\" {command} big")), 2, cause);
         assert!(said.len() < 1500, "{said:.2000}");
     }
 }
@@ -114,28 +100,27 @@ fn costly_content_gets_a_short_refusal() {
 fn pipes_and_long_comments_still_work() {
     let folder = Folder::new();
     folder.write("long", format!("# {}\nname = 'last'", "x".repeat(2 << 20)));
-    assert_has(&says(&mut capped(&folder, "cat long | \"$0\" config show /dev/stdin"), 0), " last ");
-    let piped = says(&mut capped(&folder, "cat a.jsonl | \"$0\" diagram /dev/stdin"), 0);
-    assert_eq!(piped, folder.says("diagram a.jsonl", 0));
+    says(&mut capped(&folder, "cat long | \"$0\" config show /dev/stdin"), 0, " last ");
+    let piped = says(&mut capped(&folder, "cat a.jsonl | \"$0\" diagram /dev/stdin"), 0, "");
+    assert_eq!(piped, folder.says("diagram a.jsonl", 0, ""));
     folder.member("--history-file /dev/null").wait_event("joined");
 }
 
 #[test]
 fn damaged_lines_are_reported_and_the_rest_kept() {
     let folder = Folder::new();
-    let whole = folder.says("diagram a.jsonl", 0);
+    let whole = folder.says("diagram a.jsonl", 0, "");
     for name in ["a.jsonl", "history.jsonl"] {
         let damage = format!("\n\n{{\"at\n{}\n", "\0".repeat(17 << 20));
         folder.write(name, format!("\u{feff}{}", folder.read(name).replacen('\n', &damage, 1)));
     }
     let report = "skipped 2 unreadable lines, starting with line 3";
-    let drawn = folder.says("diagram a.jsonl", 0);
-    assert_has(&drawn, report);
+    let drawn = folder.says("diagram a.jsonl", 0, report);
     assert_eq!(drawn.replace(&format!("a.jsonl: {report}.\n"), ""), whole);
 
     let member = folder.member("--history-file history.jsonl");
     member.wait_log(report);
-    let stored: serde_json::Value = serde_json::from_str(&folder.read("answers.json")).unwrap();
+    let stored: Value = serde_json::from_str(&folder.read("answers.json")).unwrap();
     let history = member.get("/v1/history");
     for (at, view) in stored["/v1/history"]["views"].as_array().unwrap().iter().enumerate() {
         assert_eq!(history["views"][at]["at"], view["at"]);

@@ -1,9 +1,6 @@
 //! Lists in flags, variables and `gms.toml`.
 
-use serde_json::json;
-
-use super::{Folder, RUN, assert_has, says};
-use crate::support::{Member, free_addr};
+use super::*;
 
 #[test]
 fn lists_take_the_separators_that_people_type() {
@@ -20,21 +17,12 @@ fn lists_take_the_separators_that_people_type() {
             let member = Member::spawn("a", command);
             let config = member.get("/v1/config");
             assert_eq!((&config["join"], &config["tags"]), (&json!(seeds), &json!({ "a": "1", "b": "x y" })));
-            says(
-                folder
-                    .command("history --at")
-                    .arg(format!("unix:absent{separator}{}{separator}", member.http)),
-                0,
-            );
+            let at = format!("unix:absent{separator}{}{separator}", member.http);
+            says(folder.command("history --at").arg(at), 0, "");
         }
-        folder.write(
-            "hosts.toml",
-            format!(
-                "[[fault]]\nat = '1s'\ndo = 'crash'\nhosts = {:?}",
-                format!("0 - 1{separator}3{separator}")
-            ),
-        );
-        assert_has(&folder.says("simulate --scenario hosts.toml --print-scenario", 0), "[0, 1, 3]");
+        let hosts = format!("0 - 1{separator}3{separator}");
+        folder.write("hosts.toml", format!("[[fault]]\nat = '1s'\ndo = 'crash'\nhosts = {hosts:?}"));
+        folder.says("simulate --scenario hosts.toml --print-scenario", 0, "[0, 1, 3]");
     }
 }
 
@@ -49,7 +37,7 @@ fn a_doubtful_list_is_explained() {
         (&["a,b|c"], "\"b|c\" has no valid host name"),
         (&["a,", "b"], "put it in quotes"),
     ] {
-        assert_has(&says(folder.command("run --join").args(words), 2), cause);
+        says(folder.command("run --join").args(words), 2, cause);
     }
     let seed = free_addr();
     folder.member(&format!("--join {seed},{seed}")).wait_log("twice, and it counts once");

@@ -1,6 +1,6 @@
 //! What `gms config check` finds.
 
-use super::{Folder, assert_has, says};
+use super::*;
 
 #[test]
 fn check_refuses_what_a_member_warns_about() {
@@ -14,7 +14,7 @@ fn check_refuses_what_a_member_warns_about() {
         ("key = 'gms.key'\ninsecure = true", "insecure has no effect"),
     ] {
         folder.write("gms.toml", text);
-        assert_has(&folder.says("config check", 2), mistake);
+        folder.says("config check", 2, mistake);
         folder.member("").wait_log(mistake);
     }
 }
@@ -24,7 +24,7 @@ fn a_certificate_without_its_key_or_ca_is_refused() {
     let folder = Folder::new();
     for rest in ["", "tls_key = 'a.key'", "tls_ca = 'ca.pem'"] {
         folder.write("gms.toml", format!("transport = 'quic'\ntls_cert = 'a.pem'\n{rest}"));
-        assert_has(&folder.says(super::RUN, 2), "tls_cert needs both tls_key and tls_ca");
+        folder.says(RUN, 2, "tls_cert needs both tls_key and tls_ca");
     }
 }
 
@@ -32,7 +32,7 @@ fn a_certificate_without_its_key_or_ca_is_refused() {
 fn check_warns_of_remote_seeds_without_a_key() {
     let folder = Folder::new();
     folder.write("gms.toml", "join = ['192.0.2.1']");
-    assert_has(&folder.says("config check", 0), "without a key or a certificate");
+    folder.says("config check", 0, "without a key or a certificate");
 }
 
 #[test]
@@ -43,27 +43,27 @@ fn check_opens_every_named_file() {
         let lines: Vec<String> = files.split(' ').map(|line| line.replace('=', " = '") + "'\n").collect();
         let correct = format!("transport = '{transport}'\n{}", lines.concat());
         folder.write("gms.toml", &correct);
-        assert_eq!(folder.says("config check", 0), "gms.toml is correct\n");
+        assert_eq!(folder.says("config check", 0, ""), "gms.toml is correct\n");
         for line in &lines {
             folder.write("gms.toml", correct.replace(line, &line.replace("= '", "= 'absent/")));
-            assert_has(&folder.says("config check", 2), "absent/");
-            folder.says("config check --skip-files", 0);
+            folder.says("config check", 2, "absent/");
+            folder.says("config check --skip-files", 0, "");
         }
     }
-    assert!(!folder.path("new").exists());
+    assert!(!folder.dir().join("new").exists());
     folder.write("gms.toml", "state_dir = 'token'");
-    assert_has(&folder.says("config check", 2), "not a directory");
+    folder.says("config check", 2, "not a directory");
     folder.write("gms.toml", "state_dir = '.'");
     folder.write("seeds", "edited");
-    assert_has(&folder.says("config check", 2), "damaged");
+    folder.says("config check", 2, "damaged");
 }
 
 #[test]
 fn check_covers_the_settings_of_jobs() {
     let folder = Folder::new();
     folder.write("gms.toml", "stop_timeout = '1s'\nschedule = '@daily'\npriority = -1\nno_retry = true");
-    folder.says("config check", 0);
-    assert_has(&folder.says("config show", 0), "@daily");
+    folder.says("config check", 0, "");
+    folder.says("config show", 0, "@daily");
     folder.member("").wait_event("joined");
     for (text, mistake) in [
         ("schedule = 'often'", "invalid value 'often'"),
@@ -71,7 +71,7 @@ fn check_covers_the_settings_of_jobs() {
         ("health_cmd = ['test', '-e']", "is a list"),
     ] {
         folder.write("gms.toml", text);
-        assert_has(&folder.says("config check", 2), mistake);
+        folder.says("config check", 2, mistake);
     }
 }
 
@@ -79,29 +79,19 @@ fn check_covers_the_settings_of_jobs() {
 fn an_empty_variable_leaves_its_setting_usable() {
     let folder = Folder::new();
     folder.write("gms.toml", "member_timeout = '1ms'");
-    for (command, code) in [(super::RUN, 2), ("config show", 0)] {
-        assert_has(&says(folder.command(command).env("GMS_MEMBER_TIMEOUT", ""), code), " 1ms");
+    for (command, code) in [(RUN, 2), ("config show", 0)] {
+        says(folder.command(command).env("GMS_MEMBER_TIMEOUT", ""), code, " 1ms");
     }
 }
 
 #[test]
 fn a_misspelt_variable_is_named() {
     let folder = Folder::new();
-    let warnings = |variables: &[&str]| {
-        let mut command = folder.command("config init");
-        let output = crate::support::finish(command.envs(variables.iter().map(|name| (name, "1"))));
-        String::from_utf8(output.stderr).unwrap()
-    };
-    assert_has(&warnings(&["GMS_SCHEDUEL"]), "did you mean GMS_SCHEDULE?");
-    assert_has(&warnings(&["GMS_TIMEZONE"]), "did you mean GMS_TIME_ZONE?");
-    let given_to_programs = [
-        "GMS_ROLE",
-        "GMS_TOKEN",
-        "GMS_MEMBER_TIMEOUT_MS",
-        "GMS_ATTEMPT",
-        "GMS_SCHEDULED_AT",
-        "GMS_EVENT",
-        "GMS_CHECK",
-    ];
+    let warnings =
+        |names: &[&str]| streams(folder.command("config init").envs(names.iter().map(|name| (name, "1")))).2;
+    assert_has(&warnings(&["GMS_SCHEDUEL"]), &["did you mean GMS_SCHEDULE?"]);
+    assert_has(&warnings(&["GMS_TIMEZONE"]), &["did you mean GMS_TIME_ZONE?"]);
+    let given_to_programs =
+        words("GMS_ROLE GMS_TOKEN GMS_MEMBER_TIMEOUT_MS GMS_ATTEMPT GMS_SCHEDULED_AT GMS_EVENT GMS_CHECK");
     assert_eq!(warnings(&given_to_programs) + &warnings(&["GMS_PORT", "GMS_HTTP_TOKEN"]), "");
 }

@@ -1,10 +1,6 @@
 //! `gms lead --at`, and the addresses that all commands take.
 
-use rustix::process::Signal;
-
-use super::host::Host;
-use super::is_running;
-use super::scene::{Files as _, expect_end};
+use super::*;
 
 fn lead(role: &str, flags: &str) -> String {
     format!(r#"gms lead {role} --at {flags} -- sh -c "$WORK""#)
@@ -27,8 +23,7 @@ fn drain_moves_all_jobs_of_a_host() {
     host.program(3);
     host.member.wait_answer("GET /v1/roles/x", |role| role["published"] == "there:80");
     assert_eq!(active(), [503, 200]);
-    there[0].signal(Signal::TERM);
-    assert_eq!(there[0].ended().code(), Some(143));
+    assert_eq!(there[0].end_by(Signal::TERM).code(), Some(143));
 }
 
 #[test]
@@ -38,18 +33,15 @@ fn a_job_outlives_restarts_of_its_member() {
     host.wait_for("log", "no member answers at unix:b.sock");
     let mut other = host.join("b", &[]);
     let (first, token) = host.program(0);
-    other.signal(Signal::KILL);
-    other.ended();
+    other.end_by(Signal::KILL);
     let mut other = host.join("b", &[]);
     let (second, next_token) = host.program(1);
     assert!(!is_running(first) && next_token > token);
 
-    other.signal(Signal::TERM);
-    assert_eq!(other.ended(), Some(0));
+    assert_eq!(other.end_by(Signal::TERM), Some(0));
     assert!(!is_running(second) && !host.dir().join("b.sock").exists());
     host.expect("gms lock -n x true", 0, "");
-    job.signal(Signal::TERM);
-    assert_eq!(job.ended().code(), Some(0));
+    assert_eq!(job.end_by(Signal::TERM).code(), Some(0));
 }
 
 #[test]
@@ -69,11 +61,8 @@ fn a_job_fails_over_from_a_frozen_member() {
 #[test]
 fn tcp_clients_need_the_secret_and_the_ca() {
     let host = Host::start();
-    host.expect(
-        "echo word > secret; gms certs ca --out . && gms certs member b --host 127.0.0.1 --ca . --out .",
-        0,
-        "",
-    );
+    host.write("secret", "word\n");
+    host.expect("gms certs ca --out . && gms certs member b --host 127.0.0.1 --ca . --out .", 0, "");
     let other = host.join("b", &["--http-secret", "secret", "--http-cert", "b.pem", "--http-key", "b.key"]);
     let at = format!("--at unix:none,https://{} --http-ca ca.pem", other.http);
     host.expect(&format!("gms lock x {at} true"), 69, "--http-secret");

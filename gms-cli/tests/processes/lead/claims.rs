@@ -1,11 +1,8 @@
 //! The client protocol, request by request.
 
-use std::io::Write as _;
 use std::os::unix::net::UnixStream;
 
-use super::host::Host;
-use super::scene::{Files as _, works};
-use crate::support::*;
+use super::*;
 
 fn open(host: &Host, request: &Value) -> (u16, Value) {
     host.member.http("POST /v1/claims", &request.to_string())
@@ -112,7 +109,7 @@ fn proof_needs_the_process_and_its_connection_gone() {
     let ways = ["{}, os.pidfd_open(os.getpid())"].into_iter().chain(can_prove().then_some("me"));
     let cases = ways.flat_map(|way| [(way, "s.close()", false), (way, "os.fork()", true)]);
     for (case, (way, deed, is_killed)) in cases.enumerate() {
-        std::fs::write(host.dir().join("log"), "").unwrap();
+        host.write("log", "");
         let script = format!("s, answer = prove({way})\nif {deed} != 0: print(answer, flush=True)\ninput()");
         let mut client = host.spawn(&python(&script));
         host.wait_for("log", "}\n");
@@ -120,8 +117,7 @@ fn proof_needs_the_process_and_its_connection_gone() {
         let (_, claim) = open(&host, &json!({ "lock": case.to_string(), "try": true, "proof": proof["id"] }));
         post(&host, &claim, "renew");
         if is_killed {
-            client.signal(Signal::KILL);
-            client.ended();
+            client.end_by(Signal::KILL);
         }
         let wait = format!("GET /v1/claims/{}?after=1000&wait_ms=200", claim["id"].as_str().unwrap());
         assert_eq!(host.member.http(&wait, "").0, 200, "{way}: {deed}");

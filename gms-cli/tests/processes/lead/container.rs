@@ -1,9 +1,6 @@
 //! The guide's recipe for a program in a Docker container.
 
-use rustix::process::Signal;
-
-use super::host::Host;
-use super::scene::Files as _;
+use super::*;
 
 /// Makes `root`, with a server that ignores SIGTERM and holds a file lock for as long as it lives.
 const FILES: &str = r#"set -e; mkdir root; cp "$(command -v gms)" gms

@@ -1,33 +1,15 @@
 //! `gms cron`
 
 use std::collections::BTreeSet;
-use std::fs;
 
-use gms_lab::send_signal;
-use rustix::process::{Pid, Signal};
-
-use super::host::Host;
-use super::scene::{Files as _, WORK, expect_end, works};
-use super::{is_running, only_child, pid, wait_until};
-use crate::support::Guard;
-
-/// Writes a crontab whose jobs start in the host's folder. Its own lines begin with the third.
-pub(super) fn write(host: &Host, file: &str, lines: &str) {
-    let text = format!("HOME={}\nMAILTO=\"\"\n{lines}\n", host.dir().display());
-    fs::write(host.dir().join(file), text).unwrap();
-}
+use super::*;
 
 fn as_client(host: &Host, file: &str) -> Guard {
     host.spawn(&format!("gms cron {file} --crontab-name all --at $GMS_AT"))
 }
 
 fn as_member(host: &Host, file: &str) -> Guard {
-    let member = format!("--name {file} --bind 127.0.0.1:0 --http off --join {}", host.member.addr);
-    host.spawn(&format!("gms cron {file} --crontab-name all {member}"))
-}
-
-fn wait_for_status(host: &Host, is: impl Fn(&str) -> bool) {
-    wait_until("the status is as expected", || is(&host.expect("gms status; true", 0, "")));
+    host.spawn(&format!("gms cron {file} --crontab-name all {}", host.member_flags(file)))
 }
 
 #[test]
@@ -37,13 +19,13 @@ fn each_time_runs_on_one_host() {
     let names = (0..40).map(|n| format!("j{n}"));
     // More jobs than may wait for news at the member.
     let idle: String = names.skip(3).map(|name| format!("@yearly echo {name}\n")).collect();
-    ["b", "c", "d"].iter().for_each(|file| write(&host, file, &(["x", "y", "z"].map(job).concat() + &idle)));
+    ["b", "c", "d"].iter().for_each(|file| host.crontab(file, &(["x", "y", "z"].map(job).concat() + &idle)));
     let mut hosts = [as_member(&host, "b"), as_client(&host, "c"), as_client(&host, "d")];
     let count = |name| host.read("runs").lines().filter(|line| line.ends_with(name)).count();
     wait_until("each job has run three times", || ["x", "y", "z"].into_iter().all(|name| count(name) >= 3));
     let runs = host.read("runs");
     assert_eq!(runs.lines().collect::<BTreeSet<_>>().len(), runs.lines().count(), "{runs}");
-    wait_for_status(&host, |status| status.contains("healthy"));
+    host.wait_text("status", "healthy");
     hosts.iter().for_each(|cron| cron.signal(Signal::TERM));
     assert!(hosts.iter_mut().all(|cron| cron.ended().success()));
 }
@@ -53,25 +35,25 @@ fn an_edit_lets_runs_finish_and_a_bad_one_changes_nothing() {
     let host = Host::start();
     let kept = |word| format!("# gms: name=kept\n@every 1s echo {word} >> words");
     let first = format!("{}\n@every 1s {WORK}; echo finished >> ends", kept("one"));
-    ["b", "c"].iter().for_each(|file| write(&host, file, &first));
+    ["b", "c"].iter().for_each(|file| host.crontab(file, &first));
     let _hosts = [as_member(&host, "b"), as_client(&host, "c")];
     let (program, _) = host.program(0);
     host.wait_for("words", "one");
 
     let second = format!("{}\n@every 1s touch new", kept("two"));
-    write(&host, "b", &second);
-    wait_for_status(&host, |status| {
-        status.contains("all differs: b changed it ") && status.contains("the older one")
+    host.crontab("b", &second);
+    host.wait_output("status", |it| {
+        it.contains("all differs: b changed it ") && it.contains("the older one")
     });
-    write(&host, "c", &format!("{second}\n61 * * * * true"));
+    host.crontab("c", &format!("{second}\n61 * * * * true"));
     host.wait_for("log", "c, line 6: the minute field");
-    wait_for_status(&host, |status| status.contains("(line 6 is wrong)"));
+    host.wait_text("status", "(line 6 is wrong)");
     host.wait_for("log", "stays in force");
-    write(&host, "c", &second);
+    host.crontab("c", &second);
     host.wait_for("words", "two");
     host.wait_for("log", "both can run at once");
     wait_until("the new job has run", || host.dir().join("new").exists());
-    wait_for_status(&host, |status| !status.contains("The crontab") && !status.contains("differs"));
+    host.wait_output("status", |status| !status.contains("The crontab") && !status.contains("differs"));
 
     assert!(is_running(program) && !host.read("log").contains("kept: the job is no longer in the crontab"));
     fs::remove_file(host.dir().join("go")).unwrap();
@@ -82,23 +64,18 @@ fn an_edit_lets_runs_finish_and_a_bad_one_changes_nothing() {
 
 #[test]
 fn a_killed_gms_cron_leaves_no_overlap() {
-    std::thread::scope(|scope| {
-        for start in [as_member, as_client] {
-            scope.spawn(move || {
-                let host = Host::start();
-                // The old run outlives SIGTERM, and the new one notes whether it is still there.
-                let job = |n| {
-                    format!("@every 1s exec 9> lock{n}; flock -n 9 || touch overlap; trap '' TERM; {WORK}\n")
-                };
-                ["b", "c"].iter().for_each(|file| write(&host, file, &[1, 2].map(job).concat()));
-                let first = start(&host, "b");
-                let old = [0, 1].map(|nth| host.program(nth).0);
-                let _second = start(&host, "c");
-                first.signal(Signal::KILL);
-                host.program(3);
-                assert!(!old.into_iter().any(is_running) && !host.dir().join("overlap").exists());
-            });
-        }
+    side_by_side([as_member, as_client], |start| {
+        let host = Host::start();
+        // The old run outlives SIGTERM, and the new one notes whether it is still there.
+        let job =
+            |n| format!("@every 1s exec 9> lock{n}; flock -n 9 || touch overlap; trap '' TERM; {WORK}\n");
+        ["b", "c"].iter().for_each(|file| host.crontab(file, &[1, 2].map(job).concat()));
+        let first = start(&host, "b");
+        let old = [0, 1].map(|nth| host.program(nth).0);
+        let _second = start(&host, "c");
+        first.signal(Signal::KILL);
+        host.program(3);
+        assert!(!old.into_iter().any(is_running) && !host.dir().join("overlap").exists());
     });
 }
 
@@ -108,7 +85,7 @@ fn the_death_of_one_runs_guardians_spares_the_other_runs() {
     let job = |name| {
         format!("# gms: name={name}\n@every 1s echo $$ $PPID > {name}.new; mv -n {name}.new {name}; {WORK}\n")
     };
-    write(&host, "b", &["x", "y"].map(job).concat());
+    host.crontab("b", &["x", "y"].map(job).concat());
     let _cron = as_client(&host, "b");
     host.program(1);
     let [x, y] = ["x", "y"].map(|name| host.read(name).split_whitespace().map(pid).collect::<Vec<_>>());
@@ -122,15 +99,15 @@ fn the_death_of_one_runs_guardians_spares_the_other_runs() {
 #[test]
 fn idle_jobs_have_no_processes() {
     let host = Host::start();
-    write(&host, "b", "@yearly a\n@every 1s touch ran");
+    host.crontab("b", "@yearly a\n@every 1s touch ran");
     let cron = as_client(&host, "b");
     wait_until("a job has run", || host.dir().join("ran").exists());
-    fs::write(host.dir().join("b"), "").unwrap();
+    host.write("b", "");
     host.wait_for("log", "b is empty");
-    write(&host, "b", "@yearly a");
+    host.crontab("b", "@yearly a");
     host.wait_for("log", "no longer in the crontab");
     // An edit lets the last run of the removed job finish.
-    wait_until("no guardian is left", || only_child(Pid::from_child(&cron.0)).is_none());
+    wait_until("no guardian is left", || only_child(cron.pid()).is_none());
 }
 
 #[test]
@@ -140,7 +117,7 @@ fn a_job_starts_as_under_cron() {
     let user = if is_root { "nobody".into() } else { host.expect("id -un", 0, "").trim().to_owned() };
     let command =
         r#"(id -un; id -G; pwd; echo "$LOGNAME $PATH $0 [$A] [$WORK]"; cat) > new; mv new seen%100\%%end"#;
-    write(&host, "b", &format!("SHELL=/bin/bash\nA = ' a $B'\n@every 1s {user} {command}"));
+    host.crontab("b", &format!("SHELL=/bin/bash\nA = ' a $B'\n@every 1s {user} {command}"));
     host.expect("chmod 644 b; chmod 777 .", 0, "");
     let _cron = host.spawn("gms cron b --system --at $GMS_AT");
     host.wait_for("seen", "end");
@@ -153,19 +130,13 @@ fn a_job_starts_as_under_cron() {
 #[test]
 fn check_shows_names_and_times() {
     let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("crontab");
-    let check = |text: &[u8]| {
-        fs::write(&file, text).unwrap();
-        let flags = ["--check", "--after", "2027-03-27T12:00Z", "--time-zone", "Europe/Berlin"];
-        let output = crate::support::run(&[&["cron", file.to_str().unwrap()], &flags[..]].concat());
-        (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
-    };
-    let (code, said) = check(b"# caf\xe9\r\n# gms: name=backup\r\n30 2 * * * ./backup");
+    let mut check = dir.command("cron crontab --check --after 2027-03-27T12:00Z --time-zone Europe/Berlin");
+    dir.write("crontab", b"# caf\xe9\r\n# gms: name=backup\r\n30 2 * * * ./backup");
     let rows =
         "3     backup  Sun 2027-03-28 03:00:00 CEST  ./backup\n              Mon 2027-03-29 02:30:00 CEST\n";
-    assert!(code == Some(0) && said.contains(rows), "{said}");
-    let (code, said) = check(b"@reboot a\n@daily b\n* * * c");
-    assert!(code == Some(2) && said.contains("line 1: ") && said.contains("line 3: "), "{said}");
+    says(&mut check, 0, rows);
+    dir.write("crontab", "@reboot a\n@daily b\n* * * c");
+    assert_has(&says(&mut check, 2, ""), &["line 1: ", "line 3: "]);
 }
 
 #[test]
@@ -179,22 +150,17 @@ fn doubtful_values_of_gms_lead_get_a_warning() {
         ("A", &["--schedule", "CRON_TZ=Japan @daily", "--time-zone", "UTC"], "has no effect"),
     ] {
         // Without --join, it ends before it opens a port.
-        let mut lead = crate::support::gms(&[&["lead", "x"], flags, &["--", "true"]].concat());
-        let said = String::from_utf8(crate::support::finish(lead.env(variable, "Japan")).stderr).unwrap();
-        assert!(said.contains(warning), "{said}");
+        let mut lead = gms(&[&["lead", "x"], flags, &["--", "true"]].concat());
+        assert_has(&streams(lead.env(variable, "Japan")).2, &[warning]);
     }
 }
 
 #[test]
 fn output_goes_to_mailto() {
     let host = Host::start();
-    host.expect(
-        r#"printf '#!/bin/sh\ncd "${0%%/*}"; (echo "$*"; cat) > $$; mv $$ "$BOX"' > sendmail; chmod +x sendmail"#,
-        0,
-        "",
-    );
-    write(
-        &host,
+    let sendmail = r#"cd "${0%/*}"; (echo "$*"; cat) > $$; mv $$ "$BOX""#;
+    host.write_with_mode("sendmail", 0o755, format!("#!/bin/sh\n{sendmail}"));
+    host.crontab(
         "b",
         "BOX=unwanted\n@every 1s echo to nobody\nMAILTO=ops@example.org\nMAILFROM=cron@example.org\n\
          @every 1s true\n@every 1s -n echo fine\nBOX=mail\n@every 2s -n echo out; echo err >&2; exit 3",
@@ -202,15 +168,11 @@ fn output_goes_to_mailto() {
     let mut cron = host.spawn("gms cron b --at $GMS_AT --sendmail ./sendmail");
     host.wait_for("mail", "; exit 3\n\nout\nerr\n");
     let mail = host.read("mail");
-    assert!(
-        mail.starts_with("-i -t -f cron@example.org\n") && mail.contains("\nTo: ops@example.org\n"),
-        "{mail}"
-    );
-    assert!(mail.contains("\nSubject: Cron <"), "{mail}");
+    assert!(mail.starts_with("-i -t -f cron@example.org\n"), "{mail}");
+    assert_has(&mail, &["\nTo: ops@example.org\n", "\nSubject: Cron <"]);
     fs::remove_file(host.dir().join("mail")).unwrap();
     host.wait_for("mail", "err");
-    cron.signal(Signal::TERM);
-    assert!(cron.ended().success());
+    assert!(cron.end_by(Signal::TERM).success());
     assert_eq!(host.read("unwanted"), "");
 }
 
@@ -218,11 +180,8 @@ fn output_goes_to_mailto() {
 fn a_comment_asks_for_retries_and_a_notice() {
     let host = Host::start();
     let notice = r#"on-failure='echo "$GMS_JOB $GMS_ATTEMPT $A $(cat)" >> notices'"#;
-    write(
-        &host,
-        "b",
-        &format!("A=set\n# gms: name=x retries=1 retry-delay=1ms {notice}\n@every 3s echo said; false"),
-    );
+    let options = format!("# gms: name=x retries=1 retry-delay=1ms {notice}");
+    host.crontab("b", &format!("A=set\n{options}\n@every 3s echo said; false"));
     let _cron = as_client(&host, "b");
     host.wait_for("notices", "x 2 set said");
 }

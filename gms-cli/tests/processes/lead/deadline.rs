@@ -1,28 +1,16 @@
 //! The kernel stops the program when no process of `gms` can, and no order of deaths proves too much.
 
-use std::fs;
-
-use super::host::{Host, T, both_ways};
-use super::scene::{Files as _, Scene, WORK, expect_end};
 use super::users::{Cgroup, delegated_cgroup};
 use super::watched::shelved;
-use super::{children, is_running, only_child};
-use crate::support::*;
+use super::*;
 
 /// Two workers that ignore SIGTERM. The second leaves the process group, and closes what it has inherited.
 const WITH_STRAY: &str = r#"sh -c 'trap "" TERM; sh -c "$WORK" & setsid sh -c "$WORK" <&- >&- 2>&- & wait'"#;
 
-/// The supervisor, its outer and its inner guardian.
-fn line(job: &Guard) -> [Pid; 3] {
-    let supervisor = Pid::from_child(&job.0);
-    let outer = only_child(supervisor).unwrap();
-    [supervisor, outer, only_child(outer).unwrap()]
-}
-
 /// Waits until [`WITH_STRAY`] runs for the `nth` time, and its stray has a tripwire. Returns both workers.
 fn workers(host: &Host, job: &Guard, nth: usize) -> [Pid; 2] {
     let workers = [0, 1].map(|worker| host.program(2 * nth + worker).0);
-    wait_until("the stray has a tripwire", || shelved(line(job)[1]) > 2);
+    wait_until("the stray has a tripwire", || shelved(guardians(job)[1]) > 2);
     workers
 }
 
@@ -35,10 +23,8 @@ fn send(processes: &[Pid], signal: Signal) {
 fn freeze(processes: &[Pid]) -> Cgroup {
     gms_lab::stalls::expect_pauses();
     let cgroup = delegated_cgroup().expect("a cgroup can be made here");
-    processes
-        .iter()
-        .for_each(|pid| fs::write(cgroup.0.path().join("cgroup.procs"), pid.to_string()).unwrap());
-    fs::write(cgroup.0.path().join("cgroup.freeze"), "1").unwrap();
+    processes.iter().for_each(|pid| drop(cgroup.0.write("cgroup.procs", pid.to_string())));
+    cgroup.0.write("cgroup.freeze", "1");
     cgroup
 }
 
@@ -53,7 +39,7 @@ fn a_stopped_program_never_wakes_up() {
     both_ways(|host, lead| {
         let job = host.spawn(&format!("{} --exit -- {WITH_STRAY}", lead("b")));
         let workers = workers(host, &job, 0);
-        let all = [&line(&job)[..], &workers].concat();
+        let all = [&guardians(&job)[..], &workers].concat();
         send(&all, Signal::STOP);
         // Each has a timer of its own. A guardian that woke before its timer would report an ordinary end.
         all[1..].iter().copied().for_each(expect_end);
@@ -68,10 +54,10 @@ fn a_frozen_cgroup_never_wakes_its_program() {
     both_ways(|host, lead| {
         let job = host.spawn(&format!("{} --exit -- {WITH_STRAY}", lead("b")));
         let workers = workers(host, &job, 0);
-        let all = [&line(&job)[..], &workers].concat();
+        let all = [&guardians(&job)[..], &workers].concat();
         let cgroup = freeze(&all);
         all[1..].iter().copied().for_each(expect_end);
-        fs::write(cgroup.0.path().join("cgroup.freeze"), "0").unwrap();
+        cgroup.0.write("cgroup.freeze", "0");
         expect_return(host, &job);
     });
 }
@@ -81,7 +67,7 @@ fn a_frozen_lock_is_lost() {
     let host = Host::start();
     // `timeout` makes a group of its own.
     let mut job = host.spawn(r#"gms lock x -- timeout 1000 sh -c "$WORK""#);
-    let (program, line) = (host.program(0).0, line(&job));
+    let (program, line) = (host.program(0).0, guardians(&job));
     send(&line, Signal::STOP);
     expect_end(program);
     send(&line[..1], Signal::CONT);
@@ -92,11 +78,10 @@ fn a_frozen_lock_is_lost() {
 #[test]
 fn the_program_dies_with_all_of_gms() {
     let host = Host::start();
-    for (nth, order) in
-        [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]].into_iter().enumerate()
-    {
+    let orders = [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]];
+    for (nth, order) in orders.into_iter().enumerate() {
         let job = host.spawn(&format!("gms lock x{nth} -- {WITH_STRAY}"));
-        let (workers, line) = (workers(&host, &job, nth), line(&job));
+        let (workers, line) = (workers(&host, &job, nth), guardians(&job));
         // This keeps them from acting between the kills, unless the kernel resumes an orphaned group.
         send(&line, Signal::STOP);
         send(&order.map(|place| line[place]), Signal::KILL);
@@ -112,7 +97,7 @@ fn a_pid_namespace_dies_with_the_program() {
     let host = Host::start();
     let job = host.spawn(&format!(r#"gms lock x -- {unshare} setsid sh -c "$WORK""#));
     host.program(0);
-    let line = line(&job);
+    let line = guardians(&job);
     let init = children(children(line[2])[0])[0];
     send(&line, Signal::STOP);
     expect_end(init);
@@ -122,7 +107,7 @@ fn a_pid_namespace_dies_with_the_program() {
 fn a_stopped_guardian_ends_no_turn() {
     let host = Host::start();
     let job = host.spawn(r#"gms lead x --at $GMS_AT -- sh -c "$WORK""#);
-    let (program, line) = (host.program(0).0, line(&job));
+    let (program, line) = (host.program(0).0, guardians(&job));
     for guardian in &line[1..] {
         let is_stopped = || fs::read_to_string(format!("/proc/{guardian}/stat")).unwrap().contains(") T ");
         send_signal(*guardian, Signal::STOP).unwrap();
@@ -134,20 +119,16 @@ fn a_stopped_guardian_ends_no_turn() {
 #[test]
 #[ignore = "needs root and cgroup v2"]
 fn a_frozen_guardian_ends_no_turn() {
-    std::thread::scope(|scope| {
-        for victim in [1, 2] {
-            scope.spawn(move || {
-                let host = Host::start();
-                let mut job = host.spawn(r#"gms lead x --at $GMS_AT --exit -- sh -c "$WORK; exit 7""#);
-                let (_, guardian) = (host.program(0), line(&job)[victim]);
-                let _cgroup = freeze(&[guardian]);
-                expect_end(guardian);
-                // The other guardian reports the end, so the program has outlived its victim.
-                host.expect("gms lock -n other true; rm go", 0, "");
-                assert_eq!(job.ended().code(), Some(7));
-                assert_eq!(host.read("starts").lines().count(), 1);
-            });
-        }
+    side_by_side([1, 2], |victim| {
+        let host = Host::start();
+        let mut job = host.spawn(r#"gms lead x --at $GMS_AT --exit -- sh -c "$WORK; exit 7""#);
+        let (_, guardian) = (host.program(0), guardians(&job)[victim]);
+        let _cgroup = freeze(&[guardian]);
+        expect_end(guardian);
+        // The other guardian reports the end, so the program has outlived its victim.
+        host.expect("gms lock -n other true; rm go", 0, "");
+        assert_eq!(job.ended().code(), Some(7));
+        assert_eq!(host.read("starts").lines().count(), 1);
     });
 }
 
@@ -178,11 +159,11 @@ fn the_callers_group_is_spared() {
     let host = Host::start();
     let program = r#"sh -c "sh -c \"\$WORK\" & wait""#;
     let caller = format!("gms lock x -- {program} & echo $! > pid; wait; echo spared");
-    fs::write(host.dir().join("caller"), caller).unwrap();
+    host.write("caller", caller);
     let _terminal = host.spawn("script -qec 'sh caller' /dev/null");
     let (worker, _) = host.program(0);
     host.wait_for("pid", "\n");
-    let supervisor = super::pid(host.read("pid").trim());
+    let supervisor = pid(host.read("pid").trim());
     let outer = only_child(supervisor).unwrap();
     // The first tripwires and the watches, and a tripwire for each of the two shells.
     wait_until("the worker has a tripwire", || shelved(outer) > 3);
@@ -198,7 +179,7 @@ fn must_wait(program: &str, killed: usize) -> bool {
     let host = Host::start();
     let job = host.spawn(&format!("{} -- {program}", host.lead_as_member("b")));
     let program = if program.contains("setsid") { workers(&host, &job, 0)[1] } else { host.program(0).0 };
-    let line = line(&job);
+    let line = guardians(&job);
     wait_until("the seed watches the owner", || shelved(line[0]) > 0);
     let _next = host.spawn(r#"gms lead x --at $GMS_AT -- sh -c 'echo took over; exec sleep 1000'"#);
     send(&line[..killed], Signal::STOP);
@@ -216,10 +197,8 @@ fn only_certain_deaths_are_proof() {
     let plain = r#"sh -c "$WORK""#;
     let quick = r#"sh -c 'sh -c "$WORK" & setsid sh -c "$WORK" & wait'"#;
     let cases = [(plain, 3, false), (quick, 3, true), (quick, 1, false)];
-    std::thread::scope(|scope| {
-        for (program, killed, expected) in cases {
-            scope.spawn(move || assert_eq!(must_wait(program, killed), expected, "{killed} of {program}"));
-        }
+    side_by_side(cases, |(program, killed, expected)| {
+        assert_eq!(must_wait(program, killed), expected, "{killed} of {program}");
     });
 }
 
@@ -229,7 +208,7 @@ fn a_client_with_strays_gives_no_proof() {
     let host = Host::start();
     let job = host.spawn(&format!("gms lock x -- {WITH_STRAY}"));
     workers(&host, &job, 0);
-    let line = line(&job);
+    let line = guardians(&job);
     send(&line, Signal::STOP);
     let killed = Instant::now();
     send(&[line[2], line[1], line[0]], Signal::KILL);

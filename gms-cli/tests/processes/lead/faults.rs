@@ -1,7 +1,6 @@
 //! What becomes of the program when its host is cut off, or those who watch over it fail.
 
-use super::scene::{Files as _, Scene, WORK, expect_end};
-use crate::support::*;
+use super::*;
 
 #[test]
 fn a_stop_that_has_begun_is_finished() {
@@ -62,7 +61,7 @@ fn an_orphan_without_its_environment_is_found() {
     // Nobody may act before the worker is the member's own child.
     let hits = [(member, Signal::STOP), (outer, Signal::STOP), (inner, Signal::KILL), (outer, Signal::KILL)];
     hits.into_iter().for_each(|(process, signal)| send_signal(process, signal).unwrap());
-    wait_until("the member has adopted the worker", || super::children(member).contains(&worker));
+    wait_until("the member has adopted the worker", || children(member).contains(&worker));
     send_signal(member, Signal::CONT).unwrap();
     expect_end(worker);
 }

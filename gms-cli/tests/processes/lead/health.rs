@@ -1,12 +1,6 @@
 //! Health checks and priorities choose the host.
 
-use std::path::Path;
-
-use rustix::process::Signal;
-
-use super::host::{Host, both_ways};
-use super::scene::{Files as _, expect_end};
-use super::{is_running, wait_until};
+use super::*;
 
 #[test]
 fn what_checks_and_hooks_detach_is_reaped() {

@@ -1,17 +1,13 @@
 //! A member with a socket, and shell commands that are its clients.
 
-use std::fs;
-use std::path::Path;
-
-use super::scene::{Files, WORK};
-use crate::support::*;
+use super::*;
 
 /// Long enough that no turn lapses on a loaded machine.
 pub(super) const T: Duration = Duration::from_secs(2);
 
 pub(super) struct Host {
     pub(super) member: Member,
-    pub(super) dir: tempfile::TempDir,
+    pub(super) dir: TempDir,
     timeout: Duration,
 }
 
@@ -38,7 +34,18 @@ impl Host {
 
     /// The start of a command that joins this cluster and wants the role `x`.
     pub(super) fn lead_as_member(&self, name: &str) -> String {
-        format!("gms lead x --name {name} --bind 127.0.0.1:0 --http off --join {}", self.member.addr)
+        format!("gms lead x {}", self.member_flags(name))
+    }
+
+    /// The flags of a member that joins this cluster.
+    pub(super) fn member_flags(&self, name: &str) -> String {
+        format!("--name {name} --bind 127.0.0.1:0 --http off --join {}", self.member.addr)
+    }
+
+    /// Writes a crontab whose jobs start in the host's folder. Its own lines begin with the third.
+    pub(super) fn crontab(&self, file: &str, lines: &str) {
+        fs::create_dir_all(self.dir().join(file).parent().unwrap()).unwrap();
+        self.write_with_mode(file, 0o644, format!("HOME={}\nMAILTO=\"\"\n{lines}\n", self.dir().display()));
     }
 
     fn shell(&self, script: &str) -> Command {
@@ -46,28 +53,31 @@ impl Host {
         // `setsid` takes away the terminal of whoever runs the tests, and `env` the signals that they ignore.
         let mut command = build("setsid", &["env", "--default-signal", "sh", "-c", script]);
         command.env("PATH", format!("{}:{}", folder.display(), std::env::var("PATH").unwrap()));
-        command
-            .envs([("GMS_AT", "unix:a.sock"), ("WORK", WORK), ("SHELL", "/bin/sh")])
-            .current_dir(&self.dir);
+        command.envs([("GMS_AT", "unix:a.sock"), ("WORK", WORK), ("SHELL", "/bin/sh")]);
+        command.current_dir(&self.dir);
         command
     }
 
     pub(super) fn spawn(&self, command: &str) -> Guard {
-        let mut command = self.shell(&format!("exec {command} >> log 2>&1"));
-        Guard(command.stdin(Stdio::piped()).spawn().unwrap())
+        Guard::start(self.shell(&format!("exec {command} >> log 2>&1")).stdin(Stdio::piped()))
     }
 
     /// Runs a script, and checks its exit code and that it prints `text`. Returns all that it printed.
     #[track_caller]
     pub(super) fn expect(&self, script: &str, code: i32, text: &str) -> String {
-        let output = finish(&mut self.shell(script));
-        let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        assert!(
-            output.status.code() == Some(code) && said.contains(text),
-            "{script}: {}: {said}",
-            output.status
-        );
-        said
+        says(&mut self.shell(script), code, text)
+    }
+
+    /// Repeats a command of `gms` until `is` holds for what it prints, whatever its exit code.
+    #[track_caller]
+    pub(super) fn wait_output(&self, command: &str, is: impl Fn(&str) -> bool) -> String {
+        until(command, || self.expect(&format!("gms {command}; true"), 0, ""), |said| is(said))
+    }
+
+    /// The same, until it prints `text`.
+    #[track_caller]
+    pub(super) fn wait_text(&self, command: &str, text: &str) -> String {
+        self.wait_output(command, |said| said.contains(text))
     }
 }
 

@@ -1,9 +1,6 @@
 //! A program gets from `gms` what it would get from a shell, and `gms` can stop it whatever it does with that.
 
-use std::os::unix::fs::PermissionsExt as _;
-
-use super::host::{Host, both_ways};
-use super::scene::Files as _;
+use super::*;
 
 #[test]
 fn the_program_may_start_a_session() {
@@ -28,7 +25,7 @@ fn real_time_priority_keeps_the_nice_value() {
 fn as_user(host: &Host, user: u32) -> String {
     let setpriv = format!("setpriv --reuid={user} --regid={user} --clear-groups");
     gms_lab::require(&["sh", "-c", &format!("{setpriv} true")]);
-    std::fs::set_permissions(host.dir(), std::fs::Permissions::from_mode(0o777)).unwrap();
+    host.chmod(".", 0o777);
     host.expect(r#"cp "$(command -v gms)" . && chmod 777 a.sock"#, 0, "");
     setpriv
 }
@@ -38,8 +35,7 @@ fn as_user(host: &Host, user: u32) -> String {
 fn file_capabilities_hide_no_variable() {
     let host = Host::start();
     let user = as_user(&host, 65532);
-    let copy = host.dir().join("gms");
-    gms_lab::require(&["setcap", "cap_sys_nice+ep", copy.to_str().unwrap()]);
+    gms_lab::require(&["setcap", "cap_sys_nice+ep", &host.file("gms")]);
     let program = "sh -c 'echo $TMPDIR $LD_LIBRARY_PATH $(grep CapEff /proc/self/status)'";
     let command = format!("TMPDIR=/a LD_LIBRARY_PATH=/b {user} ./gms lock x -- {program}");
     host.expect(&command, 0, "/a /b CapEff: 0000000000000000");
@@ -53,11 +49,8 @@ fn stopping_needs_no_new_task() {
     // From here on, `gms` can start no thread either.
     let program = r#"sh -c 'read _ _ _ outer _ < /proc/$PPID/stat; read _ _ _ gms _ < /proc/$outer/stat
                             prlimit --pid $gms --nproc=1; exec sleep 1000'"#;
-    let said = host.expect(
-        &format!("{user} ./gms lead x --at $GMS_AT --exit --run-timeout 1s -- {program}"),
-        124,
-        "",
-    );
+    let lead = format!("{user} ./gms lead x --at $GMS_AT --exit --run-timeout 1s -- {program}");
+    let said = host.expect(&lead, 124, "");
     assert!(!said.contains("panicked"), "{said}");
 }
 

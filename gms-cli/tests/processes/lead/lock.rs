@@ -1,14 +1,10 @@
 //! `gms lock` behaves as `flock` does, and stops its program when the lock is lost.
 
-use std::io::Write as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 
-use super::host::{Host, T};
 use super::renewals::proxy;
-use super::scene::{Files as _, expect_end};
-use super::{is_running, only_child};
-use crate::support::*;
+use super::*;
 
 const HOLD: &str = r#"gms lock x sh -c "$WORK""#;
 
@@ -41,8 +37,7 @@ fn operators_and_waiters_learn_who_holds_it() {
     host.expect("gms lock -n --verbose x true", 1, &who);
     let mut waiter = host.spawn("gms lock --verbose x true");
     host.wait_for("log", "still waiting: \"x\" is held at ");
-    holder.signal(Signal::TERM);
-    holder.ended();
+    holder.end_by(Signal::TERM);
     assert!(waiter.ended().success());
     crate::jobs::expect(&host.member.http, "why x", 1, "a lock leaves no trace once it is released");
 }
@@ -59,9 +54,8 @@ fn a_held_lock_differs_from_an_outage() {
         host.expect(&format!("gms lock {flags} --at unix:none x true"), 69, "unix:none");
     }
     let mut waiter = host.spawn(HOLD);
-    wait_until("it waits", || only_child(Pid::from_child(&waiter.0)).is_some());
-    waiter.signal(Signal::INT);
-    assert_eq!(waiter.ended().signal(), Some(2));
+    wait_until("it waits", || only_child(waiter.pid()).is_some());
+    assert_eq!(waiter.end_by(Signal::INT).signal(), Some(2));
 }
 
 #[test]
@@ -75,11 +69,9 @@ fn a_suspended_waiter_queues_again() {
     // The cluster may list the waiter before it has read its member's answer. Stopped then, it would rightly give up
     // after --timeout. It wakes for each renewal, so a few wakes show that it has the answer.
     let wakes = || -> u64 {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", waiter.0.id())).unwrap();
-        status
-            .lines()
-            .find_map(|line| line.strip_prefix("voluntary_ctxt_switches:")?.trim().parse().ok())
-            .unwrap()
+        let status = fs::read_to_string(format!("/proc/{}/status", waiter.0.id())).unwrap();
+        let count = status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"));
+        count.unwrap().trim().parse().unwrap()
     };
     let before = wakes();
     wait_until("the waiter asks again", || wakes() > before + 4);
@@ -144,16 +136,13 @@ fn signals_reach_the_whole_program() {
     let worker = r#"setsid sh -c "trap \"sleep 0.3; echo finished; exit\" TERM; $WORK""#;
     let mut holder = host.spawn(&format!("gms lock x sh -c '{traps}; {worker} & until wait; do :; done'"));
     host.program(0);
-    for (sent, name) in
-        [(Signal::HUP, "HUP"), (Signal::QUIT, "QUIT"), (Signal::USR1, "USR1"), (Signal::USR2, "USR2")]
-    {
+    for (sent, name) in PASSED_ON {
         // As `systemctl kill` does.
-        send_signal(only_child(Pid::from_child(&holder.0)).unwrap(), sent).unwrap();
+        send_signal(only_child(holder.pid()).unwrap(), sent).unwrap();
         holder.signal(sent);
         host.wait_for("log", name);
     }
-    holder.signal(Signal::TERM);
-    assert_eq!(holder.ended().code(), Some(143));
+    assert_eq!(holder.end_by(Signal::TERM).code(), Some(143));
     assert!(host.read("log").contains("finished"));
     host.expect("gms lock -n x true", 0, "");
 }
@@ -165,7 +154,7 @@ fn the_program_has_the_terminal() {
     let host = Host::start();
     let program =
         r#"trap 'echo INT >> got' INT; read line < /dev/tty; echo $line >> got; eval "$WORK"; exit 7"#;
-    std::fs::write(host.dir().join("ask"), program).unwrap();
+    host.write("ask", program);
     let mut terminal = host.spawn("script -qec 'exec gms lock x sh ask' /dev/null");
     let mut keys = terminal.0.stdin.take().unwrap();
     keys.write_all(b"yes\n").unwrap();
@@ -190,8 +179,7 @@ fn a_lost_lock_ends_the_program() {
 
     next.signal(Signal::STOP);
     expect_end(second);
-    next.signal(Signal::CONT);
-    assert_eq!(next.ended().code(), Some(75));
+    assert_eq!(next.end_by(Signal::CONT).code(), Some(75));
 }
 
 #[test]

@@ -2,10 +2,7 @@
 
 use regex::Regex;
 
-use super::cron::write;
-use super::host::Host;
-use super::scene::Files as _;
-use super::wait_until;
+use super::*;
 
 /// Waits for the job `x`, and runs it once.
 fn run(host: &Host, code: i32) {
@@ -16,9 +13,9 @@ fn run(host: &Host, code: i32) {
 #[test]
 fn a_run_is_two_lines_and_its_output() {
     let host = Host::start();
-    let flags = format!("--bind 127.0.0.1:0 --http off --join {}", host.member.addr);
-    write(&host, "b", "# gms: name=x\n@yearly echo one; printf two >&2");
-    let _both = ["cron b --name b", "run --name c"].map(|it| host.spawn(&format!("gms {it} {flags}")));
+    host.crontab("b", "# gms: name=x\n@yearly echo one; printf two >&2");
+    let _both = [("cron b", "b"), ("run", "c")]
+        .map(|(it, name)| host.spawn(&format!("gms {it} {}", host.member_flags(name))));
     wait_until("both have joined", || host.read("log").matches("joined in view").count() == 2);
     run(&host, 0);
     host.expect("gms jobs pause x", 0, "");
@@ -38,7 +35,7 @@ fn a_run_is_two_lines_and_its_output() {
 #[test]
 fn json_has_neither_prose_nor_labels() {
     let host = Host::start();
-    write(&host, "b", "# gms: name=x\n@yearly echo one");
+    host.crontab("b", "# gms: name=x\n@yearly echo one");
     let _cron = host.spawn("gms cron b --at $GMS_AT --log-format json");
     run(&host, 0);
     [r#""run":"finished""#, "\none\n"].iter().for_each(|text| host.wait_for("log", text));
@@ -49,9 +46,8 @@ fn json_has_neither_prose_nor_labels() {
 #[test]
 fn output_beside_json_events_has_no_labels() {
     let host = Host::start();
-    write(&host, "b", "# gms: name=x\n@yearly echo one");
-    let flags = format!("--name b --bind 127.0.0.1:0 --http off --join {}", host.member.addr);
-    let _cron = host.spawn(&format!("gms cron b --json {flags}"));
+    host.crontab("b", "# gms: name=x\n@yearly echo one");
+    let _cron = host.spawn(&format!("gms cron b --json {}", host.member_flags("b")));
     run(&host, 0);
     host.wait_for("log", "\none\n");
 }

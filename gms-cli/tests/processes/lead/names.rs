@@ -1,13 +1,13 @@
 //! How commands find their member. Each test has its own mounts, in which it changes the host's files.
 
-use super::host::Host;
+use super::*;
 
 /// Runs the script with a hosts file that it may change, no DNS, and an empty `/run/gms`.
 pub(super) fn with_own_mounts(host: &Host, script: &str, text: &str) {
     let mounts = "mount -t tmpfs none /run; mkdir /run/gms; touch /run/hosts; echo 'hosts: files' > /run/nss
         mount --bind /run/hosts /etc/hosts; mount --bind /run/nss /etc/nsswitch.conf";
     gms_lab::require(&["unshare", "-rm", "sh", "-ec", mounts]);
-    std::fs::write(host.dir.path().join("script"), format!("{mounts}\n{script}")).unwrap();
+    host.dir.write("script", format!("{mounts}\n{script}"));
     host.expect("unshare -rm sh -e script", 0, text);
 }
 

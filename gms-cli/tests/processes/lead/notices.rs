@@ -1,25 +1,18 @@
 //! `--retries`, `--start-within`, `--on-failure`, and the orders of operators.
 
 use jiff::Timestamp;
-use rustix::process::Signal;
-use serde_json::Value;
 
-use super::host::{Host, both_ways};
 use super::runs::{PROGRAM, progress};
-use super::scene::Files as _;
 use super::schedules::{journal, once_soon, runs};
-use super::wait_until;
-use crate::support::{Guard, released};
+use super::*;
 
 const NOTE: &str = r#"echo $GMS_JOB $GMS_ATTEMPT $GMS_OUTCOME ${GMS_EXIT_CODE:--} $(cat) >> notices"#;
 
 #[test]
 fn retries_move_and_end_in_one_notice() {
     both_ways(|host, lead| {
-        let flags = format!(
-            "{} --retries 2 --retry-delay 100ms --on-failure '{NOTE}' --log-format json",
-            once_soon()
-        );
+        let flags = once_soon()
+            + &format!(" --retries 2 --retry-delay 100ms --on-failure '{NOTE}' --log-format json");
         let _jobs = ["b", "c"].map(|name| {
             let program = format!("sh -c 'echo {name} >> hosts; echo try $GMS_ATTEMPT; exit 3'");
             host.spawn(&format!("{} {flags} -- {program}", lead(name)))
@@ -28,10 +21,7 @@ fn retries_move_and_end_in_one_notice() {
         wait_until("the cluster knows", || progress(host)["notices"] == Value::Null);
         assert_eq!(host.read("notices"), "x 3 exited 3 try 3\n");
         assert!(["b\nc\nb\n", "c\nb\nc\n"].contains(&host.read("hosts").as_str()), "{}", host.read("hosts"));
-        assert_eq!(
-            (&journal(host, "retry")["attempt"], &journal(host, "finished")["attempt"]),
-            (&1.into(), &3.into())
-        );
+        assert_eq!(["retry", "finished"].map(|run| journal(host, run)["attempt"].take()), [1, 3]);
     });
 }
 
@@ -80,9 +70,7 @@ fn a_hung_run_holds_up_no_notice() {
         let flags = format!("--schedule '@every 2s' --start-within 2s --on-failure '{NOTE}' -- sleep 1000");
         let _owner = host.spawn(&format!("{} {flags}", lead("b")));
         host.wait_for("notices", "x 0 missed -\n");
-        wait_until("status names the missed run", || {
-            host.expect("gms status; true", 0, "").contains("an earlier one is still running")
-        });
+        host.wait_text("status", "an earlier one is still running");
         assert_eq!(progress(host)["finished"], 0);
     });
 }
@@ -134,8 +122,7 @@ fn owners_and_members_mix_with_release_0_1_2() {
 fn skip_a_time(host: &Host, lead: &dyn Fn(&str) -> String) -> (Timestamp, Guard) {
     let mut first = host.spawn(&lead("b"));
     let due: Timestamp = journal(host, "next")["scheduled_at"].as_str().unwrap().parse().unwrap();
-    first.signal(Signal::TERM);
-    first.ended();
+    first.end_by(Signal::TERM);
     wait_until("it is too late", || Timestamp::now().as_millisecond() > due.as_millisecond() + 1000);
     let second = host.spawn(&lead("c"));
     assert_eq!(journal(host, "skipped")["scheduled_at"], due.to_string());

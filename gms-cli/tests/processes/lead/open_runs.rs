@@ -1,15 +1,7 @@
 //! Following and stopping a run, and what counts as its success.
 
-use std::fs;
-
-use rustix::process::Signal;
-use serde_json::{Value, json};
-
-use super::host::{Host, both_ways};
 use super::runs::progress;
-use super::scene::Files as _;
-use super::{is_running, wait_until};
-use crate::support::Guard;
+use super::*;
 
 const HOOK: &str = "--on-failure 'echo $GMS_OUTCOME $GMS_EXIT_CODE $(cat) >> notices'";
 
@@ -103,11 +95,8 @@ fn killed_work_is_reported() {
         host.expect("gms roles run x --wait", 0, "left work in the background");
         host.wait_for("notices", "killed 0\n");
         host.expect("gms status", 1, "wait-for-background");
-        host.expect(
-            "gms roles logs x --failed",
-            0,
-            "manual: exited with 0, but its work in the background was killed",
-        );
+        let result = "manual: exited with 0, but its work in the background was killed";
+        host.expect("gms roles logs x --failed", 0, result);
     });
 }
 
@@ -125,11 +114,7 @@ fn a_trusted_exit_code_covers_no_background_work() {
 fn a_line_waits_and_names_its_success_codes() {
     let host = Host::start();
     let options = "# gms: name=x success-codes=1,24, wait-for-background stop-timeout=10ms";
-    fs::write(
-        host.dir().join("jobs"),
-        format!("MAILTO=\"\"\n{options}\n@yearly (sleep 1; echo late) & exit 24\n"),
-    )
-    .unwrap();
+    host.write("jobs", format!("MAILTO=\"\"\n{options}\n@yearly (sleep 1; echo late) & exit 24\n"));
     host.expect("sed s/1,24/1,256/ jobs > bad; ! gms cron --check bad", 0, "from 0 to 255");
     let _cron = host.spawn("gms cron jobs --at $GMS_AT");
     wait_until("the job has an owner", || progress(&host)["next_ms"].is_u64());
@@ -142,7 +127,7 @@ fn a_line_waits_and_names_its_success_codes() {
 
 /// Starts a host of the job `x`, which runs only when it is asked to.
 fn start(host: &Host, lead: &str, script: &str) -> Guard {
-    fs::write(host.dir().join("job"), script).unwrap();
+    host.write("job", script);
     let job = host.spawn(&format!("{lead} --schedule @yearly -- sh job"));
     wait_until("the job has an owner", || progress(host)["next_ms"].is_u64());
     job

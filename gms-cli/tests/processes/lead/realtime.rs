@@ -1,24 +1,14 @@
 //! `--profile fast`: who gets real-time priority and locked memory, and who does not.
 
-use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
-
-use rustix::process::Pid;
-
-use super::scene::{Files as _, Scene, WORK, say};
+use super::*;
 
 /// Two of three seeds. A test machine is too busy for the profile's own timeout.
 fn start(transport: &'static str, wrapper: &[&str], flags: &[&str]) -> Scene {
     let mut scene = Scene::new(&["--member-timeout", "1s", "--transport", transport]);
-    let hook = scene.dir.path().join("hook");
-    fs::write(&hook, "#!/bin/sh\nchrt -p $$ >> hooks").unwrap();
-    fs::set_permissions(&hook, fs::Permissions::from_mode(0o755)).unwrap();
-    fs::write(scene.dir.path().join("fast.toml"), "profile = 'fast'\non_event = './hook'").unwrap();
-    scene.add(
-        wrapper,
-        &["lead", "job", "--config", "fast.toml"],
-        &[flags, &["--", "sh", "-c", WORK]].concat(),
-    );
+    scene.write_with_mode("hook", 0o755, "#!/bin/sh\nchrt -p $$ >> hooks");
+    scene.dir.write("fast.toml", "profile = 'fast'\non_event = './hook'");
+    let args = [flags, &["--", "sh", "-c", WORK]].concat();
+    scene.add(wrapper, &["lead", "job", "--config", "fast.toml"], &args);
     scene.add(&[], &["run"], &[]);
     scene.program(0);
     scene

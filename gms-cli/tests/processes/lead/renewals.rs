@@ -1,17 +1,12 @@
 //! How `gms` keeps its turns as a client, and gives them up when it or its member dies.
 
-use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, mpsc};
 use std::thread;
 
-use super::cron::write;
-use super::host::{Host, T};
-use super::scene::{Files as _, WORK};
 use super::watched::shelved;
-use super::{children, is_running};
-use crate::support::*;
+use super::*;
 
 /// Passes requests on to the host's member as `edit` returns them. Tells each, with the number of its connection.
 pub(super) fn proxy(host: &Host, edit: fn(&str) -> String) -> (String, mpsc::Receiver<(usize, String)>) {
@@ -49,7 +44,7 @@ fn requests_of_a_crontab(edit: fn(&str) -> String) -> Vec<(usize, String)> {
     let host = Host::start();
     let (at, requests) = proxy(&host, edit);
     let long = format!("@every 1s sleep {}; echo attempt $GMS_ATTEMPT >> ends", 2 * T.as_secs());
-    write(&host, "jobs", &format!("{long}\n@every 1s echo short\n@yearly true"));
+    host.crontab("jobs", &format!("{long}\n@every 1s echo short\n@yearly true"));
     let _cron = host.spawn(&format!("gms cron jobs --at {at}"));
     host.wait_for("ends", "attempt 1");
     requests.try_iter().collect()
@@ -69,9 +64,8 @@ fn one_request_renews_a_crontab_even_while_its_output_hangs() {
 #[test]
 fn a_crontab_renews_each_claim_at_an_older_member() {
     let requests = requests_of_a_crontab(|it| it.replace("/v1/renewals", "/v1/unknown"));
-    assert!(
-        ["/v1/unknown", "/renew HTTP"].iter().all(|path| requests.iter().any(|(_, it)| it.contains(path)))
-    );
+    let was_asked = |path| requests.iter().any(|(_, it)| it.contains(path));
+    assert!(was_asked("/v1/unknown") && was_asked("/renew HTTP"));
 }
 
 #[test]
@@ -98,7 +92,7 @@ fn drop_connections(edit: fn(&str) -> String) {
     // No run ends, so a job starts again only if it has lost its turn.
     let run = format!("echo >> begun; sleep {}; echo >> lasted; sleep 600", 2 * timeout.as_secs());
     let lines: Vec<_> = (0..jobs).map(|n| format!("# gms: name=j{n}\n@every 1s {run}")).collect();
-    write(&host, "jobs", &lines.join("\n"));
+    host.crontab("jobs", &lines.join("\n"));
     let _cron = host.spawn(&format!("gms cron jobs --at {at}"));
     wait_until("all jobs run", || host.read("begun").lines().count() >= jobs);
     dropped.store(requests.try_iter().map(|(number, _)| number + 1).max().unwrap(), SeqCst);
@@ -115,7 +109,7 @@ fn a_killed_member_costs_only_the_stop_of_the_whole_program() {
     let host = Host::with_timeout(timeout);
     let mut other = host.join("b", &[]);
     // The shell ends at once, but a process outside its group takes a second.
-    std::fs::write(host.dir().join("slow"), format!("trap 'sleep 1; exit' TERM; {WORK}")).unwrap();
+    host.write("slow", format!("trap 'sleep 1; exit' TERM; {WORK}"));
     let _owner = host.spawn("gms lead x --at unix:b.sock -- sh -c 'setsid sh slow & wait'");
     let (stray, _) = host.program(0);
     let _standby = host.spawn(r#"gms lead x --at unix:a.sock -- sh -c "$WORK""#);
@@ -132,11 +126,11 @@ fn a_killed_member_costs_only_the_stop_of_the_whole_program() {
 #[test]
 fn a_job_that_has_left_its_group_does_not_pass_for_dead() {
     let host = Host::start();
-    std::fs::write(host.dir().join("work"), WORK).unwrap();
-    write(&host, "jobs", "# gms: name=x\n@every 1s setsid sh work & wait\n# gms: name=other\n@yearly true");
+    host.write("work", WORK);
+    host.crontab("jobs", "# gms: name=x\n@every 1s setsid sh work & wait\n# gms: name=other\n@yearly true");
     let cron = host.spawn("gms cron jobs --at $GMS_AT");
     host.program(0);
-    let outer = children(Pid::from_child(&cron.0))[0];
+    let outer = children(cron.pid())[0];
     wait_until("the stray has a tripwire", || shelved(outer) > 2);
     // All jobs share one proof, and the end of this run must not restore it.
     host.expect("gms roles run other --wait", 0, "");

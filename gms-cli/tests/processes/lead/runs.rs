@@ -1,14 +1,7 @@
 //! The output of scheduled runs, and planned stops during one.
 
-use std::time::{Duration, Instant};
-
-use rustix::process::Signal;
-use serde_json::Value;
-
-use super::host::{Host, both_ways};
-use super::scene::{Files as _, expect_end};
 use super::schedules::{journal, once_soon, runs};
-use super::wait_until;
+use super::*;
 
 /// Ends with 0 when the file `go` is gone, or at SIGTERM.
 pub(super) const PROGRAM: &str = r#"--log-format json -- sh -c 'trap "exit 0" TERM; echo $GMS_SCHEDULED_AT $GMS_ATTEMPT >> runs; eval "$WORK"'"#;
@@ -32,9 +25,9 @@ fn logs_list_the_missed_times() {
     let _slow = host.spawn(&format!("gms lead x {lead} -- sleep 3"));
     let _strict = host.spawn(&format!("gms lead y {lead} --start-within 1s -- sleep 4"));
     let logs = |flags: &str| host.expect(&format!("gms jobs logs {flags}; true"), 0, "");
-    wait_until("x has a run after missed times", || logs("x --list").contains(" missed before 2"));
+    host.wait_text("jobs logs x --list", " missed before 2");
     let _follower = host.spawn("sh -c 'exec gms jobs logs x --follow > followed'");
-    wait_until("y has skipped a time", || logs("y").contains("Z: missed"));
+    host.wait_text("jobs logs y", "Z: missed");
     host.wait_for("followed", " missed before 2");
     let listed = logs("x --list");
     assert!(listed.find("succeeded").is_some_and(|run| Some(run) < listed.rfind("missed")), "{listed}");
@@ -63,10 +56,8 @@ fn a_program_may_write_after_gms_died() {
 #[test]
 fn the_log_announces_the_true_first_run() {
     let host = Host::start();
-    let _job = host.spawn(&format!(
-        "{} --schedule '@every 1s' -- sh -c 'echo ran $GMS_SCHEDULED_AT'",
-        host.lead_as_member("b")
-    ));
+    let lead = host.lead_as_member("b");
+    let _job = host.spawn(&format!("{lead} --schedule '@every 1s' -- sh -c 'echo ran $GMS_SCHEDULED_AT'"));
     wait_until("it has run four times", || host.read("log").matches("\nran ").count() >= 4);
     let log = host.read("log");
     let parts: Vec<_> = log.split("\nran ").collect();
@@ -80,10 +71,8 @@ fn another_host_follows_a_failed_run() {
     let host = Host::start();
     let _jobs = [("b", 1), ("c", 0)].map(|(name, priority)| {
         let program = format!("sh -c 'echo {name} >> hosts; test {name} = c'");
-        let job = host.spawn(&format!(
-            "{} --schedule '@every 1s' --priority {priority} -- {program}",
-            host.lead_as_member(name)
-        ));
+        let lead = host.lead_as_member(name);
+        let job = host.spawn(&format!("{lead} --schedule '@every 1s' --priority {priority} -- {program}"));
         host.wait_for("log", "this host has the job");
         job
     });
@@ -110,8 +99,7 @@ fn a_trusted_exit_code_ends_the_run() {
         let flags = "--finish-timeout 10ms --trust-exit-code";
         let mut job = host.spawn(&format!("{} {} {flags} {PROGRAM}", lead("b"), once_soon()));
         host.program(0);
-        job.signal(Signal::TERM);
-        assert!(job.ended().success());
+        assert!(job.end_by(Signal::TERM).success());
         expect_success(host);
     });
 }
@@ -145,7 +133,7 @@ fn drain_and_leave_wait_for_a_run() {
     let (mut leave, asked) = (host.spawn("gms leave --at unix:b.sock"), Instant::now());
     // Other work gets 15 s.
     wait_until("the run has lasted longer", || asked.elapsed() > Duration::from_millis(15_500));
-    assert!(super::is_running(program) && leave.0.try_wait().unwrap().is_none());
+    assert!(is_running(program) && leave.0.try_wait().unwrap().is_none());
     host.expect("rm go", 0, "");
     assert!(leave.ended().success());
     assert_eq!((&progress(&host)["running"], &progress(&host)["interrupted"]), (&Value::Null, &0.into()));
@@ -158,8 +146,7 @@ fn a_planned_stop_costs_no_attempt() {
         let start = |name| host.spawn(&format!("{} {schedule} --no-retry {PROGRAM}", lead(name)));
         let mut first = start("b");
         host.program(0);
-        first.signal(Signal::TERM);
-        assert!(first.ended().success());
+        assert!(first.end_by(Signal::TERM).success());
         assert_eq!(journal(host, "ended")["outcome"], "stopped");
         let _second = start("c");
         assert_eq!(runs(host, 2)[1].1, 2);
@@ -190,10 +177,8 @@ fn a_result_outlasts_a_frozen_member() {
     let host = Host::start();
     let member = host.join("b", &[]);
     // On a busy machine, the program may see SIGTERM first.
-    let _job = host.spawn(&format!(
-        "gms lead x --at unix:b.sock,unix:a.sock {} --trust-exit-code {PROGRAM}",
-        once_soon()
-    ));
+    let lead = "gms lead x --at unix:b.sock,unix:a.sock --trust-exit-code";
+    let _job = host.spawn(&format!("{lead} {} {PROGRAM}", once_soon()));
     host.program(0);
     member.signal(Signal::STOP);
     host.expect("rm go", 0, "");

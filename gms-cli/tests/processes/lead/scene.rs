@@ -1,11 +1,6 @@
 //! One `gms lead` and two other seeds. Freezing those two cuts it off.
 
-use std::fs::{self, File, Permissions};
-use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
-
-use super::{is_running, only_child, pid};
-use crate::support::*;
+use super::*;
 
 /// The end of a shell program: it notes its start, and runs for as long as the file `go` is there.
 pub(super) const WORK: &str =
@@ -13,7 +8,7 @@ pub(super) const WORK: &str =
 
 pub(super) struct Scene {
     pub(super) members: Vec<Guard>,
-    pub(super) dir: tempfile::TempDir,
+    pub(super) dir: TempDir,
     pub(super) seeds: [String; 3],
     flags: Vec<&'static str>,
 }
@@ -23,14 +18,9 @@ impl Scene {
     pub(super) fn new(flags: &[&'static str]) -> Self {
         let dir = tempfile::tempdir().unwrap();
         // Some programs run as another user.
-        fs::set_permissions(&dir, Permissions::from_mode(0o777)).unwrap();
-        fs::write(dir.path().join("go"), "").unwrap();
-        Self {
-            members: Vec::new(),
-            dir,
-            seeds: [free_addr(), free_addr(), free_addr()],
-            flags: flags.to_vec(),
-        }
+        dir.chmod(".", 0o777);
+        dir.write("go", "");
+        Self { members: Vec::new(), dir, seeds: [(); 3].map(|()| free_addr()), flags: flags.to_vec() }
     }
 
     /// Starts `gms lead` with these arguments through the command `wrapper`, and two seeds that want no role.
@@ -45,22 +35,19 @@ impl Scene {
     /// Starts the next seed. The first one writes its events and its log to the file `m0`, and so on.
     pub(super) fn add(&mut self, wrapper: &[&str], verb: &[&str], args: &[&str]) {
         let (name, bind) = (format!("m{}", self.members.len()), &self.seeds[self.members.len()]);
-        let log = File::create(self.dir.path().join(&name)).unwrap();
+        let log = fs::File::create(self.file(&name)).unwrap();
         let mut command = Command::new("env");
         command.env_clear().env("PATH", std::env::var_os("PATH").unwrap());
         command.args(wrapper).arg(gms(&[]).get_program()).args(verb).args(&self.flags);
-        command
-            .args(["--name", &name, "--bind", bind, "--join", &self.seeds.join(","), "--http", "off"])
-            .args(args);
-        command.current_dir(&self.dir).stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log);
+        command.args(["--name", &name, "--bind", bind, "--join", &self.seeds.join(","), "--http", "off"]);
+        command.args(args).current_dir(&self.dir);
+        command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log);
         self.members.push(Guard(command.spawn().unwrap()));
     }
 
     /// The first member, its outer and its inner guardian.
     pub(super) fn line(&self) -> [Pid; 3] {
-        let member = Pid::from_child(&self.members[0].0);
-        let outer = only_child(member).unwrap();
-        [member, outer, only_child(outer).unwrap()]
+        guardians(&self.members[0])
     }
 
     pub(super) fn cut(&self) {
@@ -73,34 +60,6 @@ impl Scene {
 
     fn signal_others(&self, signal: Signal) {
         self.members[1..].iter().for_each(|other| other.signal(signal));
-    }
-}
-
-/// The folder in which programs note what they do.
-pub(super) trait Files {
-    fn dir(&self) -> &Path;
-
-    fn read(&self, file: &str) -> String {
-        fs::read_to_string(self.dir().join(file)).unwrap_or_default()
-    }
-
-    /// Prints a log after a failure, and checks it for a stall of the machine.
-    fn show_log(&self, file: &str) {
-        let log = self.read(file);
-        gms_lab::stalls::scan(&log);
-        say(&format!("{file}:\n{log}"));
-    }
-
-    fn wait_for(&self, file: &str, text: &str) {
-        wait_until(&format!("{file} says {text:?}"), || self.read(file).contains(text));
-    }
-
-    /// Waits for a start of the program, counted from 0. Returns its process and its token.
-    fn program(&self, nth: usize) -> (Pid, u64) {
-        wait_until("the program starts", || self.read("starts").lines().count() > nth);
-        let starts = self.read("starts");
-        let (process, token) = starts.lines().nth(nth).unwrap().split_once(' ').unwrap();
-        (pid(process), token.parse().unwrap())
     }
 }
 
@@ -123,16 +82,10 @@ pub(super) fn expect_end(program: Pid) {
 }
 
 /// Whether this command works here. If not, it says which part of a test is skipped.
-pub(crate) fn works(words: &[&str], needed_for: &str) -> bool {
+pub(super) fn works(words: &[&str], needed_for: &str) -> bool {
     let works = Command::new("env").args(words).output().is_ok_and(|output| output.status.success());
     if !works {
         say(&format!("skipped {needed_for}, because `{}` fails here", words.join(" ")));
     }
     works
-}
-
-/// The test harness hides what `eprintln!` writes in a test that passes.
-pub(super) fn say(text: &str) {
-    use std::io::Write as _;
-    drop(writeln!(std::io::stderr(), "{text}"));
 }

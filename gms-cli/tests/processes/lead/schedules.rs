@@ -1,17 +1,10 @@
 //! `gms lead --schedule`
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-use gms_lab::send_signal;
 use jiff::Timestamp;
-use rustix::process::{Pid, Signal};
-use serde_json::Value;
 
-use super::host::{Host, T, both_ways};
-use super::scene::{Files as _, expect_end};
-use super::{only_child, wait_until};
-use crate::support::free_addr;
+use super::*;
 
 const PROGRAM: &str =
     r#"--log-format json -- sh -c 'echo $GMS_SCHEDULED_AT $GMS_ATTEMPT >> runs; eval "$WORK"; exit 3'"#;
@@ -19,10 +12,8 @@ const PROGRAM: &str =
 /// Waits for a line of the journal, and returns its fields.
 pub(super) fn journal(host: &Host, run: &str) -> Value {
     let find = || {
-        let log = host.read("log");
-        log.lines()
-            .filter_map(|line| serde_json::from_str::<Value>(line).ok())
-            .find(|it| it["fields"]["run"] == run)
+        let is_it = |line: &Value| line["fields"]["run"] == run;
+        host.read("log").lines().filter_map(|line| line.parse().ok()).find(is_it)
     };
     wait_until(&format!("the journal says {run}"), || find().is_some());
     find().unwrap()["fields"].take()
@@ -60,8 +51,7 @@ fn an_interrupted_run_is_tried_three_times() {
         });
         let last = start("d");
         host.program(2);
-        let inner_guardian = only_child(Pid::from_child(&last.0)).and_then(only_child).unwrap();
-        send_signal(inner_guardian, Signal::KILL).unwrap();
+        send_signal(guardians(&last)[2], Signal::KILL).unwrap();
         assert_eq!(journal(host, "interrupted")["attempt"], 3);
         let time = second(journal(host, "next")["scheduled_at"].as_str().unwrap());
         assert_eq!(runs(host, 3), [(time, 1), (time, 2), (time, 3)]);
@@ -77,7 +67,7 @@ fn a_run_that_handles_the_stop_repeats() {
     let first = host.spawn(&lead);
     let (program, _) = host.program(0);
     [Signal::STOP, Signal::TERM].into_iter().for_each(|sent| first.signal(sent));
-    let inner_guardian = only_child(Pid::from_child(&first.0)).and_then(only_child).unwrap();
+    let inner_guardian = guardians(&first)[2];
     send_signal(program, Signal::TERM).unwrap();
     expect_end(inner_guardian);
     first.signal(Signal::CONT);
@@ -104,18 +94,14 @@ fn a_handover_lets_the_run_finish() {
         let (_, token) = host.program(0);
         let _other = host.spawn(&format!("{} --schedule @daily -- touch wrong", lead("d")));
         host.wait_for("log", "0 0 * * * UTC");
-        let _better = host.spawn(&format!(
-            "{} --schedule '@every 1s' --priority 1 --preempt-after 0s {PROGRAM}",
-            lead("c")
-        ));
+        let preferred = "--priority 1 --preempt-after 0s";
+        let _better = host.spawn(&format!("{} --schedule '@every 1s' {preferred} {PROGRAM}", lead("c")));
         let (first, _) = runs(host, 1)[0];
         wait_until("more times have passed", || Timestamp::now().as_second() > first + 2);
         host.expect("rm go", 0, "");
         let finished = journal(host, "finished");
-        assert_eq!(
-            (second(finished["scheduled_at"].as_str().unwrap()), &finished["code"]),
-            (first, &3.into())
-        );
+        assert_eq!(second(finished["scheduled_at"].as_str().unwrap()), first);
+        assert_eq!(finished["code"], 3);
         let (next, attempt) = runs(host, 2)[1];
         assert_eq!((&journal(host, "missed")["count"], attempt), (&(next - first - 1).into(), 1));
         assert!((1..30).any(|nth| host.program(nth).1 > token), "the role did not move");
@@ -135,10 +121,8 @@ fn a_hanging_run_times_out() {
 #[test]
 fn the_readmes_backup_runs_each_time_once() {
     let blocks = include_str!("../../../../README.md").split("```sh\n").skip(1);
-    let example = blocks
-        .filter_map(|block| block.split("```").next())
-        .find(|block| block.contains("gms cron"))
-        .unwrap();
+    let mut blocks = blocks.filter_map(|block| block.split("```").next());
+    let example = blocks.find(|block| block.contains("gms cron")).unwrap();
     let (host, seeds) = (Host::start(), [free_addr(), free_addr(), free_addr()]);
     let changes = [
         ("0 3 * * * /opt/backup.sh", "@every 1s ./backup.sh"),

@@ -7,8 +7,7 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use gms_api::RenewalRequest;
 use gms_api::client::{Blocking, Client};
 
-use super::host::Host;
-use crate::support::*;
+use super::*;
 
 #[track_caller]
 fn post(member: &Member, path: &str, body: &Value) -> Value {
@@ -44,10 +43,8 @@ fn a_session_tells_each_change_once() {
     post(&host.member, &format!("claims/{}/close", x["id"].as_str().unwrap()), &json!({}));
     let mut last = renew(&after(&first));
     assert_eq!((&last["ended"][0]["id"], &last["ended"][0]["code"]), (&x["id"], &json!("closed")));
-    assert_eq!(
-        host.member.http("POST /v1/renewals", &after(&first).to_string()).1["code"],
-        "unknown_session"
-    );
+    let (_, repeated) = host.member.http("POST /v1/renewals", &after(&first).to_string());
+    assert_eq!(repeated["code"], "unknown_session");
     // Together, these wait for longer than one renewal lasts.
     for _ in 0..5 {
         last = renew(&after(&last));
@@ -59,8 +56,7 @@ fn a_session_tells_each_change_once() {
 #[test]
 fn a_wake_ends_the_wait_of_a_renewal() {
     // A whole wait would outlast the test's deadline.
-    let mut command = gms(&["run", "--bind", "127.0.0.1:0", "--http", "127.0.0.1:0", "--json"]);
-    let member = Member::spawn("a", command.args(["--name", "a", "--member-timeout", "600s"]));
+    let member = crate::jobs::seed("a", &["--member-timeout", "600s"]);
     let first = post(&member, "renewals", &json!({}));
     post(&member, &format!("renewals/{}/wake", first["session"].as_str().unwrap()), &json!({}));
     assert_eq!(post(&member, "renewals", &after(&first))["version"], 2);
@@ -116,8 +112,7 @@ fn a_restarted_member_frees_only_the_turns_that_have_stopped() {
     let host = Host::with_timeout(Duration::from_secs(10));
     let mut b = host.join("b", &[]);
     let claim = take(&b, &json!({ "shards": "mail", "count": 1000 }));
-    b.signal(Signal::KILL);
-    b.ended();
+    b.end_by(Signal::KILL);
     let b = host.join("b", &[]);
     post(&b, "releases", &json!({ "turns": claim["turns"].as_array().unwrap()[1..] }));
     // Without the word, one view would free all of them.

@@ -1,16 +1,12 @@
 //! Guardians that wait for a turn.
 
-use gms_lab::send_signal;
-use rustix::process::{Pid, Signal};
-
-use super::scene::{Files as _, Scene, WORK, expect_end};
-use super::{arguments, is_running, only_child, wait_until};
+use super::*;
 
 /// A candidate without a majority: the member, both guardians and the process at the gate.
 fn waiting() -> (Scene, Vec<Pid>) {
     let mut scene = Scene::new(&["--member-timeout", "1s"]);
     scene.add(&[], &["lead", "job"], &["--exit", "--", "sh", "-c", WORK]);
-    let member = Pid::from_child(&scene.members[0].0);
+    let member = scene.members[0].pid();
     let line = || std::iter::successors(Some(member), |pid| only_child(*pid)).collect::<Vec<_>>();
     // Until its `exec`, a new child shows its parent's arguments, and then none for a moment.
     let is_at_the_gate = |pid: &Pid| arguments(*pid).starts_with(b"gms\0guard\0--child-of\0");

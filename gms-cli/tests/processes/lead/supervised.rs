@@ -1,20 +1,13 @@
 //! A program behaves under `gms lead` and `gms lock` as under any other supervisor.
 
-use std::io::Write as _;
-
-use super::host::{Host, both_ways};
-use super::pid;
-use super::scene::{Files as _, expect_end};
+use super::*;
 use crate::jobs::expect;
-use crate::support::*;
 
 #[test]
 fn input_and_exit_codes_pass_through() {
     both_ways(|host, lead| {
-        assert_eq!(
-            host.expect(&format!("echo x | {} --exit --log off -- cat 2> err", lead("b")), 0, ""),
-            "x\n"
-        );
+        let piped = format!("echo x | {} --exit --log off -- cat 2> err", lead("b"));
+        assert_eq!(host.expect(&piped, 0, ""), "x\n");
         host.expect(&format!("{} --exit --run-timeout 50ms -- sleep 1000", lead("c")), 124, "--run-timeout");
     });
 }
@@ -27,16 +20,13 @@ fn signals_reach_the_program() {
         let program = format!("sh -c '{traps}; {worker} & until wait; do :; done'");
         let mut job = host.spawn(&format!("{} --exit --forward-hup -- {program}", lead("b")));
         let (worker, _) = host.program(0);
-        for (sent, name) in
-            [(Signal::HUP, "HUP"), (Signal::QUIT, "QUIT"), (Signal::USR1, "USR1"), (Signal::USR2, "USR2")]
-        {
+        for (sent, name) in PASSED_ON {
             job.signal(sent);
             host.wait_for("log", &format!("got {name}"));
         }
         send_signal(worker, Signal::STOP).unwrap();
         host.wait_for("log", &format!("kill -CONT {worker}"));
-        job.signal(Signal::TERM);
-        assert_eq!(job.ended().code(), Some(143));
+        assert_eq!(job.end_by(Signal::TERM).code(), Some(143));
         assert!(host.read("log").contains("worker done"));
     });
 }
@@ -72,8 +62,7 @@ fn a_member_keeps_sighup_to_itself() {
         host.spawn(&format!(r#"{} --exit -- sh -c "trap 'exit 7' USR1; $WORK""#, host.lead_as_member("b")));
     host.program(0);
     job.signal(Signal::HUP);
-    job.signal(Signal::USR1);
-    assert_eq!(job.ended().code(), Some(7));
+    assert_eq!(job.end_by(Signal::USR1).code(), Some(7));
 }
 
 #[test]
@@ -103,12 +92,9 @@ fn a_failing_host_pauses_without_the_role() {
 #[test]
 fn mistakes_of_programs_are_named() {
     let host = Host::start();
-    host.expect(
-        r"printf '#!/bin/sh\r\n' > dos; printf '#!/usr/bin/env sh\r\n' > env; echo '#!/no/sh' > lost",
-        0,
-        "",
-    );
-    host.expect("chmod +x dos env lost", 0, "");
+    for (name, line) in [("dos", "/bin/sh\r"), ("env", "/usr/bin/env sh\r"), ("lost", "/no/sh")] {
+        host.write_with_mode(name, 0o755, format!("#!{line}\n"));
+    }
     for (script, why) in [("./dos", "(CRLF)"), ("./env", "(CRLF)"), ("./lost", r#"interpreter "/no/sh""#)] {
         host.expect(&format!("gms lock x {script}"), 126, why);
         host.expect(&format!("gms lead x --at $GMS_AT -- {script}"), 2, why);
@@ -130,7 +116,7 @@ fn settings_work_in_all_three_places() {
     host.expect(&format!("GMS_EXIT=1 GMS_RUN_TIMEOUT=100ms GMS_STOP_TIMEOUT=1ms {lead}"), 124, "");
     let file = "exit = true\nrun_timeout = '100ms'\nstop_timeout = '1ms'\npriority = -5\n\
                 at = 'unix:a.sock'\nnonblock = true\nconflict_exit_code = 7";
-    std::fs::write(host.dir().join("gms.toml"), file).unwrap();
+    host.write("gms.toml", file);
     host.expect(&lead, 124, "");
     assert!(!host.dir().join("survived").exists());
     host.expect("gms lead x -- true", 2, "name the seeds");

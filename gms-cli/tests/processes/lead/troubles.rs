@@ -1,32 +1,12 @@
 //! What only a job's host knows reaches status, and what happens as planned raises no alarm.
 
-use std::fs;
-use std::time::Instant;
-
-use rustix::process::Signal;
-
-use super::cron::write;
-use super::host::{Host, T, both_ways};
 use super::names::with_own_mounts;
 use super::runs::PROGRAM;
-use super::scene::{Files as _, Scene, expect_end};
-use super::wait_until;
+use super::*;
 use crate::advice::follow;
-use crate::support::Guard;
-
-#[track_caller]
-fn says(host: &Host, command: &str, text: &str) -> String {
-    let mut said = String::new();
-    wait_until(&format!("gms {command} says {text:?}"), || {
-        said = host.expect(&format!("gms {command}; true"), 0, "");
-        said.contains(text)
-    });
-    said
-}
 
 fn as_member(host: &Host, name: &str) -> Guard {
-    let member = format!("--name {name} --bind 127.0.0.1:0 --http off --join {}", host.member.addr);
-    host.spawn(&format!("gms cron {name}/tab {member}"))
+    host.spawn(&format!("gms cron {name}/tab {}", host.member_flags(name)))
 }
 
 #[test]
@@ -40,8 +20,8 @@ fn turns_that_keep_lapsing_are_a_problem() {
             expect_end(program);
             job.signal(Signal::CONT);
         }
-        says(host, "status", "(its turn lapsed: gms got no CPU time)");
-        assert!(!says(host, "why x", "its turn lapsed").contains("gave it up"));
+        host.wait_text("status", "(its turn lapsed: gms got no CPU time)");
+        assert!(!host.wait_text("why x", "its turn lapsed").contains("gave it up"));
         follow(&host.member.http, "turns_lapsing", "CPU limit", || drop(job));
     });
 }
@@ -53,20 +33,16 @@ fn a_host_without_the_program_is_no_standby() {
     // Another PATH stands in for another host's files. The jobs are too many for each to have a detail.
     let idle: String = (0..70).map(|n| format!("@yearly echo {n}\n")).collect();
     let start = |name| {
-        let path = host.dir().join(name);
-        write(
-            &host,
-            &format!("{name}/tab"),
-            &format!("{idle}PATH={}\n# gms: name=x\n@yearly private", path.display()),
-        );
+        let lines = format!("{idle}PATH={}\n# gms: name=x\n@yearly private", host.file(name));
+        host.crontab(&format!("{name}/tab"), &lines);
         as_member(&host, name)
     };
     let _lacking = start("c");
-    assert!(!says(&host, "status", "x can't run on c (its program can't be started)").contains("private"));
+    assert!(!host.wait_text("status", "x can't run on c (its program can't be started)").contains("private"));
     let _owner = start("b");
-    says(&host, "why x", "x moved from c to b, because c lacks its program");
+    host.wait_text("why x", "x moved from c to b, because c lacks its program");
     follow(&host.member.http, "program_missing", "gms jobs show x", || {
-        says(&host, "status --without b", "would stop   x\n");
+        host.wait_text("status --without b", "would stop   x\n");
         host.expect("ln -s /bin/true c/private", 0, "");
     });
     host.expect("gms status --without b", 0, "nothing would stop");
@@ -80,7 +56,7 @@ fn a_service_misses_its_program_and_runs_on() {
     let (program, _) = host.program(0);
     host.expect("chmod -x work", 0, "");
     follow(&host.member.http, "program_missing", "executable", || host.expect("chmod +x work", 0, ""));
-    assert!(super::is_running(program));
+    assert!(is_running(program));
 }
 
 #[test]
@@ -88,24 +64,24 @@ fn a_failing_alarm_is_a_problem() {
     let host = Host::start();
     let at = &host.member.http;
     let lines =
-        |hook| write(&host, "b", &format!("# gms: name=x on-failure='{hook}'\n@yearly echo why; false"));
+        |hook| host.crontab("b", &format!("# gms: name=x on-failure='{hook}'\n@yearly echo why; false"));
     lines("no-such-notifier");
     host.expect("gms cron b --check", 0, "on-failure will fail, because no-such-notifier is no program");
     let _cron = host.spawn("gms cron b --at $GMS_AT");
-    says(&host, "status", "(there is no program for on-failure)");
+    host.wait_text("status", "(there is no program for on-failure)");
     follow(at, "alarm_failing", "repair that command", || lines("test -e mended"));
-    says(&host, "jobs run x --wait", "exited with 1");
-    says(&host, "status", "(its on-failure exited with code 1)");
+    host.wait_text("jobs run x --wait", "exited with 1");
+    host.wait_text("status", "(its on-failure exited with code 1)");
     follow(at, "alarm_failing", "repair that command", || host.expect("touch mended", 0, ""));
 }
 
 #[test]
 fn failed_mails_and_event_hooks_are_problems() {
     let host = Host::start();
-    write(&host, "b", "MAILTO=ops\n# gms: name=x\n@yearly echo news");
+    host.crontab("b", "MAILTO=ops\n# gms: name=x\n@yearly echo news");
     let cron = host.spawn("gms cron b --sendmail /bin/false --at $GMS_AT");
-    says(&host, "jobs run x --wait", "succeeded");
-    says(&host, "status", "(its sendmail exited with code 1)");
+    host.wait_text("jobs run x --wait", "succeeded");
+    host.wait_text("status", "(its sendmail exited with code 1)");
     follow(&host.member.http, "alarm_failing", "reload gms-cron", || cron.signal(Signal::HUP));
 
     host.expect(r"printf '#!/bin/sh\ntest -e mended' > hook; chmod +x hook", 0, "");
@@ -124,15 +100,15 @@ fn planned_waiting_is_no_alarm() {
         r#"gms lock y --at unix:b.sock -- sh -c "$WORK""#.into(),
     ]
     .map(|command| host.spawn(&command));
-    says(&host, "jobs", "scheduled");
+    host.wait_text("jobs", "scheduled");
     host.expect("gms jobs run x", 0, "");
     host.program(1);
     let (mut drain, asked) = (host.spawn("gms drain --wait --at unix:b.sock"), Instant::now());
     host.wait_for("log", "b waits for the run of x and the holder of the lock y");
     wait_until("other work would count as stuck", || asked.elapsed() > T * 4);
-    let status = says(&host, "status", "Note: b waits for the run of x to end");
+    let status = host.wait_text("status", "Note: b waits for the run of x to end");
     assert!(status.contains("holder of the lock y") && !status.contains("stuck"), "{status}");
-    ["jobs", "roles", "jobs show x"].iter().for_each(|table| drop(says(&host, table, "s so far")));
+    ["jobs", "roles", "jobs show x"].iter().for_each(|table| drop(host.wait_text(table, "s so far")));
     host.expect("rm go", 0, "");
     assert!(drain.ended().success());
 }
@@ -144,10 +120,9 @@ fn work_that_ends_as_planned_leaves_health() {
     host.program(0);
     host.expect(&format!("gms lock y true && {} --exit -- true", host.lead_as_member("b")), 0, "");
     host.expect("gms lead once --at $GMS_AT --exit -- true", 0, "");
-    service.signal(Signal::TERM);
-    service.ended();
-    says(&host, "jobs", "there are no jobs");
-    says(&host, "status", "healthy");
+    service.end_by(Signal::TERM);
+    host.wait_text("jobs", "there are no jobs");
+    host.wait_text("status", "healthy");
 }
 
 #[test]
@@ -169,11 +144,11 @@ fn runs_and_locks_push_out_no_events() {
 fn status_names_a_wrong_line_and_its_check() {
     let host = Host::start();
     host.expect("mkdir d", 0, "");
-    write(&host, "d/app", "# gms: name=x\n@yearly true");
+    host.crontab("d/app", "# gms: name=x\n@yearly true");
     let _cron = host.spawn("gms cron d --at $GMS_AT");
-    says(&host, "jobs", "scheduled");
-    write(&host, "d/app", "# gms: name=x\n61 * * * * true");
-    let status = says(&host, "status", "x does not run: line 4 of d/app is wrong on all hosts.");
+    host.wait_text("jobs", "scheduled");
+    host.crontab("d/app", "# gms: name=x\n61 * * * * true");
+    let status = host.wait_text("status", "x does not run: line 4 of d/app is wrong on all hosts.");
     let advice = status.split_once("→ run ").unwrap().1.split_once(" there").unwrap().0;
     host.expect(&format!("cd /; {advice}"), 2, "d/app, line 4");
 }
@@ -182,9 +157,9 @@ fn status_names_a_wrong_line_and_its_check() {
 #[ignore = "needs user namespaces"]
 fn a_corrected_time_zone_takes_effect() {
     let host = Host::start();
-    write(&host, "b", "@yearly echo a\n@yearly echo b");
+    host.crontab("b", "@yearly echo a\n@yearly echo b");
     let _owner = host.spawn("gms cron b --time-zone UTC --at $GMS_AT");
-    wait_until("it has both jobs", || says(&host, "jobs", "").matches("scheduled").count() == 2);
+    wait_until("it has both jobs", || host.wait_text("jobs", "").matches("scheduled").count() == 2);
     let script = r#"cp /etc/passwd .; mount -t tmpfs none /etc; cp passwd /etc
         ln -s /usr/share/zoneinfo/Europe/Berlin /etc/localtime
         gms cron b --at $GMS_AT & trap 'kill $!' EXIT
@@ -200,15 +175,14 @@ fn seeds_that_stop_together_let_a_run_finish() {
     let mut scene = Scene::new(&["--member-timeout", "2s"]);
     ["a.sock", "b.sock", "c.sock"].iter().for_each(|socket| scene.add(&[], &["run"], &["--socket", socket]));
     let work = "echo $$ 0 >> starts; until test -e end; do sleep 0.05; done; echo finished > result";
-    let mut lead =
-        crate::support::gms(&["lead", "x", "--at", "unix:a.sock", "--schedule", "@every 1s", "--log", "off"]);
+    let mut lead = gms(&["lead", "x", "--at", "unix:a.sock", "--schedule", "@every 1s", "--log", "off"]);
     let _job = Guard(lead.args(["--", "sh", "-c", work]).current_dir(&scene.dir).spawn().unwrap());
     let (program, _) = scene.program(0);
     scene.members.iter().for_each(|seed| seed.signal(Signal::TERM));
     let asked = Instant::now();
     wait_until("a lease without renewals would have ended", || asked.elapsed() > T * 3 / 2);
-    assert!(super::is_running(program));
-    fs::write(scene.dir().join("end"), "").unwrap();
+    assert!(is_running(program));
+    scene.write("end", "");
     scene.wait_for("result", "finished");
     assert!(scene.members.iter_mut().all(|seed| seed.ended().success()));
 }

@@ -1,13 +1,8 @@
 //! Programs that run as a user whom `gms` may not signal. Only root can set that up.
 
-use std::fs;
 use std::os::unix::fs::chown;
-use std::path::Path;
 
-use tempfile::TempDir;
-
-use super::scene::{Files as _, Scene, WORK, expect_end};
-use super::{is_running, wait_until};
+use super::*;
 
 const USER: u32 = 65533;
 /// Runs a command as [`USER`], who may read everything and become another user.
@@ -58,7 +53,7 @@ pub(super) struct Cgroup(pub(super) TempDir);
 
 impl Drop for Cgroup {
     fn drop(&mut self) {
-        fs::write(self.0.path().join("cgroup.kill"), "1").unwrap();
+        self.0.write("cgroup.kill", "1");
         wait_until("the cgroup is empty", || {
             // A guardian may have been killed before it removed its own.
             fs::read_dir(&self.0).unwrap().flatten().for_each(|below| drop(fs::remove_dir(below.path())));

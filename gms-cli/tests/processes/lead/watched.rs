@@ -1,12 +1,6 @@
 //! The connections through which others watch a member end with its program, and no sooner.
 
-use std::fs;
-
-use gms_lab::send_signal;
-use rustix::process::{Pid, Signal};
-
-use super::scene::{Files as _, Scene, WORK};
-use super::{is_running, wait_until};
+use super::*;
 
 #[test]
 fn a_watch_outlives_its_member_over_udp() {

@@ -1,32 +1,23 @@
 //! What clients and jobs see, since 0.1.2: claims, `gms lock`, job files and the metrics of jobs.
 
-use std::path::Path;
-
-use super::record::Record;
-use super::{V0_1_2, alone, command, recorded, stdout, until};
-use crate::support::*;
+use super::record::Tour;
+use super::*;
 
 const MEMBER_UNIT: &str = include_str!("../../../../deploy/systemd/gms.service");
 const JOB_UNIT: &str = include_str!("../../../../deploy/systemd/gms-job@.service");
 const CRON_UNIT: &str = include_str!("../../../../deploy/systemd/gms-cron.service");
-
-/// Notes what one member answers.
-struct Tour {
-    member: Member,
-    record: Record,
-}
 
 #[test]
 fn claims_locks_and_job_files_keep_working() {
     let dir = tempfile::tempdir().unwrap();
     let mut run = alone("--member-timeout 10s --state-dir");
     run.arg(dir.path()).arg("--socket").arg(dir.path().join("gms.sock"));
-    let mut tour = Tour { member: Member::spawn("a", run), record: Record::default() };
+    let mut tour = Tour::new(Member::spawn("a", run));
     tour.member.wait_lease();
     let _lead = Guard(job_unit(dir.path()).spawn().unwrap());
     tour.claims();
     tour.locks();
-    tour.job(dir.path());
+    tour.job_file(dir.path());
     let seeds = json!({ "seeds": [tour.member.addr] });
     tour.post("/v1/seeds/step", &seeds, 200);
     tour.record.check("clients.txt", V0_1_2);
@@ -65,12 +56,12 @@ fn job_unit(dir: &Path) -> Command {
 }
 
 impl Tour {
-    fn job(&mut self, dir: &Path) {
+    fn job_file(&mut self, dir: &Path) {
         let role = || self.member.get("/v1/roles/report");
         let role = until("a run", role, |role| role["job"]["progress"]["last"]["exit_code"] == 0);
         assert_eq!(role["job"]["schedule"], "@every 1s", "{role}");
         self.record.add_json("GET /v1/roles/report", &role);
-        for variable in std::fs::read_to_string(dir.join("seen")).unwrap().lines() {
+        for variable in fs::read_to_string(dir.join("seen")).unwrap().lines() {
             self.record.add("variables of a job", variable.split('=').next().unwrap());
         }
         for route in ["/v1/roles/report/explain", "/v1/timeline"] {
@@ -110,8 +101,7 @@ impl Tour {
             ("free -c true", 0),
             ("free -- /nowhere/program", 127),
         ] {
-            let output = finish(&mut lock(line));
-            assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
+            says(&mut lock(line), code, "");
         }
     }
 

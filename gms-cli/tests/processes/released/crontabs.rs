@@ -1,6 +1,6 @@
 //! Hosts with different releases must read a crontab alike. A job with another name or other times would run twice.
 
-use super::{V0_1_3, V0_1_4, assert_kept, command, recorded_json, since, stdout};
+use super::*;
 
 /// Compares each job's name, schedule, command, input, variables and next times. The file's `version` is a checksum
 /// that covers the options too, and hosts compare it.

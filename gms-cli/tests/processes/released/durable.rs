@@ -1,11 +1,9 @@
 //! Three hosts with one crontab and durable schedules change their build, one by one and all at once.
 
 use std::collections::BTreeSet;
-use std::fs;
 
 use super::rolling::CURRENT;
-use super::{stdout, until, wait_ready};
-use crate::support::*;
+use super::*;
 
 /// The first job has a derived name. The test pauses the second, and runs it by hand.
 const JOBS: &str = "MAILTO=\"\"
@@ -31,13 +29,13 @@ fn there_and_back(variable: &str, version: u64) {
     let old = &released(variable);
     let mut site = Site::start(old);
     (0..3).for_each(|n| site.replace(n, CURRENT));
-    site.wait_wire_version(4);
+    wait_wire_version(&site.members, 4);
     // Nobody remembers anything now, so each build must trust the memos of the other.
     site.kill_all_and_start(old);
     site.kill_all_and_start(CURRENT);
-    site.wait_wire_version(4);
+    wait_wire_version(&site.members, 4);
     stdout(build(CURRENT, &["versions", "limit", &version.to_string(), "--at"]).arg(&site.members[2].http));
-    site.wait_wire_version(version);
+    wait_wire_version(&site.members, version);
     (0..3).for_each(|n| site.replace(n, old));
 
     let ticks = site.hosts.lines("ticks");
@@ -86,8 +84,7 @@ impl Site {
     }
 
     fn replace(&mut self, n: usize, program: &str) {
-        self.members[n].signal(Signal::TERM);
-        assert_eq!(self.members[n].ended(), Some(0));
+        assert_eq!(self.members[n].end_by(Signal::TERM), Some(0));
         self.members[n] = self.spawn(n, program);
         self.check(n);
     }
@@ -98,12 +95,6 @@ impl Site {
         self.members.clear();
         self.members = (0..3).map(|n| self.spawn(n, program)).collect();
         self.check(0);
-    }
-
-    fn wait_wire_version(&self, version: u64) {
-        for member in &self.members {
-            member.wait_answer("GET /v1/view", |view| view["wire_version"] == version);
-        }
     }
 
     /// Checks that nothing is lost, and leaves one more run with member `n`.
@@ -145,16 +136,14 @@ impl Site {
         until("a handover", ask, |(_, role)| {
             role["owner"] == member.name.as_str() && role["state"] == "owned"
         });
-        stdout(
-            build(CURRENT, &["roles", "run", "held", "--wait", "--timeout", "50s", "--at"]).arg(&member.http),
-        );
+        stdout(build(CURRENT, &words("roles run held --wait --timeout 50s --at")).arg(&member.http));
     }
 
     fn kept_runs(&self, asked: usize) -> BTreeSet<(String, String)> {
         let member = &self.members[asked];
         let mut list = member.get("/v1/roles/held/runs");
         let fetch = |run: &Value| {
-            let request = serde_json::json!({ "member": run["member"], "id": run["id"] }).to_string();
+            let request = json!({ "member": run["member"], "id": run["id"] }).to_string();
             let answer = member.http("POST /v1/roles/held/output", &request).1;
             Some((run["member"].as_str()?.into(), answer["output"].as_str()?.into()))
         };

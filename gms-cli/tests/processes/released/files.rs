@@ -1,10 +1,6 @@
 //! Files that a release wrote open whole.
 
-use super::{
-    RELEASES, V0_1_0, V0_1_2, V0_1_3, V0_1_4, alone, assert_kept, command, recorded, recorded_json, since,
-    stdout, until,
-};
-use crate::support::*;
+use super::*;
 
 #[test]
 fn key_token_and_history_carry_over() {
@@ -14,7 +10,7 @@ fn key_token_and_history_carry_over() {
 fn carry_over(release: &str) {
     let dir = tempfile::tempdir().unwrap();
     for file in ["gms.key", "token", "history.jsonl"] {
-        std::fs::write(dir.path().join(file), recorded(release, file)).unwrap();
+        fs::write(dir.path().join(file), recorded(release, file)).unwrap();
     }
     let flags = "--key gms.key --token-file token --history-file history.jsonl";
     let mut member = Member::spawn("a", alone(flags).current_dir(&dir));
@@ -35,13 +31,13 @@ fn the_stored_seeds_still_win() {
 
 fn stored_seeds_win(file: &str) {
     let dir = tempfile::tempdir().unwrap();
-    std::fs::write(dir.path().join("seeds"), file).unwrap();
+    dir.write("seeds", file);
     let member = Member::spawn("a", alone("--cluster stored --state-dir").arg(dir.path()));
     let seeds = member.get("/v1/seeds");
     let names: Vec<_> = seeds["seeds"].as_array().unwrap().iter().map(|seed| &seed["name"]).collect();
     assert_eq!(names, ["127.0.0.1:11001", "127.0.0.1:11002", "127.0.0.1:11003"]);
     // A member that waits for the others has decided nothing, so the stamp stays too.
-    assert_eq!(std::fs::read_to_string(dir.path().join("seeds")).unwrap(), file);
+    assert_eq!(fs::read_to_string(dir.path().join("seeds")).unwrap(), file);
 }
 
 #[test]
@@ -50,7 +46,7 @@ fn a_state_directory_opens_with_its_memo_and_its_runs() {
 }
 
 /// Starts a member on a copy of the release's state directory.
-fn open_state(release: &str) -> (tempfile::TempDir, Member) {
+fn open_state(release: &str) -> (TempDir, Member) {
     let dir = tempfile::tempdir().unwrap();
     stdout(Command::new("cp").arg("-r").arg(format!("{release}/state")).arg(dir.path()));
     let member = Member::spawn("a", alone("--durable-schedules --state-dir state").current_dir(&dir));
@@ -103,7 +99,7 @@ fn an_older_crontab_revives_no_removed_job() {
         let (dir, member) = open_state(release);
         let start = |name: &str| {
             let file = tempfile::NamedTempFile::new_in(&dir).unwrap().keep().unwrap().1;
-            std::fs::write(&file, recorded(release, name)).unwrap();
+            fs::write(&file, recorded(release, name)).unwrap();
             let mut cron = command("cron --crontab-name site --time-zone UTC --log error --at");
             Guard(cron.arg(&member.http).arg(file).spawn().unwrap())
         };
@@ -124,17 +120,13 @@ fn certificates_work(release: &str) {
     let dir = tempfile::tempdir().unwrap();
     stdout(command("certs member b --out").arg(dir.path()).current_dir(release));
     let seed = free_addr();
-    let start = |name, bind: &str, files: &std::path::Path| {
+    let start = |name, bind: &str, files: &str| {
         let mut run = command("run --transport quic --tls-ca ca.pem --http 127.0.0.1:0 --json --log error");
         run.args(["--name", name, "--bind", bind, "--join", &seed]).current_dir(release);
-        run.arg("--tls-cert")
-            .arg(files.with_extension("pem"))
-            .arg("--tls-key")
-            .arg(files.with_extension("key"));
-        Member::spawn(name, run)
+        Member::spawn(name, run.args([format!("--tls-cert={files}.pem"), format!("--tls-key={files}.key")]))
     };
-    let _old = start("a", &seed, "a".as_ref());
-    start("b", "127.0.0.1:0", &dir.path().join("b")).wait_view(&["a", "b"]);
+    let _old = start("a", &seed, "a");
+    start("b", "127.0.0.1:0", &dir.file("b")).wait_view(&["a", "b"]);
 }
 
 #[test]
@@ -142,12 +134,9 @@ fn old_traces_give_the_same_diagram() {
     let dir = tempfile::tempdir().unwrap();
     let out = dir.path().join("diagram.mmd");
     for release in RELEASES.into_iter().chain([V0_1_0]) {
-        stdout(
-            command("diagram a.jsonl b.jsonl --from 2000-01-01T00:00:00Z --out")
-                .arg(&out)
-                .current_dir(release),
-        );
-        assert_eq!(std::fs::read_to_string(&out).unwrap(), recorded(release, "diagram.mmd"));
+        let mut diagram = command("diagram a.jsonl b.jsonl --from 2000-01-01T00:00:00Z --out");
+        stdout(diagram.arg(&out).current_dir(release));
+        assert_eq!(fs::read_to_string(&out).unwrap(), recorded(release, "diagram.mmd"));
     }
 }
 

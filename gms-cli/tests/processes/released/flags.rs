@@ -1,11 +1,9 @@
 //! Commands, flags, variables and settings.
 
 use regex::Regex;
-use serde_json::Value;
 
 use super::record::Record;
-use super::{RELEASES, V0_1_1, alone, command, recorded, stdout};
-use crate::support::{Member, finish};
+use super::*;
 
 #[test]
 fn commands_flags_and_defaults_remain() {
@@ -90,13 +88,8 @@ fn retired_flags_and_variables_warn_once_each() {
 
 #[test]
 fn leaving_at_quorum_loss_names_its_replacement() {
-    let by_flag = finish(&mut alone("--quorum-loss leave"));
-    let by_variable = finish(alone("").env("GMS_QUORUM_LOSS", "leave"));
-    for (output, culprit) in [(by_flag, "--quorum-loss"), (by_variable, "GMS_QUORUM_LOSS")] {
-        let error = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(2));
-        assert!(error.contains(culprit) && error.contains("`gms lead`"), "{error}");
-    }
+    complains(&mut alone("--quorum-loss leave"), 2, &["--quorum-loss", "`gms lead`"]);
+    complains(alone("").env("GMS_QUORUM_LOSS", "leave"), 2, &["GMS_QUORUM_LOSS", "`gms lead`"]);
 }
 
 #[test]

@@ -1,40 +1,28 @@
 //! Routes, exit codes, JSON fields and metrics.
 
-use std::io::{BufRead as _, BufReader};
-
-use super::record::{Record, is_recording};
-use super::{V0_1_1, command, stdout, until, wait_ready};
-use crate::support::*;
-
-/// Takes a cluster through its life, and notes what member `a` answers.
-struct Tour {
-    seeds: [String; 3],
-    a: Member,
-    record: Record,
-}
+use super::record::{Record, Tour, is_recording};
+use super::*;
 
 #[test]
 fn routes_exit_codes_fields_and_metrics_remain() {
     let seeds = [free_addr(), free_addr(), free_addr()];
     let lead =
         |name, n: usize| start(&seeds, "lead job", name, &seeds[n], "--member-timeout 3s -- sleep 600");
-    let mut tour = Tour { seeds: seeds.clone(), a: lead("a", 0), record: Record::default() };
-    let follower = command("events --json").env("GMS_AT", &tour.a.http).stdout(Stdio::piped()).spawn();
-    let mut follower = Guard(follower.unwrap());
-    tour.record.add_json("event started", &tour.a.seen[0]);
+    let mut tour = Tour::new(lead("a", 0));
+    let (follower, streamed) = Guard::with_lines(command("events --json").env("GMS_AT", &tour.member.http));
+    tour.record.add_json("event started", &tour.member.seen[0]);
     tour.event("waiting");
     tour.http("GET /readyz", &Value::Null, 503);
     let (b, c) = (lead("b", 1), lead("c", 2));
-    wait_ready(&tour.a, 3);
+    wait_ready(&tour.member, 3);
     tour.read();
-    tour.record.add_metrics(&tour.a.http_text("GET /metrics"));
+    tour.record.add_metrics(&tour.member.http_text("GET /metrics"));
     tour.write();
-    tour.unwanted_members();
+    tour.unwanted_members(&seeds);
     tour.lose_seeds(&b, &c);
 
-    let streamed = BufReader::new(follower.0.stdout.take().unwrap());
     drop(follower);
-    let mut streamed = streamed.lines().map(|line| serde_json::from_str::<Value>(&line.unwrap()).unwrap());
+    let mut streamed = streamed.map(|line| serde_json::from_str::<Value>(&line).unwrap());
     tour.record.add_json("GET /v1/events", &streamed.find(|it| it["event"] == "isolated").unwrap());
     tour.record.check("interface.txt", V0_1_1);
 }
@@ -49,10 +37,10 @@ fn start(seeds: &[String], verb: &str, name: &str, bind: &str, more: &str) -> Me
 
 impl Tour {
     fn read(&mut self) {
-        until("an owner", || self.a.get("/v1/roles/job"), |role| role["state"] == "owned");
+        until("an owner", || self.member.get("/v1/roles/job"), |role| role["state"] == "owned");
         // If the others founded the cluster without `a`, it has nothing to tell of `b` before this.
         self.ask("check b", 0);
-        until("a story", || self.a.get("/v1/explain/b"), |why| why["story"][0].is_object());
+        until("a story", || self.member.get("/v1/explain/b"), |why| why["story"][0].is_object());
         for route in
             "view members/b seeds roles roles/job explain/b history?views=9 sd keys config".split(' ')
         {
@@ -69,7 +57,7 @@ impl Tour {
         self.ask("check z", 1);
         self.ask("wait --members 9 --timeout 100ms", 1);
         self.ask("view --no-such-flag", 2);
-        let past = stdout(command("events --last 1000 --json").env("GMS_AT", &self.a.http));
+        let past = stdout(command("events --last 1000 --json").env("GMS_AT", &self.member.http));
         let waiting = past.lines().find(|line| line.contains(r#""event":"waiting""#)).unwrap();
         self.record.add_json("gms events --last", &serde_json::from_str(waiting).unwrap());
     }
@@ -80,7 +68,7 @@ impl Tour {
         self.http("POST /v1/members/b/check", &Value::Null, 200);
         self.http("POST /v1/members/b/suspect", &json!({ "reason": "slow" }), 202);
         // This one is refused if `a` has the role already.
-        self.a.http("POST /v1/roles/job/move", r#"{"to": "a"}"#);
+        self.member.http("POST /v1/roles/job/move", r#"{"to": "a"}"#);
         self.event("role_acquired");
         self.http("POST /v1/roles/job/move", &json!({ "to": "b" }), 202);
         self.event("role_lost");
@@ -88,11 +76,11 @@ impl Tour {
         self.http("POST /v1/undrain", &Value::Null, 202);
     }
 
-    fn unwanted_members(&mut self) {
-        let mut refused = start(&self.seeds, "run", "d", "127.0.0.1:0", "--member-timeout 9s");
+    fn unwanted_members(&mut self, seeds: &[String]) {
+        let mut refused = start(seeds, "run", "d", "127.0.0.1:0", "--member-timeout 9s");
         self.record.add_json("event stopped", &refused.wait_event("stopped"));
         assert_eq!(refused.ended(), Some(3));
-        let mut removed = start(&self.seeds, "run", "e", "127.0.0.1:0", "--no-rejoin");
+        let mut removed = start(seeds, "run", "e", "127.0.0.1:0", "--no-rejoin");
         removed.wait_event("joined");
         self.http("POST /v1/members/e/remove", &json!({ "reason": "old" }), 202);
         self.record.add_json("event excluded", &removed.wait_event("excluded"));
@@ -101,10 +89,10 @@ impl Tour {
 
     fn lose_seeds(&mut self, b: &Member, c: &Member) {
         c.signal(Signal::KILL);
-        self.a.wait_gone("crashed", "c");
+        self.member.wait_gone("crashed", "c");
         self.ask("status --json", 1);
         self.http("POST /v1/seeds", &json!({ "remove": c.addr, "confirm": [c.addr] }), 202);
-        until("two seeds", || self.a.get("/v1/view"), |view| view["quorum"]["seeds"] == 2);
+        until("two seeds", || self.member.get("/v1/view"), |view| view["quorum"]["seeds"] == 2);
         b.signal(Signal::KILL);
         self.event("isolated");
         self.ask("status --json", 2);
@@ -113,25 +101,12 @@ impl Tour {
         self.http("POST /v1/recover", &json!({ "lost": [b.addr] }), 202);
         self.event("rejoined");
         self.http("POST /v1/leave", &Value::Null, 200);
-        assert_eq!(self.a.ended(), Some(0));
+        assert_eq!(self.member.ended(), Some(0));
         self.ask("status", 3);
     }
 
-    fn http(&mut self, request: &str, body: &Value, status: u16) {
-        let body = if body.is_null() { String::new() } else { body.to_string() };
-        let (_, answer) = until(request, || self.a.http(request, &body), |answer| answer.0 == status);
-        self.record.add_json(&format!("{request} {status}"), &answer);
-    }
-
-    fn ask(&mut self, line: &str, code: i32) {
-        let run = || finish(command(line).env("GMS_AT", &self.a.http));
-        let output = until(line, run, |output| output.status.code() == Some(code));
-        let answer = serde_json::from_slice(&output.stdout).unwrap_or_default();
-        self.record.add_json(&format!("gms {line}, exit {code}"), &answer);
-    }
-
     fn event(&mut self, name: &str) {
-        self.record.add_json(&format!("event {name}"), &self.a.wait_event(name));
+        self.record.add_json(&format!("event {name}"), &self.member.wait_event(name));
     }
 }
 
@@ -165,7 +140,7 @@ fn events_and_trace_lines_keep_their_fields() {
         // No deadline: the run waits for nothing, and takes as long as the machine's load makes it.
         let output = simulate.arg(trace.path()).output().unwrap();
         assert!(output.status.success(), "{output:?}");
-        for line in std::fs::read_to_string(trace).unwrap().lines() {
+        for line in fs::read_to_string(trace).unwrap().lines() {
             let mut line: Value = serde_json::from_str(line).unwrap();
             if line["message"].is_string() && !is_recording() {
                 // One function writes the head of every message, and which ones a flagged member sends is chance.

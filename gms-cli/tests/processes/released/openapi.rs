@@ -1,10 +1,9 @@
 //! Every route, status, event and field of the OpenAPI document, also those that no test provokes.
 
-use serde_json::Value;
+use gms_api::testing::event_name;
 
 use super::record::Record;
-use super::{V0_1_2, alone};
-use crate::support::Member;
+use super::*;
 
 #[test]
 fn the_openapi_document_only_grows() {
@@ -16,12 +15,6 @@ fn the_openapi_document_only_grows() {
         }
     }
     record.check("openapi.txt", V0_1_2);
-}
-
-fn event(schema: &Value) -> Option<&str> {
-    schema["properties"]["event"]["enum"][0]
-        .as_str()
-        .or_else(|| schema["allOf"].as_array()?.iter().find_map(event))
 }
 
 fn add(record: &mut Record, source: &str, path: &str, value: &Value) {
@@ -53,13 +46,9 @@ fn add(record: &mut Record, source: &str, path: &str, value: &Value) {
         Value::Array(items) => {
             for item in items {
                 // Their order may change, so parameters and events go by name.
-                let name = item["name"].as_str().or_else(|| event(item));
-                add(
-                    record,
-                    source,
-                    &name.map_or_else(|| path.into(), |name| format!("{path}[{name}]")),
-                    item,
-                );
+                let name = item["name"].as_str().or_else(|| event_name(item));
+                let path = name.map_or_else(|| path.into(), |name| format!("{path}[{name}]"));
+                add(record, source, &path, item);
             }
         }
         // An object's fields are its facts. One without any may become a named type.

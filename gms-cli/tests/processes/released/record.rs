@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use regex::Regex;
-use serde_json::Value;
 
-use super::{NEWEST, RELEASES, command, recorded, stdout};
+use super::*;
 
 /// Facts by their source, such as `.quorum.needed:number` of `GET /v1/view 200`. A file has one line for each source.
 #[derive(Default)]
@@ -112,13 +111,13 @@ impl Record {
     /// Keeps only what earlier recordings saw too, which weeds out what appears by chance.
     fn write(&mut self, file: &str) {
         let path = format!("{}/{file}", RELEASES.last().unwrap());
-        if let Ok(earlier) = std::fs::read_to_string(&path).map(|text| Self::parse(&text)) {
+        if let Ok(earlier) = fs::read_to_string(&path).map(|text| Self::parse(&text)) {
             self.retain(|source, fact| earlier.has(source, fact));
         }
         let lines = self.0.iter().map(|(source, facts)| {
             format!("{source} => {}\n", Vec::from_iter(facts.iter().cloned()).join(" "))
         });
-        std::fs::write(path, lines.collect::<String>()).unwrap();
+        fs::write(path, lines.collect::<String>()).unwrap();
     }
 }
 
@@ -129,4 +128,33 @@ pub(super) fn is_recording() -> bool {
             && stdout(&mut command("--version")).split_whitespace().nth(1) == Some(NEWEST)
     });
     *IS_RECORDING
+}
+
+/// A member that is asked, and the record of its answers.
+pub(super) struct Tour {
+    pub(super) member: Member,
+    pub(super) record: Record,
+}
+
+impl Tour {
+    pub(super) fn new(member: Member) -> Self {
+        Self { member, record: Record::default() }
+    }
+
+    /// Repeats a request until it has this status, and records the answer.
+    pub(super) fn http(&mut self, request: &str, body: &Value, status: u16) -> Value {
+        let body = if body.is_null() { String::new() } else { body.to_string() };
+        let (_, answer) = until(request, || self.member.http(request, &body), |answer| answer.0 == status);
+        self.record.add_json(&format!("{request} {status}"), &answer);
+        answer
+    }
+
+    /// Repeats a command until it exits with `code`, and records its JSON.
+    pub(super) fn ask(&mut self, line: &str, code: i32) {
+        // On a busy machine, a run can lose its turn.
+        let run = || finish(command(line).envs([("GMS_AT", &*self.member.http), ("GMS_TIMEOUT", "50s")]));
+        let output = until(line, run, |output| output.status.code() == Some(code));
+        let answer = serde_json::from_slice(&output.stdout).unwrap_or_default();
+        self.record.add_json(&format!("gms {line}, exit {code}"), &answer);
+    }
 }

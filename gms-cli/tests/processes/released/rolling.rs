@@ -3,8 +3,7 @@
 //! Variables such as `GMS_RELEASED_0_1_4` hold the absolute path of each release. `GMS_RELEASED` is 0.1.2.
 //! `scripts/released.sh` builds them.
 
-use super::{V0_1_1, stdout, until, wait_ready};
-use crate::support::*;
+use super::*;
 
 pub(super) const CURRENT: &str = env!("CARGO_BIN_EXE_gms");
 /// Logs its token and its host. It works on for a moment after SIGTERM, so a handover that does not wait overlaps.
@@ -76,11 +75,7 @@ fn any_order_with_release_0_1_2_and_three_seeds() {
 /// Three clusters have all six orders between them, and each host comes first, second and last in each direction.
 fn in_every_order(seeds: usize) {
     let old = &released("GMS_RELEASED");
-    std::thread::scope(|scope| {
-        for order in [[0, 1, 2], [1, 2, 0], [2, 0, 1]] {
-            scope.spawn(move || up_and_down(old, seeds, order));
-        }
-    });
+    side_by_side([[0, 1, 2], [1, 2, 0], [2, 0, 1]], |order| up_and_down(old, seeds, order));
 }
 
 /// Upgrades in this order and downgrades in the opposite one, while each host offers a service and a scheduled job.
@@ -89,10 +84,8 @@ fn up_and_down(old: &str, seeds: usize, order: [usize; 3]) {
     let mut schedulers: Vec<Guard> = (0..3).map(|n| cluster.offer_schedule(n, old)).collect();
     cluster.wait_for_work();
     let mut restart = |cluster: &mut Cluster, n: usize, program: &str| {
-        schedulers[n].signal(Signal::TERM);
-        assert!(schedulers[n].ended().success());
-        cluster.members[n].signal(Signal::TERM);
-        assert_eq!(cluster.members[n].ended(), Some(0));
+        assert!(schedulers[n].end_by(Signal::TERM).success());
+        assert_eq!(cluster.members[n].end_by(Signal::TERM), Some(0));
         cluster.members[n] = cluster.spawn(n, program);
         cluster.members.iter().for_each(|member| wait_ready(member, 3));
         schedulers[n] = cluster.offer_schedule(n, program);
@@ -104,9 +97,9 @@ fn up_and_down(old: &str, seeds: usize, order: [usize; 3]) {
     };
     let stored = until("stored seeds", || stored_seeds(&cluster), Option::is_some);
     order.into_iter().for_each(|n| restart(&mut cluster, n, CURRENT));
-    cluster.wait_wire_version(4);
+    wait_wire_version(&cluster.members, 4);
     cluster.ask(CURRENT, order[0], "versions limit 2");
-    cluster.wait_wire_version(2);
+    wait_wire_version(&cluster.members, 2);
     order.into_iter().rev().for_each(|n| restart(&mut cluster, n, old));
 
     assert_eq!(stored_seeds(&cluster), stored, "a build has changed the stored seeds");
@@ -121,14 +114,14 @@ fn there_and_back(variable: &str, version: u64, transport: &'static str) {
     let has_clients = version > 1;
     let mut cluster = Cluster::start(old, transport, has_clients, 3);
     let id = cluster.view(0)["cluster_id"].clone();
-    cluster.wait_wire_version(version);
+    wait_wire_version(&cluster.members, version);
     let progress = has_clients.then(|| cluster.run_schedule(old, 0));
 
     cluster.replace(0, Signal::TERM, CURRENT);
     // In the mixed cluster, each build must take over from a killed owner of the other.
     cluster.replace(0, Signal::KILL, CURRENT);
     cluster.replace(1, Signal::TERM, CURRENT);
-    cluster.wait_wire_version(version);
+    wait_wire_version(&cluster.members, version);
     cluster.ask(old, 0, "versions");
     cluster.ask(CURRENT, 2, "versions");
     if has_clients {
@@ -136,7 +129,8 @@ fn there_and_back(variable: &str, version: u64, transport: &'static str) {
         cluster.ask(CURRENT, 2, "lock migrate -c true");
     }
     cluster.replace(2, Signal::KILL, CURRENT);
-    cluster.wait_wire_version(cluster.view(0)["members"][0]["wire_versions"]["newest"].as_u64().unwrap());
+    let newest = cluster.view(0)["members"][0]["wire_versions"]["newest"].as_u64().unwrap();
+    wait_wire_version(&cluster.members, newest);
     // Whatever a takeover leaves in the view under the newest version, the old build must read below.
     cluster.replace(1, Signal::KILL, CURRENT);
 
@@ -144,7 +138,7 @@ fn there_and_back(variable: &str, version: u64, transport: &'static str) {
     let progress = progress.map(|before| cluster.continue_schedule(CURRENT, &before));
 
     cluster.ask(CURRENT, 2, &format!("versions limit {version}"));
-    cluster.wait_wire_version(version);
+    wait_wire_version(&cluster.members, version);
     (0..3).for_each(|n| cluster.replace(n, Signal::TERM, old));
     if let Some(before) = progress {
         cluster.continue_schedule(old, &before);
@@ -201,8 +195,7 @@ impl Cluster {
         // The move is refused if the member has the job already.
         let ask = || (self.members[n].http("POST /v1/roles/job/move", &body), self.hosts.turns());
         until("a handover", ask, |(_, turns)| turns.last().is_some_and(|turn| turn.1 == n));
-        self.members[n].signal(signal);
-        assert_eq!(self.members[n].ended(), (signal == Signal::TERM).then_some(0));
+        assert_eq!(self.members[n].end_by(signal), (signal == Signal::TERM).then_some(0));
         until("a takeover", || self.hosts.turns(), |turns| turns.last().is_some_and(|turn| turn.1 != n));
         self.members[n] = self.spawn(n, program);
         self.members.iter().for_each(|member| wait_ready(member, 3));
@@ -214,8 +207,7 @@ impl Cluster {
             build(program, &["lead", "report", "--schedule", "@every 1s", "--log", "error", "--at"]);
         let mut client = Guard(lead.arg(&self.members[0].http).args(["--", "true"]).spawn().unwrap());
         until("a run", || self.progress(), |progress| progress["finished"].as_u64() > Some(finished));
-        client.signal(Signal::TERM);
-        assert!(client.ended().success());
+        assert!(client.end_by(Signal::TERM).success());
         let job = || self.members[0].get("/v1/roles/report");
         until("a job without an owner", job, |job| job["owner"].is_null() && job["job"].is_object());
         self.progress()
@@ -251,11 +243,5 @@ impl Cluster {
 
     fn view(&self, n: usize) -> Value {
         self.members[n].get("/v1/view")
-    }
-
-    fn wait_wire_version(&self, version: u64) {
-        for n in 0..3 {
-            until("the wire version", || self.view(n), |view| view["wire_version"] == version);
-        }
     }
 }

@@ -1,19 +1,7 @@
 //! What operators and scheduled jobs see, since 0.1.3: orders, kept runs, notices, and what a crontab's options do.
 
-use std::fs;
-use std::path::Path;
-
-use serde_json::{Value, json};
-
-use super::record::Record;
-use super::{V0_1_3, alone, command, recorded, until};
-use crate::support::{Guard, Member, finish};
-
-/// Notes what one member answers.
-struct Tour {
-    member: Member,
-    record: Record,
-}
+use super::record::Tour;
+use super::*;
 
 #[test]
 fn orders_runs_and_crontab_options_keep_working() {
@@ -26,7 +14,7 @@ fn orders_runs_and_crontab_options_keep_working() {
     let member = Member::spawn("a", run.arg(dir.path().join("state")));
     let mut cron = command(&format!("cron --time-zone UTC --log off --at {}", member.http));
     let _cron = Guard(cron.arg(file.path()).spawn().unwrap());
-    let mut tour = Tour { member, record: Record::default() };
+    let mut tour = Tour::new(member);
     for name in ["good", "failing", "slow", "busy"] {
         until("a schedule", || tour.job(name), |job| job["next_run"].is_string());
     }
@@ -96,20 +84,5 @@ impl Tour {
 
     fn job(&self, name: &str) -> Value {
         self.member.get(&format!("/v1/roles/{name}"))["job"].take()
-    }
-
-    fn http(&mut self, request: &str, body: &Value, status: u16) -> Value {
-        let body = if body.is_null() { String::new() } else { body.to_string() };
-        let (_, answer) = until(request, || self.member.http(request, &body), |answer| answer.0 == status);
-        self.record.add_json(&format!("{request} {status}"), &answer);
-        answer
-    }
-
-    fn ask(&mut self, line: &str, code: i32) {
-        // On a busy machine, a run can lose its turn.
-        let run = || finish(command(line).envs([("GMS_AT", &*self.member.http), ("GMS_TIMEOUT", "50s")]));
-        let output = until(line, run, |output| output.status.code() == Some(code));
-        let answer = serde_json::from_slice(&output.stdout).unwrap_or_default();
-        self.record.add_json(&format!("gms {line}, exit {code}"), &answer);
     }
 }
