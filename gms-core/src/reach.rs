@@ -103,8 +103,7 @@ fn near(view: &View, me: usize, neighbours: impl Iterator<Item = usize>) -> Opti
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Timing;
-    use crate::testing::{large_view, timing, view_with};
+    use crate::testing::*;
 
     //= docs/protocol.md#lv-13
     #[test]

@@ -1,27 +1,33 @@
-//! Small builders that tests of several modules share.
+//! Small builders that tests of several modules share, and the types that most tests need.
 //!
 //! Test members are numbered from 0. A *view* is the agreed member list, a *seed* is a voting
 //! member, and a *seat* is its vote. [`Facts`] is the member state that the protocol's rules read.
 
 use std::cell::Cell;
-use std::net::SocketAddr;
-use std::sync::Arc;
-use std::time::Duration;
 
-use crate::config::{HeartbeatRecipients, Timing};
-use crate::contacts::Contacts;
-use crate::evidence::{Evidence, Reason, Verdict};
-use crate::facts::Facts;
-use crate::member::{ClusterId, Endpoint, Member, MemberId};
 use crate::membership::seed_table;
-use crate::message::{Answers, Asked, ClusterInfo, Decided, FrameBody, Head, Membership};
-use crate::outbox::{Action, Outbox};
 use crate::reach;
 use crate::seat_clocks::SeatClocks;
-use crate::seeds::{SeedList, SeedName};
-use crate::time::Timestamp;
-use crate::token::Token;
-use crate::view::{Change, Crashed, Founding, View, ViewId};
+
+pub(crate) use std::net::SocketAddr;
+pub(crate) use std::sync::Arc;
+pub(crate) use std::time::Duration;
+
+pub(crate) use crate::config::{HeartbeatRecipients, Timing};
+pub(crate) use crate::contacts::Contacts;
+pub(crate) use crate::event::Event;
+pub(crate) use crate::evidence::{Evidence, Finding, ProbeOutcome, Reason, Verdict};
+pub(crate) use crate::facts::Facts;
+pub(crate) use crate::io::{Destination, Output};
+pub(crate) use crate::member::{ClusterId, Endpoint, Member, MemberId};
+pub(crate) use crate::message::*;
+pub(crate) use crate::outbox::{Action, Outbox};
+pub(crate) use crate::roles::{Owner, RoleChange, RoleWish};
+pub(crate) use crate::seeds::{SEEDS_MAX, SeedList, SeedName};
+pub(crate) use crate::time::{Timestamp, WallClock};
+pub(crate) use crate::token::Token;
+pub(crate) use crate::view::{Change, Crashed, DigestTag, Expelled, Founding, View, ViewId};
+pub(crate) use crate::wire::{WireVersion, WireVersions};
 
 thread_local! {
     /// How often a member was looked up in a view: a measure of work that needs no clock.

@@ -58,9 +58,7 @@ pub(super) fn add(slot: &mut Option<Assembly>, now: Timestamp, piece: NoteBody) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::message::{DATAGRAM_BYTES_MAX, Head, Note};
-    use crate::view::{DigestTag, ViewId};
-    use crate::wire::WireVersion;
+    use crate::testing::*;
 
     fn note(body: NoteBody) -> Note {
         let (view, accepted) = (ViewId(u64::MAX), Some(DigestTag([1; 8])));

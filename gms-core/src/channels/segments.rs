@@ -136,8 +136,7 @@ pub(super) fn add(slot: &mut Option<Reassembler>, now: Timestamp, segment: NoteB
 mod tests {
     use super::*;
     use crate::codec::encode_note;
-    use crate::message::{DATAGRAM_BYTES_MAX, Head, Note};
-    use crate::view::{DigestTag, ViewId};
+    use crate::testing::*;
 
     const NOW: Timestamp = Timestamp::ZERO;
 

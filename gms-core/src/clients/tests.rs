@@ -1,10 +1,8 @@
-use std::time::Duration;
-
 use super::*;
 use crate::config::Config;
 use crate::protocol::Past;
 use crate::roles::{Cause, MEMBER_ROLES_MAX, Report, RoleMark, RoleOptions, Unfit};
-use crate::testing::member;
+use crate::testing::*;
 
 const T: Duration = Duration::from_secs(5);
 const MOMENT: Duration = Duration::from_millis(20);

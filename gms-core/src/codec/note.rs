@@ -113,12 +113,11 @@ fn small<T: TryFrom<u64>>(number: u64) -> Result<T, DecodeError> {
 #[cfg(test)]
 mod tests {
     use crate::codec::{DecodeError, decode_datagram, decode_frame, decode_message, encode_note};
-    use crate::message::{Head, Message, Note, NoteBody};
-    use crate::wire::WireVersion;
+    use crate::testing::*;
 
     #[test]
     fn stopped_turns_have_their_golden_bytes() {
-        let turn = super::StoppedTurn::new("a", super::Token(258), super::TurnSecret([9; 16]));
+        let turn = super::StoppedTurn::new("a", Token(258), super::TurnSecret([9; 16]));
         let (turns, mut bytes) = (vec![turn; 2], Vec::new());
         super::write(&mut bytes, &NoteBody::Stopped(turns.clone()));
         let one = [&[0, 0, 0, 0, 0, 0, 1, 2][..], &[9; 16], &[b'a', 0]].concat();

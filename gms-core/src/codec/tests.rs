@@ -3,21 +3,13 @@
 mod arbitrary;
 mod later;
 
-use std::time::Duration;
-
 use proptest::prelude::*;
 
 use super::*;
-use crate::member::{ClusterId, ClusterTag, Endpoint, NAME_BYTES_MAX, ShortId};
+use crate::member::{ClusterTag, NAME_BYTES_MAX, ShortId};
 use crate::membership::seed_table::SeedTable;
-use crate::message::{Asked, ChangeRequest, ClusterInfo, Echo, Flags, Head, Installation, Membership, Zeros};
-use crate::outbox::{Action, Outbox};
-use crate::seeds::{SEED_BYTES_MAX, SEEDS_MAX, SeedList, SeedName};
-use crate::testing::{id, large_view, member, one_of_many, view_of};
-use crate::time::Timestamp;
-use crate::token::Token;
-use crate::view::{DigestTag, ViewId};
-use crate::wire::WireVersion;
+use crate::seeds::SEED_BYTES_MAX;
+use crate::testing::*;
 use arbitrary::{message_of_kind, message_of_seed};
 
 const DATAGRAM_KINDS: u8 = DatagramBody::COUNT as u8;
@@ -128,7 +120,7 @@ fn seed_list(count: usize, bytes: usize) -> SeedList {
 fn smallest_question(cluster_name: &str, seeds: &SeedList) -> Datagram {
     let mut table = SeedTable::new(&member(1), cluster_name, seeds, None);
     let name = seeds.names()[0].clone();
-    assert!(table.resolve(&[(name, crate::testing::addr(2))]));
+    assert!(table.resolve(&[(name, addr(2))]));
     let mut out = Outbox::default();
     table.poll_seat(Timestamp::from_nanos(16), 0, &mut out);
     let [Action::DatagramTo { body, .. }] = &out.drain()[..] else { panic!("one question") };
@@ -280,9 +272,9 @@ fn a_message_too_large_is_not_encoded() {
 #[test]
 fn a_view_of_ten_thousand_fits_a_frame() {
     let view = view_of(1);
-    let mut change = crate::view::Change::empty(&view, id(0));
+    let mut change = Change::empty(&view, id(0));
     change.joined = (1..10_000).map(|n| one_of_many(n).into()).collect();
-    let body = FrameBody::Prepare { ballot: crate::message::Ballot { round: 0, place: 0 }, change };
+    let body = FrameBody::Prepare { ballot: Ballot { round: 0, place: 0 }, change };
     let frame = Frame { head: head(), body };
     assert_eq!(decode_frame(&encoded_frame(&frame)), Ok(frame));
     let whole = Installation::Whole { view: Box::new(large_view(100, 5, 2)), rest: Duration::from_secs(1) };

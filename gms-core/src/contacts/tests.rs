@@ -1,7 +1,5 @@
 use super::*;
-use crate::message::Flags;
-use crate::testing::{at, id, view_of};
-use crate::view::ViewId;
+use crate::testing::*;
 
 fn head(from: u8, number: u64) -> Head {
     crate::testing::head(from, 0, &view_of(3), number)
@@ -20,13 +18,12 @@ fn receive(contacts: &mut Contacts, head: &Head, millis: u64) -> Contact {
 
 #[test]
 fn a_change_gives_the_same_records_as_the_whole_view() {
-    let mut view = crate::testing::large_view(40, 3, 3);
+    let mut view = large_view(40, 3, 3);
     let mut by_change = Contacts::default();
     by_change.install(&view, at(0));
     let mut by_view = by_change.clone();
     for (step, left) in (1..).zip([vec![], vec![11, 5], vec![12, 39, 41], vec![13]]) {
-        let (left, joined) =
-            (left.into_iter().map(id).collect(), vec![crate::testing::member(40 + step).into()]);
+        let (left, joined) = (left.into_iter().map(id).collect(), vec![member(40 + step).into()]);
         let change = Change { left, joined, ..Change::empty(&view, id(0)) };
         view = view.apply(&change).unwrap();
         let (now, senders) = (at(step.into()), crate::reach::senders(&view, view.place(&id(10)).unwrap()));
@@ -161,7 +158,7 @@ fn records_outlive_a_view_change() {
     let base = view_of(3);
     let mut change = Change::empty(&base, id(0));
     change.left.push(id(1));
-    change.joined.push(crate::testing::member(9).into());
+    change.joined.push(member(9).into());
     contacts.install(&base.apply(&change).unwrap(), at(80));
     assert_eq!(contacts.index_of(id(1).short()), None);
     assert_eq!(contacts.get(&id(2)).unwrap().last_contact(), at(50));

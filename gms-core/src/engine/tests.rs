@@ -1,7 +1,6 @@
 use super::*;
 use crate::event::JoinFailure;
-use crate::message::JoinRefusal;
-use crate::testing::{addr, id, seeds_of};
+use crate::testing::*;
 
 const NOW: Timestamp = Timestamp::from_millis(1000);
 

@@ -253,8 +253,7 @@ fn is_awaited(facts: &Facts, change: &Change) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{id, large_view, member, timing, view_with};
-    use crate::time::WallClock;
+    use crate::testing::*;
 
     //= docs/protocol.md#fd-4
     #[test]

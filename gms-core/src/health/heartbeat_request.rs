@@ -155,8 +155,7 @@ pub(super) fn is_proof_of_life(contact: &Contact, started_at: Timestamp, request
 mod tests {
     use super::*;
     use crate::contacts::Proof;
-    use crate::message::Flags;
-    use crate::testing::id;
+    use crate::testing::*;
 
     #[test]
     fn what_proves_life_table() {

@@ -44,8 +44,7 @@ impl Leases {
 
 #[cfg(test)]
 mod tests {
-    use crate::io::Output;
-    use crate::outbox::Action;
+    use crate::testing::*;
 
     use super::*;
 

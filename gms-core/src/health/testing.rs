@@ -8,25 +8,13 @@
 //! next member in the ring, to notice its crash.
 
 use std::ops::{Deref, DerefMut};
-use std::time::Duration;
 
 use crate::contacts::Contact;
-use crate::event::Event;
-use crate::evidence::{Finding, ProbeOutcome, Reason, Verdict};
-use crate::facts::Facts;
 use crate::health::{Health, VerdictInForce};
-use crate::io::{Output, ProbeId};
-use crate::member::MemberId;
-use crate::message::{
-    AccusationId, Answers, DatagramBody, Echo, Flags, FrameBody, Head, RequestId, SuspectRequest,
-};
-use crate::outbox::{Action, Outbox};
+use crate::io::ProbeId;
 use crate::proof::WatchReport;
 use crate::reach;
-use crate::seeds::SEEDS_MAX;
-use crate::testing::{addr, id, member, timing, view_with};
-use crate::time::Timestamp;
-use crate::view::{Change, View};
+use crate::testing::*;
 
 /// Origin of every test's clock.
 const START: Timestamp = Timestamp::from_millis(100_000);

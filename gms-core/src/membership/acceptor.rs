@@ -140,8 +140,7 @@ fn is_ballot_of(view: &View, requester: &MemberId, ballot: Ballot) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{id, view_of};
-    use crate::view::View;
+    use crate::testing::*;
 
     const NOW: Timestamp = Timestamp::from_millis(1);
 

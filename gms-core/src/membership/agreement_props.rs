@@ -8,11 +8,8 @@ use proptest::prelude::*;
 use super::acceptor::Acceptor;
 use super::proposer::{Plan, Proposer};
 use super::succession::MayPropose;
-use crate::facts::Facts;
-use crate::message::FrameBody;
-use crate::outbox::Outbox;
-use crate::testing::{frames, member, view_of};
-use crate::view::{Change, Digest};
+use crate::testing::*;
+use crate::view::Digest;
 
 #[derive(Clone, Copy, Debug)]
 enum Step {

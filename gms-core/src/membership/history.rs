@@ -97,8 +97,7 @@ fn role_bytes(change: &Change) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{id, leave, view_of};
-    use std::sync::Arc;
+    use crate::testing::*;
 
     #[test]
     //= docs/protocol.md#vw-5
@@ -121,7 +120,7 @@ mod tests {
     fn changes_share_records_with_the_view() {
         let first = Arc::new(view_of(2));
         let joining = |view: &View, n: u8| {
-            let joined = vec![crate::testing::member(n).into()];
+            let joined = vec![member(n).into()];
             let change = Change { joined, ..Change::empty(view, id(0)) };
             let next = Arc::new(view.apply(&change).unwrap());
             let digest = next.digest();
@@ -143,8 +142,8 @@ mod tests {
     #[test]
     fn large_records_shorten_the_history() {
         let view = view_of(2);
-        let mut record = crate::testing::member(1);
-        record.roles = vec![crate::roles::RoleWish::new("job"); 2_048];
+        let mut record = member(1);
+        record.roles = vec![RoleWish::new("job"); 2_048];
         let change = Change { updated: vec![record.into()], ..Change::empty(&view, id(0)) };
         let mut history = History::default();
         (0..16).for_each(|_| history.push(Some(Decided { change: change.clone(), digest: view.digest() })));

@@ -174,9 +174,7 @@ impl Departures {
 
 #[cfg(test)]
 mod tests {
-    use crate::io::Destination;
-    use crate::outbox::Action;
-    use crate::testing::{addr, id, leave, member, timing, view_with};
+    use crate::testing::*;
 
     use super::*;
 

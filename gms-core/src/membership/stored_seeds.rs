@@ -73,10 +73,9 @@ fn is_distant(own: &SeedList, other: &SeedList) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
 
     use super::*;
-    use crate::testing::{CLUSTER, in_cluster, isolated, member, seeds_of, stranger, view_of};
+    use crate::testing::*;
 
     fn list(seeds: u8, stamp: u64) -> SeedList {
         seeds_of(seeds).decided_by(Token(stamp))

@@ -205,8 +205,7 @@ fn is_view_held(facts: &Facts) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{frames, id, large_view, member};
-    use crate::view::Change;
+    use crate::testing::*;
 
     //= docs/protocol.md#lv-5
     #[test]

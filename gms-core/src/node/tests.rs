@@ -4,19 +4,9 @@ mod leases;
 mod sharing;
 mod strangers;
 
-use std::net::SocketAddr;
-use std::time::Duration;
-
-use crate::evidence::Reason;
 use crate::input::{CheckHandle, Input, ReplyHandle};
-use crate::member::ClusterId;
-use crate::message::{
-    Answers, Ballot, ChangeRequest, CheckRequest, ClusterInfo, Datagram, DatagramBody, Echo, Frame,
-    JoinRefusal, RequestId, UnfinishedReason,
-};
 use crate::output::{Destination, Output};
-use crate::testing::{CLUSTER, addr, at, first_view, head, id, in_cluster, member, seeds_of, timing};
-use crate::view::{Change, Expelled, ViewId};
+use crate::testing::*;
 
 use super::*;
 
@@ -256,7 +246,7 @@ fn a_member_without_the_base_asks() {
     let (mut node, view) = settled(1);
     let next = view.apply(&Change::empty(&view, id(0))).unwrap();
     let change = Change::empty(&next, id(0));
-    let decided = crate::message::Decided { digest: change.digest(), change };
+    let decided = Decided { digest: change.digest(), change };
     let install = FrameBody::Install(Installation::Changes(vec![decided]));
     node.handle_input(at(1_010), frame(0, 1, &view, 1, install));
     let asked = frames(run(&mut node, 1_010));
@@ -322,7 +312,7 @@ fn a_verifier_hears_an_overtaken_checker() {
     let asked =
         DatagramBody::HeartbeatRequest { target: id(1), request: RequestId(1), reason: Reason::Silent };
     assert_eq!(reply(&mut node, 1_020, datagram(0, 1, &view, 6, asked)), []);
-    let verify = DatagramBody::VerifyRequest { check: crate::message::CheckId(1), suspect: member(2).id };
+    let verify = DatagramBody::VerifyRequest { check: CheckId(1), suspect: member(2).id };
     let outputs = reply(&mut node, 1_020, datagram(0, 1, &view, 5, verify));
     assert!(outputs.iter().any(|output| matches!(output, Output::StartProbe { .. })), "{outputs:?}");
 }
@@ -452,7 +442,7 @@ fn a_leaver_waits_for_a_majority_to_know() {
     let (mut node, view) = member_of_three(1);
     let change = Change { left: vec![member(2).id], ..Change::empty(&view, id(0)) };
     let next = view.apply(&change).unwrap();
-    let decided = crate::message::Decided { digest: next.digest(), change };
+    let decided = Decided { digest: next.digest(), change };
     let install = [FrameBody::Install(Installation::Changes(vec![decided]))];
     // Somebody who has not shown yet that it holds the view itself hands it on.
     node.handle_input(at(1_010), frame(0, 1, &view, 2, install[0].clone()));

@@ -54,9 +54,7 @@ fn known_roles(view: &View) -> String {
 mod tests {
     use super::*;
     use crate::roles::testing::{Fixture, tenants};
-    use crate::roles::{Owner, RoleChange, RoleWish};
-    use crate::testing::id;
-    use crate::view::Change;
+    use crate::testing::*;
 
     #[test]
     fn refusals_say_what_to_do() {

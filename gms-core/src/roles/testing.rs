@@ -1,16 +1,9 @@
 //! A test fixture that assigns roles as the proposer of a view would.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use super::*;
-use crate::facts::Facts;
-use crate::member::{Member, MemberId};
-use crate::message::{Answers, Flags, Head};
-use crate::testing::{head, id, timing, view_with};
-use crate::time::Timestamp;
-use crate::token::Token;
-use crate::view::{Change, View};
+use crate::testing::*;
 
 /// The state of member 0 in a cluster whose members all make the same role request ("wish"). The
 /// first three members are voters.

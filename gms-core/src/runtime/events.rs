@@ -266,11 +266,10 @@ impl Drop for EventSink {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
 
     use super::*;
     use crate::event::Subject;
-    use crate::testing::{id, member};
+    use crate::testing::*;
 
     fn paused(n: u64) -> Event {
         Event::Paused { lasted: Duration::from_millis(n) }

@@ -161,12 +161,10 @@ impl Durations {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
 
     use super::*;
     use crate::event::{Removed, Subject, ViewChange};
-    use crate::evidence::Evidence;
-    use crate::testing::{addr, id, view_of};
+    use crate::testing::*;
 
     fn evidence() -> Arc<Evidence> {
         let (silent_for, check_took) = (Duration::from_secs(6), Duration::from_secs(1));

@@ -57,10 +57,7 @@ impl View {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::request::RoleWish;
-    use crate::testing::{id, view_of};
-    use crate::token::Token;
-    use crate::wire::WireVersion;
+    use crate::testing::*;
     use crate::wire::decode::value_bytes;
 
     /// A change that edits the records of the first members.

@@ -131,11 +131,10 @@ impl MemberPages {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::member;
-    use crate::view::ViewId;
+    use crate::testing::*;
 
     fn row(n: u8) -> ViewMember {
-        let seat = n.is_multiple_of(50).then(|| crate::seeds::SeedName::parse("seed:1").unwrap());
+        let seat = n.is_multiple_of(50).then(|| SeedName::parse("seed:1").unwrap());
         ViewMember { member: Arc::new(Member { seat, ..member(n) }), joined_in: ViewId(n.into()) }
     }
 

@@ -1,15 +1,10 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::evidence::Verdict;
-use crate::roles::{Owner, RoleChange};
-use crate::seeds::SeedName;
-use crate::testing::{
-    CLUSTER, addr, first_view, id, member, seated, seed, seeds_of, timing, view_of, view_with,
-};
+use crate::testing::*;
 
 fn crashed(member: MemberId) -> Crashed {
-    Crashed { member, evidence: crate::testing::evidence(Verdict::Gone, &[]) }
+    Crashed { member, evidence: evidence(Verdict::Gone, &[]) }
 }
 
 fn expelled(member: MemberId) -> Expelled {
@@ -328,7 +323,7 @@ proptest! {
 
 #[test]
 fn a_derived_index_equals_a_fresh_one() {
-    let mut view = crate::testing::large_view(9, 3, 1);
+    let mut view = large_view(9, 3, 1);
     for (left, joined) in [(&[8, 1, 4][..], &[][..]), (&[], &[20, 4]), (&[3, 20], &[8])] {
         let mut change = Change::empty(&view, id(0));
         change.left = left.iter().map(|n| id(*n)).collect();

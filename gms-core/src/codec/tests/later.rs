@@ -2,27 +2,22 @@
 //!
 //! Each field has a value of its own, so two fields can't change places unnoticed.
 
-use std::time::Duration;
-
 use super::arbitrary::message_of_seed;
 use super::{encoded_frame, head, hex, seed_list};
 use crate::codec::{decode_message, encode_note};
-use crate::member::Member;
 use crate::memo::durable::Storage;
 use crate::memo::{Memo, Summary};
-use crate::message::{ChangeRequest, Frame, FrameBody, Head, Message, Note, NoteBody};
 use crate::model::candidacy::{Candidacy, Report, Unfit};
 use crate::model::job::{
     Action, AnyOrder, Cause, Class, Entry, Gap, JobUpdate, Notice, Outcome, Progress, Retry, RoleMark, Run,
     Terms,
 };
-use crate::model::request::{Kind, Requests, RoleRequest, RoleWish};
+use crate::model::request::{Kind, Requests, RoleRequest};
 use crate::model::secret::{StoppedTurn, TurnSecret};
-use crate::testing::member;
-use crate::token::Token;
+use crate::testing::*;
 use crate::wire::decode::value_bytes;
+use crate::wire::v2;
 use crate::wire::v3::{ClockError, write_extension};
-use crate::wire::{WireVersion, WireVersions, v2};
 
 pub(super) fn lines() -> String {
     let notes = notes().map(|(name, bytes)| format!("note {name} {}\n", hex(&bytes)));
@@ -223,7 +218,7 @@ fn appended() -> Vec<Example> {
     assert_eq!(v2::read_job_row(&row, true).2, Some(mark));
     let memo = Memo {
         token: Token(7),
-        timing: crate::testing::timing(),
+        timing: timing(),
         rest: Duration::from_secs(8),
         wire: WireVersion(4),
         schedules: None,

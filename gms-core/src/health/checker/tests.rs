@@ -2,13 +2,9 @@
 
 mod gone;
 
-use std::time::Duration;
-
-use crate::evidence::{Evidence, Finding, ProbeOutcome, Reason, Verdict};
 use crate::health::testing::Fixture;
 use crate::io::CommandToken;
-use crate::message::{Answers, Flags};
-use crate::testing::id;
+use crate::testing::*;
 
 /// The coordinator of five, 3 silent since 0, the others heard; 2 has just accused it at 1000.
 fn checking() -> Fixture {
@@ -313,7 +309,7 @@ fn late_contact_ends_a_silent_verdict_only() {
     let mut gone = checking();
     gone.probe_brings(ProbeOutcome::Other(id(30)));
     for test in [&mut silent, &mut gone] {
-        test.now = crate::time::Timestamp::from_millis(100_000 + 1000 + 1249);
+        test.now = Timestamp::from_millis(100_000 + 1000 + 1249);
         test.hears(3);
         assert!(test.verdict(3).is_some());
         test.now = test.now + Duration::from_millis(1);
@@ -497,7 +493,7 @@ fn half_of_the_cluster_is_found_at_once() {
 #[test]
 fn reports_on_an_earlier_check_count_for_nothing() {
     let mut test = checking();
-    let earlier = crate::message::CheckId(0);
+    let earlier = CheckId(0);
     test.with(|h, s, out| h.handle_verify_reply(s, id(4), earlier, id(3), Finding::Alive, out));
     assert!(test.lines().is_empty());
 }

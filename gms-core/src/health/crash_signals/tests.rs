@@ -1,14 +1,10 @@
 mod proof;
 
-use std::time::Duration;
-
-use crate::config::{CrashDetection, Timing};
-use crate::evidence::{Finding, ProbeOutcome, Reason, Verdict};
+use crate::config::CrashDetection;
 use crate::health::peers::Peers;
 use crate::health::testing::{Fixture, request};
-use crate::message::{Answers, CheckId, Flags};
 use crate::proof::{WatchEnd, WatchReport};
-use crate::testing::{id, timing, view_with};
+use crate::testing::*;
 
 /// Member `me` of `len`, at rest after a heartbeat of everybody.
 fn resting(len: u8, me: u8) -> Fixture {
@@ -347,5 +343,5 @@ fn a_strict_cluster_believes_no_refusals() {
     assert_eq!(test.verdict(3), None);
     test.pass(400, &[1, 2, 4, 5]);
     assert_eq!(test.verdict(3), Some(Verdict::Silent), "R of silence decides");
-    assert_eq!(test.now.since(crate::time::Timestamp::from_millis(100_000)), Duration::from_millis(1400));
+    assert_eq!(test.now.since(Timestamp::from_millis(100_000)), Duration::from_millis(1400));
 }

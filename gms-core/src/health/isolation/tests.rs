@@ -1,13 +1,11 @@
 use super::*;
-use crate::message::{Answers, Echo};
-use crate::testing::{at, id, large_view, leave, member, timing, view_of, view_with};
-use crate::view::{Change, ViewId};
+use crate::testing::*;
 
 /// Member `from` shows `view` and `accepted`, and echoes what was sent to it at `sent`.
 fn echo(contacts: &mut Contacts, from: u8, sent: u64, view: ViewId, accepted: Option<DigestTag>) {
     let index = contacts.index_of(id(from).short()).unwrap();
     let number = contacts.at_mut(index).next_number(at(sent));
-    let mut head = crate::testing::head(from, 0, &view_of(1), number);
+    let mut head = head(from, 0, &view_of(1), number);
     (head.view, head.accepted) = (view, accepted);
     head.echo = Some(Echo { number, age_us: 0 });
     contacts.handle_datagram(index, &head, Answers::Nothing, at(sent + 1));

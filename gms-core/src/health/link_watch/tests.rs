@@ -1,5 +1,4 @@
-use crate::io::Output;
-use crate::testing::{id, view_of};
+use crate::testing::*;
 
 use super::*;
 
@@ -14,13 +13,11 @@ fn told(peers: &mut Peers, facts: &Facts) -> Vec<(&'static str, f32)> {
     let mut out = Outbox::default();
     peers.watch_links(facts, &mut out);
     let event = |action| match action {
-        crate::outbox::Action::Output(Output::Event(Event::LinkDegraded(report))) => {
+        Action::Output(Output::Event(Event::LinkDegraded(report))) => {
             assert_eq!(report.member.id, id(1));
             ("degraded", report.loss_in)
         }
-        crate::outbox::Action::Output(Output::Event(Event::LinkRecovered(report))) => {
-            ("recovered", report.loss_in)
-        }
+        Action::Output(Output::Event(Event::LinkRecovered(report))) => ("recovered", report.loss_in),
         other => panic!("{other:?}"),
     };
     out.drain().into_iter().map(event).collect()

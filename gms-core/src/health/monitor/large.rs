@@ -121,10 +121,8 @@ pub(super) fn announce_passed(facts: &Facts, member: MemberId, evidence: &Eviden
 
 #[cfg(test)]
 mod tests {
-    use crate::evidence::ProbeOutcome;
     use crate::health::testing::Fixture;
-    use crate::message::Flags;
-    use crate::testing::large_view;
+    use crate::testing::*;
 
     /// The coordinator of a large view has found m3 dead.
     fn after_a_death() -> Fixture {

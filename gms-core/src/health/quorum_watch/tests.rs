@@ -1,8 +1,5 @@
 use super::*;
-use crate::message::Answers;
-use crate::testing::{id, leave, seed, timing, view_of, view_with};
-use crate::time::Timestamp;
-use crate::view::View;
+use crate::testing::*;
 
 /// The report on `total` seeds, if these are not reachable.
 fn report(total: usize, unreachable: &[u8]) -> QuorumReport {
@@ -79,7 +76,7 @@ fn isolated_seeds_are_heard_too() {
     let mut facts = Facts::of(view_of(3), 0);
     let span = Duration::from_millis(400);
     assert!(!hears_majority(facts.at(100), span));
-    let mut head = crate::testing::head(1, 0, &facts.view, 1);
+    let mut head = head(1, 0, &facts.view, 1);
     head.flags.isolated = true;
     facts.contacts.handle_datagram(1, &head, Answers::Nothing, Timestamp::from_millis(200));
     assert!(hears_majority(facts.at(600), span));

@@ -1,6 +1,5 @@
 use crate::health::testing::Fixture;
-use crate::message::{Answers, Flags, RequestId};
-use crate::testing::{id, large_view, timing, view_with};
+use crate::testing::*;
 
 /// Heartbeats of everybody but the watched one arrive; the exact actions are compared.
 #[test]

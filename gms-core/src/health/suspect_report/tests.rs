@@ -1,8 +1,5 @@
-use crate::evidence::Reason;
 use crate::health::testing::{Fixture, request};
-use crate::message::{AccusationId, Answers, DatagramBody, Flags, FrameBody};
-use crate::outbox::Action;
-use crate::testing::id;
+use crate::testing::*;
 
 #[test]
 //= docs/protocol.md#fd-13
@@ -245,7 +242,7 @@ fn one_accusation_begins_one_check_each_check_timeout() {
     test.pass_up_to(1000, &[1, 2, 4]);
     test.hears_accusation(2, 1, &[3], Flags::default());
     assert_eq!(test.lines_with("connect").len(), 1);
-    test.probe_brings(crate::evidence::ProbeOutcome::Ok);
+    test.probe_brings(ProbeOutcome::Ok);
     test.hears_accusation(2, 1, &[3], Flags::default());
     test.hears_accusation(1, 1, &[3], Flags::default());
     assert!(test.lines_with("connect").is_empty());

@@ -1,9 +1,6 @@
 use crate::contacts::Contact;
-use crate::evidence::{Finding, ProbeOutcome};
 use crate::health::testing::Fixture;
-use crate::message::{Answers, CheckId, Flags};
-use crate::testing::id;
-use crate::time::Timestamp;
+use crate::testing::*;
 
 /// Member 1 of five, asked by the coordinator to look at 3.
 fn verifying() -> Fixture {

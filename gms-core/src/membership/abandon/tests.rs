@@ -1,12 +1,6 @@
 use super::*;
-use crate::member::{ClusterId, Member};
 use crate::membership::seed_table::Channel;
-use crate::message::ClusterInfo;
-use crate::testing::{
-    CLUSTER, answer, first_view, in_cluster, isolated, leave, member, seeds_of, stranger, timing, view_of,
-    view_with,
-};
-use crate::view::View;
+use crate::testing::*;
 
 const OTHER: ClusterId = ClusterId::from_bytes([0xdd; 16]);
 const T: Duration = Duration::from_secs(1);

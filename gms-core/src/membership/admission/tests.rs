@@ -1,16 +1,6 @@
-use std::net::SocketAddr;
-use std::time::Duration;
-
-use crate::evidence::{Reason, Verdict};
-use crate::io::{CheckTarget, Destination, FrameToken, Output};
-use crate::member::{Endpoint, RecordFault};
-use crate::message::{Answers, CheckRequest, DatagramBody};
-use crate::outbox::Action;
-use crate::testing::{
-    addr, at, id, member, one_of_many, seated, seeds_of, stranger, timing, view_of, view_with,
-};
-use crate::view::{Change, View};
-use crate::wire::{WireVersion, WireVersions};
+use crate::io::{CheckTarget, FrameToken};
+use crate::member::RecordFault;
+use crate::testing::*;
 
 use super::*;
 
@@ -26,7 +16,7 @@ struct World {
 /// Every member of the view speaks once.
 fn hear_all(Facts { view, contacts, .. }: &mut Facts) {
     for (place, m) in view.members().iter().enumerate() {
-        let head = crate::testing::head(m.member.id.as_bytes()[0], 0, view, 1);
+        let head = head(m.member.id.as_bytes()[0], 0, view, 1);
         contacts.handle_frame(place, &head, at(0));
     }
 }
@@ -91,7 +81,7 @@ impl World {
     /// A heartbeat of a member arrives.
     fn contact(&mut self, now: u64, n: u8) {
         let place = self.facts.contacts.index_of(id(n).short()).unwrap();
-        let head = crate::testing::head(n, 0, &self.facts.view, now + 1);
+        let head = head(n, 0, &self.facts.view, now + 1);
         self.facts.contacts.handle_datagram(place, &head, Answers::Nothing, at(now));
     }
 
@@ -99,8 +89,8 @@ impl World {
     fn answer(&mut self, now: u64, n: u8, sent: u64) {
         let place = self.facts.contacts.index_of(id(n).short()).unwrap();
         let echoed = self.facts.contacts.at_mut(place).next_number(at(sent));
-        let mut head = crate::testing::head(n, 0, &self.facts.view, now + 1);
-        head.echo = Some(crate::message::Echo { number: echoed, age_us: 0 });
+        let mut head = head(n, 0, &self.facts.view, now + 1);
+        head.echo = Some(Echo { number: echoed, age_us: 0 });
         self.facts.contacts.handle_datagram(place, &head, Answers::Nothing, at(now));
     }
 

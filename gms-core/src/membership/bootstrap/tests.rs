@@ -1,13 +1,6 @@
-use crate::io::Destination;
 use crate::membership::past::Past;
 use crate::membership::seed_table::SeedTable;
-use crate::message::ClusterInfo;
-use crate::outbox::Action;
-use crate::testing::{
-    CLUSTER, addr, answer, at, id, in_cluster, isolated, member, seated, seed, seeds_of, stranger, timing,
-};
-use crate::time::WallClock;
-use crate::view::ViewId;
+use crate::testing::*;
 
 use super::*;
 
@@ -68,7 +61,7 @@ impl Fixture {
 }
 
 /// Addresses to which joins went, and nothing else.
-fn asked(out: &mut Outbox) -> Vec<std::net::SocketAddr> {
+fn asked(out: &mut Outbox) -> Vec<SocketAddr> {
     let join = |action| match action {
         Action::FrameTo { to: Destination::Address(to), body: FrameBody::Join { .. }, .. } => to,
         other => panic!("{other:?}"),
@@ -285,7 +278,7 @@ fn one_seat_has_one_companion() {
     (20..40).for_each(|n| join(&mut founding, &seated(n)));
     let known = |n| founding.companion(id(n)).is_some();
     assert_eq!([1, 11, 5].map(known), [false, true, false]);
-    assert_eq!(founding.companions.len(), crate::seeds::SEEDS_MAX);
+    assert_eq!(founding.companions.len(), SEEDS_MAX);
 }
 
 #[test]

@@ -1,6 +1,5 @@
 use super::*;
-use crate::outbox::Action;
-use crate::testing::{addr, at, frames, id, large_view, view_of};
+use crate::testing::*;
 
 fn test() -> (Facts, CatchUp, Outbox) {
     (Facts::of(view_of(4), 1), CatchUp::default(), Outbox::default())
@@ -61,7 +60,7 @@ fn strangers_with_a_higher_number_are_asked() {
         panic!("{actions:?}")
     };
     assert_eq!((*to, body), (id(0), &request(&facts)));
-    assert_eq!(*stranger, crate::io::Destination::Address(addr(7)));
+    assert_eq!(*stranger, Destination::Address(addr(7)));
     assert_eq!((*recipient, asked), (id(7).short(), &request(&facts)));
     assert!(catch_up.is_requested_from(id(7).short()));
     assert!(!catch_up.is_requested_from(id(8).short()));

@@ -1,14 +1,6 @@
-use std::net::SocketAddr;
-
 use crate::event::SeedAnswer;
-use crate::io::{Destination, Misfit, Output};
-use crate::member::{ClusterId, Endpoint, MemberId};
-use crate::message::{DatagramBody, FrameBody};
-use crate::outbox::Action;
-use crate::testing::{
-    CLUSTER, addr, answer, at, id, in_cluster, isolated, member, seated, seed, seeds_of, stranger, view_of,
-};
-use crate::token::Token;
+use crate::io::Misfit;
+use crate::testing::*;
 
 use super::*;
 
@@ -550,7 +542,7 @@ fn a_free_process_installs_first_views_only() {
     let view = view_of(3);
     let first = |seeds: SeedList, cluster_name: &str, members: Vec<Member>| {
         let (timing, founder, cluster_name) = (view.timing().clone(), id(0), cluster_name.to_owned());
-        let terms = crate::view::Founding { cluster: OTHER, cluster_name, timing, epoch: 5, seeds, founder };
+        let terms = Founding { cluster: OTHER, cluster_name, timing, epoch: 5, seeds, founder };
         View::founding(terms, members).unwrap()
     };
     let with = |other: Member| vec![seated(0), other];

@@ -10,18 +10,14 @@
 //! the check can fail, tests inject bugs: a `Flaw` into the model, or a `Planted` into the real
 //! code.
 
-use std::sync::Arc;
-
 use stateright::{Model, Property};
 
 use super::report::{breaks, holds};
 use super::voters::{Flaw, World};
 use super::{is_full, number_of, plant, untimed};
-use crate::member::MemberId;
 use crate::membership::acceptor::Acceptor;
 use crate::planted::Planted;
-use crate::testing::{id, member, view_with};
-use crate::view::{Change, View};
+use crate::testing::*;
 
 /// Bounds of a run.
 #[derive(Clone, Debug)]

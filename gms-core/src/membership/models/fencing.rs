@@ -14,8 +14,7 @@ use stateright::{Model, Property};
 use super::report::{breaks, holds};
 use super::watched::{Flaw, Setting, World};
 use super::{is_full, plant};
-use crate::testing::{id, member};
-use crate::view::{Change, Expelled};
+use crate::testing::*;
 
 /// Bounds of a run, on top of its setting.
 #[derive(Clone, Debug)]

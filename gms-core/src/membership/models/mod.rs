@@ -14,14 +14,10 @@ mod voters;
 mod watched;
 
 use std::hash::{Hash, Hasher};
-use std::time::Duration;
-
-use crate::config::Timing;
-use crate::member::MemberId;
-use crate::testing;
 
 #[cfg(feature = "planted")]
 use crate::planted::plant;
+use crate::testing::*;
 
 /// Without the feature `planted`, machines have no faults.
 #[cfg(not(feature = "planted"))]
@@ -41,7 +37,7 @@ fn number_of(member: &MemberId) -> usize {
 
 /// Timing without waits: everything may happen at once, or any number of steps later.
 fn untimed() -> Timing {
-    let mut timing = testing::timing();
+    let mut timing = timing();
     timing.heartbeat_interval = Duration::ZERO;
     timing
 }

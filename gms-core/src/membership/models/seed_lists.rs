@@ -17,13 +17,10 @@ use stateright::{Model, Property};
 
 use super::is_full;
 use super::report::{breaks, holds};
-use crate::facts::Facts;
 use crate::membership::{seed_change, stored_seeds};
 use crate::quorum;
-use crate::seeds::{SeedChange, SeedList};
-use crate::testing::{CLUSTER, id, seated, seed, timing};
-use crate::token::Token;
-use crate::view::{Founding, View};
+use crate::seeds::SeedChange;
+use crate::testing::*;
 
 /// One bit for each host.
 type Hosts = u8;

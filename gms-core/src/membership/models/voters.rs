@@ -8,21 +8,13 @@ mod mail;
 mod voter;
 
 use std::hash::{Hash, Hasher};
-use std::sync::Arc;
 
-use crate::contacts::Contacts;
-use crate::facts::Facts;
-use crate::io::Destination;
-use crate::member::Member;
 use crate::membership::history::Decided;
 use crate::membership::leaving::Departures;
 use crate::membership::proposer::Plan;
 use crate::membership::succession::MayPropose;
-use crate::message::{FrameBody, Installation};
-use crate::outbox::{Action, Outbox};
-use crate::testing::{addr, id, seated, seeds_of};
-use crate::time::Timestamp;
-use crate::view::{Change, Digest, Founding, View, ViewId};
+use crate::testing::*;
+use crate::view::Digest;
 
 use super::{digest_of, number_of};
 use mail::Envelope;

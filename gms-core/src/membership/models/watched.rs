@@ -14,21 +14,14 @@ pub(super) use setting::{Flaw, Setting};
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
-use std::sync::Arc;
-use std::time::Duration;
 
 use super::plant;
-use crate::contacts::Contacts;
-use crate::facts::Facts;
 use crate::health::isolation::{self, Pending};
 use crate::membership::acceptor::Acceptor;
 use crate::membership::proposer::ROUND_ZERO;
 use crate::membership::removal_vote_requests::{RemovalVoteRequests, RemovalVoteState};
 use crate::membership::removal_votes::RemovalVotes;
-use crate::message::{Answers, CheckId, FenceTarget, Flags, FrameBody, Head};
-use crate::outbox::{Action, Outbox};
-use crate::testing::{self, id, member};
-use crate::time::Timestamp;
+use crate::testing::*;
 
 /// Length of a tick.
 const TICK: Duration = Duration::from_millis(100);
@@ -342,7 +335,7 @@ impl Peer {
 
     fn head(&self, setting: &Setting, from: usize, to: usize, number: u64) -> Head {
         let view = setting.view(from, self.view);
-        let mut head = testing::head(numbered(from), numbered(to), view, number);
+        let mut head = head(numbered(from), numbered(to), view, number);
         head.accepted = self.acceptor.accepted().map(|a| a.digest.tag());
         head
     }

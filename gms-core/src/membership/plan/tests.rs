@@ -1,8 +1,5 @@
 use super::*;
-use crate::message::{ChangeRequest, CheckId, FenceTarget, RequestId, UnfinishedReason};
-use crate::outbox::Outbox;
-use crate::testing::{at, crash, evidence, id, member, seated, seed, timing, view_with};
-use crate::view::View;
+use crate::testing::*;
 
 const CHECK: CheckId = CheckId(7);
 
@@ -302,7 +299,7 @@ fn at_seat(n: u8, seat: u8) -> Member {
 /// m0 of six in which m2 has left its seat, the third of three.
 fn with_a_vacant_seat() -> Fixture {
     let mut test = Fixture::with(6, 3);
-    let view = crate::testing::leave(&test.facts.view, &[2]).0;
+    let view = leave(&test.facts.view, &[2]).0;
     test.facts = Facts::of(View::clone(&view), 0);
     [1, 3, 4, 5].iter().for_each(|n| test.facts.hears(0, *n, 1));
     test

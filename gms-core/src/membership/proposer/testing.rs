@@ -3,8 +3,7 @@
 
 use std::hash::{Hash, Hasher};
 
-use crate::member::MemberId;
-use crate::message::{Ballot, FrameBody};
+use crate::testing::*;
 
 use super::{Proposer, Stage};
 
@@ -20,7 +19,7 @@ impl Hash for Proposer {
                 }
             }
             Stage::Promised { ballot, value } => {
-                (2_u8, ballot, value.as_ref().map(crate::view::Change::digest)).hash(state);
+                (2_u8, ballot, value.as_ref().map(Change::digest)).hash(state);
             }
             Stage::Accepting { ballot, change, accepted } => {
                 (3_u8, ballot, change.digest(), accepted).hash(state);

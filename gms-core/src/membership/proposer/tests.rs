@@ -1,6 +1,5 @@
 use super::*;
-use crate::evidence::Verdict;
-use crate::testing::{at, crash, frames, id, timing, to_each, view_with};
+use crate::testing::*;
 
 /// The first ballot of the second in office.
 const FIRST: Ballot = Ballot { round: 1, place: 1 };

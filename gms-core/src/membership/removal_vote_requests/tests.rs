@@ -1,6 +1,5 @@
 use super::*;
-use crate::testing::{at, frames, id, timing, to_each, view_with};
-use crate::view::View;
+use crate::testing::*;
 
 const CHECK: CheckId = CheckId(7);
 const SUSPECT: u8 = 4;
@@ -48,9 +47,9 @@ fn asking_beside_a_sick_one(heard: &[u8]) -> (Facts, RemovalVoteRequests, Outbox
     for other in heard {
         facts.hears(3_200, *other, 1);
     }
-    let mut sick = crate::testing::head(3, 0, &facts.view, 1);
+    let mut sick = head(3, 0, &facts.view, 1);
     sick.flags.sick = true;
-    facts.contacts.handle_datagram(3, &sick, crate::message::Answers::Nothing, at(3_200));
+    facts.contacts.handle_datagram(3, &sick, Answers::Nothing, at(3_200));
     let (mut fencing, mut out) = (RemovalVoteRequests::default(), Outbox::default());
     fencing.sync(facts.at(3_250), &[silent(3), silent(SUSPECT)], &mut out);
     (facts, fencing, out)

@@ -1,6 +1,5 @@
 use super::*;
-use crate::message::{Answers, Echo, Flags, Head};
-use crate::testing::{at, head, id, view_of};
+use crate::testing::*;
 
 const CHECK: CheckId = CheckId(7);
 const ASKER: u8 = 0;
@@ -43,7 +42,7 @@ impl Fixture {
 
     /// What was sent since the last call. It must all go to the asker.
     fn answers(&mut self) -> Vec<FrameBody> {
-        let (to, bodies): (Vec<_>, _) = crate::testing::frames(&mut self.out).into_iter().unzip();
+        let (to, bodies): (Vec<_>, _) = frames(&mut self.out).into_iter().unzip();
         assert!(to.iter().all(|to| *to == id(ASKER)), "{to:?}");
         bodies
     }

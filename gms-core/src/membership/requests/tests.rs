@@ -1,6 +1,5 @@
 use super::*;
-use crate::testing::{at, frames, id, one_of_many, timing, to_each, view_of, view_with};
-use crate::view::Change;
+use crate::testing::*;
 
 fn leave(n: u8) -> ChangeRequest {
     ChangeRequest::Leave(id(n))
@@ -185,7 +184,7 @@ fn undone_work_keeps_its_age() {
 
 #[test]
 fn members_speak_for_themselves() {
-    let record = |n: u8| ChangeRequest::Update(crate::testing::member(n).into());
+    let record = |n: u8| ChangeRequest::Update(member(n).into());
     assert!(leave(1).may_come_from(&id(1)) && record(1).may_come_from(&id(1)));
     assert!(!leave(2).may_come_from(&id(1)) && !record(2).may_come_from(&id(1)));
     assert!(remove(2, "by an operator").may_come_from(&id(1)));
@@ -208,9 +207,9 @@ fn all_removals_of_a_change_fit_one_frame() {
     let is_cut = |e: &Expelled| e.reason == "ü".repeat(256) && e.by == "m".repeat(64);
     assert!(removals.iter().all(is_cut), "cut at a letter");
     let change = Change { expelled: removals, ..Change::empty(&view_of(2), id(0)) };
-    let ballot = crate::message::Ballot { round: 0, place: 0 };
-    let head = crate::testing::head(0, 1, &view_of(2), 1);
-    let frame = crate::message::Frame { head, body: FrameBody::Prepare { ballot, change } };
+    let ballot = Ballot { round: 0, place: 0 };
+    let head = head(0, 1, &view_of(2), 1);
+    let frame = Frame { head, body: FrameBody::Prepare { ballot, change } };
     assert_eq!(crate::codec::encode_frame(&frame, &mut Vec::new()), Ok(()));
 }
 

@@ -1,7 +1,5 @@
 use super::*;
-use crate::testing::{CLUSTER, id, member, seated, seed, seeds_of, terms, timing};
-use crate::time::Timestamp;
-use crate::view::{Change, View};
+use crate::testing::*;
 
 /// m0 of a cluster with the seeds m0, m1 and m2. All members of `members` were started with the same list.
 fn facts(members: &[Member]) -> Facts {

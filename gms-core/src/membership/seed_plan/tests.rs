@@ -1,6 +1,5 @@
 use super::*;
-use crate::testing::{addr, id, leave, seed, timing, view_with};
-use crate::view::{Change, View};
+use crate::testing::*;
 
 /// Member `n` by its address, or member `n - 100` by a host name.
 fn name(n: u8) -> SeedName {

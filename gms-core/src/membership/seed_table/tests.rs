@@ -1,15 +1,8 @@
 use crate::codec::encode_datagram;
-use crate::facts::Facts;
 use crate::io::FrameToken;
-use crate::member::{Endpoint, NAME_BYTES_MAX, ShortId};
-use crate::message::{Datagram, DatagramBody, FrameBody, Head, Zeros};
-use crate::outbox::{Action, Outbox};
-use crate::seeds::{SEED_BYTES_MAX, SEEDS_MAX};
-use crate::testing::{
-    CLUSTER, addr, answer, at, id, in_cluster, isolated, large_view, member, seed, seeds_of, stranger,
-    timing, view_of,
-};
-use crate::view::ViewId;
+use crate::member::{NAME_BYTES_MAX, ShortId};
+use crate::seeds::SEED_BYTES_MAX;
+use crate::testing::*;
 
 use super::polling::{PADDING_MAX, RESPONSE_EXTRA};
 use super::*;
@@ -169,7 +162,7 @@ fn every_seed_but_oneself_is_asked() {
 
 /// Bytes of a datagram to a stranger from somebody in view `view`.
 fn bytes(view: u64, body: &DatagramBody) -> usize {
-    let head = Head { view: ViewId(view), ..crate::testing::head(0, 1, &view_of(1), 0) };
+    let head = Head { view: ViewId(view), ..head(0, 1, &view_of(1), 0) };
     let mut bytes = Vec::new();
     encode_datagram(&Datagram { head, body: body.clone() }, &mut bytes).expect("it fits one datagram");
     bytes.len()

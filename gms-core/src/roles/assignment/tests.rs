@@ -1,14 +1,9 @@
-use std::sync::Arc;
-use std::time::Duration;
-
 use super::*;
-use crate::evidence::{Accusation, Evidence, Reason, Verdict};
+use crate::evidence::Accusation;
 use crate::model::request::{Kind, Requests, RoleRequest};
 use crate::roles::testing::Fixture;
-use crate::roles::{Candidacy, RoleWish, Trouble, job_rows};
-use crate::testing::id;
-use crate::view::{Crashed, Expelled};
-use crate::wire::WireVersion;
+use crate::roles::{Candidacy, Trouble, job_rows};
+use crate::testing::*;
 
 const CLIENT: Kind = Kind { is_client: true, is_lock: false };
 

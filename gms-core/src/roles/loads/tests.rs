@@ -1,11 +1,7 @@
-use std::sync::Arc;
-
 use super::super::testing::{Fixture, tenants};
 use super::*;
-use crate::evidence::{Evidence, Reason, Verdict};
 use crate::roles::{Role, ShardsWish};
-use crate::testing::{id, member};
-use crate::view::{Change, Crashed, Expelled};
+use crate::testing::*;
 
 /// Members that share `shards` evenly.
 fn sharing(members: u8, shards: u16) -> Fixture {
@@ -46,8 +42,8 @@ fn a_lost_member_s_shards_move_and_no_others() {
         reason: Reason::Silent,
         accusations: Vec::new(),
         more_accusations: 0,
-        silent_for: std::time::Duration::from_secs(1),
-        check_took: std::time::Duration::from_secs(1),
+        silent_for: Duration::from_secs(1),
+        check_took: Duration::from_secs(1),
         requests_sent: 4,
         probe: None,
         verifiers: Vec::new(),

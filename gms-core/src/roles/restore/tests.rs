@@ -1,11 +1,9 @@
 use super::*;
 use crate::memo::InheritedSnapshot;
 use crate::memo::durable::Storage;
-use crate::message::Ballot;
 use crate::roles::testing::Fixture;
-use crate::roles::{Gap, Outcome, RoleWish, Run, job_rows};
-use crate::testing::id;
-use crate::view::Change;
+use crate::roles::{Gap, Outcome, Run, job_rows};
+use crate::testing::*;
 
 fn cluster() -> Fixture {
     Fixture::new(3, &RoleWish::new("service"))
@@ -93,9 +91,9 @@ fn a_majority_goes_on_from_the_newest_vote() {
 #[cfg(feature = "runtime")]
 fn a_memo_from_before_a_downgrade_locks_no_older_member_out() {
     let mut stored = memo(&running(true), 0, None).for_disk();
-    assert!(heir(&[(0, stored.clone())]).facts.view.wire_floor() > crate::wire::WireVersion::COMMON);
+    assert!(heir(&[(0, stored.clone())]).facts.view.wire_floor() > WireVersion::COMMON);
     stored.distrust();
-    assert_eq!(heir(&[(0, stored)]).facts.view.wire_floor(), crate::wire::WireVersion::COMMON);
+    assert_eq!(heir(&[(0, stored)]).facts.view.wire_floor(), WireVersion::COMMON);
 }
 
 #[test]

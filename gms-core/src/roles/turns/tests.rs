@@ -1,11 +1,7 @@
-use std::sync::Arc;
-
 use super::*;
-use crate::member::Member;
+use crate::roles::Role;
 use crate::roles::testing::tenants;
-use crate::roles::{Role, RoleChange, RoleWish};
-use crate::testing::{id, view_of};
-use crate::wire::WireVersion;
+use crate::testing::*;
 
 fn at(millis: u64) -> Timestamp {
     Timestamp::from_millis(millis)
@@ -59,7 +55,7 @@ impl Fixture {
 impl Turns {
     /// The wishes that are news after a record with those `told`.
     fn new_wishes(&self, now: Timestamp, facts: &TurnFacts<'_>, told: &[RoleWish]) -> Option<Vec<RoleWish>> {
-        let told = Member { roles: told.to_vec(), ..crate::testing::member(1) };
+        let told = Member { roles: told.to_vec(), ..member(1) };
         self.next_requests(now, facts, &told).map(|wishes| wishes.list)
     }
 }
@@ -190,7 +186,7 @@ fn a_record_names_only_the_shards_that_were_given_up() {
     assert_eq!(test.follow(1_200).len(), 1);
     assert_eq!(news(&test, &told), None);
     let is_given_up = |role: &Role| {
-        let record = Member { roles: told.clone(), ..crate::testing::member(1) };
+        let record = Member { roles: told.clone(), ..member(1) };
         record.has_given_up(&role.name, test.view.turn_token(role))
     };
     assert!(test.view.shards("tenants").all(|(shard, role)| is_given_up(role) == (shard == 100)));
@@ -223,7 +219,7 @@ fn who_takes_no_more_shards_keeps_only_those_it_works_on() {
 //= docs/protocol.md#ro-4
 fn no_turn_begins_behind_a_withdrawal() {
     // The application quit the role and took it again. The record without the wish is still on its way.
-    let (test, withdrawal) = (Fixture::new(), crate::testing::member(1));
+    let (test, withdrawal) = (Fixture::new(), member(1));
     let facts = TurnFacts { pending: Some(&withdrawal), ..test.facts() };
     let mut turns = test.turns.clone();
     assert_eq!(
@@ -266,7 +262,7 @@ fn new_wishes_never_push_an_old_one_out() {
 fn a_token_above_the_views_is_forgotten() {
     let (mut test, elsewhere) = (Fixture::new(), Token(1 << 40));
     let wish = RoleWish { done: elsewhere, ..RoleWish::new("job") };
-    let record = |version, wish| Arc::new(Member { version, roles: vec![wish], ..crate::testing::member(1) });
+    let record = |version, wish| Arc::new(Member { version, roles: vec![wish], ..member(1) });
     let updated = |view: &View, record| {
         Arc::new(view.apply(&Change { updated: vec![record], ..Change::empty(view, id(0)) }).unwrap())
     };

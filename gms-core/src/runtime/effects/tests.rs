@@ -2,11 +2,9 @@
 
 use super::*;
 use crate::codec::{decode_check_request, decode_datagram, decode_frame, encode_check_answer};
-use crate::message::{Answers, DatagramBody, FrameBody, Head, RequestId};
-use crate::testing::{CLUSTER, addr, id};
+use crate::testing::*;
 use crate::transport::Incoming;
 use crate::transport::memory::{MemoryNetwork, MemoryTransport};
-use crate::view::ViewId;
 
 const LONG: Duration = Duration::from_secs(60);
 

@@ -138,9 +138,7 @@ fn parse(bytes: &[u8], cluster: &str) -> Result<(u64, Memo), ReadError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Timing;
-    use crate::token::Token;
-    use crate::wire::WireVersion;
+    use crate::testing::*;
 
     fn snapshot(token: u64) -> Memo {
         let (token, timing, wire) = (Token(token), Timing::default(), WireVersion::COMMON);

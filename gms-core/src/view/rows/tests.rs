@@ -1,14 +1,11 @@
-use std::sync::Arc;
-
 use fastrand::Rng;
 
 use super::*;
 use crate::model::job::{Class, RoleMark};
-use crate::model::request::RoleWish;
 use crate::roles::testing::tenants;
-use crate::testing::{id, view_of};
+use crate::testing::*;
+use crate::view::ChangeError;
 use crate::view::decoded::JobChange;
-use crate::view::{Change, ChangeError};
 
 /// The rule on a plain list, as release 0.1.2 applies it. Members of a mixed cluster must come to the same table.
 fn plainly_changed(rows: &[Role], changes: &[RoleChange], view: &View) -> Option<Vec<Role>> {

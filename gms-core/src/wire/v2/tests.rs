@@ -1,18 +1,14 @@
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 
 use super::*;
 use crate::codec::{decode_frame, encode_frame};
-use crate::member::Member;
-use crate::message::{Frame, FrameBody, Head, Installation};
 use crate::model::candidacy::Candidacy;
 use crate::roles::testing::Fixture;
-use crate::roles::{Action, Cause, Outcome, Owner, RoleChange, RoleWish, Unfit};
-use crate::testing::id;
+use crate::roles::{Action, Cause, Outcome, Unfit};
+use crate::testing::*;
 use crate::view::decoded::JobChange;
-use crate::view::{Change, View};
 
 /// The view as a joiner gets it.
 fn sent(view: &View) -> View {

@@ -1,12 +1,8 @@
 //! What proves that a process is gone: another incarnation at its address, or connections refused to two members.
 
-use std::time::Duration;
-
 use super::{PASSED, checking};
-use crate::evidence::{Finding, ProbeOutcome, Reason, Verdict};
 use crate::health::testing::{Fixture, request};
-use crate::message::{Answers, Flags};
-use crate::testing::id;
+use crate::testing::*;
 
 /// The grace of this many milliseconds passes; then `n` is looked at for the last time, and refuses again.
 fn refuses_again(test: &mut Fixture, n: u8, grace: u64, alive: &[u8]) {

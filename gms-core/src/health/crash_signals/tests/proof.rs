@@ -1,10 +1,8 @@
 //! When an accusation carries proof of death.
 
 use super::*;
-use crate::member::Member;
 use crate::proof::NoProof;
-use crate::view::Change;
-use crate::wire::{WireVersion, WireVersions};
+use crate::testing::*;
 
 /// The reasons for which m2 has accused m3.
 fn reasons(test: &mut Fixture) -> Vec<String> {

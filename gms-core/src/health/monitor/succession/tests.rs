@@ -1,8 +1,5 @@
-use crate::evidence::ProbeOutcome;
 use crate::health::testing::Fixture;
-use crate::message::{Answers, Flags};
-use crate::testing::{LOOK_UPS, id, timing, view_with};
-use crate::view::Change;
+use crate::testing::*;
 
 fn is_acting(test: &mut Fixture) -> bool {
     test.with(|health, facts, _| health.is_acting_checker(facts))

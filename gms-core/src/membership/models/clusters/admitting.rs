@@ -6,15 +6,12 @@
 //! process indexes. Each step returns whether it was possible.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use super::setting::{Joins, Setting, at};
 use super::world::World;
-use crate::member::{Member, MemberId};
 use crate::membership::models::number_of;
 use crate::membership::proposer::ROUND_ZERO;
-use crate::message::Ballot;
-use crate::view::Change;
+use crate::testing::*;
 
 /// The highest round of a ballot.
 const ROUNDS: u32 = 1;

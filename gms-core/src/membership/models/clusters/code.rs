@@ -5,17 +5,11 @@
 //! flight to a joiner. A member may "act" while it has a lease, which rests on acks ("echoes") from
 //! the voters ("holders").
 
-use std::sync::Arc;
-use std::time::Duration;
-
 use super::process::{Process, Service};
 use super::setting::{Joins, Setting, at, ticks};
 use super::world::World;
-use crate::member::{ClusterId, Member, MemberId};
 use crate::membership::models::{digest_of, number_of};
-use crate::time::Timestamp;
-use crate::token::Token;
-use crate::view::{Change, DigestTag};
+use crate::testing::*;
 
 /// Replaces ids and tokens by their indexes in these lists, so that their values don't matter.
 struct Names {

@@ -4,21 +4,12 @@
 //! A member may "act" while it has a lease, which rests on acks ("echoes") from a majority of the
 //! voters. A `Flaw` is a bug that a test injects, and that the checker must find.
 
-use std::sync::Arc;
-
 use super::admitting::Proposal;
 use super::setting::{Flaw, Setting, at};
-use crate::contacts::Contacts;
-use crate::facts::Facts;
 use crate::health::isolation::{self, Isolation, Pending};
-use crate::member::{ClusterId, Member, MemberId};
 use crate::membership::acceptor::Acceptor;
 use crate::membership::past::Past;
-use crate::message::{Answers, Asked, ClusterInfo, Head, Membership};
-use crate::testing::{self, seed};
-use crate::time::Timestamp;
-use crate::token::Token;
-use crate::view::View;
+use crate::testing::*;
 
 /// What a process does as a member.
 #[derive(Clone, Debug)]
@@ -113,7 +104,7 @@ impl Process {
     /// A process that has just started at `host`.
     pub(super) fn new(host: usize, id: MemberId) -> Self {
         let host = u8::try_from(host).expect("few hosts");
-        let me = Member { id, seat: Some(seed(host)), ..testing::member(host) };
+        let me = Member { id, seat: Some(seed(host)), ..member(host) };
         Self { me: Arc::new(me), past: Past::default(), service: None, old_service: None }
     }
 

@@ -4,13 +4,8 @@
 //! T is the member timeout, for which an ack supports a lease. R is the longer removal timeout. A
 //! process is "free" while it is in no cluster, and "lets go" when it abandons its cluster's view.
 
-use std::time::Duration;
-
-use crate::config::Timing;
 use crate::planted::Planted;
-use crate::seeds::SeedList;
-use crate::testing;
-use crate::time::Timestamp;
+use crate::testing::*;
 
 /// The length of a tick. It is long enough to make the real code's short delays negligible.
 pub(super) const TICK: Duration = Duration::from_secs(100);
@@ -66,7 +61,7 @@ pub(super) struct Setting {
 /// Three seeds in one cluster. T is a tick, and R is two.
 pub(super) fn three() -> Setting {
     Setting {
-        seeds: testing::seeds_of(3),
+        seeds: seeds_of(3),
         spans: (1, 2),
         first: Some((1, 2)),
         behind: [0; 3],
@@ -88,7 +83,7 @@ impl Setting {
     pub(super) fn timing(&self) -> Timing {
         let ticks = |ticks: u64| TICK * u32::try_from(ticks).expect("few ticks");
         let (member_timeout, check_timeout) = (ticks(self.spans.0), ticks(self.spans.1 - self.spans.0));
-        Timing { member_timeout, check_timeout, ..testing::timing() }
+        Timing { member_timeout, check_timeout, ..timing() }
     }
 
     /// The wall clock of `host`, in microseconds since 1970.

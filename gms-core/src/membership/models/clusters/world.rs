@@ -7,22 +7,17 @@
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
-use std::sync::Arc;
 
 use fastrand::Rng;
 
 use super::process::{Process, Service};
 use super::setting::{Flaw, Setting, at};
 use crate::config::TimingOverrides;
-use crate::member::{ClusterId, Member, MemberId};
 use crate::membership::abandon;
 use crate::membership::bootstrap::Bootstrap;
 use crate::membership::joiner::Joiner;
 use crate::membership::seed_table::{SeedTable, asked};
-use crate::outbox::Outbox;
-use crate::time::{Timestamp, WallClock};
-use crate::token::Token;
-use crate::view::View;
+use crate::testing::*;
 
 /// A view on its way to a free process.
 #[derive(Clone, Debug)]

@@ -5,12 +5,10 @@
 
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
-use std::sync::Arc;
 
 use super::World;
 use crate::membership::models::digest_of;
-use crate::message::{Ballot, FrameBody, Installation, Refusal};
-use crate::testing::id;
+use crate::testing::*;
 
 /// A message that was sent once and may arrive from then on.
 #[derive(Clone, Debug)]

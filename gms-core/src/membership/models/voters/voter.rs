@@ -5,17 +5,12 @@
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
-use std::sync::Arc;
 
-use crate::member::MemberId;
 use crate::membership::acceptor::Acceptor;
 use crate::membership::history::Decided;
 use crate::membership::leaving::Departures;
 use crate::membership::proposer::Proposer;
-use crate::message::FrameBody;
-use crate::outbox::Outbox;
-use crate::testing::id;
-use crate::view::{View, ViewId};
+use crate::testing::*;
 
 /// One member: its votes, and its attempts to decide.
 #[derive(Clone)]

@@ -5,12 +5,10 @@
 //! The "victim" is the member that the others try to remove. An ack ("echo") supports its lease for
 //! `lapse` ticks. A voter ("holder") grants a removal vote ("fence") after `silence` ticks.
 
-use std::time::Duration;
-
 use super::{Flaw, Setting, TICK, World, at, numbered};
 use crate::contacts::Shown;
 use crate::membership::models::digest_of;
-use crate::testing::id;
+use crate::testing::*;
 
 impl World {
     /// Puts everything that matters for the future into one number. It has ages instead of times,

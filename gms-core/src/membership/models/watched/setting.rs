@@ -5,15 +5,9 @@
 //! from the voters (the "holders" of seats), each valid for the member timeout T. A voter grants a
 //! removal vote ("fence") after the removal timeout R of silence.
 
-use std::sync::Arc;
-use std::time::Duration;
-
 use super::{TICK, numbered};
-use crate::config::Timing;
-use crate::member::Member;
 use crate::planted::Planted;
-use crate::testing::{self, id, seed, view_with};
-use crate::view::{Change, View};
+use crate::testing::*;
 
 /// A bug injected into the model. The production code is unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -67,7 +61,7 @@ impl Setting {
             member_timeout: TICK * u32::try_from(ticks).expect("few ticks"),
             check_timeout: TICK,
             heartbeat_interval: TICK / 10,
-            ..testing::timing()
+            ..timing()
         };
         let view = |ticks| Arc::new(view_with(3 + others, 3, timing(ticks)));
         Self {
@@ -104,7 +98,7 @@ impl Setting {
     /// One more view, in which the dead member `old` has left its seat to `new`.
     #[must_use]
     pub(in crate::membership::models) fn then_seat_passes(self, old: u8, new: u8) -> Self {
-        let holder = Member { seat: Some(seed(old)), version: 1, ..testing::member(new) };
+        let holder = Member { seat: Some(seed(old)), version: 1, ..member(new) };
         let mut setting = self.then(|change| {
             change.left.push(id(old));
             change.updated.push(holder.into());
