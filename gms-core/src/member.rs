@@ -283,11 +283,6 @@ mod tests {
     }
 
     #[test]
-    fn a_record_within_bounds_has_no_fault() {
-        assert_eq!(member().fault(), None);
-    }
-
-    #[test]
     fn each_bound_of_a_record_is_checked() {
         let long = "x".repeat(NAME_BYTES_MAX + 1);
         let with = |change: &dyn Fn(&mut Member)| {
@@ -295,6 +290,7 @@ mod tests {
             change(&mut m);
             m.fault()
         };
+        assert_eq!(member().fault(), None);
         assert_eq!(with(&|m| m.name = String::new()), Some(RecordFault::Name));
         assert_eq!(with(&|m| m.name = long.clone()), Some(RecordFault::Name));
         assert_eq!(with(&|m| m.name = "a\nb".into()), Some(RecordFault::Name));

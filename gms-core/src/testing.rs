@@ -5,6 +5,8 @@
 
 use std::cell::Cell;
 
+use crate::codec::{encode_datagram, encode_frame, encode_note};
+use crate::contacts::Contact;
 use crate::membership::seed_table;
 use crate::reach;
 use crate::seat_clocks::SeatClocks;
@@ -34,6 +36,17 @@ thread_local! {
     pub(crate) static LOOK_UPS: Cell<usize> = const { Cell::new(0) };
 }
 
+/// Makes a closure for `find_map` or `filter_map`, which returns `value` if `pattern` matches.
+macro_rules! pick {
+    ($pattern:pat $(if $guard:expr)? => $value:expr) => {
+        |item| match item {
+            $pattern $(if $guard)? => Some($value),
+            _ => None,
+        }
+    };
+}
+pub(crate) use pick;
+
 /// The time `millis` after the start of a test.
 pub(crate) fn at(millis: u64) -> Timestamp {
     Timestamp::from_millis(millis)
@@ -58,6 +71,8 @@ pub(crate) fn member(n: u8) -> Member {
 
 /// The cluster of all tests.
 pub(crate) const CLUSTER: ClusterId = ClusterId::from_bytes([0xcc; 16]);
+/// A second cluster.
+pub(crate) const OTHER: ClusterId = ClusterId::from_bytes([0xdd; 16]);
 
 /// The tests' timing: a member timeout of 1 s, and a refusal grace period long enough to act in.
 pub(crate) fn timing() -> Timing {
@@ -68,6 +83,11 @@ pub(crate) fn timing() -> Timing {
 /// The name of test member `n` as a seed.
 pub(crate) fn seed(n: u8) -> SeedName {
     SeedName::of_address(addr(n)).expect("an address of tests is usable")
+}
+
+/// The name of a seed that is written as `text`.
+pub(crate) fn name(text: &str) -> SeedName {
+    SeedName::parse(text).expect("a valid name")
 }
 
 /// Test member `n`, which holds the seat of its address.
@@ -110,12 +130,27 @@ pub(crate) fn large_view(n: u8, seats: u8, reach: u16) -> View {
     view_with(n, seats, Timing { heartbeat_recipients: HeartbeatRecipients::Predecessors(reach), ..timing() })
 }
 
-/// The view after these members have left, and the change that leads to it.
+/// The view after a change by member 0, which `fill` describes.
+pub(crate) fn changed(view: &View, fill: impl FnOnce(&mut Change)) -> View {
+    let mut change = Change::empty(view, id(0));
+    fill(&mut change);
+    view.apply(&change).expect("a change of that view")
+}
+
+/// The change of `view` by which these members leave.
+pub(crate) fn leaving(view: &View, ids: &[u8]) -> Change {
+    Change { left: ids.iter().map(|n| id(*n)).collect(), ..Change::empty(view, id(0)) }
+}
+
+/// The view after `change`, and the decision that leads to it.
+pub(crate) fn decided(view: &View, change: Change) -> (Arc<View>, Decided) {
+    let next = Arc::new(view.apply(&change).expect("a change of that view"));
+    (Arc::clone(&next), Decided { change, digest: next.digest() })
+}
+
+/// The same, if these members leave.
 pub(crate) fn leave(view: &View, ids: &[u8]) -> (Arc<View>, Decided) {
-    let change = Change { left: ids.iter().map(|n| id(*n)).collect(), ..Change::empty(view, id(0)) };
-    let next = Arc::new(view.apply(&change).expect("they are members"));
-    let digest = next.digest();
-    (next, Decided { change, digest })
+    decided(view, leaving(view, ids))
 }
 
 /// The discovery response of member `n` while it is in no cluster. Its seeds are members 0 to 2.
@@ -152,6 +187,24 @@ pub(crate) fn answer(info: ClusterInfo, seat: usize, millis: u64) -> ClusterInfo
     ClusterInfo { asked: seed_table::asked(Timestamp::from_millis(millis), seat), ..info }
 }
 
+/// The response to a discovery request, with the longest numbers and addresses.
+pub(crate) fn largest_answer(cluster_name: &str, seeds: &SeedList, asked: Asked) -> Datagram {
+    let endpoint = Endpoint::single(SocketAddr::from(([u16::MAX; 8], u16::MAX)));
+    let view = ViewId(u64::MAX);
+    let info = ClusterInfo {
+        cluster_name: cluster_name.into(),
+        sender: id(2),
+        asked,
+        seat: Some(8),
+        seeds: seeds.decided_by(Token(u64::MAX)),
+        token: Token(u64::MAX),
+        unix_us: u64::MAX,
+        lease_left: Duration::MAX,
+        membership: Some(Membership { cluster: CLUSTER, coordinator: id(1), endpoint, view, isolated: true }),
+    };
+    Datagram { head: Head { view, ..Head::default() }, body: DatagramBody::Coordinator(Box::new(info)) }
+}
+
 /// The header of a datagram from member `from`, which has `view`, to member `to`.
 pub(crate) fn head(from: u8, to: u8, view: &View, number: u64) -> Head {
     Head {
@@ -161,6 +214,49 @@ pub(crate) fn head(from: u8, to: u8, view: &View, number: u64) -> Head {
         view: view.id(),
         number,
         ..Head::default()
+    }
+}
+
+pub(crate) fn encoded_datagram(datagram: &Datagram) -> Vec<u8> {
+    let mut out = Vec::new();
+    encode_datagram(datagram, &mut out).expect("it fits");
+    out
+}
+
+pub(crate) fn encoded_frame(frame: &Frame) -> Vec<u8> {
+    let mut out = Vec::new();
+    encode_frame(frame, &mut out).expect("it fits");
+    out
+}
+
+pub(crate) fn encoded_note(note: &Note) -> Vec<u8> {
+    let mut out = Vec::new();
+    encode_note(note, &mut out).expect("it fits");
+    out
+}
+
+/// The ack of datagram `number`, which was sent without delay.
+pub(crate) const fn ack(number: u64) -> Option<Echo> {
+    Some(Echo { number, age_us: 0 })
+}
+
+impl Contacts {
+    /// The contacts of a member that installed `view` at `now`.
+    pub(crate) fn since(now: Timestamp, view: &View) -> Self {
+        let mut contacts = Self::default();
+        contacts.install(view, now);
+        contacts
+    }
+
+    /// Records a member's heartbeat with this header, received at `now`.
+    pub(crate) fn hear(&mut self, head: &Head, now: Timestamp) -> Contact {
+        let place = self.index_of(head.sender).expect("a member");
+        self.handle_datagram(place, head, Answers::Nothing, now)
+    }
+
+    /// Records a datagram to member `n` as sent at `now`. Returns its number, for a later ack.
+    pub(crate) fn send(&mut self, n: u8, now: Timestamp) -> u64 {
+        self.get_mut(&id(n)).expect("a member").next_number(now)
     }
 }
 
@@ -196,9 +292,7 @@ impl Facts {
 
     /// Records a heartbeat with this sequence number from member `n`, received at `millis`.
     pub(crate) fn hears(&mut self, millis: u64, n: u8, number: u64) {
-        let place = self.view.place(&id(n)).expect("a member");
-        let head = head(n, 0, &self.view, number);
-        self.contacts.handle_datagram(place, &head, Answers::Nothing, Timestamp::from_millis(millis));
+        self.contacts.hear(&head(n, 0, &self.view, number), at(millis));
     }
 }
 
@@ -236,6 +330,11 @@ pub(crate) fn evidence(verdict: Verdict, fenced_by: &[u8]) -> Arc<Evidence> {
 /// The removal of a member after such a check.
 pub(crate) fn crash(n: u8, verdict: Verdict, fenced_by: &[u8]) -> Crashed {
     Crashed { member: id(n), evidence: evidence(verdict, fenced_by) }
+}
+
+/// The removal of member `n` by an operator.
+pub(crate) fn expelled(n: u8) -> Expelled {
+    Expelled { member: id(n), reason: "test".into(), by: "m0".into() }
 }
 
 /// Member `n` of up to 65 536, none of which clashes with a test member.

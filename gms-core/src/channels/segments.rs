@@ -135,7 +135,6 @@ pub(super) fn add(slot: &mut Option<Reassembler>, now: Timestamp, segment: NoteB
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::codec::encode_note;
     use crate::testing::*;
 
     const NOW: Timestamp = Timestamp::ZERO;
@@ -179,9 +178,9 @@ mod tests {
         let segment =
             |index, count, size| NoteBody::Segment { id: u64::MAX, index, count, bytes: vec![0; size] };
         let head = Head { view: ViewId(u64::MAX), accepted: Some(DigestTag([1; 8])), ..Head::default() };
-        let (mut bytes, mut slot) = (Vec::new(), None);
-        encode_note(&Note { head, body: segment(3_000, 3_001, SEGMENT_BYTES) }, &mut bytes).unwrap();
+        let bytes = encoded_note(&Note { head, body: segment(3_000, 3_001, SEGMENT_BYTES) });
         assert!(bytes.len() <= DATAGRAM_BYTES_MAX);
+        let mut slot = None;
         for bad in
             [segment(1, 1, 1), segment(0, 0, 1), segment(0, 3_694, 1), segment(0, 1, SEGMENT_BYTES + 1)]
         {

@@ -6,6 +6,7 @@ use crate::testing::*;
 
 const T: Duration = Duration::from_secs(5);
 const MOMENT: Duration = Duration::from_millis(20);
+const SESSION: SessionId = SessionId(1);
 
 /// A cluster of one member, whose lease has no end.
 struct Server {
@@ -68,8 +69,13 @@ impl Server {
 
     /// Two clients for one role.
     fn rivals() -> (Self, [ClaimId; 2]) {
+        Self::with_roles(["job"; 2])
+    }
+
+    /// A client for each of these roles.
+    fn with_roles(names: [&str; 2]) -> (Self, [ClaimId; 2]) {
         let mut server = Self::new();
-        let ids = [(); 2].map(|()| server.open(ClaimRequest::role("job")).unwrap());
+        let ids = names.map(|name| server.open(ClaimRequest::role(name)).unwrap());
         server.run(MOMENT);
         (server, ids)
     }
@@ -86,6 +92,27 @@ impl Server {
     fn release(&mut self, id: ClaimId, turns: &[(String, Token)]) {
         self.clients.release(&mut self.node, id, turns);
         self.run(MOMENT);
+    }
+
+    /// Opens a claim for the member's own process, and takes its offers as the driver does.
+    fn own(&mut self, request: ClaimRequest) -> (ClaimId, Vec<(String, Token)>) {
+        let id = self.open(request).unwrap();
+        self.run(MOMENT);
+        self.renew(id, &self.turns(id));
+        (id, self.turns(id))
+    }
+
+    /// Two claims with an offer each, and an empty session.
+    fn with_session() -> (Self, [ClaimId; 2]) {
+        let (mut server, ids) = Self::with_roles(["one", "two"]);
+        server.clients.open_session(SESSION);
+        (server, ids)
+    }
+
+    fn renew_all(&mut self, waited: Duration, claims: Vec<(ClaimId, Vec<(String, Token)>)>) -> Renewed {
+        let renewal = Renewal { claims, ..Renewal::new(self.now) };
+        self.run(waited);
+        self.clients.renew_session(self.now, &mut self.node, SESSION, renewal).unwrap()
     }
 }
 
@@ -292,9 +319,7 @@ fn a_lock_that_hides_a_schedule_causes_no_further_views() {
 #[test]
 //= docs/protocol.md#ro-15
 fn lost_clients_jobs_stay_within_bounds() {
-    let mut server = Server::new();
-    let [dead, closed] = ["dead", "closed"].map(|name| server.open(ClaimRequest::role(name)).unwrap());
-    server.run(MOMENT);
+    let (mut server, [dead, closed]) = Server::with_roles(["dead", "closed"]);
     server.clients.close_dead(&mut server.node, dead);
     server.clients.close(&mut server.node, closed);
     server.run(MOMENT);
@@ -324,16 +349,6 @@ fn a_joiner_is_starting_only_at_first() {
     for (wait, obstacle) in [(MOMENT, ClaimError::Starting), (T * 2, ClaimError::NoMajority)] {
         server.run(wait);
         assert_eq!(server.open(ClaimRequest::lock("l").without_waiting()), Err(obstacle));
-    }
-}
-
-impl Server {
-    /// Opens a claim for the member's own process, and takes its offers as the driver does.
-    fn own(&mut self, request: ClaimRequest) -> (ClaimId, Vec<(String, Token)>) {
-        let id = self.open(request).unwrap();
-        self.run(MOMENT);
-        self.renew(id, &self.turns(id));
-        (id, self.turns(id))
     }
 }
 
@@ -385,25 +400,6 @@ fn a_printed_record_hides_the_key_of_its_secrets() {
     record.set_extension(Some(&crate::model::secret::TurnKey([77; 32])));
     assert_ne!(record, member(0));
     assert_eq!(format!("{record:?}"), format!("{:?}", member(0)));
-}
-
-const SESSION: SessionId = SessionId(1);
-
-impl Server {
-    /// Two claims with an offer each, and an empty session.
-    fn with_session() -> (Self, [ClaimId; 2]) {
-        let mut server = Self::new();
-        let ids = ["one", "two"].map(|name| server.open(ClaimRequest::role(name)).unwrap());
-        server.run(MOMENT);
-        server.clients.open_session(SESSION);
-        (server, ids)
-    }
-
-    fn renew_all(&mut self, waited: Duration, claims: Vec<(ClaimId, Vec<(String, Token)>)>) -> Renewed {
-        let renewal = Renewal { claims, ..Renewal::new(self.now) };
-        self.run(waited);
-        self.clients.renew_session(self.now, &mut self.node, SESSION, renewal).unwrap()
-    }
 }
 
 #[test]

@@ -112,7 +112,7 @@ fn small<T: TryFrom<u64>>(number: u64) -> Result<T, DecodeError> {
 
 #[cfg(test)]
 mod tests {
-    use crate::codec::{DecodeError, decode_datagram, decode_frame, decode_message, encode_note};
+    use crate::codec::{DecodeError, decode_datagram, decode_frame, decode_message};
     use crate::testing::*;
 
     #[test]
@@ -141,8 +141,7 @@ mod tests {
         ];
         for (body, golden) in golden {
             let note = Note { head: Head { wire: WireVersion(3), ..Head::default() }, body };
-            let mut bytes = Vec::new();
-            encode_note(&note, &mut bytes).unwrap();
+            let mut bytes = encoded_note(&note);
             assert_eq!(bytes, [&[3, 0x80], &[0; 26][..], golden].concat());
             assert_eq!(decode_message(&bytes), Ok(Message::Note(note)));
             assert!(decode_datagram(&bytes).is_err() && decode_frame(&bytes).is_err());

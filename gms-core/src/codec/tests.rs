@@ -73,11 +73,9 @@ fn messages() -> String {
 
 #[test]
 fn a_heartbeat_has_at_most_77_bytes() {
-    let mut head = head();
-    head.view = ViewId(65_535);
-    head.accepted = None;
-    head.number = u64::from(u32::MAX);
-    head.echo = Some(Echo { number: u64::from(u32::MAX), age_us: u32::MAX });
+    let number = u64::from(u32::MAX);
+    let echo = Some(Echo { number, age_us: u32::MAX });
+    let head = Head { view: ViewId(65_535), accepted: None, number, echo, ..head() };
     assert_eq!(encoded_datagram(&heartbeat(head, Answers::Nothing)).len(), 46, "a periodic one");
     let echo = Some(Echo { number: u64::MAX, age_us: u32::MAX });
     let longest = Head { view: ViewId(u64::MAX), number: u64::MAX, echo, ..self::head() };
@@ -127,31 +125,13 @@ fn smallest_question(cluster_name: &str, seeds: &SeedList) -> Datagram {
     Datagram { head: Head::default(), body: body.clone() }
 }
 
-/// The answer of a member with the longest numbers.
-fn largest_answer(cluster_name: &str, seeds: &SeedList) -> Datagram {
-    let endpoint = Endpoint::single("[ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff]:65535".parse().unwrap());
-    let (cluster, view) = (ClusterId::from_bytes([0xff; 16]), ViewId(u64::MAX));
-    let info = ClusterInfo {
-        cluster_name: cluster_name.into(),
-        sender: id(2),
-        asked: Asked(u64::MAX),
-        seat: Some(8),
-        seeds: seeds.decided_by(Token(u64::MAX)),
-        token: Token(u64::MAX),
-        unix_us: u64::MAX,
-        lease_left: Duration::new(u64::MAX, 999_999_999),
-        membership: Some(Membership { cluster, coordinator: id(1), endpoint, view, isolated: true }),
-    };
-    let head = Head { view: ViewId(u64::MAX), accepted: None, number: 0, echo: None, ..head() };
-    Datagram { head, body: DatagramBody::Coordinator(Box::new(info)) }
-}
-
 /// Both have a list of nine names, of one length each, and cluster names of any length.
 #[test]
 //= docs/protocol.md#wr-4
 fn no_answer_is_longer_than_its_question() {
     let name = |bytes| "n".repeat(bytes);
-    let longest = largest_answer(&name(NAME_BYTES_MAX), &seed_list(SEEDS_MAX, SEED_BYTES_MAX));
+    let longest =
+        largest_answer(&name(NAME_BYTES_MAX), &seed_list(SEEDS_MAX, SEED_BYTES_MAX), Asked(u64::MAX));
     assert_eq!(encoded_datagram(&longest).len(), COORDINATOR_BYTES_MAX);
     for asker in (9..=SEED_BYTES_MAX).step_by(3) {
         let asked_by = (name(asker.min(NAME_BYTES_MAX)), seed_list(SEEDS_MAX, asker));
@@ -161,7 +141,7 @@ fn no_answer_is_longer_than_its_question() {
             let (cluster_name, seeds) = (name(asked.min(NAME_BYTES_MAX)), seed_list(SEEDS_MAX, asked));
             let table = SeedTable::new(&member(2), &cluster_name, &seeds, None);
             assert!(table.may_answer((&asked_by.0, &asked_by.1), *padding), "{asker} asks {asked}");
-            let answer = encoded_datagram(&largest_answer(&cluster_name, &seeds));
+            let answer = encoded_datagram(&largest_answer(&cluster_name, &seeds, Asked(u64::MAX)));
             assert!(encoded_datagram(&question).len() >= answer.len(), "{asker} asks {asked}");
         }
     }
@@ -208,16 +188,13 @@ fn bytes_after_a_message_are_refused() {
 
 #[test]
 fn a_number_in_a_longer_form_is_refused() {
-    let mut small = head();
-    small.view = ViewId(7);
-    let good = encoded_datagram(&heartbeat(small.clone(), Answers::Nothing));
-    let mut longer = good;
+    let small = Head { view: ViewId(7), ..head() };
+    let mut longer = encoded_datagram(&heartbeat(small.clone(), Answers::Nothing));
     longer.splice(26..27, [251, 7, 0]);
     assert_eq!(decode_datagram(&longer), Err(DecodeError::NotCanonical));
 
-    let frame = encoded_frame(&Frame { head: small, body: FrameBody::ViewRequest { held: ViewId(7) } });
-    let mut longer = frame.clone();
-    longer.splice(frame.len() - 1.., [252, 7, 0, 0, 0]);
+    let mut longer = encoded_frame(&Frame { head: small, body: FrameBody::ViewRequest { held: ViewId(7) } });
+    longer.splice(longer.len() - 1.., [252, 7, 0, 0, 0]);
     assert_eq!(decode_frame(&longer), Err(DecodeError::NotCanonical));
 }
 
@@ -225,9 +202,8 @@ fn a_number_in_a_longer_form_is_refused() {
 fn nanoseconds_beyond_a_second_are_refused() {
     let body =
         FrameBody::NotYet { base: ViewId(1), member: id(1), check: Default::default(), left: Duration::ZERO };
-    let good = encoded_frame(&Frame { head: head(), body });
-    let mut carried = good.clone();
-    carried.splice(good.len() - 1.., [252].into_iter().chain(1_000_000_000_u32.to_le_bytes()));
+    let mut carried = encoded_frame(&Frame { head: head(), body });
+    carried.splice(carried.len() - 1.., [252].into_iter().chain(1_000_000_000_u32.to_le_bytes()));
     assert_eq!(decode_frame(&carried), Err(DecodeError::NotCanonical));
 }
 
@@ -394,18 +370,6 @@ fn head() -> Head {
 
 fn heartbeat(head: Head, answers: Answers) -> Datagram {
     Datagram { head, body: DatagramBody::Heartbeat { answers } }
-}
-
-fn encoded_datagram(datagram: &Datagram) -> Vec<u8> {
-    let mut out = Vec::new();
-    encode_datagram(datagram, &mut out).unwrap();
-    out
-}
-
-fn encoded_frame(frame: &Frame) -> Vec<u8> {
-    let mut out = Vec::new();
-    encode_frame(frame, &mut out).unwrap();
-    out
 }
 
 fn hex(bytes: &[u8]) -> String {

@@ -6,21 +6,13 @@ fn head(from: u8, number: u64) -> Head {
 }
 
 fn contacts() -> Contacts {
-    let mut contacts = Contacts::default();
-    contacts.install(&view_of(3), at(0));
-    contacts
-}
-
-fn receive(contacts: &mut Contacts, head: &Head, millis: u64) -> Contact {
-    let index = contacts.index_of(head.sender).unwrap();
-    contacts.handle_datagram(index, head, Answers::Nothing, at(millis))
+    Contacts::since(at(0), &view_of(3))
 }
 
 #[test]
 fn a_change_gives_the_same_records_as_the_whole_view() {
     let mut view = large_view(40, 3, 3);
-    let mut by_change = Contacts::default();
-    by_change.install(&view, at(0));
+    let mut by_change = Contacts::since(at(0), &view);
     let mut by_view = by_change.clone();
     for (step, left) in (1..).zip([vec![], vec![11, 5], vec![12, 39, 41], vec![13]]) {
         let (left, joined) = (left.into_iter().map(id).collect(), vec![member(40 + step).into()]);
@@ -38,7 +30,7 @@ fn a_change_gives_the_same_records_as_the_whole_view() {
 //= docs/protocol.md#fd-1
 fn a_datagram_is_contact_when_it_was_read() {
     let mut contacts = contacts();
-    let contact = receive(&mut contacts, &head(1, 1), 70);
+    let contact = contacts.hear(&head(1, 1), at(70));
     assert!(contact.counts);
     assert_eq!(contacts.at(1).last_contact(), at(70));
     assert_eq!(contacts.at(1).real_last_contact(), Some(at(70)));
@@ -49,9 +41,9 @@ fn a_datagram_is_contact_when_it_was_read() {
 //= docs/protocol.md#fd-3
 fn an_old_number_is_no_contact() {
     let mut contacts = contacts();
-    receive(&mut contacts, &head(1, 5), 10);
+    contacts.hear(&head(1, 5), at(10));
     for number in [5, 4, 0] {
-        let contact = receive(&mut contacts, &head(1, number), 90);
+        let contact = contacts.hear(&head(1, number), at(90));
         assert!(!contact.fresh, "number {number}");
         assert!(!contact.counts, "number {number}");
     }
@@ -69,12 +61,11 @@ fn numbers_go_on_when_a_member_comes_in_again() {
     contacts.install(&view_of(3), at(40));
     assert_eq!(contacts.at_mut(2).next_number(at(50)), 3);
     assert_eq!(contacts.at_mut(1).next_number(at(50)), 1, "it stayed");
-    let echo = |number| Some(Echo { number, age_us: 0 });
     let proof = |contacts: &mut Contacts, number, echo| {
-        receive(contacts, &Head { echo, ..head(2, number) }, 60).proof.map(|proof| proof.sent)
+        contacts.hear(&Head { echo, ..head(2, number) }, at(60)).proof.map(|proof| proof.sent)
     };
-    assert_eq!(proof(&mut contacts, 1, echo(2)), None, "that went to the first one");
-    assert_eq!(proof(&mut contacts, 2, echo(3)), Some(at(50)));
+    assert_eq!(proof(&mut contacts, 1, ack(2)), None, "that went to the first one");
+    assert_eq!(proof(&mut contacts, 2, ack(3)), Some(at(50)));
 }
 
 /// A member that was let in again had its view before this one caught up. A datagram that the network doubled then counted twice.
@@ -82,20 +73,18 @@ fn numbers_go_on_when_a_member_comes_in_again() {
 //= docs/protocol.md#fd-3
 fn an_old_number_stays_old_when_its_sender_comes_in_again() {
     let mut contacts = contacts();
-    receive(&mut contacts, &Head { view: ViewId(9), ..head(2, 4) }, 10);
+    contacts.hear(&Head { view: ViewId(9), ..head(2, 4) }, at(10));
     contacts.install(&view_of(2), at(30));
     contacts.install(&view_of(3), at(40));
-    assert!(!receive(&mut contacts, &head(2, 4), 50).counts);
-    assert!(receive(&mut contacts, &head(2, 5), 60).counts);
+    assert!(!contacts.hear(&head(2, 4), at(50)).counts);
+    assert!(contacts.hear(&head(2, 5), at(60)).counts);
 }
 
 #[test]
 fn isolated_and_sick_members_are_echoed_only() {
     for flags in [Flags { isolated: true, ..Flags::default() }, Flags { sick: true, ..Flags::default() }] {
         let mut contacts = contacts();
-        let mut head = head(1, 3);
-        head.flags = flags;
-        let contact = receive(&mut contacts, &head, 40);
+        let contact = contacts.hear(&Head { flags, ..head(1, 3) }, at(40));
         assert!(contact.fresh);
         assert!(!contact.counts);
         assert_eq!(contacts.at(1).real_last_contact(), None);
@@ -107,7 +96,7 @@ fn isolated_and_sick_members_are_echoed_only() {
 #[test]
 fn streams_have_numbers_of_their_own() {
     let mut contacts = contacts();
-    receive(&mut contacts, &head(1, 9), 10);
+    contacts.hear(&head(1, 9), at(10));
     let contact = contacts.handle_frame(1, &head(1, 1), at(20));
     assert!(contact.counts);
     assert!(!contacts.handle_frame(1, &head(1, 1), at(30)).counts);
@@ -117,9 +106,8 @@ fn streams_have_numbers_of_their_own() {
 fn an_echo_proves_when_a_datagram_was_sent() {
     let mut contacts = contacts();
     let number = contacts.at_mut(1).next_number(at(100));
-    let mut head = head(1, 1);
-    head.echo = Some(Echo { number, age_us: 1_000 });
-    let contact = receive(&mut contacts, &head, 103);
+    let head = Head { echo: Some(Echo { number, age_us: 1_000 }), ..head(1, 1) };
+    let contact = contacts.hear(&head, at(103));
     assert_eq!(contact.sent_after(), Some(at(100)));
     assert_eq!(contacts.at(1).acked(|shown| shown.view == ViewId(2)), Some(at(100)));
     assert_eq!(contacts.at(1).acked(|shown| shown.view == ViewId(3)), None);
@@ -132,9 +120,8 @@ fn an_echo_proves_when_a_datagram_was_sent() {
 fn an_echo_of_nothing_sent_proves_nothing() {
     let mut contacts = contacts();
     contacts.at_mut(1).next_number(at(100));
-    let mut forged = head(1, 1);
-    forged.echo = Some(Echo { number: 2, age_us: 0 });
-    assert_eq!(receive(&mut contacts, &forged, 101).sent_after(), None);
+    let forged = Head { echo: ack(2), ..head(1, 1) };
+    assert_eq!(contacts.hear(&forged, at(101)).sent_after(), None);
     assert_eq!(contacts.at(1).acked(|_| true), None);
 }
 
@@ -142,7 +129,7 @@ fn an_echo_of_nothing_sent_proves_nothing() {
 //= docs/protocol.md#fd-26
 fn a_pause_moves_the_last_contact_until_now() {
     let mut contacts = contacts();
-    receive(&mut contacts, &head(1, 1), 100);
+    contacts.hear(&head(1, 1), at(100));
     contacts.handle_pause(at(1_000), Duration::from_millis(300));
     assert_eq!(contacts.at(1).last_contact(), at(400));
     assert_eq!(contacts.at(1).real_last_contact(), Some(at(100)));
@@ -154,12 +141,9 @@ fn a_pause_moves_the_last_contact_until_now() {
 //= docs/protocol.md#fd-5
 fn records_outlive_a_view_change() {
     let mut contacts = contacts();
-    receive(&mut contacts, &head(2, 7), 50);
-    let base = view_of(3);
-    let mut change = Change::empty(&base, id(0));
-    change.left.push(id(1));
-    change.joined.push(member(9).into());
-    contacts.install(&base.apply(&change).unwrap(), at(80));
+    contacts.hear(&head(2, 7), at(50));
+    let (base, joined) = (view_of(3), vec![member(9).into()]);
+    contacts.install(&base.apply(&Change { joined, ..leaving(&base, &[1]) }).unwrap(), at(80));
     assert_eq!(contacts.index_of(id(1).short()), None);
     assert_eq!(contacts.get(&id(2)).unwrap().last_contact(), at(50));
     let joiner = contacts.get(&id(9)).unwrap();
@@ -195,9 +179,7 @@ fn the_newest_32_send_times_are_known() {
         assert_eq!(contacts.at_mut(1).next_number(at(n)), n);
     }
     let mut echoed = |number: u64, carrier: u64| {
-        let mut head = head(1, carrier);
-        head.echo = Some(Echo { number, age_us: 0 });
-        receive(&mut contacts, &head, 200).sent_after()
+        contacts.hear(&Head { echo: ack(number), ..head(1, carrier) }, at(200)).sent_after()
     };
     assert_eq!(echoed(68, 1), None, "33 numbers back");
     assert_eq!(echoed(69, 2), Some(at(69)));
@@ -211,9 +193,7 @@ fn the_newest_32_send_times_are_known() {
 //= docs/protocol.md#lv-4
 //= docs/protocol.md#fd-5
 fn silence_counts_from_when_heartbeats_are_due() {
-    let view = view_of(4);
-    let mut contacts = Contacts::default();
-    contacts.install(&view, at(0));
+    let mut contacts = Contacts::since(at(0), &view_of(4));
     contacts.expect(Some(vec![0, 1]), at(0));
     assert_eq!(contacts.at(1).silence(at(900)), Duration::from_millis(900));
     assert_eq!(contacts.at(2).silence(at(900)), Duration::ZERO);

@@ -159,27 +159,19 @@ could not join a cluster in 24s: 1 of 3 seeds are up, and 2 are needed: start mo
     }
 
     #[test]
-    fn two_processes_at_one_name_are_told_so() {
-        let said = failure(vec![SeedAnswer::TwoProcesses, SeedAnswer::NotInCluster]);
-        assert!(said.contains("10.0.0.1:7790 leads to this member and to another process"), "{said}");
-    }
-
-    #[test]
-    fn seeds_that_found_nothing_suspect_their_port() {
-        let said = failure(vec![SeedAnswer::ThisProcess, SeedAnswer::NotInCluster]);
-        assert!(said.contains("check that port 7790 passes UDP and TCP"), "{said}");
-    }
-
-    #[test]
-    fn a_member_outside_its_seed_list_is_told_so() {
-        let said = failure(vec![SeedAnswer::NotInCluster, SeedAnswer::NotInCluster]);
-        assert!(said.contains("this member is not in its own seed list"), "{said}");
-    }
-
-    #[test]
-    fn a_coordinator_that_admits_nobody_is_named() {
-        let said = failure(vec![SeedAnswer::Coordinator(addr(7)), SeedAnswer::NoAnswer]);
-        assert!(said.contains("the coordinator at 10.0.0.8:7790 did not let this member in"), "{said}");
+    fn each_pair_of_answers_has_its_advice() {
+        use SeedAnswer::*;
+        let misfit = "seed 10.0.0.2:7790 belongs to cluster \"orders\": start this member with the cluster name \"orders\"";
+        for (answers, advice) in [
+            ([TwoProcesses, NotInCluster], "10.0.0.1:7790 leads to this member and to another process"),
+            ([ThisProcess, NotInCluster], "check that port 7790 passes UDP and TCP"),
+            ([NotInCluster, NotInCluster], "this member is not in its own seed list"),
+            ([Coordinator(addr(7)), NoAnswer], "the coordinator at 10.0.0.8:7790 did not let this member in"),
+            ([NoAnswer, OtherCluster("orders".into())], misfit),
+        ] {
+            let said = failure(answers.into());
+            assert!(said.contains(advice), "{said}");
+        }
     }
 
     #[test]
@@ -187,12 +179,5 @@ could not join a cluster in 24s: 1 of 3 seeds are up, and 2 are needed: start mo
         let said = failure(vec![SeedAnswer::OtherSeeds("10.0.0.9:7790".into())]);
         assert!(said.contains(": give both the same --join, and grow a running cluster"), "{said}");
         assert!(!said.contains("or correct --join"), "{said}");
-    }
-
-    #[test]
-    fn a_misfit_comes_first_with_what_to_change() {
-        let said = failure(vec![SeedAnswer::NoAnswer, SeedAnswer::OtherCluster("orders".into())]);
-        let first = "seed 10.0.0.2:7790 belongs to cluster \"orders\": start this member with the cluster name \"orders\"";
-        assert!(said.contains(first), "{said}");
     }
 }

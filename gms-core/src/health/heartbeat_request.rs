@@ -186,8 +186,7 @@ mod tests {
                 fresh,
                 flags,
                 answers,
-                proof: sent_after
-                    .map(|sent| Proof { sent: Timestamp::from_millis(sent), uncounted: Duration::ZERO }),
+                proof: sent_after.map(|sent| Proof { sent: at(sent), uncounted: Duration::ZERO }),
             };
             assert_eq!(is_proof_of_life(&contact, started_at, requested), expected, "{contact:?}");
         }

@@ -100,6 +100,12 @@ impl Fixture {
         }
     }
 
+    /// The same as [`Self::pass`], for setting a test up.
+    pub(crate) fn after(mut self, ms: u64, alive: &[u8]) -> Self {
+        self.pass(ms, alive);
+        self
+    }
+
     /// Lets `ms` pass, but leaves the timers of the last millisecond unhandled, so that the test
     /// can deliver an input first.
     pub(crate) fn pass_up_to(&mut self, ms: u64, alive: &[u8]) {
@@ -168,17 +174,14 @@ impl Fixture {
             ..Head::default()
         };
         let index = self.view.place(&id(n)).expect("a member");
-        let now = self.now;
-        let contact = self.contacts.handle_datagram(index, &head, answers, now);
+        let contact = self.facts.contacts.handle_datagram(index, &head, answers, self.facts.now);
         self.with(|health, facts, out| health.handle_contact(facts, contact, out));
         contact
     }
 
     /// Records a datagram to member `n` as sent now. Returns its number, for a later ack.
     pub(crate) fn sends(&mut self, n: u8) -> u64 {
-        let index = self.view.place(&id(n)).expect("a member");
-        let now = self.now;
-        self.contacts.at_mut(index).next_number(now)
+        self.facts.contacts.send(n, self.facts.now)
     }
 
     /// Member `by` accuses `accused` of silence.
@@ -198,10 +201,7 @@ impl Fixture {
 
     /// Ends the newest probe with `outcome`.
     pub(crate) fn probe_brings(&mut self, outcome: ProbeOutcome) {
-        let probe = self.newest("a probe", |action| match action {
-            Action::Output(Output::StartProbe { probe, .. }) => Some(*probe),
-            _ => None,
-        });
+        let probe = self.newest(pick!(Action::Output(Output::StartProbe { probe, .. }) => *probe));
         self.connecting = None;
         assert!(self.with(|h, facts, out| h.handle_probe_done(facts, probe, outcome, out)));
     }
@@ -213,10 +213,7 @@ impl Fixture {
 
     /// The newest watch connection ends.
     pub(crate) fn watch_ends(&mut self, end: impl Into<WatchReport>) {
-        let watch = self.newest("a watch connection", |action| match action {
-            Action::Output(Output::StartWatch { watch, .. }) => Some(*watch),
-            _ => None,
-        });
+        let watch = self.newest(pick!(Action::Output(Output::StartWatch { watch, .. }) => *watch));
         self.with(|h, facts, out| h.handle_watch_ended(facts, watch, end.into(), out));
     }
 
@@ -227,10 +224,7 @@ impl Fixture {
 
     /// Verifier `by` reports on `suspect`.
     pub(crate) fn hears_finding(&mut self, by: u8, suspect: u8, finding: Finding) {
-        let check = self.newest("a request to a verifier", |action| match action {
-            Action::Datagram { body: DatagramBody::VerifyRequest { check, .. }, .. } => Some(*check),
-            _ => None,
-        });
+        let check = self.newest_to(None, pick!(DatagramBody::VerifyRequest { check, .. } => *check));
         self.with(|h, facts, out| h.handle_verify_reply(facts, id(by), check, id(suspect), finding, out));
     }
 
@@ -283,26 +277,27 @@ impl Fixture {
 
     /// Id of the newest request sent to member `n`.
     pub(crate) fn request_to(&self, n: u8) -> RequestId {
-        self.newest("a heartbeat request", |action| match action {
-            Action::Datagram { to, body: DatagramBody::HeartbeatRequest { request, .. } } => {
-                (*to == id(n)).then_some(*request)
-            }
-            _ => None,
-        })
+        self.newest_to(Some(n), pick!(DatagramBody::HeartbeatRequest { request, .. } => *request))
     }
 
     /// Id of the newest accusation made.
     pub(crate) fn accusation(&self) -> AccusationId {
-        self.newest("an accusation", |action| match action {
-            Action::Datagram { body: DatagramBody::SuspectMembers { accusation, .. }, .. } => {
-                Some(*accusation)
-            }
-            _ => None,
-        })
+        self.newest_to(None, pick!(DatagramBody::SuspectMembers { accusation, .. } => *accusation))
     }
 
-    fn newest<T>(&self, what: &str, pick: impl Fn(&Action) -> Option<T>) -> T {
-        self.actions.iter().rev().find_map(pick).unwrap_or_else(|| panic!("{what} was expected"))
+    /// What `pick` finds in the newest action that it matches.
+    #[track_caller]
+    pub(crate) fn newest<T>(&self, pick: impl Fn(&Action) -> Option<T>) -> T {
+        self.actions.iter().rev().find_map(pick).expect("such an action")
+    }
+
+    /// The same for the datagrams to member `n`, or to anybody.
+    #[track_caller]
+    pub(crate) fn newest_to<T>(&self, n: Option<u8>, pick: impl Fn(&DatagramBody) -> Option<T>) -> T {
+        self.newest(|action| match action {
+            Action::Datagram { to, body } if n.is_none_or(|n| *to == id(n)) => pick(body),
+            _ => None,
+        })
     }
 
     fn collect(&mut self) {
@@ -362,8 +357,7 @@ fn line(action: &Action) -> String {
             format!("frame {} to {}", names(requests), name(to))
         }
         Action::Output(Output::StartProbe { target, .. }) => {
-            let port = target.address;
-            assert_eq!(port, addr(target.request.target.as_bytes()[0]));
+            assert_eq!(target.address, addr(target.request.target.as_bytes()[0]));
             format!("connect {}", name(&target.request.target))
         }
         Action::Output(Output::StopProbe { .. }) => String::from("stop connect"),

@@ -148,11 +148,10 @@ mod tests {
         Ballot { round, place }
     }
 
-    fn without(base: &View, n: u8) -> (Arc<Change>, Digest) {
-        let mut change = Change::empty(base, id(0));
-        change.left.push(id(n));
-        let makes = base.apply(&change).unwrap().digest();
-        (Arc::new(change), makes)
+    /// The change by which member `n` of three leaves, and the digest that it makes.
+    fn without(n: u8) -> (Arc<Change>, Digest) {
+        let (_, Decided { change, digest }) = leave(&view_of(3), &[n]);
+        (Arc::new(change), digest)
     }
 
     #[test]
@@ -165,8 +164,7 @@ mod tests {
     #[test]
     //= docs/protocol.md#vw-2
     fn a_member_accepts_unless_it_promised_something_higher() {
-        let base = view_of(3);
-        let (change, makes) = without(&base, 2);
+        let (change, makes) = without(2);
         let mut acceptor = Acceptor::default();
         assert_eq!(acceptor.accept(NOW, ballot(0, 0), &change, makes), Ok(()));
         assert_eq!(acceptor.promise(ballot(2, 1)), Ok(()));
@@ -178,9 +176,8 @@ mod tests {
 
     #[test]
     fn one_ballot_never_carries_two_values() {
-        let base = view_of(3);
-        let (first, makes_first) = without(&base, 2);
-        let (second, makes_second) = without(&base, 1);
+        let (first, makes_first) = without(2);
+        let (second, makes_second) = without(1);
         let mut acceptor = Acceptor::default();
         assert_eq!(acceptor.accept(NOW, ballot(0, 0), &first, makes_first), Ok(()));
         assert_eq!(acceptor.accept(NOW, ballot(0, 0), &second, makes_second), Err(ballot(0, 0)));
@@ -189,8 +186,7 @@ mod tests {
 
     #[test]
     fn a_repeated_prepare_keeps_its_age() {
-        let base = view_of(3);
-        let (change, makes) = without(&base, 2);
+        let (change, makes) = without(2);
         let mut acceptor = Acceptor::default();
         acceptor.accept(NOW, ballot(0, 0), &change, makes).unwrap();
         acceptor.accept(Timestamp::from_millis(9), ballot(0, 0), &change, makes).unwrap();

@@ -120,11 +120,7 @@ mod tests {
     fn changes_share_records_with_the_view() {
         let first = Arc::new(view_of(2));
         let joining = |view: &View, n: u8| {
-            let joined = vec![member(n).into()];
-            let change = Change { joined, ..Change::empty(view, id(0)) };
-            let next = Arc::new(view.apply(&change).unwrap());
-            let digest = next.digest();
-            (next, Decided { change, digest })
+            decided(view, Change { joined: vec![member(n).into()], ..Change::empty(view, id(0)) })
         };
         let (second, a) = joining(&first, 5);
         let (third, b) = joining(&second, 6);

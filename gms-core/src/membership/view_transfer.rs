@@ -211,18 +211,13 @@ mod tests {
     #[test]
     fn holders_give_a_crowd_its_view() {
         let old = large_view(4, 3, 3);
-        let change =
-            Change { joined: (4..104).map(|n| member(n).into()).collect(), ..Change::empty(&old, id(0)) };
-        let next = old.apply(&change).unwrap();
-        let (decided, mut out) = (Decided { change, digest: next.digest() }, Outbox::default());
-        let facts = Facts::of(next.clone(), 0);
+        let joined = (4..104).map(|n| member(n).into()).collect();
+        let (next, decided) = decided(&old, Change { joined, ..Change::empty(&old, id(0)) });
+        let (facts, mut out) = (Facts::of(View::clone(&next), 0), Outbox::default());
         ViewTransfer::default().announce_decision(&facts, (&old, &next), &decided, &|_| false, &mut out);
         let sent = frames(&mut out);
-        let named = |n| {
-            sent.iter()
-                .filter(|(_, body)| matches!(body, FrameBody::Admitted { giver, .. } if *giver == id(n)))
-                .count()
-        };
+        let givers = sent.iter().filter_map(pick!((_, FrameBody::Admitted { giver, .. }) => *giver));
+        let named = |n| givers.clone().filter(|giver| *giver == id(n)).count();
         assert_eq!([1, 2, 3].map(named), [48, 48, 4]);
     }
 

@@ -47,11 +47,23 @@ fn whole(view: &View) -> FrameBody {
     FrameBody::Install(Installation::Whole { view: Box::new(view.clone()), rest })
 }
 
+fn install(change: Change) -> FrameBody {
+    FrameBody::Install(Installation::Changes(vec![Decided { digest: change.digest(), change }]))
+}
+
 /// A frame that shows that `from` has got datagram `number`.
 fn echoing(from: u8, to: u8, view: &View, number: u64) -> Input {
-    let mut input = frame(from, to, view, 1, FrameBody::Installed { view: view.id() });
-    let Input::Frame { frame, .. } = &mut input else { unreachable!("a frame") };
-    frame.head.echo = Some(Echo { number, age_us: 0 });
+    let input = frame(from, to, view, 1, FrameBody::Installed { view: view.id() });
+    with_head(input, |head| head.echo = ack(number))
+}
+
+/// A datagram or a frame after a change of its header.
+fn with_head(mut input: Input, change: impl FnOnce(&mut Head)) -> Input {
+    match &mut input {
+        Input::Datagram { datagram, .. } => change(&mut datagram.head),
+        Input::Frame { frame, .. } => change(&mut frame.head),
+        other => panic!("{other:?} has no header"),
+    }
     input
 }
 
@@ -84,12 +96,6 @@ fn checked(node: &mut Node, cluster: ClusterId, target: MemberId) -> CheckAnswer
     }
 }
 
-fn length(datagram: &Datagram) -> usize {
-    let mut bytes = Vec::new();
-    crate::codec::encode_datagram(datagram, &mut bytes).expect("it is small");
-    bytes.len()
-}
-
 fn drain(node: &mut Node) -> Vec<Output> {
     std::iter::from_fn(|| node.poll_output()).collect()
 }
@@ -111,6 +117,12 @@ fn frames(outputs: Vec<(Timestamp, Output)>) -> Vec<(Timestamp, SocketAddr, Fram
         _ => None,
     };
     outputs.into_iter().filter_map(frame).collect()
+}
+
+/// The frame that `output` sends back on the sender's connection.
+fn sent_back(output: Output) -> Option<FrameBody> {
+    let Output::SendStream { to: Destination::Reply(_), frame, .. } = output else { return None };
+    Some(frame.body)
 }
 
 /// When `node`, member `me`, sends its heartbeats up to `end`, to whom, and their numbers.
@@ -245,10 +257,7 @@ fn a_newer_view_is_asked_for() {
 fn a_member_without_the_base_asks() {
     let (mut node, view) = settled(1);
     let next = view.apply(&Change::empty(&view, id(0))).unwrap();
-    let change = Change::empty(&next, id(0));
-    let decided = Decided { digest: change.digest(), change };
-    let install = FrameBody::Install(Installation::Changes(vec![decided]));
-    node.handle_input(at(1_010), frame(0, 1, &view, 1, install));
+    node.handle_input(at(1_010), frame(0, 1, &view, 1, install(Change::empty(&next, id(0)))));
     let asked = frames(run(&mut node, 1_010));
     assert_eq!(asked, [(at(1_010), addr(0), FrameBody::ViewRequest { held: view.id() })]);
     assert_eq!(node.view().map(|v| v.id()), Some(view.id()));
@@ -262,10 +271,7 @@ fn an_accepted_change_without_install_is_unfinished() {
     let prepare = FrameBody::Prepare { ballot, change: Change::empty(&view, id(0)) };
     node.handle_input(at(1_010), frame(0, 2, &view, 1, prepare));
     let base = view.id();
-    let vote = drain(&mut node).into_iter().find_map(|output| match output {
-        Output::SendStream { to: Destination::Reply(_), frame, .. } => Some(frame.body),
-        _ => None,
-    });
+    let vote = drain(&mut node).into_iter().find_map(sent_back);
     assert_eq!(vote, Some(FrameBody::Accepted { ballot, base }));
     let said = frames(run(&mut node, 1_500));
     // Looked at with each heartbeat, a check_timeout of 250 ms after it was accepted at the earliest.
@@ -278,12 +284,8 @@ fn an_accepted_change_without_install_is_unfinished() {
 //= docs/protocol.md#st-3
 fn accepting_ones_own_expulsion_isolates_first() {
     let (mut node, view) = settled(2);
-    let mut echoing = heartbeat(0, 2, &view, 1);
-    let Input::Datagram { datagram, .. } = &mut echoing else { panic!("a heartbeat is a datagram") };
-    datagram.head.echo = Some(Echo { number: 1, age_us: 0 });
-    reply(&mut node, 1_010, echoing);
-    let mut change = Change::empty(&view, id(0));
-    change.expelled = vec![Expelled { member: member(2).id, reason: "test".into(), by: "m0".into() }];
+    reply(&mut node, 1_010, with_head(heartbeat(0, 2, &view, 1), |head| head.echo = ack(1)));
+    let change = Change { expelled: vec![expelled(2)], ..Change::empty(&view, id(0)) };
     let prepare = FrameBody::Prepare { ballot: ROUND_ZERO, change };
     let said = reply(&mut node, 1_020, frame(0, 2, &view, 1, prepare));
     let [Output::Event(Event::Isolated(_)), Output::SendStream { frame, .. }] = said.as_slice() else {
@@ -326,22 +328,16 @@ fn strangers_get_no_more_bytes_than_they_sent() {
     reply(&mut node, 1_010, frame(0, 1, &view, 1, prepare));
     let stranger = heartbeat(9, 1, &view, 1);
     let Input::Datagram { datagram: question, .. } = &stranger else { unreachable!("a datagram") };
-    let spent = length(question);
+    let spent = encoded_datagram(question).len();
     let said = reply(&mut node, 1_020, stranger);
     let [Output::Send { to, datagram }] = said.as_slice() else { panic!("{said:?}") };
     assert_eq!((*to, &datagram.body), (addr(9), &DatagramBody::NotAMember { view: view.id() }));
-    assert!(length(datagram) <= spent, "{} bytes for {spent}", length(datagram));
+    assert!(encoded_datagram(datagram).len() <= spent, "{datagram:?} for {spent} bytes");
 }
 
 /// Forges a frame as a stranger would, since numbers can't be set here.
 fn with_last_number(view: &View) -> FrameBody {
-    let head = head(0, 1, view, 1);
-    let encoded = |body| {
-        let mut bytes = Vec::new();
-        let frame = Frame { head: head.clone(), body };
-        crate::codec::encode_frame(&frame, &mut bytes).expect("a small frame");
-        bytes
-    };
+    let encoded = |body| encoded_frame(&Frame { head: head(0, 1, view, 1), body });
     let mut bytes = encoded(whole(view));
     // The kind of the frame, the variant of the installation, the number.
     let index = encoded(FrameBody::ViewRequest { held: ViewId::NONE }).len() - 2 + 2;
@@ -426,11 +422,8 @@ fn what_is_dropped_unread_has_a_cause() {
     assert_eq!(dropped(heartbeat(0, 1, &view, 6)), None);
     assert_eq!(dropped(heartbeat(0, 2, &view, 7)), Some("other_recipient"));
     assert_eq!(dropped(heartbeat(1, 1, &view, 7)), Some("other_recipient"));
-    let Input::Datagram { from, received_at, mut datagram } = heartbeat(0, 1, &view, 7) else {
-        unreachable!()
-    };
-    datagram.head.cluster = ClusterId::from_bytes([9; 16]).tag();
-    assert_eq!(dropped(Input::Datagram { from, received_at, datagram }), Some("other_cluster"));
+    let foreign = with_head(heartbeat(0, 1, &view, 7), |head| head.cluster = OTHER.tag());
+    assert_eq!(dropped(foreign), Some("other_cluster"));
     let request = || FrameBody::ViewRequest { held: view.id() };
     assert_eq!(dropped(frame(0, 1, &view, 1, request())), None);
     assert_eq!(dropped(frame(0, 2, &view, 2, request())), Some("other_recipient"));
@@ -440,24 +433,16 @@ fn what_is_dropped_unread_has_a_cause() {
 //= docs/protocol.md#vw-3
 fn a_leaver_waits_for_a_majority_to_know() {
     let (mut node, view) = member_of_three(1);
-    let change = Change { left: vec![member(2).id], ..Change::empty(&view, id(0)) };
-    let next = view.apply(&change).unwrap();
-    let decided = Decided { digest: next.digest(), change };
-    let install = [FrameBody::Install(Installation::Changes(vec![decided]))];
+    let (next, decided) = leave(&view, &[2]);
+    let install = [install(decided.change)];
     // Somebody who has not shown yet that it holds the view itself hands it on.
     node.handle_input(at(1_010), frame(0, 1, &view, 2, install[0].clone()));
     assert_eq!(node.view().map(|v| v.id()), Some(next.id()));
     drain(&mut node);
     let answers = |node: &mut Node, number, leaving| {
-        let mut asked = frame(2, 1, &view, number, FrameBody::ViewRequest { held: view.id() });
-        if let Input::Frame { frame, .. } = &mut asked {
-            frame.head.flags.leaving = leaving;
-        }
-        let body = |output| match output {
-            Output::SendStream { to: Destination::Reply(_), frame, .. } => Some(frame.body),
-            _ => None,
-        };
-        reply(node, 1_030, asked).into_iter().filter_map(body).collect::<Vec<_>>()
+        let asked = frame(2, 1, &view, number, FrameBody::ViewRequest { held: view.id() });
+        let asked = with_head(asked, |head| head.flags.leaving = leaving);
+        reply(node, 1_030, asked).into_iter().filter_map(sent_back).collect::<Vec<_>>()
     };
     // Only this member is known to hold it, one of two seats left of three.
     assert_eq!(answers(&mut node, 3, true), []);

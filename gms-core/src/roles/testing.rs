@@ -18,7 +18,7 @@ impl Fixture {
         let view = view_with(members, 3, timing());
         let wants = |m: &Member| Arc::new(Member { version: 1, roles: vec![wish.clone()], ..m.clone() });
         let updated = view.members().iter().map(|m| wants(&m.member)).collect();
-        let view = view.apply(&Change { updated, ..Change::empty(&view, id(0)) }).unwrap();
+        let view = changed(&view, |change| change.updated = updated);
         let mut test = Self { facts: Facts::of(view, 0), tracker: RoleTracker::default(), moves: Vec::new() };
         test.tracker.handle_view_installed(&test.facts, None);
         test
@@ -31,11 +31,9 @@ impl Fixture {
         let others: Vec<MemberId> = self.facts.others().map(|m| m.id).collect();
         for other in others {
             let n = other.as_bytes()[0];
-            let place = self.facts.view.place(&other).unwrap();
             let flags = Flags { isolated: isolated == Some(n), ..Flags::default() };
             let head = Head { flags, ..head(n, 0, &self.facts.view, millis) };
-            let at = Timestamp::from_millis(millis);
-            self.facts.contacts.handle_datagram(place, &head, Answers::Nothing, at);
+            self.facts.contacts.hear(&head, at(millis));
             if flags.isolated {
                 self.tracker.handle_isolated(&self.facts, other, head.view);
             }

@@ -289,13 +289,10 @@ mod tests {
     use std::sync::Mutex;
 
     use super::*;
+    use crate::testing::name;
 
     fn addr(text: &str) -> SocketAddr {
         text.parse().unwrap()
-    }
-
-    fn name(text: &str) -> SeedName {
-        SeedName::parse(text).unwrap()
     }
 
     #[tokio::test]

@@ -12,17 +12,13 @@ mod questions;
 mod roles;
 mod start;
 
-use std::sync::Arc;
-use std::time::Duration;
-
 use tokio::time::timeout;
 
 use self::clients::{ready, until};
 use self::cluster::{LONG, three};
 use self::roles::soon;
 use crate::clients::ClaimRequest;
-use crate::event::{Event, State, StopReason};
-use crate::testing::addr;
+use crate::event::{State, StopReason};
+use crate::testing::*;
 use crate::transport::memory::MemoryNetwork;
-use crate::wire::WireVersion;
-use crate::{ClaimError, CommandError, Gms, RoleError, RoleOptions, View, clock};
+use crate::{ClaimError, CommandError, Gms, RoleError, RoleOptions, clock};

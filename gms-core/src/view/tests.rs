@@ -27,8 +27,7 @@ fn a_change_of_another_base_does_not_apply() {
     let later = view.apply(&Change::empty(&view, id(0))).unwrap();
     let error = ChangeError::OtherBase { change: view.id(), view: later.id() };
     assert_eq!(later.apply(&Change::empty(&view, id(0))), Err(error));
-    let mut other = Change::empty(&view, id(0));
-    other.base_digest = later.digest();
+    let other = Change { base_digest: later.digest(), ..Change::empty(&view, id(0)) };
     let error = ChangeError::OtherBase { change: view.id(), view: view.id() };
     assert_eq!(view.apply(&other), Err(error), "its number alone links nothing");
 }
@@ -48,12 +47,10 @@ fn nobody_is_removed_twice_or_without_being_there() {
 fn joiners_clash_by_id_name_and_address() {
     let view = view_of(3);
     assert!(view.apply(&joining(&view, member(5))).is_ok());
-    let mut same_short = member(5);
     let mut bytes = *id(1).as_bytes();
     bytes[15] ^= 1;
-    same_short.id = MemberId::from_bytes(bytes);
-    let mut same_name = member(5);
-    same_name.name = "m1".into();
+    let same_short = Member { id: MemberId::from_bytes(bytes), ..member(5) };
+    let same_name = Member { name: "m1".into(), ..member(5) };
     let mut same_address = member(5);
     same_address.endpoint.addr = addr(1);
     for joiner in [member(1), same_short, same_name, same_address] {
@@ -66,8 +63,7 @@ fn joiners_clash_by_id_name_and_address() {
 //= docs/protocol.md#vw-12
 fn a_restart_takes_over_address_and_name() {
     let view = view_of(3);
-    let mut again = member(1);
-    again.id = id(7);
+    let again = Member { id: id(7), ..member(1) };
     let change = Change { crashed: vec![crashed(id(1))], ..joining(&view, again) };
     let next = view.apply(&change).unwrap();
     let ids: Vec<_> = next.records().map(|m| m.id).collect();
@@ -325,10 +321,8 @@ proptest! {
 fn a_derived_index_equals_a_fresh_one() {
     let mut view = large_view(9, 3, 1);
     for (left, joined) in [(&[8, 1, 4][..], &[][..]), (&[], &[20, 4]), (&[3, 20], &[8])] {
-        let mut change = Change::empty(&view, id(0));
-        change.left = left.iter().map(|n| id(*n)).collect();
-        change.joined = joined.iter().map(|n| member(*n).into()).collect();
-        view = view.apply(&change).unwrap();
+        let joined = joined.iter().map(|n| member(*n).into()).collect();
+        view = view.apply(&Change { joined, ..leaving(&view, left) }).unwrap();
         assert_eq!(view, view.clone().indexed());
         assert!(view.records().enumerate().all(|(place, m)| view.place(&m.id) == Some(place)));
     }

@@ -346,10 +346,8 @@ fn a_long_wait_does_not_hide_failures() {
         is_failing
     };
     for failures in 0..=3 {
-        bench.handle(Input::News(
-            claim,
-            Ok(status(Some(TurnStatus { token: Token(failures + 1), ..TurnStatus::default() }))),
-        ));
+        let turn = TurnStatus { token: Token(failures + 1), ..TurnStatus::default() };
+        bench.handle(Input::News(claim, Ok(status(Some(turn)))));
         assert_eq!(settle(&mut bench), failures == 3);
         bench.tell(JobInput::Ended(Ended::ByItself(1)));
         bench.pass(Duration::from_secs(100));

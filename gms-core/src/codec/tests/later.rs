@@ -3,8 +3,8 @@
 //! Each field has a value of its own, so two fields can't change places unnoticed.
 
 use super::arbitrary::message_of_seed;
-use super::{encoded_frame, head, hex, seed_list};
-use crate::codec::{decode_message, encode_note};
+use super::{head, hex, seed_list};
+use crate::codec::decode_message;
 use crate::memo::durable::Storage;
 use crate::memo::{Memo, Summary};
 use crate::model::candidacy::{Candidacy, Report, Unfit};
@@ -47,8 +47,8 @@ fn version_4() -> Vec<String> {
     let segment = NoteBody::Segment { id: 5, index: 1, count: 300, bytes: vec![7] };
     let stopped = NoteBody::Stopped(vec![StoppedTurn::new("job", Token(300), TurnSecret([9; 16]))]);
     for body in [segment, NoteBody::SegmentAck { id: 5, index: 299 }, stopped] {
-        let (note, mut bytes) = (Note { head: head.clone(), body }, Vec::new());
-        encode_note(&note, &mut bytes).unwrap();
+        let note = Note { head: head.clone(), body };
+        let bytes = encoded_note(&note);
         lines.push(format!("note {} {}\n", note.body.name(), hex(&bytes)));
         assert_eq!(decode_message(&bytes), Ok(Message::Note(note)));
     }
@@ -67,11 +67,8 @@ fn notes() -> impl Iterator<Item = (&'static str, Vec<u8>)> {
         ("NoDatagrams", NoteBody::NoDatagrams),
         ("Stuck", NoteBody::Stuck("job".into())),
     ];
-    bodies.into_iter().map(|(name, body)| {
-        let mut bytes = Vec::new();
-        encode_note(&Note { head: Head { wire: WireVersion(3), ..head() }, body }, &mut bytes).unwrap();
-        (name, bytes)
-    })
+    let head = Head { wire: WireVersion(3), ..head() };
+    bodies.into_iter().map(move |(name, body)| (name, encoded_note(&Note { head: head.clone(), body })))
 }
 
 fn run(first: u32) -> Run {
@@ -183,12 +180,9 @@ fn updates() -> Vec<Example> {
         JobUpdate { forget: true, ..JobUpdate::default() },
     ];
     let example = |update| {
+        let requests = Requests { updates: [("job".into(), update)].into(), ..Requests::default() };
         let mut all = Vec::new();
-        v2::write_requests(
-            &mut all,
-            &[],
-            &Requests { updates: [("job".into(), update)].into(), ..Requests::default() },
-        );
+        v2::write_requests(&mut all, &[], &requests);
         ("update".into(), all.remove(0).1)
     };
     entries.into_iter().chain(orders).chain(ends).map(example).collect()

@@ -6,19 +6,24 @@ use crate::health::testing::Fixture;
 use crate::io::CommandToken;
 use crate::testing::*;
 
+/// The coordinator of `len`, which has heard only `alive`. At 1000, `by` has just accused `suspect`.
+fn accused(len: u8, alive: &[u8], by: u8, suspect: u8) -> Fixture {
+    let mut test = Fixture::new(len, 0);
+    test.pass_up_to(1000, alive);
+    test.hears_accusation(by, 1, &[suspect], Flags::default());
+    test
+}
+
 /// The coordinator of five, 3 silent since 0, the others heard; 2 has just accused it at 1000.
 fn checking() -> Fixture {
-    let mut test = Fixture::new(5, 0);
-    test.pass_up_to(1000, &[1, 2, 4]);
-    test.hears_accusation(2, 1, &[3], Flags::default());
+    let mut test = accused(5, &[1, 2, 4], 2, 3);
     test.lines();
     test
 }
 
 /// The same coordinator, if the accusation comes at `ms`, before the member timeout.
 fn checking_early(ms: u64) -> Fixture {
-    let mut test = Fixture::new(5, 0);
-    test.pass(ms, &[1, 2, 4]);
+    let mut test = Fixture::new(5, 0).after(ms, &[1, 2, 4]);
     test.hears_accusation(2, 1, &[3], Flags::default());
     test
 }
@@ -44,8 +49,7 @@ const PASSED: [&str; 6] = [
 #[test]
 //= docs/protocol.md#fd-19
 fn suspect_connection_and_verifiers_are_asked_repeatedly() {
-    let mut test = checking();
-    test.pass(249, &[1, 2, 4]);
+    let mut test = checking().after(249, &[1, 2, 4]);
     let asked =
         |ms: u64| [format!("{ms} ask m3"), format!("{ms} verify m3 to m1"), format!("{ms} verify m3 to m4")];
     let expected: Vec<String> = [1062, 1125, 1187].into_iter().flat_map(asked).collect();
@@ -55,9 +59,7 @@ fn suspect_connection_and_verifiers_are_asked_repeatedly() {
 #[test]
 //= docs/protocol.md#fd-19
 fn a_verifier_that_becomes_suspect_is_replaced() {
-    let mut test = Fixture::new(7, 0);
-    test.pass_up_to(1000, &[1, 2, 4, 5, 6]);
-    test.hears_accusation(2, 1, &[3], Flags::default());
+    let mut test = accused(7, &[1, 2, 4, 5, 6], 2, 3);
     assert_eq!(test.lines_with("verify"), ["1000 verify m3 to m6", "1000 verify m3 to m1"]);
     test.hears_finding(6, 3, Finding::Silent);
     let mut asked_after = |accused: u8| {
@@ -72,20 +74,16 @@ fn a_verifier_that_becomes_suspect_is_replaced() {
 
 #[test]
 fn accusers_verify_if_others_are_too_few() {
-    let mut test = Fixture::new(3, 0);
-    test.pass_up_to(1000, &[1]);
-    test.hears_accusation(1, 1, &[2], Flags::default());
+    let mut test = accused(3, &[1], 1, 2);
     assert_eq!(test.lines_with("verify"), ["1000 verify m2 to m1"]);
-    let mut of_two = Fixture::new(2, 0);
-    of_two.pass(1300, &[]);
+    let mut of_two = Fixture::new(2, 0).after(1300, &[]);
     assert!(of_two.lines_with("verify").is_empty());
 }
 
 #[test]
 fn many_checks_ask_different_verifiers() {
     let heard: Vec<u8> = (1..30).collect();
-    let mut test = Fixture::new(40, 0);
-    test.pass(1000, &heard);
+    let mut test = Fixture::new(40, 0).after(1000, &heard);
     let mut asked: Vec<String> = test.lines_with("verify");
     assert_eq!(asked.len(), 20);
     asked.iter_mut().for_each(|line| *line = line.rsplit(' ').next().unwrap().to_owned());
@@ -126,8 +124,7 @@ fn each_sign_of_life_ends_the_check() {
 
 #[test]
 fn old_contact_and_sick_answers_prove_nothing() {
-    let mut test = Fixture::new(5, 0);
-    test.pass(900, &[1, 2, 4]);
+    let mut test = Fixture::new(5, 0).after(900, &[1, 2, 4]);
     let before = test.sends(3);
     test.pass_up_to(100, &[1, 2, 4]);
     test.hears_accusation(2, 1, &[3], Flags::default());
@@ -178,11 +175,7 @@ fn a_connection_that_is_not_answered_is_silence() {
         }
         test.pass(200, &[1, 2, 4]);
         assert_eq!(test.verdict(3), None);
-        assert_eq!(
-            test.lines_with("connect").first().map(String::as_str),
-            Some("1062 connect m3"),
-            "tried again"
-        );
+        assert_eq!(test.lines_with("connect")[0], "1062 connect m3", "tried again");
         test.pass(50, &[1, 2, 4]);
         assert_eq!(test.verdict(3), Some(Verdict::Silent), "{outcome:?}");
     }
@@ -223,8 +216,7 @@ fn a_sick_member_is_silent_after_r() {
 #[test]
 //= docs/protocol.md#fd-23
 fn other_silent_members_are_checked_too() {
-    let mut test = Fixture::new(8, 0);
-    test.pass(400, &[1, 2, 4, 5, 6]);
+    let mut test = Fixture::new(8, 0).after(400, &[1, 2, 4, 5, 6]);
     test.pass(401, &[1, 2, 4, 5]);
     test.lines();
     test.hears_accusation(2, 1, &[3], Flags::default());
@@ -296,16 +288,14 @@ fn a_verdict_stands_until_a_sign_of_life() {
     assert_eq!(test.verdict(3), None);
     assert_eq!(test.lines().last().map(String::as_str), Some("1250 ! m3 passed"));
 
-    let mut removed = checking();
-    removed.pass(250, &[1, 2, 4]);
+    let mut removed = checking().after(250, &[1, 2, 4]);
     removed.installs_without(&[3]);
     assert_eq!(removed.health.verdicts().count(), 0);
 }
 
 #[test]
 fn late_contact_ends_a_silent_verdict_only() {
-    let mut silent = checking();
-    silent.pass(250, &[1, 2, 4]);
+    let mut silent = checking().after(250, &[1, 2, 4]);
     let mut gone = checking();
     gone.probe_brings(ProbeOutcome::Other(id(30)));
     for test in [&mut silent, &mut gone] {
@@ -321,8 +311,7 @@ fn late_contact_ends_a_silent_verdict_only() {
 
 #[test]
 fn others_that_heard_it_end_a_silent_verdict() {
-    let mut heard = checking();
-    heard.pass(250, &[1, 2, 4]);
+    let mut heard = checking().after(250, &[1, 2, 4]);
     heard.lines();
     heard.with(|h, s, out| h.handle_heard(s, id(3), id(4), out));
     assert_eq!(heard.verdict(3), None);
@@ -350,8 +339,7 @@ fn an_exoneration_does_not_end_the_own_check() {
 
 #[test]
 fn a_deaf_member_is_not_checked_for_ever() {
-    let mut test = checking();
-    test.pass(1200, &[1, 2, 3, 4]);
+    let mut test = checking().after(1200, &[1, 2, 3, 4]);
     assert_eq!(test.verdict(3), None);
     assert!(test.lines_with("m3 passed").is_empty(), "what was sent before may still come");
     test.pass(200, &[1, 2, 3, 4]);
@@ -381,8 +369,7 @@ fn a_pause_of_the_checker_extends_the_check() {
 
 #[test]
 fn a_proposer_learns_when_other_checks_end() {
-    let mut test = Fixture::new(6, 0);
-    test.pass(400, &[1, 2, 4, 5]);
+    let mut test = Fixture::new(6, 0).after(400, &[1, 2, 4, 5]);
     test.pass(450, &[1, 2, 4]);
     test.hears_accusation(2, 1, &[3], Flags::default());
     let latest = |test: &mut Fixture, after_now: u64| {
@@ -398,8 +385,7 @@ fn a_proposer_learns_when_other_checks_end() {
 
 #[test]
 fn a_users_check_removes_nobody() {
-    let mut test = Fixture::new(5, 1);
-    test.pass(200, &[0, 2, 3, 4]);
+    let mut test = Fixture::new(5, 1).after(200, &[0, 2, 3, 4]);
     let token = CommandToken(3);
     test.with(|h, s, out| h.handle_command_check(s, id(3), token, out));
     assert_eq!(test.lines_with("connect").len(), 1);
@@ -425,8 +411,7 @@ fn a_users_check_joins_the_one_that_runs() {
 
 #[test]
 fn a_users_check_gets_the_verdict_that_stands() {
-    let mut test = checking();
-    test.pass(250, &[1, 2, 4]);
+    let mut test = checking().after(250, &[1, 2, 4]);
     test.lines();
     test.with(|h, s, out| h.handle_command_check(s, id(3), CommandToken(1), out));
     assert_eq!(test.lines(), ["1250 done Checked(Silent)"]);
@@ -453,8 +438,7 @@ fn some_commands_are_refused() {
 
 #[test]
 fn a_users_suspicion_ends_by_contact() {
-    let mut test = Fixture::new(3, 1);
-    test.pass(200, &[0, 2]);
+    let mut test = Fixture::new(3, 1).after(200, &[0, 2]);
     test.with(|h, s, out| h.handle_command_suspect(s, id(2), out));
     assert_eq!(
         test.lines(),
@@ -483,8 +467,7 @@ fn an_isolated_checker_checks_no_silent_members() {
 #[test]
 fn half_of_the_cluster_is_found_at_once() {
     let heard: Vec<u8> = (1..6).collect();
-    let mut test = Fixture::new(11, 0);
-    test.pass(1250, &heard);
+    let mut test = Fixture::new(11, 0).after(1250, &heard);
     assert_eq!(test.health.verdicts().count(), 5);
     let failed = test.lines_with("silent").into_iter().filter(|line| line.starts_with("1250 ! m"));
     assert_eq!(failed.count(), 5, "all at 1.25 T");
@@ -500,8 +483,7 @@ fn reports_on_an_earlier_check_count_for_nothing() {
 
 #[test]
 fn a_pause_lets_a_verdict_wait_longer() {
-    let mut test = checking();
-    test.pass(250, &[1, 2, 4]);
+    let mut test = checking().after(250, &[1, 2, 4]);
     let before = test.health.verdict(&id(3)).expect("silent").late_from;
     let pause = Duration::from_millis(300);
     test.with(|h, s, _| h.handle_pause(s, pause));
@@ -510,8 +492,7 @@ fn a_pause_lets_a_verdict_wait_longer() {
 
 #[test]
 fn a_check_that_waits_for_r_asks_on() {
-    let mut test = checking_early(600);
-    test.pass(260, &[1, 2, 4]);
+    let mut test = checking_early(600).after(260, &[1, 2, 4]);
     test.lines();
     test.pass(100, &[1, 2, 4]);
     assert_eq!(test.lines(), ["912 ask m3"]);
@@ -519,14 +500,12 @@ fn a_check_that_waits_for_r_asks_on() {
 
 #[test]
 fn neither_suspects_nor_silent_members_verify() {
-    let mut silent = Fixture::new(5, 0);
-    silent.pass(500, &[1, 2, 4]);
+    let mut silent = Fixture::new(5, 0).after(500, &[1, 2, 4]);
     silent.pass_up_to(500, &[2, 4]);
     silent.hears_accusation(2, 1, &[3], Flags::default());
     assert_eq!(silent.lines_with("verify m3"), ["1000 verify m3 to m4", "1000 verify m3 to m2"]);
 
-    let mut accused = Fixture::new(6, 2);
-    accused.pass(300, &[0, 1, 3, 4, 5]);
+    let mut accused = Fixture::new(6, 2).after(300, &[0, 1, 3, 4, 5]);
     accused.hears_accusation(5, 1, &[0, 1], Flags::default());
     assert_eq!(
         accused.lines_with("verify m0"),
@@ -537,8 +516,7 @@ fn neither_suspects_nor_silent_members_verify() {
 
 #[test]
 fn a_cleared_member_is_not_checked_beside_another() {
-    let mut test = Fixture::new(5, 0);
-    test.pass(1000, &[1, 2, 4]);
+    let mut test = Fixture::new(5, 0).after(1000, &[1, 2, 4]);
     test.hears_finding(4, 3, Finding::Alive);
     test.pass(500, &[1, 2, 4]);
     test.lines();

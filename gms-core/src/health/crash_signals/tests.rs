@@ -16,9 +16,16 @@ fn strict(len: u8, me: u8) -> Fixture {
     rested(Fixture::in_view(view_with(len, len, timing), me))
 }
 
-fn rested(mut test: Fixture) -> Fixture {
+fn rested(test: Fixture) -> Fixture {
     let others: Vec<u8> = (0..).take(test.view.len()).filter(|n| id(*n) != test.me.id).collect();
-    test.pass(100, &others);
+    test.after(100, &others)
+}
+
+/// Member 2 of five, whose watch connection to 3 has just ended.
+fn watch_ended(end: impl Into<WatchReport>) -> Fixture {
+    let mut test = resting(5, 2);
+    test.watches();
+    test.watch_ends(end);
     test
 }
 
@@ -41,9 +48,7 @@ fn the_watch_connection_follows_the_watched_member() {
 #[test]
 //= docs/protocol.md#fd-29
 fn a_broken_watch_makes_a_member_look() {
-    let mut test = resting(5, 2);
-    test.watches();
-    test.watch_ends(WatchEnd::Broken);
+    let mut test = watch_ended(WatchEnd::Broken);
     test.settle();
     assert_eq!(test.lines(), ["100 connect m3"]);
     assert!(test.watches().is_empty(), "it is opened again after a heartbeat interval, or after an answer");
@@ -74,15 +79,12 @@ fn a_watch_that_keeps_breaking_costs_little() {
 #[test]
 //= docs/protocol.md#fd-29
 fn who_is_refused_then_accuses_at_once() {
-    let mut test = resting(5, 2);
-    test.watch_ends(WatchReport::proved());
+    let mut test = watch_ended(WatchReport::proved());
     test.lines();
     test.probe_brings(ProbeOutcome::Refused);
     test.settle();
-    let mut expected = vec![String::from(
-        "100 ! m3 suspected by m2: its connection broke, and its address refused the next",
-    )];
-    expected.push(String::from("100 accuse m3 to m3"));
+    let suspected = "100 ! m3 suspected by m2: its connection broke, and its address refused the next";
+    let mut expected = vec![suspected.to_owned(), "100 accuse m3 to m3".to_owned()];
     for n in [0, 1, 4] {
         expected.extend([format!("100 accuse m3 to m{n}"), format!("100 frame m3 to m{n}")]);
     }
@@ -92,8 +94,7 @@ fn who_is_refused_then_accuses_at_once() {
 #[test]
 //= docs/protocol.md#fd-29
 fn a_refused_watch_alone_proves_nothing() {
-    let mut test = resting(5, 2);
-    test.watch_ends(WatchEnd::Refused);
+    let mut test = watch_ended(WatchEnd::Refused);
     test.settle();
     assert_eq!(test.lines(), ["100 connect m3"]);
     assert!(!test.health.is_suspect(&id(3)));
@@ -103,10 +104,7 @@ fn a_refused_watch_alone_proves_nothing() {
 //= docs/protocol.md#fd-29
 fn goodbyes_and_failures_are_no_signs() {
     for end in [WatchEnd::Goodbye, WatchEnd::Failed] {
-        let mut test = resting(5, 2);
-        test.watches();
-        test.watch_ends(end);
-        test.pass(199, &[0, 1, 3, 4]);
+        let mut test = watch_ended(end).after(199, &[0, 1, 3, 4]);
         assert!(test.lines().is_empty(), "{end:?}");
         assert!(test.watches().is_empty(), "{end:?}");
         test.pass(1, &[0, 1, 3, 4]);
@@ -117,8 +115,7 @@ fn goodbyes_and_failures_are_no_signs() {
 #[test]
 //= docs/protocol.md#fd-29
 fn a_look_that_meets_a_successor_accuses() {
-    let mut test = resting(5, 2);
-    test.watch_ends(WatchEnd::Broken);
+    let mut test = watch_ended(WatchEnd::Broken);
     test.probe_brings(ProbeOutcome::Other(id(9)));
     let accused = "100 ! m3 suspected by m2: another incarnation answered at its address";
     assert!(test.lines().contains(&accused.into()));
@@ -129,8 +126,7 @@ fn a_look_that_meets_a_successor_accuses() {
 fn an_unclear_look_begins_a_check() {
     for outcome in [ProbeOutcome::Reset, ProbeOutcome::TimedOut, ProbeOutcome::Sick, ProbeOutcome::LocalFault]
     {
-        let mut test = resting(5, 2);
-        test.watch_ends(WatchEnd::Broken);
+        let mut test = watch_ended(WatchEnd::Broken);
         test.lines();
         test.probe_brings(outcome);
         test.settle();
@@ -146,8 +142,7 @@ fn an_unclear_look_begins_a_check() {
 #[test]
 //= docs/protocol.md#fd-29
 fn a_reset_look_is_repeated_seven_times() {
-    let mut test = resting(5, 2);
-    test.watch_ends(WatchEnd::Broken);
+    let mut test = watch_ended(WatchEnd::Broken);
     let mut looked = Vec::new();
     for _ in 0..200 {
         looked.extend(test.lines_with("connect"));
@@ -160,8 +155,7 @@ fn a_reset_look_is_repeated_seven_times() {
     }
     assert_eq!(looked, [100, 100, 101, 103, 107, 115, 131, 163].map(|ms| format!("{ms} connect m3")));
 
-    let mut refused = resting(5, 2);
-    refused.watch_ends(WatchEnd::Broken);
+    let mut refused = watch_ended(WatchEnd::Broken);
     refused.probe_brings(ProbeOutcome::Reset);
     refused.pass(1, &[0, 1, 4]);
     refused.probe_brings(ProbeOutcome::Refused);
@@ -343,5 +337,5 @@ fn a_strict_cluster_believes_no_refusals() {
     assert_eq!(test.verdict(3), None);
     test.pass(400, &[1, 2, 4, 5]);
     assert_eq!(test.verdict(3), Some(Verdict::Silent), "R of silence decides");
-    assert_eq!(test.now.since(Timestamp::from_millis(100_000)), Duration::from_millis(1400));
+    assert_eq!(test.ms(), 1400);
 }

@@ -3,18 +3,13 @@ use crate::testing::*;
 
 /// Member `from` shows `view` and `accepted`, and echoes what was sent to it at `sent`.
 fn echo(contacts: &mut Contacts, from: u8, sent: u64, view: ViewId, accepted: Option<DigestTag>) {
-    let index = contacts.index_of(id(from).short()).unwrap();
-    let number = contacts.at_mut(index).next_number(at(sent));
-    let mut head = head(from, 0, &view_of(1), number);
-    (head.view, head.accepted) = (view, accepted);
-    head.echo = Some(Echo { number, age_us: 0 });
-    contacts.handle_datagram(index, &head, Answers::Nothing, at(sent + 1));
+    let number = contacts.send(from, at(sent));
+    let head = Head { view, accepted, echo: ack(number), ..head(from, 0, &view_of(1), number) };
+    contacts.hear(&head, at(sent + 1));
 }
 
 fn contacts(view: &View) -> Contacts {
-    let mut contacts = Contacts::default();
-    contacts.install(view, at(0));
-    contacts
+    Contacts::since(at(0), view)
 }
 
 /// Until when member `me` is in contact, of whatever age the echoes are.

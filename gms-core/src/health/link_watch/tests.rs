@@ -2,11 +2,12 @@ use crate::testing::*;
 
 use super::*;
 
-/// Lets twenty numbers of m1 pass, of which every `nth` arrives; returns the next number.
-fn window(facts: &mut Facts, from: u64, nth: u64) -> u64 {
-    let arrived = (from..from + 20).filter(|number| (number - from + 1).is_multiple_of(nth));
+/// Lets `count` times twenty numbers of m1 pass, of which every `nth` arrives. Returns the next number.
+fn windows(facts: &mut Facts, from: u64, count: u64, nth: u64) -> u64 {
+    let next = from + count * 20;
+    let arrived = (from..next).filter(|number| (number - from + 1).is_multiple_of(nth));
     arrived.for_each(|number| facts.hears(number, 1, number));
-    from + 20
+    next
 }
 
 fn told(peers: &mut Peers, facts: &Facts) -> Vec<(&'static str, f32)> {
@@ -27,16 +28,12 @@ fn told(peers: &mut Peers, facts: &Facts) -> Vec<(&'static str, f32)> {
 fn a_bad_link_and_its_recovery_are_reported() {
     let mut facts = Facts::of(view_of(3), 0);
     let mut peers = Peers::default();
-    let next = window(&mut facts, 1, 1);
-    let next = window(&mut facts, next, 1);
+    let next = windows(&mut facts, 1, 2, 1);
     assert_eq!(told(&mut peers, &facts), []);
-    let next = window(&mut facts, next, 2);
-    let next = window(&mut facts, next, 2);
+    let next = windows(&mut facts, next, 2, 2);
     assert_eq!(told(&mut peers, &facts), [("degraded", 0.5)]);
     assert_eq!(told(&mut peers, &facts), []);
-    let next = window(&mut facts, next, 1);
-    let next = window(&mut facts, next, 1);
-    window(&mut facts, next, 1);
+    windows(&mut facts, next, 3, 1);
     assert_eq!(told(&mut peers, &facts), [("recovered", 0.0)]);
     assert_eq!(told(&mut peers, &facts), []);
 }
@@ -47,13 +44,10 @@ fn a_bad_link_is_reported_for_one_reason() {
     let (mut peers, mut out) = (Peers::default(), Outbox::default());
     peers.clear(id(1), facts.now, false);
     peers.of_mut(id(1)).clearing.as_mut().expect("it was cleared").is_degraded = true;
-    let next = window(&mut facts, 1, 2);
-    let next = window(&mut facts, next, 2);
+    let next = windows(&mut facts, 1, 2, 2);
     peers.watch_links(&facts, &mut out);
     assert!(peers.of(&id(1)).is_link_degraded);
-    let next = window(&mut facts, next, 1);
-    let next = window(&mut facts, next, 1);
-    window(&mut facts, next, 1);
+    windows(&mut facts, next, 3, 1);
     peers.watch_links(&facts, &mut out);
     assert!(!peers.of(&id(1)).is_link_degraded);
     assert_eq!(out.drain(), []);

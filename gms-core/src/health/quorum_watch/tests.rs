@@ -78,7 +78,7 @@ fn isolated_seeds_are_heard_too() {
     assert!(!hears_majority(facts.at(100), span));
     let mut head = head(1, 0, &facts.view, 1);
     head.flags.isolated = true;
-    facts.contacts.handle_datagram(1, &head, Answers::Nothing, Timestamp::from_millis(200));
+    facts.contacts.hear(&head, at(200));
     assert!(hears_majority(facts.at(600), span));
     assert!(!hears_majority(facts.at(601), span));
 }

@@ -5,16 +5,13 @@ use crate::testing::*;
 #[test]
 //= docs/protocol.md#fd-7
 fn each_member_watches_the_next_one() {
-    let mut middle = Fixture::new(4, 1);
-    middle.pass(1100, &[0, 3]);
+    let mut middle = Fixture::new(4, 1).after(1100, &[0, 3]);
     assert_eq!(middle.lines(), ["1000 ask m2", "1062 ask m2"]);
 
-    let mut last = Fixture::new(4, 3);
-    last.pass(1050, &[1, 2]);
+    let mut last = Fixture::new(4, 3).after(1050, &[1, 2]);
     assert_eq!(last.lines(), ["1000 ask m0"]);
 
-    let mut alone = Fixture::new(1, 0);
-    alone.pass(10_000, &[]);
+    let mut alone = Fixture::new(1, 0).after(10_000, &[]);
     assert!(alone.lines().is_empty());
     assert_eq!(alone.health.poll_timeout(), None);
 }
@@ -22,8 +19,7 @@ fn each_member_watches_the_next_one() {
 #[test]
 //= docs/protocol.md#fd-8
 fn a_silent_successor_is_asked_four_times() {
-    let mut test = Fixture::new(5, 2);
-    test.pass(999, &[0, 1, 4]);
+    let mut test = Fixture::new(5, 2).after(999, &[0, 1, 4]);
     assert!(test.lines().is_empty(), "nothing happens before T of silence");
     test.pass(241, &[0, 1, 4]);
     assert_eq!(test.lines(), ["1000 ask m3", "1062 ask m3", "1125 ask m3", "1187 ask m3"]);
@@ -53,8 +49,7 @@ fn a_healthy_member_answers_its_own_requests() {
 #[test]
 //= docs/protocol.md#fd-9
 fn adjacent_silent_members_are_checked_together() {
-    let mut test = Fixture::new(7, 1);
-    test.pass(300, &[2, 3, 0, 5, 6]);
+    let mut test = Fixture::new(7, 1).after(300, &[2, 3, 0, 5, 6]);
     test.pass(900, &[0, 5, 6]);
     // 2 and 3 were last heard at 200, 4 never; 5 is heard, so 4 ends the run.
     assert_eq!(test.lines(), ["1200 ask m2", "1200 ask m3", "1200 ask m4"]);
@@ -67,8 +62,7 @@ fn adjacent_silent_members_are_checked_together() {
 
 #[test]
 fn suspects_are_passed_over_and_not_asked_again() {
-    let mut test = Fixture::new(6, 1);
-    test.pass(500, &[0, 5]);
+    let mut test = Fixture::new(6, 1).after(500, &[0, 5]);
     test.with(|h, s, out| h.handle_command_suspect(s, id(3), out));
     test.lines();
     test.pass(510, &[0, 5]);
@@ -78,8 +72,7 @@ fn suspects_are_passed_over_and_not_asked_again() {
 #[test]
 //= docs/protocol.md#fd-10
 fn after_a_failed_check_the_watcher_moves_on() {
-    let mut test = Fixture::new(5, 2);
-    test.pass(1249, &[0, 1, 4]);
+    let mut test = Fixture::new(5, 2).after(1249, &[0, 1, 4]);
     assert!(!test.health.is_suspect(&id(3)));
     test.pass(1, &[0, 1, 4]);
     assert!(test.health.is_suspect(&id(3)));
@@ -91,16 +84,8 @@ fn after_a_failed_check_the_watcher_moves_on() {
 
 #[test]
 fn a_member_that_passed_is_watched_again() {
-    let mut test = Fixture::new(5, 2);
-    test.pass(1100, &[0, 1, 4]);
+    let mut test = Fixture::new(5, 2).after(1100, &[0, 1, 4]);
     test.hears(3);
-    test.pass(1300, &[0, 1, 4]);
-    assert!(test.health.is_suspect(&id(3)));
-}
-
-#[test]
-fn a_member_that_never_spoke_is_suspected() {
-    let mut test = Fixture::new(5, 2);
     test.pass(1300, &[0, 1, 4]);
     assert!(test.health.is_suspect(&id(3)));
 }
@@ -108,8 +93,7 @@ fn a_member_that_never_spoke_is_suspected() {
 #[test]
 //= docs/protocol.md#fd-27
 fn a_deaf_member_accuses_nobody() {
-    let mut deaf = Fixture::in_view(view_with(5, 3, timing()), 3);
-    deaf.pass(400, &[0]);
+    let mut deaf = Fixture::in_view(view_with(5, 3, timing()), 3).after(400, &[0]);
     deaf.pass(1000, &[]);
     assert!(deaf.lines_with("accuse").is_empty());
     assert!(!deaf.health.is_suspect(&id(4)));
@@ -117,14 +101,12 @@ fn a_deaf_member_accuses_nobody() {
     let asked = deaf.lines_with("ask");
     assert_eq!(asked, ["1437 ask m4", "1500 ask m4"], "only the successor's check is repeated");
 
-    let mut hears_one = Fixture::new(5, 1);
-    hears_one.pass(600, &[]);
+    let mut hears_one = Fixture::new(5, 1).after(600, &[]);
     hears_one.hears(4);
     hears_one.pass(700, &[]);
     assert!(hears_one.health.is_suspect(&id(2)), "4 was heard more than T/2 after 2 fell silent");
 
-    let mut heard_early = Fixture::new(5, 1);
-    heard_early.pass(500, &[]);
+    let mut heard_early = Fixture::new(5, 1).after(500, &[]);
     heard_early.hears(4);
     heard_early.pass(800, &[]);
     assert!(!heard_early.health.is_suspect(&id(2)));
@@ -132,11 +114,9 @@ fn a_deaf_member_accuses_nobody() {
 
 #[test]
 fn the_only_seed_trusts_itself() {
-    let mut only_seed = Fixture::in_view(view_with(4, 1, timing()), 0);
-    only_seed.pass(1300, &[]);
+    let only_seed = Fixture::in_view(view_with(4, 1, timing()), 0).after(1300, &[]);
     assert!(only_seed.health.is_suspect(&id(1)));
-    let mut of_two = Fixture::new(2, 1);
-    of_two.pass(1300, &[]);
+    let of_two = Fixture::new(2, 1).after(1300, &[]);
     assert!(of_two.health.is_suspect(&id(0)));
 }
 
@@ -160,8 +140,7 @@ fn isolated_and_sick_members_accuse_nobody() {
 #[test]
 //= docs/protocol.md#fd-26
 fn a_pause_extends_the_check() {
-    let mut test = Fixture::new(5, 2);
-    test.pass(1100, &[0, 1, 4]);
+    let mut test = Fixture::new(5, 2).after(1100, &[0, 1, 4]);
     test.lines();
     // The process stands still for 400 ms; meanwhile the check would have ended at 1250.
     test.pauses(400);
@@ -173,8 +152,7 @@ fn a_pause_extends_the_check() {
 
 #[test]
 fn a_long_pause_is_no_silence() {
-    let mut test = Fixture::new(5, 2);
-    test.pass(500, &[0, 1, 4]);
+    let mut test = Fixture::new(5, 2).after(500, &[0, 1, 4]);
     test.pauses(60_000);
     test.pass(740, &[0, 1, 4]);
     assert!(!test.health.is_suspect(&id(3)));
@@ -184,8 +162,7 @@ fn a_long_pause_is_no_silence() {
 
 #[test]
 fn a_flagged_message_ends_no_check() {
-    let mut test = Fixture::new(5, 2);
-    test.pass(1100, &[0, 1, 4]);
+    let mut test = Fixture::new(5, 2).after(1100, &[0, 1, 4]);
     let flags = Flags { isolated: true, ..Flags::default() };
     test.hears_with(3, Answers::Nothing, flags, None);
     test.pass(200, &[0, 1, 4]);
@@ -232,8 +209,7 @@ fn an_answer_is_good_for_t() {
 #[test]
 //= docs/protocol.md#lv-4
 fn only_those_who_send_heartbeats_here_are_silent() {
-    let mut test = Fixture::in_view(large_view(9, 4, 1), 4);
-    test.pass(60_000, &[0, 1, 2, 3, 5]);
+    let mut test = Fixture::in_view(large_view(9, 4, 1), 4).after(60_000, &[0, 1, 2, 3, 5]);
     assert!(test.lines().is_empty());
 }
 
@@ -241,8 +217,7 @@ fn only_those_who_send_heartbeats_here_are_silent() {
 //= docs/protocol.md#lv-11
 fn a_dead_subject_takes_nobody_along_who_is_on_the_way_back() {
     for is_back in [false, true] {
-        let mut test = Fixture::in_view(large_view(130, 3, 3), 50);
-        test.pass(400, &[0, 1, 2, 52]);
+        let mut test = Fixture::in_view(large_view(130, 3, 3), 50).after(400, &[0, 1, 2, 52]);
         test.regained_at = is_back.then_some(test.now);
         test.pass(650, &[0, 1, 2]);
         let is_checked = |n| test.health.status_of(&id(n)) == crate::event::MemberStatus::Checking;

@@ -1,11 +1,16 @@
 use crate::health::testing::{Fixture, request};
 use crate::testing::*;
 
+/// The entries of each accusation that was sent as a frame.
+fn reports(test: &Fixture) -> impl Iterator<Item = &Vec<SuspectRequest>> {
+    let frames = test.actions.iter().filter_map(pick!(Action::Frame { body, .. } => body));
+    frames.filter_map(pick!(FrameBody::SuspectMembers { requests, .. } => requests))
+}
+
 #[test]
 //= docs/protocol.md#fd-13
 fn in_a_small_view_everybody_is_told() {
-    let mut test = Fixture::new(4, 2);
-    test.pass(1249, &[0, 1]);
+    let mut test = Fixture::new(4, 2).after(1249, &[0, 1]);
     test.lines();
     test.pass(1, &[0, 1]);
     assert_eq!(
@@ -23,11 +28,9 @@ fn in_a_small_view_everybody_is_told() {
 
 #[test]
 fn an_accusation_is_repeated_while_it_lasts() {
-    let mut test = Fixture::new(4, 2);
-    test.pass(1300, &[0, 1]);
+    let mut test = Fixture::new(4, 2).after(1300, &[0, 1]);
     test.lines();
-    let accusation = test.accusation();
-    test.hears_with(0, Answers::Accusation(accusation), Flags::default(), None);
+    test.hears_with(0, Answers::Accusation(test.accusation()), Flags::default(), None);
     test.pass(200, &[0, 1]);
     assert_eq!(test.lines(), ["1500 accuse m3 to m3", "1500 accuse m3 to m0", "1500 accuse m3 to m1"]);
     test.pass(250, &[0, 1]);
@@ -42,35 +45,23 @@ fn an_accusation_is_repeated_while_it_lasts() {
 //= docs/protocol.md#fd-13
 fn in_a_large_view_the_seeds_are_told() {
     let everybody_but_the_suspect: Vec<u8> = (0..30).filter(|n| *n != 21).collect();
-    let mut test = Fixture::new(30, 20);
-    test.pass(1250, &everybody_but_the_suspect);
-    let told = |test: &mut Fixture, word: &str| test.lines_with(word);
+    let mut test = Fixture::new(30, 20).after(1250, &everybody_but_the_suspect);
     let seeds = |what: &str, ms: u64| (0..9).map(|n| format!("{ms} {what} m21 to m{n}")).collect::<Vec<_>>();
-    assert_eq!(told(&mut test, "frame"), seeds("frame", 1250));
-    let accusation = test.accusation();
-    test.hears_with(0, Answers::Accusation(accusation), Flags::default(), None);
+    assert_eq!(test.lines_with("frame"), seeds("frame", 1250));
+    test.hears_with(0, Answers::Accusation(test.accusation()), Flags::default(), None);
     test.pass(250, &everybody_but_the_suspect);
     let mut by_datagram = vec![String::from("1500 accuse m21 to m21")];
     by_datagram.extend(seeds("accuse", 1500));
-    assert_eq!(told(&mut test, "m21"), by_datagram, "no frames, since m0 has answered");
+    assert_eq!(test.lines_with("m21"), by_datagram, "no frames, since m0 has answered");
 }
 
 #[test]
 fn a_datagram_carries_sixteen_accused() {
     let heard: Vec<u8> = (0..5).chain(26..40).collect();
-    let mut test = Fixture::new(40, 4);
-    test.pass(1250, &heard);
-    let datagram = test.actions.iter().rev().find_map(|action| match action {
-        Action::Datagram { to, body: DatagramBody::SuspectMembers { requests, .. } } if *to == id(0) => {
-            Some(requests.len())
-        }
-        _ => None,
-    });
-    let frame = test.actions.iter().rev().find_map(|action| match action {
-        Action::Frame { body: FrameBody::SuspectMembers { requests, .. }, .. } => Some(requests.len()),
-        _ => None,
-    });
-    assert_eq!((datagram, frame), (Some(16), Some(21)));
+    let test = Fixture::new(40, 4).after(1250, &heard);
+    let datagram =
+        test.newest_to(Some(0), pick!(DatagramBody::SuspectMembers { requests, .. } => requests.len()));
+    assert_eq!((datagram, reports(&test).last().unwrap().len()), (16, 21));
     let told_itself = |action: &&Action| {
         matches!(action, Action::Datagram { to, body: DatagramBody::SuspectMembers { requests, .. } }
             if requests.len() == 1 && requests[0].member == *to)
@@ -124,8 +115,7 @@ fn the_coordinator_confirms_an_accusation_and_checks() {
 
 #[test]
 fn other_members_note_the_accusation() {
-    let mut test = Fixture::new(5, 1);
-    test.pass(300, &[0, 2, 3, 4]);
+    let mut test = Fixture::new(5, 1).after(300, &[0, 2, 3, 4]);
     test.hears_accusation(2, 77, &[3], Flags::default());
     assert_eq!(test.lines(), ["300 ! m3 suspected by m2: silent"]);
     test.hears_accusation(2, 77, &[3], Flags::default());
@@ -147,8 +137,7 @@ fn the_next_in_office_checks_an_accused_coordinator() {
     test.hears_accusation(4, 9, &[0], Flags::default());
     assert_eq!(test.lines_with("connect"), ["1000 connect m0"]);
 
-    let mut third = Fixture::new(5, 2);
-    third.pass(1200, &[1, 3, 4]);
+    let mut third = Fixture::new(5, 2).after(1200, &[1, 3, 4]);
     third.hears_accusation(4, 9, &[0], Flags::default());
     assert!(third.lines_with("connect").is_empty(), "the second is still in office");
     let leaving = Flags { leaving: true, ..Flags::default() };
@@ -160,8 +149,7 @@ fn the_next_in_office_checks_an_accused_coordinator() {
 #[test]
 //= docs/protocol.md#fd-11
 fn the_coordinator_needs_no_accuser() {
-    let mut test = Fixture::new(5, 0);
-    test.pass(999, &[1, 2, 3]);
+    let mut test = Fixture::new(5, 0).after(999, &[1, 2, 3]);
     assert!(test.lines().is_empty());
     test.pass(1, &[1, 2, 3]);
     assert_eq!(test.lines_with("!"), ["1000 ! m4 checked: silent"]);
@@ -170,8 +158,7 @@ fn the_coordinator_needs_no_accuser() {
 #[test]
 //= docs/protocol.md#fd-27
 fn a_deaf_coordinator_checks_nobody_at_first() {
-    let mut test = Fixture::new(5, 0);
-    test.pass(300, &[1, 2, 3, 4]);
+    let mut test = Fixture::new(5, 0).after(300, &[1, 2, 3, 4]);
     test.pass(1100, &[]);
     assert!(test.lines_with("checked").is_empty(), "all have been silent for T");
     test.pass(200, &[1, 2, 3]);
@@ -180,14 +167,12 @@ fn a_deaf_coordinator_checks_nobody_at_first() {
 
 #[test]
 fn the_next_in_office_checks_a_silent_coordinator() {
-    let mut test = Fixture::new(5, 2);
-    test.pass(1000, &[3, 4]);
+    let mut test = Fixture::new(5, 2).after(1000, &[3, 4]);
     assert_eq!(
         test.lines_with("!"),
         ["1000 ! m0 checked: silent in office", "1000 ! m1 checked: silent in office"]
     );
-    let mut third = Fixture::new(5, 2);
-    third.pass(2500, &[1, 3, 4]);
+    let mut third = Fixture::new(5, 2).after(2500, &[1, 3, 4]);
     assert!(third.lines_with("!").is_empty());
 }
 
@@ -200,8 +185,7 @@ fn unfit_accusers_are_not_simply_believed() {
         Flags { paused: true, ..Flags::default() },
     ];
     for flags in unable {
-        let mut test = Fixture::new(5, 0);
-        test.pass(400, &[1, 2, 3, 4]);
+        let mut test = Fixture::new(5, 0).after(400, &[1, 2, 3, 4]);
         test.hears_accusation(2, 1, &[3], flags);
         assert!(test.lines_with("connect").is_empty(), "3 was just heard");
         test.pass(500, &[1, 4]);
@@ -227,8 +211,7 @@ fn ten_accusers_make_one_final_check() {
 
 #[test]
 fn accusations_of_strangers_start_nothing() {
-    let mut test = Fixture::new(5, 0);
-    test.pass(1200, &[1, 2, 3]);
+    let mut test = Fixture::new(5, 0).after(1200, &[1, 2, 3]);
     test.lines();
     let requests = [request(9, Reason::Silent, None), request(2, Reason::Silent, None)];
     let flags = Flags::default();
@@ -273,8 +256,7 @@ fn an_accuser_that_others_contradict_backs_off() {
 #[test]
 //= docs/protocol.md#fd-2
 fn an_exoneration_is_no_contact() {
-    let mut test = Fixture::new(5, 2);
-    test.pass(1100, &[0, 1, 4]);
+    let mut test = Fixture::new(5, 2).after(1100, &[0, 1, 4]);
     test.lines();
     test.with(|h, s, out| h.handle_final_check_passed(s, id(0), id(3), out));
     let silence = test.contacts.get(&id(3)).expect("a member").silence(test.now);
@@ -289,8 +271,7 @@ fn an_exoneration_is_no_contact() {
 //= docs/protocol.md#fd-32
 fn a_suspicion_ends_in_three_ways() {
     let suspecting = || {
-        let mut test = Fixture::new(5, 2);
-        test.pass(1300, &[0, 1, 4]);
+        let mut test = Fixture::new(5, 2).after(1300, &[0, 1, 4]);
         assert!(test.health.is_suspect(&id(3)));
         assert!(test.health.awaits_response_since().is_some());
         test.lines();
@@ -307,8 +288,7 @@ fn a_suspicion_ends_in_three_ways() {
     removed.installs_without(&[3]);
     assert!(removed.lines().is_empty());
     assert_eq!(removed.health.awaits_response_since(), None);
-    let mut nothing = suspecting();
-    nothing.pass(20_000, &[0, 1, 4]);
+    let nothing = suspecting().after(20_000, &[0, 1, 4]);
     assert!(nothing.health.is_suspect(&id(3)), "nothing else ends it");
 }
 
@@ -320,11 +300,7 @@ fn a_replaced_member_is_accused_once() {
         test.hears(4);
     }
     assert_eq!(test.lines_with("suspected").len(), 1);
-    let told = test.actions.iter().find_map(|action| match action {
-        Action::Frame { body: FrameBody::SuspectMembers { requests, .. }, .. } => requests[0].replaced_by,
-        _ => None,
-    });
-    assert_eq!(told, Some(id(40)));
+    assert_eq!(reports(&test).find_map(|requests| requests[0].replaced_by), Some(id(40)));
 }
 
 #[test]
@@ -349,16 +325,14 @@ fn patience_lasts_until_own_contact_has_lasted() {
     }
     assert_eq!(time_to_suspect(&mut with_gaps), 2250, "nor are some that come now and then");
 
-    let mut paused = doubtful();
-    paused.pass(1000, &[0, 1, 4]);
+    let mut paused = doubtful().after(1000, &[0, 1, 4]);
     paused.pauses(700);
     assert_eq!(time_to_suspect(&mut paused), 1250, "a pause is no time in which it was watched");
 }
 
 #[test]
 fn an_accusing_checker_tells_the_suspect_alone() {
-    let mut test = Fixture::new(4, 0);
-    test.pass(300, &[1, 2, 3]);
+    let mut test = Fixture::new(4, 0).after(300, &[1, 2, 3]);
     test.with(|h, s, out| h.handle_command_suspect(s, id(1), out));
     assert_eq!(
         test.lines(),
@@ -376,8 +350,7 @@ fn an_accusing_checker_tells_the_suspect_alone() {
 
 #[test]
 fn one_that_becomes_isolated_repeats_no_accusation() {
-    let mut test = Fixture::new(4, 2);
-    test.pass(1300, &[0, 1]);
+    let mut test = Fixture::new(4, 2).after(1300, &[0, 1]);
     test.isolated = true;
     test.lines();
     test.pass(1000, &[0, 1]);
@@ -400,8 +373,7 @@ fn accusers_outside_the_view_count_no_more() {
 
 #[test]
 fn condemned_accusers_start_nothing() {
-    let mut test = Fixture::new(5, 0);
-    test.pass(1500, &[1, 2, 3]);
+    let mut test = Fixture::new(5, 0).after(1500, &[1, 2, 3]);
     assert!(test.health.verdict(&id(4)).is_some());
     test.lines();
     test.hears_accusation(4, 1, &[3], Flags::default());
@@ -410,8 +382,7 @@ fn condemned_accusers_start_nothing() {
 
 #[test]
 fn clearing_a_heard_member_reports_no_link() {
-    let mut test = Fixture::new(5, 1);
-    test.pass(300, &[0, 2, 3, 4]);
+    let mut test = Fixture::new(5, 1).after(300, &[0, 2, 3, 4]);
     test.with(|h, s, out| h.handle_command_suspect(s, id(4), out));
     test.lines();
     test.with(|h, s, out| h.handle_final_check_passed(s, id(0), id(4), out));

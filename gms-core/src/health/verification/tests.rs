@@ -4,8 +4,7 @@ use crate::testing::*;
 
 /// Member 1 of five, asked by the coordinator to look at 3.
 fn verifying() -> Fixture {
-    let mut test = Fixture::new(5, 1);
-    test.pass(300, &[0, 2, 3, 4]);
+    let mut test = Fixture::new(5, 1).after(300, &[0, 2, 3, 4]);
     asked(&mut test, 0, 1, 3);
     assert_eq!(test.lines(), ["300 ask m3", "300 connect m3"]);
     test

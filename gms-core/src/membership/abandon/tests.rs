@@ -2,7 +2,6 @@ use super::*;
 use crate::membership::seed_table::Channel;
 use crate::testing::*;
 
-const OTHER: ClusterId = ClusterId::from_bytes([0xdd; 16]);
 const T: Duration = Duration::from_secs(1);
 
 /// A member 10 s after it installed its view, and what its seeds answered at that moment.

@@ -13,18 +13,13 @@ struct World {
     host: Option<SocketAddr>,
 }
 
-/// Every member of the view speaks once.
-fn hear_all(Facts { view, contacts, .. }: &mut Facts) {
-    for (place, m) in view.members().iter().enumerate() {
-        let head = head(m.member.id.as_bytes()[0], 0, view, 1);
-        contacts.handle_frame(place, &head, at(0));
-    }
-}
-
 impl World {
     fn new(view: View) -> Self {
         let mut facts = Facts::of(view, 0);
-        hear_all(&mut facts);
+        // Every member of the view speaks once.
+        for (place, m) in facts.view.records().enumerate() {
+            facts.contacts.handle_frame(place, &head(m.id.as_bytes()[0], 0, &facts.view, 1), at(0));
+        }
         Self { facts, admission: Admission::new(3), out: Outbox::default(), host: None }
     }
 
@@ -80,24 +75,18 @@ impl World {
 
     /// A heartbeat of a member arrives.
     fn contact(&mut self, now: u64, n: u8) {
-        let place = self.facts.contacts.index_of(id(n).short()).unwrap();
-        let head = head(n, 0, &self.facts.view, now + 1);
-        self.facts.contacts.handle_datagram(place, &head, Answers::Nothing, at(now));
+        self.facts.hears(now, n, now + 1);
     }
 
     /// A heartbeat of a member arrives that shows what was sent to it at `sent`.
     fn answer(&mut self, now: u64, n: u8, sent: u64) {
-        let place = self.facts.contacts.index_of(id(n).short()).unwrap();
-        let echoed = self.facts.contacts.at_mut(place).next_number(at(sent));
-        let mut head = head(n, 0, &self.facts.view, now + 1);
-        head.echo = Some(Echo { number: echoed, age_us: 0 });
-        self.facts.contacts.handle_datagram(place, &head, Answers::Nothing, at(now));
+        let echo = ack(self.facts.contacts.send(n, at(sent)));
+        self.facts.contacts.hear(&Head { echo, ..head(n, 0, &self.facts.view, now + 1) }, at(now));
     }
 
     fn install(&mut self, now: u64, joined: &[Member], left: &[u8]) -> Vec<Action> {
-        let mut change = Change::empty(&self.facts.view, id(0));
-        change.joined = joined.iter().cloned().map(Into::into).collect();
-        change.left = left.iter().map(|n| id(*n)).collect();
+        let joined = joined.iter().cloned().map(Into::into).collect();
+        let change = Change { joined, ..leaving(&self.facts.view, left) };
         self.facts.view = self.facts.view.apply(&change).unwrap().into();
         self.facts.contacts.install(&self.facts.view, at(now));
         self.with(now, |a, facts, out| a.handle_view_installed(facts, None, out));
@@ -118,18 +107,11 @@ fn request_to(n: u8, actions: &[Action]) -> RequestId {
 
 /// How long a connection may take that is begun.
 fn span_in(actions: &[Action]) -> Duration {
-    let span = |action: &Action| match action {
-        Action::Output(Output::StartProbe { deadline, .. }) => Some(*deadline),
-        _ => None,
-    };
-    actions.iter().find_map(span).expect("a connection is begun")
+    actions.iter().find_map(pick!(Action::Output(Output::StartProbe { deadline, .. }) => *deadline)).unwrap()
 }
 
 fn probe_in(actions: &[Action]) -> Option<u64> {
-    actions.iter().find_map(|action| match action {
-        Action::Output(Output::StartProbe { probe, .. }) => Some(probe.0),
-        _ => None,
-    })
+    actions.iter().find_map(pick!(Action::Output(Output::StartProbe { probe, .. }) => probe.0))
 }
 
 fn refusal_in(actions: &[Action]) -> Option<JoinRefusal> {
@@ -262,14 +244,12 @@ fn some_joins_are_refused_at_once() {
         change(&mut joiner);
         joiner
     };
-    let mut twin = member(9);
     let mut bytes = *id(1).as_bytes();
     bytes[15] = 0;
-    twin.id = MemberId::from_bytes(bytes);
     let two_addresses = joiner(&|m| m.endpoint = Endpoint { addr: addr(1), check_addr: addr(2) });
     for (joiner, expected) in [
         (joiner(&|m| m.name.clear()), JoinRefusal::Record(RecordFault::Name.to_string())),
-        (twin, JoinRefusal::IdInUse),
+        (joiner(&|m| m.id = MemberId::from_bytes(bytes)), JoinRefusal::IdInUse),
         (joiner(&|m| m.name = "m0".into()), JoinRefusal::NameInUse("m0".into())),
         (joiner(&|m| m.name = "m2".into()), JoinRefusal::NameHeldBySilent("m2".into())),
         (joiner(&|m| m.seat = seated(0).seat), JoinRefusal::SeatTaken(addr(0).to_string())),
@@ -410,11 +390,8 @@ fn one_change_replaces_the_old_incarnation() {
     world.contact(400, 1);
     let joiner = restart(1, 9);
     let actions = world.join(500, &joiner);
-    let probe_asks = |action: &Action| match action {
-        Action::Output(Output::StartProbe { target, .. }) => Some(target.request.target),
-        _ => None,
-    };
-    assert_eq!(actions.iter().find_map(probe_asks), Some(id(1)), "the old incarnation is asked for");
+    let probed = actions.iter().find_map(pick!(Action::Output(Output::StartProbe { target, .. }) => target));
+    assert_eq!(probed.unwrap().request.target, id(1), "the old incarnation is asked for");
     world.heartbeat(510, 9, request_to(9, &actions));
     world.probe(520, 1, ProbeOutcome::Other(id(9)));
     let admissible = world.admissible(530);

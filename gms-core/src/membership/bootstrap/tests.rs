@@ -33,6 +33,13 @@ impl Fixture {
         }
     }
 
+    /// Process `me`, which has met `others` at 1 s.
+    fn met(me: u8, others: &[u8]) -> Self {
+        let mut test = Self::new(me);
+        test.meets(1_000, others);
+        test
+    }
+
     fn advance(&mut self, now: u64) -> Option<FirstView> {
         self.founding.advance(at(now), &self.joiner, &mut self.rng, &mut self.out)
     }
@@ -72,17 +79,15 @@ fn asked(out: &mut Outbox) -> Vec<SocketAddr> {
 #[test]
 //= docs/protocol.md#st-5
 fn the_first_seat_founds_with_its_companions() {
-    let mut test = Fixture::new(0);
-    test.meets(1_000, &[1, 2]);
+    let mut test = Fixture::met(0, &[1, 2]);
     let FirstView { view, rest } = test.advance(1_000).expect("all are there");
     assert_eq!(view.records().collect::<Vec<_>>(), [&seated(0), &seated(1), &seated(2)]);
     assert_eq!((view.id(), view.coordinator().id, view.seats()), (ViewId(1), id(0), 3));
     assert_eq!((view.cluster_name(), view.timing()), ("test", &timing()));
     assert_eq!(view.seeds().stamp(), view.token(), "the founding decides the list");
     assert_eq!(rest, R);
-    let mut other = Fixture::new(0);
+    let mut other = Fixture::met(0, &[1, 2]);
     other.rng = Rng::with_seed(2);
-    other.meets(1_000, &[1, 2]);
     assert_ne!(other.advance(1_000).unwrap().view.cluster(), view.cluster());
 }
 
@@ -97,8 +102,7 @@ fn the_only_seed_founds_at_once() {
 #[test]
 //= docs/protocol.md#st-5
 fn the_first_seat_waits_for_the_last_one() {
-    let mut test = Fixture::new(0);
-    test.meets(1_000, &[1]);
+    let mut test = Fixture::met(0, &[1]);
     assert_eq!(test.advance(1_000), None);
     assert_eq!(test.founding.poll_timeout(), Some(at(1_050)));
     assert_eq!(test.advance(1_049), None);
@@ -132,9 +136,8 @@ fn companions_are_asked_every_twentieth_of_t() {
 fn the_other_seats_wait_before_they_found() {
     let mut waits: Vec<u64> = (0..50)
         .map(|seed| {
-            let mut test = Fixture::new(1);
+            let mut test = Fixture::met(1, &[0, 2]);
             test.rng = Rng::with_seed(seed);
-            test.meets(1_000, &[0, 2]);
             let (founded, members) = test.founds(1_000, &[0, 2]).expect("the first does nothing");
             assert_eq!(members, [id(1), id(0), id(2)]);
             founded - 1_000
@@ -148,8 +151,7 @@ fn the_other_seats_wait_before_they_found() {
 #[test]
 //= docs/protocol.md#st-5
 fn the_second_seat_waits_for_the_view() {
-    let mut test = Fixture::new(1);
-    test.meets(1_000, &[0, 2]);
+    let mut test = Fixture::met(1, &[0, 2]);
     assert_eq!(test.advance(1_000), None);
     test.answers(1_010, 0, isolated(in_cluster(0, CLUSTER, 0, 1)));
     assert_eq!(test.advance(1_010), None);
@@ -164,8 +166,7 @@ fn without_a_majority_nobody_founds() {
     assert_eq!(alone.founds(1_000, &[]), None);
     let mut unasked = Fixture::new(0);
     assert_eq!(unasked.founds(1_000, &[1]), None, "m1 answers and does not want to be in a cluster");
-    let mut visitor = Fixture::new(9);
-    visitor.meets(1_000, &[0, 1, 2]);
+    let mut visitor = Fixture::met(9, &[0, 1, 2]);
     assert_eq!(visitor.founds(1_000, &[0, 1, 2]), None, "it has no seat");
 }
 
@@ -174,8 +175,7 @@ fn without_a_majority_nobody_founds() {
 fn only_free_processes_with_the_same_list_count() {
     let other_list = ClusterInfo { seeds: seeds_of(4), ..stranger(1) };
     for info in [isolated(in_cluster(1, CLUSTER, 1, 7)), other_list] {
-        let mut test = Fixture::new(0);
-        test.meets(1_000, &[1]);
+        let mut test = Fixture::met(0, &[1]);
         test.answers(1_001, 1, info);
         assert_eq!(test.advance(1_051), None);
         assert_eq!(test.out.drain(), []);
@@ -184,13 +184,11 @@ fn only_free_processes_with_the_same_list_count() {
 
 #[test]
 fn a_process_that_died_meanwhile_is_left_out() {
-    let mut test = Fixture::new(0);
-    test.meets(1_000, &[1]);
+    let mut test = Fixture::met(0, &[1]);
     test.meets(1_200, &[2]);
     let view = test.advance(1_250).expect("m2 is there").view;
     assert_eq!((view.len(), view.contains(&id(1))), (2, false), "m1 answered T/4 ago");
-    let mut test = Fixture::new(0);
-    test.meets(1_000, &[1, 2]);
+    let mut test = Fixture::met(0, &[1, 2]);
     test.answers(1_000, 1, stranger(11));
     assert_eq!(test.advance(1_000), None);
     let view = test.advance(1_050).unwrap().view;
@@ -201,14 +199,12 @@ fn a_process_that_died_meanwhile_is_left_out() {
 #[test]
 //= docs/protocol.md#st-7
 fn a_new_cluster_outwaits_every_old_lease() {
-    let mut test = Fixture::new(0);
-    test.meets(1_000, &[1]);
+    let mut test = Fixture::met(0, &[1]);
     test.answers(1_000, 2, ClusterInfo { lease_left: T * 75, ..stranger(2) });
     assert_eq!(test.advance(1_000), None);
     assert_eq!(test.advance(1_050).unwrap().rest, T * 75, "though m2 is not in it");
-    let mut test = Fixture::new(0);
+    let mut test = Fixture::met(0, &[1, 2]);
     test.joiner.past.leases_end = at(31_000);
-    test.meets(1_000, &[1, 2]);
     assert_eq!(test.advance(1_000).unwrap().rest, T * 30);
 }
 
@@ -217,9 +213,8 @@ fn a_new_cluster_outwaits_every_old_lease() {
 //= docs/protocol.md#st-10
 fn tokens_begin_above_every_known_one() {
     let token = |past: u64, named: u64| {
-        let mut test = Fixture::new(0);
+        let mut test = Fixture::met(0, &[1]);
         test.joiner.past.token = Token(past);
-        test.meets(1_000, &[1]);
         test.answers(1_000, 2, ClusterInfo { token: Token(named), ..stranger(2) });
         assert_eq!(test.advance(1_000), None);
         test.advance(1_050).unwrap().view.token()
@@ -234,8 +229,7 @@ fn tokens_begin_above_every_known_one() {
 //= docs/protocol.md#st-5
 fn a_founder_adopts_what_only_its_companions_set() {
     for (t, rest) in [(T * 2, R * 2), (T / 2, R)] {
-        let mut test = Fixture::new(0);
-        test.meets(1_000, &[1, 2]);
+        let mut test = Fixture::met(0, &[1, 2]);
         let set = TimingOverrides { member_timeout: Some(t), ..TimingOverrides::default() };
         [1, 2].into_iter().for_each(|n| test.founding.handle_join(&seated(n), &set));
         let first = test.advance(1_000).expect("all fit");
@@ -245,9 +239,8 @@ fn a_founder_adopts_what_only_its_companions_set() {
 
 #[test]
 fn a_companion_with_other_timing_is_refused() {
-    let mut test = Fixture::new(0);
+    let mut test = Fixture::met(0, &[1, 2]);
     test.joiner.overrides.member_timeout = Some(T);
-    test.meets(1_000, &[1, 2]);
     let timing = TimingOverrides { member_timeout: Some(T * 3), ..TimingOverrides::default() };
     test.founding.handle_join(&seated(2), &timing);
     let view = test.advance(1_000).expect("m0 and m1 are a majority").view;
@@ -260,8 +253,7 @@ fn a_companion_with_other_timing_is_refused() {
 
 #[test]
 fn companions_that_clash_do_not_come_in_together() {
-    let mut test = Fixture::new(0);
-    test.meets(1_000, &[1, 2]);
+    let mut test = Fixture::met(0, &[1, 2]);
     test.founding.handle_join(&Member { name: "m1".into(), ..seated(2) }, &TimingOverrides::default());
     let view = test.advance(1_000).unwrap().view;
     assert_eq!(view.records().map(|m| m.id).collect::<Vec<_>>(), [id(0), id(1)]);

@@ -4,7 +4,6 @@ use crate::testing::*;
 
 use super::*;
 
-const OTHER: ClusterId = ClusterId::from_bytes([0xdd; 16]);
 /// When processes start. T is 5 s in these tests.
 const START: u64 = 1_000;
 
@@ -89,10 +88,6 @@ impl Fixture {
     }
 }
 
-fn name(text: &str) -> SeedName {
-    SeedName::parse(text).unwrap()
-}
-
 /// The answers of seeds 0 to 2, with their names.
 fn by_seed(answers: [SeedAnswer; 3]) -> Vec<(SeedName, SeedAnswer)> {
     (0..).map(seed).zip(answers).collect()
@@ -148,15 +143,12 @@ fn earlier_addresses_serve_joining_but_not_founding() {
             for action in test.out.drain() {
                 let Action::DatagramTo { to, body: DatagramBody::FindCoordinator { asked, .. }, .. } = action
                 else {
-                    assert!(
-                        matches!(action, Action::Output(Output::Event(Event::Waiting { .. }))),
-                        "{action:?}"
-                    );
+                    let is_waiting = matches!(action, Action::Output(Output::Event(Event::Waiting { .. })));
+                    assert!(is_waiting, "{action:?}");
                     continue;
                 };
                 let seat = if to == addr(1) { 1 } else { 2 };
-                let free = ClusterInfo { membership: None, ..in_cluster(seat, CLUSTER, 1, 7) };
-                test.hears(now, &ClusterInfo { asked, seat: Some(seat), seeds: seeds.clone(), ..free });
+                test.hears(now, &ClusterInfo { asked, seeds: seeds.clone(), ..stranger(seat) });
                 questions += 1;
             }
         }
@@ -485,11 +477,8 @@ fn a_process_that_waits_says_for_what() {
     let mut test = Fixture::new(1);
     let told = |test: &mut Fixture, now| {
         test.passes(now);
-        let event = |action| match action {
-            Action::Output(Output::Event(Event::Waiting { seeds, refusal })) => Some((seeds, refusal)),
-            _ => None,
-        };
-        test.out.drain().into_iter().filter_map(event).collect::<Vec<_>>()
+        let events = test.out.drain().into_iter().filter_map(pick!(Action::Output(Output::Event(it)) => it));
+        events.filter_map(pick!(Event::Waiting { seeds, refusal } => (seeds, refusal))).collect::<Vec<_>>()
     };
     assert_eq!(told(&mut test, 2_999), []);
     let answers = |first| by_seed([first, SeedAnswer::ThisProcess, SeedAnswer::NoAnswer]);
@@ -522,10 +511,8 @@ fn a_joiner_fetches_a_large_view() {
     assert_eq!(test.joins(), [addr(0)]);
     // The next one is gone: the coordinator is asked at once.
     admitted(&mut test, 2_010, 7);
-    let token = test.out.drain().into_iter().find_map(|action| match action {
-        Action::FrameTo { token, body: FrameBody::Join { .. }, .. } => Some(token),
-        _ => None,
-    });
+    let mut sent = test.out.drain().into_iter();
+    let token = sent.find_map(pick!(Action::FrameTo { token, body: FrameBody::Join { .. }, .. } => token));
     test.joining.handle_frame_failed(at(2_030), token.unwrap(), SendFailure::Refused, &mut test.out);
     assert_eq!(test.joins(), [addr(0)]);
     // The one after that has not got the view yet, and redirects.

@@ -13,8 +13,8 @@
 use stateright::{Model, Property};
 
 use super::report::{breaks, holds};
-use super::voters::{Flaw, World};
-use super::{is_full, number_of, plant, untimed};
+use super::voters::{Decision, Flaw, World};
+use super::{is_full, number_of, numbered, plant, untimed};
 use crate::membership::acceptor::Acceptor;
 use crate::planted::Planted;
 use crate::testing::*;
@@ -68,12 +68,12 @@ impl Agreement {
 
     /// What `who` would like to change in `base`.
     fn wish(&self, base: &View, who: usize, wish: usize) -> Change {
-        let mut change = Change::empty(base, id(u8::try_from(who).expect("few members")));
+        let mut change = Change::empty(base, id(numbered(who)));
         let step = usize::try_from(base.number()).expect("few views");
         // Joiners only make changes differ: nobody runs them.
         let joiner = member(u8::try_from(step * 20 + who * 4 + wish).expect("few changes"));
         change.joined = vec![joiner.into()];
-        let leaver = self.leaver.map(|n| id(u8::try_from(n).expect("few members")));
+        let leaver = self.leaver.map(|n| id(numbered(n)));
         change.left = leaver.into_iter().filter(|l| base.contains(l)).collect();
         change
     }
@@ -140,7 +140,7 @@ impl Model for Agreement {
     fn properties(&self) -> Vec<Property<Self>> {
         let mut properties = vec![
             Property::always(ONE_VIEW, |_, world: &World| {
-                let decided = |d: &super::voters::Decision, number| d.makes.0 == number;
+                let decided = |d: &Decision, number| d.makes.0 == number;
                 let is_one = world
                     .decisions
                     .windows(2)
@@ -165,7 +165,7 @@ impl Model for Agreement {
                 |model: &Self, world: &World| {
                     let first = model.first_view();
                     let wishes = |who| (0..model.wishes).map(move |w| (who, w));
-                    let of_first = |d: &super::voters::Decision| {
+                    let of_first = |d: &Decision| {
                         wishes(model.proposers[0])
                             .any(|(who, w)| model.wish(&first, who, w).digest() == d.digest)
                     };
@@ -184,7 +184,7 @@ impl Model for Agreement {
         if self.leaver.is_some() {
             properties.push(Property::always(HELD, |model: &Self, world: &World| {
                 let Some(leaver) = model.leaver.filter(|who| world.voter(*who).gone) else { return true };
-                let leaver = id(u8::try_from(leaver).expect("few members"));
+                let leaver = id(numbered(leaver));
                 let without = world.voters().find(|v| !v.view.contains(&leaver));
                 let holds = |id: &MemberId| !world.voter(number_of(id)).view.contains(&leaver);
                 without.is_some_and(|v| v.view.is_majority(holds))

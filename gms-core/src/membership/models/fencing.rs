@@ -87,10 +87,7 @@ impl Model for Fenced {
         let mut next = world.clone();
         let setting = &self.setting;
         let happens = match step {
-            Step::Wait => {
-                next.wait(setting);
-                true
-            }
+            Step::Wait => next.wait(),
             Step::Speak(who) => next.speak(setting, who),
             Step::Hear(who) => next.hear(setting, who),
             Step::Answer(who) => next.answer(setting, who),
@@ -99,7 +96,10 @@ impl Model for Fenced {
             Step::Accept(who) => next.accept(setting, who),
             Step::Install(who, number) => next.install(setting, who, number),
         };
-        happens.then_some(next)
+        happens.then(|| {
+            next.encode(setting);
+            next
+        })
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
@@ -166,8 +166,7 @@ fn expulsion(before: u8, ticks: u64) -> Fenced {
     for n in 0..before {
         setting = setting.then(|change| change.joined.push(member(20 + n).into()));
     }
-    let expelled = Expelled { member: id(2), reason: "test".into(), by: "m0".into() };
-    let setting = setting.then(|change| change.expelled.push(expelled));
+    let setting = setting.then(|change| change.expelled.push(expelled(2)));
     let setting = Setting { asks: false, ..setting };
     let without = Some(setting.changes.len());
     Fenced { setting, base: 0, without, bound: None }

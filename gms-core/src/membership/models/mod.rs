@@ -35,11 +35,14 @@ fn number_of(member: &MemberId) -> usize {
     usize::from(member.as_bytes()[0])
 }
 
+/// The number of the test member at this place of the first view.
+fn numbered(who: usize) -> u8 {
+    u8::try_from(who).expect("few members")
+}
+
 /// Timing without waits: everything may happen at once, or any number of steps later.
 fn untimed() -> Timing {
-    let mut timing = timing();
-    timing.heartbeat_interval = Duration::ZERO;
-    timing
+    Timing { heartbeat_interval: Duration::ZERO, ..timing() }
 }
 
 /// A number that is the same for the same value in every run.

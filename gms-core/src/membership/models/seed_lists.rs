@@ -100,14 +100,11 @@ fn is_allowed(list: Hosts, stored: Hosts, host: u8) -> bool {
                 record.set_stored_stamp(Token((stored >> n & 1).into()));
                 record
             });
-            let (cluster_name, timing) = ("test".into(), timing());
             let terms = Founding {
-                cluster: CLUSTER,
-                cluster_name,
-                timing,
                 epoch: 0,
                 seeds: seeds(list),
                 founder: id(founder),
+                ..terms(CLUSTER, 1, timing())
             };
             let facts = Facts::of(View::founding(terms, records.collect()).unwrap(), founder);
             seed_change::next_list(&facts, &change, seeds(list).names()).is_ok()

@@ -9,14 +9,13 @@ mod voter;
 
 use std::hash::{Hash, Hasher};
 
-use crate::membership::history::Decided;
 use crate::membership::leaving::Departures;
 use crate::membership::proposer::Plan;
 use crate::membership::succession::MayPropose;
 use crate::testing::*;
 use crate::view::Digest;
 
-use super::{digest_of, number_of};
+use super::{digest_of, number_of, numbered};
 use mail::Envelope;
 use voter::Voter;
 
@@ -118,7 +117,7 @@ impl World {
     /// Runs `who`'s proposer. With `is_reaction`, it may continue a ballot but not start one.
     fn advance(&mut self, who: usize, plan: &dyn Fn() -> Plan, is_reaction: bool, flaw: Flaw) {
         let voter = self.voter(who);
-        let may_propose = match voter.view.office_place(&id(u8::try_from(who).expect("few members"))) {
+        let may_propose = match voter.view.office_place(&id(numbered(who))) {
             Some(_) if is_reaction && voter.proposer.is_idle() => MayPropose::No,
             Some(0) => MayPropose::AsCoordinator,
             Some(_) => MayPropose::AsSuccessor,
@@ -131,7 +130,7 @@ impl World {
         if self.voter(who).has_decided_to_leave(who) {
             return;
         }
-        let me = seated(u8::try_from(who).expect("few members"));
+        let me = seated(numbered(who));
         let mut out = Outbox::default();
         let decided = self.change_voter(who, |voter| {
             let is_first = voter.view.number() == 2;
@@ -153,7 +152,7 @@ impl World {
             let (to, body) = match action {
                 Action::Frame { to, body, .. } => (number_of(&to), body),
                 Action::FrameTo { to: Destination::Address(to), body, .. } => {
-                    let known = (0..self.voters.len()).find(|n| addr(u8::try_from(*n).expect("few")) == to);
+                    let known = (0..self.voters.len()).find(|n| addr(numbered(*n)) == to);
                     (known.expect("the address of a member"), body)
                 }
                 other => panic!("not a frame to a member: {other:?}"),
@@ -180,7 +179,7 @@ impl World {
             return;
         }
         let mut out = Outbox::default();
-        let sender = id(u8::try_from(from).expect("few members"));
+        let sender = id(numbered(from));
         self.change_voter(who, |voter| {
             let base_is_held = |base| base == voter.view.id();
             match body {
@@ -202,15 +201,13 @@ impl World {
                     voter.proposer.handle_accepted(sender, ballot);
                 }
                 FrameBody::Refused { ballot, base, why } if base_is_held(base) => {
-                    let me = seated(u8::try_from(who).expect("few members"));
+                    let me = seated(numbered(who));
                     let mut rng = fastrand::Rng::with_seed(1);
                     let facts = facts(&me, &voter.view);
                     voter.proposer.handle_rejected(&facts, ballot, &why, &mut rng);
                 }
                 FrameBody::Install(Installation::Changes(changes)) => {
-                    changes
-                        .into_iter()
-                        .for_each(|decided| voter.take_decided(who, sender, &decided, &mut out));
+                    changes.iter().for_each(|decided| voter.take_decided(who, sender, decided, &mut out));
                 }
                 FrameBody::Installed { view } => voter.installed(from, view, &mut out),
                 _ => {}
@@ -221,10 +218,9 @@ impl World {
 
     /// A change of `who`'s is decided, as `node/in_view/install.rs` has it.
     fn decide(&mut self, who: usize, change: &Change, flaw: Flaw) {
-        let me = id(u8::try_from(who).expect("few members"));
+        let me = id(numbered(who));
         let old = Arc::clone(&self.voter(who).view);
-        let next = Arc::new(old.apply(change).expect("a decided change of the base"));
-        let decided = Decided { change: change.clone(), digest: next.digest() };
+        let (next, decided) = decided(&old, change.clone());
         let decision = Decision { by: who, base: old.digest(), makes: next.id(), digest: next.digest() };
         if !self.decisions.contains(&decision) {
             self.decisions.push(decision);
@@ -265,15 +261,8 @@ fn facts(me: &Member, view: &Arc<View>) -> Facts {
 /// The same view with the coordinator as the only seed.
 fn own_seeds(view: &View) -> View {
     let members = view.members().iter().map(|m| Member::clone(&m.member)).collect();
-    let founding = Founding {
-        cluster: view.cluster(),
-        cluster_name: view.cluster_name().to_owned(),
-        timing: view.timing().clone(),
-        epoch: 1_000,
-        seeds: seeds_of(1),
-        founder: id(0),
-    };
-    let first = View::founding(founding, members).expect("distinct members");
+    let terms = terms(view.cluster(), 1, view.timing().clone());
+    let first = View::founding(terms, members).expect("distinct members");
     let own = first.apply(&Change::empty(&first, id(0))).expect("an empty change");
     assert_eq!(own.digest(), view.digest(), "only the seed list differs");
     own

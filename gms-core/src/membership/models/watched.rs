@@ -15,7 +15,7 @@ pub(super) use setting::{Flaw, Setting};
 use std::fmt;
 use std::hash::{Hash, Hasher};
 
-use super::plant;
+use super::{numbered, plant};
 use crate::health::isolation::{self, Pending};
 use crate::membership::acceptor::Acceptor;
 use crate::membership::proposer::ROUND_ZERO;
@@ -88,16 +88,11 @@ fn at(tick: u64) -> Timestamp {
     Timestamp::ZERO + TICK * u32::try_from(tick).expect("short runs")
 }
 
-fn numbered(who: usize) -> u8 {
-    u8::try_from(who).expect("few members")
-}
-
 impl World {
     /// Nobody has heard the victim for a long time, and it has heard nobody.
     pub(super) fn new(setting: &Setting) -> Self {
         let peer = |who| {
-            let mut contacts = Contacts::default();
-            contacts.install(setting.view(who, 0), Timestamp::ZERO);
+            let contacts = Contacts::since(Timestamp::ZERO, setting.view(who, 0));
             Arc::new(Peer { contacts, ..Peer::default() })
         };
         let mut world = Self {
@@ -127,9 +122,9 @@ impl World {
     }
 
     /// A tick passes.
-    pub(super) fn wait(&mut self, setting: &Setting) {
+    pub(super) const fn wait(&mut self) -> bool {
         self.tick += 1;
-        self.encode(setting);
+        true
     }
 
     /// Whether `who` is alive and the victim is in its view.
@@ -152,13 +147,11 @@ impl World {
         let victim = Arc::make_mut(&mut self.peers[setting.victim]);
         let Some(place) = victim.contacts.index_of(id(numbered(who)).short()) else { return false };
         let number = victim.contacts.at_mut(place).next_number(now);
-        let mut head = victim.head(setting, setting.victim, who, number);
-        head.flags = flags;
+        let head = Head { flags, ..victim.head(setting, setting.victim, who, number) };
         let tick = self.tick;
         let peer = Arc::make_mut(&mut self.peers[who]);
         peer.sent.push(tick);
         peer.from_victim = Some(Flight { head, sent: Some(tick) });
-        self.encode(setting);
         true
     }
 
@@ -171,7 +164,6 @@ impl World {
         let contact = peer.contacts.handle_datagram(place, &flight.head, Answers::Nothing, now);
         let facts = peer.facts(setting, who, now);
         peer.fences.handle_contact(&facts, &contact, &mut Outbox::default());
-        self.encode(setting);
         true
     }
 
@@ -197,7 +189,6 @@ impl World {
         let sent = peer.sent[usize::try_from(echo.number).expect("few datagrams") - 1];
         peer.to_victim = Some(Flight { head, sent: Some(sent) });
         self.answered += 1;
-        self.encode(setting);
         true
     }
 
@@ -208,7 +199,6 @@ impl World {
         let victim = Arc::make_mut(&mut self.peers[setting.victim]);
         let Some(place) = victim.contacts.index_of(flight.head.sender) else { return false };
         victim.contacts.handle_datagram(place, &flight.head, Answers::Nothing, now);
-        self.encode(setting);
         true
     }
 
@@ -218,9 +208,7 @@ impl World {
         let base = self.peers[setting.proposer].view;
         let victim = id(numbered(setting.victim));
         let targets = [FenceTarget { member: victim, check: CHECK, age: Duration::ZERO }];
-        let me = member(numbered(setting.proposer));
-        let contacts = self.peers[setting.proposer].contacts.clone();
-        let facts = Facts::with_contacts(now, &me, &setting.views[base], contacts);
+        let facts = self.peers[setting.proposer].facts(setting, setting.proposer, now);
         self.fencing.sync(&facts, &targets, &mut Outbox::default());
         let peer = Arc::make_mut(&mut self.peers[who]);
         let is_silent =
@@ -233,14 +221,11 @@ impl World {
         peer.fences.handle_vote_request(&facts, id(numbered(setting.proposer)), &targets, &mut out);
         for action in out.drain() {
             if let Action::Frame { body: FrameBody::Fenced { member, check, .. }, .. } = action {
-                let all: Vec<usize> = setting.others().collect();
-                let heard = if setting.flaw == Flaw::OneGrant { all } else { vec![who] };
-                heard
-                    .iter()
-                    .for_each(|by| self.fencing.handle_vote_granted(id(numbered(*by)), &member, check));
+                for by in setting.others().filter(|by| *by == who || setting.flaw == Flaw::OneGrant) {
+                    self.fencing.handle_vote_granted(id(numbered(by)), &member, check);
+                }
             }
         }
-        self.encode(setting);
         true
     }
 
@@ -258,7 +243,6 @@ impl World {
         if self.decided[number].is_none() && self.is_majority(setting, number) {
             self.decided[number] = Some(self.tick);
         }
-        self.encode(setting);
         true
     }
 
@@ -291,17 +275,13 @@ impl World {
         if who == setting.proposer {
             self.fencing.reset();
         }
-        self.encode(setting);
         true
     }
 
     /// Whether the victim's removal for silence may be proposed.
     pub(super) fn is_ready(&self, setting: &Setting) -> bool {
         let _planted = plant(setting.planted);
-        let peer = &self.peers[setting.proposer];
-        let me = member(numbered(setting.proposer));
-        let facts =
-            Facts::with_contacts(at(self.tick), &me, &setting.views[peer.view], peer.contacts.clone());
+        let facts = self.peers[setting.proposer].facts(setting, setting.proposer, at(self.tick));
         self.fencing.state(&facts, &id(numbered(setting.victim))) == RemovalVoteState::Ready
     }
 
@@ -312,10 +292,7 @@ impl World {
         let me = id(numbered(setting.victim));
         let pending = peer.acceptor.accepted().map(|a| Pending {
             tag: a.digest.tag(),
-            removes_me: match setting.flaw {
-                Flaw::ExpelledCounts => false,
-                _ => a.change.evicts(&me),
-            },
+            removes_me: setting.flaw != Flaw::ExpelledCounts && a.change.evicts(&me),
         });
         let view = setting.view(setting.victim, peer.view);
         isolation::heard_until(view, &me, &peer.contacts, pending, Timestamp::ZERO) > at(self.tick)
@@ -335,8 +312,7 @@ impl Peer {
 
     fn head(&self, setting: &Setting, from: usize, to: usize, number: u64) -> Head {
         let view = setting.view(from, self.view);
-        let mut head = head(numbered(from), numbered(to), view, number);
-        head.accepted = self.acceptor.accepted().map(|a| a.digest.tag());
-        head
+        let accepted = self.acceptor.accepted().map(|a| a.digest.tag());
+        Head { accepted, ..head(numbered(from), numbered(to), view, number) }
     }
 }

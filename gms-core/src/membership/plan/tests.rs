@@ -3,10 +3,6 @@ use crate::testing::*;
 
 const CHECK: CheckId = CheckId(7);
 
-fn expelled(n: u8) -> Expelled {
-    Expelled { member: id(n), reason: "test".into(), by: "m1".into() }
-}
-
 /// m0, in office in a view of eight, a little more than R after it installed that view and heard everybody.
 struct Fixture {
     facts: Facts,
@@ -222,9 +218,7 @@ fn a_restarted_member_replaces_its_former_incarnation() {
     assert_eq!(test.plan(), Plan::Wait(None), "without fences the former one stays");
     test.verdicts.clear();
     test.condemn(4, Verdict::Gone);
-    let mut change = test.empty();
-    change.crashed = vec![crash(4, Verdict::Gone, &[])];
-    change.joined = vec![again];
+    let change = Change { crashed: vec![crash(4, Verdict::Gone, &[])], joined: vec![again], ..test.empty() };
     assert_eq!(test.plan(), Plan::Ready(change));
 }
 

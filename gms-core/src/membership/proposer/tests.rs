@@ -4,11 +4,6 @@ use crate::testing::*;
 /// The first ballot of the second in office.
 const FIRST: Ballot = Ballot { round: 1, place: 1 };
 
-/// The change of `view` by which these members leave.
-fn leave(view: &View, who: &[u8]) -> Change {
-    Change { left: who.iter().map(|n| id(*n)).collect(), ..Change::empty(view, id(0)) }
-}
-
 fn promise(view: &View, ballot: Ballot) -> FrameBody {
     FrameBody::Promise { ballot, base: view.id(), base_digest: view.digest() }
 }
@@ -34,9 +29,16 @@ impl Fixture {
         Self::new(1, MayPropose::AsSuccessor)
     }
 
+    /// The same, after it has asked for promises at 100 ms.
+    fn preparing() -> Self {
+        let mut test = Self::successor();
+        test.sends(100);
+        test
+    }
+
     fn new(me: u8, may_propose: MayPropose) -> Self {
         let facts = Facts::of(view_with(4, 3, timing()), me);
-        let plan = Plan::Ready(leave(&facts.view, &[2]));
+        let plan = Plan::Ready(leaving(&facts.view, &[2]));
         let (acceptor, out) = Default::default();
         Self { facts, proposer: Proposer::default(), may_propose, acceptor, plan, out }
     }
@@ -59,7 +61,7 @@ impl Fixture {
 
     /// The proposal to all voters, under the first ballot, that `who` leave.
     fn proposal(&self, who: &[u8]) -> Vec<(MemberId, FrameBody)> {
-        to_each(&[0, 1, 2], &FrameBody::Prepare { ballot: FIRST, change: leave(&self.facts.view, who) })
+        to_each(&[0, 1, 2], &FrameBody::Prepare { ballot: FIRST, change: leaving(&self.facts.view, who) })
     }
 
     fn refused(&mut self, ballot: Ballot, why: &Refusal) {
@@ -71,35 +73,27 @@ impl Fixture {
 //= docs/protocol.md#vw-1
 fn an_idle_coordinator_proposes_at_once() {
     let mut test = Fixture::coordinator();
-    let change = leave(&test.facts.view, &[2]);
+    let change = leaving(&test.facts.view, &[2]);
     let prepare = FrameBody::Prepare { ballot: ROUND_ZERO, change };
     assert_eq!(test.sends(100), to_each(&[0, 1, 2], &prepare));
 }
 
 #[test]
-fn a_waiting_plan_may_vanish() {
-    let mut test = Fixture::coordinator();
-    test.plan = Plan::Wait(Some(at(300)));
-    test.sends(100);
-    test.plan = Plan::Nothing;
-    assert_eq!(test.sends(105), []);
-    assert_eq!(test.proposer.poll_timeout(at(105)), None);
-}
-
-#[test]
-fn a_waiting_plan_is_looked_at_again() {
-    let mut test = Fixture::coordinator();
-    test.plan = Plan::Wait(Some(at(300)));
-    test.sends(100);
-    assert_eq!(test.sends(105), []);
-    assert_eq!(test.proposer.poll_timeout(at(105)), Some(at(300)));
+fn a_waiting_plan_is_looked_at_until_it_vanishes() {
+    for (plan, next) in [(Plan::Wait(Some(at(300))), Some(at(300))), (Plan::Nothing, None)] {
+        let mut test = Fixture::coordinator();
+        test.plan = Plan::Wait(Some(at(300)));
+        test.sends(100);
+        test.plan = plan;
+        assert_eq!(test.sends(105), []);
+        assert_eq!(test.proposer.poll_timeout(at(105)), next);
+    }
 }
 
 #[test]
 //= docs/protocol.md#st-6
 fn each_phase_gives_voters_time_again() {
-    let mut test = Fixture::successor();
-    test.sends(100);
+    let mut test = Fixture::preparing();
     assert!(!test.proposer.are_votes_overdue(test.facts.at(599)));
     assert!(test.proposer.are_votes_overdue(test.facts.at(600)));
     test.is_promised(FIRST);
@@ -113,7 +107,7 @@ fn each_phase_gives_voters_time_again() {
 fn one_ballot_carries_one_value() {
     let mut test = Fixture::coordinator();
     let sent = test.sends(105);
-    test.plan = Plan::Ready(leave(&test.facts.view, &[1]));
+    test.plan = Plan::Ready(leaving(&test.facts.view, &[1]));
     test.proposer.handle_accepted(id(2), ROUND_ZERO);
     assert_eq!(test.sends(304), [], "200 ms lie between two tries");
     assert_eq!(test.sends(305), sent[..2]);
@@ -132,7 +126,7 @@ fn a_majority_of_seats_decides() {
     test.proposer.handle_accepted(id(3), ROUND_ZERO);
     assert_eq!(test.sends(106), [], "one of three seats");
     test.proposer.handle_accepted(id(1), ROUND_ZERO);
-    assert_eq!(test.advance(107).as_deref(), Some(&leave(&test.facts.view, &[2])), "two of three seats");
+    assert_eq!(test.advance(107).as_deref(), Some(&leaving(&test.facts.view, &[2])), "two of three seats");
 }
 
 #[test]
@@ -149,9 +143,8 @@ fn a_successor_asks_holders_of_seats_for_promises() {
 #[test]
 //= docs/protocol.md#vw-8
 fn the_change_of_the_highest_ballot_is_adopted() {
-    let mut test = Fixture::successor();
-    let [low, high] = [leave(&test.facts.view, &[0]), leave(&test.facts.view, &[1])];
-    test.sends(100);
+    let mut test = Fixture::preparing();
+    let [low, high] = [leaving(&test.facts.view, &[0]), leaving(&test.facts.view, &[1])];
     test.proposer.handle_promise(id(2), FIRST, Some((ROUND_ZERO, low)));
     assert_eq!(test.sends(101), [], "one of three seats");
     test.proposer.handle_promise(id(1), FIRST, Some((Ballot { round: 1, place: 2 }, high)));
@@ -161,8 +154,7 @@ fn the_change_of_the_highest_ballot_is_adopted() {
 #[test]
 //= docs/protocol.md#vw-8
 fn where_nobody_accepted_anything_the_proposer_is_free() {
-    let mut test = Fixture::successor();
-    test.sends(100);
+    let mut test = Fixture::preparing();
     test.proposer.handle_promise(id(2), FIRST, None);
     test.proposer.handle_promise(id(1), FIRST, None);
     assert_eq!(test.sends(105), test.proposal(&[2]));
@@ -171,10 +163,9 @@ fn where_nobody_accepted_anything_the_proposer_is_free() {
 #[test]
 //= docs/protocol.md#vw-1
 fn a_successor_collects_while_promises_come() {
-    let mut test = Fixture::successor();
-    test.sends(100);
+    let mut test = Fixture::preparing();
     test.is_promised(FIRST);
-    test.plan = Plan::Ready(leave(&test.facts.view, &[1, 2]));
+    test.plan = Plan::Ready(leaving(&test.facts.view, &[1, 2]));
     assert_eq!(test.sends(101), test.proposal(&[1, 2]));
 }
 
@@ -195,18 +186,16 @@ fn a_ready_plan_ends_the_wait() {
 #[test]
 //= docs/protocol.md#vw-8
 fn changes_of_another_base_are_not_adopted() {
-    let mut test = Fixture::successor();
-    test.sends(100);
-    test.proposer.handle_promise(id(2), FIRST, Some((ROUND_ZERO, leave(&test.facts.view, &[0]))));
-    let of_a_stranger = leave(&test.facts.view, &[9]);
+    let mut test = Fixture::preparing();
+    test.proposer.handle_promise(id(2), FIRST, Some((ROUND_ZERO, leaving(&test.facts.view, &[0]))));
+    let of_a_stranger = leaving(&test.facts.view, &[9]);
     test.proposer.handle_promise(id(1), FIRST, Some((Ballot { round: 1, place: 2 }, of_a_stranger)));
     assert_eq!(test.sends(102), test.proposal(&[0]));
 }
 
 #[test]
 fn nothing_is_proposed_after_the_last_round() {
-    let mut test = Fixture::successor();
-    test.sends(100);
+    let mut test = Fixture::preparing();
     let last = Ballot { round: u32::MAX, place: 0 };
     test.refused(FIRST, &Refusal::Promised(last));
     assert_eq!(test.sends(1_000), []);
@@ -216,8 +205,7 @@ fn nothing_is_proposed_after_the_last_round() {
 
 #[test]
 fn promises_of_another_ballot_count_for_nothing() {
-    let mut test = Fixture::successor();
-    test.sends(100);
+    let mut test = Fixture::preparing();
     test.proposer.handle_promise(id(2), Ballot { round: 2, place: 1 }, None);
     test.proposer.handle_promise(id(1), Ballot { round: 1, place: 2 }, None);
     assert_eq!(test.sends(101), []);
@@ -226,8 +214,7 @@ fn promises_of_another_ballot_count_for_nothing() {
 #[test]
 //= docs/protocol.md#vw-8
 fn an_overtaken_proposer_comes_back_higher() {
-    let mut test = Fixture::successor();
-    test.sends(100);
+    let mut test = Fixture::preparing();
     test.refused(Ballot { round: 9, place: 9 }, &Refusal::Promised(Ballot { round: 9, place: 0 }));
     assert_eq!(test.proposer.poll_timeout(at(100)), Some(at(300)), "about another ballot");
     test.refused(FIRST, &Refusal::Promised(Ballot { round: 3, place: 0 }));
@@ -241,8 +228,7 @@ fn an_overtaken_proposer_comes_back_higher() {
 #[test]
 //= docs/protocol.md#vw-1
 fn a_ballot_is_never_used_twice() {
-    let mut test = Fixture::successor();
-    test.sends(100);
+    let mut test = Fixture::preparing();
     test.refused(FIRST, &Refusal::Promised(Ballot { round: 1, place: 0 }));
     let view = test.facts.view.clone();
     let asked = |round| promise(&view, Ballot { round, place: 1 });
@@ -259,7 +245,7 @@ fn a_coordinator_with_votes_needs_both_phases() {
     let view = Fixture::coordinator().facts.view;
     let (mut promised, mut accepted) = (Acceptor::default(), Acceptor::default());
     assert!(promised.handle_prepare(&view, &id(1), FIRST).is_some());
-    assert!(accepted.handle_accept(at(50), &view, &id(0), ROUND_ZERO, leave(&view, &[2])).is_some());
+    assert!(accepted.handle_accept(at(50), &view, &id(0), ROUND_ZERO, leaving(&view, &[2])).is_some());
     let ballot = Ballot { round: 1, place: 0 };
     for acceptor in [promised, accepted] {
         let mut test = Fixture::coordinator();
@@ -270,8 +256,7 @@ fn a_coordinator_with_votes_needs_both_phases() {
 
 #[test]
 fn a_member_stops_proposing_without_office() {
-    let mut test = Fixture::successor();
-    test.sends(100);
+    let mut test = Fixture::preparing();
     test.may_propose = MayPropose::No;
     assert_eq!(test.sends(400), []);
     assert!(test.proposer.is_idle());
@@ -281,8 +266,7 @@ fn a_member_stops_proposing_without_office() {
 #[test]
 //= docs/protocol.md#vw-8
 fn a_ballot_in_flight_outlasts_the_office() {
-    let mut test = Fixture::successor();
-    test.sends(100);
+    let mut test = Fixture::preparing();
     test.may_propose = MayPropose::No;
     assert_eq!(test.sends(101), []);
     test.is_promised(FIRST);

@@ -49,7 +49,7 @@ fn asking_beside_a_sick_one(heard: &[u8]) -> (Facts, RemovalVoteRequests, Outbox
     }
     let mut sick = head(3, 0, &facts.view, 1);
     sick.flags.sick = true;
-    facts.contacts.handle_datagram(3, &sick, Answers::Nothing, at(3_200));
+    facts.contacts.hear(&sick, at(3_200));
     let (mut fencing, mut out) = (RemovalVoteRequests::default(), Outbox::default());
     fencing.sync(facts.at(3_250), &[silent(3), silent(SUSPECT)], &mut out);
     (facts, fencing, out)

@@ -26,11 +26,9 @@ impl Fixture {
 
     /// The suspect is heard at `now`; `echoes` is when this member sent what it echoes.
     fn hear(&mut self, now: u64, echoes: Option<u64>, flags: Flags) -> Vec<FrameBody> {
-        let record = self.facts.contacts.get_mut(&id(SUSPECT)).unwrap();
-        let echo = echoes.map(|sent| Echo { number: record.next_number(at(sent)), age_us: 0 });
+        let echo = echoes.and_then(|sent| ack(self.facts.contacts.send(SUSPECT, at(sent))));
         let head = Head { flags, echo, ..head(SUSPECT, ME, &self.facts.view, now) };
-        let place = usize::from(SUSPECT);
-        let contact = self.facts.contacts.handle_datagram(place, &head, Answers::Nothing, at(now));
+        let contact = self.facts.contacts.hear(&head, at(now));
         self.fences.handle_contact(self.facts.at(now), &contact, &mut self.out);
         self.answers()
     }

@@ -16,8 +16,7 @@ fn facts() -> Facts {
 
 /// `facts` in the view that these members left.
 fn without(facts: &Facts, who: &[u8], me: u8) -> Facts {
-    let change = Change { left: who.iter().map(|n| id(*n)).collect(), ..Change::empty(&facts.view, id(0)) };
-    Facts::of(facts.view.apply(&change).unwrap(), me)
+    Facts::of(facts.view.apply(&leaving(&facts.view, who)).unwrap(), me)
 }
 
 /// What goes out at this moment, and to whom.
@@ -115,8 +114,7 @@ fn new_records_are_sent_until_installed() {
     assert_eq!(asked(&mut requests, facts.at(110), 0), [], "it is the same");
     requests.handle_view_installed(facts.at(120));
     assert_eq!(asked(&mut requests, facts.at(120), 0), to_each(&[0], &update), "that view lacks it");
-    let change = Change { updated: vec![record], ..Change::empty(&facts.view, id(0)) };
-    let mut next = Facts::of(facts.view.apply(&change).unwrap(), 1);
+    let mut next = with_record(&facts, Member::clone(&record));
     requests.handle_view_installed(next.at(130));
     assert_eq!(requests.poll_timeout(), None);
 }
@@ -156,8 +154,7 @@ fn the_queue_forgets_what_a_view_answered() {
     assert_eq!(queue.removals().count(), 0);
     assert!(!queue.is_finish_due());
     assert_eq!(queue.updates().count(), 1);
-    let change =
-        Change { updated: vec![record(4, 200)], left: vec![id(2)], ..Change::empty(&facts.view, id(0)) };
+    let change = Change { updated: vec![record(4, 200)], ..leaving(&facts.view, &[2]) };
     let next = Facts::of(facts.view.apply(&change).unwrap(), 0);
     queue.handle_view_installed(&next);
     assert!(queue.is_empty());
@@ -193,10 +190,8 @@ fn members_speak_for_themselves() {
 #[test]
 //= docs/protocol.md#wr-1
 fn all_removals_of_a_change_fit_one_frame() {
-    let facts = facts();
     let strangers: Vec<Arc<Member>> = (0..300).map(|n| one_of_many(n).into()).collect();
-    let change = Change { joined: strangers.clone(), ..Change::empty(&facts.view, id(0)) };
-    let facts = Facts::of(facts.view.apply(&change).unwrap(), 1);
+    let facts = Facts::of(changed(&facts().view, |change| change.joined.clone_from(&strangers)), 1);
     let mut queue = OpenRequests::default();
     for stranger in strangers {
         let (reason, by) = ("ü".repeat(1 << 16), "m".repeat(1 << 16));
@@ -224,8 +219,7 @@ fn long_reasons_are_cut_before_sending() {
 
 /// `facts` of m1 in the view with this record.
 fn with_record(facts: &Facts, record: Member) -> Facts {
-    let change = Change { updated: vec![record.into()], ..Change::empty(&facts.view, id(0)) };
-    Facts::of(facts.view.apply(&change).unwrap(), 1)
+    Facts::of(changed(&facts.view, |change| change.updated.push(record.into())), 1)
 }
 
 #[test]

@@ -19,13 +19,6 @@ fn in_contact(view: View) -> Facts {
     facts
 }
 
-/// `facts` after a change that is proposed by m0.
-fn after(facts: &Facts, change: impl FnOnce(&mut Change)) -> Facts {
-    let mut next = Change::empty(&facts.view, id(0));
-    change(&mut next);
-    in_contact(facts.view.apply(&next).unwrap())
-}
-
 fn next(facts: &Facts, change: &SeedChange, confirmed: &[SeedName]) -> Result<usize, SeedChangeRefusal> {
     next_list(facts, change, confirmed).map(|list| list.len())
 }
@@ -48,14 +41,14 @@ fn the_next_change_waits_for_every_configuration() {
     let second = SeedChange::Add(seed(4));
     let first = facts(&[seated(0), seated(1), seated(2), seated(3)]);
     let list = next_list(&first, &add, &[]).unwrap();
-    let changed = after(&first, |change| change.seeds = Some(list.clone()));
+    let grown = in_contact(changed(&first.view, |change| change.seeds = Some(list.clone())));
     let all = ["m0", "m1", "m2", "m3"].map(String::from).to_vec();
-    assert_eq!(next(&changed, &second, &[]), Err(SeedChangeRefusal::Outdated(all)));
+    assert_eq!(next(&grown, &second, &[]), Err(SeedChangeRefusal::Outdated(all)));
     let restarted = |n: u8| Member { id: id(n + 10), started_with: list.tag(), ..seated(n) };
-    let corrected = after(&changed, |change| {
+    let corrected = in_contact(changed(&grown.view, |change| {
         change.left = [1, 2, 3].map(id).to_vec();
         change.joined = [1, 2, 3].map(|n| restarted(n).into()).to_vec();
-    });
+    }));
     assert_eq!(next(&corrected, &second, &[]), Err(SeedChangeRefusal::Outdated(vec!["m0".into()])));
 }
 
@@ -68,7 +61,7 @@ fn an_operator_confirms_seeds_that_do_not_run() {
     assert_eq!(next(&three, &add, &[seed(2)]), Ok(4));
     assert_eq!(next(&three, &SeedChange::Remove(seed(2)), &[]), Ok(2), "it is going for good");
     let list = next_list(&three, &SeedChange::Remove(seed(2)), &[]).unwrap();
-    let two = after(&three, |change| change.seeds = Some(list.clone()));
+    let two = in_contact(changed(&three.view, |change| change.seeds = Some(list.clone())));
     assert_eq!(two.view.retired_seed(), Some(&seed(2)), "it may still start with the old list");
 }
 

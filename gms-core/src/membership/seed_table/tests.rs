@@ -1,4 +1,3 @@
-use crate::codec::encode_datagram;
 use crate::io::FrameToken;
 use crate::member::{NAME_BYTES_MAX, ShortId};
 use crate::seeds::SEED_BYTES_MAX;
@@ -6,8 +5,6 @@ use crate::testing::*;
 
 use super::polling::{PADDING_MAX, RESPONSE_EXTRA};
 use super::*;
-
-const OTHER: ClusterId = ClusterId::from_bytes([0xdd; 16]);
 
 /// What member `me` knows of the seeds, which are m0, m1 and m2.
 fn table(me: u8) -> SeedTable {
@@ -19,10 +16,6 @@ fn named(me: u8, claimed: Option<&str>) -> SeedTable {
     let mut table = SeedTable::new(&member(me), "test", &list("a,b,c"), claimed.map(name));
     assert!(table.resolve(&[(name("a"), addr(0)), (name("b"), addr(1)), (name("c"), addr(2))]));
     table
-}
-
-fn name(text: &str) -> SeedName {
-    SeedName::parse(text).unwrap()
 }
 
 fn list(names: &str) -> SeedList {
@@ -160,27 +153,6 @@ fn every_seed_but_oneself_is_asked() {
     assert_eq!((*when, *asker), (asked(at(1_000), 2), id(1)));
 }
 
-/// Bytes of a datagram to a stranger from somebody in view `view`.
-fn bytes(view: u64, body: &DatagramBody) -> usize {
-    let head = Head { view: ViewId(view), ..head(0, 1, &view_of(1), 0) };
-    let mut bytes = Vec::new();
-    encode_datagram(&Datagram { head, body: body.clone() }, &mut bytes).expect("it fits one datagram");
-    bytes.len()
-}
-
-/// The longest answer to a question that carries `asked`.
-fn longest_answer(table: &SeedTable, asked: Asked) -> DatagramBody {
-    let address = SocketAddr::from(([0xfd00, 0, 0, 0, 0, 0, 0, 1], u16::MAX));
-    let endpoint = Endpoint { addr: address, check_addr: address };
-    let (cluster, coordinator, view) = (CLUSTER, id(1), ViewId(u64::MAX));
-    let membership = Membership { cluster, coordinator, endpoint, view, isolated: true };
-    let (token, unix_us, lease_left) = (Token(u64::MAX), u64::MAX, Duration::MAX);
-    let info = table.describe(asked, Some(membership));
-    let seeds = info.seeds.decided_by(token);
-    let longest = ClusterInfo { token, unix_us, lease_left, seat: Some(8), seeds, ..info };
-    DatagramBody::Coordinator(Box::new(longest))
-}
-
 #[test]
 //= docs/protocol.md#wr-4
 fn an_answer_is_never_longer_than_its_question() {
@@ -194,11 +166,12 @@ fn an_answer_is_never_longer_than_its_question() {
             let Some(Action::DatagramTo { body: mut question, .. }) = out.drain().pop() else { panic!() };
             let DatagramBody::FindCoordinator { padding, asked, .. } = &mut question else { panic!() };
             assert!(table.may_answer((&cluster_name, &seeds), *padding), "{} bytes", seeds.bytes());
-            let answer = bytes(u64::MAX, &longest_answer(&table, *asked));
+            let answer = encoded_datagram(&largest_answer(&cluster_name, &seeds, *asked)).len();
             // The shortest question that is answered.
             *padding = Zeros(RESPONSE_EXTRA);
             assert!(table.may_answer((&cluster_name, &seeds), *padding));
-            assert!(answer <= bytes(0, &question), "{answer} > {}", bytes(0, &question));
+            let question = encoded_datagram(&Datagram { head: Head::default(), body: question }).len();
+            assert!(answer <= question, "{answer} > {question}");
         }
     }
 }

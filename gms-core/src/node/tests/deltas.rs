@@ -1,8 +1,6 @@
 //! Deltas whose base a member lacks.
 
 use super::*;
-use crate::message::Decided;
-use crate::model::request::RoleWish;
 
 /// A change in which m2 gets this version, and many wishes whose names begin with `prefix`.
 fn wishes(view: &View, version: u32, prefix: &str) -> Change {
@@ -13,10 +11,6 @@ fn wishes(view: &View, version: u32, prefix: &str) -> Change {
 
 fn sent(node: &mut Node) -> Vec<(Timestamp, SocketAddr, FrameBody)> {
     frames(drain(node).into_iter().map(|output| (node.now, output)).collect())
-}
-
-fn install(change: Change) -> FrameBody {
-    FrameBody::Install(Installation::Changes(vec![Decided { digest: change.digest(), change }]))
 }
 
 #[test]
@@ -31,10 +25,8 @@ fn a_request_that_overtakes_its_base_waits_for_it() {
     let request = FrameBody::Request(ChangeRequest::Update(Arc::clone(&delta)));
     node.handle_input(at(1_010), frame(2, 0, &next, 2, request));
     node.handle_input(at(1_010), frame(1, 0, &next, 2, install(first)));
-    let proposed = sent(&mut node).into_iter().find_map(|(_, _, body)| match body {
-        FrameBody::Prepare { change, .. } => Some(change.updated),
-        _ => None,
-    });
+    let mut sent = sent(&mut node).into_iter();
+    let proposed = sent.find_map(pick!((_, _, FrameBody::Prepare { change, .. }) => change.updated));
     assert_eq!(proposed, Some(vec![delta]));
 }
 

@@ -1,7 +1,6 @@
 //! When a member may act for its cluster.
 
 use super::*;
-use crate::token::Token;
 
 /// The events among `outputs`, in words, with their time.
 fn events(outputs: Vec<(Timestamp, Output)>) -> Vec<(Timestamp, String)> {
@@ -97,10 +96,8 @@ fn a_clock_that_stood_still_ends_the_lease() {
     node.handle_input(at(2_260), echo_of(&view, 2_260, 1, sent));
     assert!(node.lease().is_some());
     run(&mut node, 2_260);
-    let mut old = echo_of(&view, 2_290, 2, sent);
-    let Input::Datagram { datagram, .. } = &mut old else { unreachable!("a datagram") };
-    datagram.head.echo = Some(Echo { number: sent, age_us: 60_000_000 });
-    node.handle_input(at(2_290), old);
+    let echo = Some(Echo { number: sent, age_us: 60_000_000 });
+    node.handle_input(at(2_290), with_head(echo_of(&view, 2_290, 2, sent), |head| head.echo = echo));
     assert_eq!(node.lease(), None);
     let said = run(&mut node, 2_290);
     let sent = newest_to_m0(&said);
@@ -112,18 +109,14 @@ fn a_clock_that_stood_still_ends_the_lease() {
 
 /// Number of the newest datagram to member 0.
 fn newest_to_m0(outputs: &[(Timestamp, Output)]) -> u64 {
-    let numbers = outputs.iter().filter_map(|(_, output)| match output {
-        Output::Send { to, datagram } if *to == addr(0) => Some(datagram.head.number),
-        _ => None,
-    });
-    numbers.max().expect("something was sent")
+    let sent =
+        outputs.iter().filter_map(pick!((_, Output::Send { to, datagram }) if *to == addr(0) => datagram));
+    sent.map(|datagram| datagram.head.number).max().expect("something was sent")
 }
 
 /// A heartbeat with this number, read at `millis`, by which member 0 shows member 2 that it has got datagram `echo`.
 fn echo_of(view: &View, millis: u64, number: u64, echo: u64) -> Input {
-    let Input::Datagram { from, mut datagram, .. } = heartbeat(0, 2, view, number) else {
-        unreachable!("a datagram")
-    };
-    datagram.head.echo = Some(Echo { number: echo, age_us: 0 });
-    Input::Datagram { from, received_at: at(millis), datagram }
+    let head = Head { echo: ack(echo), ..head(0, 2, view, number) };
+    let datagram = Datagram { head, body: DatagramBody::Heartbeat { answers: Answers::Nothing } };
+    Input::Datagram { from: addr(0), received_at: at(millis), datagram }
 }

@@ -3,7 +3,6 @@
 use super::*;
 use crate::codec::decode_datagram;
 use crate::member::ClusterTag;
-use crate::message::Zeros;
 
 /// One datagram of each kind, as the format's golden bytes have it.
 fn one_of_each_kind() -> Vec<Datagram> {
@@ -18,13 +17,9 @@ fn one_of_each_kind() -> Vec<Datagram> {
 
 /// The question of a process that knows the cluster's name and seeds, as it is sent and without its zeros.
 fn questions() -> [Datagram; 2] {
-    let mut config = Config::new("test");
-    let mut joiner = joiner(2, &mut config);
+    let mut joiner = joiner(2, &mut Config::new("test"));
     joiner.handle_timeout(at(1_000));
-    let question = drain(&mut joiner).into_iter().find_map(|output| match output {
-        Output::Send { datagram, .. } => Some(datagram),
-        _ => None,
-    });
+    let question = drain(&mut joiner).into_iter().find_map(pick!(Output::Send { datagram, .. } => datagram));
     let question = question.expect("a joiner asks");
     let mut short = question.clone();
     if let DatagramBody::FindCoordinator { padding, .. } = &mut short.body {
@@ -43,7 +38,7 @@ fn answered(node: &mut Node, datagram: &Datagram) -> usize {
     let bytes = drain(node).into_iter().map(|output| match output {
         Output::Send { to, datagram } => {
             assert_eq!(to, addr(9), "{datagram:?}");
-            length(&datagram)
+            encoded_datagram(&datagram).len()
         }
         _ => 0,
     });
@@ -68,7 +63,7 @@ fn no_stranger_gets_more_than_it_sent() {
             let joining = joiner(1, &mut Config::new("test"));
             for mut node in [member_of_three(1).0, joining] {
                 let bytes = answered(&mut node, &datagram);
-                assert!(bytes <= length(&datagram), "{bytes} bytes for {datagram:?}");
+                assert!(bytes <= encoded_datagram(&datagram).len(), "{bytes} bytes for {datagram:?}");
                 answers += usize::from(bytes > 0);
             }
         }

@@ -5,17 +5,20 @@ use crate::roles::testing::Fixture;
 use crate::roles::{Candidacy, Trouble, job_rows};
 use crate::testing::*;
 
+/// The removal timeout, in milliseconds.
+const R: u64 = 1_250;
 const CLIENT: Kind = Kind { is_client: true, is_lock: false };
 
-/// m0 of four members that want one role.
-fn four() -> Fixture {
-    Fixture::new(4, &RoleWish::new("job"))
+/// m0 of four members that want one role, and have all been heard at `millis`.
+fn four(millis: u64) -> Fixture {
+    let mut test = Fixture::new(4, &RoleWish::new("job"));
+    test.hear(millis, None);
+    test
 }
 
 /// m2 owns the role since then.
 fn owned(millis: u64) -> (Fixture, u8) {
-    let (mut test, owner) = (four(), 2);
-    test.hear(millis, None);
+    let (mut test, owner) = (four(millis), 2);
     let roles = vec![RoleChange::owner("job", Owner::Member(id(owner)))];
     test.install(Change { roles, ..test.empty() });
     (test, owner)
@@ -29,30 +32,17 @@ fn owner_after(test: &Fixture, change: &Change) -> Option<Owner> {
 fn crashed(n: u8, verdict: Verdict, reason: Reason) -> Crashed {
     let accusation =
         Accusation { by: id(1), reason, silent_for: Duration::from_secs(1), age: Duration::from_millis(10) };
-    let evidence = Evidence {
-        checker: id(0),
-        reason,
-        accusations: vec![accusation],
-        more_accusations: 0,
-        silent_for: Duration::from_secs(1),
-        check_took: Duration::from_millis(10),
-        requests_sent: 1,
-        probe: None,
-        verifiers: Vec::new(),
-        verdict,
-        fenced_by: Vec::new(),
-    };
+    let evidence =
+        Evidence { reason, accusations: vec![accusation], ..Evidence::clone(&evidence(verdict, &[])) };
     Crashed { member: id(n), evidence: Arc::new(evidence) }
 }
 
 #[test]
 //= docs/protocol.md#ro-1
 fn the_first_owner_is_named_r_after_the_first_view() {
-    let mut test = four();
-    let r = u64::try_from(test.facts.timing().removal_silence().as_millis()).unwrap();
-    test.hear(r - 1, None);
+    let mut test = four(R - 1);
     assert_eq!(owner_after(&test, &test.empty()), None, "a cluster before this one may have had an owner");
-    test.hear(r, None);
+    test.hear(R, None);
     let Some(Owner::Member(owner)) = owner_after(&test, &test.empty()) else { panic!("nobody owns it") };
     assert!(test.facts.view.contains(&owner));
 }
@@ -88,7 +78,7 @@ fn the_next_owner_begins_at_once_only_where_the_last_has_stopped() {
     assert!(is_next(removed(crashed(owner, Verdict::Silent, Reason::Silent))));
     assert!(is_next(removed(crashed(owner, Verdict::Gone, Reason::Disconnected))));
     assert_eq!(removed(crashed(owner, Verdict::Gone, Reason::Refused)), Some(Owner::Blocked));
-    let expelled = vec![Expelled { member: id(owner), reason: "test".into(), by: "m1".into() }];
+    let expelled = vec![expelled(owner)];
     assert_eq!(owner_after(&test, &Change { expelled, ..test.empty() }), Some(Owner::Blocked));
     assert_eq!(owner_after(&test, &test.empty()), None, "nothing moves without a reason");
 }
@@ -98,16 +88,15 @@ fn the_next_owner_begins_at_once_only_where_the_last_has_stopped() {
 //= docs/protocol.md#ro-7
 fn an_isolated_owner_blocks_its_role_for_r() {
     let (mut test, owner) = owned(10_000);
-    let r = u64::try_from(test.facts.timing().removal_silence().as_millis()).unwrap();
     test.hear(10_100, Some(owner));
     assert_eq!(owner_after(&test, &test.empty()), None, "the flag may be older than the turn");
-    test.hear(20_000 + r, Some(owner));
+    test.hear(20_000 + R, Some(owner));
     assert_eq!(owner_after(&test, &test.empty()), Some(Owner::Blocked));
     let roles = vec![RoleChange::owner("job", Owner::Blocked)];
     test.install(Change { roles, ..test.empty() });
-    test.hear(20_000 + r * 2 - 1, None);
+    test.hear(20_000 + R * 2 - 1, None);
     assert_eq!(owner_after(&test, &test.empty()), None);
-    test.hear(20_000 + r * 2, None);
+    test.hear(20_000 + R * 2, None);
     assert!(matches!(owner_after(&test, &test.empty()), Some(Owner::Member(_))));
 }
 
@@ -212,10 +201,8 @@ fn own_turns_pass_on_beside_a_clients() {
         record.roles.push(RoleWish::new("lent"));
         record.set_requests(record.roles.clone(), &[Kind::default(), CLIENT], &Requests::default());
     }));
-    test.decide(Change {
-        crashed: vec![crashed(owner, Verdict::Gone, Reason::Disconnected)],
-        ..test.empty()
-    });
+    let crashed = vec![crashed(owner, Verdict::Gone, Reason::Disconnected)];
+    test.decide(Change { crashed, ..test.empty() });
     assert_ne!(test.owner("job"), id(owner));
     assert_eq!(test.facts.view.role("lent").unwrap().owner, Owner::Blocked);
 }
@@ -248,8 +235,7 @@ fn give_up(test: &mut Fixture) {
 //= docs/protocol.md#ro-11
 //= docs/protocol.md#ro-14
 fn priorities_hold_while_a_lock_waits_for_the_name() {
-    let mut test = four();
-    test.hear(10_000, None);
+    let mut test = four(10_000);
     describe(&mut test, 2, Candidacy { priority: 100, ..Candidacy::default() });
     let (lock, done) = (Kind { is_client: true, is_lock: true }, test.facts.view.token());
     let wish = RoleWish { done, ..RoleWish::new("job") };
@@ -263,8 +249,7 @@ fn priorities_hold_while_a_lock_waits_for_the_name() {
 #[test]
 //= docs/protocol.md#ro-14
 fn a_host_without_the_program_comes_last() {
-    let mut test = four();
-    test.hear(10_000, None);
+    let mut test = four(10_000);
     let mut lacking = Candidacy { priority: 9, ..scheduled("daily") };
     (lacking.report.failing, lacking.report.detail) = (true, Some(Trouble::NoProgram.words().into()));
     (0..4).for_each(|n| describe(&mut test, n, lacking.clone()));
@@ -280,8 +265,7 @@ fn a_host_without_the_program_comes_last() {
 #[test]
 //= docs/protocol.md#sc-7
 fn a_drained_member_does_not_hold_on_to_its_schedule() {
-    let mut test = four();
-    test.hear(10_000, None);
+    let mut test = four(10_000);
     for n in 0..4 {
         describe(&mut test, n, scheduled(if n == 0 { "old" } else { "new" }));
     }
@@ -296,13 +280,11 @@ fn a_drained_member_does_not_hold_on_to_its_schedule() {
 #[test]
 //= docs/protocol.md#sc-7
 fn a_schedule_beats_none() {
-    let mut test = four();
-    test.hear(10_000, None);
+    let mut test = four(10_000);
     describe(&mut test, 3, scheduled("daily"));
     assert_eq!(owner_after(&test, &test.empty()), Some(Owner::Member(id(3))));
     // The members without a schedule may have been there first.
-    let mut test = four();
-    test.hear(10_000, None);
+    let mut test = four(10_000);
     decide_with_state(&mut test, Fixture::empty);
     let late = (0..4).find(|n| id(*n) != test.owner("job")).unwrap();
     describe(&mut test, late, scheduled("daily"));

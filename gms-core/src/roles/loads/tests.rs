@@ -37,20 +37,7 @@ fn a_lost_member_s_shards_move_and_no_others() {
     let mut test = sharing(20, 1_000);
     assert!(test.shares().values().all(|share| *share == 50));
     let lost = id(7);
-    let evidence = Evidence {
-        checker: id(0),
-        reason: Reason::Silent,
-        accusations: Vec::new(),
-        more_accusations: 0,
-        silent_for: Duration::from_secs(1),
-        check_took: Duration::from_secs(1),
-        requests_sent: 4,
-        probe: None,
-        verifiers: Vec::new(),
-        verdict: Verdict::Silent,
-        fenced_by: Vec::new(),
-    };
-    let crashed = vec![Crashed { member: lost, evidence: Arc::new(evidence) }];
+    let crashed = vec![crash(7, Verdict::Silent, &[])];
     let before = Arc::clone(&test.facts.view);
     let changes = test.decide(Change { crashed, ..test.empty() });
     assert_eq!(changes.len(), 50);
@@ -96,12 +83,10 @@ fn the_first_count_of_shards_holds() {
 //= docs/protocol.md#ro-9
 fn no_shard_moves_while_others_wait_for_their_last_owner() {
     let mut test = sharing(4, 16);
-    let (lost, newcomer) = (id(3), member(9));
-    let expelled = vec![Expelled { member: lost, reason: "test".into(), by: "m0".into() }];
-    assert_eq!(
-        test.decide(Change { expelled, joined: vec![newcomer.clone().into()], ..test.empty() }).len(),
-        4
-    );
+    let newcomer = member(9);
+    let change =
+        Change { expelled: vec![expelled(3)], joined: vec![newcomer.clone().into()], ..test.empty() };
+    assert_eq!(test.decide(change).len(), 4);
     assert_eq!(test.decide(test.amended(&newcomer.id, |m| m.roles = vec![tenants(16)])), []);
     test.hear(20_000, None);
     assert_eq!(test.decide(test.empty()).len(), 4);

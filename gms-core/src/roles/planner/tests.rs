@@ -105,12 +105,8 @@ fn a_further_attempt_waits_for_its_owners_clock() {
 }
 
 fn order(progress: &mut Progress, order: AnyOrder, now: u64) {
-    progress.apply_command(
-        order,
-        (Token(progress.revision.0 + 1), now),
-        Some(Token(1)),
-        Duration::from_secs(1),
-    );
+    let revision = Token(progress.revision.0 + 1);
+    progress.apply_command(order, (revision, now), Some(Token(1)), Duration::from_secs(1));
 }
 
 /// The slot and attempt that run next, which then end with `outcome`.

@@ -3,14 +3,9 @@ use crate::roles::Role;
 use crate::roles::testing::tenants;
 use crate::testing::*;
 
-fn at(millis: u64) -> Timestamp {
-    Timestamp::from_millis(millis)
-}
-
-/// The view in which `owner` has the role, after `view`.
-fn owned(view: &View, owner: Owner) -> View {
-    let roles = vec![RoleChange::owner("job", owner)];
-    view.apply(&Change { roles, ..Change::empty(view, id(0)) }).expect("it applies")
+/// Gives a role to m1.
+fn mine(role: &str) -> RoleChange {
+    RoleChange::owner(role, Owner::Member(id(1)))
 }
 
 /// m1's turns in the view in which it owns the role, under its first lease.
@@ -24,8 +19,25 @@ impl Fixture {
     fn new() -> Self {
         let mut turns = Turns::default();
         turns.take("job");
-        let view = Arc::new(owned(&view_of(3), Owner::Member(id(1))));
+        let view = Arc::new(changed(&view_of(3), |change| change.roles.push(mine("job"))));
         Self { turns, lease: Some(Lease { token: view.token(), until: at(5_000), number: 1 }), view }
+    }
+
+    /// The same after its turn has begun at 1 s, and the turn's token.
+    fn working() -> (Self, Token) {
+        let mut test = Self::new();
+        test.follow(1_000);
+        let token = test.view.token();
+        (test, token)
+    }
+
+    fn install(&mut self, fill: impl FnOnce(&mut Change)) {
+        self.view = Arc::new(changed(&self.view, fill));
+    }
+
+    /// Installs a view that gives these shards of `tenants` to m1.
+    fn gets_shards(&mut self, shards: &[u16]) {
+        self.install(|change| change.roles.extend(shards.iter().map(|n| mine(&format!("tenants/{n}")))));
     }
 
     fn facts(&self) -> TurnFacts<'_> {
@@ -82,18 +94,16 @@ fn a_turn_ends_with_its_lease_and_does_not_come_back() {
     assert_eq!(test.gives_up(token), []);
     assert_eq!(test.wishes(1_400), [token]);
     assert_eq!(test.follow(1_400), [], "its token is used");
-    test.view = Arc::new(owned(&test.view, Owner::Member(id(1))));
+    test.install(|change| change.roles.push(mine("job")));
     assert_eq!(test.follow(1_500), [acquired(test.view.token())]);
 }
 
 #[test]
 //= docs/protocol.md#ro-4
 fn voting_for_another_owner_ends_a_turn() {
-    let mut test = Fixture::new();
-    let token = test.view.token();
-    test.follow(1_000);
-    let roles = |owner| vec![RoleChange::owner("job", owner)];
-    let change = Change { roles: roles(Owner::Blocked), ..Change::empty(&test.view, id(0)) };
+    let (test, token) = Fixture::working();
+    let roles = vec![RoleChange::owner("job", Owner::Blocked)];
+    let change = Change { roles, ..Change::empty(&test.view, id(0)) };
     let (mut turns, mut events) = (test.turns.clone(), Vec::new());
     turns.follow(at(1_100), Some(TurnFacts { accepted: Some(&change), ..test.facts() }), &mut events);
     assert_eq!(events, [lost(token)]);
@@ -102,9 +112,7 @@ fn voting_for_another_owner_ends_a_turn() {
 #[test]
 //= docs/protocol.md#ro-5
 fn an_application_that_does_not_stop_has_r() {
-    let mut test = Fixture::new();
-    let token = test.view.token();
-    test.follow(1_000);
+    let (mut test, token) = Fixture::working();
     test.lease = None;
     assert_eq!(test.follow(2_000), [lost(token)]);
     let r = u64::try_from(test.view.timing().removal_silence().as_millis()).unwrap();
@@ -117,9 +125,7 @@ fn an_application_that_does_not_stop_has_r() {
 #[test]
 //= docs/protocol.md#ro-2
 fn work_of_an_earlier_incarnation_keeps_the_next_from_being_a_candidate() {
-    let mut test = Fixture::new();
-    let token = test.view.token();
-    test.follow(1_000);
+    let (mut test, token) = Fixture::working();
     let mut events = Vec::new();
     test.turns.follow(at(1_100), None, &mut events);
     assert_eq!(events, [lost(token)]);
@@ -133,9 +139,7 @@ fn work_of_an_earlier_incarnation_keeps_the_next_from_being_a_candidate() {
 
 #[test]
 fn quitting_ends_the_turn() {
-    let mut test = Fixture::new();
-    let token = test.view.token();
-    test.follow(1_000);
+    let (mut test, token) = Fixture::working();
     let mut events = Vec::new();
     test.turns.quit("job", &mut events);
     assert_eq!(events, [lost(token)]);
@@ -148,11 +152,8 @@ fn quitting_ends_the_turn() {
 #[test]
 //= docs/protocol.md#ro-8
 fn a_role_that_should_go_elsewhere_is_asked_for_and_goes_on() {
-    let mut test = Fixture::new();
-    let token = test.view.token();
-    test.follow(1_000);
-    let roles = vec![RoleChange::to("job", Some(id(2)))];
-    test.view = Arc::new(test.view.apply(&Change { roles, ..Change::empty(&test.view, id(0)) }).unwrap());
+    let (mut test, token) = Fixture::working();
+    test.install(|change| change.roles.push(RoleChange::to("job", Some(id(2)))));
     assert_eq!(test.follow(1_100), [Event::HandoverAsked { role: "job".into(), token }]);
     assert_eq!(test.follow(1_200), []);
     assert_eq!(test.turns.current("job"), Some(token));
@@ -164,12 +165,7 @@ fn a_record_names_only_the_shards_that_were_given_up() {
     let mut test = Fixture::new();
     test.turns = Turns::default();
     test.turns.take_shards("tenants", 100);
-    let give = |view: &View, shards: &[u16]| {
-        let mine = |shard| RoleChange::owner(format!("tenants/{shard}"), Owner::Member(id(1)));
-        let roles = shards.iter().map(mine).collect();
-        Arc::new(view.apply(&Change { roles, ..Change::empty(view, id(0)) }).unwrap())
-    };
-    test.view = give(&test.view, &[3, 44, 100]);
+    test.gets_shards(&[3, 44, 100]);
     let token = test.view.token();
     assert_eq!(test.follow(1_000).len(), 2, "the group has no shard 100");
     let mut told = vec![tenants(100)];
@@ -182,7 +178,7 @@ fn a_record_names_only_the_shards_that_were_given_up() {
     told = wishes;
     assert_eq!(news(&test, &told), None);
     // Its next turn is not over, whatever the record says of the last.
-    test.view = give(&test.view, &[44]);
+    test.gets_shards(&[44]);
     assert_eq!(test.follow(1_200).len(), 1);
     assert_eq!(news(&test, &told), None);
     let is_given_up = |role: &Role| {
@@ -198,16 +194,12 @@ fn who_takes_no_more_shards_keeps_only_those_it_works_on() {
     let mut test = Fixture::new();
     test.turns = Turns::default();
     test.turns.take_shards("tenants", 4);
-    let mine = |shard: u16| RoleChange::owner(format!("tenants/{shard}"), Owner::Member(id(1)));
-    let give = |view: &View, roles: Vec<RoleChange>| {
-        Arc::new(view.apply(&Change { roles, ..Change::empty(view, id(0)) }).unwrap())
-    };
-    test.view = give(&test.view, vec![mine(1), mine(2)]);
+    test.gets_shards(&[1, 2]);
     let token = test.view.token();
     assert_eq!(test.follow(1_000).len(), 2);
     test.turns.close_shards("tenants");
     test.turns.give_up("tenants/2", token, &mut Vec::new());
-    test.view = give(&test.view, vec![mine(3)]);
+    test.gets_shards(&[3]);
     assert_eq!(test.follow(1_100), [], "a new shard reaches nobody, and the old one goes on");
     let wishes = test.turns.new_wishes(at(1_100), &test.facts(), &[tenants(4)]).expect("it wants no more");
     assert_eq!(wishes[0].shards.as_ref().unwrap().busy, [0, 2, 3]);
@@ -235,10 +227,8 @@ fn no_turn_begins_behind_a_withdrawal() {
 //= docs/protocol.md#cl-5
 fn a_client_gets_no_unmarked_turn() {
     let mut test = Fixture::new();
-    test.turns.set_options(
-        "job",
-        RequestOptions { kind: Kind { is_client: true, is_lock: false }, ..RequestOptions::default() },
-    );
+    let kind = Kind { is_client: true, is_lock: false };
+    test.turns.set_options("job", RequestOptions { kind, ..RequestOptions::default() });
     assert_eq!(test.follow(1_000), []);
     assert_eq!(test.wishes(1_000), [test.view.token()]);
 }
@@ -250,8 +240,7 @@ fn new_wishes_never_push_an_old_one_out() {
     let mut record =
         Member { version: 1, roles: vec![RoleWish::new("job")], ..test.view.member(&id(1)).unwrap().clone() };
     record.wire.newest = WireVersion(1);
-    let change = Change { updated: vec![record.into()], ..Change::empty(&test.view, id(0)) };
-    test.view = Arc::new(test.view.apply(&change).unwrap());
+    test.install(|change| change.updated.push(record.into()));
     (0..100).for_each(|n| test.turns.take(&format!("a{n}")));
     let wishes = test.turns.new_wishes(at(1_000), &test.facts(), &[]).unwrap();
     assert_eq!((wishes.len(), wishes[63].role.as_str()), (64, "job"));
@@ -263,15 +252,13 @@ fn a_token_above_the_views_is_forgotten() {
     let (mut test, elsewhere) = (Fixture::new(), Token(1 << 40));
     let wish = RoleWish { done: elsewhere, ..RoleWish::new("job") };
     let record = |version, wish| Arc::new(Member { version, roles: vec![wish], ..member(1) });
-    let updated = |view: &View, record| {
-        Arc::new(view.apply(&Change { updated: vec![record], ..Change::empty(view, id(0)) }).unwrap())
-    };
     let turn = test.view.token();
     test.turns.roles.get_mut("job").unwrap().done = elsewhere;
-    test.view = updated(&test.view, record(1, wish));
+    test.install(|change| change.updated.push(record(1, wish)));
     assert_eq!(test.follow(1), [], "an older proposer takes that record for the end of the turn");
     assert_eq!(test.wishes(1), [turn]);
-    test.view = updated(&test.view, record(2, RoleWish { done: turn, ..RoleWish::new("job") }));
-    test.view = Arc::new(owned(&owned(&test.view, Owner::Free), Owner::Member(id(1))));
+    test.install(|change| change.updated.push(record(2, RoleWish { done: turn, ..RoleWish::new("job") })));
+    test.install(|change| change.roles.push(RoleChange::owner("job", Owner::Free)));
+    test.install(|change| change.roles.push(mine("job")));
     assert_eq!(test.follow(2), [acquired(test.view.token())]);
 }

@@ -1,8 +1,7 @@
 //! Claims that members make for clients.
 
 use super::*;
-use crate::roles::Owner;
-use crate::{ClientClaim, Token};
+use crate::ClientClaim;
 
 /// Three seeds that give out turns.
 pub(super) async fn ready(network: &MemoryNetwork) -> [Gms; 3] {

@@ -4,11 +4,7 @@ use std::sync::Mutex;
 
 use super::*;
 use crate::event::ViewChange;
-use crate::evidence::Verdict;
-use crate::member::MemberId;
 use crate::runtime::{Builder, EventStream, JoinError};
-use crate::testing::{id, seed};
-use crate::token::Token;
 use crate::trace::{TraceSink, TraceStep};
 
 /// Generous: what is waited for takes milliseconds on an idle machine, or a few T.
@@ -37,11 +33,7 @@ impl Running {
         &mut self,
         mut wanted: impl FnMut(&ViewChange) -> bool,
     ) -> Arc<ViewChange> {
-        self.until(|event| match event {
-            Event::ViewInstalled(change) if wanted(change) => Some(Arc::clone(change)),
-            _ => None,
-        })
-        .await
+        self.until(pick!(Event::ViewInstalled(change) if wanted(change) => Arc::clone(change))).await
     }
 
     async fn until_size(&mut self, size: usize) {
@@ -94,6 +86,15 @@ async fn three_with(network: &MemoryNetwork, member_timeout: Duration) -> [Runni
         member.until_size(3).await;
     }
     members
+}
+
+/// Reads `events` to their end, and returns the last one.
+pub(super) async fn last_event(mut events: EventStream) -> Option<Event> {
+    let mut last = None;
+    while let Some(event) = events.next().await {
+        last = Some(event);
+    }
+    last
 }
 
 #[gms_lab::test]
@@ -155,18 +156,14 @@ async fn one_that_leaves_returns_when_it_is_out() {
 #[gms_lab::test]
 async fn dropping_the_last_handle_leaves_in_the_background() {
     let network = MemoryNetwork::new();
-    let [mut m0, _m1, Running { gms, mut events }] = three(&network).await;
+    let [mut m0, _m1, Running { gms, events }] = three(&network).await;
     let clone = gms.clone();
     drop(gms);
     assert!(clone.status().await.is_ok(), "a clone is left");
     drop(clone);
     let change = m0.until_view(|change| !change.left.is_empty()).await;
     assert_eq!(change.left[0].name, "m2");
-    let mut last = None;
-    while let Some(event) = timeout(LONG, events.next()).await.expect("the stream ends") {
-        last = Some(event);
-    }
-    assert_eq!(last, Some(Event::Stopped { reason: StopReason::Left }));
+    assert_eq!(soon(last_event(events)).await, Some(Event::Stopped { reason: StopReason::Left }));
     assert!(!network.is_bound(addr(2)));
 }
 

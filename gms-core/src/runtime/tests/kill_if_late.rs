@@ -18,17 +18,17 @@ fn guarded() -> RoleOptions {
     RoleOptions::new().kill_if_late()
 }
 
-/// Runs the calling test again in a child, behind `wrapper`. In that child, it runs `work` and returns `None`.
-fn in_child(wrapper: &[&str], work: impl AsyncFnOnce(MemoryNetwork)) -> Option<Child> {
+/// Runs the calling test again in a child, behind `wrapper`. In that child, it runs `work` and exits.
+fn in_child(wrapper: &[&str], work: impl AsyncFnOnce(MemoryNetwork)) -> Child {
     if std::env::var_os(IN_CHILD).is_some() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         runtime.block_on(work(MemoryNetwork::new()));
-        return None;
+        std::process::exit(0);
     }
     let mut command = Command::new("env");
     command.args(wrapper).arg(std::env::current_exe().unwrap());
     command.args(["--exact", "--include-ignored", "--nocapture", std::thread::current().name().unwrap()]);
-    Some(command.env(IN_CHILD, "1").stdout(Stdio::piped()).spawn().unwrap())
+    command.env(IN_CHILD, "1").stdout(Stdio::piped()).spawn().unwrap()
 }
 
 /// Waits for the child's end. Returns whether the kernel killed it, and what it said behind `> `.
@@ -82,7 +82,6 @@ fn a_frozen_owner_never_wakes() {
         drop(first);
         freeze();
     });
-    let Some(child) = child else { return };
     assert_eq!(fate_after_freeze(child), (true, vec!["freezing".into()]));
 }
 
@@ -96,7 +95,6 @@ fn a_blocked_owner_dies_before_the_next_begins() {
         let _next = soon(seed.lock("l")).await;
         println!("> second owner");
     });
-    let Some(child) = child else { return };
     assert_eq!(fate(child, |_| ()), (true, vec!["first owner".into()]));
 }
 
@@ -111,7 +109,6 @@ fn a_turn_stays_guarded_after_its_member_has_stopped() {
         drop(seed);
         std::thread::sleep(T * 5);
     });
-    let Some(child) = child else { return };
     assert_eq!(fate(child, |_| ()), (true, vec!["owner".into()]));
 }
 
@@ -127,7 +124,6 @@ fn renewed_dropped_and_untaken_turns_kill_nobody() {
         drop(turn);
         freeze();
     });
-    let Some(child) = child else { return };
     assert_eq!(fate_after_freeze(child), (false, vec!["freezing".into(), "awake".into()]));
 }
 
@@ -146,7 +142,6 @@ fn a_refused_timer_is_an_error() {
         setrlimit(Resource::RLIMIT_SIGPENDING, 0, 0).unwrap();
         say_refusal(network).await;
     });
-    let Some(child) = child else { return };
     assert!(fate(child, |_| ()).1[0].contains("timer_create failed"));
 }
 
@@ -154,7 +149,7 @@ fn a_refused_timer_is_an_error() {
 #[ignore = "needs user namespaces"]
 fn process_one_gets_an_error() {
     let unshare = ["unshare", "--user", "--pid", "--fork"];
-    let Some(child) = in_child(&unshare, say_refusal) else { return };
+    let child = in_child(&unshare, say_refusal);
     assert!(fate(child, |_| ()).1[0].contains("process 1"));
 }
 

@@ -2,25 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use futures_core::Stream;
 use proptest::prelude::*;
 use tokio::sync::watch;
-use tokio::time::timeout;
 
-use super::cluster::{LONG, builder, start, three};
-use crate::event::{Event, ExclusionCause, State, ViewChange};
-use crate::member::{ClusterId, Member, MemberId, RecordFault};
+use super::cluster::{builder, start};
+use super::*;
+use crate::event::{ExclusionCause, ViewChange};
+use crate::member::RecordFault;
 use crate::runtime::events::EventSink;
 use crate::runtime::members::MemberList;
-use crate::runtime::{CommandError, Departure, EventStream, Gms, MemberChange, MemberStream};
-use crate::testing::{addr, first_view, id, leave, member, timing, view_with};
-use crate::token::Token;
+use crate::runtime::{Departure, EventStream, MemberChange, MemberStream};
 use crate::transport::Transport;
-use crate::transport::memory::MemoryNetwork;
-use crate::view::{Change, View};
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -211,7 +206,7 @@ async fn the_member_stream_ends_with_an_empty_list() {
 }
 
 /// Reads on until `pick` returns a value.
-async fn until<T>(changes: &mut MemberStream, pick: impl Fn(MemberChange) -> Option<T>) -> T {
+async fn read_until<T>(changes: &mut MemberStream, pick: impl Fn(MemberChange) -> Option<T>) -> T {
     loop {
         if let Some(found) = pick(timeout(LONG, changes.next()).await.unwrap().unwrap()) {
             return found;
@@ -226,18 +221,14 @@ async fn tags_wait_until_the_member_can_publish() {
     gms.set_tags(vec![("early".into(), "1".into())]).await.unwrap();
     gms.set_tag("joining", "1").await.unwrap();
     let m0 = start(&network, 0, builder(0)).await;
-    let has_tags = |count| {
-        move |view: &Option<Arc<View>>| {
-            view.as_ref().and_then(|view| view.by_name("m1")).is_some_and(|m1| m1.tags.len() == count)
-        }
-    };
-    timeout(LONG, m0.gms.watch_view().wait_for(has_tags(2))).await.unwrap().unwrap();
+    let has_tags = |view: &View, count| view.by_name("m1").is_some_and(|m1| m1.tags.len() == count);
+    until(&m0.gms, |view| has_tags(view, 2)).await;
 
     network.isolate(&[addr(1)]);
-    until(&mut gms.watch_members(), |change| (change == MemberChange::Stale).then_some(())).await;
+    read_until(&mut gms.watch_members(), |change| (change == MemberChange::Stale).then_some(())).await;
     gms.set_tag("isolated", "1").await.unwrap();
     network.heal();
-    timeout(LONG, m0.gms.watch_view().wait_for(has_tags(3))).await.unwrap().unwrap();
+    until(&m0.gms, |view| has_tags(view, 3)).await;
 }
 
 #[gms_lab::test]
@@ -246,10 +237,10 @@ async fn the_list_is_stale_without_a_majority() {
     let [m0, _m1, _m2] = three(&network).await;
     let mut changes = m0.gms.watch_members();
     network.isolate(&[addr(0)]);
-    until(&mut changes, |change| (change == MemberChange::Stale).then_some(())).await;
+    read_until(&mut changes, |change| (change == MemberChange::Stale).then_some(())).await;
     assert_eq!(m0.gms.state(), State::Isolated);
     network.heal();
-    until(&mut changes, |change| (change == MemberChange::Current).then_some(())).await;
+    read_until(&mut changes, |change| (change == MemberChange::Current).then_some(())).await;
 }
 
 #[gms_lab::test]
@@ -260,15 +251,13 @@ async fn a_slow_reader_learns_why_members_went() {
         members.push(start(&network, n, builder(n).rejoin(false)).await.gms);
     }
     let (mut changes, mut views) = (members[0].watch_members(), members[0].watch_view());
-    until(&mut changes, |change| matches!(change, MemberChange::Added(it) if it.name == "m3").then_some(()))
-        .await;
+    read_until(&mut changes, pick!(MemberChange::Added(it) if it.name == "m3" => ())).await;
     members[1].leave().await;
     members[2].abort();
     members[0].remove(members[3].me().id, "too old").await.unwrap();
     timeout(LONG, views.wait_for(|view| view.as_ref().unwrap().len() == 1)).await.unwrap().unwrap();
     for _ in 1..4 {
-        let removed = |change| if let MemberChange::Removed(it) = change { Some(it) } else { None };
-        let member = until(&mut changes, removed).await;
+        let member = read_until(&mut changes, pick!(MemberChange::Removed(it) => it)).await;
         match (member.name.as_str(), changes.departure(&member)) {
             ("m1", Departure::Left) | ("m2", Departure::Crashed(_)) => {}
             ("m3", Departure::Expelled(reason)) => assert_eq!(reason, "too old"),

@@ -2,12 +2,9 @@
 
 use super::*;
 use crate::runtime::AskError;
-use crate::testing::id;
 
 async fn until_version(gms: &Gms, version: u8) {
-    let mut views = gms.watch_view();
-    let uses = views.wait_for(|view| view.as_ref().is_some_and(|view| view.wire_version().0 == version));
-    timeout(LONG, uses).await.unwrap().unwrap();
+    until(gms, |view| view.wire_version().0 == version).await;
 }
 
 #[gms_lab::test]

@@ -7,31 +7,25 @@ use std::task::{Context, Poll, Waker};
 
 use super::cluster::{Running, builder, start};
 use super::*;
-use crate::Token;
 use crate::roles::MoveRefusal;
 use crate::runtime::request::Request;
 use crate::runtime::{MoveError, Role, Shards, Turn};
 use crate::trace::{StepKind, TraceSink, TraceStep};
 
-async fn take(members: &mut [Running]) -> Vec<Role> {
-    for member in &mut *members {
+/// Three members with a lease, and the role that each has then asked for.
+async fn candidates() -> (Vec<Running>, Vec<Role>) {
+    let mut members = Vec::from(three(&MemoryNetwork::new()).await);
+    for member in &mut members {
         member.until_lease().await;
     }
-    members.iter().map(|member| member.gms.role("job").expect("nobody has taken it here")).collect()
+    let roles = members.iter().map(|member| member.gms.role("job").expect("nobody has taken it")).collect();
+    (members, roles)
 }
 
 /// The next turn that any of them gets but `except`, and whose it is.
 async fn next_turn_but(roles: &mut [Role], except: Option<usize>) -> (usize, Option<Turn>) {
-    let mut waiting: Vec<_> = roles.iter_mut().map(|role| Box::pin(role.next())).collect();
-    poll_fn(|context| {
-        for (n, next) in waiting.iter_mut().enumerate().filter(|(n, _)| Some(*n) != except) {
-            if let Poll::Ready(turn) = pin!(next).poll(context) {
-                return Poll::Ready((n, turn));
-            }
-        }
-        Poll::Pending
-    })
-    .await
+    let others = roles.iter_mut().enumerate().filter(|(n, _)| Some(*n) != except);
+    first_of(others.map(|(n, role)| (n, role.next()))).await
 }
 
 async fn next_turn(roles: &mut [Role]) -> (usize, Turn) {
@@ -39,11 +33,13 @@ async fn next_turn(roles: &mut [Role]) -> (usize, Turn) {
     (owner, turn.expect("the member runs"))
 }
 
-/// The place of the first that is done.
-async fn first_of<F: Future + Unpin>(mut waiting: Vec<F>) -> usize {
+/// The number and the result of the first of these numbered futures that is done.
+async fn first_of<F: Future>(futures: impl Iterator<Item = (usize, F)>) -> (usize, F::Output) {
+    let mut waiting: Vec<_> = futures.map(|(n, future)| (n, Box::pin(future))).collect();
     poll_fn(|context| {
-        let place = waiting.iter_mut().position(|one| pin!(one).poll(context).is_ready());
-        place.map_or(Poll::Pending, Poll::Ready)
+        let mut polls =
+            waiting.iter_mut().map(|(n, one)| one.as_mut().poll(context).map(|result| (*n, result)));
+        polls.find(Poll::is_ready).unwrap_or(Poll::Pending)
     })
     .await
 }
@@ -56,8 +52,7 @@ pub(super) async fn soon<F: Future>(what: F) -> F::Output {
 //= docs/protocol.md#ro-3
 //= docs/protocol.md#ro-5
 async fn a_role_has_one_owner_until_that_gives_it_up() {
-    let mut members = three(&MemoryNetwork::new()).await;
-    let mut roles = take(&mut members).await;
+    let (members, mut roles) = candidates().await;
     assert_eq!(members[0].gms.role("job").map(drop), Err(RoleError::Taken("job".into())));
     let mut newest = Token::NONE;
     for _ in 0..3 {
@@ -74,8 +69,7 @@ async fn a_role_has_one_owner_until_that_gives_it_up() {
 #[gms_lab::test]
 //= docs/protocol.md#ro-6
 async fn another_takes_over_when_the_owner_dies() {
-    let mut members = Vec::from(three(&MemoryNetwork::new()).await);
-    let mut roles = take(&mut members).await;
+    let (mut members, mut roles) = candidates().await;
     let (owner, turn) = next_turn(&mut roles).await;
     members[owner].gms.abort();
     soon(turn.ended()).await;
@@ -89,8 +83,7 @@ async fn another_takes_over_when_the_owner_dies() {
 #[gms_lab::test]
 //= docs/protocol.md#ro-8
 async fn a_member_that_drains_hands_over() {
-    let mut members = three(&MemoryNetwork::new()).await;
-    let mut roles = take(&mut members).await;
+    let (members, mut roles) = candidates().await;
     let (owner, turn) = next_turn(&mut roles).await;
     members[owner].gms.drain().await.expect("it is in a view");
     soon(turn.handover_asked()).await;
@@ -109,8 +102,7 @@ async fn a_member_that_drains_hands_over() {
 #[gms_lab::test]
 //= docs/protocol.md#ro-8
 async fn a_role_moves_to_the_chosen_member() {
-    let mut members = three(&MemoryNetwork::new()).await;
-    let mut roles = take(&mut members).await;
+    let (mut members, mut roles) = candidates().await;
     let (owner, turn) = next_turn(&mut roles).await;
     let (to, asker) = ((owner + 1) % 3, (owner + 2) % 3);
     let knows_all = |view: &View| {
@@ -141,8 +133,8 @@ async fn shards_are_shared_and_their_count_is_agreed_on() {
     }
     let mut second = members[1].gms.shards("tenants", 6).expect("it agrees");
     for _ in 0..3 {
-        let asked = turns.iter().map(|(_, turn)| Box::pin(turn.handover_asked()));
-        let place = soon(first_of(asked.collect())).await;
+        let (place, ()) =
+            soon(first_of(turns.iter().map(|(_, turn)| turn.handover_asked()).enumerate())).await;
         turns.remove(place);
         turns.push(soon(second.next()).await.expect("both agree").expect("the member runs"));
     }
@@ -158,8 +150,8 @@ async fn shards_are_shared_and_their_count_is_agreed_on() {
     // The newcomer gets its share as soon as the others have finished.
     let mut newcomer = members[2].gms.shards("tenants", 6).expect("it agrees");
     for _ in 0..2 {
-        let asked = turns.iter().map(|(_, turn)| Box::pin(turn.handover_asked()));
-        let place = soon(first_of(asked.collect())).await;
+        let (place, ()) =
+            soon(first_of(turns.iter().map(|(_, turn)| turn.handover_asked()).enumerate())).await;
         turns.remove(place);
         soon(newcomer.next()).await.expect("it agrees").expect("the member runs");
     }
@@ -167,22 +159,14 @@ async fn shards_are_shared_and_their_count_is_agreed_on() {
 
 #[gms_lab::test]
 async fn a_turn_that_was_lost_unseen_does_not_block_the_next() {
-    let mut members = three(&MemoryNetwork::new()).await;
-    let mut roles = take(&mut members).await;
+    let (mut members, mut roles) = candidates().await;
     let owner_of = |view: &View| view.role("job").and_then(|role| role.member());
-    let mut first = None;
-    members[0]
-        .until_view(|change| {
-            first = owner_of(&change.view);
-            first.is_some()
-        })
-        .await;
+    let first = owner_of(&members[0].until_view(|change| owner_of(&change.view).is_some()).await.view);
     let owner = members.iter().position(|member| Some(member.id()) == first).expect("it is one of these");
     members[(owner + 1) % 3].gms.remove(members[owner].id(), "test").await.expect("it can be spared");
     // The others give it up before they ever work on it.
-    let role = roles.remove(owner);
+    let mut role = roles.remove(owner);
     drop(roles);
-    let mut role = role;
     assert!(soon(role.next()).await.expect("it comes back").is_valid());
 }
 
@@ -199,8 +183,7 @@ async fn tags_change_while_the_member_runs() {
 
 #[gms_lab::test]
 async fn a_stuck_loop_still_asks_for_handover() {
-    let mut members = three(&MemoryNetwork::new()).await;
-    let mut roles = take(&mut members).await;
+    let (members, mut roles) = candidates().await;
     let (owner, turn) = next_turn(&mut roles).await;
     let (_release, held) = std::sync::mpsc::channel::<()>();
     members[owner].gms.parts().1.send(Request::Stall(held, Box::new(Request::Wake)));

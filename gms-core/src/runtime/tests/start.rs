@@ -1,29 +1,18 @@
 //! What a member refuses to start with, and what it says for itself when it started.
 
+use super::cluster::last_event;
 use super::*;
-use crate::codec::encode_datagram;
 use crate::config::Config;
 use crate::engine::Setup;
-use crate::member::Endpoint;
-use crate::message::{Datagram, DatagramBody, Head};
 use crate::runtime::driver::Driver;
 use crate::runtime::resolve::{LocalAddresses, Resolver};
 use crate::runtime::{Builder, JoinError, StartError};
-use crate::seeds::{SeedList, SeedName};
-use crate::testing::id;
 use crate::trace::{TraceSink, TraceStep, Tracer};
 use crate::transport::{Outgoing, Transport};
-use crate::view::ViewId;
-
-/// Generous: what is waited for takes milliseconds.
-const LONG: Duration = Duration::from_secs(60);
 
 async fn refused(builder: Builder) -> String {
     let network = MemoryNetwork::new();
-    match builder.start(network.bind(addr(0))).await {
-        Err(error) => error.to_string(),
-        Ok(_) => panic!("it started"),
-    }
+    builder.start(network.bind(addr(0))).await.map(drop).expect_err("it is refused").to_string()
 }
 
 #[gms_lab::test]
@@ -61,20 +50,13 @@ async fn a_refused_start_closes_the_transport() {
 fn a_member_runs_beside_any_runtime() {
     let bare = tokio::runtime::Builder::new_current_thread().build().unwrap();
     let network = MemoryNetwork::new();
-    let (gms, mut events) = bare.block_on(Gms::builder("c").name("m0").start(network.bind(addr(0)))).unwrap();
+    let (gms, events) = bare.block_on(Gms::builder("c").name("m0").start(network.bind(addr(0)))).unwrap();
     assert_eq!(gms.me().name, "m0");
     assert_eq!(gms.me().endpoint.addr, addr(0));
     gms.abort();
     assert_eq!(bare.block_on(gms.stopped()), StopReason::Aborted);
     assert!(!network.is_bound(addr(0)));
-    let last = bare.block_on(async {
-        let mut last = None;
-        while let Some(event) = events.next().await {
-            last = Some(event);
-        }
-        last
-    });
-    assert_eq!(last, Some(Event::Stopped { reason: StopReason::Aborted }));
+    assert_eq!(bare.block_on(last_event(events)), Some(Event::Stopped { reason: StopReason::Aborted }));
     assert!(!gms.lease().is_valid());
     assert_eq!(gms.view(), None);
 }
@@ -92,17 +74,15 @@ async fn a_loop_that_dies_leaves_nobody_waiting() {
     let network = MemoryNetwork::new();
     let stranger = network.bind(addr(1));
     let started = Gms::builder("c").name("m0").trace(Box::new(Bomb)).start(network.bind(addr(0))).await;
-    let (gms, mut events) = started.expect("it starts");
-    let mut bytes = Vec::new();
+    let (gms, events) = started.expect("it starts");
     let head = Head { sender: id(1).short(), recipient: id(0).short(), ..Head::default() };
     let body = DatagramBody::NotAMember { view: ViewId(1) };
-    encode_datagram(&Datagram { head, body }, &mut bytes).expect("it is small");
+    let bytes = encoded_datagram(&Datagram { head, body });
     stranger.send(&mut vec![Outgoing { to: addr(0), bytes: bytes.into() }]).await.expect("it is open");
     assert_eq!(timeout(LONG, gms.stopped()).await, Ok(StopReason::Aborted));
     assert!(matches!(gms.joined().await, Err(JoinError::Stopped(StopReason::Aborted))));
     assert_eq!(gms.status().await, Err(CommandError::Stopped));
-    let ends = async { while events.next().await.is_some() {} };
-    timeout(LONG, ends).await.expect("the stream ends");
+    soon(last_event(events)).await;
     let closed = async {
         while network.is_bound(addr(0)) {
             tokio::task::yield_now().await;

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use serde::de::DeserializeOwned;
 
 use super::*;
-use crate::codec::{decode_frame, encode_frame};
+use crate::codec::decode_frame;
 use crate::model::candidacy::Candidacy;
 use crate::roles::testing::Fixture;
 use crate::roles::{Action, Cause, Outcome, Unfit};
@@ -13,8 +13,7 @@ use crate::view::decoded::JobChange;
 /// The view as a joiner gets it.
 fn sent(view: &View) -> View {
     let whole = Installation::Whole { view: Box::new(view.clone()), rest: Duration::ZERO };
-    let mut bytes = Vec::new();
-    encode_frame(&Frame { head: Head::default(), body: FrameBody::Install(whole) }, &mut bytes).unwrap();
+    let bytes = encoded_frame(&Frame { head: Head::default(), body: FrameBody::Install(whole) });
     match decode_frame(&bytes).unwrap().body {
         FrameBody::Install(Installation::Whole { view, .. }) if view.is_plausible() => *view,
         other => panic!("{other:?}"),

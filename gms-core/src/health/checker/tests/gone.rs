@@ -32,10 +32,12 @@ fn is_gone_after_the_grace(test: &mut Fixture) {
 
 #[test]
 //= docs/protocol.md#fd-21
-fn a_member_of_another_cluster_is_gone() {
-    let mut test = checking();
-    test.probe_brings(ProbeOutcome::Elsewhere);
-    assert_eq!(test.verdict(3), Some(Verdict::Gone));
+fn another_cluster_or_incarnation_proves_it_gone() {
+    for outcome in [ProbeOutcome::Elsewhere, ProbeOutcome::Other(id(30))] {
+        let mut test = checking();
+        test.probe_brings(outcome);
+        assert_eq!(test.verdict(3), Some(Verdict::Gone), "{outcome:?}");
+    }
 }
 
 #[test]
@@ -57,8 +59,7 @@ fn refused_to_two_and_once_more_is_gone() {
 #[test]
 //= docs/protocol.md#fd-21
 fn a_listener_that_is_back_keeps_its_member() {
-    let mut test = Fixture::new(5, 0);
-    test.pass(300, &[1, 2, 3, 4]);
+    let mut test = Fixture::new(5, 0).after(300, &[1, 2, 3, 4]);
     test.hears_report(2, 4, request(3, Reason::Refused, None));
     test.probe_brings(ProbeOutcome::Refused);
     test.finds_nobody_at(3);
@@ -78,8 +79,7 @@ fn only_a_refused_last_look_proves_anything() {
     let outcomes =
         [ProbeOutcome::TimedOut, ProbeOutcome::Reset, ProbeOutcome::Joining, ProbeOutcome::LocalFault];
     for outcome in outcomes {
-        let mut test = refused_to_two();
-        test.pass(10, &[1, 2, 4]);
+        let mut test = refused_to_two().after(10, &[1, 2, 4]);
         test.probe_brings(outcome);
         test.lines();
         test.pass(100, &[1, 2, 4]);
@@ -96,8 +96,7 @@ fn only_a_refused_last_look_proves_anything() {
 #[test]
 //= docs/protocol.md#fd-28
 fn a_process_that_answers_is_not_gone() {
-    let mut test = refused_to_two();
-    test.pass(10, &[1, 2, 4]);
+    let mut test = refused_to_two().after(10, &[1, 2, 4]);
     test.probe_brings(ProbeOutcome::Sick);
     test.finds_nobody_at(3);
     assert_eq!(test.verdict(3), None);
@@ -129,8 +128,7 @@ fn refused_to_others_alone_is_not_gone() {
 
 #[test]
 fn a_heartbeat_within_the_grace_makes_it_alive() {
-    let mut test = refused_to_two();
-    test.pass(5, &[1, 2, 4]);
+    let mut test = refused_to_two().after(5, &[1, 2, 4]);
     test.answers(3);
     test.pass(20, &[1, 2, 3, 4]);
     assert_eq!(test.verdict(3), None);
@@ -155,8 +153,7 @@ fn the_grace_follows_the_round_trip() {
 
 #[test]
 fn of_two_members_one_may_prove_it() {
-    let mut test = Fixture::new(2, 0);
-    test.pass(1000, &[]);
+    let mut test = Fixture::new(2, 0).after(1000, &[]);
     test.probe_brings(ProbeOutcome::Refused);
     refuses_again(&mut test, 1, 10, &[]);
     assert_eq!(test.verdict(1), Some(Verdict::Gone));
@@ -167,8 +164,7 @@ fn of_two_members_one_may_prove_it() {
 //= docs/protocol.md#fd-21
 fn a_third_member_makes_one_refusal_too_few() {
     for (stage, was_found) in [("in the grace", false), ("at the last look", false), ("found", true)] {
-        let mut test = Fixture::new(2, 0);
-        test.pass(1000, &[]);
+        let mut test = Fixture::new(2, 0).after(1000, &[]);
         test.probe_brings(ProbeOutcome::Refused);
         match stage {
             "in the grace" => test.pass(5, &[]),
@@ -195,11 +191,7 @@ fn a_late_finding_takes_nothing_back() {
 }
 
 #[test]
-fn another_incarnation_at_the_address_proves_it_gone() {
-    let mut test = checking();
-    test.probe_brings(ProbeOutcome::Other(id(30)));
-    assert_eq!(test.verdict(3), Some(Verdict::Gone));
-
+fn a_verifier_that_met_a_successor_was_refused() {
     let mut verified = checking();
     verified.probe_brings(ProbeOutcome::TimedOut);
     verified.hears_finding(4, 3, Finding::Other(id(30)));
@@ -212,8 +204,7 @@ fn another_incarnation_at_the_address_proves_it_gone() {
 
 #[test]
 fn an_accuser_that_met_a_successor_was_refused() {
-    let mut test = Fixture::new(3, 0);
-    test.pass(200, &[1, 2]);
+    let mut test = Fixture::new(3, 0).after(200, &[1, 2]);
     test.hears_report(1, 4, request(2, Reason::Replaced, Some(30)));
     test.probe_brings(ProbeOutcome::Refused);
     refuses_again(&mut test, 2, 10, &[1]);
@@ -226,8 +217,7 @@ fn a_pause_extends_the_grace() {
     in_grace.pauses(300);
     is_gone_after_the_grace(&mut in_grace);
 
-    let mut unheard = checking();
-    unheard.pass(1100, &[1, 2, 3, 4]);
+    let mut unheard = checking().after(1100, &[1, 2, 3, 4]);
     unheard.pauses(300);
     unheard.hears(3);
     assert!(unheard.lines_with("m3 passed").is_empty(), "1400 after it began, of which 300 were a pause");
@@ -259,8 +249,7 @@ fn looks_at_once(test: &mut Fixture) -> bool {
 
 /// m0 of six, which has just found m2 gone.
 fn after_a_proved_death() -> Fixture {
-    let mut test = Fixture::new(6, 0);
-    test.pass(300, &[1, 2, 3, 4, 5]);
+    let mut test = Fixture::new(6, 0).after(300, &[1, 2, 3, 4, 5]);
     accuses(&mut test, 2, Reason::Refused);
     test.probe_brings(ProbeOutcome::Refused);
     assert!(!looks_at_once(&mut test));
@@ -281,8 +270,7 @@ fn proof_of_death_ends_the_grace() {
 //= docs/protocol.md#fd-21
 fn dying_with_the_watcher_needs_no_grace() {
     for (n, later, is_waived) in [(3, 1, true), (3, 40, false), (4, 1, false)] {
-        let mut test = after_a_proved_death();
-        test.pass(later, &[]);
+        let mut test = after_a_proved_death().after(later, &[]);
         accuses(&mut test, n, Reason::Refused);
         test.probe_brings(ProbeOutcome::Refused);
         assert!(!looks_at_once(&mut test), "it may still answer datagrams");

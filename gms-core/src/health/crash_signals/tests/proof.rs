@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::proof::NoProof;
-use crate::testing::*;
 
 /// The reasons for which m2 has accused m3.
 fn reasons(test: &mut Fixture) -> Vec<String> {
@@ -18,8 +17,7 @@ fn unproved_endings_accuse_without_proof() {
         (WatchEnd::Broken, NoProof::NotDirect),
         (WatchEnd::Broken, NoProof::Reset),
     ] {
-        let mut test = resting(5, 2);
-        test.watch_ends(WatchReport::unproved(end, why));
+        let mut test = watch_ended(WatchReport::unproved(end, why));
         test.probe_brings(ProbeOutcome::Refused);
         assert_eq!(reasons(&mut test), [Reason::Refused.to_string()]);
         assert_eq!(test.health.missing_proof(&id(3)), why);
@@ -31,9 +29,8 @@ fn beside_an_old_build() -> Fixture {
     let view = view_with(5, 5, timing());
     let wire = WireVersions { oldest: WireVersion(1), newest: WireVersion(1) };
     let old = Member { version: 1, wire, ..view.member(&id(4)).unwrap().clone() };
-    let view = view.apply(&Change { updated: vec![old.into()], ..Change::empty(&view, id(0)) }).unwrap();
-    let mut test = Fixture::in_view(view, 2);
-    test.pass(100, &[0, 1, 3, 4]);
+    let view = changed(&view, |change| change.updated.push(old.into()));
+    let mut test = Fixture::in_view(view, 2).after(100, &[0, 1, 3, 4]);
     test.watches();
     test
 }
@@ -79,8 +76,7 @@ fn proof_survives_recent_looks_and_quick_restarts() {
 
 #[test]
 fn an_answer_refutes_the_proof() {
-    let mut test = resting(5, 2);
-    test.watch_ends(WatchReport::proved());
+    let mut test = watch_ended(WatchReport::proved());
     test.probe_brings(ProbeOutcome::Ok);
     test.pass(300, &[0, 1, 3, 4]);
     test.watch_ends(WatchEnd::Refused);

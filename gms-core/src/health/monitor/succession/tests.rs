@@ -55,8 +55,7 @@ fn without_a_seat_nobody_ever_checks() {
 
 #[test]
 fn what_is_over_is_forgotten() {
-    let mut test = Fixture::new(5, 2);
-    test.pass(1_050, &[0, 1, 4]);
+    let mut test = Fixture::new(5, 2).after(1_050, &[0, 1, 4]);
     assert_eq!(test.health.peers.iter().count(), 1, "m3 is asked whether it lives");
     test.hears(3);
     test.with(|health, facts, out| health.watch_links(facts, out));
@@ -92,8 +91,7 @@ fn an_accusation_right_after_a_sweep_passes_over_nobody() {
 #[test]
 //= docs/protocol.md#lv-12
 fn quiet_members_are_checked_although_the_accused_is_gone_before_the_next_look() {
-    let mut test = Fixture::in_view(view_with(200, 3, timing()), 0);
-    test.pass(500, &[1, 2]);
+    let mut test = Fixture::in_view(view_with(200, 3, timing()), 0).after(500, &[1, 2]);
     test.now = test.health.next_full_sweep.max(test.now);
     test.with(|health, facts, out| health.sweep(facts, out));
     test.hears_accusation(60, 1, &[50], Flags::default());

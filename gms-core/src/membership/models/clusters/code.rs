@@ -150,13 +150,8 @@ impl World {
                 let accepted = accepted.map(|tag| place(&mut names.changes, tag));
                 let newer = shown.view.0.saturating_sub(view.id().0);
                 if age < ticks(view.timing().member_timeout) {
-                    echoes.push((
-                        number_of(&record.id()),
-                        newer,
-                        accepted,
-                        age,
-                        sent >= service.startup_grace_ends,
-                    ));
+                    let is_after_rest = sent >= service.startup_grace_ends;
+                    echoes.push((number_of(&record.id()), newer, accepted, age, is_after_rest));
                 }
             }
         }

@@ -8,6 +8,7 @@ use super::admitting::Proposal;
 use super::setting::{Flaw, Setting, at};
 use crate::health::isolation::{self, Isolation, Pending};
 use crate::membership::acceptor::Acceptor;
+use crate::membership::models::numbered;
 use crate::membership::past::Past;
 use crate::testing::*;
 
@@ -25,8 +26,7 @@ pub(super) struct Service {
 
 impl Service {
     pub(super) fn new(now: Timestamp, view: Arc<View>, startup_grace_ends: Timestamp) -> Self {
-        let mut contacts = Contacts::default();
-        contacts.install(&view, now);
+        let contacts = Contacts::since(now, &view);
         Self { view, contacts, began: now, startup_grace_ends, acceptor: Acceptor::default(), proposal: None }
     }
 
@@ -65,9 +65,9 @@ impl Service {
     /// Sends a datagram to `by`, which reads it and answers. Reads the answer.
     pub(super) fn exchange(&mut self, now: Timestamp, me: &MemberId, by: &MemberId, other: &mut Self) {
         let question = self.head(now, me, by);
-        other.read(now, &question);
+        other.contacts.hear(&question, now);
         let answer = other.head(now, by, me);
-        self.read(now, &answer);
+        self.contacts.hear(&answer, now);
     }
 
     fn head(&mut self, now: Timestamp, from: &MemberId, to: &MemberId) -> Head {
@@ -82,11 +82,6 @@ impl Service {
             echo: self.contacts.take_ack(place, now),
             ..Head::default()
         }
-    }
-
-    fn read(&mut self, now: Timestamp, head: &Head) {
-        let place = self.contacts.index_of(head.sender).expect("members write to members");
-        self.contacts.handle_datagram(place, head, Answers::Nothing, now);
     }
 }
 
@@ -103,8 +98,7 @@ pub(super) struct Process {
 impl Process {
     /// A process that has just started at `host`.
     pub(super) fn new(host: usize, id: MemberId) -> Self {
-        let host = u8::try_from(host).expect("few hosts");
-        let me = Member { id, seat: Some(seed(host)), ..member(host) };
+        let me = Member { id, ..seated(numbered(host)) };
         Self { me: Arc::new(me), past: Past::default(), service: None, old_service: None }
     }
 

@@ -16,6 +16,7 @@ use crate::config::TimingOverrides;
 use crate::membership::abandon;
 use crate::membership::bootstrap::Bootstrap;
 use crate::membership::joiner::Joiner;
+use crate::membership::models::{number_of, numbered};
 use crate::membership::seed_table::{SeedTable, asked};
 use crate::testing::*;
 
@@ -105,7 +106,7 @@ impl World {
     fn draw_id(&mut self, host: usize) -> MemberId {
         self.ids += 1;
         let mut bytes = [0xff; 16];
-        bytes[0] = u8::try_from(host).expect("few hosts");
+        bytes[0] = numbered(host);
         bytes[1..5].copy_from_slice(&self.ids.to_be_bytes());
         MemberId::from_bytes(bytes)
     }
@@ -228,7 +229,7 @@ impl World {
 
     /// Sends a process its first view. Two are on their way to it at most; the oldest is lost.
     pub(super) fn invite(&mut self, id: MemberId, view: &Arc<View>, startup_grace_ends: Timestamp) {
-        let host = crate::membership::models::number_of(&id);
+        let host = number_of(&id);
         let mut earlier = (0..self.invitations.len()).filter(|place| self.invitations[*place].host == host);
         if let (Some(oldest), Some(_)) = (earlier.next(), earlier.next()) {
             self.invitations.remove(oldest);

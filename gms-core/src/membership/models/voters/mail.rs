@@ -6,8 +6,7 @@
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 
-use super::World;
-use crate::membership::models::digest_of;
+use super::{World, digest_of, numbered};
 use crate::testing::*;
 
 /// A message that was sent once and may arrive from then on.
@@ -92,7 +91,7 @@ impl World {
                 FrameBody::Promised { base, .. }
                 | FrameBody::Accepted { base, .. }
                 | FrameBody::Refused { base, .. } => {
-                    let from = id(u8::try_from(e.from).expect("few members"));
+                    let from = id(numbered(e.from));
                     *base == held && receiver.proposer.awaits(&from, &e.body)
                 }
                 FrameBody::Install(Installation::Changes(changes)) => {

@@ -6,6 +6,7 @@
 use std::fmt;
 use std::hash::{Hash, Hasher};
 
+use super::numbered;
 use crate::membership::acceptor::Acceptor;
 use crate::membership::history::Decided;
 use crate::membership::leaving::Departures;
@@ -25,19 +26,6 @@ pub(in crate::membership::models) struct Voter {
     pub(in crate::membership::models) gone: bool,
 }
 
-impl Voter {
-    pub(in crate::membership::models) fn new(view: &Arc<View>) -> Self {
-        Self {
-            view: Arc::clone(view),
-            acceptor: Acceptor::default(),
-            proposer: Proposer::default(),
-            departures: None,
-            holders: Vec::new(),
-            gone: false,
-        }
-    }
-}
-
 impl Hash for Voter {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let accepted = self.acceptor.accepted().map(|a| (a.ballot, a.digest));
@@ -54,10 +42,21 @@ impl fmt::Debug for Voter {
 }
 
 impl Voter {
+    pub(in crate::membership::models) fn new(view: &Arc<View>) -> Self {
+        Self {
+            view: Arc::clone(view),
+            acceptor: Acceptor::default(),
+            proposer: Proposer::default(),
+            departures: None,
+            holders: Vec::new(),
+            gone: false,
+        }
+    }
+
     /// Whether it has left, or has decided the view without itself and only waits for others to
     /// have it.
     pub(super) fn has_decided_to_leave(&self, who: usize) -> bool {
-        let me = id(u8::try_from(who).expect("few members"));
+        let me = id(numbered(who));
         self.gone || self.departures.as_ref().is_some_and(|d| !d.view().contains(&me))
     }
 
@@ -66,7 +65,7 @@ impl Voter {
         if next.digest() != decided.digest {
             return;
         }
-        if !next.contains(&id(u8::try_from(who).expect("few members"))) {
+        if !next.contains(&id(numbered(who))) {
             self.gone = true;
             return;
         }
@@ -82,7 +81,7 @@ impl Voter {
             self.holders.push(from);
             self.holders.sort_unstable();
         }
-        let all_go = departures.handle_installed(id(u8::try_from(from).expect("few members")), out);
+        let all_go = departures.handle_installed(id(numbered(from)), out);
         if all_go {
             self.departures = None;
             // A member that decided the view without itself waited only for this.

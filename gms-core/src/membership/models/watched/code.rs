@@ -13,7 +13,7 @@ use crate::testing::*;
 impl World {
     /// Puts everything that matters for the future into one number. It has ages instead of times,
     /// and no age above the span after which it makes no difference.
-    pub(super) fn encode(&mut self, setting: &Setting) {
+    pub(in crate::membership::models) fn encode(&mut self, setting: &Setting) {
         let age = |tick: u64, cap: u64| (self.tick - tick).min(cap);
         let mut codes: Vec<Vec<u64>> = setting.others().map(|who| self.code_of(setting, who)).collect();
         if setting.changes.is_empty() && setting.flaw != Flaw::OneGrant {
