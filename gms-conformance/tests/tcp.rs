@@ -6,17 +6,19 @@
 #[path = "../examples/tcp/transport.rs"]
 mod transport;
 
-use std::io::{BufRead as _, BufReader};
+#[path = "support/processes.rs"]
+mod processes;
+
 use std::net::SocketAddr;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 use async_trait::async_trait;
 use gms_conformance::Kind;
-use gms_conformance::tools::in_time;
+use gms_conformance::shared::eventually;
 use gms_conformance::victim::{self, Victim};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use tokio::sync::mpsc;
+use processes::Example;
 use transport::TcpTransport;
 
 struct Tcp;
@@ -59,55 +61,24 @@ fn the_suite_names_what_it_cannot_run() {
 #[gms_lab::test]
 async fn three_survive_a_kill_and_stop_together() {
     let seeds = [(); 3].map(|()| gms_lab::free_addr());
-    let (sender, mut lines) = mpsc::unbounded_channel();
-    let start = |index: usize| Process::start(index, &seeds, sender.clone());
-    let mut processes = [0, 1, 2].map(start);
-    let mut until = async |wanted: &str| loop {
-        let (index, line) = lines.recv().await.unwrap();
-        if line.starts_with(wanted) {
-            break index;
-        }
-    };
-    let killed = in_time(until("step starts")).await;
-    processes[killed].signal(Signal::SIGKILL);
-    in_time(until(&format!("{} is gone: Crashed", seeds[killed]))).await;
-    assert_ne!(in_time(until("step starts")).await, killed);
-    processes[killed] = start(killed);
-    in_time(until(&format!("{} is alive", seeds[killed]))).await;
+    let (mut example, all) = (Example::of("tcp"), seeds.join(","));
+    seeds.iter().for_each(|bind| example.start(&[bind, &all]));
 
-    let owner = in_time(until("step starts")).await;
-    processes.iter().for_each(|process| process.signal(Signal::SIGINT));
-    assert_eq!(in_time(until("step ends")).await, owner);
-    // Each reader drops its sender when its process exits, which must be long before the grace ends.
-    drop(sender);
-    in_time(async { while lines.recv().await.is_some() {} }).await;
-    assert!(processes.iter_mut().all(|process| process.0.wait().unwrap().success()));
-}
+    let (killed, _) = example.wait("step starts");
+    example.processes[killed].kill().unwrap();
+    example.wait(&format!("{} is gone: Crashed", seeds[killed]));
+    assert_ne!(example.wait("step starts").0, killed);
 
-/// A run of the example. Dropping it kills the process.
-struct Process(Child);
+    example.start(&[&seeds[killed], &all]);
+    example.processes.remove(killed).wait().unwrap();
+    example.wait(&format!("{} is alive", seeds[killed]));
 
-impl Process {
-    fn start(index: usize, seeds: &[String], lines: mpsc::UnboundedSender<(usize, String)>) -> Self {
-        // Cargo puts examples beside the folder of the tests.
-        let mut command = Command::new(std::env::current_exe().unwrap().with_file_name("../examples/tcp"));
-        command.args([&seeds[index], &seeds.join(",")]).stdout(Stdio::piped());
-        let mut child = command.spawn().expect("cargo build --examples");
-        let stdout = BufReader::new(child.stdout.take().unwrap());
-        std::thread::spawn(move || {
-            stdout.lines().map_while(Result::ok).try_for_each(|line| lines.send((index, line)))
-        });
-        Self(child)
+    let (owner, _) = example.wait("step starts");
+    for process in &example.processes {
+        kill(Pid::from_raw(process.id().cast_signed()), Signal::SIGINT).unwrap();
     }
-
-    fn signal(&self, signal: Signal) {
-        kill(Pid::from_raw(self.0.id().cast_signed()), signal).unwrap();
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        drop(self.0.kill());
-        drop(self.0.wait());
-    }
+    assert_eq!(example.wait("step ends").0, owner);
+    // They must exit long before the grace ends.
+    eventually(|| example.processes.iter_mut().all(|process| process.try_wait().unwrap().is_some())).await;
+    assert!(example.processes.iter_mut().all(|process| process.wait().unwrap().success()));
 }

@@ -96,10 +96,6 @@ mod tests {
     #[test]
     fn a_datagram_to_a_closed_port_comes_back_with_its_address() {
         reads_refusal("127.0.0.1:0", "127.0.0.1:0", |to| to);
-    }
-
-    #[test]
-    fn so_it_does_over_ipv6_and_for_mapped_addresses() {
         reads_refusal("[::1]:0", "[::1]:0", |to| to);
         reads_refusal("[::]:0", "127.0.0.1:0", |to| crate::socket::for_socket(to, true));
     }

@@ -54,23 +54,10 @@ fn scan(at: SocketAddr) {
     }
 }
 
-fn random_bytes(at: SocketAddr) {
-    const SEED: u64 = 11;
-    let mut chance = fastrand::Rng::with_seed(SEED);
-    for i in 0..2000 {
-        let mut packet: Vec<u8> = (0..chance.usize(0..1400)).map(|_| chance.u8(..)).collect();
-        if let Some(first) = packet.first_mut().filter(|_| i % 2 == 0) {
-            // What looks like the first packet of a handshake.
-            *first |= 0xc0;
-        }
-        stranger(i).send_to(&packet, at).unwrap();
-    }
-}
-
-/// First packets of handshakes, each a new one, from another address.
-fn half_done_handshakes(at: SocketAddr, packets: &[Vec<u8>]) {
+/// Sends each packet from another address.
+fn send_as_strangers(at: SocketAddr, packets: impl IntoIterator<Item = Vec<u8>>) {
     for (i, packet) in (0..).zip(packets) {
-        stranger(i).send_to(packet, at).unwrap();
+        stranger(i).send_to(&packet, at).unwrap();
     }
 }
 
@@ -109,8 +96,9 @@ async fn floods_change_no_view_and_take_bounded_memory() {
     let before = dhat::HeapStats::get();
     let attacks = tokio::task::spawn_blocking(move || {
         scan(at);
-        random_bytes(at);
-        half_done_handshakes(at, &packets);
+        send_as_strangers(at, random_packets(11));
+        // First packets of handshakes that never go on.
+        send_as_strangers(at, packets);
     });
     in_time(attacks).await.unwrap();
     wrong_certificates(at, &ca).await;

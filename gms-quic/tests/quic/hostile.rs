@@ -10,16 +10,9 @@ use crate::support::*;
 //= docs/protocol.md#wr-4
 #[gms_lab::test]
 async fn random_bytes_change_counters_only() {
-    const SEED: u64 = 7;
-    let mut chance = fastrand::Rng::with_seed(SEED);
     let transport = open().await;
     let raw = UdpSocket::bind("127.0.0.1:0").unwrap();
-    for i in 0..2000 {
-        let mut packet: Vec<u8> = (0..chance.usize(1..1400)).map(|_| chance.u8(..)).collect();
-        if i % 2 == 0 {
-            // What looks like the first packet of a handshake.
-            packet[0] |= 0xc0;
-        }
+    for packet in random_packets(7) {
         let _ = raw.send_to(&packet, addr(&transport));
     }
     works(&transport).await;

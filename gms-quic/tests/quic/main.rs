@@ -9,6 +9,8 @@ mod own_certificates;
 mod paths;
 #[cfg(target_os = "linux")]
 mod priority;
+#[path = "../../../gms-conformance/tests/support/processes.rs"]
+mod processes;
 mod support;
 mod transport;
 #[cfg(target_os = "linux")]

@@ -137,6 +137,18 @@ pub fn initial(to: SocketAddr, config: &quinn::ClientConfig) -> Vec<u8> {
     packet
 }
 
+/// 2000 packets of random bytes. Every other one looks like the first packet of a handshake.
+pub fn random_packets(seed: u64) -> impl Iterator<Item = Vec<u8>> {
+    let mut chance = fastrand::Rng::with_seed(seed);
+    (0..2000).map(move |i| {
+        let mut packet: Vec<u8> = (0..chance.usize(0..1400)).map(|_| chance.u8(..)).collect();
+        if let Some(first) = packet.first_mut().filter(|_| i % 2 == 0) {
+            *first |= 0xc0;
+        }
+        packet
+    })
+}
+
 /// A socket of one of many strangers, each with an address of its own where the system has as many.
 pub fn stranger(number: u16) -> std::net::UdpSocket {
     let [high, low] = number.to_be_bytes();

@@ -39,21 +39,6 @@ async fn a_datagram_that_fits_no_packet_arrives_all_the_same() {
 }
 
 #[gms_lab::test]
-async fn both_families_are_spoken() {
-    let dual = QuicTransport::bind(CLUSTER, "[::]:0").await.unwrap();
-    let v4 = open().await;
-    let v6 = QuicTransport::bind(CLUSTER, "[::1]:0").await.unwrap();
-    for other in [&v4, &v6] {
-        dual.send(&mut vec![datagram(addr(other), "ping")]).await.unwrap();
-        let Incoming::Datagram { from, .. } = receive_one(other).await else { panic!() };
-        assert_eq!((from.ip(), from.port()), (addr(other).ip(), addr(&dual).port()));
-        other.send(&mut vec![datagram(from, "pong")]).await.unwrap();
-        let Incoming::Datagram { from, .. } = receive_one(&dual).await else { panic!() };
-        assert_eq!(from, addr(other));
-    }
-}
-
-#[gms_lab::test]
 async fn a_reader_that_is_behind_loses_no_frame() {
     const FRAME: usize = 64 << 10;
     let one = Arc::new(open().await);

@@ -126,16 +126,12 @@ fn handle_faults() {
     };
     PAGE.store(page, Ordering::Relaxed);
     let handler: extern "C" fn(c_int, *mut libc::siginfo_t, *mut c_void) = mend;
-    let mut action: libc::sigaction = default_action();
+    // SAFETY: zero is valid for every field.
+    let mut action: libc::sigaction = unsafe { std::mem::zeroed() };
     action.sa_sigaction = handler as usize;
     action.sa_flags = libc::SA_SIGINFO;
     // SAFETY: the handler makes one system call.
     unsafe { libc::sigaction(libc::SIGSEGV, &raw const action, ptr::null_mut()) };
-}
-
-fn default_action() -> libc::sigaction {
-    // SAFETY: zero is valid for every field.
-    unsafe { std::mem::zeroed() }
 }
 
 extern "C" fn mend(_: c_int, _: *mut libc::siginfo_t, _: *mut c_void) {

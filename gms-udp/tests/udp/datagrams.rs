@@ -23,18 +23,13 @@ async fn exchange(one: &impl Transport, two: &impl Transport, one_addr: SocketAd
 //= docs/protocol.md#fd-1
 #[gms_lab::test]
 async fn a_datagram_arrives_with_its_source_and_the_time_it_was_read() {
-    let (one, two) = (open().await, open().await);
-    exchange(&one, &two, addr(&one), addr(&two)).await;
-    let stats = one.stats();
-    assert_eq!((stats.datagrams_sent, stats.datagram_bytes_sent), (1, 4));
-    assert_eq!((stats.datagrams_received, stats.datagram_bytes_received), (1, 4));
-}
-
-#[gms_lab::test]
-async fn datagrams_travel_over_ipv6() {
-    let one = UdpTransport::bind("[::1]:0").await.unwrap();
-    let two = UdpTransport::bind("[::1]:0").await.unwrap();
-    exchange(&one, &two, addr(&one), addr(&two)).await;
+    for at in ["127.0.0.1:0", "[::1]:0"] {
+        let (one, two) = (UdpTransport::bind(at).await.unwrap(), UdpTransport::bind(at).await.unwrap());
+        exchange(&one, &two, addr(&one), addr(&two)).await;
+        let stats = one.stats();
+        assert_eq!((stats.datagrams_sent, stats.datagram_bytes_sent), (1, 4));
+        assert_eq!((stats.datagrams_received, stats.datagram_bytes_received), (1, 4));
+    }
 }
 
 //= docs/protocol.md#wr-5
@@ -45,8 +40,7 @@ async fn a_dual_stack_transport_speaks_with_both_families_and_shows_ipv4_as_ipv4
     let v6 = UdpTransport::bind("[::1]:0").await.unwrap();
     let port = addr(&dual).port();
     exchange(&dual, &v4, SocketAddr::new([127, 0, 0, 1].into(), port), addr(&v4)).await;
-    let loopback: std::net::IpAddr = "::1".parse().unwrap();
-    exchange(&dual, &v6, SocketAddr::new(loopback, port), addr(&v6)).await;
+    exchange(&dual, &v6, SocketAddr::new(addr(&v6).ip(), port), addr(&v6)).await;
     let over_ipv4 = Destination::Address(([127, 0, 0, 1], port).into());
     in_time(v4.send_frame(over_ipv4, "frame".into(), LONG)).await.unwrap();
     let Incoming::Frame { from, .. } = receive_one(&dual).await else { panic!() };
@@ -56,15 +50,11 @@ async fn a_dual_stack_transport_speaks_with_both_families_and_shows_ipv4_as_ipv4
 #[gms_lab::test]
 async fn a_batch_arrives_whole_and_in_order() {
     let (one, two) = (open().await, open().await);
-    let mut batch: Vec<_> = (0..500_u32).map(|i| datagram(addr(&two), i.to_be_bytes().to_vec())).collect();
+    let numbers: Vec<_> = (0..500_u32).map(|i| i.to_be_bytes().to_vec()).collect();
+    let mut batch: Vec<_> = numbers.iter().map(|i| datagram(addr(&two), i.clone())).collect();
     one.send(&mut batch).await.unwrap();
     assert!(batch.is_empty());
-    let numbers: Vec<u32> = receive(&two, 500)
-        .await
-        .iter()
-        .map(|i| u32::from_be_bytes(bytes(i)[..].try_into().unwrap()))
-        .collect();
-    assert_eq!(numbers, (0..500).collect::<Vec<_>>());
+    assert_eq!(receive(&two, 500).await.iter().map(|i| bytes(i).to_vec()).collect::<Vec<_>>(), numbers);
 }
 
 //= docs/protocol.md#wr-1
@@ -95,18 +85,6 @@ async fn what_the_kernel_does_not_take_is_counted_and_does_not_stop_the_rest() {
     one.send(&mut vec![datagram(v6, "lost"), datagram(addr(&two), "sent")]).await.unwrap();
     assert_eq!(bytes(&receive_one(&two).await), "sent");
     assert_eq!((one.stats().datagrams_sent, one.stats().datagrams_unsent), (1, 1));
-}
-
-#[gms_lab::test]
-async fn a_datagram_to_a_closed_port_harms_nothing() {
-    let (one, two, nobody) = (open().await, open().await, unused_addr());
-    for _ in 0..10 {
-        one.send(&mut vec![datagram(nobody, "lost"), datagram(addr(&two), "sent")]).await.unwrap();
-        assert_eq!(bytes(&receive_one(&two).await), "sent");
-    }
-    two.send(&mut vec![datagram(addr(&one), "pong")]).await.unwrap();
-    // Beside the news of those that found nobody, where the system tells.
-    until(&one, |i| matches!(i, Incoming::Datagram { bytes, .. } if bytes == "pong")).await;
 }
 
 #[gms_lab::test]

@@ -4,64 +4,16 @@
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{Receiver, Sender, channel};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use gms_lab::{free_addr, send_signal};
 use rustix::process::{Pid, Signal};
 
-/// How long anything may take on a loaded machine.
-const LONG: Duration = Duration::from_secs(60);
-
-/// Processes of one example, and what they print.
-struct Example {
-    name: &'static str,
-    processes: Vec<Child>,
-    lines: Receiver<(usize, String)>,
-    sender: Sender<(usize, String)>,
-}
+use crate::processes::{Example, LONG};
 
 impl Example {
-    fn of(name: &'static str) -> Self {
-        let (sender, lines) = channel();
-        Self { name, processes: Vec::new(), lines, sender }
-    }
-
-    fn start(&mut self, args: &[&str]) {
-        // Cargo puts examples beside the folder of the tests.
-        let program = std::env::current_exe().unwrap().parent().unwrap().join("../examples").join(self.name);
-        let mut command = Command::new(program);
-        let mut child = command.args(args).stdout(Stdio::piped()).spawn().expect("cargo build --examples");
-        let (place, sender) = (self.processes.len(), self.sender.clone());
-        let stdout = BufReader::new(child.stdout.take().unwrap());
-        std::thread::spawn(move || {
-            stdout.lines().map_while(Result::ok).try_for_each(|line| sender.send((place, line)))
-        });
-        self.processes.push(child);
-    }
-
-    /// The next line that begins so, and who printed it.
-    fn wait(&self, start: &str) -> (usize, String) {
-        let deadline = Instant::now() + LONG;
-        let lines = std::iter::from_fn(|| {
-            self.lines.recv_timeout(deadline.saturating_duration_since(Instant::now())).ok()
-        });
-        let found = lines.into_iter().find(|(_, line)| line.starts_with(start));
-        found.unwrap_or_else(|| panic!("nobody printed a line with {start:?}"))
-    }
-
     fn signal(&self, place: usize, signal: Signal) {
         send_signal(Pid::from_child(&self.processes[place]), signal).unwrap();
-    }
-}
-
-impl Drop for Example {
-    fn drop(&mut self) {
-        for process in &mut self.processes {
-            drop(process.kill());
-            drop(process.wait());
-        }
     }
 }
 

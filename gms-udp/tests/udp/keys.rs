@@ -128,10 +128,9 @@ async fn limits_for_strangers_lock_no_member_out() {
 /// A host that vanishes after its kernel has taken the greeting looks the same: it sends no answer and no reset.
 #[gms_lab::test]
 async fn an_unanswered_greeting_brings_a_new_connection() {
-    let key: Key = Key::generate().unwrap().parse().unwrap();
     let mut limits = Limits::default();
     limits.connect = SHORT * 5;
-    let builder = UdpTransport::builder().keys(KeyRing::from(key)).limits(limits);
+    let builder = UdpTransport::builder().keys(new_key()).limits(limits);
     let transport = builder.bind("127.0.0.1:0").await.unwrap();
     let (listener, peer) = raw_listener().await;
     let ask = async {

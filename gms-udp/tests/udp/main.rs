@@ -11,6 +11,9 @@ mod hostile;
 mod keys;
 mod lifecycle;
 mod probes;
+#[cfg(unix)]
+#[path = "../../../gms-conformance/tests/support/processes.rs"]
+mod processes;
 #[cfg(target_os = "linux")]
 mod replay;
 mod support;

@@ -11,7 +11,8 @@ use tokio::net::TcpStream;
 use crate::support::*;
 
 /// Probes a raw listener that reads the question and then does what `serve` does.
-async fn probe_raw<F: Future<Output = TcpStream>>(serve: impl FnOnce(TcpStream) -> F) -> ProbeReply {
+/// The connection stays open if `serve` returns it.
+async fn probe_raw<F: Future>(serve: impl FnOnce(TcpStream) -> F) -> ProbeReply {
     let transport = open().await;
     let (listener, raw_addr) = raw_listener().await;
     let served = async {
@@ -22,6 +23,18 @@ async fn probe_raw<F: Future<Output = TcpStream>>(serve: impl FnOnce(TcpStream) 
     let (reply, _open) =
         in_time(async { tokio::join!(transport.probe(raw_addr, "who?".into(), LONG), served) }).await;
     reply
+}
+
+/// Probes a raw listener that answers with these bytes, and then closes its side or not.
+async fn probe_answered(answer: &[u8], closes: bool) -> ProbeReply {
+    let serve = |mut stream: TcpStream| async move {
+        stream.write_all(answer).await.unwrap();
+        if closes {
+            stream.shutdown().await.unwrap();
+        }
+        stream
+    };
+    probe_raw(serve).await
 }
 
 //= docs/protocol.md#fd-21
@@ -35,31 +48,17 @@ async fn a_probe_of_nobody_is_refused() {
 
 #[gms_lab::test]
 async fn a_connection_that_is_accepted_and_closed_is_a_reset_and_no_refusal() {
-    let closed = probe_raw(|mut stream| async {
-        stream.shutdown().await.unwrap();
-        stream
-    });
-    assert_eq!(closed.await, ProbeReply::Reset);
-    let closed_midway = probe_raw(|mut stream| async {
-        stream.write_all(&framed(b"answer")[..6]).await.unwrap();
-        stream.shutdown().await.unwrap();
-        stream
-    });
-    assert_eq!(closed_midway.await, ProbeReply::Reset);
+    for part in [&[][..], &framed(b"answer")[..6]] {
+        assert_eq!(probe_answered(part, true).await, ProbeReply::Reset, "{part:?}");
+    }
 }
 
 #[gms_lab::test]
 async fn a_connection_that_is_reset_is_a_reset() {
-    let transport = open().await;
-    let (listener, raw_addr) = raw_listener().await;
-    let served = async {
-        let mut stream = accept(&listener).await;
-        read_exact(&mut stream, 9).await;
+    let reset = probe_raw(|stream| async move {
         socket2::SockRef::from(&stream).set_linger(Some(Duration::ZERO)).unwrap();
-    };
-    let (reply, ()) =
-        in_time(async { tokio::join!(transport.probe(raw_addr, "who?".into(), LONG), served) }).await;
-    assert_eq!(reply, ProbeReply::Reset);
+    });
+    assert_eq!(reset.await, ProbeReply::Reset);
 }
 
 //= docs/protocol.md#fd-22
@@ -89,22 +88,13 @@ async fn an_answer_may_come_one_byte_at_a_time() {
 
 #[gms_lab::test]
 async fn anything_but_one_framed_answer_is_garbage() {
-    let mut two = framed(b"answer");
-    two.extend(framed(b"another"));
+    let two = [framed(b"answer"), framed(b"another")].concat();
     let too_long = framed(&vec![1; CHECK_BYTES_MAX + 1]);
     for answer in [&b"\0\0\0\0"[..], b"HTTP/1.1 400 Bad Request\r\n\r\n", &two, &too_long] {
-        let reply = probe_raw(|mut stream| async {
-            stream.write_all(answer).await.unwrap();
-            stream
-        });
-        assert_eq!(reply.await, ProbeReply::Garbage, "{answer:?}");
+        assert_eq!(probe_answered(answer, false).await, ProbeReply::Garbage, "{answer:?}");
     }
     let longest = vec![1; CHECK_BYTES_MAX];
-    let reply = probe_raw(|mut stream| async {
-        stream.write_all(&framed(&longest)).await.unwrap();
-        stream
-    });
-    assert_eq!(reply.await, ProbeReply::Answer(longest.clone().into()));
+    assert_eq!(probe_answered(&framed(&longest), false).await, ProbeReply::Answer(longest.into()));
 }
 
 #[gms_lab::test]

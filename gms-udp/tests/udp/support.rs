@@ -47,9 +47,7 @@ pub async fn is_cut_after(transport: &impl Transport, words: &[u8]) {
 }
 
 pub fn framed(frame: &[u8]) -> Vec<u8> {
-    let mut bytes = u32::try_from(frame.len()).unwrap().to_be_bytes().to_vec();
-    bytes.extend_from_slice(frame);
-    bytes
+    [&u32::try_from(frame.len()).unwrap().to_be_bytes(), frame].concat()
 }
 
 /// A listener that the test serves by hand.

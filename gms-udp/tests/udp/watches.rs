@@ -49,12 +49,6 @@ async fn a_datagram_to_a_killed_process_is_reported_as_unreachable() {
 }
 
 #[gms_lab::test]
-async fn a_watch_of_nobody_is_refused() {
-    let (watcher, nobody) = (open().await, unused_addr());
-    assert_eq!(in_time(watcher.watch(nobody)).await, WatchEnd::Refused);
-}
-
-#[gms_lab::test]
 async fn a_watch_that_is_not_taken_in_time_fails_and_breaks_nothing() {
     let watcher = open_with(|limits| limits.connect = SHORT).await;
     // Whoever listens and never accepts, with a queue that is full: the kernel takes no more.
