@@ -8,10 +8,9 @@
 //! "Congestion Avoidance and Control", 1988). The sender goes round the unacknowledged ones, which
 //! repeats those that were lost.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use crate::message::{FRAME_BYTES_MAX, NoteBody};
-use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 
 /// The payload that fits a datagram after the longest header and the segment's own fields.
@@ -107,7 +106,7 @@ pub(super) struct Reassembler {
     id: u64,
     count: u16,
     /// `None` once the message is whole, so that late copies don't start it again.
-    segments: Option<SmallMap<u16, Vec<u8>>>,
+    segments: Option<BTreeMap<u16, Vec<u8>>>,
 }
 
 /// Returns the message that `segment` completes. A segment of a newer message discards older ones.
@@ -121,7 +120,7 @@ pub(super) fn add(slot: &mut Option<Reassembler>, now: Timestamp, segment: NoteB
         advanced_at: now,
         id,
         count,
-        segments: Some(SmallMap::new()),
+        segments: Some(BTreeMap::new()),
     });
     if (receiver.id, receiver.count) != (id, count) {
         return None;
@@ -129,7 +128,7 @@ pub(super) fn add(slot: &mut Option<Reassembler>, now: Timestamp, segment: NoteB
     receiver.advanced_at = now;
     receiver.segments.as_mut()?.insert(index, bytes);
     let whole = receiver.segments.take_if(|segments| segments.len() == usize::from(count))?;
-    Some(whole.values().map(Vec::as_slice).collect::<Vec<_>>().concat())
+    Some(whole.into_values().collect::<Vec<_>>().concat())
 }
 
 #[cfg(test)]

@@ -41,7 +41,9 @@ impl Lags {
             let older = known.get(&voter.id).map(|(token, since)| (needed.min(*token), *since));
             let lag =
                 older.into_iter().chain([(needed, now)]).find(|(token, _)| view.awaits_sync(voter, *token));
-            self.behind.extend(lag.map(|lag| (voter.id, lag)));
+            if let Some(lag) = lag {
+                self.behind.insert(voter.id, lag);
+            }
         }
     }
 

@@ -15,7 +15,7 @@
 
 use std::cell::OnceCell;
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::facts::Facts;
 use crate::member::{Member, MemberId};
@@ -82,7 +82,7 @@ pub(crate) fn assign(
     let known = facts.view.each_role().map(|role| role.name.as_str());
     let (mut loads, mut open) = (Loads::new(&next.records, &requests), Vec::new());
     let mut held: SmallMap<&str, Vec<Held<'_>>> = SmallMap::new();
-    let (mut changes, mut waiting, mut scheduled) = (SmallMap::new(), SmallMap::new(), Vec::new());
+    let (mut changes, mut waiting, mut scheduled) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
     for name in known.chain(new.iter().map(String::as_str)) {
         match next.fate(name) {
             Fate::Stays => {
@@ -134,7 +134,7 @@ pub(crate) fn assign(
             next.spread(&scheduled).into_iter().map(|(job, to)| (job, RoleChange::to(job, Some(to)))),
         );
     }
-    changes.into_iter().map(|(_, change)| change).collect()
+    changes.into_values().collect()
 }
 
 /// The roles that `change` would take from their owners, or give to a candidate.

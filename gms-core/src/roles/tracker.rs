@@ -88,8 +88,9 @@ impl RoleTracker {
         // A view that this member skipped may have named another owner.
         if let Some(old) = old.filter(|old| old.id().next() == view.id()) {
             for role in view.blocked_roles().filter_map(|role| old.role(&role.name)) {
-                let last = LastTurn::of(old, role).or_else(|| known.get(&role.name).copied());
-                self.deposed.extend(last.map(|last| (role.name.clone(), last)));
+                if let Some(last) = LastTurn::of(old, role).or_else(|| known.get(&role.name).copied()) {
+                    self.deposed.insert(role.name.clone(), last);
+                }
             }
         }
         self.released.retain(|role, _| view.role(role).is_some());

@@ -308,8 +308,9 @@ impl Effects {
         };
         match done {
             Done::Frame { to, bytes, failed } => {
-                let others = self.frames_to.remove(&to).filter(|frames| *frames > 1);
-                self.frames_to.extend(others.map(|frames| (to, frames - 1)));
+                if let Some(frames @ 2..) = self.frames_to.remove(&to) {
+                    self.frames_to.insert(to, frames - 1);
+                }
                 self.frames -= 1;
                 self.frame_bytes -= bytes;
                 failed

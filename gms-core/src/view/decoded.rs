@@ -287,7 +287,7 @@ impl View {
 
     /// Encodes `changes` as changes to the role table.
     pub(crate) fn job_rows(&self, changes: &[JobChange]) -> Vec<RoleChange> {
-        let mut rows = SmallMap::new();
+        let mut rows = BTreeMap::new();
         for change in changes {
             let old = self.job_with_row(&change.role).map(|(_, row)| row.name.clone());
             let new = change.row(self.has(Feature::Memos));

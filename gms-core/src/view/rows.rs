@@ -7,7 +7,7 @@
 //! The table also stores job state, because the released wire format has no field for it. Such a
 //! "job row" encodes the state in its name, and sorts before all roles.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included};
 use std::sync::OnceLock;
 
@@ -17,7 +17,6 @@ use super::table::{Owner, Role, RoleChange};
 use super::{Having, View};
 use crate::member::{Member, MemberId, NAME_BYTES_MAX};
 use crate::model::request::{ROLES_MAX, shard_names, shard_of};
-use crate::small_map::SmallMap;
 use crate::wire::v2::{is_job_row, is_terms_row};
 use crate::wire::v3::JOB_ROW_BYTES_MAX;
 
@@ -81,7 +80,7 @@ impl Rows {
     /// Only changed rows are checked. The caller must check that no unchanged row still belongs to
     /// a removed member.
     pub(super) fn changed(&self, changes: &[RoleChange], view: &View) -> Option<Self> {
-        let (mut known, mut new) = (SmallMap::new(), Vec::new());
+        let (mut known, mut new) = (BTreeMap::new(), Vec::new());
         // `to` is the target of a requested handover. A change without an owner sets only that.
         for RoleChange { role: name, owner, to } in changes {
             let role = owner.map(|owner| Role { name: name.clone(), owner, since: view.id, to: *to });
@@ -100,7 +99,7 @@ impl Rows {
         let unwanted = unwanted(rows.filter(|row| row.owner == Owner::Free).map(|row| &*row.name), view);
         let stays = |row: &&Role| row.owner != Owner::Free || !unwanted.contains(row.name.as_str());
 
-        let mut edits: SmallMap<&str, Option<&Role>> = unwanted.iter().map(|name| (*name, None)).collect();
+        let mut edits: BTreeMap<&str, Option<&Role>> = unwanted.iter().map(|name| (*name, None)).collect();
         for row in known.values().chain(&new).filter(stays) {
             let is_twice = edits.insert(&row.name, Some(row)).flatten().is_some();
             if is_twice || !fits(row, view) {
@@ -112,7 +111,7 @@ impl Rows {
 
     /// Returns a copy with `edits` applied. `Some` inserts or replaces a row, and `None` deletes
     /// it.
-    fn merged(&self, edits: SmallMap<&str, Option<&Role>>) -> Self {
+    fn merged(&self, edits: BTreeMap<&str, Option<&Role>>) -> Self {
         let mut edits = edits.into_iter().peekable();
         let next = self.rewritten(|_, rows| {
             let last = rows.last()?;

@@ -7,10 +7,11 @@
 //! A patch copies and inserts bytes, like VCDIFF (RFC 3284). It does not interpret them, so it also
 //! works for fields that later builds add.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::{WireVersion, WireVersions};
-use crate::small_map::SmallMap;
 
 /// The number of the extension that holds a [`Delta`].
 pub(crate) const DELTA: u8 = 9;
@@ -64,7 +65,7 @@ impl Patch {
         let front = common_prefix(old, new);
         let back = common_suffix(&old[front..], &new[front..]);
         let (old, new) = (&old[..old.len() - back], &new[..new.len() - back]);
-        let mut blocks = SmallMap::new();
+        let mut blocks = BTreeMap::new();
         for (index, block) in old[front..].as_chunks::<BLOCK>().0.iter().enumerate() {
             blocks.entry(block).or_insert(front + index * BLOCK);
         }

@@ -38,7 +38,7 @@ pub(super) fn tables(home: &Path) -> String {
     }
     format!(
         "Medians of ten samples on loopback, with criterion's 95 % confidence intervals. One failed sample \
-         fails its benchmark. Failed benchmarks: {failed} of {count}.\n\n## Detection\n\n{}\n## Heartbeats\n\n{}",
+         fails its benchmark. Of the {count} that were reached, {failed} failed.\n\n## Detection\n\n{}\n## Heartbeats\n\n{}",
         table(&["time", "members", "UDP", "QUIC"], times),
         table(&["heartbeats a second", "peers", "UDP", "QUIC"], rates),
     )
