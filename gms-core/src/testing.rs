@@ -334,7 +334,7 @@ pub(crate) fn crash(n: u8, verdict: Verdict, fenced_by: &[u8]) -> Crashed {
 
 /// The removal of member `n` by an operator.
 pub(crate) fn expelled(n: u8) -> Expelled {
-    Expelled { member: id(n), reason: "test".into(), by: "m0".into() }
+    Expelled { member: id(n), reason: "test".into(), by: "m1".into() }
 }
 
 /// Member `n` of up to 65 536, none of which clashes with a test member.

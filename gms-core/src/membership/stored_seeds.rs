@@ -73,7 +73,6 @@ fn is_distant(own: &SeedList, other: &SeedList) -> bool {
 
 #[cfg(test)]
 mod tests {
-
     use super::*;
     use crate::testing::*;
 

@@ -266,7 +266,6 @@ impl Drop for EventSink {
 
 #[cfg(test)]
 mod tests {
-
     use super::*;
     use crate::event::Subject;
     use crate::testing::*;

@@ -161,7 +161,6 @@ impl Durations {
 
 #[cfg(test)]
 mod tests {
-
     use super::*;
     use crate::event::{Removed, Subject, ViewChange};
     use crate::testing::*;

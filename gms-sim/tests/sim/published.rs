@@ -25,8 +25,12 @@ fn published_scenarios_pass_their_checks() {
     let stops = pairs([Role::Watcher, Role::Victim, Role::Coordinator], [1, 5, 10, 30, 60]);
     all.extend(stops.map(|(role, seconds)| published::stopped(role, seconds, 1)));
     all.extend([6, 5].map(|larger| published::split(10, larger, 1)));
-    in_parallel(&all, |published| {
+    let failures = in_parallel(&all, |published| {
         let judged = published.run().expect("a valid scenario");
-        assert_eq!(judged.broken, [""; 0], "{}: {}", published.name, Report::new(&judged.outcome));
+        let failure =
+            || format!("{}: {:?}\n{}\n", published.name, judged.broken, Report::new(&judged.outcome));
+        (!judged.broken.is_empty()).then(failure)
     });
+    let failures: String = failures.into_iter().flatten().collect();
+    assert!(failures.is_empty(), "{failures}");
 }

@@ -159,7 +159,7 @@ fn doubtful_values_of_gms_lead_get_a_warning() {
 fn output_goes_to_mailto() {
     let host = Host::start();
     let sendmail = r#"cd "${0%/*}"; (echo "$*"; cat) > $$; mv $$ "$BOX""#;
-    host.write_with_mode("sendmail", 0o755, format!("#!/bin/sh\n{sendmail}"));
+    host.write_script("sendmail", &format!("#!/bin/sh\n{sendmail}"));
     host.crontab(
         "b",
         "BOX=unwanted\n@every 1s echo to nobody\nMAILTO=ops@example.org\nMAILFROM=cron@example.org\n\

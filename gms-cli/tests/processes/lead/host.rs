@@ -77,7 +77,15 @@ impl Host {
     /// The same, until it prints `text`.
     #[track_caller]
     pub(super) fn wait_text(&self, command: &str, text: &str) -> String {
-        self.wait_output(command, |said| said.contains(text))
+        let ask = || self.expect(&format!("gms {command}; true"), 0, "");
+        until(&format!("gms {command} prints {text:?}"), ask, |said| said.contains(text))
+    }
+
+    /// A child makes the file, because another thread's fork could keep one of ours open for
+    /// writing. The kernel would then refuse to run it.
+    pub(super) fn write_script(&self, name: &str, text: &str) {
+        self.write("draft", text);
+        self.expect(&format!("install -m 755 draft {name}"), 0, "");
     }
 }
 

@@ -93,7 +93,7 @@ fn a_failing_host_pauses_without_the_role() {
 fn mistakes_of_programs_are_named() {
     let host = Host::start();
     for (name, line) in [("dos", "/bin/sh\r"), ("env", "/usr/bin/env sh\r"), ("lost", "/no/sh")] {
-        host.write_with_mode(name, 0o755, format!("#!{line}\n"));
+        host.write_script(name, &format!("#!{line}\n"));
     }
     for (script, why) in [("./dos", "(CRLF)"), ("./env", "(CRLF)"), ("./lost", r#"interpreter "/no/sh""#)] {
         host.expect(&format!("gms lock x {script}"), 126, why);

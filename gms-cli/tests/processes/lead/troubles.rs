@@ -159,7 +159,7 @@ fn a_corrected_time_zone_takes_effect() {
     let host = Host::start();
     host.crontab("b", "@yearly echo a\n@yearly echo b");
     let _owner = host.spawn("gms cron b --time-zone UTC --at $GMS_AT");
-    wait_until("it has both jobs", || host.wait_text("jobs", "").matches("scheduled").count() == 2);
+    host.wait_output("jobs", |jobs| jobs.matches("scheduled").count() == 2);
     let script = r#"cp /etc/passwd .; mount -t tmpfs none /etc; cp passwd /etc
         ln -s /usr/share/zoneinfo/Europe/Berlin /etc/localtime
         gms cron b --at $GMS_AT & trap 'kill $!' EXIT

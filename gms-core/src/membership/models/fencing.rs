@@ -87,7 +87,10 @@ impl Model for Fenced {
         let mut next = world.clone();
         let setting = &self.setting;
         let happens = match step {
-            Step::Wait => next.wait(),
+            Step::Wait => {
+                next.wait();
+                true
+            }
             Step::Speak(who) => next.speak(setting, who),
             Step::Hear(who) => next.hear(setting, who),
             Step::Answer(who) => next.answer(setting, who),

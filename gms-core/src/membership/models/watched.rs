@@ -122,9 +122,8 @@ impl World {
     }
 
     /// A tick passes.
-    pub(super) const fn wait(&mut self) -> bool {
+    pub(super) const fn wait(&mut self) {
         self.tick += 1;
-        true
     }
 
     /// Whether `who` is alive and the victim is in its view.

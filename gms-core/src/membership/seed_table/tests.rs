@@ -166,7 +166,8 @@ fn an_answer_is_never_longer_than_its_question() {
             let Some(Action::DatagramTo { body: mut question, .. }) = out.drain().pop() else { panic!() };
             let DatagramBody::FindCoordinator { padding, asked, .. } = &mut question else { panic!() };
             assert!(table.may_answer((&cluster_name, &seeds), *padding), "{} bytes", seeds.bytes());
-            let answer = encoded_datagram(&largest_answer(&cluster_name, &seeds, *asked)).len();
+            let info = table.describe(*asked, None);
+            let answer = encoded_datagram(&largest_answer(&info.cluster_name, &info.seeds, info.asked)).len();
             // The shortest question that is answered.
             *padding = Zeros(RESPONSE_EXTRA);
             assert!(table.may_answer((&cluster_name, &seeds), *padding));

@@ -42,7 +42,8 @@ const fn case(faults: &'static [Planted], workload: Workload, seeds: u64, caught
 }
 
 pub(crate) const MIXED: Workload = of!(mixed::scenario);
-pub(crate) const SINGLE: Workload = of!(|seed| Scenario { shards: 0, ..mixed::scenario(seed) });
+pub(crate) const SINGLE: Workload =
+    Workload { name: "mixed without shards", ..of!(|seed| Scenario { shards: 0, ..mixed::scenario(seed) }) };
 pub(crate) const CRONTABS: Workload = of!(mixed::crontabs);
 const DEAF: Workload =
     Workload { aim: Some(("who hears nobody is out in time", deaf_is_still_in)), ..of!(deaf) };
