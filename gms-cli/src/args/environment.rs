@@ -49,7 +49,12 @@ pub(crate) fn near_miss(command: &Command, name: &str) -> Option<String> {
     }
     let upper = if name == "SCHEDULE" { "GMS_SCHEDULE".into() } else { name.to_ascii_uppercase() };
     // Other programs, and Kubernetes, set variables with this prefix too. So only near misses count.
-    let is_near = |known: &&&str| strsim::damerau_levenshtein(&upper, known) <= known.len() / 12 + 1;
+    let is_near = |known: &&&str| {
+        let edits = known.len() / 12 + 1;
+        // The distance is slow to compute, and is at least the difference in length.
+        upper.chars().count().abs_diff(known.len()) <= edits
+            && strsim::damerau_levenshtein(&upper, known) <= edits
+    };
     let meant = known.iter().find(is_near)?;
     Some(format!("{name} is no setting, and has no effect: did you mean {meant}?"))
 }

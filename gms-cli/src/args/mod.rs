@@ -68,7 +68,9 @@ impl Cli {
     /// The arguments of this process, completed by its environment and its configuration file.
     pub(crate) fn read() -> Result<Self, Misread> {
         let args: Vec<_> = std::env::args_os().collect();
-        let command = environment::without_empty_variables(retired::accept(command()));
+        let command = retired::accept(command());
+        let misspelt = environment::misspelt(&command);
+        let command = environment::without_empty_variables(only_chosen(command, &args));
         let (mut command, mut warnings) = settings::configured(command, &args).map_err(Misread::File)?;
         let mut matches = command
             .try_get_matches_from_mut(&args)
@@ -79,7 +81,7 @@ impl Cli {
             crate::package::allow_socket();
         }
         warnings.extend(retired::warnings(&matches));
-        warnings.extend(environment::misspelt(&command));
+        warnings.extend(misspelt);
         warnings.extend(doubts::of_flags(&command, &matches));
         warnings.extend(timeout::doubt(&matches));
         let mut cli = Self::from_arg_matches_mut(&mut matches)
@@ -95,6 +97,15 @@ impl Cli {
         });
         Ok(cli)
     }
+}
+
+/// Empties the commands that `args` don't choose. Copying all their flags would take half of a start's work.
+fn only_chosen(root: clap::Command, args: &[std::ffi::OsString]) -> clap::Command {
+    let Some(chosen) = args.get(1).and_then(|name| root.find_subcommand(name)) else { return root };
+    let chosen = chosen.get_name().to_owned();
+    root.mut_subcommands(|it| {
+        if it.get_name() == chosen { it } else { clap::Command::new(it.get_name().to_owned()) }
+    })
 }
 
 /// Whether the command asks a member, and the user has named none.

@@ -289,11 +289,12 @@ pub(super) fn configured(
         None if name == "doctor" && is_packaged() => Settings::of_package()?,
         None => return Ok((command, Vec::new())),
     };
-    let name = name.to_owned();
-    let command = command.mut_subcommand(name, |command| settings.apply(command));
-    // A file's `at` is for `gms lock`. It must not turn a member into a client.
-    let without_at = |command: Command| command.mut_arg("at", |at| at.default_value(None));
-    Ok((command.mut_subcommand("lead", without_at).mut_subcommand("cron", without_at), settings.mistakes))
+    let command = command.mut_subcommand(name, |command| match (name, settings.apply(command)) {
+        // A file's `at` is for `gms lock`. It must not turn a member into a client.
+        ("lead" | "cron", command) => command.mut_arg("at", |at| at.default_value(None)),
+        (_, command) => command,
+    });
+    Ok((command, settings.mistakes))
 }
 
 /// Whether a command that was given no file is to use the package's settings.

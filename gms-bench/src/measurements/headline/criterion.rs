@@ -84,7 +84,7 @@ mod tests {
         }
         let text = tables(home.path());
         let kill = "| kill | 10 | 2.00 ms (1.00 ms to 4.00 ms) | 2.00 ms (1.00 ms to 4.00 ms) |";
-        assert!(text.contains("benchmarks: 1 of 4.") && text.contains(kill), "{text}");
+        assert!(text.contains("Of the 4 that were reached, 1 failed.") && text.contains(kill), "{text}");
         assert!(text.ends_with("| sent | 10 | 5000 (2500 to 10000) | failed |\n"), "{text}");
     }
 }
