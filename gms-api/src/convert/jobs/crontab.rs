@@ -104,14 +104,29 @@ fn difference(name: &str, mut hosts: Vec<Vec<(String, Option<&CrontabEdit>)>>, n
     hosts.sort_by_key(|group| std::cmp::Reverse(newest(group).map(|it| it.at_ms)));
     let names = |group: &[(String, _)]| words::some(group.iter().map(|it| it.0.clone()));
     let have = |group: &[_]| format!("{} {}", names(group), if group.len() == 1 { "has" } else { "have" });
-    let others = hosts[1..].concat();
     // A host that has just started may have an old file, and one that made the same edit differs in another.
-    if let Some(CrontabEdit { at_ms, file: Some(file) }) = newest(&hosts[0])
+    if let [first, others] = &hosts[..]
+        && let Some(CrontabEdit { at_ms, file: Some(file) }) = newest(first)
         && others.iter().all(|(_, edit)| edit.is_some_and(|it| it.file.as_ref() != Some(&file)))
     {
-        let (ago, changed) = (words::ago(at_ms, now_ms), names(&hosts[0]));
-        return format!("{} differs: {changed} changed it {ago}; {} the older one.", file.0, have(&others));
+        let (ago, changed) = (words::ago(at_ms, now_ms), names(first));
+        return format!("{} differs: {changed} changed it {ago}; {} the older one.", file.0, have(others));
     }
     let rest: String = hosts[1..].iter().take(4).map(|group| format!("; {} another", have(group))).collect();
     format!("The crontab {name:?} differs between hosts: {} one version{rest}.", have(&hosts[0]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn three_versions_have_no_older_one() {
+        let edited = CrontabEdit { at_ms: 2_000, file: Some(("app".into(), 1)) };
+        let started = CrontabEdit { at_ms: 1_000, file: None };
+        let hosts =
+            [("a", &edited), ("b", &started), ("c", &started)].map(|(n, it)| vec![(n.into(), Some(it))]);
+        assert!(difference("all", hosts[..2].to_vec(), 3_000).ends_with("b has the older one."));
+        assert!(difference("all", hosts.to_vec(), 3_000).ends_with("b has another; c has another."));
+    }
 }
