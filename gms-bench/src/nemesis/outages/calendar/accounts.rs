@@ -163,6 +163,10 @@ impl Calendar {
         if granted >= job.policy.attempts() || met_a_pause || is_held_up_until(next) {
             return Ok((kind, None));
         }
+        // A job that was removed and put back reports its overdue time as missed, and does not run it.
+        if granted == 0 && self.met_a_removal(job, time, slot) {
+            return Ok((kind, Some(REMOVED)));
+        }
         if !job.policy.has_start_within || slot.is_manual {
             return Err("was left out needlessly");
         }

@@ -344,6 +344,10 @@ fn a_removed_line_has_no_times() {
     Story { operate: Some(|it| it.begin_change(0, 6, true, 7 * SECOND)), ..story }
         .is_excused("a time that was still open");
     Story { operate: Some(|it| it.begin_change(0, 6, true, 11 * SECOND)), ..story }.breaks("is unknown");
+    let missed = Story { notices: &[(11, 6, "0 missed - 1")], ..story };
+    missed.breaks("left out needlessly");
+    Story { operate: Some(|it| it.begin_change(0, 6, true, 0)), ..missed }
+        .is_excused("a time that was still open");
 }
 
 #[test]
