@@ -99,7 +99,7 @@ impl Cli {
     }
 }
 
-/// Empties the commands that `args` don't choose. Copying all their flags would take half of a start's work.
+/// Empties the commands that `args` don't choose. Copying all their flags would slow each start down.
 fn only_chosen(root: clap::Command, args: &[std::ffi::OsString]) -> clap::Command {
     let Some(chosen) = args.get(1).and_then(|name| root.find_subcommand(name)) else { return root };
     let chosen = chosen.get_name().to_owned();
