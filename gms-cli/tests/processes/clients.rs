@@ -69,18 +69,23 @@ fn a_member_alone_starts_before_it_joins() {
 
 #[test]
 fn events_are_followed_until_the_member_stops() {
-    let mut members = cluster(2);
-    let (mut follower, lines) = Guard::with_lines(&mut gms(&["events", "--json", "--at", &members[1].http]));
-    // A first event proves that the follower listens: until it comes, members join and leave.
-    let seed = seeds(&members);
-    let mut extra = Member::start("m3", &[&seed]);
-    extra.wait_event("joined");
-    extra.signal(Signal::TERM);
-    members[1].wait_gone("left", "m3");
+    let members = cluster(2);
+    let out = tempfile::NamedTempFile::new().unwrap();
+    let read = || fs::read_to_string(out.path()).unwrap();
+    let mut follower = gms(&["events", "--json", "--at", &members[1].http]);
+    let mut follower = Guard::start(follower.stdout(out.reopen().unwrap()));
+    // Only a first event proves that the follower listens. Until it comes, a tag changes.
+    let mut count = 0;
+    let change_tag = || {
+        count += 1;
+        members[1].http("POST /v1/tags", &json!({ "set": { "count": count.to_string() } }).to_string());
+        read()
+    };
+    until("the follower prints an event", change_tag, |events| !events.is_empty());
     members[1].signal(Signal::TERM);
-    let events: Vec<Value> = lines.map(|line| serde_json::from_str(&line).unwrap()).collect();
-    assert_eq!(events.last().unwrap()["event"], "stopped", "{events:?}");
     assert!(follower.ended().success());
+    let last: Value = serde_json::from_str(read().lines().last().unwrap()).unwrap();
+    assert_eq!(last["event"], "stopped", "{}", read());
 }
 
 #[test]
