@@ -76,6 +76,7 @@ fn a_killed_member_is_noticed_and_the_report_says_when() {
     assert!(complained.contains("left out: host-loss: --loopback says so"), "{complained}");
     assert_eq!(said, dir.read("new/folder/report.md"));
     assert!(said.contains("| gms (T 0.5 s) | ") && said.contains("| gms (QUIC, T 0.5 s) | "), "{said}");
+    assert!(said.contains("Note: GMS ran inside gms-bench"), "{said}");
 
     let report = dir.json("new/folder/report.json");
     let runs = report["runs"].as_array().unwrap();
@@ -200,6 +201,7 @@ fn a_crontab_is_measured_beside_a_baseline() {
     // The number in the third column of each row.
     let figures = |flags: &str| -> Vec<f64> {
         let said = measure(&format!("cron --runners=client --member-timeout=2s {flags}"));
+        assert_eq!(said.contains("Failed runs: 0 of 2."), flags.contains("--only=idle"), "{said}");
         let cells = said.lines().filter_map(|row| row.strip_prefix("| gms cron --at")?.split(" | ").nth(2));
         cells.map(|cell| cell.split(' ').next().unwrap().parse().unwrap()).collect()
     };

@@ -59,11 +59,10 @@ impl Machine {
 pub(crate) fn wait_until_idle(interrupt: &Interrupt) -> Result<u64, Failure> {
     let mut percent = 100;
     for _ in 0..IDLE_WAIT_SECONDS {
-        let (busy_before, all_before) = cpu_ticks();
+        let before = Ticks::now();
         std::thread::sleep(Duration::from_secs(1));
         interrupt.check()?;
-        let (busy, all) = cpu_ticks();
-        percent = 100 * busy.saturating_sub(busy_before) / all.saturating_sub(all_before).max(1);
+        percent = before.percent_since(|ticks| ticks.busy);
         if percent < IDLE_PERCENT {
             break;
         }
@@ -71,13 +70,31 @@ pub(crate) fn wait_until_idle(interrupt: &Interrupt) -> Result<u64, Failure> {
     Ok(percent)
 }
 
-/// The busy ticks of all processors since boot, and all their ticks.
-fn cpu_ticks() -> (u64, u64) {
-    let stat = std::fs::read_to_string("/proc/stat").unwrap_or_default();
-    let ticks: Vec<u64> = stat.split_whitespace().skip(1).map_while(|word| word.parse().ok()).collect();
-    let [user, nice, system, idle, iowait, irq, softirq, ..] = ticks[..] else { return (0, 0) };
-    let busy = user + nice + system + irq + softirq;
-    (busy, busy + idle + iowait)
+/// The clock ticks of all processors since boot.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Ticks {
+    busy: u64,
+    /// Those that a hypervisor gave to other machines while this one had work.
+    pub(crate) stolen: u64,
+    all: u64,
+}
+
+impl Ticks {
+    pub(crate) fn now() -> Self {
+        let stat = std::fs::read_to_string("/proc/stat").unwrap_or_default();
+        let ticks: Vec<u64> = stat.split_whitespace().skip(1).map_while(|word| word.parse().ok()).collect();
+        let [user, nice, system, idle, iowait, irq, softirq, stolen, ..] = ticks[..] else {
+            return Self::default();
+        };
+        let busy = user + nice + system + irq + softirq;
+        Self { busy, stolen, all: busy + stolen + idle + iowait }
+    }
+
+    /// The share of one kind among all the ticks that have passed since these.
+    pub(crate) fn percent_since(self, kind: fn(Self) -> u64) -> u64 {
+        let now = Self::now();
+        100 * kind(now).saturating_sub(kind(self)) / now.all.saturating_sub(self.all).max(1)
+    }
 }
 
 /// Memory that programs may still take, in GiB, where the system tells.

@@ -43,7 +43,7 @@ pub(crate) use folder::{BENCH, Folder, LINES, RUNS, Tail};
 pub use interrupt::Interrupt;
 pub use line::{Line, now};
 pub use machine::raise_descriptors;
-pub(crate) use machine::{Machine, free_memory_gib, wait_until_idle};
+pub(crate) use machine::{Machine, Ticks, free_memory_gib, wait_until_idle};
 pub(crate) use net::{Net, lab_obstacle};
 pub(crate) use output::{
     DASH, create_out, figure, print, progress_bar, table, tell, time, write_file, write_json,

@@ -205,7 +205,7 @@ impl Tools {
     }
 
     /// The small program that embeds GMS as the other drivers embed their crates, if it is built.
-    fn plain_driver(&self, carrier: Carrier) -> Option<PathBuf> {
+    pub(crate) fn plain_driver(&self, carrier: Carrier) -> Option<PathBuf> {
         Some(self.drivers.as_ref()?.join(format!("gms-{}", carrier.name()))).filter(|path| path.exists())
     }
 }

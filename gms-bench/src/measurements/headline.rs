@@ -19,7 +19,8 @@ use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use crate::harness::args::program;
 use crate::harness::rivals::{printed, version_of};
 use crate::harness::{
-    Failure, Interrupt, Machine, Peer, Running, create_out, drivers, myself, print, tell, wait_until_idle,
+    Failure, Interrupt, Machine, Peer, Running, Ticks, create_out, drivers, myself, print, tell,
+    wait_until_idle,
 };
 
 /// A part that takes longer is stuck. The slowest needs half as long.
@@ -224,13 +225,18 @@ impl Bench<'_> {
         let scratch = tempfile::Builder::new().prefix("gms-bench-").tempdir()?;
         let (mut command, line, versions) = self.prepare(part, scratch.path());
         tell(&format!("{}: {line}", part.name));
-        let (stdout, begun) = (scratch.path().join("stdout"), clock::now());
+        let (stdout, begun, ticks) = (scratch.path().join("stdout"), clock::now(), Ticks::now());
         let fault = self.wait(part, command.stdin(Stdio::null()).stdout(File::create(&stdout)?))?;
         if self.interrupt.check().is_err() {
             return Ok(fault);
         }
         let (took, machine) = (clock::now().since(begun).as_secs(), Machine::here().text());
-        let busy = busy.map(|percent| format!(" The machine was {percent} % busy at the start."));
+        let stolen = ticks.percent_since(|ticks| ticks.stolen);
+        let busy = busy.map(|busy| {
+            format!(
+                " The machine was {busy} % busy at the start, and lost {stolen} % of its CPU time to others."
+            )
+        });
         let note = fault.as_ref().map(|why| format!("**This run failed:** {why}.\n\n"));
         let [busy, note] = [busy, note].map(Option::unwrap_or_default);
         let text = if part.runs(CARGO_BENCH) {

@@ -105,10 +105,13 @@ pub(crate) fn command(args: &CompareArgs) -> Result<(), Failure> {
     for note in &plan.notes {
         tell(note);
     }
-    let drivers = drivers::build(&plan.peers)?;
+    let tools = Tools { drivers: drivers::build(&plan.peers)?, bench: myself()? };
     let interrupt = Interrupt::on_signals()?;
     let mut report = Report::new(&plan);
-    let ran = running::run_all(&plan, &Tools { bench: myself()?, drivers }, &interrupt, &mut report);
+    if plan.carriers.iter().any(|carrier| tools.plain_driver(*carrier).is_none()) {
+        report.notes.push("GMS ran inside gms-bench, which takes more memory than its small driver".into());
+    }
+    let ran = running::run_all(&plan, &tools, &interrupt, &mut report);
     // What was measured up to an interruption is worth keeping.
     if !report.runs.is_empty() {
         write_out(&report, &args.out)?;

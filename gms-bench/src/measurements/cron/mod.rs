@@ -116,11 +116,21 @@ pub(crate) fn command(args: &CronArgs) -> Result<(), Failure> {
 fn idle(args: &CronArgs, subjects: &[Subject<'_>], interrupt: &Interrupt) -> Result<(), Failure> {
     print(&format!("| {} idle jobs | processes | resident memory | of one processor |\n", args.idle))?;
     print("| --- | --- | --- | --- |\n")?;
+    let mut failed = 0;
     for &(runner, build) in subjects {
-        let host = Host::start((runner, build), args, args.idle, NEVER, interrupt)?;
-        print(&format!("| {runner}{} | {} |\n", build.label, host.idle_cost(args.idle, args.idle_for)?))?;
+        let host = Host::start((runner, build), args, args.idle, NEVER, interrupt);
+        match host.and_then(|host| host.idle_cost(args.idle, args.idle_for)) {
+            Ok(cells) => print(&format!("| {runner}{} | {cells} |\n", build.label))?,
+            // The other runs are still worth having.
+            Err(Failure::Fault(why)) => {
+                tell(&format!("{runner}{}: {why}", build.label));
+                failed += 1;
+            }
+            Err(failure) => return Err(failure),
+        }
     }
-    Ok(())
+    print(&format!("\nFailed runs: {failed} of {}.\n", subjects.len()))?;
+    if failed == 0 { Ok(()) } else { Err(Failure::fault(format!("{failed} of the runs failed: see above"))) }
 }
 
 fn due(args: &CronArgs, subjects: &[Subject<'_>], interrupt: &Interrupt) -> Result<(), Failure> {
@@ -239,7 +249,7 @@ impl<'a> Host<'a> {
         let kib: u64 = used(&all)?.iter().map(|it| it.rss).sum();
         let processes = all.into_iter().filter_map(Process::open).flat_map(Process::tree).count();
         if !self.has_settled(jobs) {
-            tell("some jobs lost their owner meanwhile, so the next row is not that of an idle host");
+            return Err(Failure::fault("some jobs lost their owner, so the host was not idle"));
         }
         Ok(format!("{processes} | {} MiB | {:.1} %", kib >> 10, share * 100.0))
     }

@@ -100,7 +100,7 @@ enum Contender {
     /// The limit: one process writes to all others, which sleep in `read`.
     #[strum(to_string = "bare fan-out")]
     Bare,
-    /// A small program that embeds the library.
+    /// The library, embedded in this program.
     #[default]
     #[strum(to_string = "GMS")]
     Gms,

@@ -16,7 +16,7 @@ const ESTIMATED: usize = 10_000;
 const LEGEND: &str = "\
 - A run fails if its cluster does not form, misses a fault, or removes or isolates a healthy member.
 - An isolated member has lost its lease for a while.
-- \"GMS\" is a small program that embeds the library. In the bare fan-out, one process writes to all others.
+- \"GMS\" is the library, embedded in `gms-bench`. In the bare fan-out, one process writes to all others.
 ";
 const NO_EVIDENCE: &str =
     "- `gms run` has `--json --no-evidence`. Builds before 0.1.4 print the evidence anyway.\n";
