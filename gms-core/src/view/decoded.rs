@@ -265,7 +265,7 @@ impl View {
     }
 
     /// Whether the job has stored state, but no member requests it.
-    #[cfg(any(test, feature = "runtime"))]
+    #[cfg(feature = "runtime")]
     pub(crate) fn can_forget(&self, role: &str) -> bool {
         self.can_forget_without(role, None)
     }
