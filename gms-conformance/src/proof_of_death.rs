@@ -37,16 +37,16 @@ pub async fn nobody_there(kind: &impl Kind) {
 pub async fn other_incarnation(kind: &impl Kind) {
     let (one, two) = (kind.open().await, kind.open().await);
     two.identify(MEMBER);
-    open(kind, &one, check_addr(&two), Ok(())).await;
+    receiving(&two, open(kind, &one, check_addr(&two), Ok(()))).await;
     two.identify(MemberId::from_bytes([8; 16]));
-    open(kind, &one, check_addr(&two), Err(NoProof::NoHandshake)).await;
+    receiving(&two, open(kind, &one, check_addr(&two), Err(NoProof::NoHandshake))).await;
 }
 
 /// A process that closes its transport may still be at work.
 pub async fn closed(kind: &impl Kind) {
     let (one, two) = (kind.open().await, kind.open().await);
     two.identify(MEMBER);
-    let Some(watch) = open(kind, &one, check_addr(&two), Ok(())).await else { return };
+    let Some(watch) = receiving(&two, open(kind, &one, check_addr(&two), Ok(()))).await else { return };
     in_time(two.close()).await;
     assert_eq!(in_time(watch.ended()).await, WatchReport::unproved(WatchEnd::Goodbye, NoProof::Reset));
 }
@@ -60,7 +60,7 @@ pub async fn proxy_dies(kind: &impl Kind) {
     let (one, two) = (kind.open().await, kind.open().await);
     two.identify(MEMBER);
     let (at, proxy) = proxy::start(check_addr(&two)).await;
-    let watch = open(kind, &one, at, Err(NoProof::NotDirect)).await.unwrap();
+    let watch = receiving(&two, open(kind, &one, at, Err(NoProof::NotDirect))).await.unwrap();
     drop(proxy);
     assert_eq!(in_time(watch.ended()).await, WatchReport::unproved(WatchEnd::Broken, NoProof::NotDirect));
 }
@@ -80,15 +80,26 @@ pub async fn shared(kind: &impl Kind) {
         };
         two.identify(MEMBER);
         let one = kind.open().await;
-        let Some(watch) = open(kind, &one, check_addr(&two), Ok(())).await else {
+        let Some(watch) = receiving(&two, open(kind, &one, check_addr(&two), Ok(()))).await else {
             return did_not_run("proof_of_death::shared", NO_PROOF);
         };
         let copy = std::net::TcpStream::from(copies.try_recv().unwrap());
         // This sends nothing. The transport reads end of file, and sheds the connection.
         copy.shutdown(std::net::Shutdown::Read).unwrap();
-        assert_eq!(in_time(watch.ended()).await, WatchReport::unproved(WatchEnd::Broken, NoProof::Reset));
+        let report = receiving(&two, in_time(watch.ended())).await;
+        assert_eq!(report, WatchReport::unproved(WatchEnd::Broken, NoProof::Reset));
         drop(copies);
-        open(kind, &one, check_addr(&two), Err(NoProof::NotShared)).await;
+        receiving(&two, open(kind, &one, check_addr(&two), Err(NoProof::NotShared))).await;
+    }
+}
+
+/// Runs `step` while `watched` receives, as a member always does. A transport may accept no connection otherwise.
+async fn receiving<T>(watched: &impl Transport, step: impl Future<Output = T>) -> T {
+    let receive = async { while watched.receive(&mut Vec::new()).await.is_ok() {} };
+    tokio::select! {
+        biased;
+        () = receive => panic!("the watched transport has failed"),
+        result = step => result,
     }
 }
 

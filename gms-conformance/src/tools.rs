@@ -18,8 +18,10 @@ pub const LONG: Duration = Duration::from_secs(30);
 pub const SHORT: Duration = Duration::from_millis(300);
 
 /// Runs `future`, fails the case if it does not end.
-pub async fn in_time<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(LONG, future).await.expect("must end in time")
+#[track_caller]
+pub fn in_time<T>(future: impl Future<Output = T>) -> impl Future<Output = T> {
+    let step = std::panic::Location::caller();
+    async move { tokio::time::timeout(LONG, future).await.unwrap_or_else(|_| panic!("{step} must end in time")) }
 }
 
 /// Receives until `count` items are there.

@@ -114,3 +114,90 @@ mod handed_over {
     gms_conformance::suite!(HANDED_OVER);
     gms_conformance::suite!(HANDED_OVER; strict: bounds, refusals, one_answer, one_connection);
 }
+
+/// The guide lets a transport put off its work until `receive`, so the suite must call that.
+mod lazy {
+    use std::sync::Mutex;
+    use std::time::Duration;
+
+    use bytes::Bytes;
+    use gms_core::MemberId;
+    use gms_core::member::Endpoint;
+    use gms_core::transport::*;
+
+    use super::{Kind, PLAIN, Share, SocketAddr, UdpTransport, async_trait};
+
+    struct Lazy;
+
+    /// Answers a watcher's handshake only after the next `receive`.
+    struct LazyTransport(UdpTransport, Mutex<Option<MemberId>>);
+
+    #[async_trait]
+    impl Kind for Lazy {
+        type Transport = LazyTransport;
+
+        async fn open_at(&self, at: Option<SocketAddr>) -> LazyTransport {
+            LazyTransport(PLAIN.open_at(at).await, Mutex::default())
+        }
+
+        fn proves_deaths(&self) -> bool {
+            true
+        }
+
+        async fn open_sharing(&self, share: Share) -> Option<LazyTransport> {
+            Some(LazyTransport(PLAIN.open_sharing(share).await?, Mutex::default()))
+        }
+    }
+
+    #[async_trait]
+    impl Transport for LazyTransport {
+        fn identify(&self, member: MemberId) {
+            *self.1.lock().expect("nothing panics") = Some(member);
+        }
+
+        async fn receive(&self, into: &mut Vec<Incoming>) -> Result<(), TransportError> {
+            if let Some(member) = self.1.lock().expect("nothing panics").take() {
+                self.0.identify(member);
+            }
+            self.0.receive(into).await
+        }
+
+        fn endpoint(&self) -> Endpoint {
+            self.0.endpoint()
+        }
+
+        fn name(&self) -> &'static str {
+            "lazy"
+        }
+
+        async fn send(&self, batch: &mut Vec<Outgoing>) -> Result<(), TransportError> {
+            self.0.send(batch).await
+        }
+
+        async fn send_frame(&self, to: Destination, frame: Bytes, time: Duration) -> Result<(), SendFailure> {
+            self.0.send_frame(to, frame, time).await
+        }
+
+        async fn probe(&self, address: SocketAddr, question: Bytes, time: Duration) -> ProbeReply {
+            self.0.probe(address, question, time).await
+        }
+
+        async fn answer_check(&self, handle: CheckHandle, answer: Bytes) {
+            self.0.answer_check(handle, answer).await;
+        }
+
+        async fn open_watch<'a>(&'a self, address: SocketAddr, member: MemberId) -> Watch<'a> {
+            self.0.open_watch(address, member).await
+        }
+
+        fn stats(&self) -> TransportStats {
+            self.0.stats()
+        }
+
+        async fn close(&self) {
+            self.0.close().await;
+        }
+    }
+
+    gms_conformance::suite!(Lazy; proof_of_death: other_incarnation, closed, proxy_dies, shared);
+}
