@@ -125,7 +125,7 @@ impl Outages {
     /// Hosts that saw the line go may have made the cluster forget the job already.
     fn forget(&mut self, job: usize) -> Result<(), Failure> {
         let confirmed = self.until_confirmed(|this| {
-            let answer = this.command(PACKAGED, &["roles", "forget", &role(job)]);
+            let answer = this.command(this.site.host_for_removals(), &["roles", "forget", &role(job)]);
             if answer.is_ok() {
                 this.report.count("forget");
             }

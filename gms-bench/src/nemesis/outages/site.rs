@@ -152,8 +152,14 @@ impl Site {
         ALL.into_iter().find(|place| name(*place) == owner)
     }
 
+    /// The host to ask about a removed job. A member of 0.1.4 still lists that job, and can't have it
+    /// forgotten: see `docs/upgrades.md`.
+    pub(super) fn host_for_removals(&self) -> usize {
+        if self.versions.has_older_member && !self.older_is_0_1_3 { PACKAGED + 1 } else { PACKAGED }
+    }
+
     pub(super) fn has_forgotten(&self, job: usize) -> bool {
-        let roles = self.cluster.json(PACKAGED, "roles");
+        let roles = self.cluster.json(self.host_for_removals(), "roles");
         roles["roles"].is_array() && find(&roles, job).is_none()
     }
 
