@@ -7,7 +7,8 @@ use gms_core::protocol::Command;
 use gms_core::protocol::input::RoleCommand;
 
 use crate::cluster::{
-    REMOVAL, T, begin, clear_log, datagrams_in, events, formed, plain, told, whole_views_by,
+    REMOVAL, T, begin, clear_log, datagrams_in, events, formed, has_asked_for_fences, plain, told,
+    whole_views_by,
 };
 use crate::*;
 
@@ -119,11 +120,14 @@ fn a_split_without_a_majority_removes_nobody() {
             assert!(!world.has_lease(host) && told(host, "Isolated") > 0 && told(host, "QuorumLost") > 0);
             assert_eq!(told(host, "ViewInstalled"), 0);
         }
+        // The coordinator may begin a final check just before its lease ends. Only a new view then
+        // frees the voters that granted a fence (vw-23).
+        let needs_a_view = has_asked_for_fences();
         world.inflict(Fault::Heal);
         world.wait(T * 5, |world| {
             world.is_whole(5) && world.up().all(|it| it.node().state() == State::Member)
         });
-        assert!(seeds == 5 || told(4, "ViewInstalled") == 0, "seed {seed}");
+        assert!(needs_a_view || told(4, "ViewInstalled") == 0, "seed {seed}, {seeds} seeds");
     }
 }
 
