@@ -93,7 +93,9 @@ pub async fn shared(kind: &impl Kind) {
     }
 }
 
-/// Runs `step` while `watched` receives, as a member always does. A transport may accept no connection otherwise.
+/// Runs `step` while `watched` receives, as a member always does.
+///
+/// Some transports accept connections only inside `receive`.
 async fn receiving<T>(watched: &impl Transport, step: impl Future<Output = T>) -> T {
     let receive = async { while watched.receive(&mut Vec::new()).await.is_ok() {} };
     tokio::select! {

@@ -21,7 +21,10 @@ pub const SHORT: Duration = Duration::from_millis(300);
 #[track_caller]
 pub fn in_time<T>(future: impl Future<Output = T>) -> impl Future<Output = T> {
     let step = std::panic::Location::caller();
-    async move { tokio::time::timeout(LONG, future).await.unwrap_or_else(|_| panic!("{step} must end in time")) }
+    async move {
+        let result = tokio::time::timeout(LONG, future).await;
+        result.unwrap_or_else(|_| panic!("{step} must end in time"))
+    }
 }
 
 /// Receives until `count` items are there.

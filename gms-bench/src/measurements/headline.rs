@@ -233,9 +233,7 @@ impl Bench<'_> {
         let (took, machine) = (clock::now().since(begun).as_secs(), Machine::here().text());
         let stolen = ticks.percent_since(|ticks| ticks.stolen);
         let busy = busy.map(|busy| {
-            format!(
-                " The machine was {busy} % busy at the start, and lost {stolen} % of its CPU time to others."
-            )
+            format!(" The machine was {busy} % busy at the start, and {stolen} % of its CPU time was stolen.")
         });
         let note = fault.as_ref().map(|why| format!("**This run failed:** {why}.\n\n"));
         let [busy, note] = [busy, note].map(Option::unwrap_or_default);

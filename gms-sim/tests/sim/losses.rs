@@ -122,12 +122,12 @@ fn a_split_without_a_majority_removes_nobody() {
         }
         // The coordinator may begin a final check just before its lease ends. Only a new view then
         // frees the voters that granted a fence (vw-23).
-        let needs_a_view = has_asked_for_fences();
+        let may_need_a_view = has_asked_for_fences();
         world.inflict(Fault::Heal);
         world.wait(T * 5, |world| {
             world.is_whole(5) && world.up().all(|it| it.node().state() == State::Member)
         });
-        assert!(needs_a_view || told(4, "ViewInstalled") == 0, "seed {seed}, {seeds} seeds");
+        assert!(may_need_a_view || told(4, "ViewInstalled") == 0, "seed {seed}, {seeds} seeds");
     }
 }
 
