@@ -42,8 +42,13 @@ kill -KILL $!
 # It is named like the role, so that one name finds something on every route.
 start job --join "$seed"
 
-# 503 is this route's documented answer where no turn runs.
 cat >config.toml <<'END'
+# The documented answer where the run's host can't be asked, as after a generated limit of the wire version.
+[[operations]]
+include-path = "/v1/roles/{name}/output"
+checks.not_a_server_error.expected-statuses = ["2xx", "4xx", "504"]
+
+# The documented answer where no turn runs.
 [[operations]]
 include-path = "/v1/roles/{name}/active"
 checks.not_a_server_error.expected-statuses = ["2xx", "4xx", "503"]
