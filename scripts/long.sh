@@ -71,12 +71,14 @@ fuzz() {
     python_step 10m "fuzz: schemathesis" env GMS="$gms" "FUZZ_SEED=$seed" scripts/schemathesis.sh
 }
 
-# Each run has its own namespaces, and mostly waits. Seeds that follow each other draw different networks.
+# Each run has its own namespaces. Seeds that follow each other draw different networks.
+# All nine at once would starve two slow cores for seconds, so they run in two groups, which must fit the part's time.
 nemesis() {
-    local service=('An owner within .* under faults' --for "${budget}s")
-    local crontab=('The newest due time' --durable-schedules 8 --member-timeout 3s --for "${budget}s")
-    local status=('After a yes of --without' --status --for "${budget}s")
-    local copies=('A job runs if most hosts' --crontabs --for "${budget}s")
+    local seconds=$((budget < 480 ? budget : 480))
+    local service=('An owner within .* under faults' --for "${seconds}s")
+    local crontab=('The newest due time' --durable-schedules 8 --member-timeout 3s --for "${seconds}s")
+    local status=('After a yes of --without' --status --for "${seconds}s")
+    local copies=('A job runs if most hosts' --crontabs --for "${seconds}s")
     is_root || { not_here "nemesis: all" "needs root" && return; }
     compile
     released 0.1.3 GMS_RELEASED_0_1_3
@@ -84,10 +86,11 @@ nemesis() {
     beside nemesis_step "nemesis: a service over udp" "${service[@]}" --seed "$seed"
     beside nemesis_step "nemesis: a service over quic" "${service[@]}" --seed $((seed + 1)) --transport quic
     beside nemesis_step "nemesis: a crontab over udp" "${crontab[@]}" --seed $((seed + 2))
-    beside nemesis_step "nemesis: a crontab over quic" "${crontab[@]}" --seed $((seed + 3)) --transport quic
     beside nemesis_step "nemesis: with 0.1.3" "${crontab[@]}" --seed $((seed + 4)) --older-gms "$GMS_RELEASED_0_1_3"
-    beside nemesis_step "nemesis: with 0.1.4" "${crontab[@]}" --seed $((seed + 5)) --older-gms "$GMS_RELEASED_0_1_4"
     beside nemesis_step "nemesis: status over udp" "${status[@]}" --seed $((seed + 6))
+    together
+    beside nemesis_step "nemesis: a crontab over quic" "${crontab[@]}" --seed $((seed + 3)) --transport quic
+    beside nemesis_step "nemesis: with 0.1.4" "${crontab[@]}" --seed $((seed + 5)) --older-gms "$GMS_RELEASED_0_1_4"
     beside nemesis_step "nemesis: status over quic" "${status[@]}" --seed $((seed + 7)) --transport quic
     beside nemesis_step "nemesis: copies of a crontab" "${copies[@]}" --seed $((seed + 8))
     together
