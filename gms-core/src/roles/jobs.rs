@@ -12,6 +12,7 @@
 //! that request it. A *slot* is the scheduled time of one run. A `Token` numbers a view, and also
 //! identifies the turns that start in it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::facts::Facts;
@@ -90,7 +91,8 @@ fn update_jobs(facts: &Facts, change: &Change, moves: &[Move], inherited: &[&str
         return Vec::new();
     }
     let requests = &view.requests_after(change);
-    let mut all: SmallMap<&str, JobInputs<'_>> = SmallMap::new();
+    // Not a `SmallMap`, because a peer's record may hold any number of updates.
+    let mut all: BTreeMap<&str, JobInputs<'_>> = BTreeMap::new();
     for role in &change.roles {
         all.entry(&role.role).or_default().change = Some(role);
     }

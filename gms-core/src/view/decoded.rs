@@ -19,7 +19,6 @@ use crate::member::{Member, MemberId, is_name};
 use crate::model::crontab::{CRONTAB_PREFIX, Hosts};
 use crate::model::job::{Class, Progress, RoleMark, Terms};
 use crate::model::request::{ROLES_MAX, Requests, RoleRequest};
-use crate::small_map::SmallMap;
 use crate::token::Token;
 use crate::wire::{Feature, v2, v3};
 
@@ -32,7 +31,7 @@ pub(crate) const SCHEDULES_MAX: usize = 1_024;
 
 /// The request details, such as schedules and addresses, of each member that has any.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct RequestTable(Arc<SmallMap<MemberId, Arc<Decoded>>>);
+pub(crate) struct RequestTable(Arc<BTreeMap<MemberId, Arc<Decoded>>>);
 
 /// A member's record and its lazily decoded requests.
 ///
