@@ -108,7 +108,7 @@ fn a_reader_of_events_resumes_where_it_broke() {
 #[test]
 fn the_program_of_on_event_gets_each_event_and_a_hung_one_holds_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let script = |name: &str, body: &str| dir.write_with_mode(name, 0o755, format!("#!/bin/sh\n{body}\n"));
+    let script = |name: &str, body: &str| dir.write_script(name, &format!("#!/bin/sh\n{body}\n"));
     let log = dir.file("log");
     let noting = script("noting", &format!("cat >> {log}; echo \"$GMS_EVENT\" | head -c 1 >> {log}"));
     let hung = script("hung", "exec sleep 1000");

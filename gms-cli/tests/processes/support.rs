@@ -208,6 +208,14 @@ pub(crate) trait Files {
         self.file(name)
     }
 
+    /// A child makes the file, because another thread's fork could keep one of ours open for
+    /// writing. The kernel would then refuse to run it.
+    fn write_script(&self, name: &str, text: &str) -> String {
+        let files = [self.write("draft", text), self.file(name)];
+        assert!(Command::new("install").args(["-m", "755"]).args(files).status().unwrap().success());
+        self.file(name)
+    }
+
     fn chmod(&self, name: &str, mode: u32) {
         fs::set_permissions(self.file(name), fs::Permissions::from_mode(mode)).unwrap();
     }

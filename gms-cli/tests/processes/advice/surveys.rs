@@ -35,7 +35,7 @@ fn one_seed_speaks_for_the_others() {
     deploy(2, &both);
 
     seeds[2].signal(Signal::STOP);
-    assert_has(&printed(&["status", "--without", "m2", "--at", at]), &["m2 does not answer m0"]);
+    expect(at, "status --without m2", 0, "m2 does not answer m0");
     expect(at, "status --without m1", 2, "the cluster would stop");
     seeds[2].signal(Signal::CONT);
 }

@@ -39,6 +39,7 @@ fn an_edit_lets_runs_finish_and_a_bad_one_changes_nothing() {
     let _hosts = [as_member(&host, "b"), as_client(&host, "c")];
     let (program, _) = host.program(0);
     host.wait_for("words", "one");
+    wait_until("both have read it", || host.read("log").matches("of the crontab is in force").count() >= 2);
 
     let second = format!("{}\n@every 1s touch new", kept("two"));
     host.crontab("b", &second);

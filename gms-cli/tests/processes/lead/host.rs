@@ -80,13 +80,6 @@ impl Host {
         let ask = || self.expect(&format!("gms {command}; true"), 0, "");
         until(&format!("gms {command} prints {text:?}"), ask, |said| said.contains(text))
     }
-
-    /// A child makes the file, because another thread's fork could keep one of ours open for
-    /// writing. The kernel would then refuse to run it.
-    pub(super) fn write_script(&self, name: &str, text: &str) {
-        self.write("draft", text);
-        self.expect(&format!("install -m 755 draft {name}"), 0, "");
-    }
 }
 
 impl Files for Host {

@@ -24,14 +24,13 @@ fn logs_list_the_missed_times() {
     let lead = "--at $GMS_AT --schedule '@every 1s'";
     let _slow = host.spawn(&format!("gms lead x {lead} -- sleep 3"));
     let _strict = host.spawn(&format!("gms lead y {lead} --start-within 1s -- sleep 4"));
-    let logs = |flags: &str| host.expect(&format!("gms jobs logs {flags}; true"), 0, "");
     host.wait_text("jobs logs x --list", " missed before 2");
     let _follower = host.spawn("sh -c 'exec gms jobs logs x --follow > followed'");
     host.wait_text("jobs logs y", "Z: missed");
     host.wait_for("followed", " missed before 2");
-    let listed = logs("x --list");
-    assert!(listed.find("succeeded").is_some_and(|run| Some(run) < listed.rfind("missed")), "{listed}");
-    assert!(!logs("x --list --json").contains("missed"));
+    let is_in_order = |it: &str| it.find("succeeded").is_some_and(|run| Some(run) < it.rfind("missed"));
+    host.wait_output("jobs logs x --list", is_in_order);
+    assert!(!host.expect("gms jobs logs x --list --json; true", 0, "").contains("missed"));
 }
 
 #[test]

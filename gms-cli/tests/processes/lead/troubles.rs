@@ -45,7 +45,7 @@ fn a_host_without_the_program_is_no_standby() {
         host.wait_text("status --without b", "would stop   x\n");
         host.expect("ln -s /bin/true c/private", 0, "");
     });
-    host.expect("gms status --without b", 0, "nothing would stop");
+    crate::jobs::expect(&host.member.http, "status --without b", 0, "nothing would stop");
 }
 
 #[test]
