@@ -16,6 +16,10 @@
 //! both sides must present a certificate from a trusted CA that has the cluster's name
 //! ([`certificate_name`]). A second thread rereads those files when they change.
 //!
+//! **Debug builds.** A peer whose address changes, as behind a NAT, can trip a
+//! [debug assertion in quinn](https://github.com/quinn-rs/quinn/issues/2658). To avoid that, set
+//! `debug-assertions = false` under `[profile.dev.package.quinn-proto]` in your `Cargo.toml`.
+//!
 //! **The code.** Modules import each other in one direction only:
 //!
 //! ```text
