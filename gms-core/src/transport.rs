@@ -192,7 +192,7 @@ pub trait Transport: Send + Sync + 'static {
 
     /// Sends one frame and returns when it was handed to the network.
     ///
-    /// Frames to one destination may be lost, but are never reordered.
+    /// Frames to one destination may be lost, but keep the order in which their calls were first polled.
     ///
     /// # Errors
     ///
