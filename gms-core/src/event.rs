@@ -273,7 +273,8 @@ pub enum Event {
         /// The observations that led to the verdict.
         evidence: Arc<Evidence>,
     },
-    /// The suspect is gone or stayed silent; its removal follows when a majority agrees.
+    /// The suspect is gone or stayed silent; its removal follows when a majority agrees. After a split, the
+    /// check may be repeated first.
     FinalCheckFailed {
         /// The suspect.
         member: Subject,

@@ -33,6 +33,8 @@ pub(crate) struct Facts {
     /// Whether it still received messages from a majority at the last heartbeat, even from isolated
     /// voters.
     pub(crate) hears_majority: bool,
+    /// When it was last [cut off](Self::is_cut_off).
+    pub(crate) cut_off_at: Option<Timestamp>,
     /// Whether the application is hung: it has not fed its watchdog.
     pub(crate) hung: bool,
     /// Whether this member asks to leave.
@@ -61,6 +63,7 @@ impl Facts {
             isolated: true,
             regained_at: None,
             hears_majority: false,
+            cut_off_at: None,
             hung: false,
             leaving: false,
             startup_grace_ends: now,
@@ -117,6 +120,12 @@ impl Facts {
     //= docs/protocol.md#lv-8
     pub(crate) fn is_non_voter_in_large_view(&self) -> bool {
         reach::is_large(&self.view) && !self.view.is_holder(&self.me.id)
+    }
+
+    /// Whether this member is isolated and does not hear a majority either. A peer's silence then
+    /// says nothing about that peer.
+    pub(crate) const fn is_cut_off(&self) -> bool {
+        self.isolated && !self.hears_majority
     }
 
     /// Whether `id` is probably recovering from the same loss of quorum as we just did.

@@ -122,6 +122,9 @@ impl QuorumState {
         let lease_until = heard_until(self.may_act_from(facts));
         let change = self.isolation.update(facts.now, in_contact_until, facts.timing());
         facts.isolated = !self.isolation.is_connected(facts.now);
+        if facts.is_cut_off() {
+            facts.cut_off_at = Some(facts.now);
+        }
         let may_act = facts.now >= facts.startup_grace_ends && !facts.leaving && !facts.isolated;
         if let Some(change) = change {
             out.event(event_of(facts, change));

@@ -3,12 +3,17 @@
 //! A verdict of `Gone` (the process has ended) or `Silent` (the check timed out) stays in force
 //! until the member is removed. Until then, a sign of life can refute it. Old messages may still be
 //! in flight, so only one that was sent after the check started counts.
+//!
+//! A checker may lose all contact with the majority before the removal. When the network heals, the
+//! voters could agree to the removal before the member's first answer arrives. So a `Silent` verdict
+//! is *outdated* by such an outage, and the checker repeats the check.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::contacts::Contact;
 use crate::evidence::{Evidence, Verdict};
+use crate::facts::Facts;
 use crate::health::heartbeat_request::is_proof_of_life;
 use crate::io::CommandToken;
 use crate::member::MemberId;
@@ -36,6 +41,12 @@ pub(crate) struct VerdictInForce {
 }
 
 impl VerdictInForce {
+    /// Whether the verdict rests on silence, and this member has been cut off since the check started.
+    //= docs/protocol.md#fd-25
+    pub(crate) fn is_outdated(&self, facts: &Facts) -> bool {
+        self.evidence.verdict == Verdict::Silent && facts.cut_off_at.is_some_and(|at| at > self.started_at)
+    }
+
     /// Whether a message from the member refutes the verdict.
     pub(super) fn is_refuted_by(&self, contact: &Contact) -> bool {
         // A message may seem recent only because it arrives after `late_from`. That refutes

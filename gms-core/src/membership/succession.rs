@@ -44,8 +44,8 @@ pub(super) fn may_propose(
     if rank == 0 {
         return MayPropose::AsCoordinator;
     }
-    let is_cut_off = |id: &MemberId| facts.contacts.get(id).is_some_and(|record| record.flags().isolated);
-    let able = facts.view.office().take(rank).filter(|m| !has_verdict(&m.id) && !is_cut_off(&m.id)).count();
+    let is_isolated = |id: &MemberId| facts.contacts.get(id).is_some_and(|record| record.flags().isolated);
+    let able = facts.view.office().take(rank).filter(|m| !has_verdict(&m.id) && !is_isolated(&m.id)).count();
     let stagger = facts.timing().member_timeout / 20 * u32::try_from(able).expect("seats are few");
     // If datagrams or streams to the coordinator seem broken, wait only half as long. Such a
     // coordinator is not removed, but it is slow, because each of its views may need a retry.

@@ -361,6 +361,7 @@ impl InView {
         ];
         let undone_since = undone.into_iter().flatten().min();
         self.facts.passed_over = succession::count_passed_over(&self.facts, undone_since);
+        self.health.repeat_outdated_checks(&self.facts, out);
         self.health.watch_links(&self.facts, out);
         self.views.keep_connections(&self.facts, out);
         self.seeds.poll_vacant_seats(&self.facts, out);

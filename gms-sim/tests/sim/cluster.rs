@@ -30,7 +30,6 @@ struct Log {
     whole_views: Vec<(Host, ClusterId)>,
     /// The hosts that have accepted a change.
     acceptors: BTreeSet<Host>,
-    has_asked_for_fences: bool,
 }
 
 #[derive(Debug)]
@@ -50,7 +49,6 @@ impl Observer for Logger {
                     log.whole_views.push((host, view.cluster()));
                 }
                 FrameBody::Accepted { .. } => log.acceptors.extend([host]),
-                FrameBody::Fence { .. } => log.has_asked_for_fences = true,
                 _ => {}
             },
             _ => {}
@@ -121,11 +119,6 @@ pub(crate) fn whole_views_by() -> Vec<Host> {
 /// How many members have accepted a change since the log was cleared.
 pub(crate) fn acceptors() -> usize {
     LOG.with_borrow(|log| log.acceptors.len())
-}
-
-/// Whether a proposer has asked for fences since the log was cleared.
-pub(crate) fn has_asked_for_fences() -> bool {
-    LOG.with_borrow(|log| log.has_asked_for_fences)
 }
 
 /// How many clusters sent a whole view. A founder does so at once, but shows its view only after a peer confirms it.

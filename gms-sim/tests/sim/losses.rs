@@ -7,8 +7,7 @@ use gms_core::protocol::Command;
 use gms_core::protocol::input::RoleCommand;
 
 use crate::cluster::{
-    REMOVAL, T, begin, clear_log, datagrams_in, events, formed, has_asked_for_fences, plain, told,
-    whole_views_by,
+    REMOVAL, T, begin, clear_log, datagrams_in, events, formed, plain, told, whole_views_by,
 };
 use crate::*;
 
@@ -120,14 +119,28 @@ fn a_split_without_a_majority_removes_nobody() {
             assert!(!world.has_lease(host) && told(host, "Isolated") > 0 && told(host, "QuorumLost") > 0);
             assert_eq!(told(host, "ViewInstalled"), 0);
         }
-        // The coordinator may begin a final check just before its lease ends. Only a new view then
-        // frees the voters that granted a fence (vw-23).
-        let may_need_a_view = has_asked_for_fences();
         world.inflict(Fault::Heal);
         world.wait(T * 5, |world| {
             world.is_whole(5) && world.up().all(|it| it.node().state() == State::Member)
         });
-        assert!(may_need_a_view || told(4, "ViewInstalled") == 0, "seed {seed}, {seeds} seeds");
+        assert_eq!(told(4, "ViewInstalled"), 0, "seed {seed}, {seeds} seeds");
+    }
+}
+
+#[test]
+//= docs/protocol.md#fd-25
+fn a_check_from_before_a_split_removes_nobody_after_it() {
+    // With these seeds, the fences outrun the first answer of m2.
+    for seed in [19, 27, 57, 61] {
+        let mut world = formed(seed, 5, 5);
+        world.inflict(Fault::Partition { groups: vec![vec![0, 1, 3, 4], vec![2]] });
+        world.pass(Duration::from_millis(1 + seed * 37 % 1_300));
+        world.inflict(Fault::Partition { groups: vec![vec![0, 1], vec![2], vec![3, 4]] });
+        world.pass(T * 5 + Duration::from_millis(seed * 13 % 200));
+        assert!(told(0, "FinalCheckFailed") > 0, "seed {seed}");
+        world.inflict(Fault::Heal);
+        world.pass(T * 2);
+        assert!(world.is_whole(5), "seed {seed}");
     }
 }
 

@@ -79,6 +79,24 @@ impl Health {
         }
     }
 
+    /// Replaces each outdated verdict by a new final check, once this member is no longer cut off.
+    //= docs/protocol.md#fd-25
+    pub(crate) fn repeat_outdated_checks(&mut self, facts: &Facts, out: &mut Outbox) {
+        if facts.is_cut_off() {
+            return;
+        }
+        let mut found = Vec::new();
+        for (id, peer) in self.peers.iter_mut() {
+            if let Some(verdict) = peer.verdict.take_if(|verdict| verdict.is_outdated(facts)) {
+                found.push((*id, verdict.evidence.reason));
+            }
+        }
+        if !found.is_empty() {
+            self.peers.reconsider();
+            self.start_final_checks(facts, &found, true, out);
+        }
+    }
+
     /// Checks `member` because a joiner wants its name, at most once per check timeout.
     ///
     /// The joiner may be the same service, restarted on another port.

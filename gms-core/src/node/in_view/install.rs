@@ -245,9 +245,10 @@ impl InView {
         let health = &self.health;
         self.roles.voters_behind_cuts =
             self.facts.view.office().map(|voter| voter.id).filter(|id| health.is_doubtful(id)).collect();
+        let verdicts = health.verdicts().filter(|(_, verdict)| !verdict.is_outdated(&self.facts));
         let agenda = Agenda {
             requests: &self.requests,
-            verdicts: &health.verdicts().collect::<Vec<_>>(),
+            verdicts: &verdicts.collect::<Vec<_>>(),
             admissible: &|| self.admission.admissible(&self.facts),
             roles: &self.roles,
             last_seated: self.last_seated,
