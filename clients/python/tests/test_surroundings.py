@@ -2,10 +2,12 @@
 
 import errno
 import socket
+import threading
 from unittest import mock
 
 from gms_client import Refused, Unavailable
-from support import SOON, Case, T, background, gms
+from gms_client._http import Connection
+from support import SOON, Case, T, background, eventually, gms
 
 SO_PEERPIDFD = 77
 
@@ -123,6 +125,24 @@ class Sigpipe(Surroundings):
 
 
 class BusyThreads(Case):
+    def test_work_offers_the_gil_until_the_next_long_poll_is_sent(self):
+        # A poll that leaves late still waits for its full time, and so delays the renewal after it.
+        def offers_the_gil():
+            with mock.patch("time.sleep") as sleep:
+                self.assertTrue(turn.active)
+            return mock.call(0) in sleep.mock_calls
+
+        def send(connection, request, real_send=Connection.send):
+            if request.startswith(b"GET /v1/claims/") and self.job in threading.current_thread().name:
+                before_polls.append(offers_the_gil())
+            real_send(connection, request)
+
+        turn, before_polls = self.turn(self.client(self.member())), []
+        eventually(lambda: not offers_the_gil())
+        with mock.patch.object(Connection, "send", send):
+            eventually(lambda: before_polls)
+        self.assertTrue(before_polls[0])
+
     def test_256_computing_shards_are_renewed(self):
         code = """
             import threading, time

@@ -8,10 +8,11 @@ import threading
 from collections.abc import Callable
 
 from ._cluster import Cluster
-from ._endpoint import Endpoint, Json, Pin
+from ._endpoint import Endpoint, Json, OnSent, Pin
 from ._errors import GmsError, Refused, Unavailable
 from ._failover import PAUSE_MIN, log
 from ._grant import Grant
+from ._priority import Priority
 from ._proof import proof_at
 from ._system import Notifier, now
 
@@ -35,6 +36,7 @@ class Claim:
         self._is_lock = "lock" in request
         self._is_single = "shards" not in request
         self._pin = Pin()
+        self.priority = Priority()
         self._state = _open(endpoint, request, self._pin, proof=proof)
         self.id: str = self._state["id"]
         self._path = f"/v1/claims/{self.id}"
@@ -215,7 +217,9 @@ class Claim:
     def _ask(self, suffix: str, body: Json | None, wait: float = 0) -> None:
         """Sends a request that returns the claim, and applies the answer."""
         sent = now()
-        self.apply(self._request(suffix, body, wait), sent)
+        state = self._request(suffix, body, wait, on_sent=lambda: self.priority.rest(wait))
+        self.priority.end_rest()
+        self.apply(state, sent)
 
     def apply(self, state: Json, sent: float) -> None:
         self._state = state
@@ -223,7 +227,7 @@ class Claim:
         with self._lock:
             self._note_secrets()
             new = [
-                Grant(turn, sent, self._margin(), self._release)
+                Grant(turn, sent, self._margin(), self._release, self.priority)
                 for turn in listed.values()
                 if turn.get("valid_for_ms") is not None and self._is_offer(turn)
             ]
@@ -250,8 +254,8 @@ class Claim:
             if turn.get("secret") and self._is_offer(turn):
                 self._secrets[turn["role"], turn["token"]] = turn["secret"]
 
-    def _request(self, suffix: str, body: Json | None, wait: float) -> Json:
-        return self._endpoint.request(self._path + suffix, body, wait + self.timeout(), self._pin)
+    def _request(self, suffix: str, body: Json | None, wait: float, on_sent: OnSent = None) -> Json:
+        return self._endpoint.request(self._path + suffix, body, wait + self.timeout(), self._pin, on_sent)
 
     def _grant_of(self, turn: Json) -> Grant | None:
         last = self._grants.get(turn["role"])
@@ -307,6 +311,7 @@ class Claim:
         return self._interval() / 2
 
     def _sleep(self, seconds: float) -> None:
+        self.priority.rest(seconds)
         self._withdrawn.sleep(seconds, unless=self._is_over)
 
 

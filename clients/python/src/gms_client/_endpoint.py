@@ -10,7 +10,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from http.client import HTTPException
-from typing import Any
+from typing import Any, Optional
 from urllib.parse import SplitResult, urlsplit
 
 from ._errors import Refused, Unavailable
@@ -18,6 +18,7 @@ from ._http import Connection
 from ._system import NO_SIGPIPE, discarding_sigpipe, now, process
 
 Json = dict[str, Any]
+OnSent = Optional[Callable[[], None]]
 
 # A member closes a connection that is idle for 5 s.
 _IDLE_SECONDS_MAX = 4.0
@@ -67,7 +68,12 @@ class Endpoint:
         return self._member_timeout
 
     def request(
-        self, path: str, body: Json | None = None, timeout: float | None = None, pin: Pin | None = None
+        self,
+        path: str,
+        body: Json | None = None,
+        timeout: float | None = None,
+        pin: Pin | None = None,
+        on_sent: OnSent = None,
     ) -> Json:
         """Sends a GET, or a POST if there is a body."""
         timeout, pin = timeout or self.timeout, pin or Pin()
@@ -76,8 +82,8 @@ class Endpoint:
                 # The member may have closed it. Every request is safe to repeat.
                 with suppress(ConnectionError, ssl.SSLError):
                     kept.sock.settimeout(timeout)
-                    return self._exchange(kept, path, body, pin)
-            return self._exchange(self.connect(timeout, pin.ip), path, body, pin)
+                    return self._exchange(kept, path, body, pin, on_sent)
+            return self._exchange(self.connect(timeout, pin.ip), path, body, pin, on_sent)
 
     def encode(self, path: str, body: Json | None, headers: str = "") -> bytes:
         method = "GET" if body is None else "POST"
@@ -160,9 +166,13 @@ class Endpoint:
                 connection.close()
         return None
 
-    def _exchange(self, connection: Connection, path: str, body: Json | None, pin: Pin) -> Json:
+    def _exchange(
+        self, connection: Connection, path: str, body: Json | None, pin: Pin, on_sent: OnSent
+    ) -> Json:
         try:
             connection.send(self.encode(path, body))
+            if on_sent:
+                on_sent()
             status, content = connection.receive()
         except BaseException:
             connection.close()

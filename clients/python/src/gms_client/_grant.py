@@ -4,17 +4,15 @@ from __future__ import annotations
 
 import math
 import sys
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from ._endpoint import Json
 from ._errors import Refused, TurnLost
 from ._kill import KillTimer
+from ._priority import Priority
 from ._system import Notifier, now, process
 
-# A thread that waits longer for the GIL has more than one busy rival.
-_GIL_WAIT_MAX = 0.01
 # The least time between two starts of the work for one role or shard. Each turn costs the cluster views.
 PACE = 0.1
 
@@ -25,7 +23,14 @@ class Grant:
     It needs no lock: one thread extends it, and each flag changes only from false to true.
     """
 
-    def __init__(self, turn: Json, sent: float, margin: float, release: Callable[[Grant], None]) -> None:
+    def __init__(
+        self,
+        turn: Json,
+        sent: float,
+        margin: float,
+        release: Callable[[Grant], None],
+        priority: Priority | None = None,
+    ) -> None:
         self.role: str = turn["role"]
         self.token: int = turn["token"]
         self.shard: int | None = turn.get("shard")
@@ -34,7 +39,7 @@ class Grant:
         self.taken_at = -math.inf
         self._deadline: float = sent + turn["valid_for_ms"] / 1000
         self._margin = margin
-        self._renewed_at = sent
+        self._priority = priority
         self._timer: KillTimer | None = None
         self._threads: set[object] = set()
         self._refuses_threads = False
@@ -77,8 +82,6 @@ class Grant:
     def extend(self, valid_for_ms: int | None, sent: float) -> None:
         if valid_for_ms and self.remaining():
             self._deadline = max(self._deadline, sent + valid_for_ms / 1000)
-            # A session's renewal waits before it is answered, so the next is not due yet.
-            self._renewed_at = now() if self.changed.is_watched else sent
             if self._timer:
                 self._timer.set(lambda: self._deadline)
 
@@ -87,16 +90,12 @@ class Grant:
             self.changed.notify()
 
     def make_way_for_renewal(self) -> None:
-        """Holds the caller back while a renewal is due and threads queue for the GIL.
-
-        The renewing thread needs the GIL after each system call, and has no priority. Behind a hundred
-        busy threads, it would wait longer than the turn lasts.
-        """
-        # The margin is half of the time between renewals.
-        while (before := now()) > self._renewed_at + 2 * self._margin and self.active_for():
-            time.sleep(0)
-            if now() - before < _GIL_WAIT_MAX:
-                return
+        """Holds a worker back while it would delay the renewing thread."""
+        if (priority := self._priority) and self.active_for() and priority.is_at_risk():
+            # The pause is limited, because the member may hang.
+            seconds = min(self.active_for(), self._margin / 2)
+            with priority.rest_began.listening(self.changed.notify):
+                self.changed.sleep(seconds, unless=lambda: priority.is_resting() or not self.active_for())
 
     def kill_if_late(self) -> None:
         """Has the kernel kill this process at the deadline. Only `release` calls that off.

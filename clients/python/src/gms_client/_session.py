@@ -95,13 +95,15 @@ class Session:
         # This thread reads the clock for all that wait on these claims.
         wait = 0 if listed or forget else min(WAIT_MAX, *(claim.pause() for claim in claims))
         body = {**self._cursor, "claims": listed, "forget": forget, "wait_ms": round(wait * 1000)}
-        sent = now()
-        answer = self._endpoint.request("/v1/renewals", body, wait + claims[0].timeout(), self._pin)
+        sent, timeout = now(), wait + claims[0].timeout()
+        answer = self._endpoint.request("/v1/renewals", body, timeout, self._pin, lambda: _rest(claims, wait))
+        for claim in claims:
+            claim.priority.end_rest()
         self._cursor = {"session": answer["session"], "after": answer["version"]}
         self._deliver(claims, answer, sent)
         # Neither an offer that gets no time nor a proxy that answers early may cause a busy loop.
         if repeated or (not answer.get("claims") and now() - sent < wait / 2 and self._to_wake):
-            time.sleep(PAUSE_MIN)
+            _sleep(claims, PAUSE_MIN)
 
     def _deliver(self, claims: list[Claim], answer: Json, sent: float) -> None:
         shown = {state["id"]: state for state in answer.get("claims", [])}
@@ -131,7 +133,7 @@ class Session:
             # Only this member can extend running turns, so those stay until their time is up.
             if not claim.running():
                 self._dismiss(claim, Unavailable(error.args[0], error.code))
-        time.sleep(claims[0].timeout() / 10)
+        _sleep(claims, claims[0].timeout() / 10)
 
     def _dismiss(self, claim: Claim, error: Exception | None) -> None:
         with self._lock:
@@ -140,3 +142,13 @@ class Session:
         if claim.id in self._known:
             self._known[claim.id] = None
         owner.resume(error)
+
+
+def _rest(claims: list[Claim], seconds: float) -> None:
+    for claim in claims:
+        claim.priority.rest(seconds)
+
+
+def _sleep(claims: list[Claim], seconds: float) -> None:
+    _rest(claims, seconds)
+    time.sleep(seconds)
