@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use gms_core::engine::{Input, Update};
+use gms_core::evidence::ProbeOutcome;
 use gms_core::protocol::codec;
 use gms_core::protocol::input::SendFailure;
 use gms_core::protocol::message::Message;
@@ -111,6 +112,10 @@ impl World {
     /// Something is there for a process: it reads it at once, or when its loop runs again.
     pub(super) fn arrive(&mut self, index: usize, arrival: Arrival) {
         if !self.processes[index].is_up() {
+            // The process ended while this connection was on its way, so its kernel resets it.
+            if let Arrival::Check { handle, .. } = arrival {
+                self.end_check(index, handle, ProbeOutcome::Reset);
+            }
             return;
         }
         if self.processes[index].is_held(self.now) {

@@ -128,6 +128,16 @@ fn a_split_without_a_majority_removes_nobody() {
 }
 
 #[test]
+//= docs/protocol.md#fd-19
+fn a_kill_is_found_at_once_while_a_probe_is_on_its_way() {
+    let mut world = formed(0, 4, 3);
+    world.inflict(Fault::Stop { host: 3 });
+    world.wait(T * 2, |_| told(0, "FinalCheckStarted") > 0);
+    world.inflict(Fault::Crash { host: 3 });
+    world.wait(T / 10, |world| world.see(0..3, 3));
+}
+
+#[test]
 //= docs/protocol.md#fd-25
 fn a_check_from_before_a_split_removes_nobody_after_it() {
     // With these seeds, the fences outrun the first answer of m2.
