@@ -21,7 +21,7 @@ pub(crate) struct Conditions {
     lossy_until: Timestamp,
     /// Hosts that are off the network, or whose process is frozen or sick.
     absent: BTreeSet<Host>,
-    /// Those of them that are off the network.
+    /// Hosts that are off the network, and have had a process since they went off.
     down: BTreeSet<Host>,
     /// When the member on a host last returned, left, was expelled or fell sick.
     churn: BTreeMap<Host, Timestamp>,
@@ -53,10 +53,10 @@ impl Conditions {
             .map(Process::host)
             .filter(|host| was_absent.contains(host) && !self.absent.contains(host));
         self.churn.extend(returned.map(|host| (host, now)));
-        // The kernel then delivers what the process has sent meanwhile, even if that is frozen by now.
-        let reconnected = self.down.intersection(&self.absent).filter(|host| !network.is_down(**host));
-        self.churn.extend(reconnected.map(|host| (*host, now)));
-        self.down = self.absent.iter().copied().filter(|host| network.is_down(*host)).collect();
+        // The kernel then delivers what the process has sent meanwhile, even if that is frozen or dead by now.
+        let reconnected = self.down.extract_if(.., |host| !network.is_down(*host));
+        self.churn.extend(reconnected.map(|host| (host, now)));
+        self.down.extend(self.absent.iter().filter(|host| network.is_down(**host)));
     }
 
     /// Whether time limits have applied without a break since `since`.

@@ -18,8 +18,8 @@ use crate::observe::{Look, Observer};
 pub(crate) struct NobodyIsLockedOut {
     homes: BTreeMap<Host, ClusterId>,
     versions: BTreeMap<ClusterId, (ViewId, WireVersion)>,
-    /// When each cluster was first seen.
-    foundings: BTreeMap<ClusterId, Timestamp>,
+    /// When and where each cluster was first seen.
+    foundings: BTreeMap<ClusterId, (Timestamp, Host)>,
     tally: Tally,
 }
 
@@ -33,7 +33,7 @@ impl Observer for NobodyIsLockedOut {
                 self.tally.check();
                 let (cluster, seen) = (change.view.cluster(), (change.view.id(), change.view.wire_version()));
                 self.homes.insert(process.host, cluster);
-                self.foundings.entry(cluster).or_insert(look.now);
+                self.foundings.entry(cluster).or_insert((look.now, process.host));
                 let newest = self.versions.entry(cluster).or_insert(seen);
                 *newest = seen.max(*newest);
             }
@@ -41,10 +41,12 @@ impl Observer for NobodyIsLockedOut {
                 if let Some(JoinRefusal::WireVersion { joiner, cluster: used }) = failure.refusal
                     && let Some(home) = self.homes.get(&process.host)
                     && self.versions[home].1 <= joiner.newest
-                    && let Some(founded) = self.founding_besides(home, used)
+                    && let Some((founded, founder)) = self.founding_besides(home, used)
                 {
                     // Only a member that can come back during the rest is sure to get in.
-                    let was_away = process.runs_since.max(process.born_at) > founded;
+                    // An only seed can found its cluster while it is off the network, where nobody reaches it.
+                    let was_away = process.runs_since.max(process.born_at) > founded
+                        || look.truth.conditions.churn_since(founded).contains(&founder);
                     let was_fair = look.truth.conditions.were_fair_since(founded);
                     let Err(exemption) = was_fair.and_then(|()| Exemption::Returned.when(was_away)) else {
                         let name = &process.member.name;
@@ -60,8 +62,8 @@ impl Observer for NobodyIsLockedOut {
 }
 
 impl NobodyIsLockedOut {
-    /// When the first cluster after `home` began that uses this version. Later ones inherit the version with its memos.
-    fn founding_besides(&self, home: &ClusterId, used: WireVersion) -> Option<Timestamp> {
+    /// When and where the first cluster after `home` began that uses this version. Later ones inherit the version with its memos.
+    fn founding_besides(&self, home: &ClusterId, used: WireVersion) -> Option<(Timestamp, Host)> {
         let others = self.versions.iter().filter(|(other, (_, version))| *other != home && *version == used);
         let times = others.map(|(other, _)| self.foundings[other]);
         times.clone().filter(|at| *at > self.foundings[home]).min().or_else(|| times.max())

@@ -61,3 +61,11 @@ fn no_word_gives_a_role_two_owners() {
         assert!(!outcome.world.look().truth.client_work().is_empty(), "seed {seed}");
     });
 }
+
+#[test]
+fn what_a_dead_member_sent_off_the_network_delays_its_removal() {
+    let up = Step { at: millis(4_070), fault: Fault::Up { host: 3 } };
+    let faults =
+        vec![keeps(0, 3, Takes::Shards), at(3, Fault::Down { host: 3 }), at(4, Fault::Crash { host: 3 }), up];
+    assert_ends_with(&run(quick(4, 7, faults)), 3);
+}

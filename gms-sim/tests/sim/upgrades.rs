@@ -77,3 +77,16 @@ fn a_limit_lets_old_builds_return() {
     });
     assert_eq!(versions, [4; 5]);
 }
+
+#[test]
+fn a_seed_that_founds_off_the_network_may_lock_an_old_member_out() {
+    let faults = vec![
+        at(0, Fault::LimitWire { host: 1, version: 1 }),
+        at(5, Fault::Down { host: 0 }),
+        at(7, restart(0)),
+        at(7, restart(1)),
+        at(57, Fault::Up { host: 0 }),
+    ];
+    let world = run(Scenario { seeds: 1, ..scenario(2, 70, faults) }).world;
+    assert!(world.see([0], 1) && !world.on(1).is_up());
+}
