@@ -77,9 +77,9 @@ impl Browser {
         self.act(css, "click", &json!({}));
     }
 
-    /// A window can't be as narrow as a phone.
-    fn emulate_phone(&self) {
-        let params = json!({ "width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": false });
+    /// Sets the size of the page. A window has borders, and can't be as narrow as a phone.
+    fn resize(&self, width: u32, height: u32) {
+        let params = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
         let command = json!({ "cmd": "Emulation.setDeviceMetricsOverride", "params": params });
         self.post("goog/cdp/execute", &command);
     }
@@ -131,15 +131,61 @@ fn the_page_shows_a_death_without_a_reload() {
 
 #[test]
 #[ignore = "needs chromedriver"]
-fn the_page_opens_with_jobs_and_their_owners() {
+fn the_page_opens_with_members_in_fixed_places() {
+    let browser = Browser::start();
+    let members = cluster_with(3, &["--tag", "zone=<b>eu</b>"]);
+    let mut last = Member::start("last", &[&seeds(&members)]);
+    last.wait_lease();
+    browser.resize(1280, 900);
+    browser.open(&format!("http://{}/", last.http));
+    let first = "document.querySelector('tbody').id === 'members' && $('jobs').hidden";
+    browser.wait_text("members", &format!("text.includes('m2alivezone=<b>eu</b>') && {first}"));
+    let places = "[...$('marks').querySelectorAll('text')].map((it) => it.outerHTML).sort().join()";
+    browser.wait_text("marks", &format!("window.before = {places}"));
+
+    members[1].signal(Signal::KILL);
+    browser.wait_text("deaths", "/^m2.*Its process ended/.test(text)");
+    browser.wait_text("marks", &format!("text.includes('m2: gone') && window.before === {places}"));
+    let _again = Member::start_at("m2", &members[1].addr, &[&seeds(&members)], &[]);
+    browser.wait_text("marks", &format!("text.includes('m2: alive') && window.before === {places}"));
+    browser.wait_text("ring", "$('ring').getBoundingClientRect().bottom <= 900");
+    browser.post("refresh", &json!({}));
+    browser.wait_text("deaths", "text.endsWith('It is back.') && $('deaths').rows.length === 1");
+}
+
+#[test]
+#[ignore = "needs chromedriver"]
+fn the_page_marks_quiet_and_unknown_members() {
+    let browser = Browser::start();
+    // With this timeout, a frozen member stays quiet for seconds before its removal.
+    let start = |name: &str, flags: &str| {
+        let line = format!("run --json --member-timeout 10s --bind 127.0.0.1:0 --name {name} {flags}");
+        Member::spawn(name, gms(&words(&line)))
+    };
+    let http = free_addr();
+    let mut seed = start("seed", &format!("--http {http}"));
+    let other = start("other", &format!("--http 127.0.0.1:0 --join {}", seed.addr));
+    browser.open(&format!("http://{http}/"));
+    browser.wait_text("verdict", "text === 'Healthy. 2 members.'");
+    other.signal(Signal::STOP);
+    browser.wait_text("members", "text.startsWith('otherquiet') && document.querySelector('#marks .quiet')");
+
+    seed.end_by(Signal::KILL);
+    let _joining = start("joining", &format!("--http {http} --join {}", other.addr));
+    browser.wait_text("cluster", "text.includes('as joining sees it')");
+    browser.wait_text("members", "text.includes('otherunknown') && !document.querySelector('.cross')");
+    browser.post("refresh", &json!({}));
+    browser.wait_text("more", "text.includes('unknown') && $('count').textContent === 'members unknown'");
+}
+
+#[test]
+#[ignore = "needs chromedriver"]
+fn the_page_shows_jobs_and_their_owners() {
     let browser = Browser::start();
     let seed = seed("seed", &[]);
     let hosts = [host("h1", &seed), host("h2", &seed)];
     browser.open(&format!("http://{}/", seed.http));
-    browser.wait_text(
-        "roles",
-        "text.startsWith('webrunningh1') && document.querySelector('tbody').id === 'roles'",
-    );
+    browser.wait_text("roles", "text.startsWith('webrunningh1') && !document.getElementById('jobs').hidden");
     assert_eq!(seed.http("POST /v1/roles/web/move", r#"{"to": "h2"}"#).0, 202);
     browser.wait_text("timeline", "text.startsWith('webh1h2')");
     for list in ["moves", "views", "events"] {
@@ -156,7 +202,7 @@ fn a_job_is_operated_from_a_phone() {
     let browser = Browser::start();
     let site = Site::start("@yearly", &["--http-secret", "secret"]);
     site.script("echo '<b id=bold>disk full</b>'; printf '%0300d' 0; exit 3");
-    browser.emulate_phone();
+    browser.resize(360, 740);
     browser.open(&format!("http://{}/", site.member.http));
     browser.wait_text(
         "roles",
@@ -213,6 +259,9 @@ fn the_page_lists_every_problem_worst_first() {
     members[2].signal(Signal::KILL);
     browser.wait_text("verdict", "text.startsWith('Degraded: Seed ')");
     browser.wait_text("problems", "text.startsWith('web has no owner')");
+    let problems = &members[0].get("/v1/status")["problems"];
+    let folded = format!("foldAlike([...Array(147).fill({}), {}])", problems[0], problems[1]);
+    browser.wait_text("problems", &format!("{folded}[5].what === 'And 142 more of this kind.'"));
 }
 
 #[gms_lab::test(flavor = "multi_thread")]

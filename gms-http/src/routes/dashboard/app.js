@@ -6,8 +6,10 @@ const QUIET_MS = 2000;
 const LINES_MAX = 300;
 // A program may mount the API below any path.
 const BASE = location.origin + location.pathname.replace(/\/$/, "");
-// How long a member that has left stays in the ring, as a cross.
-const GONE_MS = 15000;
+// How long a death stays listed, and its cross stays in the ring.
+const RECENT_MS = 3600000;
+// How long a place in the ring waits for its member's restart, before a new member may take it.
+const RESERVED_MS = 60000;
 // Up to this many members there is room for arrows and level names in the ring, and for names at all.
 const ARROWS_MAX = 40;
 const NAMES_MAX = 128;
@@ -15,11 +17,15 @@ const NAMES_MAX = 128;
 const DOUBT_SIZE = 7;
 // Jobs with one host that the verdict names.
 const LONELY_SHOWN = 10;
+// Further problems of one kind that it lists.
+const ALIKE_SHOWN = 5;
 
 let view = null;
 let roles = { roles: [], stale: true };
 let chosen = null;
-let gone = new Map();
+// The places of the ring, each with a member's name and the time when it was last listed.
+let slots = [];
+const deaths = new Map();
 
 async function get(path) {
   const answer = await fetch(BASE + path, { signal: AbortSignal.timeout(5000) });
@@ -40,15 +46,16 @@ async function refresh() {
   clearTimeout(timer);
   try {
     const answers = await Promise.all(["/v1/view", "/v1/roles", "/v1/timeline", "/v1/status"].map(get));
-    [view, roles] = answers;
+    takeView(answers[0]);
+    roles = answers[1];
     takeTimeline(answers[2]);
-    if (view.stale) distrust(view.members.filter((member) => member.name !== view.me));
     draw();
     showHealth(answers[3]);
   } catch (error) {
     const outdated = (role) => ({ ...role, stale: true, job: null, owner: null, last_owner: role.owner ?? role.last_owner });
     roles = { roles: roles.roles.map(outdated), stale: true };
     if (view) {
+      view.stale = true;
       distrust(view.members);
       draw();
     }
@@ -59,18 +66,55 @@ async function refresh() {
   again = false;
 }
 
+function takeView(next) {
+  const before = view?.members ?? [];
+  view = next;
+  for (const member of view.members.filter(({ status }) => status === "alive")) {
+    if (member.quiet) member.status = "quiet";
+    else if (member.tags["gms.health"] === "failing") member.status = "failing";
+  }
+  if (view.stale) distrust(view.members.filter((member) => member.name !== view.me));
+  // A joining member has no list, and a new cluster has half of one. The others may well be alive.
+  if (!view.members.length || view.state === "resting") {
+    const listed = new Set(view.members.map((member) => member.name));
+    view.members.push(...before.filter(({ name }) => !listed.has(name)).map((member) => ({ ...member, status: "unknown" })));
+  }
+  assignSlots();
+}
+
+// A death or a restart moves no mark. The arrows show the true order.
+function assignSlots() {
+  const now = Date.now();
+  const unplaced = new Set(view.members.map((member) => member.name));
+  for (const slot of slots) if (unplaced.delete(slot.name)) slot.listedAt = now;
+  for (const name of unplaced) {
+    const vacant = slots.findIndex((slot) => now - slot.listedAt > RESERVED_MS);
+    slots[vacant < 0 ? slots.length : vacant] = { name, listedAt: now };
+  }
+  slots = slots.filter((slot) => now - slot.listedAt < RECENT_MS);
+}
+
 // A member that is cut off can't judge others. It knows only how long they have been silent.
 // Distant members are silent for 0.6 member timeouts even when all is well.
 function distrust(members) {
+  // Heartbeats from peers that also lack a majority don't end their silence, so prefer the early warning.
+  const warns = members.some((member) => member.quiet);
   for (const member of members) {
-    member.status = member.silent_for_ms > view.timing.member_timeout_ms * 0.65 ? "silent" : "unknown";
+    const isSilent = warns ? member.quiet : member.silent_for_ms > view.timing.member_timeout_ms * 0.65;
+    member.status = isSilent ? "silent" : "unknown";
   }
 }
 
+const tagsOf = (member) => Object.entries(member.tags).map((tag) => tag.join("="));
 const toneOf = (member) => ({ alive: "alive", unknown: "soft" })[member.status] ?? "doubt";
 
+function foldAlike(problems) {
+  return [...groupBy(problems, (problem) => problem.kind).values()].flatMap((alike) => alike.length <= ALIKE_SHOWN ? alike
+    : [...alike.slice(0, ALIKE_SHOWN), { what: `And ${alike.length - ALIKE_SHOWN} more of this kind.`, next: "see gms status --json" }]);
+}
+
 function judge(tone, verdict, advice, others = []) {
-  const lines = others.slice(0, ROWS_MAX).map(({ what, next }) => node("li", {}, node("span", { class: "doubt" }, what), node("span", { class: "soft" }, ` Next: ${next}.`)));
+  const lines = foldAlike(others).map(({ what, next }) => node("li", {}, node("span", { class: "doubt" }, what), node("span", { class: "soft" }, ` Next: ${next}.`)));
   const text = lines.map((line) => line.textContent).join("");
   if ($("problems").textContent !== text) $("problems").replaceChildren(...lines);
   $("verdict").className = tone;
@@ -94,16 +138,15 @@ function showHealth({ health, problems: [worst, ...others], notes, members, quor
 }
 
 function draw() {
-  const now = Date.now();
-  gone = new Map([...gone].filter(([, left]) => now - left.at < GONE_MS));
   $("cluster").textContent = `${view.cluster} · as ${view.me} sees it`;
   document.title = `GMS ${view.cluster}`;
   drawJobs(roles);
   drawPage(roles);
-  $("number").textContent = view.view;
-  $("count").textContent = count(view.members.length, "member");
+  $("number").textContent = view.view || "?";
+  $("count").textContent = view.stale ? "members unknown" : count(view.members.length, "member");
   drawRing();
   drawMembers();
+  drawDeaths();
   drawChosen();
 }
 
@@ -125,8 +168,9 @@ function mark(member, x, y, r) {
 }
 
 function drawRing() {
-  const ring = view.members.concat([...gone.values()].map((left) => ({ ...left, isGone: true })));
-  const radius = ring.length > ARROWS_MAX ? 190 : 205;
+  const listed = new Map(view.members.map((member) => [member.name, member]));
+  const ring = slots.map(({ name }) => listed.get(name) ?? { name, status: "gone", isGone: true });
+  const radius = 180;
   const usual = Math.max(1.5, Math.min(11, (2 * Math.PI * radius) / ring.length / 3));
   const places = new Map(ring.map((member, index) => [member.name, place(index, ring.length, radius)]));
   const marks = ring.map((member, index) => {
@@ -134,7 +178,7 @@ function drawRing() {
     const tone = member.isGone ? "gone" : toneOf(member);
     const standsOut = tone === "doubt" || tone === "gone";
     const r = standsOut ? Math.max(usual, DOUBT_SIZE) : usual;
-    const title = `${member.name}: ${member.isGone ? member.how : member.status}`;
+    const title = `${member.name}: ${member.status}`;
     const group = node("svg:g", { class: `member ${tone} ${member.status} ${member.name === chosen ? "chosen" : ""}`, onclick: () => choose(member.name) },
       node("svg:title", {}, title), mark(member, x, y, r));
     if (member.role === "coordinator") group.append(node("svg:circle", { class: "office", cx: x, cy: y, r: r * 1.4 + 4 }));
@@ -152,12 +196,13 @@ function drawRing() {
 function label(name, index, of, radius, angle) {
   const { x, y } = place(index, of, radius);
   const isLeft = Math.cos(angle) < -0.001;
-  const short = name.length > 18 ? `${name.slice(0, 17)}…` : name;
+  // Names of one cluster tend to differ at their ends.
+  const short = name.length > 12 ? `${name.slice(0, 5)}…${name.slice(-6)}` : name;
   const attributes = { x, y: y + 4, "text-anchor": Math.abs(Math.cos(angle)) < 0.1 ? "middle" : isLeft ? "end" : "start" };
   if (of > ARROWS_MAX) {
     const turn = (angle * 180) / Math.PI + (isLeft ? 180 : 0);
     Object.assign(attributes, { y, "text-anchor": isLeft ? "end" : "start", "dominant-baseline": "middle",
-      transform: `rotate(${turn} ${x} ${y})`, style: `font-size:${Math.max(9, Math.min(12, 1150 / of))}px` });
+      transform: `rotate(${turn} ${x} ${y})`, style: `font-size:${Math.min(15, Math.max(11, 1300 / of))}px` });
   }
   return node("svg:text", attributes, short);
 }
@@ -172,7 +217,7 @@ function arrow(from, to, member, r) {
 
 function drawMembers() {
   const wanted = $("filter").value.trim().toLowerCase();
-  const text = (member) => [member.name, member.addr, member.seed, member.status, ...Object.entries(member.tags).map((tag) => tag.join("="))].join(" ").toLowerCase();
+  const text = (member) => [member.name, member.addr, member.seed, member.status, ...tagsOf(member)].join(" ").toLowerCase();
   const rows = view.members.filter((member) => text(member).includes(wanted));
   // Whoever needs attention comes first.
   rows.sort((one, other) => (one.status === "alive") - (other.status === "alive"));
@@ -181,11 +226,37 @@ function drawMembers() {
     node("tr", {},
       node("td", {}, node("button", { "data-member": member.name, "aria-pressed": member.name === chosen, onclick: () => choose(member.name) }, member.name)),
       node("td", { class: toneOf(member) }, member.status === "alive" && member.drains ? "draining" : member.status),
-      ...[member.role, member.addr, member.seed ?? "", member.watched_by ?? ""].map((value) => node("td", {}, value)),
-      ...[ms(member.silent_for_ms), member.rtt_us === null ? "" : `${member.rtt_us} µs`, `${percent(member.loss_in)} / ${percent(member.loss_out)}`]
+      node("td", { class: "wrap" }, ...tagsOf(member).map((tag) => node("span", { class: "tag", title: tag }, tag))),
+      node("td", {}, member.addr),
+      ...[ms(member.silent_for_ms), member.rtt_us === null ? "" : `${(member.rtt_us / 1000).toFixed(1)} ms`, `${percent(member.loss_in)} / ${percent(member.loss_out)}`]
         .map((value) => node("td", { class: "number" }, value)))));
   if (focused) document.querySelector(`[data-member="${CSS.escape(focused)}"]`)?.focus();
-  $("more").textContent = rows.length > ROWS_MAX ? `${rows.length - ROWS_MAX} more: use the filter.` : "";
+  const doubt = view.members.length ? "This is the last known list." : "The members are unknown until this member has joined.";
+  $("more").textContent = [view.stale && doubt, rows.length > ROWS_MAX && `${rows.length - ROWS_MAX} more: use the filter.`].filter(Boolean).join(" ");
+}
+
+function causeOf({ verdict, checker, silent_for_ms: silence }) {
+  return `${verdict === "gone" ? "Its process ended" : `No answer for ${ms(silence)}`}. Checked by ${checker}.`;
+}
+
+// Takes a view from the history or the events, which overlap.
+function noteDeaths({ token, at, crashed, joined, removals = [], expulsions = [], gone = [] }) {
+  const note = (name, cause, detail) => deaths.set(`${token} ${name}`, { name, at, cause, detail });
+  for (const name of gone) if (!joined.includes(name)) note(name, "Unknown. It failed or left while this member was out of contact.");
+  for (const name of crashed) note(name, "It failed a final check.");
+  for (const { member, evidence } of removals) note(member, causeOf(evidence), evidence.sentence);
+  for (const { member, reason } of expulsions) note(member, `An operator removed it: ${reason}`);
+}
+
+function drawDeaths() {
+  for (const [key, { at }] of deaths) if (memberNow() - Date.parse(at) > RECENT_MS) deaths.delete(key);
+  const listed = new Set(view.members.map((member) => member.name));
+  const rows = [...deaths.values()].sort((one, other) => other.at.localeCompare(one.at)).slice(0, ROWS_MAX);
+  $("dead").hidden = !rows.length;
+  $("deaths").replaceChildren(...rows.map(({ name, at, cause, detail }) => node("tr", {},
+    node("td", { class: listed.has(name) ? "soft" : "gone" }, name),
+    node("td", {}, node("time", { datetime: at }, clock(at))),
+    node("td", { class: "wrap", title: detail }, cause + (listed.has(name) && !view.stale ? " It is back." : "")))));
 }
 
 function choose(name) {
@@ -196,7 +267,8 @@ function choose(name) {
 function drawChosen() {
   const member = view.members.find((one) => one.name === chosen);
   const facts = member ? { Name: member.name, Id: member.id, "Joined in view": member.joined_in_view,
-    Tags: Object.entries(member.tags).map((tag) => tag.join("=")).join(", ") || "none" } : {};
+    Role: member.role, Seed: member.seed ?? "no", "Watched by": member.watched_by ?? "nobody",
+    Tags: tagsOf(member).join(", ") || "none" } : {};
   const text = JSON.stringify(facts);
   if ($("chosen").dataset.shown === text) return;
   $("chosen").dataset.shown = text;
@@ -217,10 +289,7 @@ function happened(event) {
   $("views").prepend(node("tr", {}, node("td", { class: "number" }, String(event.view)), node("td", {}, clock(event.at)),
     node("td", { class: "wrap" }, parts.join("; "))));
   if ($("views").childElementCount > LINES_MAX) $("views").lastElementChild.remove();
-  for (const how of ["left", "crashed", "expelled"]) {
-    for (const name of event[how]) gone.set(name, { name, how, at: Date.parse(event.at) });
-  }
-  event.joined.forEach((name) => gone.delete(name));
+  noteDeaths(event);
 }
 
 // The browser's EventSource can't ask for past events, so the stream is read by hand.
@@ -228,8 +297,10 @@ async function follow() {
   let last = "0";
   for (;;) {
     try {
-      const answer = await fetch(BASE + "/v1/events", { headers: { "Last-Event-ID": last } });
+      const answer = await fetch(BASE + "/v1/events?quiet=true", { headers: { "Last-Event-ID": last } });
       if (!answer.ok) throw new Error(`/v1/events answered ${answer.status}`);
+      // The history reaches further back than the events, and may outlive a restart.
+      get("/v1/history").then(({ views }) => views.forEach(noteDeaths)).then(refresh, console.warn);
       const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
       let rest = "";
       for (;;) {
@@ -247,6 +318,7 @@ async function follow() {
     } catch (error) {
       console.warn(error);
     }
+    refresh();
     await new Promise((wake) => setTimeout(wake, QUIET_MS));
   }
 }

@@ -73,7 +73,9 @@ function drawJobs({ roles: all, stale }) {
   const rows = [...roles].sort((one, other) => rank(one) - rank(other)).slice(0, ROWS_MAX).map(jobRow);
   const note = (text) => node("tr", {}, node("td", { colspan: 9, class: "soft" }, text));
   if (roles.length > ROWS_MAX) rows.push(note(`${roles.length - ROWS_MAX} more: see gms jobs.`));
-  if (!roles.length) rows.push(note(stale ? "Unknown. Ask another member." : "No jobs yet. Start one with gms cron or gms lead."));
+  if (!roles.length) rows.push(note("Unknown. Ask another member."));
+  // A member without a view can't tell whether the jobs have ended.
+  if (roles.length || !stale) $("jobs").hidden = !roles.length;
   const focused = document.activeElement?.closest("#roles a")?.hash;
   $("roles").replaceChildren(...rows);
   if (focused) [...$("roles").querySelectorAll("a")].find((link) => link.hash === focused)?.focus();
@@ -124,7 +126,7 @@ function drawTimeline(roles, stale) {
       return bar(turn, isSure, place(Date.parse(turn.at)), next ? place(Date.parse(next.at)) : 100);
     }))]);
   const ticks = [1, 0.75, 0.5, 0.25].map((share) => node("span", {}, moment(now - share * length)));
-  $("owners").hidden = !moves.length;
+  $("owners").hidden = !moves.length || $("jobs").hidden;
   $("timeline").replaceChildren(...rows, ...(rows.length ? [node("div", { class: "axis soft" }, ...ticks)] : []));
   $("fewer").textContent = all.length > LANES_MAX ? `These are the ${LANES_MAX} jobs that moved last.` : "";
   $("moves").replaceChildren(...moves.slice(-MOVES_SHOWN).reverse().map((move) =>
