@@ -34,6 +34,7 @@ type Events struct {
 	hangUp  func()
 	lastID  string
 	pending *Event
+	source  string // The member that sent the last event.
 }
 
 // Events subscribes to the events from now on, until ctx ends or the stream is closed.
@@ -58,7 +59,7 @@ func (c *Client) Events(ctx context.Context) (*Events, error) {
 // Next waits for an event, through any outage.
 func (s *Events) Next() (Event, error) {
 	for s.ctx.Err() == nil {
-		if event := s.pending; event != nil {
+		if event := s.pending; event != nil && s.lastID != "" {
 			s.pending = nil
 			return *event, nil
 		}
@@ -127,6 +128,7 @@ func (s *Events) read() error {
 				if json.Unmarshal(s.pending.JSON, s.pending) != nil {
 					s.pending = &Event{Kind: "lagged", Text: "an event was unreadable", JSON: json.RawMessage("{}")}
 				}
+				s.skipReplay()
 			}
 			return nil
 		}
@@ -137,4 +139,21 @@ func (s *Events) read() error {
 		return s.at.failed(context.DeadlineExceeded)
 	}
 	return s.at.failed(io.ErrUnexpectedEOF)
+}
+
+// skipReplay starts again from the present if the stream has moved to another member, because
+// members before 0.1.6 would replay their past. Next holds the gap back until the new id has come.
+func (s *Events) skipReplay() {
+	var fields struct {
+		Me        string
+		Restarted bool
+	}
+	if json.Unmarshal(s.pending.JSON, &fields) != nil {
+		return
+	}
+	if s.pending.IsGap() && fields.Restarted && fields.Me != s.source {
+		s.lastID, s.lines = "", nil
+		s.hangUp()
+	}
+	s.source = fields.Me
 }

@@ -120,6 +120,10 @@ class Job:
     def members(self) -> None:
         say(self.name, "members", *(member.name for member in self.client.members()))
 
+    def watch(self) -> None:
+        for members in self.client.watch_members():
+            say(self.name, "members", *(member.name for member in members))
+
     def owner(self) -> None:
         owner = self.client.owner(self.options["name"])
         say(self.name, "owner", *((owner.member, owner.token, owner.address) if owner else "---"))
@@ -189,7 +193,7 @@ class Job:
 
 def main() -> None:
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)
-    say("ready locks shards events members options proof pidfd grace kill sessions secrets")
+    say("ready locks shards events members watch options proof pidfd grace kill sessions secrets")
     shared = Client(proof="--no-proof" not in sys.argv)
     jobs: dict[str, Job] = {}
     for line in sys.stdin:

@@ -1,6 +1,6 @@
 """The stream of events."""
 
-from members import eventually
+from members import GMS, RELEASED_0_1_5, eventually
 from proxy import forward, reset
 from world import needs
 
@@ -40,8 +40,10 @@ def test_a_broken_connection_loses_no_event(w):
 
 
 @needs("events")
-def test_another_member_continues_after_a_gap(w):
-    m1, m2 = w.pair()
+def test_another_member_continues_after_a_gap(w, program=GMS):
+    m1, m2 = w.pair(program=program)
+    claim(m1, "old")
+    m1.wait_for("role_acquired")
     job = subscribe(w, m2, m2, m1)
     claim(m2, "one")
     assert next_notable(job) == "one"
@@ -49,3 +51,9 @@ def test_another_member_continues_after_a_gap(w):
     assert next_notable(job) == "lagged"
     claim(m1, "two")
     assert next_notable(job) == "two"
+
+
+@needs("events")
+def test_an_older_member_replays_nothing(w):
+    w.need("released", RELEASED_0_1_5)
+    test_another_member_continues_after_a_gap(w, RELEASED_0_1_5)

@@ -149,3 +149,18 @@ class Tasks(Case):
             self.assertEqual([role for role in await client.roles() if role.member == member.name], [])
 
         self.run_with(member, test)
+
+    def test_the_member_list_follows_a_tag(self):
+        member = self.member()
+
+        async def test(client):
+            zones = []
+            async for members in client.watch_members():
+                zones += [it.tags.get("zone") for it in members if it.name == member.name]
+                if zones[-1]:
+                    await client.close()
+                else:
+                    member.command("tag", "set", "zone=eu")
+            self.assertEqual((zones[0], zones[-1]), (None, "eu"))
+
+        self.run_with(member, test)

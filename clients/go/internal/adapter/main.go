@@ -34,7 +34,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println("ready locks scoped shards events members options proof pidfd grace kill sessions secrets")
+	fmt.Println("ready locks scoped shards events members watch options proof pidfd grace kill sessions secrets")
 	jobs := map[string]*job{}
 	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
 		words := strings.Fields(input.Text())
@@ -89,14 +89,12 @@ func (j *job) run(ctx context.Context, client *gms.Client, verb string) error {
 		return client.Shards(ctx, name, j.number("count"), j.work, options...)
 	case "members":
 		members, err := client.Members(ctx)
-		line := j.id + " members"
-		for _, member := range members {
-			line += " " + member.Name
+		if err != nil {
+			return err
 		}
-		if err == nil {
-			fmt.Println(line)
-		}
-		return err
+		return j.printMembers(members)
+	case "watch":
+		return client.WatchMembers(ctx, j.printMembers)
 	case "owner":
 		role, err := client.Owner(ctx, name)
 		if role != nil {
@@ -118,6 +116,15 @@ func (j *job) run(ctx context.Context, client *gms.Client, verb string) error {
 		return err
 	}
 	panic("unknown command " + verb)
+}
+
+func (j *job) printMembers(members []gms.Member) error {
+	line := j.id + " members"
+	for _, member := range members {
+		line += " " + member.Name
+	}
+	_, err := fmt.Println(line)
+	return err
 }
 
 func (j *job) work(turn *gms.Turn) error {

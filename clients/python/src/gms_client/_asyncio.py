@@ -16,6 +16,7 @@ from ._errors import TurnLost
 from ._events import Event, Subscription
 from ._failover import log
 from ._grant import Grant
+from ._members import MemberWatch
 from ._scopes import AsyncLock, AsyncTurns, awaiting_work
 from ._system import Notifier, now
 from ._view import Member, Role
@@ -93,6 +94,18 @@ class AsyncClient(BaseClient):
     async def members(self) -> list[Member]:
         """Returns the members. Like all lookups, raises `Unavailable` if no member is up to date."""
         return await asyncio.to_thread(_view.members, self._endpoints)
+
+    async def watch_members(self) -> AsyncGenerator[list[Member], None]:
+        """Yields the members now and after each change. See `Client.watch_members`."""
+        watch = self._adopt(MemberWatch(self._cluster()))
+        try:
+            watch.start()
+            while not self._is_closed:
+                await _wait(watch.changed, watch.poll)
+                if members := watch.take():
+                    yield members
+        finally:
+            watch.close()
 
     async def roles(self) -> list[Role]:
         """Returns all roles and shards, with or without an owner."""

@@ -15,11 +15,12 @@ from ._candidacy import Candidacy, Options
 from ._cluster import Cluster
 from ._endpoint import Endpoint, default_address
 from ._events import Subscription
-from ._failover import Worker, log
+from ._failover import log
 from ._grant import Grant
 from ._kill import KillTimer
 from ._system import now, process
 from ._text import certificates, read, split_addresses
+from ._worker import Worker
 
 W = TypeVar("W", bound=Worker)
 

@@ -11,6 +11,7 @@ from . import _view
 from ._base import BaseClient, BaseTurn
 from ._events import Event, Subscription
 from ._grant import Grant
+from ._members import MemberWatch
 from ._scopes import Lock, Turns
 from ._view import Member, Role
 
@@ -106,6 +107,19 @@ class Client(BaseClient):
     def members(self) -> list[Member]:
         """Returns the members. Like all lookups, raises `Unavailable` if no member is up to date."""
         return _view.members(self._endpoints)
+
+    def watch_members(self) -> Generator[list[Member], None, None]:
+        """Yields the members now and after each change, until the client is closed.
+
+        It waits while no member has a current list, so keep using the last one. A slow reader skips
+        to the newest list.
+        """
+        with closing(self._adopt(MemberWatch(self._cluster()))) as watch:
+            watch.start()
+            while not self._is_closed:
+                watch.changed.wait(watch.poll)
+                if members := watch.take():
+                    yield members
 
     def roles(self) -> list[Role]:
         """Returns all roles and shards, with or without an owner."""

@@ -9,9 +9,9 @@ from ._claim import Claim
 from ._cluster import Cluster
 from ._endpoint import Endpoint, Json
 from ._errors import GmsError, LockTimeout, Refused, Unavailable
-from ._failover import Worker
 from ._grant import PACE, Grant
 from ._system import now
+from ._worker import Worker
 
 # Enough for a working member, and all that a frozen one adds to a timeout.
 _OPENING_WAIT_MAX = 0.5

@@ -15,7 +15,7 @@ from typing import Any
 from ._cluster import Cluster
 from ._endpoint import Endpoint
 from ._errors import Refused, Unavailable
-from ._failover import Worker
+from ._worker import Worker
 
 # A member sends a comment every 5 s when it has no events.
 _KEEP_ALIVE = 5.0
@@ -47,6 +47,9 @@ class Subscription(Worker):
         super().__init__(cluster, "the event stream")
         self._unread: deque[Event] = deque()
         self._last_id = b""
+        # The member that sent the last event, and a gap that waits until the stream has begun anew.
+        self._source: str | None = None
+        self._gap: Event | None = None
         self._has_begun = False
         self._socket: socket.socket | None = None
 
@@ -76,27 +79,39 @@ class Subscription(Worker):
                 sock.settimeout(_KEEP_ALIVE + endpoint.timeout)
                 self._report(None)
                 with suppress(OSError, HTTPException):
-                    self._read(response)
+                    if self._read(response):
+                        return
         if not self._is_closed:
             raise Unavailable(f"{endpoint.address}: the stream ended")
 
-    def _read(self, lines: Iterable[bytes]) -> None:
+    def _read(self, lines: Iterable[bytes]) -> bool:
+        """Returns whether to connect again, although the member works."""
         message: dict[bytes, bytes] = {}
         for line in lines:
             if line.strip():
                 field, _, value = line.partition(b":")
                 message[field] = value.strip()
                 continue
+            if self._gap:
+                self._unread.append(self._gap)
+                self._gap = None
             if data := message.get(b"data"):
                 fields = json.loads(data)
-                self._unread.append(Event(fields["event"], fields.get("text") or "", fields))
+                event = Event(fields["event"], fields.get("text") or "", fields)
+                source, self._source = self._source, fields.get("me")
+                if event.is_gap and fields.get("restarted") and source != self._source:
+                    # Before 0.1.6, another member would now replay its past. Ask for the present instead.
+                    self._gap, self._last_id = event, b""
+                    return True
+                self._unread.append(event)
             self._last_id = message.get(b"id", self._last_id)
             self._has_begun = True
             message.clear()
             self.changed.notify()
             self.changed.sleep(math.inf, unless=lambda: self._is_closed or len(self._unread) < _UNREAD_MAX)
             if self._is_closed:
-                return
+                break
+        return False
 
     def _leave_member(self) -> None:
         if self._socket:
@@ -105,4 +120,4 @@ class Subscription(Worker):
 
     def _outlasts_outages(self) -> bool:
         # Before the first id, a gap could not be noticed.
-        return bool(self._last_id)
+        return self._has_begun

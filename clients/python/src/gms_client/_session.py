@@ -6,18 +6,35 @@ import math
 import threading
 import time
 from contextlib import suppress
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from ._endpoint import Endpoint, Json, Pin
 from ._errors import GmsError, Refused, Unavailable
 from ._failover import PAUSE_MIN
+from ._grant import Grant
+from ._priority import Priority
 from ._system import WAIT_MAX, now
-
-if TYPE_CHECKING:
-    from ._claim import Claim
 
 # A member that refused a session may be upgraded, or have room again.
 _RETRY_SECONDS = 60.0
+
+
+class Renewable(Protocol):
+    """What a session needs of a claim."""
+
+    id: str
+    priority: Priority
+
+    def named(self) -> list[Json]: ...
+    def running(self) -> list[Grant]: ...
+    def obstacle(self) -> Unavailable | None: ...
+    def needs_thread(self) -> bool: ...
+    def lacks_time(self) -> bool: ...
+    def pause(self) -> float: ...
+    def timeout(self) -> float: ...
+    def apply(self, state: Json, sent: float) -> None: ...
+    def extend(self, valid_for_ms: int | None, sent: float) -> None: ...
+    def lose(self) -> None: ...
 
 
 class Owner(Protocol):
@@ -35,7 +52,7 @@ class Session:
 
     def __init__(self, endpoint: Endpoint, pin: Pin) -> None:
         # Also those that have not joined.
-        self.open_claims: set[Claim] = set()
+        self.open_claims: set[Renewable] = set()
         self._endpoint = endpoint
         self._pin = pin
         self._retry_at = -math.inf
@@ -44,7 +61,7 @@ class Session:
         self._known: dict[str, list[Json] | None] = {}
         # Guards the fields below.
         self._lock = threading.Lock()
-        self._joined: dict[Claim, Owner] = {}
+        self._joined: dict[Renewable, Owner] = {}
         self._is_running = False
         # The session's id, until a claim has ended the present wait.
         self._to_wake: str | None = None
@@ -52,7 +69,7 @@ class Session:
     def is_worth_joining(self) -> bool:
         return len(self.open_claims) > 1 and now() >= self._retry_at
 
-    def join(self, claim: Claim, owner: Owner) -> None:
+    def join(self, claim: Renewable, owner: Owner) -> None:
         """Must be the last act of the claim's thread, which may stay on as the session's."""
         with self._lock:
             self._joined[claim] = owner
@@ -77,7 +94,7 @@ class Session:
                 if not is_stale:
                     self._fail(claims, error)
 
-    def _next_claims(self) -> list[Claim]:
+    def _next_claims(self) -> list[Renewable]:
         for claim in self._joined.copy():
             if claim.needs_thread():
                 self._dismiss(claim, None)
@@ -85,7 +102,7 @@ class Session:
             self._is_running, self._to_wake = bool(self._joined), self._cursor.get("session")
             return list(self._joined)
 
-    def _renew(self, claims: list[Claim]) -> None:
+    def _renew(self, claims: list[Renewable]) -> None:
         named = {claim.id: claim.named() for claim in claims}
         changed = {id for id, turns in named.items() if turns != self._known.get(id)}
         repeated = {claim.id for claim in claims if claim.lacks_time()} - changed
@@ -105,7 +122,7 @@ class Session:
         if repeated or (not answer.get("claims") and now() - sent < wait / 2 and self._to_wake):
             _sleep(claims, PAUSE_MIN)
 
-    def _deliver(self, claims: list[Claim], answer: Json, sent: float) -> None:
+    def _deliver(self, claims: list[Renewable], answer: Json, sent: float) -> None:
         shown = {state["id"]: state for state in answer.get("claims", [])}
         ended = {problem["id"]: problem for problem in answer.get("ended", [])}
         for claim in claims:
@@ -122,7 +139,7 @@ class Session:
             else:
                 claim.extend(answer.get("valid_for_ms"), sent)
 
-    def _fail(self, claims: list[Claim], error: Exception) -> None:
+    def _fail(self, claims: list[Renewable], error: Exception) -> None:
         if not isinstance(error, Unavailable):
             # An older member has no sessions. Any other trouble shows again when each claim asks by itself.
             self._retry_at = now() + _RETRY_SECONDS
@@ -135,7 +152,7 @@ class Session:
                 self._dismiss(claim, Unavailable(error.args[0], error.code))
         _sleep(claims, claims[0].timeout() / 10)
 
-    def _dismiss(self, claim: Claim, error: Exception | None) -> None:
+    def _dismiss(self, claim: Renewable, error: Exception | None) -> None:
         with self._lock:
             owner = self._joined.pop(claim)
         # The next renewal lists the claim anew if it has come back, and forgets it otherwise.
@@ -144,11 +161,11 @@ class Session:
         owner.resume(error)
 
 
-def _rest(claims: list[Claim], seconds: float) -> None:
+def _rest(claims: list[Renewable], seconds: float) -> None:
     for claim in claims:
         claim.priority.rest(seconds)
 
 
-def _sleep(claims: list[Claim], seconds: float) -> None:
+def _sleep(claims: list[Renewable], seconds: float) -> None:
     _rest(claims, seconds)
     time.sleep(seconds)

@@ -26,6 +26,8 @@ class Member:
     """`alive`, `suspect` or `checking`."""
     drains: bool
     tags: Mapping[str, str] = field(hash=False)
+    quiet: bool = False
+    """Whether its heartbeats are overdue at the member that answered."""
 
 
 @dataclass(frozen=True)
@@ -48,11 +50,14 @@ def shard_of(key: str | bytes, count: int) -> int:
 
 
 def members(endpoints: Sequence[Endpoint]) -> list[Member]:
-    def ask(endpoint: Endpoint) -> list[Member]:
-        listed = _read(endpoint, "/v1/view")["members"]
-        return [Member(m["name"], m["id"], m["addr"], m["status"], m["drains"], m["tags"]) for m in listed]
+    return ask_any(endpoints, lambda endpoint: members_in(_read(endpoint, "/v1/view")))
 
-    return ask_any(endpoints, ask)
+
+def members_in(answer: Json) -> list[Member]:
+    return [
+        Member(m["name"], m["id"], m["addr"], m["status"], m["drains"], m["tags"], bool(m.get("quiet")))
+        for m in answer["members"]
+    ]
 
 
 def roles(endpoints: Sequence[Endpoint]) -> list[Role]:

@@ -17,6 +17,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.Consumer;
 import java.util.stream.Collectors;
 import java.util.zip.CRC32;
 
@@ -169,6 +170,15 @@ public final class Client implements AutoCloseable {
     /** Lists the members. Like all lookups, it throws {@code Unavailable} if no member is up to date. */
     public List<Member> members() throws InterruptedException {
         return Text.objects(look("/v1/view"), "members").stream().map(Client::member).toList();
+    }
+
+    /**
+     * Passes on the members now and after each change. It waits while no member has a current list, so keep using
+     * the last one. A slow reader skips to the newest list. It returns a few seconds after the client is closed.
+     */
+    public void watchMembers(Consumer<List<Member>> use) throws InterruptedException {
+        checkOpen();
+        new MemberWatch().run(this, () -> isClosed, Objects.requireNonNull(use, "the consumer is null"));
     }
 
     /** Lists all roles and shards, with or without an owner. */
@@ -361,7 +371,7 @@ public final class Client implements AutoCloseable {
         return count;
     }
 
-    private static Member member(JsonObject json) {
+    static Member member(JsonObject json) {
         Map<String, String> tags = json.getAsJsonObject("tags").entrySet().stream()
                 .collect(Collectors.toUnmodifiableMap(Map.Entry::getKey, tag -> tag.getValue().getAsString()));
         return new Member(Text.string(json, "name"), Text.string(json, "id"), Text.string(json, "addr"),

@@ -46,6 +46,8 @@ public final class Events implements AutoCloseable {
     private Endpoint at;
     private String lastId = "";
     private Event pending;
+    // The member that sent the last event.
+    private String source = "";
 
     Events(Client client) {
         this.client = client;
@@ -53,7 +55,7 @@ public final class Events implements AutoCloseable {
 
     /** Waits for an event, through any outage. Returns null once the stream or its client is closed. */
     public Event next() throws InterruptedException {
-        for (long pause = Claim.PAUSE_MIN; !isClosed && pending == null; ) {
+        for (long pause = Claim.PAUSE_MIN; !isClosed && (pending == null || lastId.isEmpty()); ) {
             try {
                 if (connection == null) {
                     client.askAny(this::connect);
@@ -133,6 +135,13 @@ public final class Events implements AutoCloseable {
         if (data != null) {
             JsonObject json = Text.parse(data);
             pending = new Event(json != null ? json : Text.parse("{\"event\": \"lagged\"}"));
+            String sender = Text.string(pending.json, "me");
+            if (pending.isGap() && Text.flag(pending.json, "restarted") && !sender.equals(source)) {
+                // Before 0.1.6, another member would now replay its past. The gap waits for an id of the present.
+                lastId = "";
+                hangUp();
+            }
+            source = sender;
         }
     }
 }

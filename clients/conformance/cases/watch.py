@@ -1,0 +1,53 @@
+"""Following the list of members."""
+
+from members import GMS, RELEASED_0_1_5, Member, eventually
+from proxy import reset
+from world import Job, World, needs
+
+
+def wait_for(job: Job, *members: Member) -> None:
+    while sorted(job.next("members").words) != sorted(it.name for it in members):
+        pass
+
+
+@needs("watch")
+def test_a_follower_outlives_its_member(w: World, program: str = GMS) -> None:
+    m1, m2 = w.pair(program=program)
+    proxy = w.proxy(m2)
+    job = w.client(proxy).start("watch")
+    wait_for(job, m1, m2)
+    # While its seed is frozen, the restarted member answers but has no list.
+    m1.process.freeze()
+    m2.process.kill()
+    m2.start()
+    asked = len(proxy.log)
+    eventually(lambda: len(proxy.log) > asked + 4)
+    assert job.adapter.start("members").outcome() == "unavailable"
+    m1.process.thaw()
+    wait_for(job, m1, m2, w.member("--join", m1.addr, program=program))
+    assert all(m1.name in line.words for line in job.all("members"))
+    job.send("cancel")
+    assert job.outcome() == "ok"
+
+
+@needs("watch")
+def test_a_follower_outlives_an_older_member(w: World) -> None:
+    w.need("released", RELEASED_0_1_5)
+    test_a_follower_outlives_its_member(w, str(RELEASED_0_1_5))
+
+
+@needs("watch")
+def test_a_lagging_member_revives_nobody(w: World) -> None:
+    m1, m2 = w.pair()
+    first, second = w.proxy(m1), w.proxy(m1)
+    old = m1.call("members")
+    second.after = lambda exchange: exchange.answer.update(old)
+    job = w.client(first, second).start("watch")
+    wait_for(job, m1, m2)
+    m2.command("leave")
+    wait_for(job, m1)
+    first.before = reset
+    eventually(lambda: len(second.log) > 2)
+    assert not job.has("members")
+    second.after = first.after
+    wait_for(job, m1, w.member("--join", m1.addr))
