@@ -13,9 +13,8 @@ OTHER = "gms-test-other"
 
 
 def commands_of_the_readme() -> list[str]:
-    blocks = re.findall(r"```sh\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)
-    [block] = [it for it in blocks if "gms cron crontab" in it]
-    return list(block.splitlines())
+    lines = (ROOT / "README.md").read_text().splitlines()
+    return [it for it in lines if it.startswith(("gms keygen", "gms run --key", "printf", "gms cron"))]
 
 
 class Script(Case):
@@ -59,15 +58,15 @@ class Files(Systemd):
         network = f"--network={self.network('--internal')}"
         hosts = first, *others = [self.host_with_the_program(network) for _ in range(3)]
         first.sh("gms demo")
-        *prepare, cron = commands_of_the_readme()
-        first.sh("\n".join(prepare))
+        keygen, member, crontab, cron = commands_of_the_readme()
+        first.sh(f"{keygen}\n{crontab}".replace("echo backing up", "/opt/backup.sh"))
         docker("cp", f"{first.id}:/root", self.folder / "home")
         for host in others:
             docker("cp", f"{self.folder}/home/.", f"{host.id}:/root")
-        cron = re.sub(r"10\.0\.0\.(\d)", lambda found: hosts[int(found[1]) - 1].address(), cron)
+        member = re.sub(r"10\.0\.0\.(\d)", lambda found: hosts[int(found[1]) - 1].address(), member)
         for host in hosts:
             host.sh("touch runs; echo 'echo $GMS_MANUAL >>/root/runs' >/opt/backup.sh")
-            host.sh(f"echo : >/opt/reports.sh; chmod +x /opt/*.sh; {cron} &>/proc/1/fd/1 &")
+            host.sh(f"echo : >/opt/reports.sh; chmod +x /opt/*.sh; {member} {cron} &>/proc/1/fd/1 &")
         for host in hosts:
             self.until(host.has_cluster_of, 3)
         self.until(first.can, "gms roles run backup --wait")

@@ -23,6 +23,7 @@ const PAGES: &[&str] = &[
     "docs/guide/embedding.md",
     "docs/guide/exactly-one.md",
     "docs/guide/locks.md",
+    "docs/guide/members.md",
     "docs/guide/monitoring.md",
     "docs/guide/runbooks.md",
     "docs/guide/schedules.md",

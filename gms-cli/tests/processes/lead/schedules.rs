@@ -123,30 +123,33 @@ fn a_hanging_run_times_out() {
 
 #[test]
 fn the_readmes_backup_runs_each_time_once() {
-    let blocks = include_str!("../../../../README.md").split("```sh\n").skip(1);
-    let mut blocks = blocks.filter_map(|block| block.split("```").next());
-    let example = blocks.find(|block| block.contains("gms cron")).unwrap();
+    let line = |start: &str| {
+        let mut lines = include_str!("../../../../README.md").lines();
+        lines.find(|line| line.starts_with(start)).expect(start)
+    };
+    let changed = |start: &str, old: &str, new: &str| {
+        assert!(line(start).contains(old), "{}", line(start));
+        line(start).replace(old, new)
+    };
     let (host, seeds) = (Host::start(), [free_addr(), free_addr(), free_addr()]);
-    let changes = [
-        ("0 3 * * * /opt/backup.sh", "@every 1s ./backup.sh"),
-        ("10.0.0.1,10.0.0.2,10.0.0.3", &seeds.join(",")),
-        ("--state-dir state", "--keep-env --state-dir state-NAME"),
-    ];
-    let example = changes.iter().fold(example.to_owned(), |example, (old, new)| {
-        assert!(example.contains(old), "{example}");
-        example.replace(old, new)
-    });
-    let (setup, cron) = example.trim().rsplit_once('\n').unwrap();
+    let member = changed("gms run --key", "10.0.0.1,10.0.0.2,10.0.0.3", &seeds.join(","));
+    let member = member.split_once(" >").unwrap().0;
+    let cron = format!("{} --keep-env", line("gms cron"));
+    let crontab = changed("printf", "0 3 * * * echo backing up", "@every 1s ./backup.sh");
     let script = "#!/bin/sh\necho $HOST >> owner; echo $GMS_SCHEDULED_AT $GMS_ATTEMPT >> runs";
-    let setup = setup.replace('\n', " && ").replace("printf '%s\\n'", "printf '%s\\n' HOME=$PWD");
+    let setup =
+        format!("{} && {crontab}", line("gms keygen")).replace("printf '%s\\n'", "printf '%s\\n' HOME=$PWD");
     host.expect(&format!("{setup} && echo '{script}' > backup.sh && chmod +x backup.sh"), 0, "");
     let settings = "GMS_HTTP=off GMS_MEMBER_TIMEOUT=1s GMS_LOG_FORMAT=json";
     let hosts = [0, 1, 2].map(|n| {
-        let cron = cron.replace("NAME", &n.to_string());
-        host.spawn(&format!("env {settings} HOST={n} GMS_NAME={n} GMS_BIND={} {cron}", seeds[n]))
+        let own = format!("{settings} GMS_NAME={n} GMS_BIND={}", seeds[n]);
+        [format!("env {own} {member}"), format!("env GMS_LOG_FORMAT=json HOST={n} {cron}")]
+            .map(|command| host.spawn(&command.replace("gms.sock", &format!("{n}.sock"))))
     });
     let finished = second(journal(&host, "finished")["scheduled_at"].as_str().unwrap());
-    hosts[host.read("owner").lines().last().unwrap().parse::<usize>().unwrap()].signal(Signal::KILL);
+    for process in &hosts[host.read("owner").lines().last().unwrap().parse::<usize>().unwrap()] {
+        process.signal(Signal::KILL);
+    }
     let before = runs(&host, 1).len();
     let runs = runs(&host, before + 2);
     assert_eq!(runs.iter().collect::<BTreeSet<_>>().len(), runs.len(), "{runs:?}");
