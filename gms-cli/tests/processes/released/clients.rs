@@ -58,7 +58,11 @@ fn job_unit(dir: &Path) -> Command {
 impl Tour {
     fn job_file(&mut self, dir: &Path) {
         let role = || self.member.get("/v1/roles/report");
-        let role = until("a run", role, |role| role["job"]["progress"]["last"]["exit_code"] == 0);
+        // The record shows the job between two runs.
+        let role = until("a run", role, |role| {
+            let progress = &role["job"]["progress"];
+            progress["last"]["exit_code"] == 0 && progress["running"].is_null()
+        });
         assert_eq!(role["job"]["schedule"], "@every 1s", "{role}");
         self.record.add_json("GET /v1/roles/report", &role);
         for variable in fs::read_to_string(dir.join("seen")).unwrap().lines() {
