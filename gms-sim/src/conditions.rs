@@ -1,4 +1,4 @@
-//! Records when a run was too harsh for GMS's time limits to apply.
+//! Records when and where a run was too harsh for GMS's time limits to apply.
 //!
 //! GMS promises, for example, to remove a dead member within 1.25 T, where T is the member timeout.
 //! That needs a working network and enough processor time, and members that come and go can delay
@@ -15,7 +15,7 @@ use std::time::Duration;
 use gms_core::Timestamp;
 
 use crate::coverage::Exemption;
-use crate::network::{Host, Network};
+use crate::network::{Host, Network, Place};
 use crate::process::{Process, Running};
 
 /// The time of four TCP retransmissions in a row. Even with 2 % loss, about one message in ten
@@ -25,11 +25,13 @@ const RETRANSMISSIONS: Duration = Duration::from_secs(3);
 /// How the conditions changed during a run.
 #[derive(Debug, Default)]
 pub(crate) struct Conditions {
-    /// The latest reason to suspend time limits, and when it ended. The end is in the far future
-    /// while the reason lasts.
-    trouble: Option<(Exemption, Timestamp)>,
+    /// Each reason to suspend time limits, with its place and the time when it ended. That time is in
+    /// the far future while the reason lasts.
+    troubles: BTreeMap<(Exemption, Place), Timestamp>,
     /// When packet loss ended, or the far future while it lasts.
     lossy_until: Timestamp,
+    /// The same for the loss outside the places in `troubles`.
+    mildly_lossy_until: Timestamp,
     /// Hosts that are off the network, or whose process is frozen or *sick* (its application
     /// hangs).
     absent: BTreeSet<Host>,
@@ -47,16 +49,14 @@ impl Conditions {
     /// Updates the record after a fault. `t` is the member timeout.
     pub(crate) fn update(&mut self, now: Timestamp, t: Duration, network: &Network, processes: &[Process]) {
         let living = || processes.iter().filter(|process| process.exists());
-        let is_starved = living().any(|process| matches!(process.running, Running::Starved { .. }));
-        let verdict = Exemption::BadNetwork
-            .when(!network.is_mild(t))
-            .and_then(|()| Exemption::Starved.when(is_starved));
-        self.trouble = match verdict {
-            Ok(()) => self.trouble.map(|(reason, until)| (reason, until.min(now))),
-            Err(reason) => Some((reason, Timestamp::FAR_FUTURE)),
-        };
-        self.lossy_until =
-            if network.worst_loss() > 0.0 { Timestamp::FAR_FUTURE } else { self.lossy_until.min(now) };
+        self.troubles.values_mut().for_each(|until| *until = now.min(*until));
+        let starved = living().filter(|process| matches!(process.running, Running::Starved { .. }));
+        let starved = starved.map(|process| (Exemption::Starved, Place::Host(process.host)));
+        let bad = network.bad_places(t).into_iter().map(|place| (Exemption::BadNetwork, place));
+        self.troubles.extend(bad.chain(starved).map(|trouble| (trouble, Timestamp::FAR_FUTURE)));
+        let end = |lasts: bool, old: Timestamp| if lasts { Timestamp::FAR_FUTURE } else { old.min(now) };
+        self.lossy_until = end(network.worst_loss() > 0.0, self.lossy_until);
+        self.mildly_lossy_until = end(network.has_mild_loss(), self.mildly_lossy_until);
         let is_absent = |process: &&Process| {
             process.running == Running::Stopped || process.is_sick || network.is_down(process.host)
         };
@@ -73,9 +73,30 @@ impl Conditions {
         self.down.extend(self.absent.iter().filter(|host| network.is_down(**host)));
     }
 
-    /// Whether time limits have applied without a break since `since`.
+    /// The bad links and starved hosts at any time after `since`.
+    pub(crate) fn troubles_since(&self, since: Timestamp) -> impl Iterator<Item = &(Exemption, Place)> {
+        self.troubles.iter().filter(move |(_, until)| **until > since).map(|(trouble, _)| trouble)
+    }
+
+    /// Whether time limits have applied everywhere, without a break since `since`.
     pub(crate) fn were_fair_since(&self, since: Timestamp) -> Result<(), Exemption> {
-        self.trouble.map_or(Ok(()), |(reason, until)| reason.when(until > since))
+        self.troubles_since(since).next().map_or(Ok(()), |(reason, _)| Err(*reason))
+    }
+
+    /// Like `were_fair_since`, but only for `hosts` and the links between them.
+    pub(crate) fn were_fair_among(&self, hosts: &[Host], since: Timestamp) -> Result<(), Exemption> {
+        self.troubles_since(since).try_for_each(|(reason, place)| reason.when(place.affects(hosts)))
+    }
+
+    /// Like `were_fair_among`, and none of `hosts` has come or gone either.
+    pub(crate) fn were_steady_among(&self, hosts: &[Host], since: Timestamp) -> Result<(), Exemption> {
+        self.were_fair_among(hosts, since)?;
+        Exemption::Churn.when(hosts.iter().any(|host| self.has_churned(*host, since)))
+    }
+
+    /// Whether links that count as fair have lost packets after `since`.
+    pub(crate) fn were_mildly_lossy_since(&self, since: Timestamp) -> bool {
+        self.mildly_lossy_until > since
     }
 
     pub(crate) fn were_lossy_since(&self, since: Timestamp) -> bool {
@@ -90,6 +111,10 @@ impl Conditions {
 
     pub(crate) fn note_churn(&mut self, now: Timestamp, host: Host) {
         self.churn.insert(host, now);
+    }
+
+    pub(crate) fn has_churned(&self, host: Host, since: Timestamp) -> bool {
+        self.churn.get(&host).is_some_and(|at| *at >= since)
     }
 
     /// The hosts whose members came or went since `since`. Plain starts and failures don't count.

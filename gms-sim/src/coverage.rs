@@ -13,6 +13,11 @@ use serde::Serialize;
 
 pub use exemption::Exemption;
 
+/// The name of the invariant that judges how soon a dead member is removed.
+pub(crate) const REMOVAL_DEADLINE: &str = "who dies is out in time";
+/// The fewest deaths from which a low share of judged ones is no accident.
+const DEATHS_MIN: u64 = 1_000;
+
 /// The counts of one invariant. A *case* is whatever it checks: a membership change, a failed
 /// member, a protocol step or a periodic sample.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
@@ -69,6 +74,21 @@ impl Coverage {
         }
     }
 
+    /// For how many deaths the deadline of the removal was judged, and how many deaths there were.
+    ///
+    /// Members that fail at one instant count once. One that is back by its deadline has not died.
+    pub fn judged_deaths(&self) -> (u64, u64) {
+        let Some(tally) = self.of(REMOVAL_DEADLINE) else { return (0, 0) };
+        let skipped = tally.exempt.iter().filter(|(reason, _)| **reason != Exemption::Returned);
+        (tally.checked, tally.checked + skipped.map(|(_, count)| count).sum::<u64>())
+    }
+
+    /// Whether a sweep has judged under half of its deaths, and is too large for that to be chance.
+    pub fn judges_too_few_deaths(&self) -> bool {
+        let (judged, deaths) = self.judged_deaths();
+        deaths >= DEATHS_MIN && 2 * judged < deaths
+    }
+
     /// The closing line for a run without a violation.
     pub fn summary(&self) -> String {
         let mut total = Tally::default();
@@ -99,5 +119,20 @@ impl fmt::Display for Coverage {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_large_sweeps_must_judge_half() {
+        for (checked, skipped, fails) in [(499, 501, true), (500, 500, false), (0, 999, false)] {
+            let exempt = [(Exemption::NoMajority, skipped), (Exemption::Returned, 70)].into();
+            let coverage = Coverage([(REMOVAL_DEADLINE, Tally { checked, exempt })].into());
+            assert_eq!(coverage.judged_deaths(), (checked, checked + skipped));
+            assert_eq!(coverage.judges_too_few_deaths(), fails);
+        }
     }
 }

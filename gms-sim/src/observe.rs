@@ -15,7 +15,7 @@ use gms_core::{Timestamp, View};
 
 use crate::coverage::Tally;
 use crate::network::{Host, Network};
-use crate::process::Process;
+use crate::process::{Process, Running};
 use crate::scenario::{Fault, Scenario};
 use crate::truth::Truth;
 
@@ -56,6 +56,11 @@ impl<'a> Look<'a> {
         process.is_running() && !self.network.is_down(process.host())
     }
 
+    /// Whether a process is neither frozen nor on a host that is off the network.
+    pub(crate) fn is_reachable(&self, process: &Process) -> bool {
+        process.running != Running::Stopped && !self.network.is_down(process.host())
+    }
+
     /// The views of the processes that are up.
     pub(crate) fn views(self) -> impl Iterator<Item = &'a Arc<View>> {
         self.processes.iter().filter(|process| process.is_up()).filter_map(Process::view)
@@ -68,7 +73,13 @@ impl<'a> Look<'a> {
 
     /// Whether a fault that matches `is` has been due by now.
     pub(crate) fn has_had(&self, is: fn(&Fault) -> bool) -> bool {
-        self.scenario.faults.iter().any(|step| self.began + step.at <= self.now && is(&step.fault))
+        self.faults_since(Timestamp::ZERO).any(is)
+    }
+
+    /// The faults that have been due from `since` until now.
+    pub(crate) fn faults_since(self, since: Timestamp) -> impl Iterator<Item = &'a Fault> {
+        let steps = self.scenario.faults.iter();
+        steps.filter(move |step| (since..=self.now).contains(&(self.began + step.at))).map(|step| &step.fault)
     }
 
     /// Creates a violation with the current time.

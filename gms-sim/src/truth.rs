@@ -18,6 +18,7 @@ use gms_core::roles::Run;
 use gms_core::seeds::SeedList;
 use gms_core::trace::StepKind;
 use gms_core::view::ViewId;
+use gms_core::wire::WireVersion;
 use gms_core::{Timestamp, View};
 
 use crate::client::{Client, Work};
@@ -63,6 +64,8 @@ pub struct Loss {
 struct Heard {
     /// The highest sequence numbers so far: of datagrams, and of frames (messages on streams).
     newest: [u64; 2],
+    /// When it last read a new message, whatever its flags.
+    read_at: Timestamp,
     /// The last contact. `None` if every message so far was flagged `isolated` or `sick`.
     contact: Option<HeardAt>,
 }
@@ -103,6 +106,8 @@ pub struct Truth {
     pub(crate) runs: Vec<Run>,
     /// The newest view that any member installed, going by its fencing token.
     newest: Option<Arc<View>>,
+    /// For each wire version, when a newer view last replaced one that used it.
+    wire_used_at: BTreeMap<WireVersion, Timestamp>,
     /// Until when an old cluster's leases may outlast the wait of a new one that forgot the member
     /// timeout.
     timing_forgotten_until: Timestamp,
@@ -125,6 +130,7 @@ impl Truth {
             work: Vec::new(),
             runs: Vec::new(),
             newest: None,
+            wire_used_at: BTreeMap::new(),
             timing_forgotten_until: Timestamp::ZERO,
         }
     }
@@ -174,6 +180,17 @@ impl Truth {
     /// Like `last_heard`, but by the clock of process `to`.
     pub fn last_heard_local(&self, to: usize, from: usize) -> Option<Timestamp> {
         self.heard_of(to, from)?.contact.map(|heard| heard.last_local)
+    }
+
+    /// When process `to` last read a new message of process `from`, even one that is no contact.
+    pub(crate) fn last_read(&self, to: usize, from: usize) -> Timestamp {
+        self.heard_of(to, from).map_or(Timestamp::ZERO, |heard| heard.read_at)
+    }
+
+    /// Whether the newest view has had a wire version below `version` at any time since `since`.
+    pub(crate) fn used_wire_below(&self, version: WireVersion, since: Timestamp) -> bool {
+        self.newest.as_ref().is_some_and(|view| view.wire_version() < version)
+            || self.wire_used_at.range(..version).any(|(_, at)| *at >= since)
     }
 
     fn heard_of(&self, to: usize, from: usize) -> Option<&Heard> {
@@ -235,6 +252,7 @@ impl Truth {
             return;
         }
         let Some(before) = self.newest.replace(Arc::clone(view)) else { return };
+        self.wire_used_at.insert(before.wire_version(), now);
         let process = |id: &MemberId| self.process_of(id).map(|index| &processes[index]);
         // A member may never have got the view that let it in.
         let informed = || before.members().iter().filter(|m| m.joined_in < before.id());
@@ -290,6 +308,9 @@ impl Truth {
         let heard = self.heard[by].entry(from).or_default();
         let is_fresh = head.number > heard.newest[channel];
         heard.newest[channel] = heard.newest[channel].max(head.number);
+        if is_fresh {
+            heard.read_at = now;
+        }
         if !is_fresh || head.flags.isolated || head.flags.sick {
             return;
         }

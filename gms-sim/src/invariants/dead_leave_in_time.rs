@@ -5,7 +5,7 @@
 //! deadline. It also picks the *witnesses*, the survivors that must meet it, or gives a reason to
 //! skip the check.
 
-use crate::coverage::Tally;
+use crate::coverage::{REMOVAL_DEADLINE, Tally};
 use crate::observe::{Look, Observer};
 
 use super::losses::{Limit, Losses};
@@ -19,7 +19,7 @@ pub(crate) struct DeadLeaveInTime {
 
 impl Observer for DeadLeaveInTime {
     fn name(&self) -> &'static str {
-        "who dies is out in time"
+        REMOVAL_DEADLINE
     }
 
     fn tally(&self) -> Tally {
@@ -72,6 +72,37 @@ mod tests {
             observer.handled(world.look(), 0, 0).unwrap();
             world.inflict(Fault::Down { host: world.look().process_of(&seed).unwrap() });
             assert_eq!(fails_after(&world, &mut observer), Some(tenths));
+        }
+    }
+
+    #[test]
+    fn trouble_outside_a_majority_only_extends_the_deadline() {
+        let starve = |host| Fault::Starve { host, share: 0.5, period: T };
+        let cut_off = |host| Fault::Partition { groups: vec![Vec::new(), vec![host]] };
+        // Places in the succession: 0 is the coordinator, and 3 stands for a member without a vote.
+        for (places, tenths) in [(&[3][..], Some(16)), (&[2], Some(21)), (&[0], Some(41)), (&[0, 1], None)] {
+            for trouble in [starve, cut_off] {
+                let mut world = formed(5);
+                let order = super::super::connected::voters(world.look(), &view(&world));
+                for place in places {
+                    world.inflict(trouble(order.get(*place).copied().unwrap_or(4)));
+                }
+                world.inflict(Fault::Down { host: 3 });
+                assert_eq!(fails_after(&world, &mut DeadLeaveInTime::default()), tenths, "{places:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_host_returning_alone_keeps_the_deadline() {
+        for (is_killed, tenths) in [(true, Some(13)), (false, None)] {
+            let mut world = formed(4);
+            world.inflict(Fault::Down { host: 3 });
+            if is_killed {
+                world.inflict(Fault::Crash { host: 3 });
+            }
+            world.inflict(Fault::Up { host: 3 });
+            assert_eq!(fails_after(&world, &mut DeadLeaveInTime::default()), tenths);
         }
     }
 

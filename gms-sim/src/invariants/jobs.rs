@@ -8,6 +8,7 @@
 //! `Calm`, a period in which nothing could hold the job up.
 
 mod accounts;
+mod backups;
 mod copies;
 mod history;
 mod notices;
@@ -26,6 +27,7 @@ use crate::jobs::{Record, role_of};
 use crate::observe::{Look, Observer};
 use crate::scenario::Fault;
 
+use backups::Backups;
 use history::{Calm, History, Seen};
 
 pub(super) use accounts::NoTimeVanishes;
@@ -154,12 +156,16 @@ impl<R: Rule> EachJob<R> {
                 .seen
                 .is_some_and(|old| old.progress == progress || old.progress.version > progress.version)
             {
+                if history.seen.is_some_and(|old| old.cluster == view.cluster()) {
+                    history.backups = Backups::now(look);
+                }
                 continue;
             }
             let new = Seen { cluster: view.cluster(), period_ms: period_ms(&schedule), progress, acts_since };
             rule.progress(Case { look, history, tally: &mut self.tally }, &new)
                 .map_err(|text| (*job, text))?;
             history.see(look.now, new);
+            history.backups = Backups::now(look);
         }
         Ok(())
     }

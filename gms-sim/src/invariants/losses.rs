@@ -7,21 +7,25 @@
 //! Losses at the same instant form a `Group` with one deadline, which a later loss can extend. At
 //! the deadline, the group names its *witnesses*, the survivors that must have dropped it. If the
 //! promise's conditions were not met, it returns an `Exemption` instead.
+//!
+//! Broken links and starved hosts excuse nothing while a majority of the voters stays connected.
+//! They only add the time that `docs/guarantees.md` allows for them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use gms_core::event::State;
-use gms_core::{MemberId, Timestamp, View};
+use gms_core::{Timestamp, View};
 
 use crate::coverage::{Exemption, Tally};
+use crate::network::Host;
 use crate::observe::Look;
 use crate::process::Process;
 use crate::truth::{Loss, LossKind};
 
+use super::connected::{Connected, carries_on, voters};
 use super::progress::by_slowest_clock;
-use super::seats::Seats;
 
 /// The "milliseconds" of p-1. They cover the kernel's teardown of the process, the pause before a
 /// refused connection is retried (`refused_grace`), and the wait for other deaths.
@@ -47,6 +51,8 @@ pub(super) struct Group {
     pub(super) at: Timestamp,
     /// From when the silence counts. Later losses move it.
     counts_from: Timestamp,
+    /// The deadline as last computed. It is computed again when this time comes.
+    due_at: Timestamp,
     /// The newest view at the loss.
     pub(super) view: Arc<View>,
     pub(super) lost: BTreeSet<usize>,
@@ -111,14 +117,14 @@ impl Group {
         let had_errors_left =
             lost.iter().all(|index| look.network.has_errors_left(look.now, look.processes[*index].host()));
         let (at, view) = (first.at, Arc::clone(view));
-        let group = Self { at, counts_from: at, view, lost, survivors, is_alone, had_errors_left };
+        let group =
+            Self { at, counts_from: at, due_at: at, view, lost, survivors, is_alone, had_errors_left };
         (!group.lost.is_empty()).then_some(group)
     }
 
     /// Moves the deadline as far as p-2 allows for a later loss.
     fn followed_by(&mut self, look: Look<'_>, later: &Self) {
-        let mut office = later.view.office().filter_map(|member| look.process_of(&member.id));
-        let in_charge = office.find(|index| self.survivors.contains(index));
+        let in_charge = voters(look, &later.view).into_iter().find(|index| self.survivors.contains(index));
         let counts_from = if in_charge.is_some_and(|index| later.lost.contains(&index)) {
             // The coordinator (leader) is lost too. Its successor must detect that before it takes
             // over (st-8).
@@ -132,18 +138,72 @@ impl Group {
         self.survivors.retain(|index| !later.lost.contains(index));
     }
 
-    fn is_due(&self, look: Look<'_>, limit: Limit) -> bool {
-        let t = look.scenario.member_timeout;
+    fn is_due(&mut self, look: Look<'_>, limit: Limit) -> bool {
+        // This runs after every step, and the deadline is costly to compute.
+        if look.now >= self.due_at {
+            self.due_at = self.deadline(look, limit);
+        }
+        look.now >= self.due_at
+    }
+
+    fn deadline(&self, look: Look<'_>, limit: Limit) -> Timestamp {
+        let (t, conditions, since) =
+            (look.scenario.member_timeout, &look.truth.conditions, self.history_from(look));
         let (from, wait, trips) = match limit {
             Limit::AtOnce => (self.at, AT_ONCE, AT_ONCE_TRIPS),
             Limit::Silence => {
-                let for_loss = look.truth.conditions.loss_allowance(self.history_from(look), t);
-                (self.counts_from, t * 5 / 4 + t / 50 + for_loss, SILENCE_TRIPS)
+                let mut wait = t * 5 / 4 + t / 50 + self.time_for_troubles(look);
+                if conditions.were_mildly_lossy_since(since) {
+                    wait += conditions.loss_allowance(since, t);
+                }
+                (self.silent_since(look), wait, SILENCE_TRIPS)
             }
         };
-        // The first test is cheap, and this runs after every step.
-        look.now >= from + wait
-            && look.now >= from + by_slowest_clock(look, wait) + look.network.worst_delay() * 2 * trips
+        from + by_slowest_clock(look, wait) + look.network.mild_round_trip(t) * trips
+    }
+
+    /// The lost members that have not come back.
+    fn still_lost(&self, look: Look<'_>) -> Vec<usize> {
+        let is_back = |process: &Process| process.is_alive && look.is_reachable(process);
+        self.lost.iter().copied().filter(|index| !is_back(&look.processes[*index])).collect()
+    }
+
+    /// When the silence began for the voters. It starts again with each late message, such as one that
+    /// a kernel delivers when its host returns without the member.
+    fn silent_since(&self, look: Look<'_>) -> Timestamp {
+        let (voters, lost) = (voters(look, &self.view), self.still_lost(look));
+        let reads =
+            voters.iter().flat_map(|voter| lost.iter().map(move |it| look.truth.last_read(*voter, *it)));
+        reads.fold(self.counts_from, Timestamp::max)
+    }
+
+    fn majority(&self, look: Look<'_>) -> Result<Connected, Exemption> {
+        // Count only the original voters. A new one can't vote on a member's silence for 1.25 T
+        // (st-4).
+        Connected::find(look, &self.view, self.history_from(look), |index| self.survivors.contains(&index))
+    }
+
+    /// The extra time for bad links, starved hosts and unsteady voters outside the connected majority.
+    fn time_for_troubles(&self, look: Look<'_>) -> Duration {
+        let Ok(majority) = self.majority(look) else { return Duration::ZERO };
+        let (t, lost) = (look.scenario.member_timeout, self.still_lost(look));
+        let is_troubled = |index: &usize| !lost.contains(index) && !majority.reaches(look, *index);
+        let is_outside = |index: &usize| !majority.hosts.contains(&look.processes[*index].host);
+        // The coordinator may have changed since the loss.
+        let newest = look.views().max_by_key(|view| view.token()).unwrap_or(&self.view);
+        let orders = [voters(look, &self.view), voters(look, newest)];
+        if orders.iter().flatten().any(is_troubled) {
+            // Such a voter may compete with the coordinator. If it comes first in the succession, it
+            // may also leave the removal undone for 2 T before the next one takes over (st-8).
+            let ahead =
+                orders.map(|order| order.into_iter().take_while(is_outside).filter(is_troubled).count());
+            t * 3 / 4 + t * 2 * ahead[0].max(ahead[1]) as u32
+        } else if look.truth.conditions.were_fair_since(self.history_from(look)).is_err() {
+            // The removal may wait for the check of another member that seems silent (vw-1).
+            t / 4
+        } else {
+            Duration::ZERO
+        }
     }
 
     /// The start of the period whose faults can affect this removal: 2.5 T before the loss. Members
@@ -154,20 +214,10 @@ impl Group {
 
     /// The survivors that must have dropped the lost members by the deadline of p-2.
     pub(super) fn witnesses(&self, look: Look<'_>) -> Result<Vec<usize>, Exemption> {
-        let (conditions, since) = (&look.truth.conditions, self.history_from(look));
-        conditions.were_fair_since(since)?;
-        let churn = conditions.churn_since(since);
-        let has_churned = |index: &usize| churn.contains(&look.processes[*index].host());
-        let mut seeds = self.view.office().filter_map(|member| look.process_of(&member.id));
-        Exemption::Churn.when(seeds.any(|index| has_churned(&index)))?;
-        Exemption::Returned.when(self.lost.iter().any(has_churned))?;
-        let stays = |index: &usize| carries_on(look, *index) && !has_churned(index);
-        let witnesses: Vec<usize> = self.survivors.iter().copied().filter(stays).collect();
-        // Count only the original voters. A new one can't vote on a member's silence for 1.25 T
-        // (st-4).
-        let votes = |id: &MemberId| look.process_of(id).is_some_and(|index| witnesses.contains(&index));
-        Exemption::NoMajority.when(!Seats::of(&self.view, votes).are_majority())?;
-        Ok(witnesses)
+        Exemption::Returned.when(self.still_lost(look).is_empty())?;
+        let majority = self.majority(look)?;
+        let is_witness = |index: &usize| carries_on(look, *index) && majority.reaches(look, *index);
+        Ok(self.survivors.iter().copied().filter(is_witness).collect())
     }
 
     /// Like `witnesses`, for the promises that apply only if nothing else happens: p-1, and removal
@@ -175,7 +225,11 @@ impl Group {
     pub(super) fn undisturbed_witnesses(&self, look: Look<'_>) -> Result<Vec<usize>, Exemption> {
         let witnesses = self.witnesses(look)?;
         let (conditions, since) = (&look.truth.conditions, self.history_from(look));
-        Exemption::PacketLoss.when(conditions.were_lossy_since(since))?;
+        // Any member may be the one that has to report or confirm the death.
+        let hosts: Vec<Host> =
+            self.survivors.union(&self.lost).map(|index| look.processes[*index].host).collect();
+        conditions.were_fair_among(&hosts, since)?;
+        Exemption::PacketLoss.when(conditions.were_mildly_lossy_since(since))?;
         Exemption::Churn.when(!conditions.churn_since(since).is_empty())?;
         Exemption::OtherLosses.when(!self.is_alone)?;
         Ok(witnesses)
@@ -183,15 +237,43 @@ impl Group {
 
     /// Fails if a witness still has a lost member in its view.
     pub(super) fn is_out(&self, look: Look<'_>, witnesses: &[usize]) -> Result<(), String> {
+        let still_lost = self.still_lost(look);
         for process in witnesses.iter().map(|index| &look.processes[*index]) {
-            let mut lost = self.lost.iter().map(|index| look.processes[*index].member());
+            let mut lost = still_lost.iter().map(|index| look.processes[*index].member());
             if let Some(late) = lost.find(|lost| process.view().is_some_and(|view| view.contains(&lost.id))) {
                 let (name, after) = (&process.member().name, look.now.since(self.at));
                 let (late, all) = (&late.name, self.names(look));
-                return Err(format!("{name} still has {late} in its view, lost {after:?} ago with {all}"));
+                let context = self.context(look);
+                return Err(format!(
+                    "{name} still has {late} in its view, lost {after:?} ago with {all} ({context})"
+                ));
             }
         }
         Ok(())
+    }
+
+    /// Describes what the deadline rests on, and the state of each voter.
+    fn context(&self, look: Look<'_>) -> String {
+        let (conditions, since) = (&look.truth.conditions, self.history_from(look));
+        let state = |index: usize| {
+            let process = &look.processes[index];
+            match process.view().filter(|_| process.is_up() && look.is_reachable(process)) {
+                Some(view) => {
+                    format!("{} {:?} in view {}", process.member.name, process.node().state(), view.id())
+                }
+                None => format!("{} away", process.member.name),
+            }
+        };
+        format!(
+            "T is {:?}; silent for {:?}; voters of view {}: {}; connected hosts: {:?}; hosts that came or went: {:?}; troubles: {:?}",
+            look.scenario.member_timeout,
+            look.now.since(self.silent_since(look)),
+            self.view.id(),
+            Vec::from_iter(voters(look, &self.view).into_iter().map(state)).join(", "),
+            self.majority(look).map(|majority| majority.hosts).unwrap_or_default(),
+            conditions.churn_since(since),
+            Vec::from_iter(conditions.troubles_since(since)),
+        )
     }
 
     /// Whether a new process has started on a lost member's host. Its answers or its join can
@@ -208,9 +290,4 @@ impl Group {
         let names = self.lost.iter().map(|index| look.processes[*index].member().name.as_str());
         names.collect::<Vec<_>>().join(", ")
     }
-}
-
-fn carries_on(look: Look<'_>, index: usize) -> bool {
-    let process = &look.processes[index];
-    look.is_present(process) && !process.is_sick && !process.is_leaving
 }

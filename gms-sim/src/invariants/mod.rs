@@ -40,6 +40,7 @@ macro_rules! reported_as {
 mod accusers_can_judge;
 mod bounded;
 mod clients;
+mod connected;
 mod contact_is_first_hand;
 mod coordinator_proposes;
 mod crashed_leave_at_once;

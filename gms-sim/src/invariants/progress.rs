@@ -2,8 +2,9 @@
 //!
 //! Recovery means that all live members are *together*. They have the same *view* (member list), it
 //! lists no dead member, and each has a lease to act for the cluster (st-5 to st-8). That needs a
-//! running majority of the *seeds* (voting members), and a network with little loss or delay. A
-//! removed member may back off before it rejoins (vw-24), and its 5 T start after that.
+//! running majority of the *seeds* (voting members), and good links between all seeds. A member
+//! that is starved, or has a bad link to a seed, excuses only itself. A removed member may back off
+//! before it rejoins (vw-24), and its 5 T start after that.
 //!
 //! Other invariants use the helpers here to decide whether their deadlines apply. Rule numbers
 //! refer to `docs/protocol.md`.
@@ -15,7 +16,7 @@ use gms_core::{MemberId, Timestamp, Token, View};
 
 use crate::coverage::{Exemption, Tally};
 use crate::observe::{Look, Observer};
-use crate::process::{Process, Running, seed_host};
+use crate::process::{Process, seed_host};
 
 /// The name of this invariant.
 pub const PROGRESS: &str = "all that live come together";
@@ -45,14 +46,25 @@ impl Observer for Progress {
         if newest != self.newest.0 {
             self.newest = (newest, look.now);
         }
-        let case = quiet_since(look).and_then(|quiet| {
-            let bound = time_limit(look, quiet, BOUND);
-            Exemption::Settling.when(look.now < quiet + bound).map(|()| (quiet, bound))
-        });
+        let conditions = &look.truth.conditions;
+        let seeds = Vec::from_iter(look.truth.seeds.names().iter().map(seed_host));
+        let case = conditions
+            .were_fair_among(&seeds, look.now)
+            .and_then(|()| has_majority_since(look))
+            .and_then(|quiet| {
+                let bound = time_limit(look, quiet, BOUND);
+                Exemption::Settling.when(look.now < quiet + bound).map(|()| (quiet, bound))
+            });
         let Some((quiet, bound)) = self.tally.admit(case) else { return Ok(()) };
-        let is_due = |process: &Process| look.now >= process.wanted_since + bound;
+        let has_fair_links = |process: &Process| {
+            conditions.were_fair_among(&[seeds.as_slice(), &[process.host]].concat(), look.now)
+        };
+        let is_due =
+            |process: &Process| look.now >= process.wanted_since + bound && has_fair_links(process).is_ok();
         for process in look.processes.iter().filter(|process| process.exists()) {
-            if !process.is_up() || !is_due(process) {
+            if let Err(reason) = has_fair_links(process) {
+                self.tally.exempt(reason);
+            } else if !process.is_up() || !is_due(process) {
                 self.tally.exempt(Exemption::Rejoining);
             } else if !process.fits(&look.truth.seeds) {
                 self.tally.exempt(Exemption::WrongList);
@@ -60,7 +72,8 @@ impl Observer for Progress {
                 self.tally.exempt(reason);
             }
         }
-        let is_view_due = look.now >= self.newest.1 + bound;
+        // A member in trouble may give up its view at any moment, and is then listed for a while.
+        let is_view_due = look.now >= self.newest.1 + bound && conditions.were_fair_since(look.now).is_ok();
         let missing = missing(look, is_due, is_view_due);
         missing.map_or(Ok(()), |text| Err(format!("{:?} after all was well {text}", look.now.since(quiet))))
     }
@@ -69,13 +82,18 @@ impl Observer for Progress {
 /// Returns the time of the last fault, or the reason why deadlines don't apply now.
 pub(super) fn quiet_since(look: Look<'_>) -> Result<Timestamp, Exemption> {
     look.truth.conditions.were_fair_since(look.now)?;
+    has_majority_since(look)
+}
+
+/// Like `quiet_since`, but ignores bad links and starved hosts.
+fn has_majority_since(look: Look<'_>) -> Result<Timestamp, Exemption> {
     Exemption::Sick.when(up(look).any(|process| process.is_sick))?;
     let seeds = &look.truth.seeds;
     // Seeds with different seed lists don't bootstrap a cluster together (st-1).
     let is_seed = |p: &Process, host| p.host() == host && p.slot == 0 && p.node().seeds().has_names_of(seeds);
     let runs = |host: &usize| {
         up(look).any(|process| {
-            is_seed(process, *host) && is_reached(look, process) && look.truth.suits(process).is_ok()
+            is_seed(process, *host) && look.is_reachable(process) && look.truth.suits(process).is_ok()
         })
     };
     let running = seeds.names().iter().map(seed_host).filter(runs).count();
@@ -115,7 +133,7 @@ pub(super) fn are_together(look: Look<'_>) -> Result<(), Exemption> {
 /// process with an old view, and for a dead member in the newest one.
 fn missing(look: Look<'_>, is_due: impl Fn(&Process) -> bool, is_view_due: bool) -> Option<String> {
     let is_wanted = |process: &&Process| {
-        is_reached(look, process)
+        look.is_reachable(process)
             && !process.is_leaving
             && process.fits(&look.truth.seeds)
             && look.truth.suits(process).is_ok()
@@ -144,16 +162,12 @@ fn up(look: Look<'_>) -> impl Iterator<Item = &Process> {
     look.processes.iter().filter(|process| process.is_up())
 }
 
-fn is_reached(look: Look<'_>, process: &Process) -> bool {
-    process.running != Running::Stopped && !look.network.is_down(process.host())
-}
-
 /// Whether a member's process is up, and in that cluster.
 fn is_alive(look: Look<'_>, of: &View, id: &MemberId) -> bool {
     look.process_of(id).is_some_and(|index| {
         let process = &look.processes[index];
         process.is_up()
-            && is_reached(look, process)
+            && look.is_reachable(process)
             && (process.node().state() == State::Joining
                 || process.view().is_some_and(|view| view.cluster() == of.cluster()))
     })

@@ -4,7 +4,8 @@
 //!
 //! - `OneOwner`: no two members or clients hold valid turns of a role at once, even in different
 //!   clusters. Each turn has a larger fencing token than the last (ro-4, ro-6).
-//! - `RolesAreOwned`: in a stable cluster, each wanted role gets an owner in time (ro-3).
+//! - `RolesAreOwned`: in a stable cluster, each wanted role gets an owner in time (ro-3). Among
+//!   broken links and starved hosts, a connected majority is enough for that (ro-7).
 //!
 //! Rule numbers refer to `docs/protocol.md`.
 
@@ -13,11 +14,12 @@ use std::collections::BTreeMap;
 use gms_core::{Timestamp, Token};
 
 use crate::client::job::JOB;
-use crate::coverage::Tally;
+use crate::coverage::{Exemption, Tally};
 use crate::observe::{Look, Observer};
 use crate::process::Process;
 
 use super::clients::{self, ClientWork};
+use super::connected::Connected;
 use super::progress::{are_together, quiet_since, time_limit};
 use super::schedules::may_go_on;
 
@@ -84,7 +86,37 @@ pub(crate) struct RolesAreOwned {
     free_since: BTreeMap<String, Timestamp>,
     next_look: Timestamp,
     together_at: Timestamp,
+    /// While there are bad links or starved hosts: when each role was last seen with an owner.
+    owned_at: BTreeMap<String, Timestamp>,
     tally: Tally,
+}
+
+impl RolesAreOwned {
+    /// Fails if a role that all members want has had no owner, though a majority was connected.
+    fn judge_connected(&mut self, look: Look<'_>, trouble: Exemption) -> Result<(), String> {
+        let since = look.now - time_limit(look, look.now - look.scenario.member_timeout * FREE_MAX, FREE_MAX);
+        let view = look.views().max_by_key(|view| view.token());
+        let is_candidate = |index: usize| {
+            let process = &look.processes[index];
+            process.started_at <= since && !process.engine.setup().drains
+        };
+        let majority = self.tally.admit(
+            view.and_then(|view| Connected::find(look, view, since, is_candidate).ok()).ok_or(trouble),
+        );
+        for name in look.scenario.role_names() {
+            let owned_at = self.owned_at.entry(name.clone()).or_insert(look.now);
+            if look.processes.iter().any(|process| turn(look, process, &name).is_some()) {
+                *owned_at = look.now;
+            } else if let Some(Connected { hosts, .. }) = majority.as_ref().filter(|_| *owned_at < since) {
+                let (gap, troubles) =
+                    (look.now.since(*owned_at), Vec::from_iter(look.truth.conditions.troubles_since(since)));
+                return Err(format!(
+                    "nobody has owned {name} for {gap:?} (connected hosts: {hosts:?}; troubles: {troubles:?})"
+                ));
+            }
+        }
+        Ok(())
+    }
 }
 
 impl Observer for RolesAreOwned {
@@ -100,6 +132,13 @@ impl Observer for RolesAreOwned {
         let case = are_together(look).inspect(|()| self.together_at = look.now);
         // If the cluster falls apart without a new fault, the deadline still applies.
         let case = case.or_else(|reason| reason.when(self.together_at <= quiet_since(look)?));
+        if let Err(trouble @ (Exemption::BadNetwork | Exemption::Starved)) = case
+            && look.scenario.roles + look.scenario.shards > 0
+        {
+            self.free_since.clear();
+            return self.judge_connected(look, trouble);
+        }
+        self.owned_at.clear();
         if self.tally.admit(case).is_none() {
             self.free_since.clear();
             return Ok(());

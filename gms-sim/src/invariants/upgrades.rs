@@ -25,8 +25,8 @@ use crate::observe::{Look, Observer};
 pub(crate) struct NobodyIsLockedOut {
     homes: BTreeMap<Host, ClusterId>,
     versions: BTreeMap<ClusterId, (ViewId, WireVersion)>,
-    /// When and where each cluster was first seen.
-    foundings: BTreeMap<ClusterId, (Timestamp, Host)>,
+    /// When each cluster was first seen, and whether its only voter was off the network then.
+    foundings: BTreeMap<ClusterId, (Timestamp, bool)>,
     tally: Tally,
 }
 
@@ -40,7 +40,8 @@ impl Observer for NobodyIsLockedOut {
                 self.tally.check();
                 let (cluster, seen) = (change.view.cluster(), (change.view.id(), change.view.wire_version()));
                 self.homes.insert(process.host, cluster);
-                self.foundings.entry(cluster).or_insert((look.now, process.host));
+                let is_offline = change.view.seeds().len() == 1 && look.network.is_down(process.host);
+                self.foundings.entry(cluster).or_insert((look.now, is_offline));
                 let newest = self.versions.entry(cluster).or_insert(seen);
                 *newest = seen.max(*newest);
             }
@@ -48,13 +49,12 @@ impl Observer for NobodyIsLockedOut {
                 if let Some(JoinRefusal::WireVersion { joiner, cluster: used }) = failure.refusal
                     && let Some(home) = self.homes.get(&process.host)
                     && self.versions[home].1 <= joiner.newest
-                    && let Some((founded, founder)) = self.founding_besides(home, used)
+                    && let Some((founded, was_offline)) = self.founding_besides(home, used)
                 {
                     // Only a member that can return during the grace period is sure to get in. A
                     // sole voter can found its cluster while it is off the network, where nobody
                     // reaches it.
-                    let was_away = process.runs_since.max(process.born_at) > founded
-                        || look.truth.conditions.churn_since(founded).contains(&founder);
+                    let was_away = process.runs_since.max(process.born_at) > founded || was_offline;
                     let was_fair = look.truth.conditions.were_fair_since(founded);
                     let Err(exemption) = was_fair.and_then(|()| Exemption::Returned.when(was_away)) else {
                         let name = &process.member.name;
@@ -70,9 +70,9 @@ impl Observer for NobodyIsLockedOut {
 }
 
 impl NobodyIsLockedOut {
-    /// When and where the first cluster after `home` with version `used` was founded. Later
+    /// The entry in `foundings` of the first cluster after `home` with version `used`. Later
     /// clusters inherit the version from its snapshots.
-    fn founding_besides(&self, home: &ClusterId, used: WireVersion) -> Option<(Timestamp, Host)> {
+    fn founding_besides(&self, home: &ClusterId, used: WireVersion) -> Option<(Timestamp, bool)> {
         let others = self.versions.iter().filter(|(other, (_, version))| *other != home && *version == used);
         let times = others.map(|(other, _)| self.foundings[other]);
         times.clone().filter(|at| *at > self.foundings[home]).min().or_else(|| times.max())

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use handshakes::Handshakes;
 pub(crate) use link::HEADS_BYTES;
 pub use link::Link;
-pub(crate) use mild::MILD_LOSS;
+pub(crate) use mild::{MILD_LOSS, Place};
 
 /// The number of a machine, which also determines its IP address.
 pub type Host = usize;

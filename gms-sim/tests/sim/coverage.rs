@@ -82,12 +82,21 @@ fn staggered_losses_are_both_checked() {
 }
 
 #[test]
-fn only_churn_among_seeds_exempts_a_loss() {
-    for (leaver, checked) in [(4, 1), (1, 0)] {
-        let outcome =
-            run(scenario(5, 20, vec![at(3, Fault::Leave { host: leaver }), at(2, Fault::Down { host: 3 })]));
+fn only_churn_in_the_majority_exempts_a_loss() {
+    for (paused, checked) in [(1..2, 1), (1..3, 0)] {
+        let pauses = paused.flat_map(|host| [at(1, Fault::Stop { host }), at(2, Fault::Continue { host })]);
+        let outcome = run(scenario(5, 30, pauses.chain([at(3, Fault::Down { host: 3 })]).collect()));
         let tally = tally(&outcome, IN_TIME);
         assert_eq!((tally.checked, tally.exempt.contains_key(&Exemption::Churn)), (checked, checked == 0));
+    }
+}
+
+#[test]
+fn one_troubled_member_excuses_no_other() {
+    for trouble in [Fault::Cut { from: 4, to: 0 }, Fault::Starve { host: 4, share: 0.5, period: T }] {
+        let faults = vec![at(0, trouble), at(1, Fault::Down { host: 3 })];
+        let outcome = run(Scenario { roles: 1, ..scenario(5, 35, faults) });
+        assert_checked(&outcome, &LIVENESS[..3]);
     }
 }
 

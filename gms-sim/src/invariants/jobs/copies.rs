@@ -19,7 +19,8 @@ use crate::coverage::{Exemption, Tally};
 use crate::jobs::{HostName, Record, role_of};
 use crate::observe::{Look, Observer};
 
-use super::history::{can_schedule, keeps_memos, limit};
+use super::backups::Backups;
+use super::history::{can_schedule, limit};
 
 /// For how many member timeouts an absent host's copy still counts, at least and at most. The rule
 /// says 120, by the voters' clocks.
@@ -41,6 +42,7 @@ pub(in crate::invariants) struct MajorityOfCopies {
     has_schedules: bool,
     troubled_at: Timestamp,
     next_look: Timestamp,
+    backups: Backups,
     tally: Tally,
 }
 
@@ -133,13 +135,17 @@ impl MajorityOfCopies {
             .and_then(|()| {
                 Exemption::Unlisted.when(has_unlisted || self.hosts.len() + self.gone.len() > HOSTS_MAX)
             })
-            .and_then(|()| if is_new { keeps_memos(look) } else { Ok(()) });
+            .and_then(|()| if is_new { self.backups.are_intact(look) } else { Ok(()) });
+        if self.has_schedules {
+            self.backups = Backups::now(look);
+        }
         if rules_apply.is_err() {
             self.jobs.values_mut().for_each(Job::doubt);
             self.hosts.values_mut().for_each(|until| *until = Timestamp::ZERO);
             self.hosts.extend(self.gone.drain(..).map(|host| (host, Timestamp::ZERO)));
         }
-        let is_calm = rules_apply.and_then(|()| can_schedule(look)).and_then(|()| are_heard(look));
+        // Every worker matters here, because a copy without the job counts too.
+        let is_calm = rules_apply.and_then(|()| can_schedule(look, |_| true)).and_then(|()| are_heard(look));
         self.troubled_at = self.troubled_at.max(if is_calm.is_ok() { look.truth.changed_at } else { now });
         let has_settled = now > self.troubled_at + limit(look, self.troubled_at, 6);
         if self.tally.admit(is_calm.and_then(|()| Exemption::Settling.when(!has_settled))).is_none() {

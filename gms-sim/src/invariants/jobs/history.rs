@@ -11,15 +11,18 @@ use std::time::Duration;
 use gms_core::Timestamp;
 use gms_core::member::ClusterId;
 use gms_core::roles::{AnyOrder, Outcome, Progress, Run};
+use gms_core::wire::WireVersion;
 
 use crate::client::job::MEMOS_SINCE;
 use crate::coverage::Exemption;
 use crate::invariants::progress::{are_together, time_limit};
 use crate::invariants::schedules::may_go_on;
-use crate::jobs::Record;
+use crate::jobs::{Daemon, Record, role_of};
 use crate::observe::Look;
-use crate::process::{Process, seed_host};
-use crate::scenario::{Fault, JobLine};
+use crate::process::Process;
+use crate::scenario::JobLine;
+
+use super::backups::Backups;
 
 /// How long a job may need to find a host after a fault, in member timeouts (T).
 const SETTLES: u32 = 4;
@@ -80,6 +83,8 @@ impl Calm {
 pub(in crate::invariants) struct History {
     pub(super) attempts: Vec<Attempt>,
     pub(super) seen: Option<Seen>,
+    /// The disks that held the job when a view last showed it.
+    pub(super) backups: Backups,
     pub(super) calm: Option<Calm>,
     /// Since when no fault could delay a start that a worker had decided on, and the normal
     /// allowance for such a start.
@@ -117,8 +122,13 @@ impl History {
             reason.when(began < at + look.scenario.member_timeout * FORGETS_WITHIN)?;
         }
         Exemption::NoWorker.when(self.was_service)?;
-        Exemption::OldWire.when(look.has_had(|it| matches!(it, Fault::LimitWire { version: 1, .. })))?;
-        if self.seen.is_some_and(|old| old.cluster != cluster) { keeps_memos(look) } else { Ok(()) }
+        // Wire version 1 has no room for the state of jobs.
+        Exemption::OldWire.when(look.truth.used_wire_below(WireVersion(2), self.backups.at))?;
+        if self.seen.is_some_and(|old| old.cluster != cluster) {
+            self.backups.are_intact(look)
+        } else {
+            Ok(())
+        }
     }
 
     pub(super) fn see(&mut self, now: Timestamp, new: Seen) {
@@ -146,7 +156,8 @@ impl History {
     /// Begins, extends or ends the calm. Returns it if deadlines apply now.
     pub(super) fn follow_calm(&mut self, look: Look<'_>, job: u8) -> Result<Calm, Exemption> {
         let (before, prompt) = (self.calm.take(), self.prompt.take());
-        can_schedule(look)?;
+        let role = role_of(job);
+        can_schedule(look, |worker| worker.tasks.values().any(|task| task.role == role))?;
         let limit = |since, timeouts| limit(look, since, timeouts);
         self.prompt = Some((prompt.map_or(look.now, |(since, _)| since), limit(look.now, 2)));
         let line = common_line(look, job)?;
@@ -162,24 +173,17 @@ pub(super) fn limit(look: Look<'_>, since: Timestamp, timeouts: u32) -> Duration
     time_limit(look, since, timeouts) + PAUSE_MAX + look.truth.disks.slowest * SYNCS
 }
 
-/// Exempts a new cluster, unless all seeds have always had durable schedules.
-pub(super) fn keeps_memos(look: Look<'_>) -> Result<(), Exemption> {
-    Exemption::OldWire.when(look.has_had(|it| matches!(it, Fault::LimitWire { version: ..=2, .. })))?;
-    let has_lost = look
-        .has_had(|it| matches!(it, Fault::LoseStateDir { .. } | Fault::DurableSchedules { on: false, .. }));
-    let mut seeds = look.truth.seeds.names().iter().map(seed_host);
-    Exemption::NoMemo.when(has_lost || !seeds.all(|host| look.truth.disks.has_schedules(host)))
-}
-
-/// Exempts the times at which the cluster, its clocks, its disks or its workers can't keep a
-/// schedule.
-pub(super) fn can_schedule(look: Look<'_>) -> Result<(), Exemption> {
+/// Exempts the times at which the cluster, its clocks, its disks or a worker that `matters` can't
+/// keep a schedule.
+pub(super) fn can_schedule(look: Look<'_>, matters: impl Fn(&Daemon) -> bool) -> Result<(), Exemption> {
     are_together(look)?;
     may_go_on(look)?;
     let jobs = &look.truth.jobs;
-    Exemption::NoWorker.when(jobs.hosts.values().any(|host| host.entry_loss > ENTRY_LOSS_MAX))?;
-    Exemption::NoWorker
-        .when(jobs.daemons.keys().any(|number| !look.truth.clients[*number].is_well(look.now)))?;
+    for (number, _) in jobs.daemons.iter().filter(|(_, worker)| matters(worker)) {
+        let client = &look.truth.clients[*number];
+        let loses_reports = jobs.hosts.get(&client.host).is_some_and(|host| host.entry_loss > ENTRY_LOSS_MAX);
+        Exemption::NoWorker.when(loses_reports || !client.is_well(look.now))?;
+    }
     let mut present = look.processes.iter().filter(|process| look.is_present(process));
     let view = present.find_map(Process::view).ok_or(Exemption::Settling)?;
     Exemption::OldWire.when(view.wire_version() < MEMOS_SINCE)

@@ -54,10 +54,8 @@ pub(crate) const SINGLE: Workload =
 pub(crate) const CRONTABS: Workload = of!(mixed::crontabs);
 const DEAF: Workload =
     Workload { aim: Some(("who hears nobody is out in time", deaf_is_still_in)), ..of!(deaf) };
-const STREAMS: Workload = Workload {
-    aim: Some(("an idle coordinator is succeeded", the_dead_is_still_in)),
-    ..of!(the_coordinator_has_no_streams)
-};
+/// A joiner is admitted, but never learns that. It must be removed after R, or 1.25 member
+/// timeouts.
 const LARGE: Workload = Workload {
     aim: Some(("who never got its view is out after R", the_joiner_stays)),
     ..of!(a_joiner_never_gets_its_view)
@@ -79,6 +77,9 @@ const ONE_VIEW: &str = "no number names two views";
 const ISOLATED: &str = "the lease ends before the removal";
 const HONEST: &str = "fences are honest";
 const MAJORITY: &str = "only a majority of the base decides";
+/// Every survivor drops a dead member by the promised deadline.
+const IN_TIME: &str = "who dies is out in time";
+/// After the last fault, all live members soon form one cluster.
 const PROGRESS: &str = gms_sim::invariants::PROGRESS;
 const ONE_ACTS: &str = "one cluster acts at a time";
 const ONE_OWNER: &str = "a role has one owner at a time";
@@ -88,7 +89,7 @@ const TOKENS: &str = "tokens grow from one cluster to the next";
 pub(crate) static CASES: &[Case] = &[
     case(&[HearsayIsContact], of!(leavers_kept_it_connected), 8, FIRST_HAND),
     case(&[StaleIsContact], of!(a_joiner_missed_its_time), 8, FIRST_HAND),
-    case(&[ClearedIsForgotten], of!(cleared_before_it_died), 24, PROGRESS),
+    case(&[ClearedIsForgotten], of!(cleared_before_it_died), 24, IN_TIME),
     case(&[IsolatedAccuses], of!(stays_behind_with_friends), 8, JUDGE),
     case(&[AliveIsIgnored], of!(cleared_before_it_died), 8, FOLLOWS),
     case(&[OneRefusalIsProof], of!(one_is_refused), 8, EVIDENCE),
@@ -97,7 +98,10 @@ pub(crate) static CASES: &[Case] = &[
     case(&[ChecksReplaceEachOther], of!(leavers_kept_it_connected), 8, ONE_CHECK),
     case(&[PauseUnnoticed], of!(coordinator_pauses), 8, "pauses are noticed"),
     case(&[DeafAccuses], of!(the_middle_of_a_star), 8, JUDGE),
-    case(&[AcceptedIsAlive], of!(lost_host), 8, "who dies is out in time"),
+    case(&[AcceptedIsAlive], of!(lost_host), 8, IN_TIME),
+    case(&[QuietIsLate], of!(lost_host), 8, "has not warned of"),
+    case(&[QuietAfterOwnPause], of!(coordinator_pauses), 8, "warns of the healthy"),
+    // Consensus on the member list, leases, and votes for removals.
     case(&[ValueChanges], of!(parted_between_vote_and_view), 8, ONE_VALUE),
     case(&[PromiseForgotten], MIXED, 40, ONE_VIEW),
     case(&[AcceptedForgotten], of!(parted_between_vote_and_view), 60, ONE_VIEW),
@@ -124,7 +128,7 @@ pub(crate) static CASES: &[Case] = &[
     case(&[NoRest], of!(a_majority_restarts_apart), 8, ONE_ACTS),
     case(&[JoinersDontRest], of!(a_majority_restarts_apart), 8, ONE_ACTS),
     case(&[OldEchoesEndRest], of!(founded_twice_within_a_rest), 24, TOKENS),
-    case(&[IdleCoordinatorStays], STREAMS, 8, "an idle coordinator is succeeded"),
+    case(&[IdleCoordinatorStays], of!(the_coordinator_has_no_streams), 8, IN_TIME),
     case(&[EpochWithoutClock], of!(a_majority_restarts), 8, TOKENS),
     case(&[KnownTokensForgotten], of!(clocks_go_back), 8, TOKENS),
     case(&[UsedTurnsBeginAgain], SINGLE, 200, ONE_OWNER),

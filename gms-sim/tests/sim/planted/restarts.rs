@@ -7,7 +7,7 @@
 //! The seeds are m0 to m2, on hosts 0 to 2, while `seed` is a random seed. Faults are timed in
 //! milliseconds, and the member timeout T is one second.
 
-use super::scripts::{T, at, is_in_view_of_others, moment, without_notes};
+use super::scripts::{T, at, moment, without_notes};
 use crate::*;
 
 fn scenario(seed: u64, members: usize, seconds: u64, faults: Vec<Step>) -> Scenario {
@@ -107,13 +107,6 @@ pub(crate) fn one_is_refused(seed: u64) -> Scenario {
     faults.insert(0, without_notes());
     faults.push(at(begin + 10, Fault::Forget { host: 3 }));
     scenario(seed, 5, 5, faults)
-}
-
-/// Whether the dead m4 is still in a view, long after another member could have taken over as
-/// coordinator.
-pub(crate) fn the_dead_is_still_in(world: &World) -> bool {
-    // Ignore the old coordinator, which can't receive views.
-    (T * 7..T * 9).contains(&world.elapsed()) && is_in_view_of_others(world, 4, &[0])
 }
 
 /// Whether m5, which never got its view, stays listed for longer than 1.25 T at a time.

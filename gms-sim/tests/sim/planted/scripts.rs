@@ -134,18 +134,18 @@ pub(crate) fn deaf(seed: u64) -> Scenario {
     scenario(seed, 5, 9, faults)
 }
 
-/// Whether a member on another host has `host` in its view. Those on `except` don't count.
-pub(crate) fn is_in_view_of_others(world: &World, host: usize, except: &[usize]) -> bool {
+/// Whether a member on another host has `host` in its view.
+fn is_in_view_of_others(world: &World, host: usize) -> bool {
     let is_it =
         |id| world.look().process_of(&id).is_some_and(|index| world.processes()[index].host() == host);
-    let others = world.up().filter(|it| it.host() != host && !except.contains(&it.host()));
+    let others = world.up().filter(|it| it.host() != host);
     others.filter_map(|process| process.view()).any(|view| view.records().any(|member| is_it(member.id)))
 }
 
 /// Whether the others still have m4 in their view, long after it became deaf.
 pub(crate) fn deaf_is_still_in(world: &World) -> bool {
     // After this window, the network heals and m4 rejoins.
-    (millis(7_000)..=millis(8_900)).contains(&world.elapsed()) && is_in_view_of_others(world, 4, &[])
+    (millis(7_000)..=millis(8_900)).contains(&world.elapsed()) && is_in_view_of_others(world, 4)
 }
 
 /// m4 is silent, and its connections break.

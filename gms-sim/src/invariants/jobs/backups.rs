@@ -1,0 +1,41 @@
+//! Decides whether the state of jobs must survive the loss of their cluster.
+//!
+//! If most voters restart, they bootstrap a new cluster from the snapshots (*memos*) on their disks.
+//! GMS promises that nothing is lost if a majority of those is intact. The new cluster soon writes
+//! new snapshots, so the invariants note beforehand which disks had one.
+
+use gms_core::Timestamp;
+
+use crate::client::job::MEMOS_SINCE;
+use crate::coverage::Exemption;
+use crate::network::Host;
+use crate::observe::Look;
+use crate::process::seed_host;
+use crate::scenario::Fault;
+
+/// The voters that had durable schedules on their disks at some moment.
+#[derive(Debug, Default)]
+pub(super) struct Backups {
+    pub(super) at: Timestamp,
+    hosts: Vec<Host>,
+}
+
+impl Backups {
+    pub(super) fn now(look: Look<'_>) -> Self {
+        let seeds = look.truth.seeds.names().iter().map(seed_host);
+        Self { at: look.now, hosts: seeds.filter(|host| look.truth.disks.has_schedules(*host)).collect() }
+    }
+
+    /// Exempts a new cluster, unless it can read a majority of these snapshots.
+    pub(super) fn are_intact(&self, look: Look<'_>) -> Result<(), Exemption> {
+        Exemption::OldWire.when(look.truth.used_wire_below(MEMOS_SINCE, self.at))?;
+        let is_intact = |host: Host| {
+            // A new cluster does not wait for ever for a voter that stays away.
+            look.processes.iter().any(|it| it.host == host && it.exists() && look.is_reachable(it))
+                && !look.faults_since(self.at).any(|fault| *fault == Fault::LoseStateDir { host })
+        };
+        let intact = self.hosts.iter().filter(|host| is_intact(**host)).count();
+        let was_turned_off = look.has_had(|it| matches!(it, Fault::DurableSchedules { on: false, .. }));
+        Exemption::NoMemo.when(was_turned_off || 2 * intact <= look.truth.seeds.len())
+    }
+}
