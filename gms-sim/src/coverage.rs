@@ -15,8 +15,9 @@ pub use exemption::Exemption;
 
 /// The name of the invariant that judges how soon a dead member is removed.
 pub(crate) const REMOVAL_DEADLINE: &str = "who dies is out in time";
-/// The fewest deaths from which a low share of judged ones is no accident.
-const DEATHS_MIN: u64 = 1_000;
+/// A batch of random runs must check that deadline for half of its deaths, if it has at least this
+/// many. A smaller batch could fall short by chance. About 150 runs produce this number.
+const DEATHS_MIN: u64 = 3_000;
 
 /// The counts of one invariant. A *case* is whatever it checks: a membership change, a failed
 /// member, a protocol step or a periodic sample.
@@ -128,7 +129,7 @@ mod tests {
 
     #[test]
     fn only_large_sweeps_must_judge_half() {
-        for (checked, skipped, fails) in [(499, 501, true), (500, 500, false), (0, 999, false)] {
+        for (checked, skipped, fails) in [(1_499, 1_501, true), (1_500, 1_500, false), (0, 2_999, false)] {
             let exempt = [(Exemption::NoMajority, skipped), (Exemption::Returned, 70)].into();
             let coverage = Coverage([(REMOVAL_DEADLINE, Tally { checked, exempt })].into());
             assert_eq!(coverage.judged_deaths(), (checked, checked + skipped));

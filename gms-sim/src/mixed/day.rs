@@ -4,6 +4,8 @@
 //! weight, and `Day::draw` picks among them until the day is over. Times are drawn in thousandths
 //! of the member timeout T, so that the faults scale with it.
 
+mod deaths;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -101,8 +101,24 @@ pub fn scenario(seed: u64) -> Scenario {
     scenario.faults.extend(forgets(&scenario));
     site::add(&mut scenario);
     scenario.faults.extend(clients::steps(&scenario));
+    open_with_deaths(&mut scenario);
     scenario.faults.sort_by_key(|step| step.at);
     scenario
+}
+
+/// Puts a series of deaths before the day's other faults, while deadlines still apply.
+fn open_with_deaths(scenario: &mut Scenario) {
+    let mut opening = Day::new(scenario, Rng::with_seed(scenario.seed ^ 0x6465_6174_6873_0000));
+    let length = opening.deaths();
+    // Faults at time 0 describe the site, such as its proxies, and stay where they are.
+    scenario.faults.iter_mut().filter(|step| !step.at.is_zero()).for_each(|step| step.at += length);
+    // TCP repeats a lost packet after seconds. With a short T, deadlines that allow for that would
+    // outlast the opening. So the site's packet loss pauses until then.
+    if scenario.network.loss > 0.0 && scenario.member_timeout <= Duration::from_secs(1) {
+        scenario.faults.push(Step { at: Duration::ZERO, fault: Fault::Loss { share: 0.0 } });
+    }
+    scenario.faults.extend(opening.faults);
+    scenario.run_for += length;
 }
 
 /// A scenario without faults, with the settings that the generators share.

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use gms_sim::coverage::Exemption;
+use gms_sim::coverage::{Coverage, Exemption};
 use gms_sim::journal::Journal;
 use gms_sim::{Scenario, Violation, mixed, run, shrink};
 
@@ -18,23 +18,33 @@ const LINES: usize = 60;
 const SHRINK_FOR: Duration = Duration::from_secs(20);
 
 /// Fails if the day breaks an invariant, unless `is_known` accepts the violation.
-fn assert_holds(day: &Scenario, is_known: fn(&Violation) -> bool) {
-    if let Some(violation) = run::run(day.clone()).expect("a valid scenario").violation {
-        assert!(is_known(&violation), "{}", describe(day, &violation));
+fn assert_holds(day: &Scenario, is_known: fn(&Violation) -> bool) -> Coverage {
+    let outcome = run::run(day.clone()).expect("a valid scenario");
+    if let Some(violation) = &outcome.violation {
+        assert!(is_known(violation), "{}", describe(day, violation));
     }
+    outcome.world.coverage()
 }
 
 #[test]
 fn no_bad_day_breaks_an_invariant_and_all_of_them_heal() {
     // Six seeds cover each kind of day.
-    Sweep { fixed: 0..short_or_full(6, 250), percent: 28 }.run(|seed| {
+    let days = Sweep { fixed: 0..short_or_full(6, 250), percent: 28 }.run(|seed| {
         let day = mixed::scenario(seed);
-        assert_holds(&day, |_| false);
+        let coverage = assert_holds(&day, |_| false);
         // Most bugs have shown on days with heartbeats to everybody.
         if day.heartbeat_recipients.is_some() {
             assert_holds(&Scenario { heartbeat_recipients: None, ..day }, |_| false);
         }
+        (seed, coverage)
     });
+    let mut total = Coverage::default();
+    days.iter().for_each(|(_, coverage)| total.add(coverage));
+    let (judged, deaths) = total.judged_deaths();
+    // A few new seeds may judge too little by chance, but the fixed ones can't.
+    let has_fixed_seeds = days.iter().filter(|(seed, _)| *seed < 6).count() == 6;
+    let is_too_few = if has_fixed_seeds { 2 * judged < deaths.max(1) } else { total.judges_too_few_deaths() };
+    assert!(!is_too_few, "only {judged} of {deaths} deaths were judged:\n{total}");
 }
 
 #[test]

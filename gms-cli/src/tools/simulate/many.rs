@@ -91,6 +91,19 @@ impl Sum {
         }
     }
 
+    /// What failed, apart from an invariant.
+    pub(super) fn problem(&self, plan: &Plan) -> Option<String> {
+        if let Some((seed, text)) = &self.failed {
+            return Some(format!("seed {seed}: {text}"));
+        }
+        // Other workloads may be harsh on purpose, such as a user's scenario with heavy loss.
+        let must_judge = plan.workload == "mixed" && self.broken.is_none();
+        let (judged, deaths) = self.coverage.judged_deaths();
+        (must_judge && self.coverage.judges_too_few_deaths()).then(|| {
+            format!("the deadline was judged for only {judged} of {deaths} deaths: the exemptions in the report say why")
+        })
+    }
+
     /// For people.
     pub(super) fn text(&self, plan: &Plan, took: Duration) -> String {
         let seconds = took.as_secs_f64();
@@ -113,6 +126,8 @@ impl Sum {
             "gave up      {} joins, {} leaves\n",
             self.joins_failed, self.leaves_timed_out
         ));
+        let (judged, deaths) = self.coverage.judged_deaths();
+        text.push_str(&format!("deadlines    judged for {judged} of {deaths} deaths\n"));
         if let Some((after, seed)) = self.slowest_heal {
             text.push_str(&format!(
                 "healed       within {:.1} s (longest: seed {seed})\n",
@@ -122,6 +137,7 @@ impl Sum {
         let summary = match (&self.broken, &self.failed) {
             (Some(_), _) => String::from("a promise broke"),
             (None, Some(_)) => String::from("a run failed"),
+            (None, None) if self.problem(plan).is_some() => String::from("too few deadlines were judged"),
             (None, None) => self.coverage.summary(),
         };
         format!("{text}{}\n{}\n{summary}", self.draws, self.coverage)

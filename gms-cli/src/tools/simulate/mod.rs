@@ -102,9 +102,9 @@ fn several(args: &SimulateArgs, plan: &Plan, seeds: u64, interrupt: &Interrupt) 
     let took = progress.took();
     let violation = sum.broken.as_ref().map(|(seed, violation)| (*seed, violation));
     let broken = study(args, plan, violation, interrupt)?;
-    let is_ok = sum.broken.is_none() && sum.failed.is_none();
+    let problem = sum.problem(plan);
+    let is_ok = sum.broken.is_none() && problem.is_none();
     let is_interrupted = is_ok && sum.done < seeds;
-    let problem = sum.failed.as_ref().map(|(seed, text)| format!("seed {seed}: {text}"));
     if args.output.json {
         let is_cut = broken.as_ref().is_some_and(Broken::is_cut);
         let verdict = Verdict { is_ok, is_interrupted: is_interrupted || is_cut };
