@@ -188,6 +188,10 @@ pub struct Member {
     /// older than 0.1.4.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub access: Option<String>,
+    /// An early warning: whether it has missed a heartbeat and does not respond. Absent if the member that
+    /// answers is older than 0.1.6.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub quiet: Option<bool>,
     /// Whether this answer may be out of date. Absent within a view.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stale: Option<bool>,

@@ -418,6 +418,17 @@ pub enum Event {
         /// The newly advertised address.
         to: SocketAddr,
     },
+    /// An early warning: a member has missed a heartbeat, and does not respond. This is local
+    /// advice, which removes no member. Only readers that ask for it get this event.
+    Quiet {
+        /// The member. It stays quiet until it is heard again or removed.
+        member: Arc<Member>,
+    },
+    /// A member is no longer [quiet](Self::Quiet). Only readers that ask for it get this event.
+    HeardAgain {
+        /// The member.
+        member: Arc<Member>,
+    },
 }
 
 /// A link's quality, as one member measures it from sequence numbers and acks.

@@ -8,6 +8,7 @@ use gms_core::clients::{ClaimRequest, StoppedTurn};
 use gms_core::event::{State, Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
 use gms_core::member::MemberId;
+use gms_core::metrics::Metrics;
 use gms_core::roles::{AnyOrder, Progress};
 use gms_core::seeds::{SeedChange, SeedList, SeedName, SeedProgress};
 use gms_core::transport::CertificateStatus;
@@ -35,6 +36,14 @@ pub(crate) trait Control: Send + Sync + 'static {
     fn state(&self) -> State;
     /// Its counters.
     fn stats(&self) -> Stats;
+    /// The members that are quiet.
+    fn quiet_members(&self) -> Vec<MemberId> {
+        Vec::new()
+    }
+    /// The metrics of early warnings.
+    fn quiet_metrics(&self) -> Metrics {
+        Metrics(Vec::new())
+    }
     /// The certificates of its transport.
     fn certificate_status(&self) -> Option<CertificateStatus> {
         None
@@ -103,6 +112,14 @@ impl Control for Gms {
 
     fn stats(&self) -> Stats {
         Self::stats(self)
+    }
+
+    fn quiet_members(&self) -> Vec<MemberId> {
+        Self::quiet_members(self)
+    }
+
+    fn quiet_metrics(&self) -> Metrics {
+        Self::quiet_metrics(self)
     }
 
     fn certificate_status(&self) -> Option<CertificateStatus> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
 
-use gms_api::convert::LocalState;
+use gms_api::convert::{LocalState, mark_quiet};
 use gms_api::{Grade, Health, PROBLEM_CODES};
 use gms_core::event::Status;
 use gms_core::metrics::{Kind, Metric, Metrics, Value};
@@ -20,6 +20,7 @@ impl App {
         local.history = self.archive.turnover();
         local.keys = self.extras.keys.iter().flat_map(|keys| keys.own()).collect();
         let view = &mut local.view;
+        mark_quiet(&mut view.members, &self.control.quiet_members());
         if let Some(remarks) = self.extras.remarks.as_ref().map(|it| it.borrow().clone()) {
             view.warnings.get_or_insert_default().extend(remarks.warnings);
             view.notes.extend(remarks.notes);

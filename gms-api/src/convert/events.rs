@@ -119,6 +119,8 @@ fn about_a_suspect(event: &Core, names: &Names) -> Kind {
         Core::FinalCheckFailed { member, verdict, evidence } => {
             Kind::FinalCheckFailed(result(member, *verdict, evidence))
         }
+        Core::Quiet { member } => Kind::MemberQuiet { member: member.name.clone() },
+        Core::HeardAgain { member } => Kind::MemberHeard { member: member.name.clone() },
         Core::MemberCleared { member, by } => Kind::MemberCleared { member: name(member), by: name(by) },
         Core::TakeoverWaits { member, watcher, why, .. } => Kind::TakeoverWaits {
             member: name(member),

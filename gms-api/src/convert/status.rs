@@ -2,6 +2,7 @@
 
 use gms_core::config::{self, HeartbeatRecipients};
 use gms_core::event::{self, MemberRow, Misfit, SeedAnswer, SeedRow, Status};
+use gms_core::member::MemberId;
 use gms_core::roles::{Failover, label};
 use gms_core::{Timestamp, view};
 
@@ -151,8 +152,17 @@ pub fn member(view: Option<&view::View>, row: &MemberRow) -> Member {
         loss_in: row.loss_in.into(),
         loss_out: row.loss_out.into(),
         access: member.access().map(|access| format!("{access:?}").to_lowercase()),
+        quiet: None,
         stale: None,
         unknown: Unknown::default(),
+    }
+}
+
+/// Fills in which `members` are quiet. A [`Status`] does not say that.
+pub fn mark_quiet(members: &mut [Member], quiet: &[MemberId]) {
+    let quiet: Vec<String> = quiet.iter().map(ToString::to_string).collect();
+    for member in members {
+        member.quiet = Some(quiet.contains(&member.id));
     }
 }
 

@@ -146,6 +146,18 @@ pub enum EventKind {
     /// A process with other settings answers at a missing seed, so two clusters may run. Give both
     /// the same `--join`.
     SeedMisfit(SeedReply),
+    /// An early warning: a member has missed a heartbeat, and does not respond. Only sent on request.
+    #[non_exhaustive]
+    MemberQuiet {
+        /// Its name. It stays quiet until `member_heard`, or until it is removed.
+        member: String,
+    },
+    /// A quiet member is heard again. Only sent on request.
+    #[non_exhaustive]
+    MemberHeard {
+        /// Its name.
+        member: String,
+    },
     /// A member may have failed.
     #[non_exhaustive]
     MemberSuspected {

@@ -50,6 +50,8 @@ impl EventKind {
             Self::MemberSuspected { member, by, reason, silent_for_ms, note } => {
                 format!("{by} suspects {member}: {}", suspicion(reason, *silent_for_ms, note.as_deref()))
             }
+            Self::MemberQuiet { member } => format!("{member} is quiet"),
+            Self::MemberHeard { member } => format!("{member} is heard again"),
             Self::MemberCleared { member, by } => format!("{member} is alive, says {by}"),
             Self::TakeoverWaits { member, cause, reason, .. } => {
                 format!("the jobs of {member} wait, in case they are still running{}", doubt(cause, reason))

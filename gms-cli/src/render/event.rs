@@ -26,6 +26,7 @@ pub(crate) fn event_tone(event: &Event) -> Tone {
         | Kind::ClockDiffers { .. }
         | Kind::SeedMisfit { .. }
         | Kind::JoinerRefused { .. }
+        | Kind::MemberQuiet { .. }
         | Kind::MemberSuspected { .. }
         | Kind::FinalCheckStarted { .. }
         | Kind::TakeoverWaits { .. }
@@ -44,6 +45,7 @@ pub(crate) fn event_tone(event: &Event) -> Tone {
         | Kind::RoleAcquired { .. }
         | Kind::Connected { .. }
         | Kind::QuorumRegained { .. }
+        | Kind::MemberHeard { .. }
         | Kind::MemberCleared { .. }
         | Kind::FinalCheckPassed { .. }
         | Kind::LinkRecovered { .. } => Tone::Good,

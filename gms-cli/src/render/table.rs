@@ -29,6 +29,7 @@ pub(crate) fn members_table(members: &[Member], paint: Paint) -> String {
     }
     let lines = aligned(&rows);
     let tones = members.iter().map(|member| match member.status {
+        MemberStatus::Alive if member.quiet == Some(true) => Tone::Warn,
         MemberStatus::Alive => Tone::Plain,
         MemberStatus::Checking => Tone::Warn,
         _ => Tone::Bad,
@@ -55,7 +56,11 @@ pub(crate) fn aligned<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
 
 /// The status of a member in a word.
 pub(crate) fn member_status(member: &Member) -> &str {
-    if member.status == MemberStatus::Alive && member.drains { "draining" } else { member.status.as_str() }
+    match member.status {
+        MemberStatus::Alive if member.quiet == Some(true) => "quiet",
+        MemberStatus::Alive if member.drains => "draining",
+        _ => member.status.as_str(),
+    }
 }
 
 fn row(member: &Member) -> [String; 11] {

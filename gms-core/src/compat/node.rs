@@ -89,6 +89,8 @@ impl Node {
             io::Output::StartWatch { watch, address, .. } => Output::StartWatch { watch, address },
             io::Output::StopWatch { watch } => Output::StopWatch { watch },
             io::Output::AnswerCheck { handle, answer } => Output::AnswerCheck { handle, answer },
+            // Early warnings go only to readers that ask for them.
+            io::Output::Event(Event::Quiet { .. } | Event::HeardAgain { .. }) => return None,
             io::Output::Event(event) => Output::Event(event),
             io::Output::CommandDone { token, result } => Output::CommandDone { token, result },
             io::Output::Ended(reason) => Output::Event(Event::Stopped { reason }),

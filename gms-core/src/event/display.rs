@@ -39,6 +39,8 @@ fn sentence(event: &Event) -> String {
             format!("final check of {} failed: {verdict}", member.name)
         }
         E::MemberCleared { member, by } => format!("{} is alive, says {}", member.name, by.name),
+        E::Quiet { member } => format!("{} is quiet", member.name),
+        E::HeardAgain { member } => format!("{} is heard again", member.name),
         E::QuorumLost(report) => quorum("lost", report),
         E::QuorumRegained(report) => quorum("regained", report),
         E::Isolated(_) => "isolated: no contact with a majority of the seeds".into(),

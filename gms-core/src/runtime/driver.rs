@@ -618,6 +618,13 @@ impl Driver {
 
     fn announce(&mut self, now: Timestamp, event: Event) {
         self.trace.record(now, &self.me, StepKind::Event(&event));
+        if let Event::Quiet { member } | Event::HeardAgain { member } = &event {
+            let (is_quiet, counters) = (matches!(event, Event::Quiet { .. }), &self.shared.counters);
+            let counter = if is_quiet { &counters.quiet_warnings } else { &counters.heard_again };
+            counter.add_one();
+            // Readers that want early warnings get them from the member list.
+            return self.members.send_modify(|list| list.set_quiet(member.id, is_quiet));
+        }
         self.shared.counters.events.add_one();
         if matches!(event, Event::Paused { .. }) {
             self.shared.counters.pauses.add_one();

@@ -8,17 +8,19 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::SystemTime;
 
 use futures_core::Stream;
 use tokio::sync::broadcast::{self, error::RecvError};
+use tokio::sync::watch;
 
 use crate::clock;
 use crate::event::{Event, ViewChange};
 use crate::evidence::Reason;
 use crate::member::MemberId;
+use crate::runtime::members::{MemberChange, MemberList, MemberStream};
 use crate::view::View;
 
 /// How many events a reader may be behind, unless the builder sets it.
@@ -34,7 +36,7 @@ pub struct StampedEvent {
     /// The member's name.
     pub me: String,
     /// The member's events are counted from 1. [`Event::Lagged`] has the number of the first
-    /// missing one.
+    /// missing one. [Early warnings](EventStream::with_quiet) are not counted, and have 0.
     pub sequence: u64,
     /// What happened.
     pub event: Event,
@@ -72,9 +74,23 @@ pub struct EventStream {
     receiving: Option<Receiving>,
     installed: Installed,
     unread: VecDeque<StampedEvent>,
+    subscriptions: AssertUnwindSafe<Arc<Subscriptions>>,
+    /// The source of early warnings, if the reader wants them. They bypass the ring buffer, so that
+    /// they neither renumber nor displace the events of other readers.
+    members: Option<AssertUnwindSafe<Box<MemberStream>>>,
 }
 
 impl EventStream {
+    /// Also reports [`Event::Quiet`] and [`Event::HeardAgain`], starting with the members that are
+    /// quiet now. They are stamped when you read them, and a slow reader skips outdated ones.
+    #[must_use]
+    pub fn with_quiet(mut self) -> Self {
+        if let (None, Some(lists)) = (&self.members, self.subscriptions.members.get()) {
+            self.members = Some(AssertUnwindSafe(Box::new(MemberStream::new(lists.clone()).with_quiet())));
+        }
+        self
+    }
+
     /// The next event, or `None` after the last. This method is cancel safe.
     pub async fn next(&mut self) -> Option<Event> {
         self.next_stamped().await.map(|stamped| stamped.event)
@@ -86,6 +102,38 @@ impl EventStream {
     }
 
     fn poll_stamped(&mut self, context: &mut Context<'_>) -> Poll<Option<StampedEvent>> {
+        // The buffer comes first, so that no warning precedes the view that adds its member.
+        match self.poll_buffer(context) {
+            Poll::Pending => self.poll_quiet(context).map(|event| Some(self.stamp(0, event))),
+            ready @ Poll::Ready(_) => ready,
+        }
+    }
+
+    fn poll_quiet(&mut self, context: &mut Context<'_>) -> Poll<Event> {
+        let Some(members) = &mut self.members else { return Poll::Pending };
+        let view = self.installed.as_deref().and_then(StampedEvent::installed_view);
+        // The reader may have seen the member's removal since the change was queued.
+        let is_listed = |id: &MemberId| view.is_some_and(|view| view.contains(id));
+        while let Some(change) = ready!(Pin::new(&mut *members.0).poll_next(context)) {
+            match change {
+                MemberChange::Quiet(member) if is_listed(&member.id) => {
+                    return Poll::Ready(Event::Quiet { member });
+                }
+                MemberChange::HeardAgain(member) if is_listed(&member.id) => {
+                    return Poll::Ready(Event::HeardAgain { member });
+                }
+                _ => {}
+            }
+        }
+        // The member has stopped, so the buffer is about to end the stream.
+        Poll::Pending
+    }
+
+    fn stamp(&self, sequence: u64, event: Event) -> StampedEvent {
+        StampedEvent { at: clock::wall(), me: self.name.to_string(), sequence, event, note: None }
+    }
+
+    fn poll_buffer(&mut self, context: &mut Context<'_>) -> Poll<Option<StampedEvent>> {
         if let Some(stamped) = self.unread.pop_front() {
             return Poll::Ready(Some(stamped));
         }
@@ -105,14 +153,7 @@ impl EventStream {
             Err(RecvError::Lagged(missed)) => {
                 let sequence = self.next_sequence;
                 self.next_sequence += missed;
-                let event = Event::Lagged(missed);
-                Some(StampedEvent {
-                    at: clock::wall(),
-                    me: self.name.to_string(),
-                    sequence,
-                    event,
-                    note: None,
-                })
+                Some(self.stamp(sequence, Event::Lagged(missed)))
             }
             Err(RecvError::Closed) => None,
         })
@@ -177,6 +218,8 @@ pub(super) struct Subscriptions {
     installed: Mutex<Installed>,
     /// The last suspicion that the user asked for. The protocol does not carry the reason.
     requested: Mutex<Option<(MemberId, String)>>,
+    /// The member list, which knows the quiet members.
+    pub(super) members: OnceLock<watch::Receiver<MemberList>>,
 }
 
 impl Subscriptions {
@@ -192,7 +235,7 @@ impl Subscriptions {
         if is_it { requested.take().map(|(_, reason)| reason) } else { None }
     }
 
-    pub(super) fn subscribe(&self) -> EventStream {
+    pub(super) fn subscribe(self: &Arc<Self>) -> EventStream {
         let sender = self.sender.lock().unwrap_or_else(PoisonError::into_inner);
         let installed = self.installed.lock().unwrap_or_else(PoisonError::into_inner);
         let receiver = sender.as_ref().map(broadcast::Sender::subscribe);
@@ -202,6 +245,8 @@ impl Subscriptions {
             receiving: receiver.map(receive),
             installed: installed.clone(),
             unread: VecDeque::new(),
+            subscriptions: AssertUnwindSafe(Arc::clone(self)),
+            members: None,
         }
     }
 }
@@ -226,6 +271,7 @@ impl EventSink {
             sender: Mutex::new(Some(sender.clone())),
             installed: Mutex::default(),
             requested: Mutex::default(),
+            members: OnceLock::new(),
         };
         Self { sender, subscriptions: Arc::new(subscriptions), sequence: 0, has_rejoined: false }
     }

@@ -20,6 +20,7 @@ use crate::runtime::errors::JoinError;
 use crate::runtime::events::EventStream;
 use crate::runtime::lease::Lease;
 use crate::runtime::members::MemberStream;
+use crate::runtime::metrics::Metrics;
 use crate::runtime::questions::{self, AskError, Question, QuestionInbox};
 use crate::runtime::request::{Request, RequestQueue};
 use crate::runtime::shared::{Published, Shared};
@@ -122,6 +123,16 @@ impl Gms {
     /// ```
     pub fn watch_members(&self) -> MemberStream {
         MemberStream::new(self.inner.shared.members.clone())
+    }
+
+    /// Returns the members that are [quiet](crate::MemberChange::Quiet) now.
+    pub fn quiet_members(&self) -> Vec<MemberId> {
+        self.inner.shared.members.borrow().quiet.clone()
+    }
+
+    /// Returns the metrics of early warnings. Append them to those of [`Metrics::of`].
+    pub fn quiet_metrics(&self) -> Metrics {
+        Metrics::of_quiet(self.quiet_members().len(), &self.inner.shared.counters)
     }
 
     /// Returns the member's current state. Never blocks.

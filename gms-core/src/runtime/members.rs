@@ -37,6 +37,11 @@ pub enum MemberChange {
     Stale,
     /// The reader's member is in contact again, so the list is no longer [`Stale`](Self::Stale).
     Current,
+    /// This member has missed a heartbeat and does not respond, so you may want to avoid it. It
+    /// stays in the list. Only reported [on request](MemberStream::with_quiet).
+    Quiet(Arc<Member>),
+    /// This member is no longer [`Quiet`](Self::Quiet). A removed member is never heard again.
+    HeardAgain(Arc<Member>),
 }
 
 /// Why a member was [removed](MemberChange::Removed) from the list.
@@ -64,6 +69,8 @@ pub(super) struct MemberList {
     is_stale: bool,
     /// The newest comes first.
     departures: Arc<VecDeque<(MemberId, Departure)>>,
+    /// The quiet members of `view`.
+    pub(super) quiet: Vec<MemberId>,
 }
 
 impl MemberList {
@@ -81,6 +88,14 @@ impl MemberList {
         }
     }
 
+    /// Records whether `member` is quiet.
+    pub(super) fn set_quiet(&mut self, member: MemberId, is_quiet: bool) {
+        self.quiet.retain(|id| *id != member);
+        if is_quiet && self.view.as_ref().is_some_and(|view| view.contains(&member)) {
+            self.quiet.push(member);
+        }
+    }
+
     /// Takes over the member's view and state. Returns whether the list has changed.
     pub(super) fn follow(&mut self, view: Option<&Arc<View>>, state: State) -> bool {
         let is_stale = match state {
@@ -93,6 +108,7 @@ impl MemberList {
             is_stale != self.is_stale || view.map(Arc::as_ptr) != self.view.as_ref().map(Arc::as_ptr);
         if has_changed {
             (self.view, self.is_stale) = (view.cloned(), is_stale);
+            self.quiet.retain(|id| view.is_some_and(|view| view.contains(id)));
         }
         has_changed
     }
@@ -116,6 +132,7 @@ pub struct MemberStream {
     known: MemberList,
     unread: VecDeque<MemberChange>,
     waiting: Option<NextLists>,
+    reports_quiet: bool,
 }
 
 type Lists = watch::Receiver<MemberList>;
@@ -129,7 +146,24 @@ fn wait(mut lists: Lists) -> NextLists {
 impl MemberStream {
     pub(super) fn new(mut lists: Lists) -> Self {
         lists.mark_changed();
-        Self { known: MemberList::default(), unread: VecDeque::new(), waiting: Some(wait(lists)) }
+        Self {
+            known: MemberList::default(),
+            unread: VecDeque::new(),
+            waiting: Some(wait(lists)),
+            reports_quiet: false,
+        }
+    }
+
+    /// Also reports [`Quiet`](MemberChange::Quiet) and [`HeardAgain`](MemberChange::HeardAgain),
+    /// starting with the members that are quiet now.
+    ///
+    /// By default, a lost host is quiet after 1.5 s, and removed after 6.25 s.
+    #[must_use]
+    pub fn with_quiet(mut self) -> Self {
+        if !std::mem::replace(&mut self.reports_quiet, true) {
+            self.unread.extend(quiet_changes(&[], &self.known));
+        }
+        self
     }
 
     /// The next change, or `None` once the member has stopped. This method is cancel safe.
@@ -157,11 +191,22 @@ impl MemberStream {
                 Some(_) => {}
             }
         }
+        if self.reports_quiet {
+            self.unread.extend(quiet_changes(&self.known.quiet, &list));
+        }
         if list.is_stale != self.known.is_stale {
             self.unread.push_back(if list.is_stale { MemberChange::Stale } else { MemberChange::Current });
         }
         self.known = list;
     }
+}
+
+/// Returns the changes that lead from the quiet members `before` to those of `list`.
+fn quiet_changes(before: &[MemberId], list: &MemberList) -> Vec<MemberChange> {
+    let record = |id: &MemberId| list.view.as_ref()?.record(id).cloned();
+    let heard = before.iter().filter(|id| !list.quiet.contains(id)).filter_map(record);
+    let quiet = list.quiet.iter().filter(|id| !before.contains(id)).filter_map(record);
+    heard.map(MemberChange::HeardAgain).chain(quiet.map(MemberChange::Quiet)).collect()
 }
 
 /// Returns the records of `view` that may differ in `other`. Each lock operation creates a view, so

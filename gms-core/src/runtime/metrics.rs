@@ -6,7 +6,7 @@ use std::fmt;
 
 use crate::event::{MemberStatus, State, Status};
 use crate::runtime::measures::Histogram;
-use crate::runtime::stats::Stats;
+use crate::runtime::stats::{Counters, Stats};
 use crate::small_map::SmallMap;
 
 mod jobs;
@@ -65,6 +65,23 @@ impl Metrics {
         list.traffic(stats);
         list.health(stats);
         list.jobs(status);
+        Self(list.0)
+    }
+
+    /// Builds the metrics of early warnings. [`Stats`] and [`Status`] can't gain fields for them.
+    pub(super) fn of_quiet(quiet: usize, counters: &Counters) -> Self {
+        let mut list = List(Vec::new());
+        list.one("gms_quiet_members", "Members that are quiet.", count(quiet));
+        list.total(
+            "gms_quiet_warnings_total",
+            "Times that a member became quiet.",
+            counters.quiet_warnings.get(),
+        );
+        list.total(
+            "gms_heard_again_total",
+            "Times that a quiet member was heard again.",
+            counters.heard_again.get(),
+        );
         Self(list.0)
     }
 }

@@ -101,6 +101,7 @@ impl Shared {
         views: watch::Receiver<Option<Arc<View>>>,
         members: watch::Receiver<MemberList>,
     ) -> Self {
+        subscriptions.members.get_or_init(|| members.clone());
         let published = Published {
             me,
             view: None,

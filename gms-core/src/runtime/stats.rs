@@ -64,6 +64,8 @@ pub(super) struct Counters {
     pub(super) turns: Counter,
     pub(super) loop_delay_max_nanos: Counter,
     pub(super) pauses: Counter,
+    pub(super) quiet_warnings: Counter,
+    pub(super) heard_again: Counter,
     pub(super) incarnations: Counter,
     pub(super) measures: Measures,
 }
@@ -103,7 +105,7 @@ impl Counter {
         self.0.fetch_max(value, Relaxed);
     }
 
-    fn get(&self) -> u64 {
+    pub(super) fn get(&self) -> u64 {
         self.0.load(Relaxed)
     }
 }

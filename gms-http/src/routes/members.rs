@@ -19,6 +19,7 @@ pub(super) async fn one(call: Call) -> Result<Member, Problem> {
     let status = call.app.status().await?;
     let mut member = convert::member(status.view.as_deref(), find(&status, &call.name)?);
     member.stale = Some(status.is_stale());
+    convert::mark_quiet(std::slice::from_mut(&mut member), &call.app.control.quiet_members());
     Ok(member)
 }
 

@@ -52,8 +52,9 @@ pub(super) async fn metrics(
 ) -> Result<([(HeaderName, &'static str); 1], String), Problem> {
     let (survey, local) = (app.survey(Age::Minutes).await?, app.local_state().await?);
     let (health, expires) = (local.health(&survey), local.view.certificate_expires);
-    let text = crate::health::metrics(&app.control.stats(), &local.status, &health, expires).to_string();
-    Ok(([(header::CONTENT_TYPE, TEXT_FORMAT)], text))
+    let mut all = crate::health::metrics(&app.control.stats(), &local.status, &health, expires);
+    all.0.extend(app.control.quiet_metrics().0);
+    Ok(([(header::CONTENT_TYPE, TEXT_FORMAT)], all.to_string()))
 }
 
 /// `GET /v1/sd`: each member as a target. The others are expected to serve HTTP on the same port as this one, unless their
