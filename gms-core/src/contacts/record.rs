@@ -114,6 +114,17 @@ impl Record {
         self.exchange().real_last_contact
     }
 
+    /// Returns when the peer was last heard. Unlike a contact, that includes an isolated peer.
+    pub(crate) fn last_heard(&self) -> Option<Timestamp> {
+        let newest = self.exchange().newest.filter(|_| !self.flags().sick);
+        newest.map(|(_, at)| at).max(self.real_last_contact())
+    }
+
+    /// Returns since when the peer owes us heartbeats at its present rate.
+    pub(crate) const fn expected_since(&self) -> Timestamp {
+        self.since
+    }
+
     /// Returns the time since the last contact, or zero if the peer sends us no heartbeats.
     pub(crate) fn silence(&self, now: Timestamp) -> Duration {
         if self.expected { now.since(self.last_contact) } else { Duration::ZERO }

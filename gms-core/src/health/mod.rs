@@ -28,6 +28,8 @@
 //! The coordinator receives every member's heartbeats, so it starts step 5 after T of silence even
 //! without a report. If the coordinator itself is the suspect, the next voter runs the check.
 //!
+//! An application need not wait for any of this: [`early_warning`] reports a quiet member after 0.3 T.
+//!
 //! # When the observer is at fault
 //!
 //! A member that was paused does not count that time as its peers' silence ([`pause`]). A member
@@ -42,6 +44,7 @@
 mod checker;
 mod clearing;
 mod crash_signals;
+pub(crate) mod early_warning;
 mod final_check;
 pub(crate) mod heartbeat;
 mod heartbeat_request;

@@ -25,6 +25,7 @@ use crate::channels::Channels;
 use crate::config::Config;
 use crate::event::{ExclusionCause, Lease, MemberRow, MemberStatus, SeedRow, State, Status, StopReason};
 use crate::facts::Facts;
+use crate::health::early_warning::EarlyWarning;
 use crate::health::heartbeat::Heartbeats;
 use crate::health::isolation::Pending;
 use crate::health::quorum_state::QuorumState;
@@ -72,6 +73,7 @@ pub(super) struct InView {
     // Failure detection.
     pub(super) heartbeats: Heartbeats,
     pub(super) health: Health,
+    early_warning: EarlyWarning,
     quorum_state: QuorumState,
     pub(super) channels: Channels,
 
@@ -120,6 +122,7 @@ impl InView {
         let mut member = Self {
             facts: Facts { clock, ..Facts::new(now, me, Arc::new(first.view)) },
             health: Health::new(rng.u64(..)),
+            early_warning: EarlyWarning::default(),
             quorum_state: QuorumState::new(now),
             channels: Channels::default(),
             views: ViewTransfer::default(),
@@ -288,6 +291,7 @@ impl InView {
         self.facts.now = now;
         self.facts.isolated = !self.quorum_state.is_connected(now);
         if self.health.notice_pause(&mut self.facts, out) {
+            self.early_warning.handle_pause(&self.facts, out);
             self.update_quorum_state(out);
         }
     }
@@ -334,6 +338,7 @@ impl InView {
         self.consider_abandoning_view();
         self.abandon_view_if_stuck();
         self.health.handle_timeout(&self.facts, out);
+        self.early_warning.handle_timeout(&self.facts, out);
         self.agreement.removal_votes.handle_timeout(&self.facts, out);
         self.catch_up.handle_timeout(&self.facts, out);
         let coordinator = self.health.acting_coordinator(&self.facts);
@@ -364,6 +369,9 @@ impl InView {
         self.facts.passed_over = succession::count_passed_over(&self.facts, undone_since);
         self.health.repeat_outdated_checks(&self.facts, out);
         self.health.watch_links(&self.facts, out);
+        if self.has_joined() {
+            self.early_warning.plan(&self.facts);
+        }
         self.views.keep_connections(&self.facts, out);
         self.seeds.poll_vacant_seats(&self.facts, out);
         self.check_clocks();
@@ -400,6 +408,7 @@ impl InView {
         next.note(self.seeds.poll_timeout(&self.facts), WakeReason::Seeds);
         next.note(self.clock_poll.poll_timeout(&self.facts), WakeReason::Seeds);
         next.note_pair(self.health.poll_timeout());
+        next.note(self.early_warning.poll_timeout(), WakeReason::Check);
         next.note_pair(self.agreement.poll_timeout(&self.facts));
         next.note(self.catch_up.poll_timeout(), WakeReason::CatchUp);
         next.note(self.own_requests.poll_timeout(), WakeReason::Request);

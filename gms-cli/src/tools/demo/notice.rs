@@ -67,7 +67,9 @@ impl Scene<'_> {
         let (before, after) = self.ring.split_at(self.ring.iter().position(|name| name == victim)?);
         let watcher = after.iter().chain(before).rfind(|name| !self.victims.contains(name))?;
         let mut steps = Vec::new();
-        if let Some((at, _)) = first(&|line| is_sent(line, "HeartbeatRequest") && line.me == *watcher) {
+        // The requests for an early warning or a lease are no part of the check.
+        let is_check = |line: &Line| is_sent(line, "HeartbeatRequest") && line.reason != "requested";
+        if let Some((at, _)) = first(&|line| is_check(line) && line.me == *watcher) {
             steps.push((
                 at,
                 format!("{watcher} watches {victim}, heard nothing, and sent it a heartbeat request"),

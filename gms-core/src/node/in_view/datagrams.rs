@@ -159,6 +159,7 @@ impl InView {
     /// Handles the header of any datagram or frame from a member.
     pub(super) fn handle_contact(&mut self, contact: &Contact, header: &Head, out: &mut Outbox) {
         self.health.handle_contact(&self.facts, *contact, out);
+        self.early_warning.handle_contact(&self.facts, contact, out);
         self.agreement.removal_votes.handle_contact(&self.facts, contact, out);
         if !contact.fresh {
             return;

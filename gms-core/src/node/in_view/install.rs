@@ -145,6 +145,7 @@ impl InView {
         }
         self.update_quorum_state(out);
         self.health.handle_view_installed(&self.facts, out);
+        self.early_warning.handle_view_installed(&self.facts, out);
         let redirect = (!self.facts.is_coordinator()).then(|| self.cluster_info(Asked::default()));
         self.admission.handle_view_installed(&self.facts, redirect.as_ref(), out);
         self.own_requests.handle_view_installed(&self.facts);

@@ -1,0 +1,252 @@
+//! The early warning: reports a peer as *quiet* long before the cluster could remove it.
+//!
+//! A removal must be certain, so it takes over six heartbeat intervals. A load balancer would
+//! rather avoid a lost host sooner, and risk a brief mistake. One missing heartbeat is usually
+//! packet loss. So once a heartbeat is a *step* late (a tenth of an interval), we send four
+//! requests, a step apart. If the peer still sends nothing, it is quiet after 1.5 intervals.
+//!
+//! The hard case is a fault of our own, which makes all peers seem quiet. So a pause of this process
+//! restarts the count, and a warning needs a *witness*: another host that we hear meanwhile.
+//!
+//! This is advice for the application. No other rule reads the state in this module.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use crate::contacts::{Contact, Record};
+use crate::event::Event;
+use crate::evidence::Reason;
+use crate::facts::Facts;
+use crate::member::MemberId;
+use crate::message::{DatagramBody, RequestId};
+use crate::outbox::Outbox;
+use crate::reach;
+use crate::time::Timestamp;
+
+/// Number of requests. At 5 % loss, a heartbeat and all of them fail once in 220 000 intervals.
+const ATTEMPTS: u8 = 4;
+/// The shortest step. An ordinary scheduler delays a process by several milliseconds.
+const STEP_MIN: Duration = Duration::from_millis(10);
+/// How many heartbeats a peer must miss in a large view, where no requests rule out packet loss.
+const MISSED_IN_LARGE_VIEW: u32 = 3;
+
+/// A peer whose heartbeat is late.
+#[derive(Debug)]
+struct LatePeer {
+    id: MemberId,
+    attempts: u8,
+    next_at: Timestamp,
+    /// A witness must be heard after this time.
+    witness_after: Timestamp,
+}
+
+/// The peers that are late or quiet.
+#[derive(Debug, Default)]
+pub(crate) struct EarlyWarning {
+    /// The peers that can become late before our own next heartbeat, the earliest last.
+    deadlines: Vec<(Timestamp, MemberId)>,
+    late: Vec<LatePeer>,
+    quiet: Vec<MemberId>,
+    /// The end of our own last fault. Earlier silence does not count.
+    counts_from: Timestamp,
+    /// Since when no witness has been heard. Nothing is sent or reported meanwhile.
+    deaf_since: Option<Timestamp>,
+}
+
+impl EarlyWarning {
+    /// Lists the deadlines of the next interval. Call it with each round of our own heartbeats.
+    ///
+    /// A peer that we hear from now on can't be late before the next call. So a heartbeat only
+    /// removes deadlines, and no timer of this module fires while all peers are on time.
+    pub(crate) fn plan(&mut self, facts: &Facts) {
+        if let Some(since) = self.deaf_since {
+            let heard = witnesses(facts).filter_map(Record::last_heard).max();
+            let Some(heard) = heard.filter(|at| *at > since) else { return };
+            (self.deaf_since, self.counts_from) = (None, heard.max(self.counts_from));
+        }
+        self.deadlines.clear();
+        let next_call = facts.now + facts.timing().heartbeat_interval;
+        for (_, record) in facts.contacts.expected() {
+            let (at, id) = (self.deadline(facts, record), record.id());
+            if at <= next_call && !facts.is_me(&id) && self.is_on_time(&id) {
+                self.deadlines.push((at, id));
+            }
+        }
+        self.deadlines.sort_unstable_by_key(|deadline| Reverse(*deadline));
+    }
+
+    /// Handles any message from a peer.
+    pub(crate) fn handle_contact(&mut self, facts: &Facts, contact: &Contact, out: &mut Outbox) {
+        // An isolated peer counts: its service may well work while the seeds are down.
+        if !contact.fresh || contact.flags.sick {
+            return;
+        }
+        self.late.retain(|peer| peer.id != contact.from);
+        self.end_warnings(facts, |id| *id == contact.from, out);
+        if self.deadlines.last().is_some_and(|(_, id)| *id == contact.from) {
+            self.drop_met_deadlines(facts);
+        }
+    }
+
+    /// Forgets the peers that were removed, or that no longer send us heartbeats.
+    pub(crate) fn handle_view_installed(&mut self, facts: &Facts, out: &mut Outbox) {
+        self.late.retain(|peer| expected(facts, &peer.id).is_some());
+        self.end_warnings(facts, |id| expected(facts, id).is_none(), out);
+        self.drop_met_deadlines(facts);
+    }
+
+    /// Restarts the count, because this process was paused and could hear no peer.
+    pub(crate) fn handle_pause(&mut self, facts: &Facts, out: &mut Outbox) {
+        // `planted!` lets a test inject a bug here.
+        planted!(QuietAfterOwnPause => facts.others().for_each(|peer| self.warn(facts, peer.id, out)));
+        self.restart(facts.now);
+    }
+
+    /// Returns when to call [`Self::handle_timeout`].
+    pub(crate) fn poll_timeout(&self) -> Option<Timestamp> {
+        self.late.iter().map(|peer| peer.next_at).chain(self.deadlines.last().map(|(at, _)| *at)).min()
+    }
+
+    /// Sends the requests and warnings that are due.
+    //= docs/protocol.md#fd-40
+    pub(crate) fn handle_timeout(&mut self, facts: &Facts, out: &mut Outbox) {
+        let now = facts.now;
+        if self.poll_timeout().is_none_or(|at| at > now) {
+            return;
+        }
+        self.find_late_peers(facts);
+        let witness = witnesses(facts).filter_map(|record| Some((record.last_heard()?, record.id()))).max();
+        let mut attempts_without_witness = 0;
+        for mut peer in std::mem::take(&mut self.late) {
+            let has_witness = witness.is_some_and(|(heard, _)| heard > peer.witness_after);
+            // If our timer fired late, this host stalled, and a response may still be in a queue.
+            let has_stalled = now.since(peer.next_at) > step(facts);
+            if peer.next_at > now {
+                self.late.push(peer);
+            } else if peer.attempts < ATTEMPTS + u8::from(has_stalled) {
+                peer.ask(facts, out);
+                if !has_witness {
+                    attempts_without_witness = peer.attempts.max(attempts_without_witness);
+                }
+                self.late.push(peer);
+            } else if has_witness || witnesses(facts).all(|record| record.id() == peer.id) {
+                self.warn(facts, peer.id, out);
+            } else {
+                self.deaf_since = Some(now);
+                return self.restart(now);
+            }
+        }
+        // Heartbeats tend to arrive together, so none may be due in time to be the witness. Ask the
+        // peer that we heard last. That one may be lost too, so ask all with the last attempt.
+        let is_asked = |id: &MemberId| match attempts_without_witness {
+            0 | 1 => false,
+            ATTEMPTS.. => true,
+            _ => witness.is_some_and(|(_, last)| last == *id),
+        };
+        for id in witnesses(facts).map(Record::id).filter(|id| is_asked(id) && self.is_on_time(id)) {
+            request(facts, id, out);
+        }
+    }
+
+    fn find_late_peers(&mut self, facts: &Facts) {
+        // Witnesses in a large view get no requests, so their regular heartbeats must do.
+        let is_large = reach::is_large(&facts.view);
+        let witness_after = if is_large { facts.now - facts.timing().heartbeat_interval } else { facts.now };
+        while let Some((_, id)) = self.deadlines.pop_if(|(at, _)| *at <= facts.now) {
+            self.late.push(LatePeer { id, attempts: 0, next_at: facts.now, witness_after });
+            self.drop_met_deadlines(facts);
+        }
+    }
+
+    /// Drops deadlines until the earliest one is that of a peer which is still silent.
+    fn drop_met_deadlines(&mut self, facts: &Facts) {
+        while let Some((at, id)) = self.deadlines.last()
+            && expected(facts, id).is_none_or(|record| self.deadline(facts, record) > *at)
+        {
+            self.deadlines.pop();
+        }
+    }
+
+    /// Returns when the peer's heartbeat will be a step late.
+    fn deadline(&self, facts: &Facts, record: &Record) -> Timestamp {
+        let interval = facts.timing().heartbeat_interval;
+        // A new peer may first need the view that has us both, and a connection.
+        let heard = record.last_heard().unwrap_or_else(|| record.expected_since() + interval);
+        let mut period = record.period(facts.timing());
+        if reach::is_large(&facts.view) {
+            period *= MISSED_IN_LARGE_VIEW;
+        }
+        planted!(QuietIsLate => period += interval);
+        heard.max(record.expected_since()).max(self.counts_from) + period + step(facts)
+    }
+
+    fn is_on_time(&self, id: &MemberId) -> bool {
+        !self.quiet.contains(id) && self.late.iter().all(|peer| peer.id != *id)
+    }
+
+    fn restart(&mut self, now: Timestamp) {
+        self.counts_from = now;
+        self.deadlines.clear();
+        self.late.clear();
+    }
+
+    fn warn(&mut self, facts: &Facts, id: MemberId, out: &mut Outbox) {
+        if let Some(member) = facts.view.record(&id).cloned() {
+            self.quiet.push(id);
+            out.event(Event::Quiet { member });
+        }
+    }
+
+    fn end_warnings(&mut self, facts: &Facts, ends: impl Fn(&MemberId) -> bool, out: &mut Outbox) {
+        for id in self.quiet.extract_if(.., |id| ends(id)) {
+            if let Some(member) = facts.view.record(&id).cloned() {
+                out.event(Event::HeardAgain { member });
+            }
+        }
+    }
+}
+
+impl LatePeer {
+    fn ask(&mut self, facts: &Facts, out: &mut Outbox) {
+        request(facts, self.id, out);
+        self.attempts += 1;
+        let mut wait = step(facts);
+        if self.attempts >= ATTEMPTS
+            && let Some(rtt) = facts.contacts.get(&self.id).and_then(|record| record.link().rtt())
+        {
+            // A pause can inflate the measured round trip, so limit it.
+            wait = wait.max((rtt * 2).min(facts.timing().heartbeat_interval));
+        }
+        self.next_at = facts.now + wait;
+    }
+}
+
+fn step(facts: &Facts) -> Duration {
+    (facts.timing().heartbeat_interval / 10).max(STEP_MIN)
+}
+
+/// Returns the record of `id`, if that member sends us heartbeats.
+fn expected<'a>(facts: &'a Facts, id: &MemberId) -> Option<&'a Record> {
+    facts.contacts.get(id).filter(|record| record.is_expected())
+}
+
+/// Returns the peers whose messages show that our network works: those on other hosts, if any.
+fn witnesses(facts: &Facts) -> impl Iterator<Item = &Record> {
+    let is_remote =
+        move |index| facts.view.at(index).member.endpoint.addr.ip() != facts.me.endpoint.addr.ip();
+    let has_remote = facts.contacts.expected().any(|(index, _)| is_remote(index));
+    let peers = facts.contacts.expected().filter(move |(index, _)| is_remote(*index) == has_remote);
+    peers.map(|(_, record)| record).filter(move |record| !facts.is_me(&record.id()))
+}
+
+fn request(facts: &Facts, target: MemberId, out: &mut Outbox) {
+    // If a voter is only slow, requests from a thousand members would overload it.
+    if !reach::is_large(&facts.view) {
+        // Any message will do as a response. Checks have random ids, so none takes it for its own.
+        let (request, reason) = (RequestId(0), Reason::Requested);
+        out.datagram(target, DatagramBody::HeartbeatRequest { target, request, reason });
+    }
+}
+
+#[cfg(test)]
+mod tests;
