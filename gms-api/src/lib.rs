@@ -67,8 +67,8 @@ pub use definitions::{Definition, Definitions};
 pub use event::Event;
 pub use event::kind::EventKind;
 pub use event::parts::{
-    Changes, CheckResult, Contact, ExclusionCause, Expulsion, Link, QuorumChange, Removal, SeedReply, Turn,
-    ViewSummary, Vitals,
+    Changes, CheckResult, Contact, ExclusionCause, Expulsion, Link, QuorumChange, Removal, Retagged,
+    SeedReply, Turn, ViewSummary, Vitals,
 };
 pub use evidence::{Accusation, Connection, Evidence, Finding, Reason, Verdict, Verifier};
 #[doc(hidden)]

@@ -1,4 +1,8 @@
-//! The last events, so that a reader whose connection broke resumes where it broke.
+//! The last events, from which HTTP readers and the `--on-event` hook read at their own pace.
+//!
+//! A reader is only a position, so it can resume after a broken connection, and it learns of each
+//! gap. The high bits of an id stand for the member's name. That tells a reader that returns after
+//! a restart, to which all events are new, from one that has heard the past from another member.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -7,6 +11,16 @@ use std::sync::Arc;
 use gms_api::Event;
 use gms_api::convert::{self, Removals};
 use tokio::sync::watch;
+
+/// The low bits of an id, which count a run's events. With the name, ids stay below 2^53, for JavaScript.
+const COUNTER_BITS: u32 = 37;
+
+/// Returns the id before a run's first event. `random` keeps the runs of one member apart.
+pub(crate) fn origin(me: &str, random: u64) -> u64 {
+    let name = me.bytes().fold(0, |hash, byte| (hash * 257 + u64::from(byte)) % 65_521) + 1;
+    // The upper half of the counter's range is room to count in.
+    (name << COUNTER_BITS) | (random % (1 << (COUNTER_BITS - 1)))
+}
 
 /// A bounded queue of events that any number of readers follow.
 #[derive(Clone, Debug)]
@@ -31,6 +45,8 @@ pub(crate) struct Entry {
     pub(crate) name: String,
     /// Without the evidence.
     json: Arc<str>,
+    /// Where the field `text` begins in `json`.
+    text_at: usize,
     removals: Removals,
 }
 
@@ -80,10 +96,40 @@ impl Backlog {
         ring.after(ring.position(last))
     }
 
+    /// Follows the events from now on.
+    pub(crate) fn reader(&self) -> EventReader {
+        EventReader { backlog: self.clone(), last: self.newest(), after_gap: None }
+    }
+
     /// The newest events, oldest first.
     pub(crate) fn last(&self, count: usize) -> Vec<Entry> {
         let entries = &self.0.borrow().entries;
         entries.iter().skip(entries.len().saturating_sub(count)).cloned().collect()
+    }
+}
+
+/// A reader of a member's events within its process.
+#[derive(Debug)]
+pub struct EventReader {
+    backlog: Backlog,
+    last: u64,
+    after_gap: Option<Entry>,
+}
+
+impl EventReader {
+    /// Returns the next event as `gms run --json` prints it, or `None` at the end. It is cancel safe.
+    pub async fn next(&mut self, with_evidence: bool) -> Option<String> {
+        let entry = match self.after_gap.take() {
+            Some(entry) => entry,
+            None => self.backlog.after(self.last).await?,
+        };
+        self.last = entry.id;
+        if entry.name == "lagged" {
+            // The oldest event is the next to be dropped. A reader that stays slow would get nothing but gaps.
+            self.after_gap = self.backlog.0.borrow().after(entry.id);
+        }
+        let json = [&entry.json[..entry.text_at], "}"].concat();
+        Some(if with_evidence { entry.removals.fill_json(&json).into_owned() } else { json })
     }
 }
 
@@ -95,16 +141,20 @@ impl Ring {
 
     fn after(&self, last: u64) -> Option<Entry> {
         let forgotten = self.newest - self.entries.len() as u64;
-        let gap = if !(self.origin..=self.newest).contains(&last) {
+        let is_of_this_run = (self.origin..=self.newest).contains(&last);
+        let (resume, gap) = if !is_of_this_run && last >> COUNTER_BITS != self.origin >> COUNTER_BITS {
+            // The reader comes from another member, and would take our past for news.
+            (self.newest, convert::lagged(1, true))
+        } else if !is_of_this_run {
             // Nobody knows how the other run ended. The reader has missed at least this run's `started`.
-            convert::lagged(forgotten - self.origin + 1, true)
+            (forgotten, convert::lagged(forgotten - self.origin + 1, true))
         } else if last < forgotten {
-            convert::lagged(forgotten - last, false)
+            (forgotten, convert::lagged(forgotten - last, false))
         } else {
             return self.entries.get(usize::try_from(last - forgotten).ok()?).cloned();
         };
         let gap = convert::event(gms_core::clock::wall(), &self.me, gap);
-        Some(Entry::new(forgotten, &gap, &json(&gap)))
+        Some(Entry::new(resume, &gap, &json(&gap)))
     }
 }
 
@@ -113,7 +163,13 @@ impl Entry {
         // Pages and chat bots show the sentence, and need not know every event.
         let fields = fields.strip_suffix('}').expect("an event is an object");
         let json = [fields, r#","text":"#, &json(&event.sentence()), "}"].concat();
-        Self { id, name: event.name().into(), json: json.into(), removals: Removals::default() }
+        Self {
+            id,
+            name: event.name().into(),
+            json: json.into(),
+            text_at: fields.len(),
+            removals: Removals::default(),
+        }
     }
 
     /// The whole event.
@@ -157,9 +213,38 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn another_members_id_replays_nothing() {
+        for last in [origin("m2", 100), u64::MAX] {
+            assert_eq!(read(2, last).await, [(102, convert::lagged(1, true))]);
+        }
+    }
+
+    #[test]
+    fn ids_tell_members_and_runs_apart() {
+        let [first, second, other] = [origin("m1", 7), origin("m1", u64::MAX), origin("m2", 7)];
+        assert!(first != second && second < 1 << 53);
+        assert_eq!(first >> COUNTER_BITS, second >> COUNTER_BITS);
+        assert_ne!(first >> COUNTER_BITS, other >> COUNTER_BITS);
+    }
+
+    #[tokio::test]
+    async fn a_slow_hook_gets_gaps_and_newest_events() {
+        let backlog = Backlog::new("m1", 2, 100);
+        let (mut reader, mut seen) = (backlog.reader(), Vec::new());
+        for pushed in [1..6, 6..9, 0..0, 0..0, 0..0] {
+            pushed.for_each(|n| backlog.push(&paused(n)));
+            let event: Event = serde_json::from_str(&reader.next(true).await.unwrap()).unwrap();
+            assert_eq!(event.text, None);
+            seen.push(event.kind);
+        }
+        let gap = |missed| convert::lagged(missed, false);
+        assert_eq!(seen, [gap(3), paused(4).kind, gap(2), paused(7).kind, paused(8).kind]);
+    }
+
+    #[tokio::test]
     async fn an_id_of_another_run_is_a_gap() {
         // The clock may have gone back between the runs.
-        for last in [1, 99, 102, u64::MAX] {
+        for last in [1, 99, 102] {
             assert_eq!(read(1, last).await, [(100, convert::lagged(1, true)), (101, paused(1).kind)]);
         }
         assert_eq!(read(0, 1).await, [(100, convert::lagged(1, true))]);

@@ -61,6 +61,7 @@ pub use start::{router, serve};
 pub mod daemon {
     pub use crate::accounts::Accounts;
     pub use crate::app::{Extras, KeySource, Remarks};
+    pub use crate::backlog::EventReader;
     pub use crate::control::hand_over;
     pub use crate::files::sync;
     pub use crate::health::metrics;

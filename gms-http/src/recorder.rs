@@ -16,7 +16,7 @@ use gms_core::{EventStream, Gms, StampedEvent, clock};
 use tokio::sync::oneshot;
 
 use crate::archive::Archive;
-use crate::backlog::{self, Backlog};
+use crate::backlog::{self, Backlog, EventReader};
 use crate::member_list::MemberList;
 use crate::options::Options;
 use crate::runs::RunKeeper;
@@ -52,7 +52,8 @@ impl Recorder {
     pub fn new(gms: &Gms, options: &Options) -> Self {
         let mut names = Names::default();
         gms.view().inspect(|view| names.learn_view(view));
-        let backlog = Backlog::new(&gms.me().name, BACKLOG_EVENTS, first_id());
+        let origin = backlog::origin(&gms.me().name, getrandom::u64().unwrap_or_else(|_| clock::unix_us()));
+        let backlog = Backlog::new(&gms.me().name, BACKLOG_EVENTS, origin);
         Self {
             gms: gms.clone(),
             backlog,
@@ -72,6 +73,11 @@ impl Recorder {
     /// Returns the keeper of this member's runs.
     pub fn runs(&self) -> RunKeeper {
         self.runs.clone()
+    }
+
+    /// Follows the events that are recorded from now on.
+    pub fn reader(&self) -> EventReader {
+        self.backlog.reader()
     }
 
     /// Records that the process has started, and returns that event.
@@ -101,6 +107,7 @@ impl Recorder {
             EventKind::ViewInstalled { changes, .. } => {
                 if let Core::ViewInstalled(change) = &stamped.event {
                     let before = self.view.replace(Arc::clone(&change.view));
+                    changes.retagged = convert::retagged(before.as_deref(), &change.view);
                     changes.jobs =
                         convert::job_changes(before.as_deref(), change, &convert::stamp(stamped.at));
                 }
@@ -197,11 +204,6 @@ fn answers(gms: &Gms) -> [u64; 2] {
     })
 }
 
-/// Random, so that other runs and members have other ids. Ids stay below 2^53, for JavaScript.
-fn first_id() -> u64 {
-    getrandom::u64().map_or_else(|_| clock::unix_us(), |random| random >> 12)
-}
-
 /// Measures the load on this process and its machine.
 #[derive(Debug, Default)]
 struct Gauge {
@@ -231,13 +233,7 @@ fn share(pressure: &str) -> Option<f64> {
 
 #[cfg(test)]
 mod tests {
-    use super::{first_id, share};
-
-    #[test]
-    fn members_that_start_together_share_no_ids() {
-        let (one, other) = (first_id(), first_id());
-        assert!(one.abs_diff(other) > 1_000_000 && one.max(other) < 1 << 52, "{one} {other}");
-    }
+    use super::share;
 
     #[test]
     fn the_pressure_is_a_share() {

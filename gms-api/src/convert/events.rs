@@ -19,7 +19,7 @@ use crate::event::parts::NAMED_MAX;
 use crate::values::{Unknown, whole_millis};
 use crate::{
     Accusation, Changes, CheckResult, Contact, Event, EventKind as Kind, Evidence, Expulsion, Link,
-    QuorumChange, Removal, SeedReply, Turn, Verifier, ViewSummary,
+    QuorumChange, Removal, Retagged, SeedReply, Turn, Verifier, ViewSummary,
 };
 
 /// Formats a time in RFC 3339, in UTC and with microseconds.
@@ -178,7 +178,17 @@ fn changes(change: &ViewChange, removals: Vec<Removal>) -> Changes {
             .collect(),
         jobs: Vec::new(),
         more_jobs: None,
+        retagged: Vec::new(),
     }
+}
+
+/// The members of `view` that had other tags `before`.
+pub fn retagged(before: Option<&View>, view: &View) -> Vec<Retagged> {
+    let Some(before) = before else { return Vec::new() };
+    view.records_apart_from(before)
+        .filter(|new| before.member(&new.id).is_some_and(|old| old.tags != new.tags))
+        .map(|new| Retagged { member: new.name.clone(), tags: new.tags.iter().cloned().collect() })
+        .collect()
 }
 
 fn excluded(view: u64, cause: &ExclusionCause, names: &Names) -> Kind {

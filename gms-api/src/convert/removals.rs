@@ -39,9 +39,10 @@ impl Removals {
     /// Puts the evidence into the JSON of its view's event.
     pub fn fill_json<'a>(&self, event: &'a str) -> Cow<'a, str> {
         let Some((crashed, names)) = self.0.as_deref() else { return event.into() };
-        // No text can contain one of these keys, because its quotes would be escaped.
-        let next_field =
-            [r#","expulsions":"#, r#","jobs":"#, r#","text":"#].iter().find_map(|key| event.find(key));
+        // No text can contain one of these keys, because its quotes would be escaped. A tag can
+        // have such a key, but only after `retagged`.
+        let keys = [r#","expulsions":"#, r#","jobs":"#, r#","retagged":"#, r#","text":"#];
+        let next_field = keys.iter().filter_map(|key| event.find(key)).min();
         let (before, after) = event.split_at(next_field.unwrap_or(event.len() - 1));
         let json = serde_json::to_string(&removals(crashed, names)).expect("all keys are text");
         [before, r#","removals":"#, &json, after].concat().into()

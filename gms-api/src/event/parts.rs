@@ -5,7 +5,7 @@ use utoipa::ToSchema;
 
 use crate::evidence::{Evidence, Verdict};
 use crate::jobs::JobChange;
-use crate::values::words;
+use crate::values::{Tags, words};
 
 /// A view in short.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
@@ -62,6 +62,9 @@ pub struct Changes {
     /// How many further entries of `jobs` the history has left out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub more_jobs: Option<usize>,
+    /// Members whose tags changed. Traces lack it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub retagged: Vec<Retagged>,
 }
 
 impl Changes {
@@ -70,9 +73,9 @@ impl Changes {
         self.joined.is_empty() && self.departed().next().is_none()
     }
 
-    /// Whether nobody came or went, and jobs at most started or completed a run.
+    /// Whether nobody came or went, no tag changed, and jobs at most started or completed a run.
     pub fn is_routine(&self) -> bool {
-        self.has_same_members() && self.jobs.iter().all(JobChange::is_routine)
+        self.has_same_members() && self.retagged.is_empty() && self.jobs.iter().all(JobChange::is_routine)
     }
 
     /// Returns the first sentences about jobs, and then one that counts the rest.
@@ -96,6 +99,24 @@ impl Changes {
     /// Returns why an operator removed a member.
     pub fn expulsion(&self, member: &str) -> Option<&Expulsion> {
         self.expulsions.iter().find(|it| it.member == member)
+    }
+}
+
+/// A member whose tags changed.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Retagged {
+    /// Its name.
+    pub member: String,
+    /// All tags that it has now.
+    #[schema(value_type = std::collections::BTreeMap<String, String>)]
+    pub tags: Tags,
+}
+
+impl std::fmt::Display for Retagged {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} now has {} tags", self.member, if self.tags.is_empty() { "no" } else { "the" })?;
+        self.tags.iter().try_for_each(|(key, value)| write!(f, " {key}={value}"))
     }
 }
 

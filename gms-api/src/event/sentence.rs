@@ -105,11 +105,12 @@ fn acquired(Turn { role, token }: &Turn) -> String {
 }
 
 fn installed(view: &ViewSummary, changes: &Changes) -> String {
-    let jobs = changes.job_sentences().collect::<Vec<_>>().join("; ");
-    match (jobs.is_empty(), changes.has_same_members()) {
+    let tags = changes.retagged.iter().map(ToString::to_string);
+    let news = tags.chain(changes.job_sentences()).collect::<Vec<_>>().join("; ");
+    match (news.is_empty(), changes.has_same_members()) {
         (true, _) => summary(view) + &changed(changes),
-        (false, true) => format!("view {}: {jobs}", view.view),
-        (false, false) => format!("{}{}; {jobs}", summary(view), changed(changes)),
+        (false, true) => format!("view {}: {news}", view.view),
+        (false, false) => format!("{}{}; {news}", summary(view), changed(changes)),
     }
 }
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use gms_api::Event;
 use gms_api::client::{Blocking, Client, ErrorKind, Events};
+use gms_api::{Event, EventKind};
 
 use crate::args::EventsArgs;
 use crate::exit::{Code, Failure};
@@ -54,13 +54,24 @@ pub(super) fn follow(
 ) -> Result<(), Failure> {
     member.ask(async |client| {
         let mut events = client.events(last).await?;
+        let mut reporter = None;
         loop {
             match events.next().await {
-                Ok(Some(event)) => hear(News::Told(&event))?,
+                Ok(Some(event)) => {
+                    let is_other_member = reporter
+                        .replace(event.me.clone())
+                        .map_or_else(|| client.split().len() > 1, |last| last != event.me);
+                    if is_other_member && matches!(event.kind, EventKind::Lagged { restarted: true, .. }) {
+                        // Members up to 0.1.5 would now replay their whole past.
+                        events = reconnect(client, None).await;
+                    }
+                    hear(News::Told(&event))?;
+                }
                 Ok(None) => return Ok(()),
                 Err(error) if matches!(error.kind, ErrorKind::Unexpected(_)) => return Err(error.into()),
                 Err(_) => {
                     hear(News::Broke)?;
+                    tokio::time::sleep(RETRY.0).await;
                     events = reconnect(client, events.last_id()).await;
                 }
             }
@@ -71,10 +82,10 @@ pub(super) fn follow(
 async fn reconnect(client: &Client, last: Option<&str>) -> Events {
     let (mut wait, longest) = RETRY;
     loop {
-        tokio::time::sleep(wait).await;
-        match client.events(last).await {
-            Ok(events) => return events,
-            Err(_) => wait = (wait * 2).min(longest),
+        if let Ok(events) = client.events(last).await {
+            return events;
         }
+        wait = (wait * 2).min(longest);
+        tokio::time::sleep(wait).await;
     }
 }

@@ -63,6 +63,6 @@ fn change(changes: &Changes) -> String {
         format!("{name} was removed by an operator ({reason})")
     }));
     parts.extend(changes.gone.iter().map(|name| format!("{name} was gone")));
-    parts.extend(changes.job_sentences());
+    parts.extend(changes.retagged.iter().map(ToString::to_string).chain(changes.job_sentences()));
     parts.join("; ")
 }

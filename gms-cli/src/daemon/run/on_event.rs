@@ -5,69 +5,54 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use gms_api::convert::warning;
-use gms_http::daemon::Remarks;
+use gms_http::daemon::{EventReader, Remarks};
 use tokio::process::Command;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::daemon::guard::reap_own_group;
 use crate::daemon::hook::{Failed, Hook};
 
-/// Events that wait for the program.
-const QUEUE_EVENTS: usize = 256;
 /// How long one run may take before it is killed, so that a hung one does not silence all that follow.
 const RUN_TAKES_MAX: Duration = Duration::from_secs(30);
 /// Longest event that fits an environment variable on every system; longer ones come on stdin only.
 const VARIABLE_BYTES_MAX: usize = 100_000;
 
-/// The queue towards the program.
+/// The task that runs the program.
 #[derive(Debug)]
 pub(super) struct OnEvent {
-    queue: mpsc::Sender<String>,
-    lost: u64,
     runner: JoinHandle<()>,
 }
 
 impl OnEvent {
-    /// Starts running `program` for what is pushed. Needs a runtime around it.
-    pub(super) fn start(program: PathBuf, remarks: watch::Sender<Remarks>) -> Self {
-        let (queue, mut events) = mpsc::channel::<String>(QUEUE_EVENTS);
+    /// Runs `program` for `started`, and then for each of `events`. Needs a runtime around it.
+    pub(super) fn start(
+        program: PathBuf,
+        started: String,
+        mut events: EventReader,
+        with_evidence: bool,
+        remarks: watch::Sender<Remarks>,
+    ) -> Self {
         let runner = tokio::spawn(async move {
-            while let Some(event) = events.recv().await {
-                let result = run(&program, &event).await;
+            let mut next = Some(started);
+            while let Some(event) = next {
+                if serde_json::from_str::<gms_api::Event>(&event).is_ok_and(|it| it.name() == "lagged") {
+                    tracing::warn!("on-event program was too slow: events were left out");
+                }
+                let result = run(&program, &gms_text::escape(&event)).await;
                 if let Err(Failed { why, .. }) = &result {
                     tracing::warn!(program = %program.display(), error = %why, "on-event program failed");
                 }
                 remarks.send_modify(|remarks| report(remarks, result));
                 reap_own_group();
+                next = events.next(with_evidence).await;
             }
         });
-        Self { queue, lost: 0, runner }
+        Self { runner }
     }
 
-    /// Queues an event, or counts it as lost.
-    pub(super) fn push(&mut self, event: String) {
-        match self.queue.try_send(event) {
-            Ok(()) if self.lost > 0 => {
-                tracing::warn!(events = self.lost, "on-event program was too slow: events were left out");
-                self.lost = 0;
-            }
-            Ok(()) => {}
-            Err(_) => {
-                if self.lost == 0 {
-                    tracing::warn!("on-event program is too slow: events are left out from here on");
-                }
-                self.lost += 1;
-            }
-        }
-    }
-
-    /// Waits for what is queued, at most for `timeout`; what is left then is dropped.
+    /// Gives the program `timeout` for the remaining events. Close the recorder first.
     pub(super) async fn close(self, timeout: Duration) {
-        if self.lost > 0 {
-            tracing::warn!(events = self.lost, "on-event program was too slow: events were left out");
-        }
-        drop(self.queue);
         let stop = self.runner.abort_handle();
         if tokio::time::timeout(timeout, self.runner).await.is_err() {
             stop.abort();

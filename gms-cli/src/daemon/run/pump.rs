@@ -1,5 +1,4 @@
-//! Passes events on: to stdout, to the history that HTTP readers follow, to the program of `--on-event`. None of them
-//! is waited for.
+//! Passes events to stdout, and to the backlog that HTTP readers and `--on-event` follow. It waits for neither.
 
 use std::io;
 use std::time::Duration;
@@ -51,13 +50,16 @@ impl Pump {
         let out: Box<dyn io::Write + Send> =
             if has_program { Box::new(io::stderr()) } else { Box::new(io::stdout()) };
         let stdout = LineSink::spawn("gms-stdout", QUEUE_LINES, out, lost).map_err(crate::exit::no_thread)?;
-        let mut pump = Self {
+        let start_hook =
+            |program| OnEvent::start(program, json(started), recorder.reader(), !args.no_evidence, remarks);
+        let on_event = args.on_event.clone().map(start_hook);
+        let pump = Self {
             json: args.json,
             no_evidence: args.no_evidence,
             has_program,
             stdout,
             recorder,
-            on_event: args.on_event.clone().map(|program| OnEvent::start(program, remarks)),
+            on_event,
             own_key,
         };
         pump.print(started, &json(started));
@@ -74,16 +76,10 @@ impl Pump {
         service::tell(&event);
     }
 
-    fn print(&mut self, event: &Event, json: &str) {
-        let json = || {
-            let json = if self.no_evidence { json.into() } else { self.recorder.with_evidence(json) };
-            gms_text::escape(&json).into_owned()
-        };
-        if let Some(on_event) = &mut self.on_event {
-            on_event.push(json());
-        }
+    fn print(&self, event: &Event, json: &str) {
         if self.json {
-            return self.stdout.push(json().into_bytes());
+            let json = if self.no_evidence { json.into() } else { self.recorder.with_evidence(json) };
+            return self.stdout.push(gms_text::escape(&json).into_owned().into_bytes());
         }
         let Some(sentence) = sentence(event, self.has_program) else { return };
         let tone = event_tone(event);
