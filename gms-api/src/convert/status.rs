@@ -6,13 +6,15 @@ use gms_core::member::MemberId;
 use gms_core::roles::{Failover, label};
 use gms_core::{Timestamp, view};
 
-use super::jobs::argument;
+use super::jobs::{argument, some};
 use super::{micros, variant_name};
 use crate::values::{Unknown, whole_millis};
 use crate::{
     AnswerKind, Member, Office, Quorum, Recipients, Seat, Seed, Seeds, Timing, View, Warning, WireVersions,
 };
 
+/// The tag in which a member publishes the result of its health check: `passing` or `failing`.
+pub const HEALTH_TAG: &str = "gms.health";
 const IN_MEMORY: &str = "in_memory";
 /// How many waiting handovers get a note.
 const WAITS_SHOWN: usize = 5;
@@ -113,6 +115,12 @@ fn notes(status: &Status) -> Vec<Warning> {
     }
     if !status.is_stale() {
         notes.extend(status.view.iter().flat_map(|view| planned_waits(view)));
+        let failing = status.members.iter().filter(|row| row.member.tag(HEALTH_TAG) == Some("failing"));
+        let failing = some(failing.map(|row| row.member.name.clone()));
+        if !failing.is_empty() {
+            let next = "read the member's log there, and repair the service";
+            notes.push(warning("service_failing", &format!("The health check fails on {failing}."), next));
+        }
     }
     notes
 }

@@ -102,6 +102,45 @@ pub(crate) struct HealthArgs {
     pub(crate) health_rise: u32,
 }
 
+// The same flags for the member itself. They need their own keys and variables, because one
+// `gms.toml` serves all commands, and its `health_cmd` belongs to `gms lead`.
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "Health check of the member's service")]
+pub(crate) struct MemberHealthArgs {
+    /// Shell command that checks the service on this host
+    ///
+    /// The member's tag `gms.health` says `passing` or `failing`. A failing member stays in the cluster, and
+    /// keeps its vote and its jobs. `gms members --skip-failing` leaves it out.
+    #[arg(long, env = "GMS_MEMBER_HEALTH_CMD", value_name = "COMMAND", value_parser = shell_command, hide_short_help = true)]
+    member_health_cmd: Option<String>,
+    /// Time from the start of one check to the next
+    #[arg(long, env = "GMS_MEMBER_HEALTH_INTERVAL", value_name = "TIME", default_value = "1s", value_parser = some_time, hide_short_help = true)]
+    member_health_interval: Duration,
+    /// A check that takes longer is killed, and has failed
+    #[arg(long, env = "GMS_MEMBER_HEALTH_TIMEOUT", value_name = "TIME", default_value = "5s", value_parser = some_time, hide_short_help = true)]
+    member_health_timeout: Duration,
+    /// Number of failed checks in a row that mark this member as failing
+    #[arg(long, env = "GMS_MEMBER_HEALTH_FALL", value_name = "N", default_value = "1", value_parser = value_parser!(u32).range(1..), hide_short_help = true)]
+    member_health_fall: u32,
+    /// Number of passed checks in a row that mark it as passing again
+    #[arg(long, env = "GMS_MEMBER_HEALTH_RISE", value_name = "N", default_value = "2", value_parser = value_parser!(u32).range(1..), hide_short_help = true)]
+    member_health_rise: u32,
+}
+
+impl MemberHealthArgs {
+    /// Returns the command and its settings, if the member has a check.
+    pub(crate) fn check(&self) -> Option<(String, HealthArgs)> {
+        let settings = HealthArgs {
+            health_cmd: self.member_health_cmd.clone(),
+            health_interval: self.member_health_interval,
+            health_timeout: self.member_health_timeout,
+            health_fall: self.member_health_fall,
+            health_rise: self.member_health_rise,
+        };
+        Some((self.member_health_cmd.clone()?, settings))
+    }
+}
+
 fn some_time(text: &str) -> Result<Duration, String> {
     let time = values::duration(text)?;
     if time < Duration::from_millis(1) { Err("choose at least 1ms".into()) } else { Ok(time) }

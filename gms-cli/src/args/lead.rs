@@ -101,7 +101,7 @@ const CLIENT_FLAGS: [&str; 5] = ["config", "http-secret", "log", "log-format", "
 /// Refuses flags that would have no effect. clap would also refuse their variables, which may be meant for
 /// `gms run` or another job.
 pub(super) fn refuse_idle_flags(root: &mut Command, matches: &ArgMatches) -> Result<(), clap::Error> {
-    let Some((name @ ("lead" | "cron"), matches)) = matches.subcommand() else { return Ok(()) };
+    let Some((name @ ("run" | "lead" | "cron"), matches)) = matches.subcommand() else { return Ok(()) };
     let Some(lead) = root.find_subcommand_mut(name) else { return Ok(()) };
     let run = RunArgs::augment_args(Command::new("run"));
     let is_of_member =
@@ -117,6 +117,10 @@ pub(super) fn refuse_idle_flags(root: &mut Command, matches: &ArgMatches) -> Res
         _ if flag.starts_with("health-") && !matches.contains_id("health_cmd") => {
             Some(format!("--{flag} needs --health-cmd"))
         }
+        _ if flag.starts_with("member-health-") && !matches.contains_id("member_health_cmd") => {
+            Some(format!("--{flag} needs --member-health-cmd"))
+        }
+        _ if name == "run" => None,
         _ if matches.contains_id("at") && is_of_member(flag) && !CLIENT_FLAGS.contains(&flag) => {
             Some(format!("--{flag} sets up a member, but --at uses a running one: leave out one of them"))
         }

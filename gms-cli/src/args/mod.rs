@@ -169,6 +169,7 @@ fn polished(root: clap::Command) -> clap::Command {
         let is_run = matches!(command.get_name(), "run" | "doctor");
         command
             .mut_args(|arg| environment::with_former_variable(arg).hide_env(is_run).hide_env_values(true))
+            .mut_args(|arg| if is_run { run::without_job(arg) } else { arg })
             .mut_subcommands(tidy)
     }
     let command = root.mut_subcommand("doctor", |doctor| {

@@ -9,10 +9,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::{BoolishValueParser, PathBufValueParser, TypedValueParser as _};
-use clap::{Args, ValueEnum};
+use clap::{Arg, Args, ValueEnum};
 use gms_core::Advertise;
 use gms_core::config::{CrashDetection, HeartbeatRecipients};
 
+use super::job::MemberHealthArgs;
 use super::transport::{QuicArgs, TransportName};
 use super::values::{self, HttpAddr, Place};
 
@@ -21,6 +22,7 @@ Example:
   gms run --name a --key gms.key --join 10.0.0.1,10.0.0.2,10.0.0.3
 
 `gms keygen` makes the key file. Copy it to all members.
+With --health-cmd COMMAND, the member list also says whether your service works.
 These are the flags that most people need. `gms run --help` shows all.";
 
 const LONG_EXAMPLES: &str = "\
@@ -138,6 +140,8 @@ pub(crate) struct RunArgs {
     #[command(flatten)]
     pub(crate) member: MemberArgs,
     #[command(flatten)]
+    pub(crate) service: MemberHealthArgs,
+    #[command(flatten)]
     pub(crate) quic: QuicArgs,
     #[command(flatten)]
     pub(crate) sentinel: SentinelArgs,
@@ -147,6 +151,17 @@ impl RunArgs {
     /// Whether the member asks for real-time priority and locked memory.
     pub(crate) fn wants_realtime(&self) -> bool {
         self.realtime.unwrap_or_else(|| self.timing.profile == Some(ProfileName::Fast))
+    }
+}
+
+/// Adapts a flag for `gms run`, which has no job.
+pub(super) fn without_job(arg: Arg) -> Arg {
+    let flag = arg.get_long().unwrap_or_default().to_owned();
+    match flag.as_str() {
+        "transport" | "tag" => arg.hide_short_help(false).help_heading(None),
+        "cluster" | "log" => arg.hide_short_help(true),
+        _ if flag.starts_with("member-health-") => arg.visible_alias(flag.replace("member-", "")),
+        _ => arg,
     }
 }
 

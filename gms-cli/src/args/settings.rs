@@ -183,6 +183,8 @@ pub(crate) fn all_flags() -> Command {
     let root = super::command();
     let mut commands = CONFIGURED.iter().filter_map(|name| root.find_subcommand(name));
     let run = commands.next().expect("run comes first").clone();
+    // In a file, `health_cmd` is the flag of `gms lead`, and not the alias that `gms run` has.
+    let run = run.mut_args(|arg| arg.alias(Resettable::Reset));
     commands.flat_map(known).fold(run, |all, arg| {
         let is_there = all.get_arguments().any(|other| other.get_long() == arg.get_long());
         if is_there { all } else { all.arg(detached(arg)) }

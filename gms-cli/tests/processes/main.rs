@@ -20,6 +20,7 @@ mod doctor;
 mod durable;
 mod embedded;
 mod full_disk;
+mod health;
 mod input;
 mod jobs;
 mod keys;

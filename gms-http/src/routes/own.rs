@@ -1,7 +1,7 @@
 //! The requests about the member that answers.
 
 use axum::http::StatusCode;
-use gms_api::convert::{self, variant_name};
+use gms_api::convert::{self, HEALTH_TAG, variant_name};
 use gms_api::{Config, Left, LimitAccepted, LimitRequest, MemberAccepted, TagsAccepted, TagsRequest};
 use gms_core::CommandError;
 use gms_core::event::{State, StopReason};
@@ -50,6 +50,12 @@ pub(super) async fn change_tags(call: Call<TagsRequest>) -> Result<TagsAccepted,
     let TagsRequest { set, remove, .. } = call.body(SHAPE)?;
     if set.is_empty() && remove.is_empty() {
         return Err(Problem::invalid(format!("no tag is named: {SHAPE}")));
+    }
+    let has_check = call.app.extras.config.as_ref().is_some_and(|it| it.has_health_check == Some(true));
+    if has_check && set.keys().chain(&remove).any(|key| key == HEALTH_TAG) {
+        return Err(Problem::conflict(format!(
+            "the health check sets the tag {HEALTH_TAG}: use another key"
+        )));
     }
     let status = call.app.status().await?;
     // The member would keep the tags for later, but a script takes success to mean that others get them.

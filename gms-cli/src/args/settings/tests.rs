@@ -51,3 +51,14 @@ fn a_wrong_file_is_explained_with_its_line() {
         assert!(wrong.contains(hint), "{text}: {wrong}");
     }
 }
+
+#[test]
+fn a_jobs_check_is_not_the_members() {
+    let check = |text: &str, flags: &[&str]| {
+        run(text, flags).service.check().map(|(command, it)| (command, it.health_fall))
+    };
+    let of_job = "health_cmd = 'job'\nhealth_fall = 9\n";
+    assert_eq!(check(of_job, &[]), None);
+    assert_eq!(check(of_job, &["--health-cmd", "own"]), Some(("own".into(), 1)));
+    assert_eq!(check("member_health_cmd = 'own'", &["--health-fall", "3"]), Some(("own".into(), 3)));
+}

@@ -1,4 +1,4 @@
-//! `--health-cmd`: keeps this host from the role while a check fails.
+//! `--health-cmd`: runs the health check of a job or of a member, and reports each new verdict.
 
 use std::convert::Infallible;
 use std::io;
@@ -23,20 +23,38 @@ use crate::daemon::{executable, inherited};
 const WATCHED: &str =
     r#"exec 3<&0 < /dev/null; ( (read -r line <&3; kill -KILL 0) & ); exec /bin/sh -c "$1" 3<&-"#;
 
-/// The thread that runs the checks, if the job has any.
-pub(super) struct Checker(Option<(oneshot::Sender<()>, oneshot::Receiver<()>)>);
+/// The thread that runs the checks, if there are any. Dropping this ends it.
+pub(in crate::daemon) struct Checker(Option<(oneshot::Sender<()>, oneshot::Receiver<()>)>);
 
 impl Checker {
     pub(super) fn start(id: JobId, job: &Job, inputs: &Inputs) -> io::Result<Self> {
         let Some((command, args)) = job.health.clone() else { return Ok(Self(None)) };
         let (role, inputs) = (job.spec.name.clone(), inputs.clone());
-        let tell = move |verdict| drop(inputs.send(Input::Job(id, JobInput::Health(verdict))));
+        Self::spawn(role.clone(), command, args, move |result| {
+            match &result {
+                Ok(()) => tracing::info!(role, "the health check passes: this host is a candidate"),
+                // Only the log gets the output, which may hold secrets.
+                Err(Failed { why, stderr, .. }) => {
+                    tracing::warn!(role, stderr, "{why}: this host is no candidate")
+                }
+            }
+            drop(inputs.send(Input::Job(id, JobInput::Health(result.map_err(|failed| failed.why)))));
+        })
+    }
+
+    /// Checks the job or member `name`, and calls `tell` with the first verdict and each change.
+    pub(in crate::daemon) fn spawn(
+        name: String,
+        command: String,
+        args: HealthArgs,
+        tell: impl Fn(Result<(), Failed>) + Send + 'static,
+    ) -> io::Result<Self> {
         let (stop, stopped) = oneshot::channel();
         let ended = on_own_thread("gms-health", async move {
             // A client's thread is real-time already, and such a thread passes no nice value on.
             let _ = inherited::set_nice(inherited::nice());
             tokio::select! {
-                never = keep_checking(&role, &command, &args, tell) => match never {},
+                never = keep_checking(&name, &command, &args, tell) => match never {},
                 _ = stopped => {}
             }
         })?;
@@ -44,7 +62,7 @@ impl Checker {
     }
 
     /// Kills a check that still runs.
-    pub(super) async fn stop(&mut self) {
+    pub(in crate::daemon) async fn stop(&mut self) {
         if let Some((stop, ended)) = self.0.take() {
             drop(stop);
             let _ = ended.await;
@@ -53,34 +71,27 @@ impl Checker {
 }
 
 async fn keep_checking(
-    role: &str,
+    name: &str,
     command: &str,
     args: &HealthArgs,
-    tell: impl Fn(Result<(), String>),
+    tell: impl Fn(Result<(), Failed>),
 ) -> Infallible {
     let mut verdict = Verdict::default();
     loop {
         let next = sleep(args.health_interval);
-        let result = check(role, command, args.health_timeout).await;
+        let result = check(name, command, args.health_timeout).await;
         if verdict.count(result.is_ok(), if result.is_ok() { args.health_rise } else { args.health_fall }) {
-            match &result {
-                Ok(()) => tracing::info!(role, "the health check passes: this host is a candidate"),
-                // Only the log gets the output, which may hold secrets.
-                Err(Failed { why, stderr, .. }) => {
-                    tracing::warn!(role, stderr, "{why}: this host is no candidate")
-                }
-            }
-            tell(result.map_err(|failed| failed.why));
+            tell(result);
         }
         next.await;
     }
 }
 
-async fn check(role: &str, text: &str, timeout: Duration) -> Result<(), Failed> {
+async fn check(name: &str, text: &str, timeout: Duration) -> Result<(), Failed> {
     let mut command = Command::new("/bin/sh");
     command.args(["-c", WATCHED, "gms-check", text]).envs(inherited::lost_variables());
     // The guard tells checks from the program's orphans by these variables.
-    command.env("GMS_CHECK", role).env_remove("GMS_ROLE").process_group(0);
+    command.env("GMS_CHECK", name).env_remove("GMS_ROLE").process_group(0);
     command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
     Hook { timeout, input: None, kills_leftovers: true }.run(&mut command).await.map_err(|failed| {
         let why = if failed.exit_code.is_some()

@@ -135,6 +135,7 @@ pub(super) fn config(args: &RunArgs, bind: SocketAddr, me: &Member) -> Config {
     config.token_file = file(&args.member.token_file);
     config.state_dir = file(&args.member.state_dir);
     config.durable_schedules = Some(args.member.durable_schedules);
+    config.has_health_check = args.service.check().map(|_| true);
     config.http_secret = file(&args.outside.http_secret);
     config.http_token = file(&args.outside.http_secret);
     config.http_cert = file(&args.outside.http_cert);

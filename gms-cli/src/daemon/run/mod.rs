@@ -3,6 +3,7 @@
 mod access;
 mod binding;
 mod doctor;
+mod health;
 mod http;
 mod on_event;
 mod open_files;
@@ -235,11 +236,15 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
         service::tell_ready(&started);
     }
     service::keep_awake(gms.clone());
+    let checker = health::start(&gms, &args)?;
     let job = job.map(|job| job.holding(sockets));
     let lead = job.map(|job| Lead::start(&gms, keeper, job)).transpose()?.flatten();
     let lead = lead.map(|lead| Arc::new(Mutex::new(lead)));
     let ended = follow(&gms, events, pump, &mut signals, lead.as_ref()).await;
     drop(socket_file);
+    if let Some(mut checker) = checker {
+        checker.stop().await;
+    }
     // Joining a thread blocks; nothing else runs here any more.
     servers.into_iter().for_each(Serving::stop);
     if let Some(trace) = trace {

@@ -6,7 +6,7 @@ use gms_core::config::TimingOverrides;
 use gms_core::seeds::SeedList;
 use gms_core::{Builder, Gms, StartError};
 
-use super::{access, operators};
+use super::{access, health, operators};
 use crate::args::{Place, ProfileName, RunArgs, TransportName};
 use crate::daemon::executable;
 use crate::exit::{Failure, config_sentence, no_thread};
@@ -86,7 +86,7 @@ pub(super) fn builder(args: &RunArgs) -> Result<Builder, Failure> {
     for (key, value) in &args.member.tag {
         builder = builder.tag(key.clone(), value.clone());
     }
-    Ok(builder)
+    health::add_tag(builder, args)
 }
 
 /// The flags with the seeds that a member would use: those in its state directory, if there are any.

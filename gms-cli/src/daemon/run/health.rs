@@ -1,0 +1,65 @@
+//! `gms run --health-cmd`: publishes whether this host's service works.
+//!
+//! The verdict is a tag, so older members pass it on, and the engine keeps it through a rejoin.
+
+use std::time::Duration;
+
+use gms_api::convert::HEALTH_TAG;
+use gms_core::member::TAGS_MAX;
+use gms_core::{Builder, Gms};
+use tokio::sync::watch;
+
+use crate::args::RunArgs;
+use crate::daemon::hook::Failed;
+use crate::daemon::jobs::Checker;
+use crate::exit::{Failure, no_thread};
+
+/// The pause after the member has refused the tag.
+const RETRY: Duration = Duration::from_millis(100);
+
+/// Makes a member with a check join as failing, so that an untested service gets no traffic. That
+/// also keeps a place among the tags.
+pub(super) fn add_tag(builder: Builder, args: &RunArgs) -> Result<Builder, Failure> {
+    let tags = &args.member.tag;
+    if args.service.check().is_none() {
+        Ok(builder)
+    } else if tags.iter().any(|(key, _)| key == HEALTH_TAG) {
+        Err(Failure::usage(format!("--tag sets {HEALTH_TAG}, which the health check sets: remove that tag")))
+    } else if tags.len() >= TAGS_MAX {
+        Err(Failure::usage(format!(
+            "--tag leaves no room for the health check's tag: give at most {} tags",
+            TAGS_MAX - 1
+        )))
+    } else {
+        Ok(builder.tag(HEALTH_TAG, "failing"))
+    }
+}
+
+/// Starts the member's check, if it has one.
+pub(super) fn start(gms: &Gms, args: &RunArgs) -> Result<Option<Checker>, Failure> {
+    let Some((command, settings)) = args.service.check() else { return Ok(None) };
+    let (passes, verdicts) = watch::channel(false);
+    tokio::spawn(publish(gms.clone(), verdicts));
+    let tell = move |result: Result<(), Failed>| {
+        passes.send_replace(result.is_ok());
+        match result {
+            Ok(()) => tracing::info!("the health check passes"),
+            // Only the log gets the output, which may hold secrets.
+            Err(Failed { why, stderr, .. }) => {
+                tracing::warn!(stderr, "{why}: this member is marked as failing")
+            }
+        }
+    };
+    Checker::spawn(gms.me().name.clone(), command, settings, tell).map(Some).map_err(no_thread)
+}
+
+async fn publish(gms: Gms, mut verdicts: watch::Receiver<bool>) {
+    while verdicts.changed().await.is_ok() {
+        let verdict = if *verdicts.borrow_and_update() { "passing" } else { "failing" };
+        // A member that is joining or cut off accepts the tag for later. A busy one may refuse it.
+        if gms.set_tag(HEALTH_TAG, verdict).await.is_err() {
+            tokio::time::sleep(RETRY).await;
+            verdicts.mark_changed();
+        }
+    }
+}
