@@ -169,7 +169,7 @@ routes! {
     RESUME_ROLE: Post "/v1/roles/{name}/resume", () => 200 JSON Ordered, or 504;
     /// Acknowledges a failed run or a gap, so that it no longer counts as a problem.
     ACKNOWLEDGE_ROLE: Post "/v1/roles/{name}/ack", () => 200 JSON Ordered, or 504;
-    /// Changes the member's tags.
+    /// Changes the member's tags until it restarts.
     CHANGE_TAGS: Post "/v1/tags", TagsRequest => 202 JSON TagsAccepted;
     /// Limits the wire version, before a downgrade.
     LIMIT_WIRE_VERSION: Post "/v1/wire-version", LimitRequest => 202 JSON LimitAccepted;

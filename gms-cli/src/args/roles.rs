@@ -284,9 +284,13 @@ pub(crate) struct DrainArgs {
     pub(crate) secret: Secret,
 }
 
+const TAGS_LAST: &str = "\
+A restart of the member undoes this. To make it last, also change its --tag,
+or `tag` in its gms.toml.";
+
 /// Arguments of `gms tag`.
 #[derive(Args, Clone, Debug)]
-#[command(after_help = "Examples:\n  gms tag set zone=b\n  gms tag remove zone")]
+#[command(after_help = format!("Examples:\n  gms tag set zone=b\n  gms tag remove zone\n\n{TAGS_LAST}"))]
 pub(crate) struct TagArgs {
     #[command(subcommand)]
     pub(crate) command: TagCommand,
@@ -296,7 +300,7 @@ pub(crate) struct TagArgs {
 #[derive(Subcommand, Clone, Debug)]
 pub(crate) enum TagCommand {
     /// Add tags, or change them
-    #[command(after_help = "Example:\n  gms tag set zone=b version=2")]
+    #[command(after_help = format!("Example:\n  gms tag set zone=b version=2\n\n{TAGS_LAST}"))]
     Set {
         /// The tags
         #[arg(value_name = "KEY=VALUE", required = true, value_parser = values::tag)]
@@ -307,7 +311,7 @@ pub(crate) enum TagCommand {
         secret: Secret,
     },
     /// Remove tags
-    #[command(after_help = "Example:\n  gms tag remove zone")]
+    #[command(after_help = format!("Example:\n  gms tag remove zone\n\n{TAGS_LAST}"))]
     Remove {
         /// Their keys
         #[arg(value_name = "KEY", required = true)]

@@ -77,7 +77,7 @@ pub(crate) struct RunArgs {
     pub(crate) cluster: String,
     /// Address to listen on [default: 0.0.0.0:7790, or 127.0.0.1:7790 without a key]
     ///
-    /// Port 0 picks a free port. The port serves UDP and TCP. Where the seeds may need IPv6, the default
+    /// You may omit the port, and port 0 picks a free one. The port serves UDP and TCP. Where the seeds may need IPv6, the default
     /// is `[::]:7790`, which serves IPv4 too. In place of the IP address you can name an interface or a subnet,
     /// such as `eth1`, `eth1:7946` or `10.0.0.0/24`.
     #[arg(long, env = "GMS_BIND", value_name = "IP:PORT", value_parser = values::bind)]

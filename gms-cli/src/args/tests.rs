@@ -216,3 +216,19 @@ fn released_log_targets_still_select_their_lines() {
     let targets = ["gms_cli::daemon::run::transport", "gms::http", "gms_cli::daemon::lead"];
     assert_eq!(targets.map(|target| filter.would_enable(target, &tracing::Level::INFO)), [true, true, false]);
 }
+
+#[test]
+fn an_address_needs_no_port() {
+    for (short, whole) in [("10.0.0.1", "10.0.0.1:7790"), ("::1", "[::1]:7790"), ("[::]", "[::]:7790")] {
+        assert_eq!(values::bind(short), Ok(Place::At(whole.parse().unwrap())));
+    }
+    assert_eq!("0.0.0.0".parse(), Ok(HttpAddr::At("0.0.0.0:7780".parse().unwrap())));
+}
+
+#[test]
+fn short_help_answers_the_first_questions() {
+    for (wanted, text) in [("gms run", "--transport"), ("gms run", "--tag"), ("gms tag set", "restart")] {
+        let (_, command) = commands().into_iter().find(|(name, _)| name == wanted).unwrap();
+        assert!(helps(&command)[0].contains(text), "{wanted} -h lacks {text}");
+    }
+}

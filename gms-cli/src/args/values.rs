@@ -7,7 +7,7 @@ use std::time::Duration;
 use gms_core::config::{CrashDetection, HeartbeatRecipients};
 use gms_core::member::is_name;
 use gms_core::roles::ADDRESS_BYTES_MAX;
-use gms_core::seeds::{SeedError, SeedName};
+use gms_core::seeds::{DEFAULT_PORT, SeedError, SeedName};
 use gms_core::{Advertise, Network};
 use gms_text::{excerpt, list};
 use tracing_subscriber::filter::{LevelFilter, Targets};
@@ -203,8 +203,16 @@ impl<T> Place<T> {
     }
 }
 
-/// Parses `IP:PORT`, an interface or a subnet.
+/// Parses an IP address without a port. IPv6 may have its brackets.
+fn ip(text: &str) -> Option<IpAddr> {
+    text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text).parse().ok()
+}
+
+/// Parses `IP`, `IP:PORT`, an interface or a subnet.
 pub(crate) fn bind(text: &str) -> Result<Place<SocketAddr>, String> {
+    if let Some(ip) = ip(text) {
+        return Ok(Place::At(SocketAddr::new(ip, DEFAULT_PORT)));
+    }
     text.parse().map(Place::At).or_else(|_| text.parse().map(Place::On)).map_err(|_| {
         String::from("not an address: write IP:PORT, an interface or a subnet, such as 0.0.0.0:7790, eth1 or 10.0.0.0/24; a port is at most 65535, and port 0 picks one")
     })
@@ -212,7 +220,7 @@ pub(crate) fn bind(text: &str) -> Result<Place<SocketAddr>, String> {
 
 /// Parses `IP`, `IP:PORT`, an interface or a subnet, where other members reach this one.
 pub(crate) fn advertise(text: &str) -> Result<Place<Advertise>, String> {
-    let parsed = if let Ok(ip) = text.parse::<IpAddr>() {
+    let parsed = if let Some(ip) = ip(text) {
         Some(Advertise { ip, port: None })
     } else {
         text.parse::<SocketAddr>().ok().map(|addr| Advertise { ip: addr.ip(), port: Some(addr.port()) })
@@ -223,6 +231,8 @@ pub(crate) fn advertise(text: &str) -> Result<Place<Advertise>, String> {
         String::from("not an address that others can send to: write IP or IP:PORT, an interface or a subnet, such as 10.0.0.1, eth1 or 10.0.0.0/24")
     })
 }
+
+const HTTP_PORT: u16 = 7780;
 
 /// Where the HTTP interface listens.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -239,6 +249,9 @@ impl FromStr for HttpAddr {
     fn from_str(text: &str) -> Result<Self, String> {
         if text == "off" {
             return Ok(Self::Off);
+        }
+        if let Some(ip) = ip(text) {
+            return Ok(Self::At(SocketAddr::new(ip, HTTP_PORT)));
         }
         text.parse()
             .map(Self::At)

@@ -32,6 +32,9 @@ pub(crate) fn tag(args: &TagArgs) -> Result<Code, Failure> {
     };
     let answer = member.ask(async |client| client.change_tags(change.clone()).await)?;
     output::one_line(&format!("tags of {}: {}", answer.member, tags_text(&answer.tags, "none")))?;
+    output::complain(
+        "a restart undoes this: to make it last, also change the member's --tag, or tag in its gms.toml",
+    );
     Ok(Code::Success)
 }
 

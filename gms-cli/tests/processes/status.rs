@@ -99,3 +99,14 @@ fn prometheus_finds_members_and_reads_numbers() {
         assert!(text.lines().any(|it| it == line), "{line} is not in\n{text}");
     }
 }
+
+#[test]
+fn a_first_cluster_gets_advice_that_works() {
+    let mut first = Member::start_at("m1", &free_addr(), &[], &["--log", "info"]);
+    first.wait_log(&format!("others can --join {}", first.addr));
+    first.wait_event("joined");
+    let said = ends_with(1, &["run", "--http", &first.http], &["A second member"]);
+    let _second = Guard::piped(gms(&["run"]).args(said.lines().last().unwrap().split_whitespace()));
+    expect(&first.http, "status", 0, "members      2");
+    expect(&first.http, "tag set zone=a", 0, "a restart undoes this");
+}

@@ -1,7 +1,7 @@
 //! Who may join: holders of a key or a certificate, or anyone who reaches the port, if the user says so.
 
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 use gms_api::EventKind;
@@ -64,6 +64,16 @@ pub(crate) fn validate(args: &RunArgs) -> Result<(), Failure> {
             None => Ok(()),
         },
     }
+}
+
+/// Says how others can join a member at `addr` that has started its own cluster.
+pub(super) fn how_to_join(args: &RunArgs, addr: SocketAddr) -> String {
+    let limit = if is_open(args) && !args.insecure {
+        format!("only this host can reach it, unless you {}", remedy(args.transport))
+    } else {
+        String::from("the cluster stops without it, unless all members list the same three hosts in --join")
+    };
+    format!("this member is the only seed of a new cluster, and others can --join {addr}; {limit}")
 }
 
 /// Whether a seed's name says that it is on this host.

@@ -72,18 +72,30 @@ pub(super) fn listen(args: &OutsideArgs) -> Result<Option<Port>, Failure> {
 }
 
 /// Explains a busy port better, if a member of this host answers there.
-pub(super) async fn blame_neighbour(args: &OutsideArgs) -> Option<Failure> {
+pub(super) async fn blame_neighbour(args: &OutsideArgs, has_job: bool) -> Option<Failure> {
     let HttpAddr::At(addr) = args.http else { return None };
     let mut at = addr;
     if at.ip().is_unspecified() {
         at.set_ip(if at.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
     }
-    let name = Client::new(&at.to_string()).with_timeout(NEIGHBOUR_ANSWERS_IN).view().await.ok()?.me;
-    Some(Failure::fault(format!(
-        "--http {addr} is in use by the member {name}, and one member serves all jobs of a host\n  \
-         For several jobs, start `gms run` once, and each job with `gms lead NAME --at {at} -- PROGRAM`.\n  \
-         A second member needs its own --name, --bind and --http."
-    )))
+    let view = Client::new(&at.to_string()).with_timeout(NEIGHBOUR_ANSWERS_IN).view().await.ok()?;
+    let name = &view.me;
+    let advice = if has_job {
+        format!(
+            ", and one member serves all jobs of a host\n  \
+             For several jobs, start `gms run` once, and each job with `gms lead NAME --at {at} -- PROGRAM`.\n  \
+             A second member needs its own --name, --bind and --http."
+        )
+    } else {
+        let seeds = view.seeds.iter().map(|seed| seed.name.as_str()).collect::<Vec<_>>().join(",");
+        let own = view.members.iter().find(|it| it.name == *name).and_then(|it| it.addr.rsplit_once(':'));
+        let ip = own.map_or("0.0.0.0", |(ip, _)| ip);
+        format!(
+            "\n  A second member on this host needs its own name and ports. To join the first, add:\n    \
+             --name NAME --bind {ip}:0 --http off --join {seeds}"
+        )
+    };
+    Some(Failure::fault(format!("--http {addr} is in use by the member {name}{advice}")))
 }
 
 /// What the interface learns from this program, and not from the member.

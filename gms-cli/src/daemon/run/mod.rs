@@ -127,7 +127,7 @@ async fn prepare(args: &RunArgs, watches: Option<Arc<Watches>>) -> Result<Prepar
     let operators = operators::group(&args.outside)?;
     let http = match http::listen(&args.outside) {
         Err(busy) if is_busy(&busy) => {
-            return Err(http::blame_neighbour(&args.outside).await.unwrap_or(busy));
+            return Err(http::blame_neighbour(&args.outside, watches.is_some()).await.unwrap_or(busy));
         }
         opened => opened?,
     };
@@ -236,6 +236,9 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
         service::tell_ready(&started);
     }
     service::keep_awake(gms.clone());
+    if job.is_none() && args.join.is_empty() && matches!(stored_seeds(&args), Ok(None)) {
+        tracing::info!("{}", access::how_to_join(&args, gms.me().endpoint.addr));
+    }
     let checker = health::start(&gms, &args)?;
     let job = job.map(|job| job.holding(sockets));
     let lead = job.map(|job| Lead::start(&gms, keeper, job)).transpose()?.flatten();
