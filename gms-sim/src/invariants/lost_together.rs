@@ -27,14 +27,19 @@ use super::views::Views;
 /// Remembers by which view each member left.
 #[derive(Debug, Default)]
 pub(crate) struct LostTogether {
+    /// The views that members have installed.
     views: Views,
+    /// The groups of simultaneous failures that wait to be judged.
     losses: Losses,
+    /// When each host last dropped off the network.
     went_down: BTreeMap<Host, Timestamp>,
+    /// The view that removed each member.
     left_by: BTreeMap<(ClusterId, MemberId), ViewId>,
     tally: Tally,
 }
 
 impl LostTogether {
+    /// Fails if more than one view removed the members of `group`, which failed at one instant.
     fn judge(&mut self, look: Look<'_>, group: &Group) -> Result<(), String> {
         if group.lost.len() == 1 {
             return Ok(());
@@ -42,6 +47,7 @@ impl LostTogether {
         let out =
             |index: &usize| self.left_by.get(&(group.view.cluster(), look.processes[*index].member().id));
         let by: BTreeSet<ViewId> = group.lost.iter().filter_map(out).copied().collect();
+        // A view with another purpose takes along the removals that are ready, and is no split.
         let is_for_them = |id: &&ViewId| !self.is_made_anyway(group.view.cluster(), **id);
         let is_split_by_others = || by.len() > 1 && by.iter().filter(is_for_them).count() <= 1;
         let applies = self.applies(look, group).and_then(|()| Exemption::Churn.when(is_split_by_others()));
@@ -53,9 +59,12 @@ impl LostTogether {
 
     /// Exempts a group unless all of its failures show at once, or all show only by silence.
     fn applies(&self, look: Look<'_>, group: &Group) -> Result<(), Exemption> {
+        // The promise holds only if no other fault or change came in between.
         group.undisturbed_witnesses(look)?;
         Exemption::Churn.when(group.is_replaced(look))?;
         let lost = || group.lost.iter().map(|index| &look.processes[*index]);
+        // A proxy accepts connections for a dead process. Where a firewall drops TCP, only ICMP
+        // errors show the crash, and the host may have used up its rate limit for those.
         let hides = |host: &HostState| host.proxy.is_some() || host.drops_watches && !group.had_errors_left;
         let is_hidden = |host| {
             self.went_down.get(&host).is_some_and(|at| *at >= group.at)

@@ -4,6 +4,9 @@
 //! them. Datagrams may be lost. *Frames* and *notes*, the messages on streams, are retransmitted
 //! until their deadline. A *probe* opens a new connection to check whether a member is alive.
 //! Results and failures return to the engine as inputs.
+//!
+//! `from` and `index` are positions in the list of processes. A `Parcel` is a frame in flight, and an
+//! `Item` is any event in the simulator's queue.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,6 +40,7 @@ impl World {
             Output::SendStream { to, frame, deadline, token } => {
                 self.send_on_stream(from, to, encoded(&*frame, encode_frame), deadline, token);
             }
+            // If TCP or UDP fails between two members, their messages take the other channel.
             Output::SendFrameInDatagram { to, frame } => {
                 let bytes = encoded(&*frame, encode_frame);
                 if bytes.len() <= DATAGRAM_BYTES_MAX {
@@ -57,6 +61,7 @@ impl World {
                 self.send_on_stream(from, Destination::Address(to), bytes, deadline, UNREPORTED);
             }
             Output::StartProbe { probe, target, deadline } => self.start_probe(from, probe, target, deadline),
+            // A probe arrives at its target as a "check". This is the reply.
             Output::AnswerCheck { handle, answer } => {
                 let outcome = match answer {
                     CheckAnswer::Ok => ProbeOutcome::Ok,
@@ -69,15 +74,20 @@ impl World {
             }
             Output::Event(event) => self.follow_event(from, &event),
             Output::StopProbe { probe } => _ = self.streams.close_probe(from, probe),
+            // A watch is an idle connection to a peer, which closes when that peer dies.
             Output::StartWatch { watch, address, handshake } => {
                 self.start_watch(from, watch, address, handshake)
             }
             Output::StopWatch { watch } => self.watches.stop(from, watch),
+            // Disk writes: the list of voters (seeds), and a snapshot of the cluster (memo).
             Output::StoreSeeds(list) => self.store_seeds(from, list),
             Output::StoreMemo(memo) => self.store_memo(from, *memo),
+            // News of a request for a lock (a claim). The range of its id says who asked: the
+            // member's own application, a cron daemon (worker) or another client.
             Output::Claim(id, state) if id >= OWN_SHARDS => self.take_offers(from, id, state),
             Output::Claim(id, state) if id >= WORKER_CLAIMS => self.pass_news(from, id, state),
             Output::Claim(id, state) => self.tell_client(id, state),
+            // A message from another member's application, such as a question of `gms status`.
             Output::Told { from: sender, body } => self.hear(from, sender, body),
             Output::Ended(reason) => self.end_incarnation(from, &reason),
             // `Stopped` needs no action. A leaving node must stop by itself, or it has already
@@ -94,6 +104,7 @@ impl World {
         self.send_packet(from, to, bytes);
     }
 
+    /// Queues a UDP packet for each time that the network delivers it: never, once or twice.
     fn send_packet(&mut self, from: usize, to: std::net::SocketAddr, bytes: Vec<u8>) {
         let process = &self.processes[from];
         let (host, source) = (process.host, address(process.host, process.slot));
@@ -110,6 +121,7 @@ impl World {
         }
     }
 
+    /// Sends bytes over TCP. If that fails, the engine gets `token` back with the reason.
     fn send_on_stream(
         &mut self,
         from: usize,
@@ -161,6 +173,8 @@ impl World {
         self.queue.push(at, Item::Parcel(Box::new(parcel)));
     }
 
+    /// Connects to a member's port, and queues the result. A firewall, the member, its kernel or
+    /// another program on that port (a `Squatter`) may answer.
     fn start_probe(&mut self, from: usize, probe: ProbeId, target: CheckTarget, deadline: Duration) {
         let host = self.processes[from].host;
         let end = self.now + deadline;
@@ -211,10 +225,12 @@ impl World {
         }
     }
 
+    /// Tells process `from`, at the time `at`, that its frame was not delivered.
     pub(super) fn fail_frame(&mut self, at: Timestamp, from: usize, token: FrameToken, failure: SendFailure) {
         self.push_result(at, from, Input::FrameFailed { token, failure });
     }
 
+    /// Queues an input that an engine gets at the time `at`.
     pub(super) fn push_result(&mut self, at: Timestamp, process: usize, input: Input) {
         let arrival = Arrival::Result(Box::new(input));
         self.queue.push(at, Item::Arrival { process, arrival });
@@ -241,6 +257,8 @@ impl World {
         }
     }
 
+    /// Cleans up after a member that has left or was removed. Its process then exits, or rejoins
+    /// later under a new id.
     fn end_incarnation(&mut self, index: usize, reason: &StopReason) {
         self.streams.forget(index);
         self.watches.forget(index);

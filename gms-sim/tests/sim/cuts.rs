@@ -7,6 +7,10 @@
 //! *Seeds* are the voting members, while `seed` is a random seed. T is the member timeout. The
 //! member on host 0 is called m0, and so on.
 //!
+//! `Cluster::with_each_owner(4, 3)` yields clusters of four members and three seeds, one for each
+//! possible owner. `cluster.cut(links)` makes a `Case`. `case.run(wait)` cuts those links after
+//! `wait`, and returns the longest time without an owner, or an error if that was too long.
+//!
 //! By default these tests run a sample of their cases. `GMS_SWEEP=full` runs all, unless it has a
 //! time budget.
 
@@ -40,6 +44,7 @@ fn longest_gap(number: u32, case: &Case) -> Duration {
     gap.max(case.run_beside_locks(wait).unwrap_or_else(|why| panic!("{why}, with locks: {case:?}")))
 }
 
+/// Runs a sample of `cases`, or all of them, each with and without a kill of the owner.
 #[expect(clippy::print_stderr, reason = "it reports what it covered")]
 fn sweep(cases: Vec<Case>) {
     let mut cases: Vec<_> = (0..).zip(cases.into_iter().flat_map(with_kills)).collect();
@@ -52,6 +57,7 @@ fn sweep(cases: Vec<Case>) {
     eprintln!("ran {} of {all} cases; longest time without an owner: {:?}", gaps.len(), gaps.iter().max());
 }
 
+/// The owner is cut off from all other voters, so its lease ends and another member takes over.
 #[test]
 //= docs/protocol.md#ro-7
 fn an_owner_that_reaches_no_seed_is_replaced() {
@@ -84,6 +90,8 @@ fn a_blocked_role_avoids_a_member_that_needs_the_removed_seed() {
     phases().try_for_each(|wait| case.run(wait).map(drop)).unwrap();
 }
 
+/// Leases need only UDP. That also holds in an old wire version, where UDP carries no other
+/// messages for TCP (`run_without_notes`).
 #[test]
 //= docs/protocol.md#vw-25
 fn an_owner_without_streams_keeps_its_role() {
@@ -93,6 +101,8 @@ fn an_owner_without_streams_keeps_its_role() {
     }
 }
 
+/// The owner's host dies while the four members without a vote have no TCP. One of those must have
+/// the lock within 1.7 T.
 #[test]
 fn candidates_without_streams_delay_no_takeover() {
     for cluster in Cluster::with_each_owner(7, 3).filter(|cluster| cluster.owner == 1) {
@@ -108,6 +118,7 @@ fn candidates_without_streams_delay_no_takeover() {
     }
 }
 
+/// Among three voters, tries every combination of cuts on one voter's two links.
 #[test]
 //= docs/protocol.md#st-8
 fn three_seeds_bear_every_cut_at_one() {
@@ -121,6 +132,7 @@ fn three_seeds_bear_every_cut_at_one() {
     sweep(cases);
 }
 
+/// Cuts one member from each subset of the others. `set` has a bit for each of them.
 #[test]
 fn one_member_is_cut_from_any_others() {
     let mut cases = Vec::new();
@@ -157,6 +169,7 @@ fn draw(cluster: Cluster, rng: &mut Rng) -> Case {
     cluster.cut(links.flat_map(|(a, b)| Cut::between(a, b, kind())))
 }
 
+/// Random members restart while links are cut, so the voters may have to form a new cluster.
 #[test]
 //= docs/protocol.md#st-6
 fn members_restart_under_any_cuts() {

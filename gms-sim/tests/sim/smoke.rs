@@ -10,6 +10,8 @@ use gms_sim::run::Spectator;
 
 use crate::*;
 
+/// Five members run for 30 s, and one crashes after 2 s. Each survivor must drop it from its member
+/// list (view).
 #[test]
 fn a_crashed_member_is_out_of_all_views() {
     let faults = vec![at(2, Fault::Crash { host: 3 })];
@@ -18,6 +20,8 @@ fn a_crashed_member_is_out_of_all_views() {
     assert_eq!(outcome.metrics.detections.len(), 4);
 }
 
+/// The list of voters (seeds) names three hosts, but only two ever run a member. Healing restarts
+/// dead voters, and must not take the third host for one.
 #[test]
 fn healing_starts_no_process_where_none_ever_ran() {
     let scenario = Scenario { heal_for: seconds(30), ..scenario(2, 1, Vec::new()) };
@@ -25,8 +29,11 @@ fn healing_starts_no_process_where_none_ever_ran() {
     assert_eq!(run(scenario).world.processes().len(), 2);
 }
 
+/// A run calls its progress callback (`Spectator`) every `EVENTS_PER_LOOK` events, even if
+/// simulated time hardly moves. So Ctrl-C works while 400 members start.
 #[test]
 fn a_large_world_can_be_left_within_a_simulated_second() {
+    /// Counts its calls, and ends the run at the second.
     struct Impatient(u32);
     impl Spectator for Impatient {
         fn passes(&mut self, _: &World) -> ControlFlow<()> {

@@ -4,6 +4,10 @@
 //! only while its worker, the host's cron daemon, holds the job's lock (has the `turn`). When the
 //! lock expires, the program is killed even if the worker is frozen, as the real supervisors
 //! (guardians) would do. The invariants read the log to find overlapping, repeated or missing runs.
+//!
+//! Throughout, `number` identifies a worker, and `id` one of its jobs. A *task* is the simulator's
+//! state for that job. `plan_for` queues a later event for the worker, such as `Guard`, which looks
+//! whether the program has ended. `Ended::Told` means that a signal ended it.
 
 use gms_core::roles::Outcome;
 use gms_core::worker::{Ended, Event, Input, JobId, JobInput, JobOutput, Start};
@@ -37,11 +41,13 @@ impl World {
         serves && self.now >= since || runs.any(|it| matches!(it, Record::Ended(Some(Outcome::Exited(0)))))
     }
 
+    /// Carries out what a worker wants done for one of its jobs.
     pub(super) fn act_for_job(&mut self, number: usize, id: JobId, output: JobOutput) {
         let t = self.scenario.member_timeout;
         match output {
             JobOutput::Start(start) => self.start_program(number, id, start),
             JobOutput::Extend(deadline) => self.set_deadline(number, id, deadline),
+            // SIGTERM. The program takes a random time to exit.
             JobOutput::Stop => {
                 let at = self.now + (t / 4).mul_f64(self.rng.f64());
                 let task = self.task(number, id);
@@ -50,10 +56,12 @@ impl World {
                     self.plan_for(self.now, number, WorkerItem::Guard(id));
                 }
             }
+            // The worker saves the run's result on its host, which takes a moment.
             JobOutput::Record(..) => {
                 let recorded = WorkerItem::Input(Input::Job(id, JobInput::Recorded));
                 self.plan_for(self.now + t / 100, number, recorded);
             }
+            // The worker runs the on-failure hook with a report (a notice).
             JobOutput::Notify(notice, _) => {
                 let at = self.now + (t / 8).mul_f64(self.rng.f64());
                 self.task(number, id).hook = Some((notice, at));
@@ -64,6 +72,7 @@ impl World {
                 self.task(number, id).turn = Some((token, None));
                 self.follow_turn(number, id);
             }
+            // Remember the newest scheduled time whose result the worker saw confirmed.
             JobOutput::Log(Event::Progress(progress)) => {
                 if let Some((job, (run, _))) =
                     self.truth.clients[number].job.as_mut().zip(progress.last_result())
@@ -104,6 +113,8 @@ impl World {
         }
     }
 
+    /// The record of when the job worked in its current turn, created on first use. The invariants
+    /// compare these records to find two owners at once.
     fn work_of(&mut self, client: usize, id: JobId) -> &mut Work {
         let (now, next) = (self.now, self.truth.work.len());
         let task = self.task(client, id);
@@ -116,6 +127,7 @@ impl World {
         &mut self.truth.work[place]
     }
 
+    /// Starts a program, and draws how long it runs and how it ends.
     fn start_program(&mut self, number: usize, id: JobId, start: Start) {
         // A frozen member's programs die when its lease ends, but no event marks that moment. End
         // them now, or they would seem to overlap with this one.
@@ -150,6 +162,8 @@ impl World {
         self.note_situation(number, run);
     }
 
+    /// Sets when the program is killed unless its lock is renewed. `local` is by the worker's
+    /// clock.
     fn set_deadline(&mut self, number: usize, id: JobId, local: Timestamp) {
         let deadline = self.truth.clients[number].clock.world(local);
         if self.daemon(number).via != Via::OwnMember
@@ -180,12 +194,14 @@ impl World {
         self.task(number, id).program
     }
 
+    /// Ends the program, logs its outcome and tells the worker.
     pub(super) fn end_program(&mut self, number: usize, id: JobId, ended: Ended) {
         if self.task(number, id).program.take().is_none() {
             return;
         }
         let (now, work) = (self.now, self.work_of(number, id));
         work.ends = work.ends.min(now);
+        // The share of successful runs that leave a background process behind.
         let strays = self.task(number, id).line.strays;
         let outcome = match ended {
             Ended::ByItself(0) if strays > 0.0 && self.rng.f64() < strays => {
@@ -204,6 +220,7 @@ impl World {
         self.tell_worker(number, Input::Job(id, JobInput::Ended(ended)));
     }
 
+    /// Ends an on-failure hook that is due. With `hook_fails`, its first try for each report fails.
     pub(super) fn end_hook(&mut self, number: usize, id: JobId) {
         let now = self.now;
         let Some(task) = self.daemon(number).tasks.get_mut(&id) else { return };
@@ -220,6 +237,7 @@ impl World {
         self.feed(number, Input::Job(id, JobInput::Notified(result)));
     }
 
+    /// Logs an event of a crontab's scheduled job for the invariants.
     fn record(&mut self, number: usize, id: JobId, record: Record) {
         let line = self.task(number, id).line;
         if line.every.is_some() && self.truth.clients[number].job.is_none() {

@@ -4,6 +4,9 @@
 //! Each row of `CASES` names the bugs, a workload that exposes them, the number of random seeds to
 //! try, and the expected failure. `MASKED` lists the bugs that do no harm here, because another
 //! rule covers for them. `gms-core/src/planted.rs` describes each bug.
+//!
+//! For example, `case(&[HalfIsMajority], of!(even_split), 8, MAJORITY)` makes the core accept half of
+//! the votes. One of eight runs of the scenario `even_split` must then break the invariant `MAJORITY`.
 
 use gms_core::protocol::planted::Planted::{self, *};
 use gms_sim::{Scenario, World, mixed};
@@ -48,45 +51,70 @@ const fn case(faults: &'static [Planted], workload: Workload, seeds: u64, caught
     Case { faults, workload, seeds, caught_by }
 }
 
+/// Random scenarios with faults of every kind.
 pub(crate) const MIXED: Workload = of!(mixed::scenario);
+/// The same with single roles (locks) only, and no groups of shards.
 pub(crate) const SINGLE: Workload =
     Workload { name: "mixed without shards", ..of!(|seed| Scenario { shards: 0, ..mixed::scenario(seed) }) };
+/// Random scenarios in which several hosts share cron jobs.
 pub(crate) const CRONTABS: Workload = of!(mixed::crontabs);
+/// A member receives nothing, though all hear it. The others must remove it.
 const DEAF: Workload =
     Workload { aim: Some(("who hears nobody is out in time", deaf_is_still_in)), ..of!(deaf) };
+/// The leader loses TCP. Another voter must take over, and remove a dead member.
+const STREAMS: Workload = Workload {
+    aim: Some(("an idle coordinator is succeeded", the_dead_is_still_in)),
+    ..of!(the_coordinator_has_no_streams)
+};
 /// A joiner is admitted, but never learns that. It must be removed after R, or 1.25 member
 /// timeouts.
 const LARGE: Workload = Workload {
     aim: Some(("who never got its view is out after R", the_joiner_stays)),
     ..of!(a_joiner_never_gets_its_view)
 };
+/// A live member's port refuses connections for a moment. The member must stay.
 const CLOSED: Workload = Workload {
     aim: Some(("a closed port removes nobody", somebody_was_removed)),
     ..of!(a_port_is_closed_for_a_moment)
 };
 
-/// Names of invariants that several cases break, and long ones.
+// The names under which invariants report a violation. They are keys in the JSON report, so they
+// never change.
+
+/// Paxos: only the leader may skip phase 1, and no proposer sends two values under one ballot.
 const ONE_VALUE: &str = "only the coordinator proposes unasked, and a ballot has one value";
+/// No member runs two liveness checks of one suspect at once.
 const ONE_CHECK: &str = "one final check of a member at a time";
+/// A live member that is declared dead or expelled soon loses its lease.
 const SOON: &str = "who is out by a verdict or an order is isolated soon";
+/// Only a member's own, new message counts as its sign of life.
 const FIRST_HAND: &str = "contact is first-hand and new";
+/// A member that hears no peer, or has lost its majority, suspects no other.
 const JUDGE: &str = "who accuses can judge";
+/// Each removal records the checks and votes that justify it.
 const EVIDENCE: &str = "every removal has its evidence";
+/// A liveness check's result matches the answers and the silence that it saw.
 const FOLLOWS: &str = "a verdict follows from what was found";
+/// Members agree on each numbered version of the member list (view).
 const ONE_VIEW: &str = "no number names two views";
+/// A silent member stops acting for the cluster before the others remove it.
 const ISOLATED: &str = "the lease ends before the removal";
+/// A vote to remove a member (a fence) waits until the voter's acks extend its lease no more.
 const HONEST: &str = "fences are honest";
+/// Each view needs the votes of a majority in the view before it (its base).
 const MAJORITY: &str = "only a majority of the base decides";
-/// Every survivor drops a dead member by the promised deadline.
-const IN_TIME: &str = "who dies is out in time";
 /// After the last fault, all live members soon form one cluster.
 const PROGRESS: &str = gms_sim::invariants::PROGRESS;
+/// An old cluster and its replacement never hold leases at once.
 const ONE_ACTS: &str = "one cluster acts at a time";
+/// No two processes hold one distributed lock (role) at once.
 const ONE_OWNER: &str = "a role has one owner at a time";
+/// A new cluster's fencing tokens are larger than the old one's.
 const TOKENS: &str = "tokens grow from one cluster to the next";
 
 /// At least one case for each fault that is neither masked nor left to `verdict.rs`.
 pub(crate) static CASES: &[Case] = &[
+    // Failure detection: signs of life, suspicions and the final check.
     case(&[HearsayIsContact], of!(leavers_kept_it_connected), 8, FIRST_HAND),
     case(&[StaleIsContact], of!(a_joiner_missed_its_time), 8, FIRST_HAND),
     case(&[ClearedIsForgotten], of!(cleared_before_it_died), 24, IN_TIME),
@@ -98,9 +126,7 @@ pub(crate) static CASES: &[Case] = &[
     case(&[ChecksReplaceEachOther], of!(leavers_kept_it_connected), 8, ONE_CHECK),
     case(&[PauseUnnoticed], of!(coordinator_pauses), 8, "pauses are noticed"),
     case(&[DeafAccuses], of!(the_middle_of_a_star), 8, JUDGE),
-    case(&[AcceptedIsAlive], of!(lost_host), 8, IN_TIME),
-    case(&[QuietIsLate], of!(lost_host), 8, "has not warned of"),
-    case(&[QuietAfterOwnPause], of!(coordinator_pauses), 8, "warns of the healthy"),
+    case(&[AcceptedIsAlive], of!(lost_host), 8, "who dies is out in time"),
     // Consensus on the member list, leases, and votes for removals.
     case(&[ValueChanges], of!(parted_between_vote_and_view), 8, ONE_VALUE),
     case(&[PromiseForgotten], MIXED, 40, ONE_VIEW),
@@ -124,6 +150,7 @@ pub(crate) static CASES: &[Case] = &[
     case(&[FencesOutliveBase], of!(views_change_while_votes_come), 12, "fences count in their base"),
     case(&[OneLookIsEnough], CLOSED, 8, "a closed port removes nobody"),
     case(&[StoppedClockUnnoticed], of!(a_machine_is_moved), 8, ISOLATED),
+    // Replacing a cluster or its leader. A new cluster first waits (rests) until old leases end.
     case(&[NeverLetsGo], of!(a_majority_restarts), 8, PROGRESS),
     case(&[NoRest], of!(a_majority_restarts_apart), 8, ONE_ACTS),
     case(&[JoinersDontRest], of!(a_majority_restarts_apart), 8, ONE_ACTS),
@@ -131,11 +158,13 @@ pub(crate) static CASES: &[Case] = &[
     case(&[IdleCoordinatorStays], of!(the_coordinator_has_no_streams), 8, IN_TIME),
     case(&[EpochWithoutClock], of!(a_majority_restarts), 8, TOKENS),
     case(&[KnownTokensForgotten], of!(clocks_go_back), 8, TOKENS),
+    // Roles. A turn is one period of ownership.
     case(&[UsedTurnsBeginAgain], SINGLE, 200, ONE_OWNER),
     case(&[RemovedHasStopped], MIXED, 400, ONE_OWNER),
     case(&[ShardsMoveUnasked], MIXED, 200, ONE_OWNER),
     case(&[SharesStayUneven], MIXED, 200, "shards are spread evenly where all is well"),
     case(&[JoinersLive], LARGE, 8, "who never got its view is out after R"),
+    // Clients, which hold roles through a member.
     case(&[TimeOutlastsLease], of!(member_is_cut_off), 16, ONE_OWNER),
     case(&[TimeCountsFromAnswer], of!(answers_are_late), 60, ONE_OWNER),
     case(&[ClientsStopAtOnce], of!(member_leaves), 8, ONE_OWNER),
@@ -144,6 +173,7 @@ pub(crate) static CASES: &[Case] = &[
     case(&[AnySecretReleases], of!(member_crashes), 8, ONE_OWNER),
     case(&[WordOutlivesTurn], of!(member_restarts_and_the_next_crashes), 8, ONE_OWNER),
     case(&[ReleaseIgnoresToken], of!(turns_are_short), 8, ONE_OWNER),
+    // Cron jobs. A slot is a scheduled time, and a memo is a voter's snapshot of the schedules.
     case(&[PrioritiesIgnored], of!(job_moves), 8, "a role goes to its best fit candidate"),
     case(&[OwnersClockDecides], of!(job_moves), 16, "a slot starts before it is due"),
     case(&[OwnClockIsClusterTime], of!(clock_is_ahead), 4, "a slot starts before it is due on a majority"),
