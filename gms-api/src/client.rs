@@ -1,12 +1,14 @@
 //! A client for a member's HTTP API. It keeps its connections for the requests about claims.
 
 mod blocking;
+mod changes;
 mod claims;
 mod endpoint;
 mod error;
 mod events;
 mod failover;
 mod homes;
+mod members;
 mod pool;
 mod requests;
 mod sse;
@@ -27,8 +29,11 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 pub use blocking::Blocking;
+#[doc(hidden)]
+pub use changes::ChangeSignal;
 pub use error::{Error, ErrorKind};
 pub use events::Events;
+pub use members::MemberWatch;
 
 use crate::routes::{JSON, Method, OPEN_CLAIM, RELEASE_BY_SECRET, RENEW, RENEW_ALL, Route, Spec};
 use endpoint::Endpoint;

@@ -42,6 +42,7 @@ mod health;
 mod history;
 mod jobs;
 mod keys;
+mod members;
 mod monitoring;
 mod openapi;
 mod problem;
@@ -80,6 +81,7 @@ pub use jobs::{
     Timeline,
 };
 pub use keys::{KeyDrops, Keys, MemberKey};
+pub use members::{MemberList, MembersQuery};
 pub use monitoring::{Healthy, Ready, Target};
 pub use openapi::openapi;
 pub use problem::Problem;

@@ -113,6 +113,8 @@ routes! {
     OUTAGE: Get "/v1/status/without/{name}", () => 200 JSON Outage;
     /// The view, and how each member looks from here.
     VIEW: Get "/v1/view", () => 200 JSON View;
+    /// The current members, or 503 if this member does not know them. With `after`, it waits for a change.
+    MEMBERS: Get "/v1/members", crate::MembersQuery => 200 JSON crate::MemberList;
     /// One member, by name or id.
     MEMBER: Get "/v1/members/{name}", () => 200 JSON Member;
     /// What happened to a member, which may be gone.

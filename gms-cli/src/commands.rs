@@ -7,6 +7,7 @@ pub(crate) mod events;
 pub(crate) mod keys;
 mod logs;
 pub(crate) mod manual;
+pub(crate) mod members;
 pub(crate) mod orders;
 pub(crate) mod past;
 pub(crate) mod recover;

@@ -3,7 +3,7 @@
 pub(crate) mod cron;
 pub(crate) mod executable;
 pub(crate) mod guard;
-mod hook;
+pub(crate) mod hook;
 mod inherited;
 pub(crate) mod jobs;
 mod logging;

@@ -54,7 +54,7 @@ pub fn main() -> ExitCode {
         Command::Wait(args) => commands::wait::command(&args),
         Command::Why(args) => commands::past::why(&args),
         Command::History(args) => commands::past::history(&args),
-        Command::Members(args) => commands::view::members(&args),
+        Command::Members(args) => commands::members::command(&args),
         Command::View(args) => commands::view::command(&args),
         Command::Seeds(args) => commands::seeds::command(&args),
         Command::Recover(args) => commands::recover::command(&args),

@@ -48,6 +48,10 @@ pub(crate) trait Control: Send + Sync + 'static {
     fn certificate_status(&self) -> Option<CertificateStatus> {
         None
     }
+    /// The changes to its member list, with those of quietness.
+    fn watch_members(&self) -> Option<gms_core::MemberStream> {
+        None
+    }
     /// Accuses a member.
     async fn suspect(&self, member: MemberId, reason: String) -> Result<(), CommandError>;
     /// Checks a member.
@@ -108,6 +112,10 @@ impl Control for Gms {
 
     fn state(&self) -> State {
         Self::state(self)
+    }
+
+    fn watch_members(&self) -> Option<gms_core::MemberStream> {
+        Some(Self::watch_members(self).with_quiet())
     }
 
     fn stats(&self) -> Stats {

@@ -44,6 +44,7 @@ pub(crate) fn mountable(app: Arc<App>, access: Access, limits: &Limits) -> Route
         .json(routes::STATUS, monitoring::status)
         .json(routes::OUTAGE, monitoring::outage)
         .json(routes::VIEW, members::view)
+        .json(routes::MEMBERS, members::list)
         .json(routes::MEMBER, members::one)
         .json(routes::EXPLAIN, past::why)
         .json(routes::HISTORY, past::history)

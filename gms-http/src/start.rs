@@ -121,6 +121,7 @@ fn app(recorder: &Recorder, extras: Extras) -> App {
         runs: recorder.runs(),
         surveys: Surveys::default(),
         extras,
+        last_targets: None.into(),
         claims: Claims::default(),
         proofs: Proofs::default(),
         _recording: None,

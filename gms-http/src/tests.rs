@@ -290,6 +290,23 @@ fn a_malformed_event_id_is_refused() {
 }
 
 #[test]
+fn only_a_current_list_is_served() {
+    for state in [State::Joining, State::Resting, State::Isolated, State::Excluded, State::Leaving] {
+        let (status, answer) = serve(state, Writes::Anyone).ask("GET /v1/members", "", "");
+        assert!(status == 503 && answer.contains("list_unknown"), "{state:?}: {answer}");
+    }
+    let running = serve(State::Member, Writes::Anyone);
+    let (_, text) = running.ask("GET /v1/members?after=other&wait_ms=99999999999", "", "");
+    let list: gms_api::MemberList = serde_json::from_str(&text).unwrap();
+    assert_eq!(list.members.len(), 2);
+    assert_eq!(
+        running.ask(&format!("GET /v1/members?after={}&wait_ms=1", list.version), "", ""),
+        (200, text)
+    );
+    assert_eq!(running.detail("GET /v1/members?wait_ms=soon", "", "").0, 400);
+}
+
+#[test]
 fn a_gap_names_the_member() {
     let running = serve(State::Member, Writes::Anyone);
     running.backlog.close();

@@ -44,6 +44,9 @@ pub enum ErrorKind {
     /// The member refused the request.
     #[error("{}", gms_text::escape(&.0.detail))]
     Refused(Box<Problem>),
+    /// The member answers, but has no current member list.
+    #[error("{}", gms_text::escape(.0))]
+    NotCurrent(String),
 }
 
 impl ErrorKind {

@@ -31,17 +31,26 @@ impl Client {
     /// Follows the events after the one with the id `after`, or from now on. The id `0` asks for all
     /// events that the member still has.
     pub async fn events(&self, after: Option<&str>) -> Result<Events, Error> {
+        self.events_at_any(after, "").await
+    }
+
+    /// The same, with the events `member_quiet` and `member_heard`. Members up to 0.1.5 send neither.
+    pub async fn events_with_quiet(&self, after: Option<&str>) -> Result<Events, Error> {
+        self.events_at_any(after, "?quiet=true").await
+    }
+
+    async fn events_at_any(&self, after: Option<&str>, query: &str) -> Result<Events, Error> {
         let mut round = Round::new(self, EVENTS.spec);
         loop {
-            match round.client().events_once(after).await {
+            match round.client().events_once(after, query).await {
                 Ok(events) => return Ok(events),
                 Err(error) => round.go_on(error)?,
             }
         }
     }
 
-    async fn events_once(&self, after: Option<&str>) -> Result<Events, Error> {
-        let mut request = self.request(EVENTS.spec.path).header(header::ACCEPT, STREAM);
+    async fn events_once(&self, after: Option<&str>, query: &str) -> Result<Events, Error> {
+        let mut request = self.request(&[EVENTS.spec.path, query].concat()).header(header::ACCEPT, STREAM);
         if let Some(id) = after {
             request = request.header("last-event-id", id);
         }

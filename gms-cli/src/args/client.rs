@@ -1,5 +1,6 @@
 //! Flags of the commands that talk to a running member.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -54,13 +55,30 @@ Examples:
   gms members
   gms members --at 10.0.0.1:7780 --watch
   gms members --status suspect --json
+  gms members --tag role=web --skip-quiet --watch -- ./update-balancer
 
-Exits with code 6 if the member you ask is cut off from the majority.";
+Exits with code 6 if the member you ask has no current list: it is joining,
+leaving or cut off from the majority. --watch keeps its last list meanwhile.";
 
 /// Arguments of `gms members`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = MEMBERS_EXAMPLES)]
 pub(crate) struct MembersArgs {
+    /// Show only members with this tag; if repeated, with all of them
+    #[arg(long, value_name = "KEY=VALUE", value_parser = values::tag)]
+    pub(crate) tag: Vec<(String, String)>,
+    /// Leave out members that have stopped answering, unless none would remain
+    #[arg(long)]
+    pub(crate) skip_quiet: bool,
+    /// Leave out members whose health check fails
+    #[arg(long)]
+    pub(crate) skip_failing: bool,
+    /// With --watch: program to run at the start and after each change
+    ///
+    /// It gets the list as JSON on stdin. Runs never overlap. A run that fails, or is killed after 30 s,
+    /// is repeated with the newest list.
+    #[arg(last = true, requires = "watch", value_name = "PROGRAM")]
+    pub(crate) program: Vec<OsString>,
     #[command(flatten)]
     pub(crate) list: Listing,
 }
@@ -86,7 +104,8 @@ Examples:
   gms events --last 50
   gms events --json | jq 'select(.event == \"view_installed\")'
 
-If the connection breaks, it reconnects and continues where it stopped.";
+If the connection breaks, it reconnects and continues where it stopped.
+At another member, it reports a gap and continues with new events.";
 
 /// Arguments of `gms events`.
 #[derive(Args, Clone, Debug)]

@@ -22,7 +22,7 @@ pub(crate) fn command(args: &StatusArgs) -> Result<Code, Failure> {
         return Ok(code(outage.exit_code));
     }
     if args.watch {
-        return watch(args.json, || {
+        return watch(&member, args.json, || {
             let mut health = ask(&member)?;
             let text = show(&health, args.json, health_text);
             // These sentences contain times, which change all the while.

@@ -1,23 +1,23 @@
 //! `--watch`: shows the status again whenever it changes.
 
 use std::io::IsTerminal as _;
-use std::time::Duration;
+
+use gms_api::client::{Blocking, ChangeSignal};
 
 use crate::exit::{Code, Failure};
 use crate::output;
 
-/// How often the member is asked.
-const PERIOD: Duration = Duration::from_millis(500);
-
 /// Shows what `ask` gives until interrupted: on a terminal in place and at every turn, elsewhere when the first value, which
 /// says what counts as a change, is another one.
 pub(super) fn watch<Facts: PartialEq>(
+    member: &Blocking,
     json: bool,
     ask: impl Fn() -> Result<(Facts, String), Failure>,
 ) -> Result<Code, Failure> {
     let in_place = !json && std::io::stdout().is_terminal();
     let mut shown = None;
     let mut first = true;
+    let mut changes = ChangeSignal::default();
     loop {
         match ask() {
             Ok((_, text)) if in_place => {
@@ -39,6 +39,6 @@ pub(super) fn watch<Facts: PartialEq>(
             }
         }
         first = false;
-        std::thread::sleep(PERIOD);
+        member.ask(async |client| changes.wait(client).await);
     }
 }

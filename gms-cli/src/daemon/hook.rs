@@ -1,4 +1,4 @@
-//! The one way to run a hook: a health check, `--on-failure`, `sendmail` or `--on-event`.
+//! The one way to run a hook: a health check, `--on-failure`, `sendmail`, `--on-event` or a follower's program.
 //!
 //! A hook that takes too long, or that nobody waits for any more, is killed with all that it has started.
 
@@ -17,18 +17,18 @@ const STDERR_BYTES_MAX: u64 = 500;
 const REAP_KILLED_AGAIN: Duration = Duration::from_millis(20);
 const REAP_LEFTOVERS_AGAIN: Duration = Duration::from_secs(1);
 
-pub(super) struct Hook<'a> {
-    pub(super) timeout: Duration,
+pub(crate) struct Hook<'a> {
+    pub(crate) timeout: Duration,
     /// What a piped stdin gets. Without it, the pipe stays open until the hook has ended.
-    pub(super) input: Option<&'a str>,
+    pub(crate) input: Option<&'a str>,
     /// Whether its process group ends with it. Others may go on, as `sendmail` delivers in the background.
-    pub(super) kills_leftovers: bool,
+    pub(crate) kills_leftovers: bool,
 }
 
 #[derive(Debug)]
-pub(super) struct Failed {
+pub(crate) struct Failed {
     /// Continues a sentence that begins with the hook's name.
-    pub(super) why: String,
+    pub(crate) why: String,
     /// `None` if it could not be started, or took too long.
     pub(super) exit_code: Option<i32>,
     /// The start of a piped stderr.
@@ -46,7 +46,7 @@ impl Failed {
 }
 
 impl Hook<'_> {
-    pub(super) async fn run(self, command: &mut Command) -> Result<(), Failed> {
+    pub(crate) async fn run(self, command: &mut Command) -> Result<(), Failed> {
         let mut stderr = Vec::new();
         let code = self.exit_code(command, &mut stderr).await;
         let why = match &code {

@@ -19,6 +19,7 @@ mod deployments;
 mod doctor;
 mod durable;
 mod embedded;
+mod followers;
 mod full_disk;
 mod health;
 mod input;

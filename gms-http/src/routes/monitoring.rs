@@ -1,6 +1,7 @@
 //! What probes and Prometheus read.
 
 use std::net::SocketAddr;
+use std::sync::PoisonError;
 
 use axum::http::uri::Authority;
 use axum::http::{HeaderName, header};
@@ -82,9 +83,17 @@ pub(super) async fn targets(call: Call) -> Result<Vec<Target>, Problem> {
         );
         target
     };
-    // If members without a cluster listed nobody, Prometheus would stop watching just when it matters.
+    let mut last = app.last_targets.lock().unwrap_or_else(PoisonError::into_inner);
+    if status.state == State::Member {
+        last.clone_from(&status.view);
+    }
+    // Prometheus would stop watching just when it matters. So a member without a cluster lists itself,
+    // and keeps its last targets until the list is current again.
     let alone = status.members.is_empty().then_some(&status.me);
-    Ok(status.members.iter().map(|row| &row.member).chain(alone).map(target).collect())
+    let known = status.members.iter().map(|row| &row.member).chain(alone);
+    let mut names = std::collections::BTreeSet::new();
+    let all = known.chain(last.iter().flat_map(|view| view.records()));
+    Ok(all.filter(|member| names.insert(member.name.clone())).map(target).collect())
 }
 
 /// `key` with the characters that labels allow.

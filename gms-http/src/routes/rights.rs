@@ -22,6 +22,7 @@ const OPEN: &[Spec] = &[
     r::STATUS.spec,
     r::OUTAGE.spec,
     r::VIEW.spec,
+    r::MEMBERS.spec,
     r::MEMBER.spec,
     r::EXPLAIN.spec,
     r::HISTORY.spec,

@@ -1,0 +1,188 @@
+//! Follows the member list through restarts, cuts and failovers.
+//!
+//! A watch stays with one address while that has a current list, and then tries the next. Two current
+//! lists can still mislead. The next member may be a view behind the last. And a cluster that is
+//! founded again lists only its founders, until the others have rejoined. The watch holds both back.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::changes::ChangeSignal;
+use super::{Client, Error, ErrorKind};
+use crate::MemberList;
+
+/// How long an address may take at first, if there are others. Each timeout doubles it.
+const FIRST_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The member list as it changes, from [`Client::watch_members`].
+#[derive(Debug)]
+pub struct MemberWatch {
+    /// One for each address. The first is in use.
+    clients: Vec<Client>,
+    timeout: Duration,
+    /// `None` before the first list is read.
+    signal: Option<ChangeSignal>,
+    /// The last list, and when a member last confirmed it.
+    last: Option<(MemberList, Instant)>,
+    has_failed: bool,
+}
+
+impl Client {
+    /// Follows the member list, at whichever of this client's addresses has a current one.
+    ///
+    /// ```no_run
+    /// # async fn follow(client: gms_api::client::Client) {
+    /// let mut lists = client.watch_members();
+    /// loop {
+    ///     match lists.next().await {
+    ///         Ok(list) => println!("{} members", list.members.len()),
+    ///         Err(why) => eprintln!("keeping the last list: {why}"),
+    ///     }
+    /// }
+    /// # }
+    /// ```
+    pub fn watch_members(&self) -> MemberWatch {
+        MemberWatch {
+            clients: self.split(),
+            timeout: FIRST_TIMEOUT,
+            signal: None,
+            last: None,
+            has_failed: false,
+        }
+    }
+}
+
+impl MemberWatch {
+    /// Returns the current list: at once, and then whenever it changes or an error has ended.
+    ///
+    /// A slow reader skips to the newest list. This method is cancel safe.
+    ///
+    /// # Errors
+    ///
+    /// Fails while no address has a current list. Keep your last one, and call this again. It paces its retries.
+    pub async fn next(&mut self) -> Result<MemberList, Error> {
+        loop {
+            if let Some(signal) = &mut self.signal {
+                signal.wait(&self.clients[0]).await;
+            }
+            self.signal.get_or_insert_default();
+            let result = self.read_any().await;
+            let had_failed = std::mem::replace(&mut self.has_failed, result.is_err());
+            let list = result?;
+            let last = self.last.replace((list.clone(), Instant::now()));
+            if had_failed
+                || last.is_none_or(|(last, _)| last.version != list.version || last.forming != list.forming)
+            {
+                return Ok(list);
+            }
+        }
+    }
+
+    /// Tries each address once. If all fail, the same one stays in use.
+    async fn read_any(&mut self) -> Result<MemberList, Error> {
+        let mut failure = None;
+        for place in 0..self.clients.len() {
+            match self.read(place).await {
+                Ok(list) => {
+                    if place > 0 {
+                        self.clients.rotate_left(place);
+                        (self.signal, self.timeout) = (Some(ChangeSignal::default()), FIRST_TIMEOUT);
+                    }
+                    return Ok(list);
+                }
+                // A member's own account says more than a refused connection.
+                Err(error) if failure.is_none() || matches!(error.kind, ErrorKind::NotCurrent(_)) => {
+                    failure = Some(error)
+                }
+                Err(_) => {}
+            }
+        }
+        Err(failure.expect("a client has an address"))
+    }
+
+    async fn read(&mut self, place: usize) -> Result<MemberList, Error> {
+        let mut client = self.clients[place].clone();
+        if self.clients.len() > 1 && self.last.is_some() {
+            client.timeout = client.timeout.min(self.timeout);
+        }
+        let view = client.view().await.inspect_err(|error| {
+            if let ErrorKind::TimedOut(time) = error.kind {
+                self.timeout = time.saturating_mul(2);
+            }
+        })?;
+        let list = MemberList::of(&view).and_then(|list| {
+            let Some((last, confirmed)) = &self.last else { return Ok(list) };
+            let leases_ended = confirmed.elapsed() / 2 > view.timing.member_timeout_ms.to_duration();
+            check_successor(last, &list, leases_ended).map(|()| list)
+        });
+        list.map_err(|why| client.error(ErrorKind::NotCurrent(why)))
+    }
+}
+
+/// Checks that `new` may replace `last`. `leases_ended` says that no cluster from before `last` can still act.
+fn check_successor(last: &MemberList, new: &MemberList, leases_ended: bool) -> Result<(), String> {
+    let is_same_cluster = last.cluster_id == new.cluster_id;
+    // A newer cluster has smaller tokens if the clocks went back, and must not be refused for ever.
+    if new.token < last.token && (is_same_cluster || !leases_ended) {
+        return Err(format!("{} has an older list than {} had", new.me, last.me));
+    }
+    if new.forming && !is_same_cluster {
+        let names: BTreeSet<_> = new.members.iter().map(|it| &it.name).collect();
+        if !last.members.iter().all(|it| names.contains(&it.name)) {
+            return Err(MemberList::FORMING.into());
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::sample;
+
+    fn list(cluster: &str, token: u64, state: &str, names: &str) -> Result<MemberList, String> {
+        let members: Vec<_> =
+            names.chars().map(|name| json!({ "name": name, "silent_for_ms": token })).collect();
+        MemberList::of(&sample(
+            json!({ "cluster_id": cluster, "token": token, "state": state, "members": members }),
+        ))
+    }
+
+    fn follows(new: Result<MemberList, String>, leases_ended: bool) -> bool {
+        check_successor(&list("x", 5, "member", "abc").unwrap(), &new.unwrap(), leases_ended).is_ok()
+    }
+
+    #[test]
+    fn only_a_member_in_contact_has_a_list() {
+        for state in ["joining", "isolated", "excluded", "leaving", "hibernating"] {
+            assert!(list("x", 1, state, "a").is_err(), "{state}");
+        }
+    }
+
+    #[test]
+    fn only_members_change_the_version() {
+        let version = |token, names| list("x", token, "member", names).unwrap().version;
+        assert_eq!(version(1, "ab"), version(2, "ab"));
+        assert_ne!(version(1, "ab"), version(1, "a"));
+    }
+
+    #[test]
+    fn an_older_list_is_held_back() {
+        assert!(follows(list("x", 5, "member", "abc"), false));
+        assert!(!follows(list("x", 4, "member", "abcd"), true));
+        assert!(!follows(list("y", 4, "member", "abcd"), false));
+        assert!(follows(list("y", 4, "member", "abcd"), true), "the clocks went back");
+    }
+
+    #[test]
+    fn a_new_cluster_waits_for_its_members() {
+        assert!(!follows(list("y", 9, "resting", "ab"), true));
+        assert!(follows(list("y", 9, "resting", "cab"), false));
+        assert!(follows(list("y", 9, "member", "ab"), false));
+        assert!(follows(list("x", 6, "resting", "ab"), false), "a death in the grace period");
+    }
+}

@@ -1,0 +1,124 @@
+//! `gms members`: prints the member list, or follows it for a script.
+
+mod program;
+mod selection;
+
+use std::io::IsTerminal as _;
+
+use gms_api::client::{Client, Error, ErrorKind};
+use gms_api::{Member, MemberList, View};
+
+use super::watch::watch;
+use crate::args::MembersArgs;
+use crate::exit::{Code, Failure};
+use crate::render::{members_table, show, stale_note};
+use crate::{output, remote};
+use selection::{is_same, select};
+
+pub(crate) fn command(args: &MembersArgs) -> Result<Code, Failure> {
+    let (member, json) = (remote::reader(&args.list.at)?, args.list.json);
+    if !args.program.is_empty() {
+        return member.ask(async |client| {
+            let (sender, lists) = tokio::sync::watch::channel(Vec::new());
+            let send = |members: &[Member]| {
+                sender.send_replace(members.to_vec());
+                Ok(())
+            };
+            tokio::select! {
+                biased;
+                ended = program::run(&args.program, lists) => ended,
+                ended = follow(client, args, &send) => ended,
+            }
+        });
+    }
+    if !args.list.watch {
+        let view = member.ask(best_view)?;
+        output::line(&text(args, &view)?)?;
+        // Exit code 6 tells scripts not to rely on what was printed.
+        return Ok(if MemberList::of(&view).is_ok() { Code::Success } else { Code::Isolated });
+    }
+    if !json && std::io::stdout().is_terminal() {
+        // People also want the measurements, and a stale table with its note.
+        return watch(&member, false, || {
+            Ok(((), text(args, &member.ask(best_view)?).unwrap_or_else(|it| it.sentence)))
+        });
+    }
+    let print = |members: &[Member]| output::line(&show(members, json, members_table));
+    member.ask(async |client| follow(client, args, &print).await)
+}
+
+/// Returns the first view with a current list, or else the first answer.
+async fn best_view(client: &Client) -> Result<View, Error> {
+    let (first, all) = (client.view().await?, client.split());
+    if all.len() > 1 && MemberList::of(&first).is_err() {
+        for other in all {
+            if let Some(view) = other.view().await.ok().filter(|view| MemberList::of(view).is_ok()) {
+                return Ok(view);
+            }
+        }
+    }
+    Ok(first)
+}
+
+/// Formats the selected members. Fails where an empty list would only mean that they are unknown.
+fn text(args: &MembersArgs, view: &View) -> Result<String, Failure> {
+    let members = select(args, &view.members, &[]);
+    let why = match MemberList::of(view) {
+        Err(why) if view.members.is_empty() => why,
+        Ok(list) if is_too_early(args, &list, &members) => MemberList::FORMING.into(),
+        _ => {
+            let table =
+                |members: &[Member], paint| members_table(members, paint) + &stale_note(view.stale, paint);
+            return Ok(show(members.as_slice(), args.list.json, table));
+        }
+    };
+    Err(Failure { code: Code::Isolated, sentence: gms_text::escape(&why).into_owned() })
+}
+
+/// Whether the wanted members may just not have joined a new cluster yet.
+fn is_too_early(args: &MembersArgs, list: &MemberList, selected: &[Member]) -> bool {
+    // A program would replace the whole list that it got from an earlier follower.
+    list.forming && (!args.program.is_empty() || (selected.is_empty() && !args.tag.is_empty()))
+}
+
+/// Calls `deliver` with the selected members, and again whenever they change. Trouble goes to stderr.
+async fn follow(
+    client: &Client,
+    args: &MembersArgs,
+    deliver: &dyn Fn(&[Member]) -> Result<(), Failure>,
+) -> Result<Code, Failure> {
+    let mut lists = client.watch_members();
+    let (mut last, mut trouble) = (None::<Vec<Member>>, None::<String>);
+    loop {
+        let why = match lists.next().await {
+            Ok(list) => {
+                let members = select(args, &list.members, last.as_deref().unwrap_or_default());
+                if last.is_some() || !is_too_early(args, &list, &members) {
+                    if trouble.take().is_some() {
+                        output::complain(&format!("following the current list of {}", list.me));
+                    }
+                    if !last.as_ref().is_some_and(|last| is_same(args, last, &members)) {
+                        deliver(last.insert(members).as_slice())?;
+                    }
+                    continue;
+                }
+                MemberList::FORMING.to_owned()
+            }
+            Err(Error { kind: ErrorKind::NotCurrent(why), .. }) => why,
+            Err(error) if last.is_none() && trouble.is_none() && !waits_at_start(args, &error) => {
+                return Err(error.into());
+            }
+            Err(error) => error.to_string(),
+        };
+        if trouble.as_ref() != Some(&why) {
+            let next = if last.is_some() { "keeping the last list" } else { "waiting for the first list" };
+            output::complain(&format!("{next}: {}", trouble.insert(why)));
+        }
+    }
+}
+
+/// A follower with a program is a service, and may boot before its member. Waiting cures no wrong flag.
+fn waits_at_start(args: &MembersArgs, error: &Error) -> bool {
+    !args.program.is_empty()
+        && !matches!(error.kind, ErrorKind::Invalid(_) | ErrorKind::Untrusted(_) | ErrorKind::Unexpected(_))
+}

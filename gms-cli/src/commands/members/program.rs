@@ -1,0 +1,57 @@
+//! Runs a follower's program with the newest list, one run at a time, until a run succeeds.
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
+
+use gms_api::Member;
+use tokio::process::Command;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch;
+
+use crate::daemon::hook::Hook;
+use crate::daemon::{executable, guard};
+use crate::exit::{Code, Failure};
+use crate::{output, render};
+
+/// A hung run must not hold up all later lists.
+const RUN_TAKES_MAX: Duration = Duration::from_secs(30);
+/// The first and the longest wait before a failed run is repeated.
+const RETRY: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
+
+/// Runs the program and arguments in `line` for the `lists`, until a signal comes.
+pub(super) async fn run(line: &[OsString], lists: watch::Receiver<Vec<Member>>) -> Result<Code, Failure> {
+    let program = Path::new(&line[0]);
+    executable::check(program).map_err(Failure::usage)?;
+    let failed = |error: std::io::Error| {
+        Failure::fault(format!("signals can't be watched ({error}): raise this process's limits"))
+    };
+    let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
+    let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
+    // Dropping a run kills it. Otherwise it could overwrite the work of the next follower.
+    tokio::select! {
+        () = run_each(program, &line[1..], lists) => {}
+        _ = terminate.recv() => {}
+        _ = interrupt.recv() => {}
+    }
+    Ok(Code::Success)
+}
+
+async fn run_each(program: &Path, args: &[OsString], mut lists: watch::Receiver<Vec<Member>>) {
+    while lists.changed().await.is_ok() {
+        let mut wait = RETRY.0;
+        loop {
+            let input = render::json(&*lists.borrow_and_update()) + "\n";
+            let hook = Hook { timeout: RUN_TAKES_MAX, input: Some(&input), kills_leftovers: false };
+            let result = hook.run(Command::new(program).args(args).stdin(Stdio::piped())).await;
+            guard::reap_own_group();
+            let Err(failed) = result else { break };
+            let time = humantime::format_duration(wait);
+            output::complain(&format!("{} {}: trying again in {time}", program.display(), failed.why));
+            // A newer list does not wait.
+            let _ = tokio::time::timeout(wait, lists.changed()).await;
+            wait = (wait * 2).min(RETRY.1);
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Which members the filters select, and what counts as a change of them.
+
+use gms_api::Member;
+
+use crate::args::MembersArgs;
+use crate::commands::view::is_selected;
+
+/// Applies the filters. `last` is what the follower was given before.
+pub(super) fn select(args: &MembersArgs, members: &[Member], last: &[Member]) -> Vec<Member> {
+    let is_wanted = |member: &&Member| {
+        let has = |key: &str, value: &str| member.tags.get(key).is_some_and(|it| it == value);
+        is_selected(&args.list, member)
+            && args.tag.iter().all(|(key, value)| has(key, value))
+            && !(args.skip_failing && has("gms.health", "failing"))
+    };
+    let mut wanted: Vec<_> = members.iter().filter(is_wanted).cloned().collect();
+    if args.skip_quiet {
+        let is_heard = |member: &Member| member.quiet != Some(true);
+        let was_listed = |member: &Member| last.iter().any(|it| it.id == member.id);
+        if wanted.iter().any(is_heard) {
+            wanted.retain(is_heard);
+        } else if wanted.iter().any(was_listed) {
+            // If all are quiet, the fault is probably near this host, and an empty list helps no request.
+            wanted.retain(was_listed);
+        }
+    }
+    wanted
+}
+
+/// Whether a follower that has `old` can do without `new`.
+pub(super) fn is_same(args: &MembersArgs, old: &[Member], new: &[Member]) -> bool {
+    let is_same_member = |(old, new): (&Member, &Member)| {
+        if args.program.is_empty() {
+            return old.without_measurements() == new.without_measurements();
+        }
+        // Another watcher or coordinator is no reason to reload a balancer. The id covers name and address.
+        (&old.id, &old.tags, old.drains) == (&new.id, &new.tags, new.drains)
+            && (args.skip_quiet || old.quiet == new.quiet)
+    };
+    old.len() == new.len() && old.iter().zip(new).all(is_same_member)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+    use gms_api::testing::sample;
+    use serde_json::json;
+
+    use super::*;
+    use crate::args::{Cli, Command};
+
+    fn args(flags: &str) -> MembersArgs {
+        let cli = Cli::try_parse_from(["gms", "members"].into_iter().chain(flags.split(' '))).unwrap();
+        let Command::Members(args) = cli.command else { panic!("members was asked for") };
+        args
+    }
+
+    /// Capitals are quiet. Of the web servers a, b and c, the last fails its check.
+    fn members(letters: &str) -> Vec<Member> {
+        let member = |letter: char| {
+            let id = letter.to_ascii_lowercase();
+            let tags = match id {
+                'a' | 'b' => json!({ "role": "web", "zone": id }),
+                'c' => json!({ "role": "web", "gms.health": "failing" }),
+                _ => json!({}),
+            };
+            sample(json!({ "id": id, "tags": tags, "quiet": id != letter }))
+        };
+        letters.chars().map(member).collect()
+    }
+
+    fn selected(flags: &str, all: &str, last: &str) -> String {
+        select(&args(flags), &members(all), &members(last)).into_iter().map(|it| it.id).collect()
+    }
+
+    #[test]
+    fn a_member_must_pass_every_filter() {
+        assert_eq!(selected("--tag role=web", "Abcd", ""), "abc");
+        assert_eq!(selected("--tag role=web --tag zone=b", "abcd", ""), "b");
+        assert_eq!(selected("--skip-failing --skip-quiet", "Abcd", ""), "bd");
+        assert_eq!(selected("--tag role=web --skip-failing --skip-quiet", "cd", "c"), "");
+    }
+
+    #[test]
+    fn quietness_alone_never_empties_a_list() {
+        let flags = "--tag role=web --skip-quiet";
+        assert_eq!(selected(flags, "ABCd", "ab"), "ab");
+        assert_eq!(selected(flags, "BCd", "ab"), "b");
+        assert_eq!(selected(flags, "Cd", "b"), "c");
+    }
+
+    #[test]
+    fn another_watcher_does_not_run_the_program() {
+        let (old, mut new) = (members("a"), members("a"));
+        new[0].watched_by = Some("b".into());
+        assert!(is_same(&args("--watch -- true"), &old, &new));
+        assert!(!is_same(&args("--watch"), &old, &new));
+        new[0].tags.clear();
+        assert!(!is_same(&args("--watch -- true"), &old, &new));
+    }
+}

@@ -1,0 +1,108 @@
+//! Followers of the member list and of events, while their members die and restart.
+
+use crate::support::*;
+
+/// Starts `gms LINE`, with its output in the files `NAME` and `NAME.log`.
+fn follower(dir: &TempDir, name: &str, line: &str) -> Guard {
+    let file = |name: &str| fs::File::create(dir.file(name)).unwrap();
+    Guard::start(dir.command(line).stdout(file(name)).stderr(file(&format!("{name}.log"))))
+}
+
+/// Waits until the last list in a file has these names. Returns the names in each list, without repeats.
+#[track_caller]
+fn lists_until(dir: &TempDir, file: &str, last: &str) -> Vec<String> {
+    let names = |line: &str| {
+        let members: Vec<gms_api::Member> = serde_json::from_str(line).ok()?;
+        let mut names: Vec<_> = members.into_iter().map(|it| it.name).collect();
+        names.sort();
+        Some(names.concat())
+    };
+    let read = || dir.read(file).lines().filter_map(names).collect::<Vec<_>>();
+    let mut lists = until(last, read, |lists| lists.last().is_some_and(|it| it == last));
+    lists.dedup();
+    lists
+}
+
+#[test]
+fn a_joining_member_gives_no_empty_list() {
+    let member = Member::start("a", &[&free_addr()]);
+    let (code, list, said) = streams(&mut gms(&["members", "--json", "--at", &member.http]));
+    assert_eq!((code, list.as_str()), (6, ""), "{said}");
+    assert_eq!(["GET /v1/members", "GET /v1/members/b"].map(|it| member.http(it, "").0), [503; 2]);
+}
+
+#[test]
+fn a_list_outlasts_the_only_seeds_restart() {
+    let (dir, seed) = (tempfile::tempdir().unwrap(), free_addr());
+    let mut a = Member::start_at("a", &seed, &[&seed], &[]);
+    let [mut b, c] = ["b", "c"].map(|name| Member::start(name, &[&seed]));
+    b.wait_view(&["a", "b", "c"]);
+    b.wait_lease();
+    let _follower = follower(&dir, "lists", &format!("members --watch --json --at {}", b.http));
+    lists_until(&dir, "lists", "abc");
+    b.get("/v1/sd");
+    // The new cluster lacks c for a while.
+    c.signal(Signal::STOP);
+    a.end_by(Signal::KILL);
+    // Otherwise b would spend most of the grace period on noticing that.
+    b.wait_event("isolated");
+    let _a = Member::start_at("a", &seed, &[&seed], &[]);
+    b.wait_event("rejoined");
+    assert_eq!(b.get("/v1/sd").as_array().unwrap().len(), 3);
+    c.signal(Signal::CONT);
+    b.wait_gone("joined", "c");
+    let _d = Member::start("d", &[&seed]);
+    assert_eq!(lists_until(&dir, "lists", "abcd"), ["abc", "abcd"]);
+}
+
+#[test]
+fn a_failed_run_repeats_with_the_newest_list() {
+    let dir = tempfile::tempdir().unwrap();
+    let script =
+        "mkdir lock || touch overlap; cat; until [ -e go ]; do sleep 0.02; done; rmdir lock; [ -e ok ]";
+    dir.write("apply", format!("{script} && echo applied"));
+    let line = "members --watch --tag role=web --at unix:socket -- sh apply";
+    let mut follower = follower(&dir, "lists", line);
+    dir.wait_for("lists.log", "waiting for the first list");
+    let a = Member::start_at("a", &free_addr(), &[], &["--socket", &dir.file("socket")]);
+    lists_until(&dir, "lists", "");
+    let mut b = Member::start_at("b", &free_addr(), &[&a.addr], &["--tag", "role=web"]);
+    b.wait_event("joined");
+    dir.write("go", "");
+    lists_until(&dir, "lists", "b");
+    dir.wait_for("lists.log", "trying again in 500ms");
+    dir.write("ok", "");
+    dir.wait_for("lists", "applied");
+    let request =
+        format!("/v1/members?after={}&wait_ms=40000", a.get("/v1/members")["version"].as_str().unwrap());
+    b.signal(Signal::KILL);
+    assert!(!request.contains(a.get(&request)["version"].as_str().unwrap()));
+    assert_eq!(lists_until(&dir, "lists", ""), ["", "b", ""]);
+    assert!(follower.end_by(Signal::TERM).success() && !dir.path().join("overlap").exists());
+}
+
+#[test]
+fn a_failover_brings_no_old_news() {
+    let dir = tempfile::tempdir().unwrap();
+    let a = Member::start("a", &[]);
+    let mut b = Member::start("b", &[&a.addr]);
+    b.wait_lease();
+    let at = format!("--at {},{}", b.http, a.http);
+    let _lists = follower(&dir, "lists", &format!("members --watch --json {at}"));
+    let _events = follower(&dir, "events", &format!("events {at}"));
+    let mut count = 0;
+    let mut retag = || {
+        count += 1;
+        a.http("POST /v1/tags", &json!({ "set": { "n": count.to_string() } }).to_string());
+        dir.read("events")
+    };
+    until("a tag shows", &mut retag, |events| events.contains("a now has the tags n="));
+    lists_until(&dir, "lists", "ab");
+    b.signal(Signal::KILL);
+    assert_eq!(lists_until(&dir, "lists", "a"), ["ab", "a"]);
+    let goes_on = |events: &String| {
+        events.split_once("events are missing").is_some_and(|(_, new)| new.contains("tags"))
+    };
+    let events = until("events go on", retag, goes_on);
+    assert!(!events.contains("joined"), "{events}");
+}
