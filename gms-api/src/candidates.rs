@@ -26,6 +26,9 @@ pub struct Report {
     /// Only for `gms cron`: checksums of its crontab. They count only from an operator.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub crontab: Option<Vec<u8>>,
+    /// Only for `gms`: what it knows about the job on its host, if `detail` does not say it all.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub findings: Option<Vec<u8>>,
 }
 
 /// How far a schedule has come. A slot is a scheduled time, in milliseconds since 1970.

@@ -17,6 +17,8 @@
 
 mod job_commands;
 mod requests;
+pub(crate) mod seat_guard;
+pub(crate) mod shutdown;
 mod snapshot_store;
 mod warnings;
 
@@ -42,7 +44,7 @@ use crate::seeds::{SeedList, SeedName};
 use crate::time::Timestamp;
 use crate::token::Token;
 use crate::view::View;
-use crate::wire::WireVersion;
+use crate::wire::{WireVersion, container};
 
 pub use crate::io::{CommandError, ForgetError, Input, MoveError, OrderError, Output, SeedsError, Update};
 pub use crate::membership::seed_plan::Target;
@@ -138,6 +140,7 @@ impl Setup {
         let mut me = Member::new(id, name.clone(), self.endpoint);
         me.tags.clone_from(&self.tags);
         me.drains = self.drains;
+        me.extensions.push(container::of_this_build());
         me.set_extension(self.access.as_ref());
         if self.stores_seeds {
             // A stamp is the version of a seed list. `NONE` says: has a disk, but no list yet.
@@ -184,6 +187,7 @@ pub struct Engine {
     /// The engine's own outputs. They come before the node's.
     outputs: VecDeque<Output>,
     backoff: RejoinBackoff,
+    seat_guard: seat_guard::SeatGuard,
     /// Set between two incarnations: when the next is due.
     rejoin_at: Option<Timestamp>,
     /// Set while leaving: the deadline for stopping.
@@ -255,6 +259,7 @@ impl Engine {
             job_commands: JobCommands::default(),
             outputs: VecDeque::new(),
             backoff: RejoinBackoff::new(),
+            seat_guard: seat_guard::SeatGuard::default(),
             rejoin_at: None,
             leave_by: None,
             has_joined: false,
@@ -278,6 +283,7 @@ impl Engine {
             outputs: std::mem::take(&mut self.outputs),
             job_commands: std::mem::take(&mut self.job_commands),
             backoff: self.backoff,
+            seat_guard: self.seat_guard.clone(),
             timing: self.timing.clone(),
             has_joined: self.has_joined,
             ..first
@@ -293,6 +299,7 @@ impl Engine {
     pub fn handle(&mut self, now: Timestamp, input: Input) {
         match &input {
             Input::Timeout => {
+                self.note_seat();
                 self.store_snapshot(now);
                 self.store_seeds(now);
             }
@@ -304,6 +311,7 @@ impl Engine {
             Input::AddressChanged(endpoint) => {
                 let (from, to) = (self.setup.endpoint.addr, endpoint.addr);
                 self.outputs.push_back(Output::Event(Event::AddressChanged { from, to }));
+                self.note_move();
                 self.setup.endpoint = *endpoint;
             }
             Input::Update(Update::SeedsStored(outcome)) => self.store.outcome = Some(outcome.clone()),

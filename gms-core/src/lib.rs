@@ -71,6 +71,8 @@ pub mod config;
 pub mod engine;
 pub mod event;
 pub mod evidence;
+#[doc(hidden)]
+pub mod internal;
 pub mod member;
 pub mod protocol;
 pub mod roles;

@@ -17,6 +17,7 @@ use crate::model::request::RoleWish;
 use crate::model::secret::TurnKey;
 use crate::seeds::{SeedName, SeedsTag};
 use crate::token::Token;
+use crate::wire::container::{self, Capability};
 use crate::wire::v3::{self, Extension};
 use crate::wire::{Feature, WireVersions, v2};
 
@@ -159,6 +160,10 @@ impl Member {
     /// Whether the member's newest wire version has `feature`.
     pub(crate) fn supports(&self, feature: Feature) -> bool {
         self.wire.newest.has(feature)
+    }
+
+    pub(crate) fn is_capable(&self, capability: Capability) -> bool {
+        container::has(&self.extensions, &self.build, capability)
     }
 
     /// Returns the stamp (the version) of the seed list that the member has synced to disk, or

@@ -225,6 +225,8 @@ faults! {
     RunsDontWaitForDisks,
     /// ro-17: a standby is recorded only when something else happens to its job.
     StandbysAreNotedLate,
+    /// ro-13: a member with many jobs drops their troubles along with their details.
+    TroublesGoWithDetails,
 }
 
 /// Whether this fault is planted: never, without the feature.

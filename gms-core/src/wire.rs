@@ -5,10 +5,12 @@
 //! The cluster uses the newest version that all members support. Processes that share no view yet,
 //! such as a joiner and its contact, use [`WireVersion::COMMON`].
 
+pub(crate) mod container;
 pub(crate) mod decode;
 pub(crate) mod v2;
 pub(crate) mod v3;
 pub(crate) mod v4;
+pub(crate) mod words;
 
 use std::fmt;
 

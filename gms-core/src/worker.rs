@@ -18,7 +18,7 @@ mod calls;
 mod candidate;
 mod claim;
 mod context;
-mod crontab;
+pub(crate) mod crontab;
 mod fitness;
 mod io;
 mod job;
@@ -296,6 +296,15 @@ impl Worker {
                 }
             }
         }
+    }
+}
+
+impl crontab::Reload {
+    /// Passes this to a job, as [`Worker::handle`] does with an input.
+    pub fn apply(self, worker: &mut Worker, now: Timestamp, id: JobId) {
+        worker.cx.now = worker.cx.now.max(now);
+        worker.update(id, |job, cx| job.reload(cx, self));
+        worker.handle(now, Input::Timeout);
     }
 }
 

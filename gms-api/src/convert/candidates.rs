@@ -1,6 +1,7 @@
 //! Reports and schedules, in both directions: a client in Rust plans with the core's types too.
 
 use gms_core::Token;
+use gms_core::internal::Findings;
 use gms_core::roles::{self, Action, Outcome, Unfit};
 use gms_core::worker::CrontabReport;
 
@@ -16,6 +17,7 @@ pub fn read_report(report: Report) -> Option<roles::Report> {
     (read.failing, read.stopped) = (report.failing, report.stopped);
     // The job of a later client must still run, so a form that this build can't read is no error.
     read.crontab = report.crontab.as_deref().and_then(CrontabReport::from_bytes).map(Into::into);
+    Findings::read(&mut read, report.findings.as_deref());
     Some(read)
 }
 
@@ -61,6 +63,7 @@ fn given<T: Default + PartialEq>(value: T) -> Option<T> {
 
 impl From<roles::Report> for Report {
     fn from(report: roles::Report) -> Self {
+        let findings = Findings::write(&report);
         let roles::Report { unfit, detail, restarts, last_exit, failing, stopped, crontab, .. } = report;
         let crontab = crontab.map(|it| it.to_bytes());
         Self {
@@ -71,6 +74,7 @@ impl From<roles::Report> for Report {
             failing,
             stopped,
             crontab,
+            findings,
         }
     }
 }

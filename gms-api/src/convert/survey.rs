@@ -183,8 +183,7 @@ fn subjects(status: &Status) -> Vec<(&MemberRow, Need)> {
 
 /// Whether a member's release knows the question, and the cluster's wire version can carry it.
 fn can_reply(status: &Status, member: &Member) -> bool {
-    let release = member.build.split(['.', '-', '+']).map_while(|part| part.parse::<u32>().ok());
-    release.ge([0, 1, 5]) && status.view.as_ref().is_some_and(|view| view.wire_version().0 >= 3)
+    status.view.as_ref().is_some_and(|view| gms_core::internal::answers_surveys(view, member))
 }
 
 /// Tells `failover` of each broken link. Returns them as problems, except those of `absent` members,

@@ -67,7 +67,7 @@ impl Queue {
                 claim.leases.is_empty(),
                 candidacy.report.unfit.is_some(),
                 !claim.is_eligible(schedule),
-                candidacy.report.trouble() == Some(Trouble::NoProgram),
+                candidacy.report.findings.has(Trouble::NoProgram),
                 Reverse(candidacy.priority),
             )
         });

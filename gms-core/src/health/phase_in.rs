@@ -21,6 +21,7 @@ use crate::reach;
 use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::view::ViewId;
+use crate::wire::container::Capability;
 
 /// Largest view whose members all connect at once.
 pub(super) const AT_ONCE_VIEW_MAX: usize = 16;
@@ -29,9 +30,9 @@ const PAUSE: Duration = Duration::from_secs(5);
 /// The wait for each further place in the ring. A handshake costs the same at any member timeout,
 /// so neither wait depends on that.
 const STEP: Duration = Duration::from_secs(1);
-/// The step for a peer that runs another build, which gets no pause. Releases up to 0.1.4 dial at
+/// The step for a peer without this rule, which gets no pause. Releases up to 0.1.4 dial at
 /// about this pace, and their status reports a member that stays silent for two timeouts.
-const OTHER_BUILD_STEP: Duration = Duration::from_millis(100);
+const OLD_BUILD_STEP: Duration = Duration::from_millis(100);
 
 /// The peers to which this member sends no heartbeats yet.
 #[derive(Debug)]
@@ -65,9 +66,8 @@ impl PhaseIn {
         self.pending.retain(|id, since| {
             let Some(index) = view.place(id) else { return false };
             let is_connected = facts.contacts.at(index).is_heard(facts.now, facts.timing().member_timeout);
-            let is_same_build = view.at(index).member.build == facts.me.build;
-            let (pause, step) =
-                if is_same_build { (PAUSE, STEP) } else { (Duration::ZERO, OTHER_BUILD_STEP) };
+            let phases_in = view.at(index).member.is_capable(Capability::PhaseIn);
+            let (pause, step) = if phases_in { (PAUSE, STEP) } else { (Duration::ZERO, OLD_BUILD_STEP) };
             let is_early = |places: usize| facts.now < *since + pause + step * places as u32;
             !is_connected && reach::places_beyond_need(view, me, index).is_some_and(is_early)
         });
@@ -79,24 +79,25 @@ impl PhaseIn {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{timing, view_with};
+    use crate::member::Member;
+    use crate::testing::{changed, member, timing, view_with};
 
     //= docs/protocol.md#lv-15
     #[test]
     fn peers_start_in_order_of_their_distance() {
-        // The size of the view, whether its builds are ours, the milliseconds since the join, and
+        // The size of the view, whether its builds have this rule, the milliseconds since the join, and
         // how many members have started. Those are at least 3 seeds, 6 neighbours and ourselves.
-        for (size, is_same_build, since, started) in [
+        for (size, phases_in, since, started) in [
             (16, true, 0, None),
             (40, true, 5_999, Some(10)),
             (40, true, 7_000, Some(14)),
             (40, true, 22_000, None),
             (40, false, 200, Some(14)),
         ] {
-            let (mut facts, mut phase_in) = (Facts::of(view_with(size, 3, timing()), 12), PhaseIn::new());
-            if !is_same_build {
-                facts.me.build = "another".into();
-            }
+            let build = if phases_in { "0.1.5" } else { "0.1.4" };
+            let joiners = (3..size).map(|n| Member { build: build.into(), ..member(n) }.into());
+            let view = changed(&view_with(3, 3, timing()), |change| change.joined = joiners.collect());
+            let (mut facts, mut phase_in) = (Facts::of(view, 12), PhaseIn::new());
             phase_in.update(&facts, 12);
             facts.now = Timestamp::from_millis(since);
             assert_eq!(phase_in.update(&facts, 12).map(|it| it.len()), started, "{size} after {since}");

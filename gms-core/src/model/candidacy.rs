@@ -18,7 +18,7 @@ use super::crontab::CrontabReport;
 use super::job::Cause;
 
 /// Longest [`Report::detail`], in bytes.
-const DETAIL_BYTES_MAX: usize = 100;
+pub(crate) const DETAIL_BYTES_MAX: usize = 100;
 
 /// One candidate for a role, as every member sees it: a member's application, or one of its
 /// clients.
@@ -57,6 +57,43 @@ pub struct Report {
     #[doc(hidden)]
     #[serde(skip)]
     pub crontab: Option<Arc<CrontabReport>>,
+    #[serde(skip)]
+    pub(crate) findings: Findings,
+}
+
+/// What `gms` knows about a job on its host. Rules read this, and people read [`Report::detail`].
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct Findings {
+    /// One bit for each [`Trouble`].
+    pub(crate) troubles: u32,
+    /// The user who runs the job, if its line names none.
+    pub user: Option<String>,
+    /// For the role that stands for a crontab: a checksum of this host's copy.
+    pub crontab_version: Option<u32>,
+}
+
+impl Findings {
+    pub(crate) const NONE: Self = Self { troubles: 0, user: None, crontab_version: None };
+
+    /// Returns the findings of a report.
+    pub const fn of(report: &Report) -> &Self {
+        &report.findings
+    }
+
+    /// Whether the host has this trouble.
+    pub const fn has(&self, trouble: Trouble) -> bool {
+        self.troubles & (1 << trouble as u32) != 0
+    }
+
+    /// Returns the host's troubles, the worst first.
+    pub fn troubles(&self) -> impl Iterator<Item = Trouble> {
+        Trouble::ALL.into_iter().filter(|trouble| self.has(*trouble))
+    }
+
+    pub(crate) const fn add(&mut self, trouble: Trouble) {
+        self.troubles |= 1 << trouble as u32;
+    }
 }
 
 /// Why a candidate should not have its role now.
@@ -79,7 +116,7 @@ impl Unfit {
 
 /// What `gms` has found wrong on a job's host, the worst first.
 ///
-/// It travels as the start of [`Report::detail`], so older members pass it on and show it too.
+/// Each travels as the bit with its number, so the order can't change.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Trouble {
     /// The job's program is missing, or is not executable.
@@ -95,16 +132,7 @@ pub enum Trouble {
 }
 
 impl Trouble {
-    /// Returns how its detail begins. Other releases read these words, so they can't change.
-    pub const fn words(self) -> &'static str {
-        match self {
-            Self::NoProgram => "its program can't be started",
-            Self::Lapse => "its turn lapsed: ",
-            Self::NoAlarm => "there is no program for ",
-            Self::Notice => "its on-failure ",
-            Self::Mail => "its sendmail ",
-        }
-    }
+    pub(crate) const ALL: [Self; 5] = [Self::NoProgram, Self::Lapse, Self::NoAlarm, Self::Notice, Self::Mail];
 }
 
 impl Candidacy {
@@ -122,6 +150,7 @@ impl Candidacy {
             failing: false,
             stopped: false,
             crontab: None,
+            findings: Findings::NONE,
         },
     };
 
@@ -133,14 +162,6 @@ impl Candidacy {
 }
 
 impl Report {
-    /// Returns the trouble that its detail names.
-    #[doc(hidden)]
-    pub fn trouble(&self) -> Option<Trouble> {
-        let detail = self.detail.as_ref()?;
-        let all = [Trouble::NoProgram, Trouble::Lapse, Trouble::NoAlarm, Trouble::Notice, Trouble::Mail];
-        all.into_iter().find(|trouble| detail.starts_with(trouble.words()))
-    }
-
     /// The last report of a service whose program has done its work, and will not be restarted.
     pub(crate) fn finished() -> Self {
         Self { last_exit: Some(0), ..Self::default() }
@@ -171,9 +192,9 @@ impl Candidate {
     }
 
     pub(crate) fn set_report(&mut self, mut report: Report) {
-        report.detail = report.detail.map(|detail| {
-            detail[..detail.floor_char_boundary(DETAIL_BYTES_MAX)].replace(char::is_control, " ")
-        });
+        for text in report.detail.iter_mut().chain(&mut report.findings.user) {
+            *text = text[..text.floor_char_boundary(DETAIL_BYTES_MAX)].replace(char::is_control, " ");
+        }
         if !may_preempt(&report) {
             (self.preempts_at, self.candidacy.preempts) = (None, false);
         }

@@ -8,8 +8,8 @@
 //! A *turn* is one term of ownership, identified by its fencing token. A *slot* is the scheduled
 //! time of one run. All times are milliseconds since 1970, in UTC.
 //!
-//! The *wire version* is the message format that all members share. Serde writes the fields of wire
-//! version 2. Those marked `serde(skip)` are replicated too, but `wire/v3.rs` writes them.
+//! `wire/v3.rs` encodes all of this for other members. The public types also have a serde form for
+//! programs. It stays as it was released, so later fields are marked `serde(skip)`.
 
 mod steps;
 mod stop;
@@ -117,7 +117,7 @@ impl Cause {
 ///
 /// They are separate from its request for the role, so a member that withdraws can still report its
 /// last result.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct JobUpdate {
     pub(crate) entry: Option<Entry>,
     /// A turn that was given up, and why.
@@ -126,11 +126,9 @@ pub(crate) struct JobUpdate {
     pub(crate) is_orphaned: bool,
     pub(crate) forget: bool,
     /// An operator accepts that the job has one host, or this member's service has finished.
-    #[serde(skip)]
     pub(crate) forgets_standbys: bool,
     /// An operator's command, with a sequence number that distinguishes it from the member's
     /// previous one.
-    #[serde(skip)]
     pub(crate) order: Option<(u32, AnyOrder)>,
 }
 

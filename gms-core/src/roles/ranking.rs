@@ -152,7 +152,7 @@ impl<'a> Ranking<'a> {
 
     fn merit(&self, (id, candidacy): &(MemberId, &Candidacy)) -> Merit {
         Merit {
-            has_program: self.schedule.is_none() || candidacy.report.trouble() != Some(Trouble::NoProgram),
+            has_program: self.schedule.is_none() || !candidacy.report.findings.has(Trouble::NoProgram),
             has_right_clock: self.schedule.is_none() || !self.wrong_clocks.contains(id),
             priority: candidacy.priority,
         }

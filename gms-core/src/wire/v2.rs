@@ -161,16 +161,12 @@ fn read_address(value: &[u8]) -> Option<(String, Vec<(u16, Token)>)> {
 }
 
 pub(crate) fn update_bytes(role: &str, update: &JobUpdate) -> Vec<u8> {
-    let mut bytes = [role.as_bytes(), &[0], &value_bytes(update)].concat();
-    v3::write_update_fields(&mut bytes, update);
-    bytes
+    [role.as_bytes(), &[0], &v3::update_bytes(update)].concat()
 }
 
 pub(crate) fn read_update(value: &[u8]) -> Option<(String, JobUpdate)> {
     let mut parts = value.splitn(2, |byte| *byte == 0);
-    let (role, (mut update, fields)) = (str::from_utf8(parts.next()?).ok()?, read_value(parts.next()?)?);
-    v3::read_update_fields(&mut update, fields);
-    Some((role.to_owned(), update))
+    Some((str::from_utf8(parts.next()?).ok()?.to_owned(), v3::read_update(parts.next()?)?))
 }
 
 pub(crate) fn write_requests(extensions: &mut Vec<Extension>, kinds: &[Kind], requests: &Requests) {
@@ -230,11 +226,7 @@ pub(crate) fn is_job_row(name: &str) -> bool {
 
 /// Encodes a job's state as a row name. `has_fields` adds the fields of version 3.
 pub(crate) fn job_row(role: &str, class: Class, mark: &RoleMark, has_fields: bool) -> String {
-    let mut bytes = value_bytes(&v3::plain_mark(mark));
-    if has_fields {
-        v3::write_mark_fields(&mut bytes, mark);
-    }
-    row(role, class, bytes)
+    row(role, class, v3::mark_bytes(mark, has_fields))
 }
 
 /// Encodes the cluster-wide [`Terms`] (whether schedules are durable) as a row name. Its role is
@@ -272,15 +264,7 @@ fn read_row(row: &str) -> (&str, Class, Vec<u8>) {
 /// Decodes a row name into the job's name, its class and, if this build can read it, its state.
 pub(crate) fn read_job_row(row: &str, has_fields: bool) -> (&str, Class, Option<RoleMark>) {
     let (role, class, bytes) = read_row(row);
-    let decoded = if class == Class::Terms { None } else { read_value::<RoleMark>(&bytes) };
-    let mark = decoded.map(|(mut mark, fields)| {
-        // Wire version 2 does not encode `progress.revision`, so default it to `progress.version`.
-        mark.progress = mark.progress.map(|progress| progress.renewed(progress.version));
-        if has_fields {
-            v3::read_mark_fields(&mut mark, fields);
-        }
-        mark
-    });
+    let mark = if class == Class::Terms { None } else { v3::read_mark(&bytes, has_fields) };
     (role, class, mark)
 }
 

@@ -16,13 +16,14 @@
 //! failure notification.
 
 mod ends;
+mod layout;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::model::candidacy::Candidacy;
+use crate::model::candidacy::{Candidacy, Findings, Report};
 use crate::model::crontab::{CrontabEdit, CrontabReport, HOSTS_MAX};
-use crate::model::job::{Cause, JobUpdate, Notice, Outcome, Progress, RoleMark, Run};
+use crate::model::job::{Cause, Entry, Gap, JobUpdate, Notice, Outcome, Progress, Retry, RoleMark, Run};
 use crate::model::secret::TurnKey;
 
 use super::decode::{read_value, value_bytes};
@@ -30,7 +31,7 @@ use super::decode::{read_value, value_bytes};
 /// Maximum size of a job's encoded state, with all fields, in the view's role table.
 pub(crate) const JOB_ROW_BYTES_MAX: usize = 1_536;
 
-// The tags of a job state's fields. `write_mark_fields` shows which value each one carries.
+// The tags of a job state's fields. `mark_bytes` shows which value each one carries.
 const REVISION: u8 = 1;
 const PAUSED: u8 = 2;
 const REQUESTED: u8 = 3;
@@ -61,6 +62,7 @@ const HOSTS: u8 = 35;
 
 const CANDIDATE_CRONTAB: u8 = 1;
 const CANDIDATE_EDIT: u8 = 2;
+const CANDIDATE_FINDINGS: u8 = 3;
 
 /// The number of the notification that the owner confirms as delivered.
 const UPDATE_NOTICED: u8 = 1;
@@ -110,22 +112,33 @@ pub(crate) fn write_extension<T: Extension>(extensions: &mut Vec<(u8, Vec<u8>)>,
 /// The fields of a [`Run`] that version 2 does not encode.
 type Details = (bool, u32, u32, u64, u64);
 
-const fn details(run: Run) -> Details {
-    (run.is_manual, run.failures, run.stops, run.started_ms, run.ended_ms)
+const fn split_run(run: Run) -> (layout::Run, Details) {
+    // `ends` writes `took_ms`.
+    let Run { slot_ms, attempt, turn, missed, is_manual, failures, stops, started_ms, ended_ms, took_ms: _ } =
+        run;
+    (layout::Run { slot_ms, attempt, turn, missed }, (is_manual, failures, stops, started_ms, ended_ms))
+}
+
+/// A [`Notice`] in its field: the number, scheduled time, attempt, outcome and count.
+type PlainNotice = (u32, u64, u32, Outcome, u32);
+
+fn split_notice(notice: Notice) -> (PlainNotice, Option<(u32, u64)>) {
+    let Notice { number, slot_ms, attempt, outcome, count, until_ms } = notice;
+    ((number, slot_ms, attempt, outcome, count), until_ms.map(|ms| (number, ms)))
 }
 
 const fn with_details(run: Run, (is_manual, failures, stops, started_ms, ended_ms): Details) -> Run {
     Run { is_manual, failures, stops, started_ms, ended_ms, ..run }
 }
 
-fn write_field(bytes: &mut Vec<u8>, tag: u8, value: Option<impl Serialize>) {
+pub(super) fn write_field(bytes: &mut Vec<u8>, tag: u8, value: Option<impl Serialize>) {
     let Some(value) = value.map(|value| value_bytes(&value)) else { return };
     bytes.extend([tag, u8::try_from(value.len()).expect("no field is that long")]);
     bytes.extend(value);
 }
 
 /// Iterates over the fields. Yields each tag with the whole field, including tag and length.
-fn fields(mut bytes: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
+pub(super) fn fields(mut bytes: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
     std::iter::from_fn(move || {
         let [tag, length] = *bytes.first_chunk()?;
         let (field, rest) = bytes.split_at_checked(2 + usize::from(length))?;
@@ -134,60 +147,117 @@ fn fields(mut bytes: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
     })
 }
 
-fn value_of<T: DeserializeOwned>(field: &[u8]) -> Option<T> {
+pub(super) fn value_of<T: DeserializeOwned>(field: &[u8]) -> Option<T> {
     Some(read_value(&field[2..])?.0)
 }
 
-/// Returns the job state with newer enum variants replaced by ones that version 2 knows.
-pub(super) fn plain_mark(mark: &RoleMark) -> RoleMark {
-    let mut plain = mark.clone();
-    plain.cause = mark.cause.map(|cause| if cause == Cause::Spread { Cause::Released } else { cause });
-    let last = plain.progress.as_mut().and_then(|progress| progress.last.as_mut());
-    if let Some((_, outcome @ Outcome::Missed)) = last {
-        *outcome = Outcome::Interrupted;
-    }
-    plain
+/// Appends the fields of a schedule's progress, and returns the rest of it.
+fn split_progress(bytes: &mut Vec<u8>, progress: Progress) -> layout::Progress {
+    let Progress {
+        version,
+        from_ms,
+        next_ms,
+        running,
+        last,
+        finished,
+        missed,
+        interrupted,
+        revision,
+        paused_ms,
+        requested_ms,
+        gap,
+        is_acknowledged,
+        earlier,
+        retry,
+        succeeded_ms,
+        notices,
+        notices_made,
+        // The wire version says this.
+        has_orders: _,
+        // These two come later, in `mark_bytes`.
+        passed_ms: _,
+        stop_ms: _,
+    } = progress;
+    let notices = notices.into_iter().flatten().map(split_notice);
+    let spans: Vec<_> = notices.clone().filter_map(|(_, span)| span).collect();
+    let notices: Vec<_> = notices.map(|(plain, _)| plain).collect();
+    let (running, running_details) = running.map(split_run).unzip();
+    let [last, earlier] = [last, earlier].map(|it| it.map(|(run, outcome)| (split_run(run), outcome)));
+    // `version` names the view that last changed the runs, and `revision` the view that last
+    // changed any field. Readers take them as equal unless this field is present.
+    write_field(bytes, REVISION, (revision > version).then_some(revision));
+    write_field(bytes, PAUSED, paused_ms);
+    write_field(bytes, REQUESTED, requested_ms);
+    write_field(bytes, GAP, gap.map(|Gap { from_ms, until_ms }| (from_ms, until_ms)));
+    write_field(bytes, ACKNOWLEDGED, is_acknowledged.then_some(true));
+    write_field(bytes, EARLIER, earlier.map(|((run, details), outcome)| (run, outcome, details)));
+    write_field(bytes, RETRY, retry.map(|Retry { at_ms, outcome }| (at_ms, outcome)));
+    write_field(bytes, SUCCEEDED, succeeded_ms);
+    write_field(bytes, NOTICES, (notices_made > 0).then_some((notices_made, notices)));
+    write_field(bytes, NOTICE_SPANS, (!spans.is_empty()).then_some(spans));
+    write_field(bytes, RUNNING, running_details);
+    write_field(bytes, LAST, last.map(|((_, details), outcome)| (outcome, details)));
+    // Version 2 does not know this outcome.
+    let known = |outcome| if outcome == Outcome::Missed { Outcome::Interrupted } else { outcome };
+    let last = last.map(|((run, _), outcome)| (run, known(outcome)));
+    layout::Progress { version, from_ms, next_ms, running, last, finished, missed, interrupted }
 }
 
-/// Appends the fields of a job's state, including the unknown ones that it was read with.
+/// Encodes a job's state. `has_fields` adds its fields, including the unknown ones that it was read
+/// with.
 //= docs/protocol.md#wr-20
-pub(super) fn write_mark_fields(bytes: &mut Vec<u8>, mark: &RoleMark) {
-    if let Some(it) = &mark.progress {
-        let notices: Vec<Notice> = it.notices.into_iter().flatten().collect();
-        let spans: Vec<_> = notices.iter().filter_map(|it| Some((it.number, it.until_ms?))).collect();
-        // `version` names the view that last changed the runs, and `revision` the view that last
-        // changed any field. Readers take them as equal unless this field is present.
-        write_field(bytes, REVISION, (it.revision > it.version).then_some(it.revision));
-        write_field(bytes, PAUSED, it.paused_ms);
-        write_field(bytes, REQUESTED, it.requested_ms);
-        write_field(bytes, GAP, it.gap);
-        write_field(bytes, ACKNOWLEDGED, it.is_acknowledged.then_some(true));
-        write_field(bytes, EARLIER, it.earlier.map(|(run, outcome)| (run, outcome, details(run))));
-        write_field(bytes, RETRY, it.retry);
-        write_field(bytes, SUCCEEDED, it.succeeded_ms);
-        write_field(bytes, NOTICES, (it.notices_made > 0).then_some((it.notices_made, notices)));
-        write_field(bytes, NOTICE_SPANS, (!spans.is_empty()).then_some(spans));
-        write_field(bytes, RUNNING, it.running.map(details));
-        write_field(bytes, LAST, it.last.map(|(run, outcome)| (outcome, details(run))));
-    }
-    write_field(bytes, RAN_ON, mark.ran_on.as_ref());
-    write_field(bytes, PASSED, mark.progress.and_then(|it| it.passed_ms));
-    write_field(bytes, HAD_STANDBY, mark.had_standby.then_some(true));
-    write_field(bytes, OTHERS_FINISHED, mark.others_finished.then_some(true));
-    mark.progress.into_iter().for_each(|progress| ends::write_progress(bytes, progress));
-    write_field(bytes, ORIGIN, mark.origin);
+pub(super) fn mark_bytes(mark: &RoleMark, has_fields: bool) -> Vec<u8> {
+    let RoleMark {
+        since_ms,
+        last_owner,
+        cause,
+        schedule,
+        progress,
+        ran_on,
+        had_standby,
+        others_finished,
+        unknown,
+        listing,
+        origin,
+        hosts,
+        is_spreading,
+    } = mark.clone();
+    let bytes = &mut Vec::new();
+    let plain_progress = progress.map(|it| split_progress(bytes, it));
+    write_field(bytes, RAN_ON, ran_on);
+    write_field(bytes, PASSED, progress.and_then(|it| it.passed_ms));
+    write_field(bytes, HAD_STANDBY, had_standby.then_some(true));
+    write_field(bytes, OTHERS_FINISHED, others_finished.then_some(true));
+    progress.into_iter().for_each(|progress| ends::write_progress(bytes, progress));
+    write_field(bytes, ORIGIN, origin);
     // Release 0.1.4 keeps a crontab in its snapshots only if it has these fields, even empty ones.
-    write_field(bytes, OLD_VERSIONS, mark.hosts.as_ref().map(|it| &it.old_versions));
-    write_field(bytes, OLD_HOSTS, mark.hosts.as_ref().map(|it| &it.old_hosts));
-    let spread = (mark.is_spreading, mark.cause == Some(Cause::Spread));
-    write_field(bytes, SPREAD, (spread != (false, false)).then_some(spread));
-    write_field(bytes, LISTING, mark.listing);
-    write_field(bytes, HOSTS, mark.hosts.as_ref().map(|it| &it.list).filter(|list| !list.is_empty()));
-    bytes.extend(&mark.unknown);
+    write_field(bytes, OLD_VERSIONS, hosts.as_ref().map(|it| &it.old_versions));
+    write_field(bytes, OLD_HOSTS, hosts.as_ref().map(|it| &it.old_hosts));
+    let was_spread = cause == Some(Cause::Spread);
+    write_field(bytes, SPREAD, (is_spreading || was_spread).then_some((is_spreading, was_spread)));
+    write_field(bytes, LISTING, listing);
+    write_field(bytes, HOSTS, hosts.as_ref().map(|it| &it.list).filter(|list| !list.is_empty()));
+    bytes.extend(unknown);
+    // Version 2 does not know that cause.
+    let cause = if was_spread { Some(Cause::Released) } else { cause };
+    let mut whole =
+        value_bytes(&layout::Mark { since_ms, last_owner, cause, schedule, progress: plain_progress });
+    if has_fields {
+        whole.append(bytes);
+    }
+    whole
 }
 
-/// Applies the fields in `bytes` to a job state that was decoded as version 2.
-pub(super) fn read_mark_fields(mark: &mut RoleMark, bytes: &[u8]) {
+pub(super) fn read_mark(bytes: &[u8], has_fields: bool) -> Option<RoleMark> {
+    let (mark, rest) = read_value::<layout::Mark>(bytes)?;
+    let mut mark = mark.into_model();
+    if has_fields {
+        read_mark_fields(&mut mark, rest);
+    }
+    Some(mark)
+}
+
+fn read_mark_fields(mark: &mut RoleMark, bytes: &[u8]) {
     // `has_orders` means that the cluster supports operators' commands, as wire version 3 does.
     mark.progress.iter_mut().for_each(|progress| progress.has_orders = true);
     for (tag, field) in fields(bytes) {
@@ -215,7 +285,7 @@ fn read_crontab_field(mark: &mut RoleMark, tag: u8, field: &[u8]) -> Option<()> 
         _ => {
             let was_spread: bool;
             (mark.is_spreading, was_spread) = value_of(field)?;
-            // `cause` says why the last owner lost the job, and `plain_mark` wrote `Spread` as
+            // `cause` says why the last owner lost the job, and `mark_bytes` wrote `Spread` as
             // `Released`. Any other cause was set later by an older build, and must stay.
             if was_spread && mark.cause == Some(Cause::Released) {
                 mark.cause = Some(Cause::Spread);
@@ -226,19 +296,28 @@ fn read_crontab_field(mark: &mut RoleMark, tag: u8, field: &[u8]) -> Option<()> 
 }
 
 pub(super) fn candidate_bytes(candidate: &Candidacy) -> Vec<u8> {
-    let mut bytes = value_bytes(candidate);
-    write_field(&mut bytes, CANDIDATE_CRONTAB, candidate.report.crontab.as_deref());
-    let edit = candidate.report.crontab.as_ref().and_then(|it| it.edit.as_ref());
+    let Candidacy { label, priority, preempts, schedule, report } = candidate.clone();
+    let findings = Findings::write(&report);
+    let Report { unfit, detail, restarts, last_exit, failing, stopped, crontab, findings: _ } = report;
+    let report = layout::Report { unfit, detail, restarts, last_exit, failing, stopped };
+    let mut bytes = value_bytes(&layout::Candidate { label, priority, preempts, schedule, report });
+    write_field(&mut bytes, CANDIDATE_CRONTAB, crontab.as_deref());
+    let edit = crontab.as_ref().and_then(|it| it.edit.as_ref());
     write_field(&mut bytes, CANDIDATE_EDIT, edit.filter(|it| it.is_plain()));
+    // A member limits a user's name only in its own clients' reports.
+    write_field(&mut bytes, CANDIDATE_FINDINGS, findings.filter(|it| it.len() <= 200));
     bytes
 }
 
 pub(super) fn read_candidate(bytes: &[u8]) -> Option<Candidacy> {
-    let (mut candidate, rest) = read_value::<Candidacy>(bytes)?;
+    let (candidate, rest) = read_value::<layout::Candidate>(bytes)?;
+    let mut candidate = candidate.into_model();
     let field = |wanted| fields(rest).find(|(tag, _)| *tag == wanted).map(|(_, field)| field);
     let edit = field(CANDIDATE_EDIT).and_then(value_of).filter(CrontabEdit::is_plain);
     let report = field(CANDIDATE_CRONTAB).and_then(value_of);
     candidate.report.crontab = report.map(|report| CrontabReport { edit, ..report }.into());
+    let findings: Option<Vec<u8>> = field(CANDIDATE_FINDINGS).and_then(value_of);
+    Findings::read(&mut candidate.report, findings.as_deref());
     Some(candidate)
 }
 
@@ -250,14 +329,16 @@ fn read_progress_field(it: &mut Progress, tag: u8, field: &[u8]) -> Option<()> {
         GAP => it.gap = value_of(field),
         ACKNOWLEDGED => it.is_acknowledged = value_of(field)?,
         EARLIER => {
-            it.earlier = value_of(field).map(|(run, outcome, more)| (with_details(run, more), outcome))
+            it.earlier = value_of(field)
+                .map(|(run, outcome, more)| (with_details(layout::Run::into_model(run), more), outcome))
         }
         PASSED => it.passed_ms = value_of(field),
         RETRY => it.retry = value_of(field),
         SUCCEEDED => it.succeeded_ms = value_of(field),
         NOTICES => {
-            let (made, notices): (u32, Vec<Notice>) = value_of(field)?;
-            (it.notices_made, it.notices) = (made, std::array::from_fn(|index| notices.get(index).copied()));
+            let (made, notices): (u32, Vec<PlainNotice>) = value_of(field)?;
+            let mut notices = notices.into_iter().map(|it| Notice::new(it.0, it.1, it.2, it.3, it.4));
+            (it.notices_made, it.notices) = (made, std::array::from_fn(|_| notices.next()));
         }
         NOTICE_SPANS => {
             let spans: Vec<(u32, u64)> = value_of(field)?;
@@ -275,19 +356,23 @@ fn read_progress_field(it: &mut Progress, tag: u8, field: &[u8]) -> Option<()> {
     Some(())
 }
 
-pub(super) fn write_update_fields(bytes: &mut Vec<u8>, update: &JobUpdate) {
-    write_field(
-        bytes,
-        UPDATE_NOTICED,
-        update.entry.map(|entry| entry.noticed).filter(|noticed| *noticed > 0),
-    );
-    write_field(bytes, UPDATE_ORDER, update.order);
-    write_field(bytes, UPDATE_FORGETS_STANDBYS, update.forgets_standbys.then_some(true));
-    update.entry.into_iter().for_each(|entry| ends::write_entry(bytes, entry));
+pub(super) fn update_bytes(update: &JobUpdate) -> Vec<u8> {
+    let JobUpdate { entry, ended, is_orphaned, forget, forgets_standbys, order } = *update;
+    // `ends` writes `took_ms`.
+    let split = |Entry { turn, after, action, noticed, took_ms: _ }| ((turn, after, action), noticed);
+    let (plain_entry, noticed) = entry.map(split).unzip();
+    let mut bytes = value_bytes(&layout::Update { entry: plain_entry, ended, is_orphaned, forget });
+    write_field(&mut bytes, UPDATE_NOTICED, noticed.filter(|noticed| *noticed > 0));
+    write_field(&mut bytes, UPDATE_ORDER, order);
+    write_field(&mut bytes, UPDATE_FORGETS_STANDBYS, forgets_standbys.then_some(true));
+    entry.into_iter().for_each(|entry| ends::write_entry(&mut bytes, entry));
+    bytes
 }
 
-pub(super) fn read_update_fields(update: &mut JobUpdate, bytes: &[u8]) {
-    for (tag, field) in fields(bytes) {
+pub(super) fn read_update(bytes: &[u8]) -> Option<JobUpdate> {
+    let (update, rest) = read_value::<layout::Update>(bytes)?;
+    let mut update = update.into_model();
+    for (tag, field) in fields(rest) {
         match (tag, &mut update.entry) {
             (UPDATE_NOTICED, Some(entry)) => entry.noticed = value_of(field).unwrap_or(0),
             (UPDATE_FORGETS_STANDBYS, _) => update.forgets_standbys = value_of(field) == Some(true),
@@ -296,4 +381,5 @@ pub(super) fn read_update_fields(update: &mut JobUpdate, bytes: &[u8]) {
             _ => {}
         }
     }
+    Some(update)
 }

@@ -55,7 +55,7 @@ pub enum Call {
     /// Gives a turn up whose claim is lost: the role, the token and the turn's secret.
     ReleaseBySecret(String, Token, TurnSecret),
     /// Makes the cluster forget the job with this name, unless it compares the hosts' crontabs itself.
-    /// It does from [`CRONTABS_SINCE`](super::CRONTABS_SINCE), and other hosts may still have the job.
+    /// The driver asks [`must_forget`](crate::internal::must_forget).
     Forget(String),
     /// Deletes the state of a service that has done its work.
     ForgetService(String),

@@ -13,6 +13,7 @@ use std::time::Duration;
 use super::context::Context;
 use super::io::Event;
 use super::spec::JobSpec;
+use crate::model::candidacy::Findings;
 use crate::model::crontab::CrontabReport;
 use crate::roles::{Report, Trouble, Unfit};
 use crate::small_map::SmallMap;
@@ -35,6 +36,8 @@ pub(super) struct Fitness {
     pub(super) unhealthy: Option<String>,
     /// A text to report if there is no other trouble. An `Err` also counts as failing.
     pub(super) detail: Option<Result<String, String>>,
+    /// The job's user or the crontab's version. A report adds the troubles.
+    pub(super) findings: Findings,
     pub(super) crontab: Option<Arc<CrontabReport>>,
     pub(super) is_suspended: bool,
     /// Whether the last run left its work to a background process.
@@ -80,8 +83,15 @@ impl Fitness {
             _ if self.has_daemonized => (pausing, Some("the program put itself into the background".into())),
             (None, Some(Err(text))) => (pausing, Some(text.clone())),
             (None, Some(Ok(text))) => (pausing, Some(trouble.unwrap_or(text).clone())),
-            (None, None) => (pausing, trouble.cloned()),
+            (None, None) => (pausing, trouble.cloned().or_else(|| self.findings.words())),
         };
+        let mut findings = self.findings.clone();
+        for (trouble, words) in self.troubles.iter() {
+            // Status would blame a single lapse for a failure that has another cause.
+            if !is_minor(trouble) || detail.as_ref() == Some(words) {
+                findings.add(*trouble);
+            }
+        }
         let failing = self.is_failing
             || matches!(self.detail, Some(Err(_)))
             || self.troubles.contains_key(&Trouble::NoProgram)
@@ -94,6 +104,7 @@ impl Fitness {
             failing,
             stopped: self.is_suspended,
             crontab: self.crontab.clone(),
+            findings,
         }
     }
 

@@ -13,6 +13,7 @@ use super::calls::{Answer, Call, Obstacle, Reason};
 use super::candidate::Claimant;
 use super::claim::{OpenClaim, TurnLease};
 use super::context::{Context, SentRequest};
+use super::crontab::Reload;
 use super::fitness::Fitness;
 use super::io::{Ended, Event, Finish, JobInput};
 use super::program::{AfterTurn, Program, TIMED_OUT};
@@ -116,6 +117,21 @@ impl WorkerJob {
                 if let Some(scheduler) = &mut self.scheduler {
                     scheduler.notified(cx, result);
                 }
+            }
+        }
+    }
+
+    pub(super) fn reload(&mut self, cx: &mut Context, reload: Reload) {
+        match reload {
+            Reload::LineGone(copy) => {
+                // A line in a file that can't be read was not deleted, so the job keeps its state.
+                let is_deleted = self.fitness.crontab.as_ref().is_none_or(|line| copy.vouches_for(line));
+                self.handle(cx, if is_deleted { JobInput::Remove } else { JobInput::Retire });
+            }
+            Reload::RunsAs(user) => self.fitness.findings.user = Some(user),
+            Reload::Version(version) => {
+                self.fitness.findings.crontab_version = version.as_ref().ok().copied();
+                self.fitness.detail = version.err().map(Err);
             }
         }
     }

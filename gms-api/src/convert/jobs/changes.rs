@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use gms_core::event::ViewChange;
+use gms_core::internal::Findings;
 use gms_core::member::Member;
 use gms_core::roles::{Cause, JobStatus, Outcome, Progress, Report, Run, Trouble, Unfit, label};
 use gms_core::view::View;
@@ -163,9 +164,9 @@ impl Teller<'_> {
     /// What the former owner's host says about the end of its turn. It knows more than the view's cause.
     fn trouble_behind(&self, cause: Cause, from: &str) -> Option<String> {
         let mut own = self.job.candidacies.iter().filter(|(member, _)| member.name == from);
-        own.find_map(|(_, it)| match (it.report.trouble()?, cause) {
+        own.find_map(|(_, it)| match (Findings::of(&it.report).troubles().next()?, cause) {
             (Trouble::Lapse, Cause::Released | Cause::Failed | Cause::Unreachable) => {
-                it.report.detail.clone()
+                Some(words::trouble(&it.report, Trouble::Lapse).into())
             }
             (Trouble::NoProgram, Cause::Preempted | Cause::Failed) => {
                 Some(format!("{from} lacks its program"))
@@ -284,19 +285,23 @@ impl Teller<'_> {
             let (host, troubled) =
                 (words::host(member, candidacy), words::host_in_trouble(member, candidacy));
             let is_unhealthy = |report: &Report| report.unfit == Some(Unfit::Unhealthy);
-            let trouble = now.trouble();
+            let troubles = || Findings::of(now).troubles();
+            let new_trouble = troubles().find(|it| !Findings::of(before).has(*it));
             let check = format!("the health check of {name}");
             let news = [
                 (is_unhealthy(now) && !is_unhealthy(before), format!("{check} failed on {troubled}")),
                 (is_unhealthy(before) && !is_unhealthy(now), format!("{check} passed on {host}")),
                 (now.restarts > before.restarts, format!("the program of {name} ended on {troubled}")),
                 (
-                    now.failing && !before.failing && trouble.is_none(),
+                    now.failing && !before.failing && troubles().next().is_none(),
                     format!("{name} kept failing on {host}"),
                 ),
                 (
-                    trouble.is_some() && trouble != before.trouble(),
-                    format!("{name} had trouble on {host}: {}", now.detail.as_deref().unwrap_or_default()),
+                    new_trouble.is_some(),
+                    format!(
+                        "{name} had trouble on {host}: {}",
+                        new_trouble.map_or("", |it| words::trouble(now, it))
+                    ),
                 ),
                 (now.stopped && !before.stopped, format!("{name} was suspended on {host}")),
                 (before.stopped && !now.stopped, format!("{name} was no longer suspended on {host}")),

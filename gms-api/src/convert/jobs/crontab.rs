@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use gms_core::roles::{Candidacy, JobState, JobStatus, label};
+use gms_core::internal::{Findings, Mistake};
+use gms_core::roles::{JobState, JobStatus, label};
 use gms_core::worker::CrontabEdit;
 
 use super::words;
@@ -37,33 +38,25 @@ pub(super) fn line_problem(role: &str, job: &JobStatus<'_>) -> Option<Warning> {
     Some(Warning { kind: kind.into(), what: format!("{} {what}.", label(role)), next })
 }
 
-/// What is wrong with a host's copy, and the flags and paths with which `gms cron` checks it, if the host has sent them.
-fn mistake(candidacy: &Candidacy) -> Option<(&str, Option<&str>)> {
-    let detail = candidacy.report.detail.as_deref().filter(|_| candidacy.report.failing)?;
-    Some(detail.split_once("; --check ").map_or((detail, None), |(what, words)| (what, Some(words))))
-}
-
 /// Names the line that is wrong in every copy, if there is one.
 pub(super) fn common_mistake(name: &str, job: &JobStatus<'_>) -> Option<String> {
-    let mut all = job.candidacies.iter().map(|(_, it)| Some(mistake(it)?.0));
-    let first = all.next()??;
-    let (file, what) = first.split_once(": ").unwrap_or((name, first));
-    let line = what.strip_suffix(" is wrong").filter(|_| !file.contains("such as"))?;
-    all.all(|other| other == Some(first)).then(|| format!("{line} of {file} is wrong on all hosts"))
+    let mut all = job
+        .candidacies
+        .iter()
+        .map(|(_, it)| Mistake::of(&it.report).and_then(|it| Some((it.line?, it.file))));
+    let (line, file) = all.next()??;
+    all.all(|other| other == Some((line, file)))
+        .then(|| format!("line {line} of {} is wrong on all hosts", file.unwrap_or(name)))
 }
 
 pub(super) fn problems(name: &str, job: &JobStatus<'_>, now_ms: u64) -> Vec<Warning> {
     let (mut versions, mut refusals) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
     for (member, candidacy) in &job.candidacies {
-        match &candidacy.report.detail {
-            Some(_) if let Some((what, _)) = mistake(candidacy) => {
-                refusals.push(format!("{} ({what})", words::host(member, candidacy)));
-            }
-            Some(version) => {
-                let edit = candidacy.report.crontab.as_ref().and_then(|it| it.edit.as_ref());
-                versions.entry(version).or_default().push((words::host(member, candidacy), edit));
-            }
-            None => {}
+        if let Some(mistake) = Mistake::of(&candidacy.report) {
+            refusals.push(format!("{} ({})", words::host(member, candidacy), mistake.what));
+        } else if let Some(version) = Findings::of(&candidacy.report).crontab_version {
+            let edit = candidacy.report.crontab.as_ref().and_then(|it| it.edit.as_ref());
+            versions.entry(version).or_default().push((words::host(member, candidacy), edit));
         }
     }
     let mut found = Vec::new();
@@ -73,7 +66,7 @@ pub(super) fn problems(name: &str, job: &JobStatus<'_>, now_ms: u64) -> Vec<Warn
         let hosts = words::some(refusals.into_iter());
         let what =
             format!("The crontab {name:?} has a mistake on {hosts}, so not all of it is in force there.");
-        let next = match job.candidacies.iter().find_map(|(_, it)| mistake(it)?.1) {
+        let next = match job.candidacies.iter().find_map(|(_, it)| Mistake::of(&it.report)?.check) {
             Some(words) => format!("run gms cron --check {words} there, and correct the file"),
             None => "read the log of gms cron there, and correct the file".into(),
         };

@@ -1,5 +1,6 @@
 //! What is wrong with a job. The member says it, so that `gms status` and the dashboard agree.
 
+use gms_core::internal::{self, Findings};
 use gms_core::roles::{
     Candidacy, Cause, JobState, JobStatus, Outcome, Progress, ScheduleConflict, Trouble, Unfit, label,
 };
@@ -17,7 +18,7 @@ const REQUEST_PATIENCE_MS: u64 = 5_000;
 const REPAIR: &str = "run the --health-cmd there, and repair what it checks";
 /// How `gms cron` begins the detail of a job whose line names no user. The user's name follows.
 #[doc(hidden)]
-pub const RUNS_AS: &str = "runs as ";
+pub const RUNS_AS: &str = internal::RUNS_AS;
 
 pub(super) fn of(view: &View, role: &str, job: &JobStatus<'_>, now_ms: u64) -> Vec<Warning> {
     if let Some(name) = role.strip_prefix(CRONTAB_PREFIX) {
@@ -107,7 +108,10 @@ impl Problems {
     /// What the job's hosts have found wrong with themselves.
     fn troubles(&mut self, job: &JobStatus<'_>) {
         let Self { name, argument, list, .. } = self;
-        let having = |trouble| hosts(job, |it| it.report.failing && it.report.trouble() == Some(trouble));
+        let having = |trouble: Trouble| {
+            let failing = serving(job).filter(|(_, it)| it.report.failing);
+            words::some(failing.filter_map(|(member, it)| words::host_with(member, it, |it| it == trouble)))
+        };
         let (lacking, lapsing) = (having(Trouble::NoProgram), having(Trouble::Lapse));
         if !lacking.is_empty() {
             let next = format!(
@@ -119,11 +123,9 @@ impl Problems {
             let next = "if gms got no CPU time, raise or remove the job's CPU limit; if not, repair that host's network";
             list.push(warning("turns_lapsing", &format!("{name} keeps being stopped on {lapsing}"), next));
         }
+        let staying = job.candidacies.iter().filter(|(member, _)| !member.drains);
         let broken =
-            job.candidacies.iter().filter(|(member, it)| !member.drains && words::has_broken_alarm(it));
-        let broken = words::some(broken.filter_map(|(member, it)| {
-            Some(format!("{} ({})", words::host(member, it), it.report.detail.as_ref()?))
-        }));
+            words::some(staying.filter_map(|(member, it)| words::host_with(member, it, words::is_alarm)));
         if !broken.is_empty() {
             let next =
                 "repair that command there; then run systemctl reload gms-cron, or restart the job's gms";
@@ -136,7 +138,7 @@ impl Problems {
         let users = job
             .candidacies
             .iter()
-            .filter_map(|(member, it)| Some((it.report.detail.as_ref()?.strip_prefix(RUNS_AS)?, member, it)));
+            .filter_map(|(member, it)| Some((Findings::of(&it.report).user.as_deref()?, member, it)));
         // A host that has no name for the user reports its number, and "0" may well be "root".
         let is_name = |user: &str| user.parse::<u32>().is_err();
         let has_names = users.clone().any(|it| is_name(it.0));
@@ -165,7 +167,7 @@ impl Problems {
         }
         let failing = hosts(job, |it| it.report.failing && !is_explained(it));
         if !failing.is_empty() && job.state != JobState::Failing {
-            // Among very many jobs, a report may have lost the detail that names its trouble.
+            // Among very many jobs, a report of release 0.1.5 may have lost its trouble.
             let how = if job.restarts() == 0 { "does not work" } else { "has just failed repeatedly" };
             let what = format!("{name} {how} on {failing}");
             list.push(warning("candidate_failing", &what, MEND_PROGRAM));
@@ -326,8 +328,7 @@ fn wrong_line(view: &View, job: &JobStatus<'_>) -> Option<String> {
 
 /// Whether [`Problems::troubles`] says why the candidate fails.
 fn is_explained(candidacy: &Candidacy) -> bool {
-    candidacy.report.failing
-        && matches!(candidacy.report.trouble(), Some(Trouble::NoProgram | Trouble::Lapse))
+    candidacy.report.failing && Findings::of(&candidacy.report).troubles().any(|it| !words::is_alarm(it))
 }
 
 fn is_unhealthy(candidacy: &Candidacy) -> bool {
@@ -336,11 +337,15 @@ fn is_unhealthy(candidacy: &Candidacy) -> bool {
 
 /// The candidates in this trouble. It is expected of a host that is drained for maintenance.
 fn hosts(job: &JobStatus<'_>, has_trouble: impl Fn(&Candidacy) -> bool) -> String {
-    let owner = job.owner.map(|owner| owner.id);
-    let serving = job.candidacies.iter().filter(|(member, _)| !member.drains || owner == Some(member.id));
     words::some(
-        serving.filter(|(_, it)| has_trouble(it)).map(|(member, it)| words::host_in_trouble(member, it)),
+        serving(job).filter(|(_, it)| has_trouble(it)).map(|(member, it)| words::host_in_trouble(member, it)),
     )
+}
+
+/// The candidates that have the job, or may get it.
+fn serving<'a>(job: &'a JobStatus<'a>) -> impl Iterator<Item = &'a (&'a gms_core::Member, Candidacy)> {
+    let owner = job.owner.map(|owner| owner.id);
+    job.candidacies.iter().filter(move |(member, _)| !member.drains || owner == Some(member.id))
 }
 
 fn warning(kind: &str, what: &str, next: &str) -> Warning {

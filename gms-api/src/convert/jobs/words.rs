@@ -1,7 +1,8 @@
 //! Parts of the sentences about jobs.
 
+use gms_core::internal::Findings;
 use gms_core::member::Member;
-use gms_core::roles::{Candidacy, Cause, Gap, Outcome, Run, Trouble, Unfit};
+use gms_core::roles::{Candidacy, Cause, Gap, Outcome, Report, Run, Trouble, Unfit};
 
 use crate::JobResult;
 
@@ -28,13 +29,35 @@ pub(super) fn host_in_trouble(member: &Member, candidacy: &Candidacy) -> String 
             .map(|code| format!("exit {code}"))
     };
     // A broken alarm has a problem of its own, and explains no other.
-    let detail = if has_broken_alarm(candidacy) { None } else { report.detail.clone() };
+    let detail = if report.trouble().is_some_and(is_alarm) { None } else { report.detail.clone() };
     let detail = detail.or_else(exit).map(|detail| format!(" ({detail})"));
     host(member, candidacy) + &detail.unwrap_or_default()
 }
 
-pub(super) fn has_broken_alarm(candidacy: &Candidacy) -> bool {
-    matches!(candidacy.report.trouble(), Some(Trouble::NoAlarm | Trouble::Notice | Trouble::Mail))
+pub(super) const fn is_alarm(trouble: Trouble) -> bool {
+    matches!(trouble, Trouble::NoAlarm | Trouble::Notice | Trouble::Mail)
+}
+
+/// Describes one of a report's troubles. The detail may be about another, or have been dropped.
+pub(super) fn trouble(report: &Report, trouble: Trouble) -> &str {
+    match trouble {
+        _ if report.trouble() == Some(trouble) => report.detail.as_deref().unwrap_or_default(),
+        Trouble::NoProgram => trouble.words(),
+        Trouble::Lapse => "its turn lapsed",
+        Trouble::NoAlarm => "there is no program for its alarm",
+        Trouble::Notice => "its on-failure has failed",
+        Trouble::Mail => "its sendmail has failed",
+    }
+}
+
+/// A host with its worst trouble of some kind, if it has one.
+pub(super) fn host_with(
+    member: &Member,
+    it: &Candidacy,
+    is_wanted: impl Fn(Trouble) -> bool,
+) -> Option<String> {
+    let worst = Findings::of(&it.report).troubles().find(|trouble| is_wanted(*trouble))?;
+    Some(format!("{} ({})", host(member, it), trouble(&it.report, worst)))
 }
 
 /// How long ago something happened: `3 s ago`, `5 min ago`.

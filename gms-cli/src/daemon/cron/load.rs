@@ -56,8 +56,8 @@ pub(super) fn load(args: &CronArgs) -> Loaded {
 struct Loader<'a> {
     args: &'a CronArgs,
     loaded: Loaded,
-    /// Each wrong file, and what is wrong. The whole cluster sees this, so it quotes nothing.
-    summaries: Vec<(String, String)>,
+    /// Each wrong file, and its first wrong line or other fault. The whole cluster sees this, so it quotes nothing.
+    summaries: Vec<(String, Result<usize, &'static str>)>,
     accounts: BTreeMap<Option<String>, Result<Arc<Account>, String>>,
     bytes: u64,
     /// Also counts those that this host can't run, because looking up a user takes long.
@@ -89,7 +89,7 @@ impl Loader<'_> {
             self.warn(path, "is ignored, as by Debian's cron: a crontab is a file with only letters, digits, - and _ in its name");
             if paths::has_jobs(path) {
                 let file = format!("{name}/{}", escape(&paths::name(path)));
-                self.summaries.push((file, "its jobs are ignored until it is renamed".into()));
+                self.summaries.push((file, Err("its jobs are ignored until it is renamed")));
             }
         }
         Source { files, name, is_folder: true, state }
@@ -217,14 +217,14 @@ impl Loader<'_> {
         if file.mistakes.len() > MISTAKES_SHOWN {
             mistakes.push(format!("and {} more", file.mistakes.len() - MISTAKES_SHOWN));
         }
-        let summary = |first: &Remark| (file.name.clone(), format!("line {} is wrong", first.line));
+        let summary = |first: &Remark| (file.name.clone(), Ok(first.line));
         self.summaries.extend(file.mistakes.first().map(summary));
     }
 
     fn refuse(&mut self, path: &Path, name: &str, error: &io::Error) -> FileState {
         let path = path.to_string_lossy();
         self.loaded.mistakes.push(format!("{} can't be used as a crontab: {error}", escape(&path)));
-        self.summaries.push((name.into(), "the file can't be used".into()));
+        self.summaries.push((name.into(), Err("the file can't be used")));
         FileState::Refused(error.to_string())
     }
 
@@ -237,12 +237,7 @@ impl Loader<'_> {
         if self.args.time_zone.is_none() && roster.tasks.values().any(|task| task.entry.has_default_zone()) {
             roster.warnings.extend(zone::doubt());
         }
-        roster.mistake = match &self.summaries[..] {
-            [] => None,
-            [(_, what)] if roster.is_one_file() => Some(what.clone()),
-            [(file, what)] => Some(format!("{file}: {what}")),
-            [(file, what), ..] => Some(format!("{} files, such as {file}: {what}", self.summaries.len())),
-        };
+        roster.mistake = gms_core::internal::Mistake::write(&self.summaries, !roster.is_one_file());
         self.loaded
     }
 }

@@ -23,8 +23,6 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 /// The pause before a retry is at least this many times as long as the last reading took.
 const RETRY_FACTOR: u32 = 10;
-/// The cluster keeps this much of what is wrong with a crontab.
-const DETAIL_BYTES_MAX: usize = 100;
 
 /// Reads the files. The receiver gets each later version.
 pub(super) fn start(args: &CronArgs) -> Result<watch::Receiver<Roster>, Failure> {
@@ -86,10 +84,9 @@ fn tell_how_to_check(args: &CronArgs, mut roster: Roster) -> Roster {
             args.paths().filter(|path| path.exists()).filter_map(|path| std::path::absolute(path).ok());
         let paths: Vec<_> =
             paths.filter_map(|path| Some(shlex::try_quote(path.to_str()?).ok()?.into_owned())).collect();
-        let whole =
-            format!("{mistake}; --check {}{}", if args.system { "--system " } else { "" }, paths.join(" "));
-        if whole.len() <= DETAIL_BYTES_MAX && !paths.is_empty() {
-            *mistake = whole;
+        if !paths.is_empty() {
+            let check = format!("{}{}", if args.system { "--system " } else { "" }, paths.join(" "));
+            gms_core::internal::Mistake::add_check(mistake, &check);
         }
     }
     roster

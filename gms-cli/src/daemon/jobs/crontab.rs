@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use gms_core::internal::Reload;
 use gms_core::worker::{CrontabCopy, CrontabEdit, CrontabReport, Finish, JobId, JobInput};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -33,7 +34,6 @@ struct Crontab {
 struct Line {
     id: JobId,
     job: Arc<Job>,
-    report: CrontabReport,
 }
 
 /// Runs the driver, with the jobs of the crontab if its main job stands for one.
@@ -83,31 +83,23 @@ impl Crontab {
         let (mut copy, reports) = self.reports(roster);
         copy.edit = self.note_edit(roster);
         driver.tell(MAIN, JobInput::Crontab(copy.clone()));
-        driver.tell(
-            MAIN,
-            JobInput::Detail(mistake.clone().map_or_else(|| Ok(format!("version {version:08x}")), Err)),
-        );
+        driver.reload(MAIN, Reload::Version(mistake.clone().map_or(Ok(*version), Err)));
         self.lines.retain(|name, line| {
             if !tasks.contains_key(name) {
-                // A cluster with older members forgets a job only when it is asked to.
-                driver.tell(
-                    line.id,
-                    if copy.vouches_for(&line.report) { JobInput::Remove } else { JobInput::Retire },
-                );
+                driver.reload(line.id, Reload::LineGone(copy.clone()));
             }
             tasks.contains_key(name)
         });
         for (name, report) in reports {
             let task = &tasks[&name];
-            if let Some(line) = self.lines.get_mut(&name).filter(|line| line.job.adopt(task)) {
-                driver.tell(line.id, JobInput::Crontab(report.clone()));
+            if let Some(line) = self.lines.get(&name).filter(|line| line.job.adopt(task)) {
+                driver.tell(line.id, JobInput::Crontab(report));
                 driver.refresh(line.id);
-                line.report = report;
             } else {
                 let mut job = self.parent.of_line(task, self.mailer.clone());
-                job.spec.crontab = Some(report.clone().into());
+                job.spec.crontab = Some(report.into());
                 let job = Arc::new(job);
-                self.lines.insert(name, Line { id: driver.add(Arc::clone(&job)), job, report });
+                self.lines.insert(name, Line { id: driver.add(Arc::clone(&job)), job });
             }
         }
         self.report_users(driver, roster);
@@ -120,8 +112,7 @@ impl Crontab {
             return;
         }
         for (name, task) in roster.tasks.iter().filter(|(_, task)| task.entry.user.is_none()) {
-            let detail = format!("{}{}", gms_api::convert::RUNS_AS, task.account.name);
-            driver.tell(self.lines[name].id, JobInput::Detail(Ok(detail)));
+            driver.reload(self.lines[name].id, Reload::RunsAs(task.account.name.clone()));
         }
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gms_api::RunOutput;
+use gms_core::internal::Reload;
 use gms_core::roles::Trouble;
 use gms_core::worker::{Call, Finish, Input, JobId, JobInput, JobOutput, Members, Output, Request, Worker};
 use gms_core::{Timestamp, clock};
@@ -140,6 +141,11 @@ impl Driver {
 
     pub(super) fn tell(&mut self, id: JobId, input: JobInput) {
         self.handle(Input::Job(id, input));
+    }
+
+    pub(super) fn reload(&mut self, id: JobId, reload: Reload) {
+        reload.apply(&mut self.worker, clock::now(), id);
+        self.handle(Input::Timeout);
     }
 
     /// Returns when all jobs and their processes have ended. It is cancel safe.

@@ -12,7 +12,9 @@ use std::time::Duration;
 use gms_api::client::{Client, ErrorKind};
 use gms_api::{Claim, ClaimRequest, ClaimTurns, RenewalRequest, Report, StoppedTurn, TurnId};
 use gms_core::clients::ClaimId;
-use gms_core::worker::{Answer, CRONTABS_SINCE, Call, Input, Obstacle, Reason, Renewal, Renewed, Request};
+use gms_core::internal::must_forget;
+use gms_core::wire::WireVersion;
+use gms_core::worker::{Answer, Call, Input, Obstacle, Reason, Renewal, Renewed, Request};
 use gms_core::{ClaimError, Timestamp, Token, clock};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
@@ -23,7 +25,7 @@ use crate::args::{At, Secret};
 use crate::daemon::guard::Watches;
 use crate::exit::Failure;
 use crate::remote;
-use answers::{drop_crontab, obstacle, released, status};
+use answers::{drop_newest_field, obstacle, released, status};
 
 /// So many calls of one kind go to a member at once. Each connection costs memory here and there.
 const CALLS_MAX: usize = 32;
@@ -203,11 +205,11 @@ impl Remote {
             }
             Call::Report(id, report) => {
                 let (id, mut report) = (self.names(id)?.id, Report::from(report));
-                match client.report(&id, report.clone()).await {
-                    Err(error) if drop_crontab(&mut report, &error) => {
-                        client.report(&id, report).await.map(drop)
+                loop {
+                    match client.report(&id, report.clone()).await {
+                        Err(error) if drop_newest_field(&mut report, &error) => {}
+                        answer => break answer.map(drop),
                     }
-                    answer => answer.map(drop),
                 }
             }
             Call::ReleaseBySecret(role, token, secret) => client
@@ -216,7 +218,7 @@ impl Remote {
                 .map(drop),
             Call::ForgetService(role) => client.forget_role(&role).await.map(drop),
             Call::Forget(role) => match client.view().await.map_err(obstacle)?.wire_version {
-                Some(version) if version < CRONTABS_SINCE.0 => client.forget_role(&role).await.map(drop),
+                version if must_forget(version.map(WireVersion)) => client.forget_role(&role).await.map(drop),
                 _ => Ok(()),
             },
         };
@@ -262,7 +264,7 @@ impl Remote {
                 Ok(claim) => return Ok(claim),
                 Err(error) => error,
             };
-            if request.report.as_mut().is_some_and(|report| drop_crontab(report, &error)) {
+            if request.report.as_mut().is_some_and(|report| drop_newest_field(report, &error)) {
                 continue;
             }
             if !is_local && let Some(socket) = self.socket.instead_of(&client, &error).await {

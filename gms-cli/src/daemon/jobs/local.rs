@@ -7,7 +7,8 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use gms_core::clients::ClaimId;
-use gms_core::worker::{Answer, CRONTABS_SINCE, Call, Input, Obstacle, Reason, Request, Status, TurnStatus};
+use gms_core::internal::must_forget;
+use gms_core::worker::{Answer, Call, Input, Obstacle, Reason, Request, Status, TurnStatus};
 use gms_core::{ClaimError, Gms, Role, Token, Turn};
 use gms_http::daemon::RunKeeper;
 use tokio::sync::{mpsc, watch};
@@ -57,7 +58,7 @@ impl Local {
                 let _ =
                     self.claims.remove(&id).expect("a claim is closed once").requests.send(Box::new(request));
             }
-            Call::Forget(_) if self.gms.view().is_none_or(|view| view.wire_version() >= CRONTABS_SINCE) => {
+            Call::Forget(_) if !must_forget(self.gms.view().map(|view| view.wire_version())) => {
                 let _ = inputs.send(Input::Answer(request.id, Ok(Answer::Done)));
             }
             Call::Forget(name) | Call::ForgetService(name) => {

@@ -49,6 +49,23 @@ fn a_host_without_the_program_is_no_standby() {
 }
 
 #[test]
+fn a_hundred_jobs_leave_a_host_without_programs() {
+    let host = Host::start();
+    host.expect("mkdir b c; ln -s /bin/true b/private", 0, "");
+    let jobs: String = (0..100).map(|n| format!("# gms: name=x{n}\n@yearly private\n")).collect();
+    let start = |name: &str, priority: i32| {
+        host.crontab(&format!("{name}/tab"), &format!("PATH={}\n{jobs}", host.file(name)));
+        host.spawn(&format!("gms cron {name}/tab --priority {priority} {}", host.member_flags(name)))
+    };
+    let _hosts = [start("c", 1), start("b", 0)];
+    wait_until("b has all jobs, though c is preferred", || {
+        let has_moved =
+            |role: &&Value| role["owner"] == "b" && role["job"]["problems"][0]["kind"] == "program_missing";
+        host.member.get("/v1/roles")["roles"].as_array().unwrap().iter().filter(has_moved).count() == 100
+    });
+}
+
+#[test]
 fn a_service_misses_its_program_and_runs_on() {
     let host = Host::start();
     host.expect(r#"printf '#!/bin/sh\neval "$WORK"' > work; chmod +x work"#, 0, "");

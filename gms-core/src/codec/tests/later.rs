@@ -138,7 +138,7 @@ fn extensions() -> Vec<Example> {
         last_exit: Some(3),
         failing: true,
         stopped: false,
-        crontab: None,
+        ..Report::default()
     };
     let (label, schedule) = (Some("label".into()), Some("@daily".into()));
     let request = RoleRequest {

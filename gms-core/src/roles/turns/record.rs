@@ -132,7 +132,8 @@ impl Turns {
         // Up to `WISHES_MAX` crontab roles are exempt from the trimming below. Their details are
         // the only way for status reports to show an error in a crontab file.
         let mut crontabs = 0..WISHES_MAX;
-        // Jobs with a trouble on their host get the places that the crontabs leave.
+        // Jobs with a trouble on their host get the places that the crontabs leave, because
+        // release 0.1.5 knows a trouble only by its detail.
         let mut troubled =
             wishes.iter().filter(|wish| wish.role.starts_with(CRONTAB_PREFIX)).count()..WISHES_MAX;
         for (index, all) in &described {
@@ -140,12 +141,13 @@ impl Turns {
             // each, without their descriptive texts.
             let is_crowded = described.len() > WISHES_MAX
                 && !(wishes[*index].role.starts_with(CRONTAB_PREFIX) && crontabs.next().is_some())
-                && !(all.iter().any(|it| it.report.trouble().is_some()) && troubled.next().is_some());
+                && !(all.iter().any(|it| it.report.findings.troubles != 0) && troubled.next().is_some());
             let mut candidates = all[..if is_crowded { all.len().min(2) } else { all.len() }].to_vec();
             if is_crowded {
-                candidates
-                    .iter_mut()
-                    .for_each(|candidacy| (candidacy.label, candidacy.report.detail) = (None, None));
+                for Candidacy { label, report, .. } in &mut candidates {
+                    (*label, report.detail, report.findings.user) = (None, None, None);
+                    planted!(TroublesGoWithDetails => report.findings.troubles = 0);
+                }
             }
             requests.by_wish.entry(*index).or_default().candidates = Some(candidates);
         }

@@ -4,16 +4,14 @@
 //! that is out of contact rechecks its routes and resolves the seeds' names. An incarnation (one
 //! member id) is tied to its address, so after a change the member rejoins under a new id.
 //!
-//! The hard case is a reused address. A process gets a *seat*, one of the cluster's votes, if that
-//! seed's name resolves to it. With stale DNS, a member that has moved could take the vote of a
-//! seed that still runs elsewhere. So it stays out while another seed's name resolves to its new
-//! address.
+//! The new address may have been a seed's. `engine/seat_guard.rs` decides whether the member waits.
 
 mod fallback;
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use crate::engine::seat_guard::wait_for_seed_name;
 use crate::event::{State, StopReason};
 use crate::io::{Command, Input, Update};
 use crate::member::Endpoint;
@@ -44,12 +42,6 @@ pub(super) struct Addresses {
     since: Timestamp,
     /// Since when the host has lacked it.
     lost_since: Option<Timestamp>,
-    /// The last seat that this process held.
-    seat: Option<SeedName>,
-    /// Whether the process changed its address after joining, and has not started to rejoin yet.
-    has_moved: bool,
-    /// Whether the process still has the address with which it started.
-    is_first: bool,
     choice: Choice,
     fallback: Fallback,
     /// The address from which the transport sends, if the host has the member's address.
@@ -67,9 +59,6 @@ impl Addresses {
             is_urgent: true,
             since: now,
             lost_since: None,
-            seat: None,
-            has_moved: false,
-            is_first: true,
             choice: Choice::Listed,
             fallback: Fallback::default(),
             source: None,
@@ -94,7 +83,7 @@ impl Driver {
     /// Rechecks routes and names, if that is due.
     //= docs/protocol.md#wr-11
     pub(super) fn follow_addresses(&mut self, now: Timestamp) {
-        self.note_seat(now);
+        self.check_new_seat(now);
         if now < self.addresses.next_check {
             return;
         }
@@ -148,23 +137,14 @@ impl Driver {
 
     /// Postpones the rejoin while another seed's name resolves to the new address. Returns whether
     /// it did.
-    //= docs/protocol.md#wr-11
     pub(super) fn waits_for_name(&mut self, now: Timestamp) -> bool {
         let addr = self.engine.setup().endpoint.addr;
-        let leads_here = |name: &&SeedName| {
-            self.addresses.seat.as_ref() != Some(*name) && self.resolver.all_of(name).contains(&addr)
-        };
-        let names = self.engine.node().seeds().names();
-        let other_seed = if self.addresses.has_moved { names.iter().find(leads_here) } else { None };
-        let Some(name) = other_seed else {
-            self.addresses.has_moved = false;
-            return false;
-        };
+        let leads_to = |name: &SeedName, addr: SocketAddr| self.resolver.all_of(name).contains(&addr);
+        let Some((name, _)) = wait_for_seed_name(&mut self.engine, now, leads_to) else { return false };
         self.addresses.warn(format!(
             "this member's new address {addr} is that of seed {name}, so it stays out until that changes: if it is to \
              replace that seed, stop the seed and restart this member"
         ));
-        self.engine.postpone_rejoin(now + CHECK_INTERVAL);
         true
     }
 
@@ -187,22 +167,14 @@ impl Driver {
         reason
     }
 
-    /// Records a newly acquired seat. If the member's address is outdated, it changes the address
-    /// instead.
-    fn note_seat(&mut self, now: Timestamp) {
-        let seat = &self.engine.node().me().seat;
-        if seat.is_none() || *seat == self.addresses.seat || self.engine.node().view().is_none() {
-            return;
-        }
-        let is_lost = self.follows_routes && advertise::is_lost(self.me.endpoint.addr);
-        if is_lost && let Some(endpoint) = self.endpoint_by_routes() {
-            // A host that booted offline is only now getting its first real address. Clear
-            // `has_moved`, so that `waits_for_name` doesn't keep it out of the cluster.
-            let has_booted = self.addresses.is_first && self.me.endpoint.addr.ip().is_loopback();
+    /// Changes an outdated address before the member settles into a new seat with it.
+    fn check_new_seat(&mut self, now: Timestamp) {
+        if self.engine.has_new_seat()
+            && self.follows_routes
+            && advertise::is_lost(self.me.endpoint.addr)
+            && let Some(endpoint) = self.endpoint_by_routes()
+        {
             self.move_to(now, endpoint);
-            self.addresses.has_moved &= !has_booted;
-        } else {
-            self.addresses.seat.clone_from(seat);
         }
     }
 
@@ -270,14 +242,7 @@ impl Driver {
     fn move_to(&mut self, now: Timestamp, endpoint: Endpoint) {
         self.handle_input(now, Input::AddressChanged(endpoint));
         self.resolver.set_advertised(endpoint.addr);
-        let (seat, choice) = (self.addresses.seat.take(), self.addresses.choice);
-        self.addresses = Addresses {
-            seat,
-            choice,
-            has_moved: self.engine.has_joined(),
-            is_first: false,
-            ..Addresses::new(now)
-        };
+        self.addresses = Addresses { choice: self.addresses.choice, ..Addresses::new(now) };
         self.update_source();
         self.transport.reconnect();
     }

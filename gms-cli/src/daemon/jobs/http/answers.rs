@@ -42,10 +42,11 @@ pub(super) fn released(answer: Result<Released, Error>) -> Result<Answer, Obstac
     }
 }
 
-/// A member of 0.1.3 refuses a report with a field that it does not know. Returns whether to send the report again.
-pub(super) fn drop_crontab(report: &mut Report, error: &Error) -> bool {
+/// An older member refuses a report with a field that it does not know. Drops the newest, and
+/// returns whether to send the report again.
+pub(super) fn drop_newest_field(report: &mut Report, error: &Error) -> bool {
     matches!(&error.kind, ErrorKind::Refused(problem) if problem.status == 422)
-        && report.crontab.take().is_some()
+        && report.findings.take().or_else(|| report.crontab.take()).is_some()
 }
 
 pub(super) fn obstacle(error: Error) -> Obstacle {

@@ -1,0 +1,54 @@
+//! Decides when a member that shuts down may leave the cluster.
+//!
+//! A member *drains* to ask its jobs to stop, and waits for a view (the agreed cluster state) in
+//! which it owns no role. Its jobs may run only while it has a *lease*, which a majority of the
+//! seeds (the voting members) renews.
+//!
+//! The hard case is a whole cluster that stops at once. Idle seeds would leave first, and so cancel
+//! the jobs that others are finishing. So each member first waits for the view that shows its own
+//! drain. Views are ordered, so a seed sees there whether the seeds that don't drain are still a
+//! majority. If they are not, it stays until all draining owners have finished.
+
+use crate::member::{Member, MemberId};
+use crate::time::Timestamp;
+use crate::view::View;
+
+/// The wait between a member's drain and its leave.
+#[derive(Clone, Copy, Debug)]
+pub struct Shutdown {
+    me: MemberId,
+    /// Signals reach the members at slightly different times. Until then, an owner that does not
+    /// drain may still start to.
+    gathers_until: Timestamp,
+}
+
+impl Shutdown {
+    /// Starts the wait of a member that has just asked to drain.
+    pub fn new(now: Timestamp, me: MemberId, view: &View) -> Self {
+        Self { me, gathers_until: now + view.timing().member_timeout / 4 }
+    }
+
+    /// Whether the member may leave. Ask again with each view, and at [`Self::poll_timeout`].
+    pub fn may_leave(&self, now: Timestamp, view: Option<&View>) -> bool {
+        let Some(view) = view else { return true };
+        let is_awaited = |owner: &Member| owner.drains || now < self.gathers_until;
+        // A view from before our own drain can't tell whether the cluster needs our vote.
+        drains(view, &self.me) && !dependants(view, self.me).any(is_awaited)
+    }
+
+    /// Returns when the answer may change without a new view.
+    pub fn poll_timeout(&self, now: Timestamp) -> Option<Timestamp> {
+        (now < self.gathers_until).then_some(self.gathers_until)
+    }
+}
+
+fn drains(view: &View, member: &MemberId) -> bool {
+    view.member(member).is_some_and(|member| member.drains)
+}
+
+/// Returns the owners whose turns may end if `me` leaves now.
+fn dependants(view: &View, me: MemberId) -> impl Iterator<Item = &Member> {
+    let is_needed = view.is_holder(&me) && !view.is_majority(|id| *id != me && !drains(view, id));
+    let owners = view.roles().iter().filter_map(|role| view.member(&role.member()?));
+    owners.filter(move |owner| is_needed || owner.id == me)
+}

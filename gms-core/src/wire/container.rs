@@ -1,0 +1,63 @@
+//! The last extension of a member's record, which holds all that later releases add.
+//!
+//! A *record* is a member's entry in the view. Released builds reject one with more than eight
+//! extensions (numbered byte strings), and seven have a meaning. So the eighth is a container of
+//! *fields*, each with a tag, a length and a value. Readers skip the tags that they don't know.
+//!
+//! Its first field has a bit for each [`Capability`].
+
+use super::v2::find;
+use super::v3::{fields, value_of, write_field};
+
+const CONTAINER: u8 = 8;
+const CAPABILITIES: u8 = 1;
+
+/// What one member can do, whichever wire version its cluster uses. The value is its bit.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Capability {
+    /// It knows the question with which another member's status asks for its report.
+    Surveys = 1,
+    /// It expects no heartbeats from a new, distant peer at first.
+    PhaseIn = 2,
+}
+
+/// Returns the container of this build's records.
+//= docs/protocol.md#wr-31
+pub(crate) fn of_this_build() -> (u8, Vec<u8>) {
+    let mut bytes = Vec::new();
+    write_field(&mut bytes, CAPABILITIES, Some(Capability::Surveys as u64 | Capability::PhaseIn as u64));
+    (CONTAINER, bytes)
+}
+
+/// Whether a record with these extensions, and this name of its build, has the capability.
+pub(crate) fn has(extensions: &[(u8, Vec<u8>)], build: &str, capability: Capability) -> bool {
+    let mut fields = fields(find(extensions, CONTAINER).unwrap_or_default());
+    let bits = fields.find(|(tag, _)| *tag == CAPABILITIES).and_then(|(_, field)| value_of::<u64>(field));
+    match (bits, capability) {
+        (Some(bits), _) => bits & capability as u64 != 0,
+        // Release 0.1.5 can do both, but only its name says so.
+        (None, Capability::Surveys | Capability::PhaseIn) => {
+            build.split(['.', '-', '+']).map_while(|part| part.parse::<u32>().ok()).ge([0, 1, 5])
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    //= docs/protocol.md#wr-31
+    fn bits_override_the_name_of_a_build() {
+        assert_eq!(of_this_build(), (8, vec![1, 1, 3]));
+        for (container, build, expected) in [
+            (&[1, 1, 3][..], "nightly", [true, true]),
+            (&[99, 2, 0, 0, 1, 1, 0x42], "0.2.0", [false, true]),
+            (&[], "0.1.5+abc", [true, true]),
+            (&[1, 9], "0.1.4", [false, false]),
+        ] {
+            let has = |capability| has(&[(8, container.to_vec())], build, capability);
+            assert_eq!([Capability::Surveys, Capability::PhaseIn].map(has), expected, "{build}");
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! Writes and reads the English in which release 0.1.5 exchanges facts about a job's host.
+//!
+//! That release has no [`Findings`]. It puts one fact into a report's `detail`, such as "runs as
+//! root", and its rules match those words. Mixed clusters must keep working, so this build writes
+//! the same words, and turns them into types when they arrive. They can never change.
+//!
+//! A detail holds only one fact, and a member with many jobs drops it. So findings also have bytes
+//! of their own, which travel whenever the words don't say it all.
+
+use crate::model::candidacy::{DETAIL_BYTES_MAX, Findings, Report, Trouble};
+
+use super::decode::{read_value, value_bytes};
+
+/// How the detail of a job begins if its line names no user. The user's name follows.
+pub const RUNS_AS: &str = "runs as ";
+const VERSION: &str = "version ";
+const CHECK: &str = "; --check ";
+const IS_WRONG: &str = " is wrong";
+const SEVERAL_FILES: &str = " files, such as ";
+
+impl Trouble {
+    /// Returns how its detail begins.
+    pub const fn words(self) -> &'static str {
+        match self {
+            Self::NoProgram => "its program can't be started",
+            Self::Lapse => "its turn lapsed: ",
+            Self::NoAlarm => "there is no program for ",
+            Self::Notice => "its on-failure ",
+            Self::Mail => "its sendmail ",
+        }
+    }
+}
+
+impl Report {
+    /// Returns the trouble that its detail names.
+    #[doc(hidden)]
+    pub fn trouble(&self) -> Option<Trouble> {
+        let detail = self.detail.as_ref()?;
+        Trouble::ALL.into_iter().find(|trouble| detail.starts_with(trouble.words()))
+    }
+}
+
+impl Findings {
+    /// Returns the detail for a host without troubles.
+    pub(crate) fn words(&self) -> Option<String> {
+        let user = self.user.as_ref().map(|user| format!("{RUNS_AS}{user}"));
+        user.or_else(|| Some(format!("{VERSION}{:08x}", self.crontab_version?)))
+    }
+
+    fn from_words(report: &Report) -> Self {
+        let after = |start: &str| report.detail.as_ref()?.strip_prefix(start);
+        let mut findings = Self {
+            troubles: 0,
+            user: after(RUNS_AS).map(String::from),
+            crontab_version: after(VERSION)
+                .filter(|digits| digits.len() == 8)
+                .and_then(|digits| u32::from_str_radix(digits, 16).ok()),
+        };
+        report.trouble().into_iter().for_each(|trouble| findings.add(trouble));
+        findings
+    }
+
+    /// Encodes a report's findings, unless its detail says as much.
+    //= docs/protocol.md#wr-30
+    pub fn write(report: &Report) -> Option<Vec<u8>> {
+        let Self { troubles, user, crontab_version } = &report.findings;
+        (report.findings != Self::NONE && report.findings != Self::from_words(report))
+            .then(|| value_bytes(&(troubles, user, crontab_version)))
+    }
+
+    /// Gives a report that has arrived its findings: those in `bytes`, or else those in its detail.
+    pub fn read(report: &mut Report, bytes: Option<&[u8]>) {
+        report.findings = match bytes.and_then(read_value) {
+            Some(((troubles, user, crontab_version), _)) => Self { troubles, user, crontab_version },
+            None => Self::from_words(report),
+        };
+    }
+}
+
+/// What is wrong with one host's copy of a crontab. It travels as a detail.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Mistake<'a> {
+    /// The text for people.
+    pub what: &'a str,
+    /// If only one file is wrong: its first wrong line.
+    pub line: Option<u32>,
+    /// That file, if the crontab has several.
+    pub file: Option<&'a str>,
+    /// The flags and paths with which `gms cron --check` shows the mistake.
+    pub check: Option<&'a str>,
+}
+
+impl<'a> Mistake<'a> {
+    /// Reads the report of the role that stands for a crontab.
+    pub fn of(report: &'a Report) -> Option<Self> {
+        let detail = report.detail.as_deref().filter(|_| report.failing)?;
+        let (what, check) = detail.split_once(CHECK).map_or((detail, None), |it| (it.0, Some(it.1)));
+        let (file, place) = what.split_once(": ").map_or((None, what), |it| (Some(it.0), it.1));
+        let line = place.strip_prefix("line ").and_then(|it| it.strip_suffix(IS_WRONG)?.parse().ok());
+        let is_one_file = !what.contains(SEVERAL_FILES);
+        let (line, file) = if is_one_file { (line, file) } else { (None, None) };
+        Some(Self { what, line, file, check })
+    }
+
+    /// Writes the detail for these files, each with its first wrong line, or what else is wrong.
+    pub fn write(files: &[(String, Result<usize, &str>)], names_file: bool) -> Option<String> {
+        let (file, line) = files.first()?;
+        let what = line.map_or_else(String::from, |it| format!("line {it}{IS_WRONG}"));
+        Some(match files.len() {
+            1 if !names_file => what,
+            1 => format!("{file}: {what}"),
+            count => format!("{count}{SEVERAL_FILES}{file}: {what}"),
+        })
+    }
+
+    /// Adds [`check`](Self::check) to such a detail. Half a command is no use, so it must fit whole.
+    pub fn add_check(detail: &mut String, check: &str) {
+        if detail.len() + CHECK.len() + check.len() <= DETAIL_BYTES_MAX {
+            detail.extend([CHECK, check]);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn arrived(detail: Option<&str>, bytes: Option<&[u8]>) -> Report {
+        let mut report = Report { detail: detail.map(String::from), failing: true, ..Report::default() };
+        Findings::read(&mut report, bytes);
+        report
+    }
+
+    #[test]
+    //= docs/protocol.md#wr-30
+    fn findings_have_bytes_where_words_are_missing() {
+        for (detail, bytes) in [
+            ("its program can't be started", &[1, 0, 0][..]),
+            ("its sendmail exited with code 1", &[16, 0, 0]),
+            ("runs as al", &[0, 1, 2, b'a', b'l', 0]),
+            ("version 0000002a", &[0, 0, 1, 42]),
+        ] {
+            let old = arrived(Some(detail), None);
+            assert_eq!(Findings::write(&old), None);
+            assert!(old.trouble().is_some() || old.findings.words() == old.detail);
+            let trimmed = Report { detail: None, ..old };
+            assert_eq!(Findings::write(&trimmed).as_deref(), Some(bytes));
+            assert_eq!(arrived(None, Some(bytes)), trimmed);
+        }
+    }
+
+    #[test]
+    fn mistakes_keep_their_words() {
+        let files = [("a".to_owned(), Ok(3)), ("b".to_owned(), Err("the file can't be used"))];
+        for (files, names_file, what, line, file) in [
+            (&files[..1], false, "line 3 is wrong", Some(3), None),
+            (&files[..1], true, "a: line 3 is wrong", Some(3), Some("a")),
+            (&files[1..], false, "the file can't be used", None, None),
+            (&files[..], true, "2 files, such as a: line 3 is wrong", None, None),
+        ] {
+            let mut detail = Mistake::write(files, names_file).unwrap();
+            Mistake::add_check(&mut detail, "/tab");
+            assert_eq!(detail, format!("{what}; --check /tab"));
+            let report = arrived(Some(&detail), None);
+            assert_eq!(Mistake::of(&report), Some(Mistake { what, line, file, check: Some("/tab") }));
+        }
+    }
+}
