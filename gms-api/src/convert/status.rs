@@ -52,12 +52,22 @@ pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View
         },
         timing: timing(&status.timing),
         members: status.members.iter().map(|row| member(view, row)).collect(),
-        warnings: Some(warnings.iter().map(warning).collect()),
+        warnings: Some(
+            warnings.iter().filter(|it| !blames_tcp_for_silence(status, it)).map(warning).collect(),
+        ),
+        transport: None,
         certificate_expires: None,
         notes: notes(status),
         schedules: view.and_then(schedules).map(String::from),
         unknown: Unknown::default(),
     }
+}
+
+/// Whether a warning says that only UDP works, although the member sends nothing at all.
+fn blames_tcp_for_silence(status: &Status, warning: &event::Warning) -> bool {
+    let event::Warning::OneChannel { member, has_streams: false, .. } = warning else { return false };
+    let patience = status.timing.member_timeout * 3 / 4;
+    status.members.iter().any(|row| row.member.name == *member && row.silent_for > patience)
 }
 
 /// A warning or a note of the view.
@@ -97,12 +107,31 @@ fn planned_waits(view: &view::View) -> impl Iterator<Item = Warning> {
     })
 }
 
+/// A note on a host whose loss would stop the other members, even with all seeds running.
+fn single_point(view: &view::View) -> Option<Warning> {
+    if view.seats() == 1 && view.len() > 1 {
+        let name = &view.holders().flatten().next()?.name;
+        let what = format!("{name} is the only seed, so the cluster stops when it fails.");
+        let next = "stop all members, and start them with the same three hosts in --join; \
+                    if they have a --state-dir, use gms seeds set instead";
+        return Some(warning("one_seed", &what, next));
+    }
+    let ips = || view.holders().flatten().map(|seed| seed.endpoint.addr.ip());
+    // Two seeds have their own note, and a cluster on loopback is only a trial.
+    let ip = ips()
+        .filter(|ip| view.seats() > 2 && !ip.is_loopback())
+        .find(|ip| ips().filter(|it| it == ip).count() * 2 >= view.seats())?;
+    let what = format!("At least half of the seeds run at {ip}, so the cluster stops when that host fails.");
+    Some(warning("seeds_share_host", &what, "give each seed its own host, with gms seeds set"))
+}
+
 fn notes(status: &Status) -> Vec<Warning> {
     let mut notes = Vec::new();
     if status.quorum.seeds_total == 2 {
         let what = "With two seeds, the cluster stops when either fails.";
         notes.push(warning("two_seeds", what, "add a third seed on any small host, with gms seeds set"));
     }
+    notes.extend(status.view.as_deref().filter(|_| !status.is_stale()).and_then(single_point));
     let can_be_durable =
         |view: &&view::View| view.role_marks().any(|(_, it)| it.progress.is_some_and(|it| it.has_orders));
     if status.view.as_deref().filter(can_be_durable).and_then(schedules) == Some(IN_MEMORY) {

@@ -113,7 +113,7 @@ impl Survey {
                 // This seed has joined since the survey began.
                 None if need == Need::Seed && can_reply(status, member) => None,
                 _ => {
-                    unchecked.push(name.clone());
+                    unchecked.push(row);
                     continue;
                 }
             };
@@ -127,20 +127,51 @@ impl Survey {
                 found.links.push(Warning::new("member_unreachable", what, next));
             }
         }
+        for row in std::mem::take(&mut unchecked) {
+            if self.is_lost(row, &reports) {
+                let name = &row.member.name;
+                absent.insert(name);
+                if row.status == MemberStatus::Alive {
+                    let what = format!("{name} has gone silent.");
+                    let next = "check that its host is up and on the network";
+                    found.links.push(Warning::new("member_unreachable", what, next));
+                }
+            } else {
+                unchecked.push(row);
+            }
+        }
         found.links.extend(broken_links(status, &reports, &absent, failover));
         found.problems = keys_differ(&reports).into_iter().chain(carried(own, &reports[1..])).collect();
-        found.unchecked = (!unchecked.is_empty()).then(|| {
-            let what = format!(
-                "Status could not check the links, disks and keys of {}.",
-                some(unchecked.into_iter())
-            );
-            Warning::new(
-                "not_checked",
-                what,
-                "run gms status there; only members from 0.1.5 on that have the HTTP API answer",
-            )
-        });
+        found.unchecked = (!unchecked.is_empty()).then(|| self.note(status, &unchecked));
         found
+    }
+
+    /// Whether a member is silent towards all. That is one problem, and not one for each link.
+    fn is_lost(&self, row: &MemberRow, reports: &[(&Member, &Report)]) -> bool {
+        let seeds = reports.iter().filter(|(member, _)| member.seat.is_some()).count();
+        let missed_by = reports.iter().filter(|(_, it)| it.unheard.contains(&row.member.name)).count();
+        // The reports are from slightly different times, so two are enough.
+        matches!(self.replies.get(&row.member.id.to_string()), Some(Reply::Silent))
+            && missed_by >= seeds.clamp(1, 2)
+    }
+
+    /// The note on the members that gave no report.
+    fn note(&self, status: &Status, unchecked: &[&MemberRow]) -> Warning {
+        let is_unable = |row: &&MemberRow| {
+            !can_reply(status, &row.member)
+                || matches!(self.replies.get(&row.member.id.to_string()), Some(Reply::Unchecked))
+        };
+        let next = if unchecked.iter().any(is_unable) {
+            "run gms status there; only members from 0.1.5 on that have the HTTP API answer"
+        } else {
+            "no report came in time: ask again, or run gms status there"
+        };
+        let names = some(unchecked.iter().map(|row| row.member.name.clone()));
+        Warning::new(
+            "not_checked",
+            format!("Status could not check the links, disks and keys of {names}."),
+            next,
+        )
     }
 }
 

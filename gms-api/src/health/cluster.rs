@@ -83,6 +83,14 @@ pub(super) fn missing_seeds(
 ) {
     let may_lose = view.quorum.may_lose;
     for seed in seeds.seeds.iter().filter(|seed| !seed.reachable && seed.waits != Some(true)) {
+        // A seed that answers can't help while most are down, so repairing its link cures nothing.
+        if view.state == State::Isolated
+            && !seed.misfit
+            && seed.kind() == Some(AnswerKind::Running)
+            && is_minority_left(seeds)
+        {
+            continue;
+        }
         let name = &seed.name;
         let holder = seed.member.as_deref().map_or_else(String::new, |member| format!(" ({member})"));
         let answer = seed.answer.as_deref().unwrap_or("is not in contact");
@@ -126,9 +134,26 @@ pub(super) fn missing_seeds(
             // This may be the first host of a new cluster, which has nothing to recover.
             Warning::new("seed_missing", what, next)
         } else {
-            let way = if is_stuck { "gms recover" } else { "gms seeds set" };
-            Warning::new("seed_missing", what, format!("{next}; if it is gone for good, use {way}"))
+            let way = if is_stuck { way_out(seeds) } else { "use gms seeds set" };
+            Warning::new("seed_missing", what, format!("{next}; if it is gone for good, {way}"))
         });
+    }
+}
+
+/// Whether some seeds run, but no majority.
+fn is_minority_left(seeds: &Seeds) -> bool {
+    let is_down = |kind| matches!(kind, AnswerKind::Silent | AnswerKind::Refused | AnswerKind::Unresolved);
+    let running = seeds.seeds.iter().filter(|seed| !seed.kind().is_some_and(is_down));
+    (1..=seeds.seeds.len() / 2).contains(&running.count())
+}
+
+/// What to do about a lost seed while this member has no majority.
+fn way_out(seeds: &Seeds) -> &'static str {
+    // Recovery needs a seed to continue with, and refuses while a majority runs.
+    if is_minority_left(seeds) {
+        "use gms recover on a seed that is left"
+    } else {
+        "give its name or address to another host, and start the member there"
     }
 }
 

@@ -185,7 +185,30 @@ fn nobody_is_told_to_start_a_seed_that_runs() {
 #[test]
 fn only_a_cluster_that_existed_is_recovered() {
     let mut seeds = seeds();
-    seeds["seeds"][2]["reachable"] = json!(false);
+    for seed in [1, 2] {
+        seeds["seeds"][seed] = json!({ "reachable": false, "answer": "does not answer" });
+    }
     let advises = |history| judged(&view("joining"), &seeds, &history).1.concat().contains("gms recover");
     assert!(!advises(json!({})) && advises(json!({ "views": [{ "joined": ["a"] }] })));
+}
+
+#[test]
+fn recovery_is_advised_only_where_it_works() {
+    let advises = |lost: usize| {
+        let mut seeds = seeds();
+        for seed in 0..lost {
+            seeds["seeds"][seed] = json!({ "reachable": false, "answer": "does not answer" });
+        }
+        judged(&view("isolated"), &seeds, &json!({})).1.concat().contains("gms recover")
+    };
+    assert_eq!([1, 2, 3].map(advises), [false, true, false]);
+}
+
+#[test]
+fn a_fellow_survivor_is_not_missed() {
+    let seed = |name, answer| json!({ "name": name, "reachable": false, "answer": answer });
+    let left = seed("c:1", "is up, in a cluster without a majority");
+    let seeds = json!({ "seeds": [seed("a:1", "does not answer"), seed("b:1", "does not answer"), left] });
+    let said = judged(&view("isolated"), &seeds, &json!({})).1.concat();
+    assert!(said.contains("Seed b:1") && !said.contains("c:1"), "{said}");
 }

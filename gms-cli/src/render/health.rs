@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use gms_api::{Grade, Health, Outage};
+use gms_api::{Grade, Health, Outage, Warning};
 use gms_core::roles::label;
 
 use super::{Paint, words};
+
+/// Most problems of one kind that get their own lines.
+const ALIKE_MAX: usize = 5;
 
 /// The health of a cluster on one screen.
 pub(crate) fn health_text(health: &Health, paint: Paint) -> String {
@@ -55,9 +58,40 @@ pub(crate) fn health_text(health: &Health, paint: Paint) -> String {
         let builds: Vec<String> = builds.iter().map(|(build, count)| format!("{build} ({count})")).collect();
         out.push_str(&format!("\nbuilds       {}: finish the upgrade (gms versions)", builds.join(", ")));
     }
-    out.extend(health.problems.iter().map(|it| advice(&it.what, &it.next, paint)));
+    out.push_str(&problems_text(&health.problems, paint));
     out.extend(health.notes.iter().map(|it| advice(&format!("Note: {}", it.what), &it.next, paint)));
     out
+}
+
+/// Lists the problems by kind. A long run of one kind would push the others off the screen.
+fn problems_text(problems: &[Warning], paint: Paint) -> String {
+    let (mut out, mut rest) = (String::new(), Vec::from_iter(problems));
+    while let Some(first) = rest.first().copied() {
+        let alike: Vec<_> = rest.extract_if(.., |it| it.kind == first.kind).collect();
+        let names: Vec<_> = alike.iter().filter_map(|it| missing_name(it)).collect();
+        if names.len() > ALIKE_MAX {
+            let what =
+                format!("{} members failed and have not come back: {}.", names.len(), words::list(&names));
+            out.push_str(&advice(
+                &what,
+                &format!("gms status --json lists all; for the first: {}", first.next),
+                paint,
+            ));
+            continue;
+        }
+        out.extend(alike.iter().take(ALIKE_MAX).map(|it| advice(&it.what, &it.next, paint)));
+        if alike.len() > ALIKE_MAX {
+            let what = format!("And {} more of this kind ({}).", alike.len() - ALIKE_MAX, first.kind);
+            out.push_str(&advice(&what, "gms status --json lists all", paint));
+        }
+    }
+    out
+}
+
+/// The member that a `member_missing` is about. Problems have no field for that.
+fn missing_name(problem: &Warning) -> Option<String> {
+    let (_, command) = problem.next.split_once("gms why ").filter(|_| problem.kind == "member_missing")?;
+    Some(command.split_once("; then ")?.0.into())
 }
 
 /// What would happen without a host.
@@ -98,4 +132,28 @@ pub(crate) fn outage_text(outage: &Outage, paint: Paint) -> String {
 
 fn advice(what: &str, next: &str, paint: Paint) -> String {
     format!("\n\n{what}\n  {}", paint.dim(&format!("→ {next}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use gms_api::testing::sample;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn like_problems_share_a_line() {
+        let names: Vec<_> = (0..147).map(|n| format!("w{n}")).collect();
+        let view = sample(json!({ "state": "member" }));
+        let history = sample(json!({ "views": [{ "at": "1970-01-01T00:00:00Z", "crashed": names }] }));
+        let health =
+            Health::of(&view, &sample(json!({ "outdated": names })), &sample(json!({})), &history, 0);
+        let text = problems_text(&health.problems, Paint(false));
+        assert!(
+            text.contains("147 members failed and have not come back: w0, w1, w2 and 144 more."),
+            "{text}"
+        );
+        assert!(text.contains("And 142 more of this kind (outdated_seeds)."), "{text}");
+        assert_eq!(text.matches('→').count(), 7, "{text}");
+    }
 }

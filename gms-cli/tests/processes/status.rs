@@ -108,5 +108,6 @@ fn a_first_cluster_gets_advice_that_works() {
     let said = ends_with(1, &["run", "--http", &first.http], &["A second member"]);
     let _second = Guard::piped(gms(&["run"]).args(said.lines().last().unwrap().split_whitespace()));
     expect(&first.http, "status", 0, "members      2");
+    expect(&first.http, "status", 0, "Note: m1 is the only seed");
     expect(&first.http, "tag set zone=a", 0, "a restart undoes this");
 }

@@ -63,6 +63,12 @@ pub struct RoleMark {
 }
 
 impl RoleMark {
+    /// Whether the job is a line of a crontab.
+    #[doc(hidden)]
+    pub const fn is_from_crontab(&self) -> bool {
+        self.listing.is_some() || self.origin.is_some()
+    }
+
     /// Whether the job has left its crontab. Only its state stays, in case it returns.
     pub(crate) fn is_hidden(&self) -> bool {
         self.listing.is_some_and(|it| it.hidden_ms == Some(self.since_ms))

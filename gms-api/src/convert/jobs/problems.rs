@@ -79,11 +79,11 @@ impl Problems {
             JobState::Orphaned => {
                 let last =
                     job.mark.as_ref().and_then(|it| Some(words::reason(it.cause?, it.last_owner.as_ref()?)));
+                let has_line = job.mark.as_ref().is_some_and(|mark| mark.is_from_crontab());
+                let line = if has_line { " or correct its line" } else { "" };
                 ownerless(
                     &format!("{}no candidate is left", last.map(|last| last + ", and ").unwrap_or_default()),
-                    &format!(
-                        "start it again or correct its line, or retire it with gms jobs forget {argument}"
-                    ),
+                    &format!("start it again{line}, or retire it with gms jobs forget {argument}"),
                 )
             }
             JobState::Suspended => warning(

@@ -94,7 +94,9 @@ fn seeds_at_one_address_fail_together() {
         status.view = Some(view::View::founding(founding, members).unwrap().into());
         status.seeds = vec![status.seeds[0].clone(); hosts.len()];
         status.quorum.seeds_needed = hosts.len() / 2 + 1;
-        view("test", &status, &[]).quorum.may_lose
+        let view = view("test", &status, &[]);
+        assert_eq!(view.notes.iter().any(|it| it.kind == "seeds_share_host"), view.quorum.may_lose == 0);
+        view.quorum.may_lose
     };
     assert_eq!([&[1, 2, 3][..], &[1, 2, 2], &[1, 2, 3, 4, 5], &[1, 2, 3, 3, 4]].map(spare), [1, 0, 2, 1]);
 }

@@ -91,7 +91,9 @@ fn a_stopped_service_is_missed_through_restarts() {
     stop(seed);
     let seed = start();
     let at = &seed.http;
-    follow(at, "job_ownerless", "gms jobs forget web", || expect(at, "jobs forget web", 0, ""));
+    follow(at, "job_ownerless", "again, or retire it with gms jobs forget web", || {
+        expect(at, "jobs forget web", 0, "")
+    });
 }
 
 #[test]

@@ -336,3 +336,17 @@ fn a_standby_that_cannot_take_over_is_none() {
     site.asked = 3;
     site.follow("standby_lost", "start it on another host", |site| site.apply([Fault::Start { host: 1 }]));
 }
+
+#[test]
+fn one_lost_host_is_one_problem() {
+    let mut site = Site::with(T * 5, Vec::new(), invariants::all());
+    site.apply([Fault::Down { host: 3 }]);
+    let mut most = 0;
+    while let health @ Health { members: 4, .. } = site.health() {
+        assert!(!format!("{:?}", health.notes).contains("0.1.5"), "{health:#?}");
+        assert!(health.problems.len() <= 1, "{health:#?}");
+        most = most.max(health.problems.len());
+        site.world.run_for(T / 10);
+    }
+    assert_eq!(most, 1);
+}
