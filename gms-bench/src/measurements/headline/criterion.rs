@@ -18,7 +18,8 @@ type Key = (bool, String, u64);
 pub(super) fn cargo_bench() -> Command {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
-    cargo.args(["bench", "--locked", "--no-fail-fast", "--manifest-path", manifest]);
+    // This is the same profile with a folder of its own, so Cargo leaves the running program alone.
+    cargo.args(["bench", "--profile=measure", "--locked", "--no-fail-fast", "--manifest-path", manifest]);
     cargo
 }
 
