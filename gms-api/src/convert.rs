@@ -15,6 +15,7 @@ mod status;
 mod survey;
 
 pub use crate::event::sentence::doubt;
+pub use crate::health::cluster::MISSED_FOR;
 pub use crate::values::whole_millis;
 pub use candidates::{read_entry, read_report};
 pub use certificates::certificates;

@@ -8,13 +8,15 @@ mod explain;
 mod file;
 mod jobs;
 mod line;
+mod roster;
 mod story;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use gms_api::convert::Removals;
+use gms_api::convert::{MISSED_FOR, Removals};
 use gms_api::{Event, EventKind as Kind, History, JobChange, PastCommand, PastView};
+use gms_core::event::ViewChange;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use explain::{Now, explain};
@@ -67,6 +69,7 @@ struct Memory {
     commands: VecDeque<PastCommand>,
     members: BTreeMap<String, Story>,
     jobs: jobs::Jobs,
+    roster: roster::Roster,
     /// The first view of this incarnation.
     entered: Option<u64>,
     /// Counts events, to tell which story is the oldest.
@@ -108,6 +111,9 @@ impl Archive {
         if let Kind::Joined(view) | Kind::Rejoined(view) = &event.kind {
             memory.entered = Some(view.view);
         }
+        if matches!(event.kind, Kind::Stopped { .. }) {
+            memory.roster.close();
+        }
         let record = match PastView::of(event) {
             Some(mut view) => {
                 if Some(view.view) == memory.entered {
@@ -134,6 +140,9 @@ impl Archive {
 
     pub(crate) fn remember_command(&self, command: PastCommand) {
         let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
+        if let ("remove", Some(member)) = (command.command.as_str(), &command.member) {
+            memory.roster.give_up(member);
+        }
         // `gms seeds set` repeats its step until all is done.
         let is_repeated = command.command == "seeds/step"
             && memory.commands.back().is_some_and(|last| {
@@ -199,12 +208,39 @@ impl Archive {
 
     /// Notes that an operator at the member `at` has given up a member that had failed.
     pub(crate) fn remember_removal(&self, member: &str, at: &str) {
+        self.give_up(member, at, "an operator", format!("an operator gave the command: remove {member}"));
+    }
+
+    /// Keeps the roster in a file.
+    pub(crate) fn open_roster(&self, path: &std::path::Path) {
+        self.memory.lock().unwrap_or_else(PoisonError::into_inner).roster = roster::Roster::open(path);
+    }
+
+    /// Compares a view of the member `me` with the roster.
+    pub(crate) fn follow_members(&self, change: &ViewChange, me: &str) {
+        let replaced = self.memory.lock().unwrap_or_else(PoisonError::into_inner).roster.follow(
+            change,
+            me,
+            unix_seconds(),
+        );
+        for (old, new) in replaced {
+            self.give_up(&old, me, "gms", format!("gms gave up {old}, because {new} has its seat"));
+        }
+    }
+
+    /// The members that have not come back after a recent outage.
+    pub(crate) fn lost(&self) -> Vec<String> {
+        let (memory, now) = (self.memory.lock().unwrap_or_else(PoisonError::into_inner), unix_seconds());
+        let recent = memory.roster.lost.iter().filter(|(_, since)| now.saturating_sub(**since) < MISSED_FOR);
+        recent.map(|(name, _)| name.clone()).collect()
+    }
+
+    fn give_up(&self, member: &str, at: &str, by: &str, text: String) {
         let mut it = PastCommand::default();
         // This clock decides whether the removal came after the failure.
         it.at = gms_api::convert::stamp(gms_core::clock::wall());
-        (it.me, it.by, it.command) = (at.into(), "an operator".into(), "remove".into());
-        (it.member, it.text) =
-            (Some(member.into()), format!("an operator gave the command: remove {member}"));
+        (it.me, it.by, it.command) = (at.into(), by.into(), "remove".into());
+        (it.member, it.text) = (Some(member.into()), text);
         self.remember_command(it);
     }
 
@@ -220,7 +256,8 @@ impl Archive {
 
     /// Waits until the file has everything, at most for `timeout`.
     pub(crate) fn flush(&self, timeout: std::time::Duration) {
-        if let Some(file) = &self.file {
+        let roster = self.memory.lock().unwrap_or_else(PoisonError::into_inner).roster.file.clone();
+        for file in self.file.iter().chain(&roster) {
             file.flush(timeout);
         }
     }
@@ -293,6 +330,10 @@ impl Memory {
         story.last = self.events;
         story
     }
+}
+
+fn unix_seconds() -> u64 {
+    gms_core::clock::unix_us() / 1_000_000
 }
 
 fn push<T: Clone>(queue: &mut VecDeque<T>, item: &T, most: usize) {

@@ -18,6 +18,7 @@ impl App {
         let (warnings, status) = (self.warnings().await?, self.status().await?);
         let mut local = LocalState::new(&self.cluster, status, warnings, clock::unix_us() / 1000);
         local.history = self.archive.turnover();
+        local.lost = self.archive.lost();
         local.keys = self.extras.keys.iter().flat_map(|keys| keys.own()).collect();
         let view = &mut local.view;
         mark_quiet(&mut view.members, &self.control.quiet_members());

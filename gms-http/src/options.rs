@@ -58,6 +58,14 @@ impl Options {
         Ok(Self { archive: archive::open(path).map_err(|error| Error::History(path.into(), error))?, ..self })
     }
 
+    /// Keeps the members' names in `path`, to miss them after a power cut. Call it after `history_file`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn roster_file(self, path: impl AsRef<Path>) -> Self {
+        self.archive.open_roster(path.as_ref());
+        self
+    }
+
     /// Keeps the last runs of scheduled jobs and their output across restarts, in the folder `path`.
     ///
     /// The folder is made with the first run. If it can't be used, the member warns and keeps runs in memory.

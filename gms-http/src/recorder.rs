@@ -95,6 +95,9 @@ impl Recorder {
     pub fn describe(&mut self, stamped: &StampedEvent) -> Event {
         self.names.learn_event(&stamped.event);
         self.removals = Removals::default();
+        if let Core::ViewInstalled(change) = &stamped.event {
+            self.archive.follow_members(change, &stamped.me);
+        }
         let mut kind = match &stamped.event {
             Core::ViewInstalled(change) => self.describe_view(change),
             other => convert::event_kind(other, &self.names),

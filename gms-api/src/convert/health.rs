@@ -36,6 +36,8 @@ pub struct LocalState {
     pub view: View,
     /// Who came and went.
     pub history: History,
+    /// The members of the previous cluster that have not joined this one.
+    pub lost: Vec<String>,
     /// The fingerprints of its cluster keys. It sends with the first.
     pub keys: Vec<String>,
     now_ms: u64,
@@ -45,7 +47,15 @@ impl LocalState {
     /// The state at this Unix time, without history and keys.
     pub fn new(cluster: &str, status: Status, warnings: Vec<event::Warning>, now_ms: u64) -> Self {
         let view = view(cluster, &status, &warnings);
-        Self { status, warnings, view, history: History::default(), keys: Vec::new(), now_ms }
+        Self {
+            status,
+            warnings,
+            view,
+            history: History::default(),
+            lost: Vec::new(),
+            keys: Vec::new(),
+            now_ms,
+        }
     }
 
     /// The reply to another member's survey.
@@ -60,7 +70,7 @@ impl LocalState {
         view.quorum.may_lose = failover.spare_hosts();
         // The members of a new cluster may still be on their way.
         let links = if view.state == State::Member { found.links } else { Vec::new() };
-        view.warnings.get_or_insert_default().extend(links.into_iter().chain(found.problems));
+        view.warnings.get_or_insert_default().extend(self.lost_members().chain(links).chain(found.problems));
         view.notes.extend(found.unchecked);
         let roles = owners_by(&self.status, &failover, self.now_ms);
         Health::of(&view, &seeds(&self.status), &roles, &self.history, self.now_ms)
@@ -84,11 +94,18 @@ impl LocalState {
         (failover, found)
     }
 
+    fn lost_members(&self) -> impl Iterator<Item = Warning> {
+        // The survivors rejoin during the new cluster's startup grace period.
+        let lost = self.lost.iter().filter(|_| self.view.state == State::Member);
+        lost.map(|name| cluster::missing_member(name, "during an outage"))
+    }
+
     fn report(&self) -> Report {
         let view = &self.view;
         let is_local = |it: &&Warning| !KNOWN_TO_ALL.contains(&it.kind.as_str());
         let mut problems: Vec<_> = view.warnings.iter().flatten().filter(is_local).cloned().collect();
         cluster::missing_members(view, &self.history, self.now_ms, &mut problems);
+        problems.extend(self.lost_members());
         problems.extend(view.members.iter().filter_map(|member| cluster::packet_loss(view, member)));
         problems.truncate(REPORTED_MAX);
         // Leases need only the links that end at a seed. Three lost heartbeats in a row are no chance.

@@ -11,7 +11,7 @@ use crate::{AnswerKind, History, Member, MemberStatus, Seeds, State, View, Warni
 /// Loss at which a link is a problem: the same as for the event `link_degraded`.
 const BAD_LOSS: f64 = 0.2;
 /// How long a failed member that has not come back is a problem, in seconds. Later, it counts as given up.
-const MISSED_FOR: u64 = 3600;
+pub const MISSED_FOR: u64 = 3600;
 /// A member flaps if it has failed this often within `FLAPS_WITHIN` member timeouts.
 const FLAPS: usize = 3;
 const FLAPS_WITHIN: u32 = 12;
@@ -195,14 +195,14 @@ pub(crate) fn missing_members(view: &View, history: &History, now_ms: u64, probl
     let is_member = |name: &str| view.members.iter().any(|member| member.name == name);
     for (name, ago) in missing.into_iter().filter(|(name, ago)| *ago < MISSED_FOR && !is_member(name)) {
         let ago = if ago < 60 { format!("{ago} s") } else { format!("{} min", ago / 60) };
-        let next =
-            format!("gms why {name}; then start it, or give it up with gms remove {name} --reason retired");
-        problems.push(Warning::new(
-            "member_missing",
-            format!("{name} failed {ago} ago and has not come back."),
-            next,
-        ));
+        problems.push(missing_member(name, &format!("{ago} ago")));
     }
+}
+
+pub(crate) fn missing_member(name: &str, when: &str) -> Warning {
+    let next =
+        format!("gms why {name}; then start it, or give it up with gms remove {name} --reason retired");
+    Warning::new("member_missing", format!("{name} failed {when} and has not come back."), next)
 }
 
 pub(crate) fn packet_loss(view: &View, member: &Member) -> Option<Warning> {

@@ -31,7 +31,8 @@ pub(crate) struct Now<'a> {
 pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Story> {
     let memory = archive.memory.lock().unwrap_or_else(PoisonError::into_inner);
     let mut events = events_about(&memory, name, now.me);
-    if events.is_empty() && now.joined_in.is_none() {
+    let is_lost = memory.roster.lost.contains_key(name);
+    if events.is_empty() && now.joined_in.is_none() && !is_lost {
         return None;
     }
     let ended = events.iter().rposition(|event| has_ended(name, event));
@@ -45,6 +46,10 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
         add_last_gap(&memory, now.me, &mut lines);
     }
     let (summary, advice) = match &last_end {
+        _ if is_lost => (
+            format!("{name} went missing while the cluster was down, so no member checked it."),
+            vec![format!("Look at the log of {name} and of its machine for the reason.")],
+        ),
         Some(event) => ended_how(name, event, now.me),
         None => (unremarkable(name, &events, now), Vec::new()),
     };

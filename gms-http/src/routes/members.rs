@@ -78,7 +78,7 @@ pub(super) async fn remove(call: Call<ReasonRequest>) -> Result<MemberAccepted, 
     let status = call.app.status().await?;
     let has_failed =
         || call.app.archive.turnover().views.iter().any(|it| it.changes.crashed.contains(&call.name));
-    if find(&status, &call.name).is_err() && has_failed() {
+    if find(&status, &call.name).is_err() && (has_failed() || call.app.archive.lost().contains(&call.name)) {
         // The history records this command, and status reads it there.
         let mut answer = convert::member_accepted(call.name.clone());
         answer.untold = Some(call.app.runs.tell_removal(&status, &call.name).await);

@@ -136,7 +136,11 @@ async fn prepare(args: &RunArgs, watches: Option<Arc<Watches>>) -> Result<Prepar
     }
     let beside_history = || Some(args.outside.history_file.as_ref()?.with_added_extension("runs"));
     if let Some(folder) = args.member.state_dir.as_ref().map(|dir| dir.join("runs")).or_else(beside_history) {
-        options = options.runs_folder(folder);
+        let roster = match &args.member.state_dir {
+            Some(dir) => dir.join("members"),
+            None => folder.with_extension("members"),
+        };
+        options = options.runs_folder(folder).roster_file(roster);
     }
     let bind = binding::choose(&settings::with_stored_seeds(args)?).await?;
     let has_job = watches.is_some();

@@ -195,3 +195,36 @@ fn crontabs_are_corrected() {
     write("a", "61 * * * * echo");
     follow(&seed.http, "crontab_refused", "--check", || write("a", "@yearly echo"));
 }
+
+#[test]
+fn a_death_during_an_outage_is_reported() {
+    let (dir, addr) = (tempfile::tempdir().unwrap(), free_addr());
+    let start = || Member::start_at("seed", &addr, &[&addr], &["--state-dir", &dir.file("state")]);
+    let seed = start();
+    let [mut survivor, dead] = ["w1", "w2"].map(|name| Member::start(name, &[&addr]));
+    survivor.wait_view(&["seed", "w1", "w2"]);
+    ["w1", "w2"].iter().for_each(|name| dir.wait_for("state/members", name));
+    drop((seed, dead));
+    let mut seed = start();
+    // The seed knows it from its disk, and the survivor from memory.
+    for at in [&seed.http, &survivor.http] {
+        expect(at, "status", 1, "\nw2 failed during an outage");
+        expect(at, "why w2", 0, "while the cluster was down");
+    }
+    expect(&seed.http, "remove w2 --reason retired", 0, "no longer misses");
+    expect_sound(&seed.http, "members      2");
+
+    // After a planned stop, the seed expects no member.
+    seed.end_by(Signal::TERM);
+    drop(survivor);
+    expect_sound(&start().http, "members      1");
+}
+
+#[test]
+fn a_filled_seat_is_not_missed() {
+    let mut members = cluster(3);
+    let (at, seeds) = (members[0].http.clone(), seeds(&members));
+    let addr = members.pop().unwrap().addr.clone();
+    let _new = follow(&at, "member_missing", "gms why m3", || Member::start_at("new", &addr, &[&seeds], &[]));
+    expect(&at, "why m3", 0, "new has its seat");
+}
