@@ -269,6 +269,7 @@ fn hosts_of(fault: &Fault) -> Vec<Host> {
         | Fault::Starve { host, .. }
         | Fault::StopWorker { host }
         | Fault::NameHost { host }
+        | Fault::ShutDown { host }
         | Fault::Drift { host, .. }
         | Fault::HostLoss { host, .. }
         | Fault::FlipFlop { host, .. } => vec![*host],

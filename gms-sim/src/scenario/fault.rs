@@ -431,4 +431,9 @@ pub enum Fault {
         /// The workers' host.
         host: Host,
     },
+    /// SIGTERM: the member drains, and leaves once no job needs it or its lease has ended.
+    ShutDown {
+        /// The member's host.
+        host: Host,
+    },
 }

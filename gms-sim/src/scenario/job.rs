@@ -73,6 +73,12 @@ pub struct JobLine {
     /// Whether it has a health check.
     #[serde(default, skip_serializing_if = "is_default")]
     pub health: bool,
+    /// Whether this host lacks the program, so that each run here fails.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub lacks_program: bool,
+    /// Whether the line has a mistake. The worker skips it, and reports its file as invalid.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_wrong: bool,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

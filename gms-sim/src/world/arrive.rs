@@ -56,7 +56,7 @@ impl World {
             }
             Item::Begin { host, slot, after } => {
                 if self.listener(host, PORT + slot).is_none() && self.processes[after].is_alive {
-                    self.reincarnate(after);
+                    self.reincarnate(after, slot);
                 }
             }
             Item::Fault(fault) => self.apply(*fault),
@@ -67,6 +67,7 @@ impl World {
             Item::WorkEnds { process, role, token } => self.end_work(process, role, token),
             Item::Synced { process } => self.finish_write(process),
             Item::MemoSynced { process } => self.finish_memo(process),
+            Item::Leaves { process, shutdown } => self.leave_when_done(process, shutdown),
             Item::Awake { host } => self.wake_machine(host),
             Item::WatchOpens { process, watch, host, port } => self.open_watch(process, watch, (host, port)),
             Item::FlipFlop { host, outward, lossy, period, until } => {

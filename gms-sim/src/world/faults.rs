@@ -9,6 +9,7 @@ use std::time::Duration;
 use gms_core::Timestamp;
 use gms_core::engine::Input;
 use gms_core::evidence::ProbeOutcome;
+use gms_core::internal::Shutdown;
 use gms_core::member::Endpoint;
 use gms_core::protocol::Command;
 use gms_core::protocol::input::WatchEnd;
@@ -115,10 +116,30 @@ impl World {
                 self.arrive(index, super::Arrival::Result(Box::new(Input::AddressChanged(endpoint))));
             }
             Fault::Sick { host, sick } => self.set_sick(self.process_on(host)?, sick),
+            Fault::ShutDown { host } => {
+                let index = self.process_on(host)?;
+                let process = &self.processes[index];
+                let shutdown =
+                    Shutdown::new(process.clock.local(self.now), process.member.id, process.view()?);
+                self.command(index, Command::Drain(true));
+                self.queue.push(self.now, Item::Leaves { process: index, shutdown });
+            }
             Fault::Drain { host, on } => self.command(self.process_on(host)?, Command::Drain(on)),
             _ => return None,
         }
         Some(())
+    }
+
+    /// Lets a member that shuts down leave if it may, and otherwise looks again soon.
+    pub(super) fn leave_when_done(&mut self, index: usize, shutdown: Shutdown) {
+        let process = &self.processes[index];
+        let view = process.node().view().map(|view| &**view);
+        if process.may_act(self.now) && !shutdown.may_leave(process.clock.local(self.now), view) {
+            let soon = self.now + self.scenario.member_timeout / 100;
+            self.queue.push(soon, Item::Leaves { process: index, shutdown });
+        } else if process.is_up() {
+            self.apply(Fault::Leave { host: process.host });
+        }
     }
 
     fn apply_to_network(&mut self, fault: Fault) {

@@ -112,6 +112,8 @@ enum Item {
     Synced { process: usize },
     /// A write of the memo (the member's snapshot of its cluster) to disk ends.
     MemoSynced { process: usize },
+    /// A member that shuts down checks whether it may leave.
+    Leaves { process: usize, shutdown: gms_core::internal::Shutdown },
     /// A machine that slept wakes.
     Awake { host: Host },
     /// A host's link enters its next phase.

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use gms_core::config::TimingOverrides;
 use gms_core::engine::{Input, Memo, Setup, Update};
+use gms_core::internal::wait_for_seed_name;
 use gms_core::protocol::Command;
 use gms_core::seeds::SeedList;
 use gms_core::wire::WireVersion;
@@ -226,8 +227,15 @@ impl World {
 
     /// Starts the next incarnation of a process. It inherits the incoming connections, a hung
     /// application and any starvation.
-    pub(super) fn reincarnate(&mut self, before: usize) {
-        (self.enter)(self.processes[before].host);
+    pub(super) fn reincarnate(&mut self, before: usize, slot: u16) {
+        let Process { host, clock, .. } = self.processes[before];
+        (self.enter)(host);
+        let engine = &mut self.processes[before].engine;
+        // The voters are listed by address, so no name needs resolving.
+        let waits = wait_for_seed_name(engine, clock.local(self.now), |name, at| name.address() == Some(at));
+        if let Some((_, wait)) = waits {
+            return self.queue.push(self.now + wait, Item::Begin { host, slot, after: before });
+        }
         let process = self.processes[before].rejoin(self.now, &mut self.rng);
         let index = self.begin(process);
         self.watches.hand_over(before, index);

@@ -17,6 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use gms_core::clients::ClaimId;
 use gms_core::engine::ClaimRelease;
+use gms_core::internal::Reload;
+use gms_core::roles::Trouble;
 use gms_core::worker::{
     CrontabCopy, CrontabReport, Input, JobId, JobInput, Members, Output, Request, Worker,
 };
@@ -244,7 +246,7 @@ impl World {
     fn crontab_of(&self, number: usize) -> Lines {
         let (client, t) = (&self.truth.clients[number], self.scenario.member_timeout);
         let Some(job) = &client.job else {
-            let lines = self.truth.jobs.hosts[&client.host].crontab.values();
+            let lines = self.truth.jobs.hosts[&client.host].crontab.values().filter(|line| !line.is_wrong);
             let whole = (CRONTAB.to_owned(), JobLine { job: u8::MAX, ..JobLine::default() });
             let whole = self.truth.jobs.daemons[&number].name.map(|_| whole);
             return lines.map(|line| (role_of(line.job), *line)).chain(whole).collect();
@@ -267,11 +269,15 @@ impl World {
     fn report(&mut self, name: HostName, lines: &Lines) -> BTreeMap<String, CrontabReport> {
         let new: BTreeSet<u8> = lines.values().filter(|it| it.every.is_some()).map(|it| it.job).collect();
         let jobs = &mut self.truth.jobs;
-        let old = jobs.reported.insert(name, new.clone()).unwrap_or_default();
+        let old = jobs.reported.remove(&name).unwrap_or_default();
+        // A file with a mistake can't show that a line was deleted.
+        let is_valid = jobs.hosts[&name.0].crontab.values().all(|line| !line.is_wrong);
+        let kept = if is_valid { new.clone() } else { &new | &old };
         let loaded = |job: &u8| (self.now, *job, Record::Loaded(name, new.contains(job)));
-        jobs.log.extend(old.symmetric_difference(&new).map(loaded));
+        jobs.log.extend(old.symmetric_difference(&kept).map(loaded));
+        jobs.reported.insert(name, kept);
         let mut copy = CrontabCopy::default();
-        copy.add_path(true);
+        copy.add_path(is_valid);
         new.iter().for_each(|job| copy.add_job(&role_of(*job), 0));
         let (whole, mut all) = copy.reports(CRONTAB, format!("{name:?}").as_bytes(), b"");
         all.insert(CRONTAB.into(), whole);
@@ -284,6 +290,7 @@ impl World {
         let (mut lines, mut inputs) = (self.crontab_of(number), Vec::new());
         let is_unit = self.truth.clients[number].job.is_none();
         let mut reports = self.daemon(number).name.map(|name| self.report(name, &lines)).unwrap_or_default();
+        let (copy, mut gone) = (reports.get(CRONTAB).cloned(), Vec::new());
         let daemon = self.truth.jobs.daemons.get_mut(&number).expect("only a living worker acts");
         for (id, task) in daemon.tasks.iter_mut().filter(|(_, task)| !task.is_retired) {
             if lines.get(&task.role) == Some(&task.line) {
@@ -298,7 +305,10 @@ impl World {
             task.is_retired = true;
             self.draws.note(Situation::Reload);
             if !lines.contains_key(&task.role) {
-                inputs.push(Input::Job(*id, JobInput::Remove));
+                match &copy {
+                    Some(copy) => gone.push((*id, Reload::LineGone(copy.clone()))),
+                    None => inputs.push(Input::Job(*id, JobInput::Remove)),
+                }
             }
         }
         for (role, line) in lines {
@@ -306,8 +316,16 @@ impl World {
             let (id, task) =
                 (JobId(daemon.tasks_made), Task { report: reports.remove(&role), ..Task::new(role, line) });
             inputs.push(Input::Add(id, task.spec(is_unit && daemon.via != Via::Claims)));
+            if line.lacks_program {
+                inputs.push(Input::Job(id, JobInput::Trouble(Trouble::NoProgram, Some(String::new()))));
+            }
             daemon.tasks.insert(id, task);
         }
         inputs.into_iter().for_each(|input| self.feed(number, input));
+        for (id, reload) in gone {
+            let now = self.worker_clocks(number).0.local(self.now);
+            reload.apply(&mut self.daemon(number).worker, now, id);
+            self.feed(number, Input::Timeout);
+        }
     }
 }

@@ -15,6 +15,7 @@ mod distant;
 mod files;
 mod founding;
 mod handshakes;
+mod hosts;
 mod jobs;
 mod joining;
 mod large;

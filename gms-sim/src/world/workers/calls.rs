@@ -12,10 +12,9 @@ use std::time::Duration;
 
 use gms_core::clients::{self, ClaimId, ClaimRequest, SessionId, StoppedTurn};
 use gms_core::engine::{ClaimCall, ClaimRelease};
+use gms_core::internal::must_forget;
 use gms_core::wire::WireVersions;
-use gms_core::worker::{
-    Answer, CRONTABS_SINCE, Call, Input, Obstacle, Reason, Renewal, Renewed, Request, Status,
-};
+use gms_core::worker::{Answer, Call, Input, Obstacle, Reason, Renewal, Renewed, Request, Status};
 use gms_core::{ClaimError, Timestamp, Token};
 
 use crate::coverage::Exemption;
@@ -176,7 +175,7 @@ impl World {
                 engine.release_by_secret(now, vec![StoppedTurn::new(role, token, secret)]);
                 self.draws.note(Situation::ReleaseBySecret);
             }
-            Call::Forget(_) if engine.node().view().is_none_or(|it| it.wire_version() >= CRONTABS_SINCE) => {}
+            Call::Forget(_) if !must_forget(engine.node().view().map(|it| it.wire_version())) => {}
             Call::ForgetService(role) => {
                 engine.forget_role(role).map_err(|error| Obstacle::new(Reason::Refused, error))?;
             }

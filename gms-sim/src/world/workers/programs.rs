@@ -148,7 +148,10 @@ impl World {
         }
         let end = match line.run_timeout {
             Some(timeout) if timeout < lasts => (self.now + timeout, Ended::TimedOut),
-            _ => (self.now + lasts, Ended::ByItself((self.rng.f64() < line.fails).into())),
+            _ => (
+                self.now + lasts,
+                Ended::ByItself((self.rng.f64() < line.fails || line.lacks_program).into()),
+            ),
         };
         self.task(number, id).program =
             Some(Program { token: start.token, end, deadline: Timestamp::FAR_FUTURE });

@@ -14,6 +14,7 @@ use gms_sim::{Scenario, World, mixed};
 use super::clients::*;
 use super::restarts::*;
 use super::scripts::*;
+use crate::hosts::*;
 use crate::jobs::*;
 
 /// An expectation beyond the invariants: its name, and a function that returns `true` if it is
@@ -62,6 +63,10 @@ pub(crate) const CRONTABS: Workload = of!(mixed::crontabs);
 const DEAF: Workload =
     Workload { aim: Some(("who hears nobody is out in time", deaf_is_still_in)), ..of!(deaf) };
 /// The leader loses TCP. Another voter must take over, and remove a dead member.
+const PROGRAMS: Workload = Workload {
+    aim: Some(("a job goes to a host that has its program", a_job_stays_without_its_program)),
+    ..of!(programs_are_missing)
+};
 const STREAMS: Workload = Workload {
     aim: Some(("an idle coordinator is succeeded", the_dead_is_still_in)),
     ..of!(the_coordinator_has_no_streams)
@@ -181,6 +186,7 @@ pub(crate) static CASES: &[Case] = &[
     case(&[OneMemoIsEnough], of!(a_stale_memo_is_left), 8, "began after"),
     case(&[RunsDontWaitForDisks], of!(power_fails_before_sync), 16, "began after"),
     case(&[VotesAreNotKept], of!(only_a_vote_is_left), 24, "began after"),
+    case(&[TroublesGoWithDetails], PROGRAMS, 1, "a host that has its program"),
     case(&[RetriesNeverEnd], of!(always_fails), 2, "not wait for its delay"),
     case(&[LateSlotsStart], of!(workers_return_late), 2, "started too late"),
     case(&[FailedNoticeIsDropped], of!(always_fails), 2, "no hook has reported"),
