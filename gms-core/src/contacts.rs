@@ -38,6 +38,7 @@ pub(crate) struct Contacts {
     /// The view's lookup table from ids to indices, which every message needs.
     index: Arc<Index>,
     installed: ViewId,
+    heartbeat_interval: Duration,
     /// The highest sequence number sent to any former member.
     numbered: u64,
     /// Records of removed members whose headers named a view newer than ours. Such a member was
@@ -99,6 +100,7 @@ impl Contacts {
         self.ahead = others.into_values().chain(self.ahead.drain(..)).filter(is_ahead).collect();
         self.index = Arc::clone(view.index());
         self.installed = view.id();
+        self.heartbeat_interval = view.timing().heartbeat_interval;
     }
 
     /// Shares the lookup table of an equal copy of the view, to save memory.
@@ -165,7 +167,13 @@ impl Contacts {
         answers: Answers,
         received_at: Timestamp,
     ) -> Contact {
-        self.records[index].handle_datagram(header, self.installed, answers, received_at)
+        self.records[index].handle_datagram(
+            header,
+            self.installed,
+            answers,
+            received_at,
+            self.heartbeat_interval,
+        )
     }
 
     /// Records the header of a frame (a message on a stream) from the member at `index`.

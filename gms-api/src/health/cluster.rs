@@ -207,7 +207,8 @@ pub(crate) fn missing_member(name: &str, when: &str) -> Warning {
 
 pub(crate) fn packet_loss(view: &View, member: &Member) -> Option<Warning> {
     let (name, from, to) = (&member.name, member.loss_in * 100.0, member.loss_out * 100.0);
-    (member.loss_in.max(member.loss_out) >= BAD_LOSS).then(|| {
+    // Only a receiver can tell lost packets from late ones. The survey brings the other end's count.
+    (member.loss_in >= BAD_LOSS).then(|| {
         let what = format!("Packets get lost: {from:.0} % from {name}, {to:.0} % to {name}.");
         Warning::new("packet_loss", what, format!("repair the network between {} and {name}", view.me))
     })

@@ -38,6 +38,13 @@ fn a_cluster_without_problems_is_healthy() {
 }
 
 #[test]
+fn late_acks_are_no_packet_loss() {
+    let mut view = view("member");
+    view["members"][1]["loss_out"] = json!(0.4);
+    assert_eq!(judged(&view, &seeds(), &json!({})), (0, vec![]));
+}
+
+#[test]
 fn missing_seeds_and_bad_links_degrade_it() {
     let (mut view, mut seeds) = (view("member"), seeds());
     view["quorum"]["may_lose"] = json!(0);

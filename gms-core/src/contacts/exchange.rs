@@ -20,7 +20,7 @@ use super::links::Link;
 /// Number of send times kept. At the default of five heartbeats per member timeout, plus requests
 /// and responses, they cover more than that timeout.
 const SENT_MEMORY: usize = 32;
-/// Allowance for scheduling delays. A datagram counts as lost after two round trips plus this.
+/// Allowance for scheduling delays. A datagram counts as lost after two slow round trips plus this.
 const TRANSIT_MARGIN: Duration = Duration::from_millis(20);
 /// Lower bound on the ratio of two clocks' rates, if each is off by at most a tenth.
 const SLOWEST_CLOCK: f32 = 0.8;
@@ -144,15 +144,20 @@ impl Exchange {
         Some(Echo { number, age_us: age })
     }
 
-    /// Records a received datagram's number. Returns whether it is the highest so far.
-    pub(super) fn take_number(&mut self, number: u64, at: Timestamp) -> bool {
-        let newest = self.newest.map_or(0, |(number, _)| number);
+    /// Records a received datagram's number. Returns whether it is the highest so far. The peer
+    /// sends a heartbeat once per `period`.
+    pub(super) fn take_number(&mut self, number: u64, at: Timestamp, period: Duration) -> bool {
+        let (newest, newest_at) = self.newest.unwrap_or((0, at));
         let fresh = number > newest;
         if fresh {
             if newest > 0 {
-                self.link.count_received(number - newest);
+                // This datagram may itself be a heartbeat that is slightly late.
+                let silence = at.since(newest_at).saturating_sub(period / 20);
+                self.link.count_received(number - newest, silence.div_duration_f32(period) as u32);
             }
             self.newest = Some((number, at));
+        } else {
+            self.link.count_overtaken(newest - number);
         }
         fresh
     }
@@ -181,7 +186,8 @@ impl Exchange {
             self.newest_ack_number = ack.number;
             self.link.measure_rtt(at.since(sent).saturating_sub(held));
         }
-        self.sample_outbound_loss(ack.number, at);
+        // Date the ack by when it was written. We may have read it much later.
+        self.sample_outbound_loss(ack.number, at.min(sent + held));
         let shown = Shown { view: header.view, accepted: header.accepted };
         // `planted!` lets a test inject a bug here.
         planted!(EchoCountsFromArrival => self.remember_ack(Acked { shown, sent: at }, installed));
@@ -192,8 +198,7 @@ impl Exchange {
     /// Samples outbound loss: checks that the ack covers the newest datagram that should have
     /// arrived.
     fn sample_outbound_loss(&mut self, acked: u64, at: Timestamp) {
-        let Some(rtt) = self.link.rtt() else { return };
-        let before = at - rtt * 2 - TRANSIT_MARGIN;
+        let before = at - self.link.slowest_rtt() * 2 - TRANSIT_MARGIN;
         let oldest = self.last_number.saturating_sub(SENT_MEMORY as u64 - 1).max(self.before_first + 1);
         let due = (oldest..=self.last_number).rev().find(|n| self.sent[self.slot(*n)] <= before);
         if let Some(number) = due {

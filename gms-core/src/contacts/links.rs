@@ -2,24 +2,32 @@
 //!
 //! Gaps in the peer's sequence numbers give the inbound loss. Its acks give the outbound loss and
 //! the round trip.
+//!
+//! A late datagram is not lost. Only its receiver can be sure of the difference, because an ack
+//! names just the newest number. So the inbound loss is a count, and the outbound loss an estimate.
 
 use std::time::Duration;
 
 /// Datagrams per loss sample, about four member timeouts by default. One lost datagram is then only
 /// 5 %, and a change still shows soon.
 const WINDOW: u32 = 20;
+/// This many datagrams missing in a row are rarely chance. They suggest an outage.
+const OUTAGE_MIN: u32 = 3;
 
 /// The loss and round-trip estimates of one link.
 #[derive(Clone, Debug)]
 pub(crate) struct Link {
     received: u32,
     missing: u32,
+    /// Bit n is set if the datagram n + 1 numbers before the newest counts as `missing`.
+    holes: u64,
     loss_in: f32,
     loss_out: f32,
     newest_sampled: u64,
     sampled: u32,
     lost: u32,
     rtt: Option<Duration>,
+    slowest_rtt: Duration,
 }
 
 impl Link {
@@ -27,24 +35,44 @@ impl Link {
         Self {
             received: 0,
             missing: 0,
+            holes: 0,
             loss_in: 0.0,
             loss_out: 0.0,
             newest_sampled: 0,
             sampled: 0,
             lost: 0,
             rtt: None,
+            slowest_rtt: Duration::ZERO,
         }
     }
 
     /// Counts a datagram that arrived `gap` numbers after the newest before it (1 where none is
-    /// missing).
-    pub(crate) fn count_received(&mut self, gap: u64) {
+    /// missing). `overdue` heartbeats should have come between the two.
+    pub(crate) fn count_received(&mut self, gap: u64, overdue: u32) {
+        let mut missing = u32::try_from(gap - 1).unwrap_or(u32::MAX);
+        self.holes = self.holes.unbounded_shl(missing.saturating_add(1));
+        if missing >= OUTAGE_MIN && overdue > 0 {
+            // An outage also swallows the requests that it causes. Counting those would make half
+            // a second without a network look like a bad link.
+            missing = missing.min(overdue);
+        }
+        self.holes |= !u64::MAX.unbounded_shl(missing);
         self.received += 1;
-        self.missing = self.missing.saturating_add(u32::try_from(gap - 1).unwrap_or(u32::MAX));
+        self.missing = self.missing.saturating_add(missing);
         if self.received.saturating_add(self.missing) >= WINDOW {
             self.loss_in = share(self.missing, self.received.saturating_add(self.missing));
             self.received = 0;
             self.missing = 0;
+            self.holes = 0;
+        }
+    }
+
+    /// Counts a datagram that is `behind` numbers older than the newest, unless it is a duplicate.
+    pub(crate) fn count_overtaken(&mut self, behind: u64) {
+        if (1..=u64::from(u64::BITS)).contains(&behind) && self.holes & (1 << (behind - 1)) != 0 {
+            self.holes ^= 1 << (behind - 1);
+            self.missing -= 1;
+            self.received += 1;
         }
     }
 
@@ -71,6 +99,12 @@ impl Link {
         // A shorter sample applies at once. Longer ones often just show a busy process, as at
         // startup.
         self.rtt = Some(self.rtt.map_or(sample, |old| sample.min(old - old / 8 + sample / 8)));
+        self.slowest_rtt = sample.max(self.slowest_rtt - self.slowest_rtt / WINDOW);
+    }
+
+    /// The longest recent round trip, which includes the stalls of both processes.
+    pub(crate) const fn slowest_rtt(&self) -> Duration {
+        self.slowest_rtt
     }
 
     /// Smoothed round trip.
@@ -102,8 +136,8 @@ mod tests {
     fn gaps_in_the_numbers_are_loss_towards_us() {
         let mut link = Link::new();
         for _ in 0..5 {
-            link.count_received(1);
-            link.count_received(3);
+            link.count_received(1, 0);
+            link.count_received(3, 0);
         }
         assert_eq!(link.loss_in(), 0.5);
     }

@@ -173,7 +173,11 @@ impl Record {
     /// The longest time between two of its heartbeats.
     //= docs/protocol.md#lv-13
     pub(crate) fn period(&self, timing: &Timing) -> Duration {
-        timing.heartbeat_interval * if self.is_distant { DISTANT_ROUNDS } else { 1 }
+        timing.heartbeat_interval * self.rounds()
+    }
+
+    const fn rounds(&self) -> u32 {
+        if self.is_distant { DISTANT_ROUNDS } else { 1 }
     }
 
     /// The silence after which its heartbeat is a whole interval late.
@@ -270,8 +274,10 @@ impl Record {
         installed: ViewId,
         answers: Answers,
         received_at: Timestamp,
+        interval: Duration,
     ) -> Contact {
-        let fresh = self.exchange_mut().take_number(header.number, received_at);
+        let period = interval * self.rounds();
+        let fresh = self.exchange_mut().take_number(header.number, received_at, period);
         // `planted!` lets a test inject a bug here.
         planted!(StaleIsContact => return self.handle_header(header, installed, answers, true, received_at));
         self.handle_header(header, installed, answers, fresh, received_at)

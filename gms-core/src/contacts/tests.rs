@@ -205,3 +205,45 @@ fn silence_counts_from_when_heartbeats_are_due() {
     assert_eq!(contacts.at(3).silent_since(at(1_050)), at(1_050), "it owes answers only");
     assert_eq!(contacts.expect(None, at(2_000)), [id(0), id(3)]);
 }
+
+#[test]
+fn overtaken_datagrams_are_not_lost() {
+    let mut contacts = contacts();
+    for first in (1..100).step_by(4) {
+        // Of four, one is lost. Another is overtaken, and comes twice.
+        for number in [first, first + 2, first + 1, first + 1] {
+            contacts.hear(&head(1, number), at(first));
+        }
+    }
+    assert_eq!(contacts.at(1).link().loss_in(), 0.25);
+}
+
+#[test]
+fn an_outage_loses_only_its_heartbeats() {
+    let mut contacts = contacts();
+    contacts.hear(&head(1, 1), at(0));
+    // One heartbeat and four requests are missing.
+    for round in 2..=20 {
+        contacts.hear(&head(1, round + 5), at(round * 200));
+    }
+    assert_eq!(contacts.at(1).link().loss_in(), 0.05);
+}
+
+#[test]
+fn an_ack_read_late_shows_no_loss() {
+    // In every other round, the peer acks our previous heartbeat, and we read that 80 ms after our
+    // next one. That one is lost only if the ack was written well after it.
+    for (age_us, loss) in [(199_000, 0.0), (279_000, 0.5)] {
+        let mut contacts = contacts();
+        for round in 1..=60 {
+            let number = contacts.send(1, at(round * 200));
+            let echo = if round % 2 == 0 {
+                Echo { number: number - 1, age_us }
+            } else {
+                Echo { number, age_us: 79_000 }
+            };
+            contacts.hear(&Head { echo: Some(echo), ..head(1, round) }, at(round * 200 + 80));
+        }
+        assert_eq!(contacts.at(1).link().loss_out(), loss);
+    }
+}
