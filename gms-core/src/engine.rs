@@ -387,7 +387,8 @@ impl Engine {
         store.is_empty &= (self.node.lease().is_none() || view.len() == 1) && !view.seeds().is_recovered();
         if !store.is_empty && store.wanted.as_ref() != Some(view.seeds()) {
             store.wanted = Some(view.seeds().clone());
-            store.unused.retain(|name| view.seeds().seat(name).is_none());
+            let aliases = crate::membership::stored_seeds::aliases(view);
+            store.unused.retain(|name| view.seeds().seat(name).is_none() && !aliases.contains(name));
             self.outputs.push_back(Output::StoreSeeds(view.seeds().clone()));
         }
         // The write may have ended before this incarnation had its view.

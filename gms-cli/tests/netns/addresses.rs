@@ -232,7 +232,7 @@ fn new_hosts_wait_beside_one_that_runs_alone() {
     on_sites(3, [V4, V4], |mut site| {
         site.publish(&[1, 2, 3]);
         assign_all(&mut site);
-        site.lead(1, &site.flags().replace("--join s1,s2,s3", "--alone"));
+        site.lead(1, &site.flags().replace("--join s1,s2,s3", "--alone --advertise 127.0.0.1"));
         site.until("h1 runs the job", || site.read("owner") == "h1");
         for host in [2, 3] {
             site.lead(host, &format!("{} --state-dir state{host}", site.flags()));

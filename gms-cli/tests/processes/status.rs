@@ -111,3 +111,13 @@ fn a_first_cluster_gets_advice_that_works() {
     expect(&first.http, "status", 0, "Note: m1 is the only seed");
     expect(&first.http, "tag set zone=a", 0, "a restart undoes this");
 }
+
+#[test]
+fn the_only_seed_may_have_another_name() {
+    let (first, dir) = (Member::start_at("m1", "127.0.0.1:0", &[], &[]), tempfile::tempdir().unwrap());
+    let alias = first.addr.replace("127.0.0.1", "localhost");
+    let _plain = Member::start_at("m2", "127.0.0.1:0", &[&alias], &[]);
+    let stores = Member::start_at("m3", "127.0.0.1:0", &[&alias], &["--state-dir", &dir.file("state")]);
+    dir.wait_for("state/seeds", &first.addr);
+    expect(&stores.http, "status", 0, "members      3");
+}

@@ -23,6 +23,15 @@ pub(crate) fn behind(view: &View) -> Vec<String> {
     view.records().filter(is_behind).map(|m| m.name.clone()).collect()
 }
 
+/// Returns the other names by which members commonly join a cluster's only seed: its own name,
+/// which is its host's by default, and loopback. A member with such a `--join` is set up correctly.
+//= docs/protocol.md#st-1
+pub(crate) fn aliases(view: &View) -> Vec<SeedName> {
+    let Some(seed) = view.holders().flatten().next().filter(|_| view.seats() == 1) else { return Vec::new() };
+    let with_port = |host| SeedName::parse(&format!("{host}:{}", seed.endpoint.addr.port())).ok();
+    [seed.name.as_str(), "localhost", "127.0.0.1", "[::1]"].into_iter().filter_map(with_port).collect()
+}
+
 /// Whether a process may replace `own` with a peer's `newer` list while neither is in a cluster.
 //= docs/protocol.md#st-16
 pub(crate) fn may_adopt(me: &Member, own: &SeedList, newer: &SeedList) -> bool {

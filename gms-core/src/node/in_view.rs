@@ -464,7 +464,10 @@ impl InView {
                 answer,
             });
         // A member is outdated if a restart would give it another seed list than the cluster's.
-        let has_list = |m: &Member| m.stores_seeds() || m.started_with == self.facts.view.seeds().tag();
+        let aliases = crate::membership::stored_seeds::aliases(&self.facts.view);
+        let lists = aliases.into_iter().filter_map(|name| crate::seeds::SeedList::new([name]).ok());
+        let tags: Vec<_> = lists.map(|list| list.tag()).chain([self.facts.view.seeds().tag()]).collect();
+        let has_list = |m: &Member| m.stores_seeds() || tags.contains(&m.started_with);
         let outdated = members.iter().map(|m| &*m.member).filter(|m| !has_list(m));
         Status {
             me: self.facts.me.clone(),

@@ -4,6 +4,7 @@
 //! takes the address under which it is listed, if its host has it. Any other member asks the kernel
 //! which source address it would use to reach the seeds. It falls back to the default route, and
 //! then to loopback. If the kernel names a temporary IPv6 address, the member takes a lasting one.
+//! A cluster's only seed has no peer to find a route to, so it prefers any interface to loopback.
 //!
 //! The choice may be repeated, because a host can start before its network does. A change forces a
 //! rejoin, so the current address stays as long as it leads to any seed.
@@ -11,7 +12,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 use crate::member::{Endpoint, canonical};
-use crate::runtime::interfaces::route_to;
+use crate::runtime::interfaces::{Link, host_addresses, route_to};
 use crate::runtime::lifetimes::Lifetimes;
 use crate::runtime::network::{Network, NetworkError};
 
@@ -45,6 +46,28 @@ pub(super) fn choose(bound: Endpoint, advertise: Option<Advertise>, seeds: &[Soc
     }
 }
 
+/// Picks any working interface for a cluster's only seed, if no route names one. The seed list has
+/// `names` entries, which resolve to `seeds`.
+//= docs/protocol.md#wr-23
+pub(super) fn guess(bound: Endpoint, names: usize, seeds: &[SocketAddr]) -> Option<Endpoint> {
+    let wildcard = bound.addr.ip();
+    // Debian resolves the host's own name to 127.0.1.1. But 127.0.0.1 asks for a cluster on one host.
+    let is_own_name = |seed: &SocketAddr| matches!(seed.ip(), IpAddr::V4(ip) if ip.is_loopback() && ip != Ipv4Addr::LOCALHOST);
+    let is_only_seed = names <= 1 && seeds.len() >= names && seeds.iter().all(is_own_name);
+    if !is_only_seed || !wildcard.is_unspecified() || !choose(bound, None, seeds).addr.ip().is_loopback() {
+        return None;
+    }
+    let lifetimes = Lifetimes::read();
+    let is_usable = |ip: &IpAddr| {
+        // A host gives itself an address in 169.254.0.0/16 while DHCP fails.
+        let is_link_local = matches!(ip, IpAddr::V4(ip) if ip.is_link_local());
+        speaks(wildcard, *ip) && !is_stopgap(*ip) && !is_link_local && !lifetimes.is_tentative(*ip)
+    };
+    let ips = host_addresses().ok()?.into_iter().filter(|it| it.link == Link::Up).map(|it| it.ip);
+    let best = ips.filter(is_usable).min_by_key(|ip| (ip.is_ipv6(), lifetimes.is_short_lived(*ip)))?;
+    Some(fill(bound, |_| best))
+}
+
 /// The endpoints on `network` that a transport bound to `bound` can have, best first.
 pub(super) fn on_network(
     bound: Endpoint,
@@ -67,9 +90,10 @@ pub fn choose_address(
     seeds: impl Iterator<Item = Vec<SocketAddr>>,
     prefers_ipv4: bool,
 ) -> (SocketAddr, Option<IpAddr>) {
-    let seeds: Vec<_> =
-        seeds.flat_map(|found| if prefers_ipv4 { prefer_ipv4(found) } else { found }).collect();
-    let addr = choose(Endpoint::single(bound), advertise, &seeds).addr;
+    let names: Vec<_> = seeds.map(|found| if prefers_ipv4 { prefer_ipv4(found) } else { found }).collect();
+    let (bound, seeds) = (Endpoint::single(bound), names.concat());
+    let guess = guess(bound, names.len(), &seeds).filter(|_| advertise.is_none());
+    let addr = guess.unwrap_or_else(|| choose(bound, advertise, &seeds)).addr;
     (addr, is_local(addr).then(|| addr.ip()))
 }
 

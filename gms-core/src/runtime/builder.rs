@@ -224,8 +224,8 @@ impl Builder {
     ///
     /// Defaults to the transport's address. If that is a wildcard, a seed uses its listed address,
     /// and any other member the interface towards the first seed. Failing that, it uses the default
-    /// route, and then loopback. It then follows an address that comes late or changes, by joining
-    /// again under a new id.
+    /// route. Without one, the only seed takes any interface that is up, and other members wait on
+    /// loopback. It follows an address that comes late or changes, by joining again under a new id.
     pub const fn advertise(mut self, advertise: Advertise) -> Self {
         self.advertise = Some(advertise);
         self
@@ -371,9 +371,11 @@ impl Builder {
         let last_of = |name: &SeedName| last_addresses.as_ref()?.of(name);
         let found = if follows_routes { resolve::resolve_once(seeds, &lookup, last_of) } else { Vec::new() };
         let network = if self.advertise.is_none() { self.network } else { None };
+        let may_guess = follows_routes && network.is_none();
+        let guess = if may_guess { advertise::guess(bound, seeds.len(), &found) } else { None };
         setup.endpoint = match &network {
             Some(network) => advertise::on_network(bound, network, &found)?[0],
-            None => advertise::choose(bound, self.advertise, &found),
+            None => guess.unwrap_or_else(|| advertise::choose(bound, self.advertise, &found)),
         };
         let open = |path: PathBuf| {
             let name = path.display().to_string();
@@ -390,6 +392,7 @@ impl Builder {
         let (mut driver, gms, events) =
             Driver::new(setup, transport, resolver, tokens, self.event_capacity, self.trace)?;
         driver.follows_routes = follows_routes;
+        driver.set_guessed(guess.is_some());
         (driver.network, driver.last_addresses) = (network, last_addresses);
         driver.priority.is_wanted = self.raises_seed_priority;
         driver.state_writer =

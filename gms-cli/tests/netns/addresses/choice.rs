@@ -1,4 +1,4 @@
-//! Hosts with several addresses, of which the network admits one.
+//! Hosts with several addresses, of which the network admits one, and hosts without a gateway.
 
 use super::site::Family::{V4, V6};
 use super::site::Site;
@@ -65,6 +65,33 @@ fn a_seed_leaves_its_firewalled_address() {
         site.until_said(3, &named);
         site.diagnose(0, &format!("warning  source: {named}"));
     });
+}
+
+//= docs/protocol.md#wr-23
+#[test]
+#[ignore = "needs root, ip and nft"]
+fn a_founder_needs_no_gateway() {
+    on_sites(2, [V4, V6], |mut site| {
+        assign_all(&mut site);
+        site.lead(1, &site.flags().replace("--join s1,s2,s3", "--alone"));
+        site.seeds = site.ip(1).to_string();
+        site.start([2]);
+        site.until_whole(&[1]);
+    });
+}
+
+//= docs/protocol.md#wr-11
+#[test]
+#[ignore = "needs root, ip and nft"]
+fn a_late_gateway_corrects_a_guessed_address() {
+    let _turn = crate::turn();
+    let mut site = Site::new(1, "udp", V4);
+    site.lead(1, "--alone --key gms.key");
+    site.until_at(1, "127.0.0.1");
+    site.assign(&[(1, 1)]);
+    site.until_at(1, "10.214.78.1");
+    site.shell(1, "ip addr add 10.214.79.1/24 dev eth0; ip route add default via 10.214.79.254");
+    site.until_at(1, "10.214.79.1");
 }
 
 #[test]

@@ -42,6 +42,8 @@ pub(super) struct Addresses {
     since: Timestamp,
     /// Since when the host has lacked it.
     lost_since: Option<Timestamp>,
+    /// Whether the address is a [guess](advertise::guess) that no route or peer has confirmed.
+    is_guessed: bool,
     choice: Choice,
     fallback: Fallback,
     /// The address from which the transport sends, if the host has the member's address.
@@ -59,6 +61,7 @@ impl Addresses {
             is_urgent: true,
             since: now,
             lost_since: None,
+            is_guessed: false,
             choice: Choice::Listed,
             fallback: Fallback::default(),
             source: None,
@@ -89,8 +92,10 @@ impl Driver {
         }
         self.addresses.next_check = now + CHECK_INTERVAL;
         self.follow_fallback(now);
-        if let Some(endpoint) = self.better_endpoint(now) {
+        if let Some(endpoint) = self.replace_guess().or_else(|| self.better_endpoint(now)) {
+            let is_guessed = self.guess() == Some(endpoint);
             self.move_to(now, endpoint);
+            self.set_guessed(is_guessed);
         }
         self.use_last_addresses(now);
         let stale = self.names_to_refresh(now);
@@ -105,6 +110,33 @@ impl Driver {
         if (is_out || was_out) && self.update_source() {
             self.transport.reconnect();
         }
+    }
+
+    pub(in crate::runtime) const fn set_guessed(&mut self, is_guessed: bool) {
+        self.addresses.is_guessed = is_guessed;
+    }
+
+    /// Returns an address for a member that is alone, and has had no route since its start.
+    fn guess(&self) -> Option<Endpoint> {
+        // A member that has lost a real address waits for it. Its host may have only a bridge left.
+        let is_open = self.addresses.is_guessed || self.engine.setup().endpoint.addr.ip().is_loopback();
+        if !is_open || self.network.is_some() || self.engine.node().view()?.len() > 1 {
+            return None;
+        }
+        let names = if self.engine.makes_own_list() { 0 } else { self.engine.node().seeds().len() };
+        advertise::guess(self.transport.endpoint(), names, &self.seed_addresses()?)
+    }
+
+    /// Returns the address that a new route names in place of a guess. At boot, a container bridge
+    /// may be up before the real network.
+    fn replace_guess(&mut self) -> Option<Endpoint> {
+        self.addresses.is_guessed &= self.engine.node().view()?.len() == 1;
+        if !self.addresses.is_guessed || self.engine.is_leaving() {
+            return None;
+        }
+        let routed = advertise::choose(self.transport.endpoint(), None, &self.seed_addresses()?);
+        self.addresses.is_guessed = routed.addr.ip().is_loopback();
+        (!self.addresses.is_guessed && routed != self.engine.setup().endpoint).then_some(routed)
     }
 
     /// Falls back to the stored addresses of names that have not resolved since the start.
@@ -201,7 +233,7 @@ impl Driver {
                 return None;
             }
         }
-        self.endpoint_by_routes()
+        self.endpoint_by_routes().or_else(|| self.guess())
     }
 
     fn endpoint_by_routes(&self) -> Option<Endpoint> {
