@@ -12,6 +12,7 @@
 //! (without a quorum) or its application is hung, and its own pauses extend all checks.
 //! [`Contacts`](crate::contacts::Contacts) records when each member was last heard.
 
+mod blame;
 mod fast_path;
 mod large;
 mod succession;
@@ -386,7 +387,7 @@ impl Health {
         self.peers.is_doubtful(id)
     }
 
-    /// Returns the status of `id`, as this member sees it.
+    /// Returns the stage that failure detection has reached for `id`.
     pub(crate) fn status_of(&self, id: &MemberId) -> MemberStatus {
         let peer = self.peers.of(id);
         if peer.final_check.is_some() {
@@ -427,7 +428,7 @@ impl Health {
         } else if facts.isolated {
             out.command_done(token, CommandResult::NotNow);
         } else if let Some(in_force) = &self.peers.of(&member).verdict {
-            out.command_done(token, CommandResult::Checked(in_force.evidence.verdict));
+            out.command_done(token, blame::check_result(facts, &member, Some(in_force)));
         } else {
             if self.peers.of(&member).final_check.is_none() {
                 let is_official = self.is_acting_checker(facts);
@@ -523,7 +524,7 @@ impl Health {
     fn conclude(&mut self, facts: &Facts, mut ended: CheckResult, by: MemberId, out: &mut Outbox) {
         let verdict = ended.evidence.verdict;
         for token in &ended.tokens {
-            out.command_done(*token, CommandResult::Checked(verdict));
+            out.command_done(*token, blame::check_result(facts, &ended.suspect, ended.in_force.as_ref()));
         }
         self.peers.reconsider();
         self.peers.timers.sweep = facts.now;

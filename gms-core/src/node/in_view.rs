@@ -444,7 +444,11 @@ impl InView {
             MemberRow {
                 member: Member::clone(&m.member),
                 joined_in: m.joined_in,
-                status: if is_me { MemberStatus::Alive } else { self.health.status_of(&m.member.id) },
+                status: if is_me {
+                    MemberStatus::Alive
+                } else {
+                    self.health.reported_status(&self.facts, record)
+                },
                 silent_for: if is_me { std::time::Duration::ZERO } else { record.silence(now) },
                 watched_by: ring::watcher(members.len(), index, is_suspect).map(|p| names[p].to_owned()),
                 rtt: link.rtt(),

@@ -233,7 +233,7 @@ impl Gms {
     /// # Errors
     ///
     /// Fails like [`Gms::suspect`], and with [`CommandError::NotNow`] if this member is removed
-    /// meanwhile.
+    /// or cut off meanwhile.
     pub async fn check(&self, member: MemberId) -> Result<Verdict, CommandError> {
         self.inner.requests.request(|reply| Request::Check { member, reply }).await.unwrap_or_else(|_| {
             let is_stopped = self.inner.shared.published().stopped.is_some();
