@@ -96,6 +96,28 @@ mod tests {
 
     #[test]
     //= docs/protocol.md#st-13
+    fn a_rejection_does_not_override_a_response() {
+        // The last case has a member timeout of a minute, so a stream is tried only every 12 s.
+        for (on_stream, interval, age) in [(false, 250, 1_000), (true, 250, 250), (false, 3_000, 12_000)] {
+            let mut table = table(&[(1, stranger(1))]);
+            let after = |ms: u64| Timestamp::from_millis(10_000 + ms);
+            table.send_requests(NOW, after(interval), &mut crate::outbox::Outbox::default());
+            for (now, expected) in
+                [(after(age), Err(RecoveryRefusal::Answering(vec![seed(1)]))), (after(interval * 9), Ok(1))]
+            {
+                if on_stream {
+                    table.record_failure(now, 1, SendFailure::Refused);
+                } else {
+                    table.note_rejection(now, crate::testing::addr(1));
+                }
+                let left = list_without(&[1, 2, 3, 4].map(seed), &table, (now, &timing()), Token(70));
+                assert_eq!(left.map(|list| list.len()), expected);
+            }
+        }
+    }
+
+    #[test]
+    //= docs/protocol.md#st-13
     fn a_refused_connection_does_not_keep_a_seed() {
         let mut table = table(&[(1, stranger(1))]);
         table.record_failure(NOW, 2, SendFailure::Refused);

@@ -255,9 +255,12 @@ impl SeedTable {
         }
     }
 
-    /// Notes "port unreachable" for the status. It can be forged, so the last response is kept.
+    /// Notes "port unreachable" for the status, unless the seed has just responded. The error can
+    /// be forged, or come from a firewall that passes streams.
     pub(crate) fn note_rejection(&mut self, now: Timestamp, to: SocketAddr) {
-        for seed in self.seeds.iter_mut().filter(|seed| seed.addr == Some(to) && !seed.is_me()) {
+        let span = self.response_gap();
+        let is_silent = |seed: &Seed| !seed.is_me() && !seed.has_responded(now, span);
+        for seed in self.seeds.iter_mut().filter(|seed| seed.addr == Some(to) && is_silent(seed)) {
             (seed.answer, seed.responded_at) = (SeedAnswer::Refused, now);
         }
     }
@@ -384,7 +387,10 @@ impl SeedTable {
     pub(crate) fn is_up(&self, now: Timestamp, name: &SeedName) -> bool {
         let is_me = |seed: &Seed| self.own_name() == Some(name) || self.leads_here(seed);
         let mut seeds = self.seeds.iter().filter(|seed| seed.name == *name);
-        seeds.any(|seed| seed.is_contested() || is_me(seed) || seed.answer(now).is_from_process())
+        // A firewall may refuse one channel while the seed responds on the other.
+        let responds =
+            |seed: &Seed| seed.has_responded(now, self.response_gap()) || seed.answer(now).is_from_process();
+        seeds.any(|seed| seed.is_contested() || is_me(seed) || responds(seed))
     }
 
     /// Returns a seed's configuration mismatch, unless it was already reported.

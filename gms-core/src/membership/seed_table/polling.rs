@@ -9,6 +9,7 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use crate::config::Timing;
 use crate::event::Event;
@@ -31,6 +32,8 @@ pub(super) const PADDING_MAX: usize = 1_080;
 const REQUESTS_MAX: usize = SEEDS_MAX * 20;
 /// One in this many rounds uses streams as well as datagrams.
 const ROUNDS_PER_STREAM: u32 = 4;
+/// Allows for a TCP retransmission between two responses.
+const RESPONSE_GAP_MIN: Duration = Duration::from_millis(400);
 
 /// The polling state.
 #[derive(Clone, Default, Debug)]
@@ -39,6 +42,8 @@ pub(super) struct Polling {
     asked: VecDeque<Asked>,
     /// When all seeds are asked next, if there is a reason to.
     next_at: Timestamp,
+    /// The time between the last round and the next.
+    interval: Duration,
     /// The number of rounds since the back-off was reset.
     rounds: u32,
     /// Per seat, the earliest time at which [`SeedTable::poll_back`] may send again.
@@ -61,6 +66,11 @@ impl SeedTable {
         self.polling.rounds
     }
 
+    /// Returns the longest time between two responses of a live seed, even if only streams reach it.
+    pub(super) fn response_gap(&self) -> Duration {
+        self.polling.interval.saturating_mul(2 * ROUNDS_PER_STREAM).max(RESPONSE_GAP_MIN)
+    }
+
     /// Polls every other seed. Returns the frames sent on streams, each with its seed's index.
     pub(crate) fn send_requests(
         &mut self,
@@ -72,6 +82,7 @@ impl SeedTable {
         let on_streams = self.polling.rounds % ROUNDS_PER_STREAM == 1;
         self.polling.rounds = self.polling.rounds.saturating_add(1);
         self.polling.next_at = next_at;
+        self.polling.interval = next_at.since(now);
         let mut sent = Vec::new();
         let own = self.own_seat();
         for seat in (0..self.outsider_numbers().end).filter(|seat| Some(*seat) != own) {

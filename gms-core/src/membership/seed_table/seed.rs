@@ -4,6 +4,7 @@
 //! which finds that out by receiving its own request.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use crate::event::SeedAnswer;
 use crate::io::Misfit;
@@ -95,6 +96,11 @@ impl Seed {
     /// Whether the name led back to this process the last time.
     pub(super) fn is_me(&self) -> bool {
         self.led_back.is_some() && self.led_back > self.led_elsewhere
+    }
+
+    /// Whether a process has responded to a request sent within `span`.
+    pub(super) fn has_responded(&self, now: Timestamp, span: Duration) -> bool {
+        self.responder.is_some_and(|responder| now.since(responder.asked) <= span)
     }
 
     /// Returns the status to show to operators.
