@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use crate::event::Event;
 use crate::evidence::Verdict;
-use crate::member::MemberId;
+use crate::member::{MemberId, ShortId};
+use crate::message::Head;
 use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 
@@ -38,6 +39,9 @@ pub struct Measured {
     pub false_suspicions: u64,
 }
 
+/// The incarnations that sent and received a heartbeat.
+type Ends = (ShortId, ShortId);
+
 /// The live counters behind [`Measured`].
 #[derive(Debug, Default)]
 pub(super) struct Measures {
@@ -52,17 +56,20 @@ pub(super) struct Measures {
     /// Members whose check failed: when, and after how much silence. Only the loop uses it.
     failed: Mutex<SmallMap<MemberId, (Timestamp, Duration)>>,
     /// When each address sent its last heartbeat. Only the loop uses it.
-    heartbeats: Mutex<SmallMap<SocketAddr, Timestamp>>,
+    heartbeats: Mutex<SmallMap<SocketAddr, (Ends, Timestamp)>>,
 }
 
 impl Measures {
-    /// Records the interval since the sender's previous heartbeat.
-    pub(super) fn record_heartbeat(&self, from: SocketAddr, at: Timestamp) {
+    /// Records the interval since the sender's previous heartbeat, unless either end has rejoined.
+    pub(super) fn record_heartbeat(&self, from: SocketAddr, head: &Head, at: Timestamp) {
         let mut heartbeats = self.heartbeats.lock().unwrap_or_else(PoisonError::into_inner);
         if heartbeats.len() >= SENDERS_MAX {
             heartbeats.clear();
         }
-        if let Some(before) = heartbeats.insert(from, at) {
+        let ends = (head.sender, head.recipient);
+        if let Some((known, before)) = heartbeats.insert(from, (ends, at))
+            && known == ends
+        {
             self.heartbeat_interval.record(at.since(before));
         }
     }
@@ -204,10 +211,21 @@ mod tests {
     fn heartbeats_are_timed_sender_by_sender() {
         let measures = Measures::default();
         for (from, ms) in [(1, 0), (2, 100), (1, 1000), (2, 1400)] {
-            measures.record_heartbeat(addr(from), Timestamp::from_millis(ms));
+            measures.record_heartbeat(addr(from), &Head::default(), Timestamp::from_millis(ms));
         }
         let intervals = measures.snapshot().heartbeat_interval;
         assert_eq!((intervals.count(), intervals.sum), (2, Duration::from_millis(2300)));
+    }
+
+    #[test]
+    fn a_restart_is_not_a_heartbeat_interval() {
+        let measures = Measures::default();
+        for (from, to, ms) in [(1, 0, 0), (2, 0, 11_000), (2, 3, 22_000), (2, 3, 23_000)] {
+            let head = Head { sender: id(from).short(), recipient: id(to).short(), ..Head::default() };
+            measures.record_heartbeat(addr(1), &head, Timestamp::from_millis(ms));
+        }
+        let intervals = measures.snapshot().heartbeat_interval;
+        assert_eq!((intervals.count(), intervals.sum), (1, Duration::from_secs(1)));
     }
 
     #[test]
