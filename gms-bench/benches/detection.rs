@@ -1,7 +1,7 @@
 //! Times how long a cluster takes to agree on a new *view*, its list of members.
 //!
-//! The cases are a killed member, a crash among 1000 simulated members, a graceful leave, and 50
-//! members that join at once. T is the member timeout: how long a member may be silent.
+//! The cases are a killed member, a frozen one, a crash among 1000 simulated members, a graceful
+//! leave, and 50 members that join at once. T is the member timeout: how long a member may be silent.
 //!
 //! The results are elapsed time, not CPU time. Clusters are slow to form, so each case has only ten
 //! samples. Use `gms-bench compare` for more.
@@ -12,13 +12,14 @@
 
 mod common;
 
-use std::path::PathBuf;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, BenchmarkId, Criterion, SamplingMode, criterion_group, criterion_main};
 use gms_bench::harness::{Carrier, System, Tools, Tuning, raise_descriptors};
-use gms_bench::measurements::compare::measure::time_kills;
+use gms_bench::measurements::compare::measure::{time_freeze, time_kills};
 use gms_bench::measurements::together::Together;
 use gms_sim::{Fault, Scenario, World};
 
@@ -39,7 +40,7 @@ fn few<'a>(criterion: &'a mut Criterion, name: &str) -> BenchmarkGroup<'a, WallT
 fn each<S: Default>(
     mut group: BenchmarkGroup<'_, WallTime>,
     sizes: &[usize],
-    sample: impl Fn(&mut S, Carrier, usize) -> Duration,
+    mut sample: impl FnMut(&mut S, Carrier, usize) -> Duration,
 ) {
     raise_descriptors().expect("the limit can be raised");
     for &size in sizes {
@@ -62,6 +63,24 @@ fn killed(criterion: &mut Criterion) {
         }
         times.pop().expect("a member was killed")
     });
+}
+
+fn frozen(criterion: &mut Criterion) {
+    let bench = Path::new(env!("CARGO_BIN_EXE_gms-bench"));
+    // Each freeze gives both times, so the second group reuses the freezes of the first.
+    let mut freezes: BTreeMap<Carrier, Vec<[Duration; 2]>> = BTreeMap::new();
+    for (stage, goal) in ["warning", "view"].into_iter().enumerate() {
+        let group = few(criterion, &format!("SIGSTOP to the last survivor's {goal}, T = 0.5 s"));
+        each(group, &[10], |used: &mut usize, carrier, members| {
+            let known = freezes.entry(carrier).or_default();
+            if known.len() == *used {
+                let tuning = Tuning::at(Duration::from_millis(500)).over(carrier);
+                known.push(time_freeze(bench, tuning, members).expect("everybody notices"));
+            }
+            *used += 1;
+            known[*used - 1][stage]
+        });
+    }
 }
 
 fn simulated(criterion: &mut Criterion) {
@@ -102,5 +121,5 @@ fn join(criterion: &mut Criterion) {
     });
 }
 
-criterion_group!(name = benches; config = common::brief(); targets = killed, simulated, agreement, join);
+criterion_group!(name = benches; config = common::brief(); targets = killed, frozen, simulated, agreement, join);
 criterion_main!(benches);

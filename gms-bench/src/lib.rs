@@ -41,6 +41,10 @@ enum Command {
     /// Compare GMS with other membership systems under the same faults
     #[command(after_help = compare::EXAMPLES)]
     Compare(Box<compare::CompareArgs>),
+    /// Measure detection time against mistakes, under packet loss, pauses and one-way faults
+    Accuracy(compare::accuracy::AccuracyArgs),
+    /// Measure how soon a follower's program starts after a failure, beside serf's event handler
+    Reaction(compare::reaction::ReactionArgs),
     /// Measure how long a job has no owner after a fault, and check that it never has two
     #[command(after_help = takeover::EXAMPLES)]
     Takeover(takeover::TakeoverArgs),
@@ -111,6 +115,8 @@ pub fn main() -> ExitCode {
     let result = match cli.command {
         Command::Headline(args) => headline::command(&args),
         Command::Compare(args) => compare::command(&args),
+        Command::Accuracy(args) => compare::accuracy::command(&args),
+        Command::Reaction(args) => compare::reaction::command(&args),
         Command::Takeover(args) => takeover::command(&args),
         Command::Nemesis(args) => nemesis::command(&args),
         Command::LateWrites(args) => late_writes::command(&args),

@@ -10,7 +10,10 @@ extern crate gms_lab;
 
 use std::io::Write as _;
 use std::process::Command;
+use std::time::Duration;
 
+use gms_bench::harness::{Carrier, Tuning};
+use gms_bench::measurements::compare::measure::time_freeze;
 use serde_json::Value;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_gms-bench");
@@ -162,6 +165,36 @@ fn a_starved_crowd_is_whole_again() {
 
 #[test]
 #[ignore = "a benchmark, left to scripts/long.sh; add --ignored to run it"]
+fn a_warning_comes_before_the_removal() {
+    for carrier in Carrier::ALL {
+        let tuning = Tuning::at(Duration::from_secs(2)).over(carrier);
+        let [warned, removed] = time_freeze(PROGRAM.as_ref(), tuning, 3).unwrap();
+        assert!(Duration::ZERO < warned && warned < removed, "{warned:?}, {removed:?}");
+    }
+    if can_run("accuracy", &[]) {
+        let dir = Folder::new();
+        dir.run("accuracy --systems=lan --conditions=pauses --clusters=1 --for=2s --out .", 0);
+        let trial = &dir.json("accuracy.json")[0]["outcome"]["Ok"];
+        let [warned, removed]: [f64; 2] = serde_json::from_value(trial["detections"][0].clone()).unwrap();
+        assert!(warned < removed && removed >= 4.0, "{trial}");
+    }
+}
+
+#[test]
+#[ignore = "a benchmark, left to scripts/long.sh; add --ignored to run it"]
+fn a_follower_hears_of_a_kill_soonest() {
+    if can_run("reaction", &["serf"]) {
+        let dir = Folder::new();
+        dir.run("reaction --repeats=1 --out .", 0);
+        let report = dir.json("reaction.json");
+        // Only a kill under GMS waits for no timer.
+        let seconds = |system: &str, fault: usize| report[system][0][fault].as_f64().unwrap();
+        assert!(seconds("gms", 0) < seconds("gms", 1).min(seconds("serf", 0)), "{report}");
+    }
+}
+
+#[test]
+#[ignore = "a benchmark, left to scripts/long.sh; add --ignored to run it"]
 fn kills_are_measured_in_pairs() {
     let said = measure("kills --repeats=1 --baseline gms");
     for row in ["| 1 of 10 | baseline | 1 |", "| 3 of 10 | this build | 1 |"] {
@@ -286,6 +319,7 @@ fn bad_usage_ends_with_2_and_says_what_to_do() {
         ("nemesis --status --crontabs", "cannot be used with"),
         ("nemesis --durable-schedules 8 --clients", "cannot be used with"),
         ("headline --only all", "heartbeats, takeover, detection"),
+        ("accuracy --conditions fire", "loss0, loss5, loss20, pauses, one-way"),
         ("cron --runners cron", "add --only due"),
         ("limits --out /dev/null/report", "name a writable folder"),
         ("render /nowhere/report.json --out /tmp", "/nowhere/report.json is no report"),

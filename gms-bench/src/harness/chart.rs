@@ -41,7 +41,7 @@ pub(crate) struct Dot {
 const MARGIN: f64 = 24.0;
 const HEAD_HEIGHT: f64 = 48.0;
 const LINE_HEIGHT: f64 = 24.0;
-/// The widths of the longest bar and of the label after it, in pixels.
+/// The width of the longest bar, and the least room for the label after it, in pixels.
 const ROOM: f64 = 280.0;
 const LABEL_WIDTH: f64 = 100.0;
 
@@ -100,7 +100,8 @@ fn grid(
     let columns = if panels.len() > 2 { 2 } else { 1 };
     let names = panels.iter().flat_map(|panel| &panel.entries).map(|entry| entry.name.len());
     let name_width = 8.0 * names.max().unwrap_or(0) as f64 + 10.0;
-    let panel_width = name_width + ROOM + LABEL_WIDTH + MARGIN;
+    let labels = panels.iter().flat_map(|panel| &panel.entries).map(|entry| 7.0 * entry.label.len() as f64);
+    let panel_width = name_width + ROOM + labels.fold(LABEL_WIDTH, f64::max) + MARGIN;
     let (mut svg, mut top) = (String::new(), HEAD_HEIGHT);
     for row in panels.chunks(columns) {
         for (column, panel) in row.iter().enumerate() {

@@ -74,7 +74,7 @@ pub(crate) fn wait_until_idle(interrupt: &Interrupt) -> Result<u64, Failure> {
 /// The clock ticks of all processors since boot.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Ticks {
-    busy: u64,
+    pub(crate) busy: u64,
     /// Ticks that a hypervisor gave to other machines while this one had work.
     pub(crate) stolen: u64,
     all: u64,

@@ -7,15 +7,29 @@
 //! `gms-bench compare` runs this in scenarios that need the sentinel, and whenever the smaller
 //! programs in `gms-bench/peers` are not built.
 
+use std::io::Write as _;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use gms_core::config::{HeartbeatRecipients, TimingOverrides};
 use gms_core::view::View;
-use gms_core::{Event, Gms};
+use gms_core::{Event, Gms, MemberChange};
 use gms_sentinel::Pulse;
+use serde::{Deserialize, Serialize};
 
 use super::{CLUSTER, Carrier, Failure, Line, now};
+
+/// What a measured member reports.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(untagged)]
+pub(crate) enum News {
+    List(Line),
+    /// An early warning: this peer has become quiet.
+    Warning {
+        at: u64,
+        quiet: SocketAddr,
+    },
+}
 
 /// The arguments of `gms-bench member`.
 #[derive(Clone, Debug, clap::Args)]
@@ -34,6 +48,9 @@ pub(crate) struct MemberArgs {
     /// Number of predecessors in the ring of members that get its heartbeats
     #[arg(long)]
     heartbeat_recipients: Option<u16>,
+    /// Also print early warnings
+    #[arg(long)]
+    warnings: bool,
     #[arg(long, default_value_t = 0, help = "Bytes of memory to hold")]
     ballast: usize,
     #[arg(long, value_parser = crate::harness::args::duration, help = "How long it may hang until it is killed")]
@@ -65,6 +82,9 @@ async fn follow(args: &MemberArgs) -> Result<(), Box<dyn std::error::Error>> {
     if let Some(hang_timeout) = args.hang_timeout {
         tokio::spawn(beat(gms.clone(), hang_timeout / 5));
     }
+    if args.warnings {
+        tokio::spawn(print_warnings(gms.clone()));
+    }
     while let Some(event) = events.next().await {
         match event {
             Event::ViewInstalled(change) => of(&change.view).print()?,
@@ -74,6 +94,17 @@ async fn follow(args: &MemberArgs) -> Result<(), Box<dyn std::error::Error>> {
             }
             Event::Stopped { reason } => return Err(format!("{reason:?}").into()),
             _ => {}
+        }
+    }
+    Ok(())
+}
+
+async fn print_warnings(gms: Gms) -> std::io::Result<()> {
+    let mut changes = gms.watch_members().with_quiet();
+    while let Some(change) = changes.next().await {
+        if let MemberChange::Quiet(member) = change {
+            let warning = serde_json::to_string(&News::Warning { at: now(), quiet: member.endpoint.addr })?;
+            writeln!(std::io::stdout(), "{warning}")?;
         }
     }
     Ok(())

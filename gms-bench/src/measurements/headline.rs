@@ -24,7 +24,7 @@ use crate::harness::{
 };
 
 /// A part that takes longer is stuck. The slowest needs half as long.
-const PATIENCE: Duration = Duration::from_secs(8 * 60);
+const PATIENCE: Duration = Duration::from_secs(25 * 60);
 /// How long a part may take to clean up after SIGTERM.
 const GRACE: Duration = Duration::from_secs(30);
 
@@ -46,7 +46,7 @@ const QUICK_COMPARE: &str =
 const QUICK_SCALE: &str = "--members 10 --kills 1 --member-timeout 2s --idle-for 1s";
 
 /// The largest clusters come last, because the kernel stays busy for a while after them.
-const PARTS: [Part; 10] = [
+const PARTS: [Part; 12] = [
     Part {
         name: "criterion",
         title: "Criterion: UDP beside QUIC",
@@ -74,6 +74,20 @@ const PARTS: [Part; 10] = [
         command: "compare --strict --scenarios crash,host-loss",
         full: "--repeats 3 --settle 3s",
         quick: QUICK_COMPARE,
+    },
+    Part {
+        name: "reaction",
+        title: "Time until a follower's program starts",
+        command: "reaction",
+        full: "--repeats 5",
+        quick: "--repeats 1",
+    },
+    Part {
+        name: "accuracy",
+        title: "Speed against mistakes",
+        command: "accuracy",
+        full: "--clusters 8 --for 100s",
+        quick: "--systems local --conditions pauses --clusters 1 --for 2s",
     },
     Part {
         name: "cost",
@@ -136,7 +150,7 @@ impl Part {
     /// Returns why it is skipped, if it is.
     fn obstacle(&self, is_quick: bool) -> Option<String> {
         match self.name {
-            "takeover" => Lab::obstacle(),
+            "takeover" | "reaction" | "accuracy" => Lab::obstacle(),
             "criterion" if is_quick => Some("it needs an optimised build, and has no tiny sizes".into()),
             _ => None,
         }
@@ -172,10 +186,9 @@ pub(crate) fn command(args: &HeadlineArgs) -> Result<(), Failure> {
         None if parts.iter().any(|part| part.takes_gms()) => Some(drivers::build_gms()?),
         named => named.clone(),
     };
-    // Look the path up before building: that fails once Cargo has replaced this executable.
     let myself = myself()?;
     // Builds must not count against a part's time. If one fails, so do the parts that need it.
-    if !args.quick && parts.iter().any(|part| part.runs("compare")) {
+    if !args.quick && parts.iter().any(|part| part.runs("compare") || part.runs("accuracy")) {
         drop(drivers::build(&Peer::ALL));
     }
     if !args.quick && parts.iter().any(|part| part.runs(CARGO_BENCH)) {

@@ -10,14 +10,17 @@
 //! *seeds* are the voters, and the *coordinator* is their leader.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::time::Duration;
 
 use rustix::process::Signal;
 
-use super::members::{Members, seeds_among};
+use super::members::{Format, Members, seeds_among};
 use super::outcome::{Idle, Noticed, Outcome, Watched};
 use super::scenario::Scenario;
-use crate::harness::{Burden, Failure, Interrupt, Line, System, Tools, Used, now};
+use crate::harness::{
+    Burden, Cluster, Failure, Interrupt, Line, Setup, System, Tools, Tuning, Used, name, now,
+};
 
 /// The parameters that all runs share.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -115,6 +118,32 @@ pub fn time_kills(tools: &Tools, system: &System, members: usize) -> Result<Vec<
         times.push(Duration::from_secs_f64(last_s.ok_or_else(|| Failure::fault("a kill was not noticed"))?));
     }
     Ok(times)
+}
+
+/// Starts a cluster on loopback, and freezes its last member. `bench` is the program `gms-bench`.
+///
+/// Returns the times until the last survivor was warned, and until it had removed that member.
+///
+/// # Errors
+///
+/// The cluster does not form, or the freeze is not noticed.
+pub fn time_freeze(bench: &Path, tuning: Tuning, size: usize) -> Result<[Duration; 2], Failure> {
+    let (tools, system) = (Tools { bench: bench.into(), drivers: None }, System::Gms(tuning));
+    let timeout = Duration::from_millis(tuning.member_timeout_ms);
+    let setup = Setup { bench: bench.into(), ..Setup::on_loopback(None, size, timeout)? };
+    let hosts = Cluster::new(setup, Interrupt::default())?;
+    let seeds = Vec::from_iter((0..seeds_among(size)).map(|seed| hosts.net.address(seed)));
+    let mut cluster = Members::launch(hosts, size, seeds.len(), Format::Lines, |hosts, place| {
+        let words =
+            tools.member(&system, Burden::default(), hosts.net.address(place), &name(place), size, &seeds)?;
+        Ok([words, vec!["--warnings".into()]].concat())
+    })?;
+    // The freeze comes at a random moment of a heartbeat interval, which is T/5.
+    cluster.watch(timeout.mul_f64(1.0 + fastrand::Rng::with_seed(now()).f64() / 5.0))?;
+    let (victim, survivors, begun) = (size - 1, Vec::from_iter(0..size - 1), now());
+    cluster.signal(&[victim], Signal::STOP)?;
+    cluster.reaches(PATIENCE, |cluster| cluster.detection(&survivors, victim, begun).is_some())?;
+    cluster.detection(&survivors, victim, begun).ok_or_else(|| Failure::fault("a freeze was not noticed"))
 }
 
 /// Injects the fault into `victims`, and waits until every survivor has dropped them.

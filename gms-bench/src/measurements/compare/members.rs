@@ -1,19 +1,23 @@
 //! Starts a cluster of one membership system, and records how each member's list of peers changes.
 //!
 //! Each member is a process that prints a timestamped `Line` at every change, and a thread reads
-//! its output. Serf's log has no exact times, so its lines are timestamped on arrival.
+//! its output. Serf's log and the events of `gms` are translated, and timestamped on arrival.
 //!
 //! A *place* is a member's index, from 0. The *seeds* are the members that the others join.
 
-use std::io::{BufRead as _, BufReader};
+use std::ffi::OsString;
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
+use super::event_log::EventLog;
 use super::serf_log::SerfLog;
+use crate::harness::member::News;
 use crate::harness::{
     Burden, Cluster, Failure, Interrupt, Line, Peer, Running, Setup, System, Tools, name, nanos, now,
 };
@@ -25,8 +29,19 @@ const START_MAX: Duration = Duration::from_secs(30);
 /// How long all members may take to see each other.
 const WHOLE_MAX: Duration = Duration::from_secs(120);
 
-/// A member's place and its new member list. `None` means that it has closed its output.
-type Report = (usize, Option<Line>);
+/// A member's place and its news. `None` means that it has closed its output.
+type Report = (usize, Option<News>);
+
+/// What the members of a cluster print.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Format {
+    /// [`News`] as JSON.
+    Lines,
+    /// The log of a serf agent.
+    Serf,
+    /// The events of `gms`.
+    Events,
+}
 
 /// The member processes of one cluster, and their reports. Dropping this kills them.
 #[derive(Debug)]
@@ -35,6 +50,8 @@ pub struct Members {
     processes: Vec<Running>,
     pub(super) hosts: Cluster,
     histories: Vec<Vec<Line>>,
+    /// Each early warning: the place that gave it, its subject and its time.
+    warnings: Vec<(usize, SocketAddr, u64)>,
     /// The places of the members that have ended.
     ended: Vec<usize>,
     inbox: Receiver<Report>,
@@ -53,31 +70,72 @@ impl Members {
         // The zero timeout is unused: these members get theirs from `system`.
         let setup =
             Setup { bench: tools.bench.clone(), in_lab, ..Setup::on_loopback(None, size, Duration::ZERO)? };
-        let (hosts, (reports, inbox)) = (Cluster::new(setup, interrupt.clone())?, channel());
-        let mut members = Self {
-            processes: Vec::new(),
-            hosts,
-            histories: vec![Vec::new(); size],
-            ended: Vec::new(),
-            inbox,
-        };
         // GMS's seeds are its voters, and start the cluster together. In other systems, all members
         // join the first one.
         let seeds = if system.is_gms() { seeds_among(size) } else { 1 };
-        for place in 0..size {
-            if place == seeds {
-                members.until("the first members start", START_MAX, |it| !it.histories[0].is_empty())?;
-            }
+        let format = if *system == System::Peer(Peer::Serf) { Format::Serf } else { Format::Lines };
+        Self::launch(Cluster::new(setup, interrupt.clone())?, size, seeds, format, |hosts, place| {
             // Only the last member allocates extra memory. It is the victim when a large process
             // crashes.
             let burden = Burden { ballast: if place + 1 == size { burden.ballast } else { 0 }, ..burden };
             let is_founder = place == 0 && !system.is_gms();
             let seeds =
-                Vec::from_iter((0..if is_founder { 0 } else { seeds }).map(|seed| members.address(seed)));
-            let words = tools.member(system, burden, members.address(place), &name(place), size, &seeds)?;
+                Vec::from_iter((0..if is_founder { 0 } else { seeds }).map(|seed| hosts.net.address(seed)));
+            tools.member(system, burden, hosts.net.address(place), &name(place), size, &seeds)
+        })
+    }
+
+    /// Makes `size` hosts, each with a network namespace.
+    pub(super) fn lab(gms: Option<PathBuf>, size: usize, interrupt: &Interrupt) -> Result<Cluster, Failure> {
+        Cluster::new(
+            Setup { in_lab: true, ..Setup::on_loopback(gms, size, Duration::ZERO)? },
+            interrupt.clone(),
+        )
+    }
+
+    /// Starts the program `gms` on `size` hosts. `arguments` gets a place and the flags that it
+    /// needs, and returns all its arguments as text for `sh`.
+    pub(super) fn start_gms(
+        gms: Option<PathBuf>,
+        size: usize,
+        interrupt: &Interrupt,
+        arguments: impl Fn(usize, &str) -> String,
+    ) -> Result<Self, Failure> {
+        let seeds = seeds_among(size);
+        Self::launch(Self::lab(gms, size, interrupt)?, size, seeds, Format::Events, |hosts, place| {
+            let common =
+                hosts.member_flags(place, seeds).join(" ") + " --json --no-evidence --with-quiet --insecure";
+            // `gms lead` prints its events to standard error.
+            let line = format!("exec ./gms {} 2>&1", arguments(place, &common));
+            Ok(vec!["sh".into(), "-c".into(), line.into()])
+        })
+    }
+
+    /// Runs the command line `words` on each host, the seeds first, and waits until each sees all.
+    pub(super) fn launch(
+        hosts: Cluster,
+        size: usize,
+        seeds: usize,
+        format: Format,
+        words: impl Fn(&Cluster, usize) -> Result<Vec<OsString>, Failure>,
+    ) -> Result<Self, Failure> {
+        let (reports, inbox) = channel();
+        let mut members = Self {
+            processes: Vec::new(),
+            hosts,
+            histories: vec![Vec::new(); size],
+            warnings: Vec::new(),
+            ended: Vec::new(),
+            inbox,
+        };
+        for place in 0..size {
+            if place == seeds {
+                members.until("the first members start", START_MAX, |it| !it.histories[0].is_empty())?;
+            }
+            let words = words(&members.hosts, place)?;
             let process =
                 members.hosts.spawn_reporter(place, words, &name(place), |it| it.stdout(Stdio::piped()))?;
-            members.follow(process, system, reports.clone())?;
+            members.follow(process, format, reports.clone())?;
         }
         // Now only the reader threads hold senders, so the channel closes when all members have
         // ended.
@@ -91,18 +149,23 @@ impl Members {
     fn follow(
         &mut self,
         mut process: Running,
-        system: &System,
+        format: Format,
         reports: Sender<Report>,
     ) -> Result<(), Failure> {
         let (place, stdout) = (self.processes.len(), process.0.stdout.take().expect("it is piped"));
         self.processes.push(process);
-        let names = (0..self.size()).map(|place| (name(place), self.address(place)));
-        let mut serf = (*system == System::Peer(Peer::Serf)).then(|| SerfLog::of(names.collect()));
-        let lines =
-            BufReader::new(stdout).lines().map_while(Result::ok).filter_map(move |text| match &mut serf {
-                Some(log) => log.read(&text),
-                None => serde_json::from_str(&text).ok(),
-            });
+        let names = Vec::from_iter((0..self.size()).map(|place| (name(place), self.address(place))));
+        let (mut serf, mut events) = (SerfLog::of(names.clone()), EventLog::of(names, name(place)));
+        let mut log = self.hosts.folder.log(&format!("{}.log", name(place))).ok();
+        let lines = BufReader::new(stdout).lines().map_while(Result::ok).flat_map(move |text| match format {
+            Format::Lines => Vec::from_iter(serde_json::from_str::<News>(&text)),
+            Format::Serf => Vec::from_iter(serf.read(&text).map(News::List)),
+            Format::Events => {
+                // Errors come this way too. The measurement does not depend on the copy.
+                drop(log.as_mut().map(|log| writeln!(log, "{text}")));
+                events.read(&text)
+            }
+        });
         let read = move || lines.map(Some).chain([None]).for_each(|line| drop(reports.send((place, line))));
         std::thread::Builder::new().spawn(read).map(drop).map_err(|error| {
             Failure::fault(format!("a member can't be read ({error}): raise the limits of this process"))
@@ -129,6 +192,50 @@ impl Members {
         &self.histories[place]
     }
 
+    /// Whether the newest list of `observer` has `subject`.
+    pub(super) fn lists(&self, observer: usize, subject: usize) -> bool {
+        self.history(observer).last().is_some_and(|line| line.members.contains(&self.address(subject)))
+    }
+
+    /// The moments from `since` on at which `observer` warned of `subject`.
+    pub(super) fn warnings(&self, observer: usize, subject: usize, since: u64) -> impl Iterator<Item = u64> {
+        let pair = (observer, self.address(subject));
+        self.warnings.iter().filter(move |(by, of, at)| (*by, *of) == pair && *at >= since).map(|it| it.2)
+    }
+
+    /// The moments from `since` on at which `observer` dropped `subject` from its list.
+    fn drops(&self, observer: usize, subject: usize, since: u64) -> impl Iterator<Item = u64> {
+        let subject = self.address(subject);
+        let is_drop =
+            move |pair: &&[Line]| pair[0].members.contains(&subject) && !pair[1].members.contains(&subject);
+        self.history(observer)
+            .windows(2)
+            .filter(is_drop)
+            .map(|pair| pair[1].at)
+            .filter(move |at| *at >= since)
+    }
+
+    /// Counts the removals of `subject`. Many observers report the same one, so the most counts.
+    pub(super) fn removals(&self, observers: &[usize], subject: usize, since: u64) -> usize {
+        observers.iter().map(|observer| self.drops(*observer, subject, since).count()).max().unwrap_or(0)
+    }
+
+    /// Returns the times until all `observers` were warned of `victim`, and until all had dropped
+    /// it. A removal also counts as a warning.
+    pub(super) fn detection(&self, observers: &[usize], victim: usize, since: u64) -> Option<[Duration; 2]> {
+        let last = observers.iter().try_fold([since; 2], |[all_warned, all_dropped], observer| {
+            let dropped = self.drops(*observer, victim, since).next()?;
+            let warned = self.warnings(*observer, victim, since).fold(dropped, u64::min);
+            Some([all_warned.max(warned), all_dropped.max(dropped)])
+        });
+        Some(last?.map(|at| Duration::from_nanos(at - since)))
+    }
+
+    /// Fails if a member has ended.
+    pub(super) fn check_running(&mut self) -> Result<(), Failure> {
+        self.ended.first().map_or(Ok(()), |place| Err(self.hosts.give_up(&format!("{} ended", name(*place)))))
+    }
+
     /// The process id of the member at this place.
     pub(super) fn process_id(&self, place: usize) -> u32 {
         self.processes[place].0.id()
@@ -143,7 +250,12 @@ impl Members {
     }
 
     /// Waits until `done`. Fails if that takes longer than `longest`, or if a member ends first.
-    fn until(&mut self, what: &str, longest: Duration, done: impl Fn(&Self) -> bool) -> Result<(), Failure> {
+    pub(super) fn until(
+        &mut self,
+        what: &str,
+        longest: Duration,
+        done: impl Fn(&Self) -> bool,
+    ) -> Result<(), Failure> {
         if self.reaches(longest, |members| done(members) || !members.ended.is_empty())? && done(self) {
             return Ok(());
         }
@@ -177,7 +289,8 @@ impl Members {
             }
             self.hosts.interrupt.check()?;
             match self.inbox.recv_timeout(TICK.min(Duration::from_nanos(left))) {
-                Ok((place, Some(line))) => self.histories[place].push(line),
+                Ok((place, Some(News::List(line)))) => self.histories[place].push(line),
+                Ok((place, Some(News::Warning { at, quiet }))) => self.warnings.push((place, quiet, at)),
                 Ok((place, None)) => self.ended.push(place),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => {

@@ -5,14 +5,17 @@
 //! The systems' runs are interleaved on one machine, so that background load affects all alike.
 //!
 //! `plan` chooses the runs, `running` schedules them, `measure` performs each, and `report`
-//! collects the results.
+//! collects the results. The commands `accuracy` and `reaction` use the same clusters.
 
+pub(crate) mod accuracy;
 mod charts;
+mod event_log;
 mod markdown;
 pub mod measure;
 pub mod members;
 pub mod outcome;
 mod plan;
+pub(crate) mod reaction;
 mod report;
 mod running;
 pub mod scenario;

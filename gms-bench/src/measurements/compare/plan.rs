@@ -172,7 +172,7 @@ fn without_heavy(mut scenarios: Vec<Scenario>, args: &CompareArgs, notes: &mut V
 fn peers(args: &CompareArgs, notes: &mut Vec<String>) -> Result<Vec<Peer>, Failure> {
     let is_wished = |peer: &Peer| args.peers.as_ref().is_none_or(|list| list.contains(&Some(*peer)));
     let mut peers: Vec<Peer> = Peer::ALL.into_iter().filter(is_wished).collect();
-    if peers.contains(&Peer::Serf) && Command::new("serf").arg("version").output().is_err() {
+    if lacks_serf(&peers) {
         if args.peers.is_some() {
             return Err(Failure::Usage(
                 "the program serf is not installed: install it or leave it out".into(),
@@ -182,4 +182,15 @@ fn peers(args: &CompareArgs, notes: &mut Vec<String>) -> Result<Vec<Peer>, Failu
         peers.retain(|peer| *peer != Peer::Serf);
     }
     Ok(peers)
+}
+
+/// Fails unless this machine has network namespaces, and serf if it is among `peers`.
+pub(super) fn require_lab(peers: &[Peer]) -> Result<(), Failure> {
+    let obstacle =
+        lab_obstacle(false).or_else(|| lacks_serf(peers).then(|| "serf is missing: install serf".into()));
+    obstacle.map_or(Ok(()), |why| Err(Failure::Usage(format!("this benchmark can't run here: {why}"))))
+}
+
+fn lacks_serf(peers: &[Peer]) -> bool {
+    peers.contains(&Peer::Serf) && Command::new("serf").arg("version").output().is_err()
 }

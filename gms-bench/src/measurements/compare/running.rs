@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use indicatif::ProgressBar;
 
+use super::members::Members;
 use super::outcome::{Outcome, Run};
 use super::plan::Plan;
 use super::report::Report;
@@ -57,18 +58,35 @@ fn run_group(
     systems: &[System],
     chance: &mut fastrand::Rng,
 ) -> Result<Vec<Outcome>, Failure> {
+    let results = side_by_side(
+        systems,
+        chance,
+        |system| measure::set_up(scenario, system, &plan.manner, tools, interrupt),
+        |_, cluster, chance| measure::inflict(scenario, cluster, &plan.manner, chance),
+    );
+    let outcome = |result| match result {
+        Err(Failure::Fault(why) | Failure::Usage(why)) => Ok(Outcome::Failed(why)),
+        other => other,
+    };
+    results.into_iter().map(outcome).collect()
+}
+
+/// Starts a cluster for each of `systems`, and measures them all at once.
+pub(super) fn side_by_side<S: Sync, T: Send>(
+    systems: &[S],
+    chance: &mut fastrand::Rng,
+    start: impl Fn(&S) -> Result<Members, Failure> + Sync,
+    measure: impl Fn(&S, &mut Members, &mut fastrand::Rng) -> Result<T, Failure> + Sync,
+) -> Vec<Result<T, Failure>> {
     let gate = Barrier::new(systems.len());
     let run = |system, mut chance| {
-        let mut cluster = measure::set_up(scenario, system, &plan.manner, tools, interrupt);
+        let mut cluster = start(system);
         // Wait even if setup failed, or the other threads would block for ever.
         gate.wait();
         let standing = cluster.as_mut().map_err(|failure| failure.clone());
-        let ran = standing.and_then(|cluster| measure::inflict(scenario, cluster, &plan.manner, &mut chance));
+        let ran = standing.and_then(|cluster| measure(system, cluster, &mut chance));
         gate.wait();
-        match ran {
-            Err(Failure::Fault(why) | Failure::Usage(why)) => Ok(Outcome::Failed(why)),
-            other => other,
-        }
+        ran
     };
     thread::scope(|scope| {
         // Members die with the thread that started them, so one thread performs a whole run.
