@@ -111,7 +111,7 @@ impl Gms {
     /// # async fn follow(gms: gms_core::Gms) {
     /// use gms_core::MemberChange::{Added, Removed, Updated};
     ///
-    /// let (mut changes, mut peers) = (gms.watch_members(), std::collections::BTreeMap::new());
+    /// let (mut changes, mut peers) = (gms.watch_members().keep_last(), std::collections::BTreeMap::new());
     /// while let Some(change) = changes.next().await {
     ///     match change {
     ///         Added(member) | Updated(member) => peers.insert(member.id, member),

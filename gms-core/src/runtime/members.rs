@@ -32,8 +32,8 @@ pub enum MemberChange {
     Updated(Arc<Member>),
     /// This member is no longer in the list. [`MemberStream::departure`] says why.
     Removed(Arc<Member>),
-    /// The reader's member has lost contact with the majority of the seeds (the voting members).
-    /// The list may keep dead members and lack new ones, until [`Current`](Self::Current).
+    /// The reader's member has lost contact with the majority of the seeds (the voting members), or
+    /// has to rejoin. The list may keep dead members and lack living ones, until [`Current`](Self::Current).
     Stale,
     /// The reader's member is in contact again, so the list is no longer [`Stale`](Self::Stale).
     Current,
@@ -100,8 +100,9 @@ impl MemberList {
     pub(super) fn follow(&mut self, view: Option<&Arc<View>>, state: State) -> bool {
         let is_stale = match state {
             State::Isolated => true,
-            State::Member | State::Resting => false,
-            // Leaving or rejoining makes no stale list current.
+            State::Member => false,
+            State::Joining | State::Excluded if self.view.is_some() && view.is_none() => true,
+            // A stale list also stays so in a new cluster's grace period, while the others rejoin.
             _ => self.is_stale,
         };
         let has_changed =
@@ -124,6 +125,7 @@ impl MemberList {
 ///
 /// The changes add up to [`Gms::view`](crate::Gms::view), which includes this member. So all
 /// members are removed while this one is in no cluster, and before the stream ends.
+/// To route requests by the list, use [`keep_last`](Self::keep_last).
 ///
 /// A slow reader skips to the latest list. A member that restarts is removed before it is added
 /// again, so you can keep members by id, name or address.
@@ -133,6 +135,7 @@ pub struct MemberStream {
     unread: VecDeque<MemberChange>,
     waiting: Option<NextLists>,
     reports_quiet: bool,
+    keeps_last: bool,
 }
 
 type Lists = watch::Receiver<MemberList>;
@@ -151,6 +154,7 @@ impl MemberStream {
             unread: VecDeque::new(),
             waiting: Some(wait(lists)),
             reports_quiet: false,
+            keeps_last: false,
         }
     }
 
@@ -166,6 +170,15 @@ impl MemberStream {
         self
     }
 
+    /// Keeps the last list while this member is cut off or rejoins, and when it stops.
+    ///
+    /// The stream then reports only [`Stale`](MemberChange::Stale). Once the member is back, it
+    /// reports the differences, and [`Current`](MemberChange::Current).
+    #[must_use]
+    pub fn keep_last(self) -> Self {
+        Self { keeps_last: true, ..self }
+    }
+
     /// The next change, or `None` once the member has stopped. This method is cancel safe.
     pub async fn next(&mut self) -> Option<MemberChange> {
         poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
@@ -177,7 +190,14 @@ impl MemberStream {
         self.known.departure(member.id)
     }
 
-    fn move_to(&mut self, list: MemberList) {
+    fn move_to(&mut self, mut list: MemberList) {
+        if self.keeps_last && (list.is_stale || (list.view.is_none() && self.known.view.is_some())) {
+            list = MemberList { is_stale: true, ..self.known.clone() };
+        }
+        // The reader must know this before it acts on the changes.
+        if list.is_stale && !self.known.is_stale {
+            self.unread.push_back(MemberChange::Stale);
+        }
         let (old, new) = (self.known.view.as_deref(), list.view.as_deref());
         for member in unshared(old, new) {
             if !new.is_some_and(|new| new.contains(&member.id)) {
@@ -194,8 +214,8 @@ impl MemberStream {
         if self.reports_quiet {
             self.unread.extend(quiet_changes(&self.known.quiet, &list));
         }
-        if list.is_stale != self.known.is_stale {
-            self.unread.push_back(if list.is_stale { MemberChange::Stale } else { MemberChange::Current });
+        if self.known.is_stale && !list.is_stale {
+            self.unread.push_back(MemberChange::Current);
         }
         self.known = list;
     }

@@ -1,6 +1,7 @@
 //! Which members the filters select, and what counts as a change of them.
 
 use gms_api::Member;
+use gms_api::convert::HEALTH_TAG;
 
 use crate::args::MembersArgs;
 use crate::commands::view::is_selected;
@@ -11,7 +12,7 @@ pub(super) fn select(args: &MembersArgs, members: &[Member], last: &[Member]) ->
         let has = |key: &str, value: &str| member.tags.get(key).is_some_and(|it| it == value);
         is_selected(&args.list, member)
             && args.tag.iter().all(|(key, value)| has(key, value))
-            && !(args.skip_failing && has("gms.health", "failing"))
+            && !(args.skip_failing && has(HEALTH_TAG, "failing"))
     };
     let mut wanted: Vec<_> = members.iter().filter(is_wanted).cloned().collect();
     if args.skip_quiet {

@@ -267,6 +267,38 @@ async fn a_slow_reader_learns_why_members_went() {
 }
 
 #[test]
+fn a_kept_list_outlasts_a_new_cluster() {
+    let lists = watch::Sender::<MemberList>::default();
+    let mut kept = MemberStream::new(lists.subscribe()).keep_last();
+    let mut publish = |size: Option<u8>, state| {
+        let view = size.map(|size| Arc::new(view_with(size, 1, timing())));
+        lists.send_if_modified(|list| list.follow(view.as_ref(), state));
+        ready(&mut kept).collect::<Vec<_>>()
+    };
+    assert_eq!(publish(Some(4), State::Resting).len(), 4);
+    assert_eq!(publish(None, State::Joining), [MemberChange::Stale]);
+    assert_eq!(publish(Some(2), State::Resting), []);
+    let back = publish(Some(3), State::Member);
+    assert!(
+        matches!(&back[..], [MemberChange::Removed(it), MemberChange::Current] if it.name == "m3"),
+        "{back:?}"
+    );
+    assert_eq!(publish(None, State::Leaving), [MemberChange::Stale]);
+}
+
+#[gms_lab::test]
+async fn an_excluded_members_list_turns_stale_first() {
+    let [m0, mut m1, _m2] = three(&MemoryNetwork::new()).await;
+    m1.until_lease().await;
+    let mut changes = m1.gms.watch_members();
+    read_until(&mut changes, pick!(MemberChange::Added(_) => ())).await;
+    m0.gms.remove(m1.id(), "test").await.unwrap();
+    let first = read_until(&mut changes, |it| (!matches!(it, MemberChange::Added(_))).then_some(it)).await;
+    assert_eq!(first, MemberChange::Stale);
+    read_until(&mut changes, |change| (change == MemberChange::Current).then_some(())).await;
+}
+
+#[test]
 fn an_event_prints_as_one_line() {
     let old = view_with(3, 1, timing());
     let (new, decided) = leave(&old, &[2]);
