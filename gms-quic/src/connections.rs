@@ -140,7 +140,7 @@ async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
     if !shared.peers().is_dialling(to, &attempt) {
         return;
     }
-    let tls = shared.tls();
+    let (tls, started) = (shared.tls(), clock::now());
     let made = async {
         let connecting = shared.connect(to)?;
         let let_in = async {
@@ -168,7 +168,7 @@ async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
         }
         Err(failure) => {
             tracing::trace!(%to, %failure, "no connection was made");
-            let lost = shared.peers().dial_failed(clock::now(), to).fail(failure);
+            let lost = shared.peers().dial_failed(started, to).fail(failure);
             shared.counters.datagrams_unsent.add(lost);
             // A datagram has no result of its own. A member whose certificate is no longer trusted
             // would take its seeds for silent.

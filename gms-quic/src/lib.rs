@@ -49,6 +49,7 @@ mod buffered;
 pub mod certs;
 mod charge;
 mod check;
+mod congestion;
 mod connections;
 mod dates;
 mod end;

@@ -175,14 +175,17 @@ impl Peers {
     }
 
     /// Starts the exponential backoff after a failed dial. Returns the items that waited.
-    pub(crate) fn dial_failed(&mut self, now: Timestamp, to: SocketAddr) -> Waiting {
+    ///
+    /// The backoff counts from the start of the dial. One that timed out has waited long enough,
+    /// and a further pause would prolong an outage.
+    pub(crate) fn dial_failed(&mut self, started: Timestamp, to: SocketAddr) -> Waiting {
         let Some(Peer::Dialling { waiting, failures, .. }) = self.by_addr.get_mut(&to) else {
             return Waiting::default();
         };
         let (waiting, failures) = (mem::take(waiting), *failures);
         let backoff = BACKOFF_MIN.saturating_mul(1 << failures.min(10)).min(BACKOFF_MAX);
-        self.set(to, Peer::Backoff { failures: failures + 1, until: now + backoff });
-        self.prune_backoff(now);
+        self.set(to, Peer::Backoff { failures: failures + 1, until: started + backoff });
+        self.prune_backoff(started);
         waiting
     }
 

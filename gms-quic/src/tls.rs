@@ -16,6 +16,7 @@ use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
 use rustls::version::TLS13;
 
+use crate::congestion;
 use crate::expiry::CertificateInfo;
 use crate::identity::{Identity, Material};
 use crate::limits::{
@@ -209,6 +210,7 @@ fn transport(idle: Duration, rtt: Duration) -> TransportConfig {
     let mut config = TransportConfig::default();
     config
         .ack_frequency_config(Some(acknowledge_at_once))
+        .congestion_controller_factory(Arc::new(congestion::Factory))
         .max_idle_timeout(IdleTimeout::try_from(idle).ok())
         .keep_alive_interval(None)
         .initial_rtt(rtt)

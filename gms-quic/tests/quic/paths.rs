@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use gms_core::transport::{Destination, Incoming, Misfit, Transport};
 use tokio::net::UdpSocket;
@@ -66,4 +67,36 @@ async fn a_path_too_narrow_for_quic_is_named() {
     assert!(
         matches!(receive_one(&one).await, Incoming::Misfit { at: peer, misfit: Misfit::Mtu } if peer == at)
     );
+}
+
+//= docs/protocol.md#wr-6
+#[gms_lab::test]
+async fn a_link_keeps_sending_without_acknowledgements() {
+    let (one, two, relay) = (open().await, open().await, UdpSocket::bind("127.0.0.1:0").await.unwrap());
+    let (at, mut packet) = (relay.local_addr().unwrap(), [0; 2048]);
+    one.send(&mut vec![datagram(at, "hello")]).await.unwrap();
+    loop {
+        tokio::select! {
+            _ = receive_one(&two) => break,
+            Ok((length, from)) = relay.recv_from(&mut packet) => {
+                let to = if from == addr(&one) { addr(&two) } else { addr(&one) };
+                relay.send_to(&packet[..length], to).await.unwrap();
+            }
+        }
+    }
+    // The relay now drops everything. The window holds under 12 of these datagrams, and quinn's own
+    // probes add at most 20 before the link times out.
+    let (mut heartbeats, mut seen) = (tokio::time::interval(Duration::from_millis(10)), 0);
+    // Unequal sizes make quinn end a batch early, without a report to the congestion controller.
+    let burst = || vec![datagram(at, vec![0; 600]), datagram(at, vec![0; 1000])];
+    while seen < 60 {
+        tokio::select! {
+            _ = heartbeats.tick() => one.send(&mut burst()).await.unwrap(),
+            Ok(length) = relay.recv(&mut packet) => {
+                // Only the packets of a handshake have a long header.
+                assert!(packet[0] & 0x80 == 0 || seen == 0, "the link timed out after {seen} datagrams");
+                seen += usize::from(length > 1000 && packet[0] & 0x80 == 0);
+            }
+        }
+    }
 }
