@@ -56,6 +56,12 @@ enum Command {
     /// Relay a client's connections to its members, for `nemesis`
     #[command(hide = true)]
     Relay(nemesis::relay::RelayArgs),
+    /// Print each member list, for `nemesis`
+    #[command(hide = true)]
+    Follow {
+        /// The members to ask
+        addresses: String,
+    },
     /// Compare clients' takeover time and lock rate with etcd, and measure what clients cost
     Clients(clients::ClientsArgs),
     /// Measure the cost of idle cron jobs, the start delay of due ones, and the traffic of a run
@@ -121,6 +127,7 @@ pub fn main() -> ExitCode {
         Command::Nemesis(args) => nemesis::command(&args),
         Command::LateWrites(args) => late_writes::command(&args),
         Command::Relay(args) => nemesis::relay::run(&args),
+        Command::Follow { addresses } => nemesis::followers::follow(&addresses),
         Command::Clients(args) => clients::command(&args),
         Command::Cron(args) => cron::command(&args),
         Command::FloatingIp(args) => floating_ip::command(&args),

@@ -19,7 +19,7 @@ use super::journal::Journal;
 use super::report::{Check, Report, Verdict};
 use super::secrets::Secrets;
 use super::usage::Usage;
-use super::{Fault, HOSTS, Options, PROXIED, SEEDS, wall_clock, workload};
+use super::{Fault, HOSTS, Options, PROXIED, SEEDS, followers, wall_clock, workload};
 use crate::harness::{Cluster, Failure, Interrupt, Launch, Running, SECRET, name, nanos, now};
 
 /// Where a proxy listens.
@@ -34,6 +34,7 @@ pub(super) struct Hosts {
     pub(super) clients: Vec<Client>,
     pub(super) has_clients: bool,
     pub(super) has_schedule: bool,
+    has_followers: bool,
     pub(super) proxies: [Option<Proxy>; HOSTS],
     pub(super) cluster: Cluster,
     pub(super) lives: [Option<Life>; HOSTS],
@@ -69,7 +70,7 @@ pub(super) struct Life {
 pub(super) struct Proxy(Running);
 
 impl Hosts {
-    pub(super) fn new(options: &Options, interrupt: Interrupt) -> Result<Self, Failure> {
+    pub(super) fn new(options: &Options, has_followers: bool, interrupt: Interrupt) -> Result<Self, Failure> {
         let (cluster, secrets, journal) = options.set_up(HOSTS, interrupt)?;
         if let Some(python) = &options.clients {
             // Fail early if this build does not support clients, rather than in every round.
@@ -77,7 +78,11 @@ impl Hosts {
             python.install(&cluster.folder)?;
             cluster.write(SECRET, "known-only-in-these-namespaces")?;
         }
+        if has_followers {
+            followers::install_hooks(&cluster)?;
+        }
         let mut hosts = Self {
+            has_followers,
             journal,
             secrets,
             clients: Vec::new(),
@@ -155,6 +160,9 @@ impl Hosts {
         let linger = [Duration::ZERO, self.t / 20, self.t * 100][self.rng.usize(..3)].as_millis();
         let mut flags = self.secrets.flags(place);
         flags.push(format!("--trace={trace}"));
+        if self.has_followers {
+            flags.extend(followers::member_flags(place));
+        }
         let mut program = String::new();
         if !self.has_clients {
             flags.push(format!("--stop-timeout={}ms", (self.t / 4).as_millis()));

@@ -3,7 +3,7 @@
 //!
 //! Five hosts in network namespaces run `gms lead`, which starts a program on the one host that
 //! owns a job ([`crate::harness`]). The job must never have two owners, and must get a new one in
-//! time.
+//! time. Followers of the member list run beside them, and must never be misled.
 //!
 //! A run is a series of [`Round`]s. Each starts with a *whole* cluster: all members have joined,
 //! and the job runs. It injects its faults, heals them, and waits until the cluster is whole again.
@@ -17,6 +17,7 @@
 mod clients;
 mod conditions;
 mod fault;
+pub(crate) mod followers;
 mod hosts;
 mod inflict;
 mod journal;
@@ -276,7 +277,9 @@ type Played = (Report, Result<(), Failure>);
 fn play_rounds(options: &Options, args: &NemesisArgs, interrupt: Interrupt) -> Result<Played, Failure> {
     let workers = Workers::build(if args.clients && !args.schedule { &args.languages } else { &[] })?;
     workers.left_out.lines().for_each(tell);
-    let mut nemesis = Nemesis::start(options, interrupt)?;
+    // Locks and schedules make many views a second, and each would run the hooks.
+    let has_followers = !args.clients && !args.schedule;
+    let mut nemesis = Nemesis::start_with(options, has_followers, interrupt)?;
     nemesis.admit(&workers)?;
     let (seed, draw) = (options.seed, if args.clients { plan::draw_with_clients } else { plan::draw });
     let ended = each_round(args, |number, progress| {

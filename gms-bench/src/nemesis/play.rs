@@ -9,9 +9,11 @@
 //! continue. T is the member timeout, a *place* is a host's index, and the *seeds* are the voters.
 
 mod clients;
+mod followers;
 
 use std::time::Duration;
 
+use super::followers::Follower;
 use super::hosts::{Hosts, Life};
 use super::judge::{Judge, Phase, Record};
 use super::outages::Calendar;
@@ -38,6 +40,8 @@ const TICK: Duration = Duration::from_millis(100);
 /// A running cluster and its judge. Dropping it ends all processes and removes the network.
 #[derive(Debug)]
 pub struct Nemesis {
+    // Dropped in this order: processes before their network.
+    followers: Vec<Follower>,
     hosts: Hosts,
     /// The clients of the newest round.
     workload: Option<Workload>,
@@ -57,7 +61,15 @@ impl Nemesis {
     /// The hosts can't be set up ([`super::obstacle`]), the cluster does not form, or the user
     /// interrupts.
     pub fn start(options: &Options, interrupt: Interrupt) -> Result<Self, Failure> {
-        let (hosts, t) = (Hosts::new(options, interrupt)?, options.member_timeout);
+        Self::start_with(options, false, interrupt)
+    }
+
+    pub(super) fn start_with(
+        options: &Options,
+        has_followers: bool,
+        interrupt: Interrupt,
+    ) -> Result<Self, Failure> {
+        let (hosts, t) = (Hosts::new(options, has_followers, interrupt)?, options.member_timeout);
         let mut report = Report::default();
         (report.has_clients, report.has_schedule) = (hosts.has_clients, hosts.has_schedule);
         report.drawable = Fault::KINDS.into();
@@ -68,8 +80,12 @@ impl Nemesis {
         report.title = options.title() + clients;
         hosts.journal.note(&format!("{}, in {}", report.title, hosts.cluster.folder.path().display()));
         let (record, stalls) = (Record::new(nanos(t), SEEDS, now()), Stalls::watch()?);
-        let mut nemesis = Self { hosts, workload: None, record, report, stalls, noted_stints: 0 };
+        let mut nemesis =
+            Self { followers: Vec::new(), hosts, workload: None, record, report, stalls, noted_stints: 0 };
         nemesis.start_over()?;
+        if has_followers {
+            nemesis.start_followers()?;
+        }
         Ok(nemesis)
     }
 
@@ -171,6 +187,7 @@ impl Nemesis {
         while !self.is_at_work()? && now() < deadline {
             self.wait_until(self.after(0.5))?;
         }
+        self.judge_followers(false)?;
         self.change(|this| lasting.iter().try_for_each(|step| this.hosts.heal(*step)))
     }
 
@@ -190,6 +207,9 @@ impl Nemesis {
         let is_whole = self.until_whole()?;
         let stuck = Verdict::Broken(format!("the cluster was not whole {STUCK} T after healing"));
         self.report.add(Check::Whole, if is_whole { Verdict::Held(0.0) } else { stuck });
+        if is_whole {
+            self.judge_followers(true)?;
+        }
         self.report.count("round");
         self.judge()?;
         if is_whole { self.give_each_client_a_turn() } else { self.start_over() }
@@ -325,6 +345,7 @@ impl Nemesis {
         while let Some(left) = deadline.checked_sub(now()) {
             self.hosts.revive(&mut self.report)?;
             self.hosts.cluster.until(TICK.min(Duration::from_nanos(left)), |_| false)?;
+            self.followers.iter_mut().try_for_each(|follower| follower.read(&mut self.report))?;
             self.note_news();
         }
         Ok(())

@@ -126,6 +126,8 @@ pub struct Report {
     notices: Tally,
     /// The checks of `--status` or `--crontabs`, by title.
     probes: BTreeMap<&'static str, Tally>,
+    /// The checks of the member list's followers, by title.
+    followers: BTreeMap<&'static str, Tally>,
     findings: Vec<String>,
 }
 
@@ -182,6 +184,10 @@ impl Report {
 
     pub(super) fn add_probe(&mut self, title: &'static str, verdict: Verdict) {
         self.findings.extend(self.probes.entry(title).or_default().add(verdict, self.round));
+    }
+
+    pub(super) fn add_follower(&mut self, title: &'static str, verdict: Verdict) {
+        self.findings.extend(self.followers.entry(title).or_default().add(verdict, self.round));
     }
 
     fn write_writes(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -259,7 +265,7 @@ impl fmt::Display for Report {
         if self.probes.is_empty() {
             self.write_writes(f)?;
         }
-        self.probes.iter().try_for_each(|(title, tally)| tally.write(f, title, ""))?;
+        self.probes.iter().chain(&self.followers).try_for_each(|(title, tally)| tally.write(f, title, ""))?;
         for check in Check::iter().filter(|check| self.applies(*check)) {
             let tally = self.tallies.get(&check).cloned().unwrap_or_default();
             let (title, worst) = check.describe(tally.worst, if self.has_clients { CLIENTS } else { 0 });

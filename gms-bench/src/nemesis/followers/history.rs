@@ -1,0 +1,102 @@
+//! Judges the series of member lists that one follower gets: none may be empty, or older than the
+//! one before.
+//!
+//! Some lists come with their view's token, which only grows. The others give their age away by
+//! their ids: a member takes a new id whenever it joins, so an id that went must not return.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+/// The members' ids, or their names in an event.
+type List = BTreeSet<String>;
+
+#[derive(Debug, Default)]
+pub(in crate::nemesis) struct History {
+    newest: List,
+    token: Option<u64>,
+    earlier: BTreeSet<List>,
+    /// The ids of members that certainly knew that they had joined.
+    joined: List,
+}
+
+fn column(members: &Value, field: &str) -> Option<List> {
+    members.as_array()?.iter().map(|it| it.get(field).unwrap_or(it).as_str().map(String::from)).collect()
+}
+
+impl History {
+    /// Judges the follower's next line. Returns `None` for an event without a list.
+    pub(super) fn add(&mut self, line: &str) -> Option<Result<(), &'static str>> {
+        let value: Value = line.parse().unwrap_or_default();
+        let event = value["event"].as_str();
+        if event.is_some_and(|kind| !["joined", "rejoined", "view_installed"].contains(&kind)) {
+            return None;
+        }
+        let Some(list) = column(value.get("members").unwrap_or(&value), "id") else {
+            return Some(Err("a line that is no list"));
+        };
+        if list.is_empty() {
+            return Some(Err("an empty list"));
+        }
+        // A joiner that never heard of its admission may bring its id into the next cluster.
+        let has_returned = |id| self.joined.contains(id) || self.earlier.contains(&list);
+        let token = value["token"].as_u64();
+        let is_older =
+            token < self.token || (event.is_none() && list.difference(&self.newest).any(has_returned));
+        self.earlier.insert(list.clone());
+        (self.newest, self.token) = (list, token);
+        Some(if is_older { Err("an older list") } else { Ok(()) })
+    }
+
+    pub(in crate::nemesis) fn is_empty(&self) -> bool {
+        self.newest.is_empty()
+    }
+
+    /// Whether the newest list has exactly the members of this answer of `gms view`.
+    pub(in crate::nemesis) fn matches(&self, view: &Value) -> bool {
+        let has = |field| column(&view["members"], field).as_ref() == Some(&self.newest);
+        // Names repeat, so a hook must also have seen this view or a later one.
+        has("id") || (has("name") && self.token >= view["token"].as_u64())
+    }
+
+    /// Notes that all members of the newest list know that they have joined.
+    pub(in crate::nemesis) fn confirm(&mut self) {
+        self.joined.extend(self.newest.iter().cloned());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn ids(ids: &str) -> String {
+        Value::from_iter(ids.chars().map(|id| json!({ "id": id }))).to_string()
+    }
+
+    #[test]
+    fn empty_and_older_lists_are_found() {
+        let last_verdict = |lists: &[&str]| {
+            let mut history = History::default();
+            history.add(&ids("abc"));
+            history.confirm();
+            lists.iter().try_for_each(|list| history.add(&ids(list)).unwrap())
+        };
+        assert_eq!(last_verdict(&["abc", "ab", "abd", "ab", "xy", "xyd"]), Ok(()));
+        assert_eq!(last_verdict(&[""]), Err("an empty list"));
+        assert_eq!(last_verdict(&["a", "ac"]), Err("an older list"));
+        assert_eq!(last_verdict(&["abcd", "abc", "abcd"]), Err("an older list"));
+        assert_eq!(History::default().add("{"), Some(Err("a line that is no list")));
+    }
+
+    #[test]
+    fn hooks_are_judged_by_their_tokens() {
+        let event = |token: u64| json!({ "event": "joined", "token": token, "members": ["m1"] }).to_string();
+        let view = |token: u64| json!({ "token": token, "members": [{ "name": "m1", "id": "a" }] });
+        let mut history = History::default();
+        assert_eq!([history.add(&event(5)), history.add(r#"{"event":"isolated"}"#)], [Some(Ok(())), None]);
+        assert!(history.matches(&view(5)) && !history.matches(&view(6)));
+        assert_eq!(history.add(&event(4)), Some(Err("an older list")));
+    }
+}
