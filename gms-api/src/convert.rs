@@ -20,7 +20,7 @@ pub use crate::values::whole_millis;
 pub use candidates::{read_entry, read_report};
 pub use certificates::certificates;
 pub use events::{brief_view, event, event_kind, lagged, retagged, stamp, started};
-pub use health::{LocalState, health, outage};
+pub use health::{LocalState, PRIORITY_LOWERED, health, outage};
 pub use jobs::{RUNS_AS, job_changes, missed_times, open_run, owners, role, roles};
 pub use names::Names;
 pub use removals::Removals;

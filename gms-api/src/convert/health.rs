@@ -21,6 +21,8 @@ const KNOWN_TO_ALL: [&str; 8] = [
     "stuck_handover",
     "wrong_clock",
 ];
+/// The note of a member that has given up real-time priority. Every member's status shows it.
+pub const PRIORITY_LOWERED: &str = "priority_lowered";
 /// Most problems, and most unheard members, in a report.
 const REPORTED_MAX: usize = 16;
 /// The loss at which a lease can't rely on a link.
@@ -71,6 +73,7 @@ impl LocalState {
         // The members of a new cluster may still be on their way.
         let links = if view.state == State::Member { found.links } else { Vec::new() };
         view.warnings.get_or_insert_default().extend(self.lost_members().chain(links).chain(found.problems));
+        view.notes.extend(found.notes);
         view.notes.extend(found.unchecked);
         let roles = owners_by(&self.status, &failover, self.now_ms);
         Health::of(&view, &seeds(&self.status), &roles, &self.history, self.now_ms)
@@ -118,7 +121,8 @@ impl LocalState {
         let mut unheard: Vec<_> = view.members.iter().filter(is_unheard).collect();
         unheard.sort_by_key(|it| it.seed.is_none());
         let unheard = unheard.iter().take(REPORTED_MAX).map(|it| it.name.clone()).collect();
-        Report { state: view.state.clone(), unheard, problems, keys: self.keys.clone() }
+        let notes = view.notes.iter().filter(|it| it.kind == PRIORITY_LOWERED).cloned().collect();
+        Report { state: view.state.clone(), notes, unheard, problems, keys: self.keys.clone() }
     }
 }
 

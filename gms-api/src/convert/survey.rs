@@ -33,6 +33,9 @@ pub(super) struct Report {
     /// The members whose heartbeats it needs, and misses.
     pub(super) unheard: Vec<String>,
     pub(super) problems: Vec<Warning>,
+    /// Its notes that concern the whole cluster.
+    #[serde(default)]
+    pub(super) notes: Vec<Warning>,
     /// The fingerprints of its cluster keys. It sends with the first.
     pub(super) keys: Vec<String>,
 }
@@ -142,6 +145,7 @@ impl Survey {
         }
         found.links.extend(broken_links(status, &reports, &absent, failover));
         found.problems = keys_differ(&reports).into_iter().chain(carried(own, &reports[1..])).collect();
+        found.notes = carried_notes(&reports[1..]);
         found.unchecked = (!unchecked.is_empty()).then(|| self.note(status, &unchecked));
         found
     }
@@ -182,6 +186,8 @@ pub(super) struct Findings {
     pub(super) links: Vec<Warning>,
     /// The other members' own problems.
     pub(super) problems: Vec<Warning>,
+    /// The other members' notes.
+    pub(super) notes: Vec<Warning>,
     /// A note that names the unchecked members.
     pub(super) unchecked: Option<Warning>,
 }
@@ -258,6 +264,22 @@ fn keys_differ(reports: &[(&Member, &Report)]) -> Option<Warning> {
     (groups.len() > 1).then(|| {
         Warning::new("keys_differ", format!("The cluster keys differ: {}.", groups.join("; ")), next)
     })
+}
+
+/// Returns the other members' notes, each once, with the names of its hosts.
+fn carried_notes(others: &[(&Member, &Report)]) -> Vec<Warning> {
+    let mut hosts = BTreeMap::<_, Vec<_>>::new();
+    for (member, report) in others {
+        for note in &report.notes {
+            hosts.entry((&note.kind, &note.what, &note.next)).or_default().push(member.name.clone());
+        }
+    }
+    hosts
+        .into_iter()
+        .map(|((kind, what, next), hosts)| {
+            Warning::new(kind, format!("On {}: {what}", some(hosts.into_iter())), next)
+        })
+        .collect()
 }
 
 /// Returns the other members' problems, each with its host's name. A problem that several members

@@ -3,12 +3,17 @@
 //! Only the threads that keep the lease or stop the program get the priority. The kernel passes neither the priority
 //! nor the lock on to a child process.
 
+mod governor;
+
 use std::time::Duration;
 use std::{fs, io};
 
 use gms_sentinel::set_realtime_priority;
 use rustix::mm::{MlockAllFlags, mlockall};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use governor::Thread;
+pub(crate) use governor::report_to;
 
 /// Above all normal processes, and below the kernel's interrupt threads (50), which deliver the packets.
 ///
@@ -60,7 +65,13 @@ impl Denied {
 }
 
 pub(crate) fn raise_this_thread(priority: Priority) -> Result<(), Denied> {
-    set_realtime_priority(0, priority as u8).map_err(Denied::Priority)
+    // A guardian only waits, and must stop its program in time whatever the load.
+    if matches!(priority, Priority::Guardian) {
+        return set_realtime_priority(0, priority as u8).map_err(Denied::Priority);
+    }
+    let id = rustix::thread::gettid().as_raw_nonzero().get();
+    let folder = fs::canonicalize("/proc/thread-self").map_err(Denied::Priority)?;
+    governor::raise(Thread { id, priority, folder }).map_err(Denied::Priority)
 }
 
 /// Raises the threads of a member that has started.
@@ -68,27 +79,21 @@ pub(crate) async fn raise_member(has_quic: bool) -> Result<(), Denied> {
     for _ in 0..NAMING_MS_MAX {
         let threads = member_threads().map_err(Denied::Priority)?;
         if threads.len() >= MEMBER_THREADS.len() - usize::from(!has_quic) {
-            return threads
-                .into_iter()
-                .try_for_each(|(id, priority)| {
-                    // The highest comes first: under a lower limit, the member would run ahead of its guardians.
-                    set_realtime_priority(id, Priority::Guardian as u8)?;
-                    set_realtime_priority(id, priority as u8)
-                })
-                .map_err(Denied::Priority);
+            return threads.into_iter().try_for_each(governor::raise).map_err(Denied::Priority);
         }
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     Err(Denied::Priority(io::Error::other("/proc does not show the member's threads")))
 }
 
-fn member_threads() -> io::Result<Vec<(i32, Priority)>> {
+fn member_threads() -> io::Result<Vec<Thread>> {
     let id_if_wanted = |thread: fs::DirEntry| {
         let status = fs::read_to_string(thread.path().join("status")).ok()?;
         let field = |name| status.lines().find(|line| line.starts_with(name))?.rsplit('\t').next();
         let (_, priority) = MEMBER_THREADS.into_iter().find(|(name, _)| field("Name:") == Some(*name))?;
         // `/proc` may belong to an outer PID namespace. The last id is the one in ours.
-        Some((field("NSpid:").or_else(|| field("Pid:"))?.parse().ok()?, priority))
+        let id = field("NSpid:").or_else(|| field("Pid:"))?.parse().ok()?;
+        Some(Thread { id, priority, folder: thread.path() })
     };
     Ok(fs::read_dir("/proc/self/task")?.flatten().filter_map(id_if_wanted).collect())
 }

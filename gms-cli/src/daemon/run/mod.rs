@@ -233,6 +233,7 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
     let config = http::config(&args, bind, &gms.me());
     let (socket, socket_file) = socket.unzip();
     let remarks = files.reload_at(hangup);
+    realtime::report_to(&remarks);
     let extras = http::extras(config, keys, operators, remarks.subscribe());
     let servers = http::serve(http, socket, &recorder, options, extras)?;
     let pump = Pump::start(&args.outside, recorder, &started, own_key.clone(), job.is_some(), remarks)?;

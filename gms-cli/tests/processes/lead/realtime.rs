@@ -40,7 +40,8 @@ fn only_the_member_and_guardians_are_raised() {
     for (transport, own_thread) in [("udp", None), ("quic", Some("gms-quic 7"))] {
         let scene = start(transport, &[], &[]);
         let ([member, outer, inner], (program, _)) = (scene.line(), scene.program(0));
-        let threads = ["gms-alarm 9", "gms-driver 8", "gms-lead 9"].into_iter().chain(own_thread);
+        let threads =
+            ["gms-alarm 9", "gms-driver 8", "gms-governor 10", "gms-lead 9"].into_iter().chain(own_thread);
         assert_eq!(raised(member), Vec::from_iter(threads));
         assert_eq!([outer, inner, program].map(|process| raised(process).concat()), ["exe 10", "exe 10", ""]);
         scene.wait_for("hooks", "SCHED_");
