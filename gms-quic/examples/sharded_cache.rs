@@ -49,7 +49,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let (gms, mut events) = builder.start(transport).await?;
     println!("{} serves on port {port}", gms.me().endpoint.addr);
 
-    let mut changes = gms.watch_members();
+    let mut changes = gms.watch_members().keep_last();
     let cache = Arc::new(Cache { gms, peers: Mutex::default(), values: Mutex::default() });
     loop {
         tokio::select! {
