@@ -4,6 +4,7 @@
 
 pub(crate) mod cluster;
 pub(crate) mod codes;
+pub(crate) mod timeout;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,8 +12,9 @@ use gms_core::roles::label;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::values::{Unknown, words};
+use crate::values::{Millis, Unknown, words};
 use crate::{CRONTAB_PREFIX, History, Quorum, RoleState, Roles, Seeds, State, View, Warning, groups};
+use timeout::TimeoutAdvice;
 
 /// Jobs that one problem names.
 const NAMED_MAX: usize = 5;
@@ -68,6 +70,15 @@ pub struct Health {
     pub version: String,
     /// How many members run each release.
     pub builds: BTreeMap<String, usize>,
+    /// The transport, such as `udp` or `quic`. Absent before 0.1.6.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transport: Option<String>,
+    /// The member timeout in force. Absent before 0.1.6, and outside a view.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub member_timeout_ms: Option<Millis>,
+    /// The member timeout that the measured delays call for. Absent until a member has had a lease.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timeout_advice: Option<TimeoutAdvice>,
     #[serde(flatten)]
     #[schema(ignore)]
     pub(crate) unknown: Unknown,
@@ -149,6 +160,10 @@ impl Health {
             state: view.state.clone(),
             version: view.version.clone(),
             builds: tally(view.members.iter().map(|it| it.build.as_str())),
+            transport: view.transport.clone(),
+            // A joiner has yet to learn the cluster's timeout.
+            member_timeout_ms: (view.view > 0).then(|| view.timing.member_timeout_ms.clone()),
+            timeout_advice: None,
             unknown: Unknown::default(),
         }
     }

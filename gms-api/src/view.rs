@@ -57,6 +57,9 @@ pub struct View {
     pub connected_for_ms: Option<u64>,
     /// The timing in force.
     pub timing: Timing,
+    /// The transport, such as `udp` or `quic`. Absent before 0.1.6.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transport: Option<String>,
     /// The members, in ring order.
     pub members: Vec<Member>,
     /// What needs an operator.

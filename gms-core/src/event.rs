@@ -26,6 +26,8 @@ mod view_change;
 mod warning;
 
 pub use explain::advice;
+#[doc(hidden)]
+pub use status::Delays;
 pub use status::{Lease, MemberRow, MemberStatus, SeedRow, State, Status};
 pub use view_change::{ExpelledMember, Removed, ViewChange};
 pub use warning::{SharedSeedName, Warning};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use gms_core::clients::{ClaimRequest, StoppedTurn};
-use gms_core::event::{State, Status, StopReason, Warning};
+use gms_core::event::{Delays, State, Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
 use gms_core::member::MemberId;
 use gms_core::metrics::Metrics;
@@ -50,6 +50,14 @@ pub(crate) trait Control: Send + Sync + 'static {
     }
     /// The changes to its member list, with those of quietness.
     fn watch_members(&self) -> Option<gms_core::MemberStream> {
+        None
+    }
+    /// Its worst delays of the last day.
+    fn delays(&self) -> Option<Delays> {
+        None
+    }
+    /// The name of its transport.
+    fn transport_name(&self) -> Option<&'static str> {
         None
     }
     /// Accuses a member.
@@ -120,6 +128,14 @@ impl Control for Gms {
 
     fn stats(&self) -> Stats {
         Self::stats(self)
+    }
+
+    fn delays(&self) -> Option<Delays> {
+        Self::delays(self)
+    }
+
+    fn transport_name(&self) -> Option<&'static str> {
+        Some(Self::transport_name(self))
     }
 
     fn quiet_members(&self) -> Vec<MemberId> {

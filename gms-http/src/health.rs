@@ -20,7 +20,9 @@ impl App {
         local.history = self.archive.turnover();
         local.lost = self.archive.lost();
         local.keys = self.extras.keys.iter().flat_map(|keys| keys.own()).collect();
+        local.delays = self.control.delays();
         let view = &mut local.view;
+        view.transport = self.control.transport_name().map(String::from);
         mark_quiet(&mut view.members, &self.control.quiet_members());
         if let Some(remarks) = self.extras.remarks.as_ref().map(|it| it.borrow().clone()) {
             view.warnings.get_or_insert_default().extend(remarks.warnings);

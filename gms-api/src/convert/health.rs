@@ -8,7 +8,7 @@ use super::status::{seeds, view};
 use super::survey::{Findings, Report, Survey};
 use super::variant_name;
 use crate::health::cluster;
-use crate::{CRONTAB_PREFIX, Health, History, Member, Outage, State, View, Warning};
+use crate::{CRONTAB_PREFIX, Health, History, Member, Outage, State, TimeoutAdvice, View, Warning};
 
 /// The warnings that each member derives from the view, so that no report needs them.
 const KNOWN_TO_ALL: [&str; 8] = [
@@ -42,6 +42,8 @@ pub struct LocalState {
     pub lost: Vec<String>,
     /// The fingerprints of its cluster keys. It sends with the first.
     pub keys: Vec<String>,
+    /// Its worst delays of the last day.
+    pub delays: Option<event::Delays>,
     now_ms: u64,
 }
 
@@ -56,6 +58,7 @@ impl LocalState {
             history: History::default(),
             lost: Vec::new(),
             keys: Vec::new(),
+            delays: None,
             now_ms,
         }
     }
@@ -76,7 +79,13 @@ impl LocalState {
         view.notes.extend(found.notes);
         view.notes.extend(found.unchecked);
         let roles = owners_by(&self.status, &failover, self.now_ms);
-        Health::of(&view, &seeds(&self.status), &roles, &self.history, self.now_ms)
+        // Without contact, the member knows only its own delays, and not yet the longest one.
+        let timeout_advice = TimeoutAdvice::of(&found.delays).filter(|_| !self.status.is_stale());
+        view.notes.extend(timeout_advice.as_ref().and_then(|it| it.note(self.status.timing.member_timeout)));
+        Health {
+            timeout_advice,
+            ..Health::of(&view, &seeds(&self.status), &roles, &self.history, self.now_ms)
+        }
     }
 
     /// What would stop without `host`, if the cluster knows it.
@@ -122,7 +131,14 @@ impl LocalState {
         unheard.sort_by_key(|it| it.seed.is_none());
         let unheard = unheard.iter().take(REPORTED_MAX).map(|it| it.name.clone()).collect();
         let notes = view.notes.iter().filter(|it| it.kind == PRIORITY_LOWERED).cloned().collect();
-        Report { state: view.state.clone(), notes, unheard, problems, keys: self.keys.clone() }
+        Report {
+            state: view.state.clone(),
+            notes,
+            unheard,
+            problems,
+            keys: self.keys.clone(),
+            delays: self.delays,
+        }
     }
 }
 

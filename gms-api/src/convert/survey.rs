@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use gms_core::event::{MemberRow, MemberStatus, Status};
+use gms_core::event::{Delays, MemberRow, MemberStatus, Status};
 use gms_core::member::{Member, MemberId};
 use gms_core::roles::Failover;
 use serde::{Deserialize, Serialize};
@@ -38,6 +38,7 @@ pub(super) struct Report {
     pub(super) notes: Vec<Warning>,
     /// The fingerprints of its cluster keys. It sends with the first.
     pub(super) keys: Vec<String>,
+    pub(super) delays: Option<Delays>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -146,6 +147,7 @@ impl Survey {
         found.links.extend(broken_links(status, &reports, &absent, failover));
         found.problems = keys_differ(&reports).into_iter().chain(carried(own, &reports[1..])).collect();
         found.notes = carried_notes(&reports[1..]);
+        found.delays = reports.iter().filter_map(|(by, it)| Some((by.name.clone(), it.delays?))).collect();
         found.unchecked = (!unchecked.is_empty()).then(|| self.note(status, &unchecked));
         found
     }
@@ -188,6 +190,8 @@ pub(super) struct Findings {
     pub(super) problems: Vec<Warning>,
     /// The other members' notes.
     pub(super) notes: Vec<Warning>,
+    /// The delays of each member that has measured some.
+    pub(super) delays: Vec<(String, Delays)>,
     /// A note that names the unchecked members.
     pub(super) unchecked: Option<Warning>,
 }

@@ -27,6 +27,7 @@ pub(crate) fn command(args: &StatusArgs) -> Result<Code, Failure> {
             let text = show(&health, args.json, health_text);
             // These sentences contain times, which change all the while.
             health.problems.iter_mut().for_each(|problem| problem.what.clear());
+            health.timeout_advice = None;
             // Each lock and each scheduled run changes these.
             health.jobs.clear();
             health.view = 0;

@@ -1,6 +1,7 @@
 //! What `gms status` prints.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use gms_api::{Grade, Health, Outage, Warning};
 use gms_core::roles::label;
@@ -53,6 +54,7 @@ pub(crate) fn health_text(health: &Health, paint: Paint) -> String {
     for (host, jobs) in lonely {
         out.push_str(&format!("one host     only {host} can run {}\n", words::list(&jobs)));
     }
+    out.push_str(&detector_lines(health));
     out.push_str(&format!("asked        {} (gms {})", health.asked, health.version));
     if builds.len() > 1 {
         let builds: Vec<String> = builds.iter().map(|(build, count)| format!("{build} ({count})")).collect();
@@ -92,6 +94,32 @@ fn problems_text(problems: &[Warning], paint: Paint) -> String {
 fn missing_name(problem: &Warning) -> Option<String> {
     let (_, command) = problem.next.split_once("gms why ").filter(|_| problem.kind == "member_missing")?;
     Some(command.split_once("; then ")?.0.into())
+}
+
+/// The transport, the member timeout, and the measured advice on it.
+fn detector_lines(health: &Health) -> String {
+    let mut out = String::new();
+    out.extend(health.transport.iter().map(|name| format!("transport    {name}\n")));
+    let Some(timeout) = &health.member_timeout_ms else { return out };
+    out.push_str(&format!("timeout      {:?}", timeout.to_duration()));
+    let Some(it) = &health.timeout_advice else { return out + "\n" };
+    out.push_str(&match it.shortest_ms.map(Duration::from_millis) {
+        Some(shortest) => format!("; so far, {shortest:?} is the shortest with a margin of two\n"),
+        None => "; none would have covered the worst delay\n".into(),
+    });
+    let [stall, delay] =
+        [it.stall_ms, it.delay_ms].map(|ms| if ms < 1000 { format!("{ms} ms") } else { words::took(ms) });
+    out.push_str(&format!(
+        "worst        stall {stall} on {}, delay to a majority {delay} on {}\n",
+        it.stall_at, it.delay_at
+    ));
+    let [least, most] = [it.observed_by_all_ms, it.observed_ms].map(|ms| match ms / 1000 {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ ..7200 => format!("{} min", seconds / 60),
+        seconds => format!("{} h", seconds / 3600),
+    });
+    let span = if least == most { most } else { format!("{least} to {most}") };
+    out + &format!("observed     {span}, on {} of {} members\n", it.members, health.members)
 }
 
 /// What would happen without a host.

@@ -98,6 +98,11 @@ pub(crate) fn view_text(view: &View, paint: Paint) -> String {
     out.push_str(&format!("view         {} ({})\n", view.view, cell(view.digest.as_ref())));
     out.push_str(&format!("token        {}\n", cell(view.token)));
     out.push_str(&format!("coordinator  {}\n", cell(view.coordinator.as_ref())));
+    out.extend(view.transport.iter().map(|name| format!("transport    {name}\n")));
+    // A joiner has yet to learn the cluster's timeout.
+    if view.view > 0 {
+        out.push_str(&format!("timeout      {:?}\n", view.timing.member_timeout_ms.to_duration()));
+    }
     out.push_str(&format!("asked        {}: {state}{}\n", view.me, connected(view)));
     out.push_str(&format!(
         "seeds        {} of {} reachable, {} needed, {} may be lost\n\n",

@@ -123,13 +123,16 @@ fn the_view_says_where_the_member_asked_stands() {
     let status = json!({
         "cluster": "orders", "cluster_id": "cc", "me": "a", "state": "isolated", "view": 3, "digest": "dd",
         "coordinator": "b", "token": 1003, "quorum": { "seeds": 3, "needed": 2, "reachable": 1, "may_lose": 0 },
-        "connected_for_ms": 0,
+        "connected_for_ms": 0, "transport": "quic",
+        "timing": { "member_timeout_ms": 1500, "heartbeat_recipients": "auto" },
     });
     let expected = "\
 cluster      orders (cc)
 view         3 (dd)
 token        1003
 coordinator  b
+transport    quic
+timeout      1.5s
 asked        a: isolated
 seeds        1 of 3 reachable, 2 needed, 0 may be lost
 

@@ -121,3 +121,19 @@ fn the_only_seed_may_have_another_name() {
     dir.wait_for("state/seeds", &first.addr);
     expect(&stores.http, "status", 0, "members      3");
 }
+
+#[test]
+fn a_stall_shows_in_the_timeout_advice() {
+    let members = cluster(3);
+    let (asked, stalled) = (&members[0], &members[2]);
+    stalled.signal(Signal::STOP);
+    // The removal takes longer than the timeout, and the record must outlast it.
+    asked.wait_answer("GET /v1/view", |view| view["members"].as_array().is_some_and(|all| all.len() == 2));
+    stalled.signal(Signal::CONT);
+    asked.wait_answer("GET /v1/status", |status| {
+        let advice = &status["timeout_advice"];
+        advice["stall_at"] == stalled.name && advice["stall_ms"].as_u64() > Some(500)
+    });
+    let text = eventually(&mut gms(&["status", "--at", &asked.http]), 0, "has too little margin");
+    assert_has(&text, &["transport    udp\ntimeout      1s; so far, ", "on 3 of 3 members"]);
+}

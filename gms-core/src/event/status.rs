@@ -25,6 +25,20 @@ pub struct Lease {
     pub until: Timestamp,
 }
 
+/// What one member has measured in the last day.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, serde::Serialize, serde::Deserialize)]
+#[non_exhaustive]
+pub struct Delays {
+    /// How long it has measured, up to a day.
+    pub observed: Duration,
+    /// The longest time by which its event loop ran late.
+    pub stall: Duration,
+    /// The longest delay to a majority of the voters.
+    pub to_majority: Duration,
+    /// The shortest round trip to a majority, in the last hour in which it had one.
+    pub round_trip: Duration,
+}
+
 /// A member's lifecycle state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]

@@ -162,6 +162,13 @@ impl Node {
         }
     }
 
+    /// What the rules know, while this member is in a view.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn facts(&self) -> Option<&crate::facts::Facts> {
+        let Phase::InView(member) = &self.phase else { return None };
+        Some(&member.facts)
+    }
+
     /// Returns the member's lifecycle state, as of the last call.
     pub fn state(&self) -> State {
         match &self.phase {

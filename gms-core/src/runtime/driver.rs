@@ -222,8 +222,8 @@ impl Driver {
     }
 
     async fn iterate(&mut self, loop_timer: &mut LoopTimer) -> Result<(), TransportError> {
-        let before = clock::now();
-        let planned = self.deadline().max(before);
+        let (before, deadline) = (clock::now(), self.deadline());
+        let planned = deadline.max(before);
         if planned == before || !self.wait(loop_timer, planned).await? {
             // Frames, probes and perhaps the sockets are tasks on this thread. Let them run even
             // under constant load.
@@ -234,6 +234,7 @@ impl Driver {
         self.shared.counters.turns.add_one();
         let now = self.now();
         self.note_delay(now.since(planned));
+        self.shared.counters.delays().observe(now, deadline, self.engine.node());
         // Set the wall clock first. Any input may bootstrap a cluster, which derives its first
         // fencing token from that clock.
         self.engine.handle(now, Input::Update(Update::WallClock(clock::unix_us())));

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::engine::{CommandError, SeedsError};
-use crate::event::{State, Status, StopReason, Warning};
+use crate::event::{Delays, State, Status, StopReason, Warning};
 use crate::evidence::Verdict;
 use crate::io::Command;
 use crate::member::{Member, MemberId};
@@ -406,6 +406,18 @@ impl Gms {
     /// Returns a snapshot of the member's counters.
     pub fn stats(&self) -> Stats {
         self.inner.shared.counters.snapshot(self.inner.shared.transport.stats())
+    }
+
+    /// Returns the worst delays of the last day, or `None` until the member has had a lease.
+    #[doc(hidden)]
+    pub fn delays(&self) -> Option<Delays> {
+        self.inner.shared.counters.delays().worst(crate::clock::now())
+    }
+
+    /// Returns the name of the member's transport, such as `udp`.
+    #[doc(hidden)]
+    pub fn transport_name(&self) -> &'static str {
+        self.inner.shared.transport.name()
     }
 
     /// Returns the certificates of this member and its peers, or `None` if its transport checks

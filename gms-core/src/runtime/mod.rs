@@ -23,6 +23,7 @@ mod advertise;
 mod alarm;
 mod builder;
 mod client;
+mod delays;
 mod deprecated;
 mod driver;
 mod durable;

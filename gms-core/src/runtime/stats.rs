@@ -3,10 +3,11 @@
 //!
 //! A *frame* is a message on a reliable stream.
 
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
+use crate::runtime::delays::DelayLog;
 use crate::runtime::measures::{Measured, Measures};
 use crate::transport::TransportStats;
 
@@ -68,9 +69,14 @@ pub(super) struct Counters {
     pub(super) heard_again: Counter,
     pub(super) incarnations: Counter,
     pub(super) measures: Measures,
+    delays: Mutex<DelayLog>,
 }
 
 impl Counters {
+    pub(super) fn delays(&self) -> MutexGuard<'_, DelayLog> {
+        self.delays.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(super) fn snapshot(&self, transport: TransportStats) -> Stats {
         Stats {
             datagrams_sent: self.datagrams_sent.rows(),

@@ -1,0 +1,182 @@
+//! Records the worst delays of the last day, from which status advises on the member timeout.
+//!
+//! A *stall* is the time by which the event loop runs late. The *delay to a majority* is the round
+//! trip to a majority of the voters, or the time by which their heartbeats or acks are overdue. Both
+//! are sampled whenever the loop runs, so they cost no packet and no wake-up. The price is that the
+//! part of a delay before the next heartbeat goes unseen.
+//!
+//! The hard case is a restart of the seeds, which no timeout would have bridged. So a delay counts
+//! only once it has ended, and only if the cluster is still the same.
+
+use std::time::Duration;
+
+use crate::event::{Delays, State};
+use crate::facts::Facts;
+use crate::member::ClusterId;
+use crate::node::Node;
+use crate::quorum;
+use crate::seeds::SEEDS_MAX;
+use crate::time::Timestamp;
+
+/// A whole day, and the hour that has begun.
+const HOURS: u64 = 25;
+const DAY: Duration = Duration::from_secs(24 * 3600);
+
+/// The path to a majority at one moment.
+#[derive(Clone, Copy, Debug)]
+struct Sample {
+    cluster: ClusterId,
+    delay: Duration,
+    round_trip: Duration,
+    /// Whether the member is still waiting for a majority's heartbeats or acks.
+    is_overdue: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Hour {
+    number: u64,
+    stall: Duration,
+    to_majority: Duration,
+    round_trip: Option<Duration>,
+}
+
+/// The worst values of each hour. They outlast a rejoin, because a stall may have caused it.
+#[derive(Debug, Default)]
+pub(super) struct DelayLog {
+    /// When the member first had a lease. Delays during its start say little about its host.
+    since: Option<Timestamp>,
+    last_run: Timestamp,
+    /// The peak of a delay that has not ended yet.
+    ongoing: Option<Sample>,
+    hours: [Hour; HOURS as usize],
+}
+
+impl DelayLog {
+    /// Takes a sample. Call it before the node gets new input, when delays are at their peak.
+    pub(super) fn observe(&mut self, now: Timestamp, deadline: Timestamp, node: &Node) {
+        let stall = now.since(deadline.max(std::mem::replace(&mut self.last_run, now)));
+        let state = node.state();
+        if self.since.is_some() || state == State::Member {
+            let facts = node.facts().filter(|_| matches!(state, State::Member | State::Isolated));
+            self.record(now, stall, facts.and_then(|facts| Sample::take(facts, now)));
+        }
+    }
+
+    fn record(&mut self, now: Timestamp, stall: Duration, sample: Option<Sample>) {
+        let number = now.since(*self.since.get_or_insert(now)).as_secs() / 3600;
+        let hour = &mut self.hours[(number % HOURS) as usize];
+        if hour.number != number {
+            *hour = Hour { number, ..Hour::default() };
+        }
+        hour.stall = hour.stall.max(stall);
+        let Some(sample) = sample else { return };
+        hour.round_trip = Some(hour.round_trip.unwrap_or(Duration::MAX).min(sample.round_trip));
+        let before = self.ongoing.take().filter(|it| it.cluster == sample.cluster);
+        let delay = before.map_or(sample.delay, |it| it.delay.max(sample.delay));
+        if sample.is_overdue {
+            self.ongoing = Some(Sample { delay, ..sample });
+        } else {
+            hour.to_majority = hour.to_majority.max(delay);
+        }
+    }
+
+    /// Returns `None` until the member has had a lease.
+    pub(super) fn worst(&self, now: Timestamp) -> Option<Delays> {
+        let age = now.since(self.since?);
+        let hours = || self.hours.iter().filter(|hour| hour.number + HOURS > age.as_secs() / 3600);
+        let newest = hours().filter_map(|hour| Some((hour.number, hour.round_trip?))).max();
+        Some(Delays {
+            observed: age.min(DAY),
+            stall: hours().map(|hour| hour.stall).max()?,
+            to_majority: hours().map(|hour| hour.to_majority).max()?,
+            round_trip: newest.unwrap_or_default().1,
+        })
+    }
+}
+
+impl Sample {
+    /// Returns `None` unless a majority has ever acked this member.
+    fn take(facts: &Facts, now: Timestamp) -> Option<Self> {
+        let of_voter = |id| {
+            if facts.is_me(id) {
+                return Some((Duration::ZERO, Duration::ZERO));
+            }
+            let record = facts.contacts.get(id)?;
+            let round_trip = record.acked(|_| true).and_then(|_| record.link().rtt())?;
+            // Members shift their rounds by up to a fiftieth, to send at the same moments.
+            let period = record.period(facts.timing()) * 51 / 50;
+            // An ack waits up to one period for a heartbeat, and the next follows a period later.
+            let unacked = now.since(record.unacked_since()).saturating_sub(period * 2);
+            Some((record.silence(now).saturating_sub(period).max(unacked), round_trip))
+        };
+        let mut columns = [[Duration::MAX; SEEDS_MAX]; 3];
+        for (n, (overdue, round_trip)) in
+            facts.view.holders().flatten().filter_map(|it| of_voter(&it.id)).enumerate()
+        {
+            (columns[0][n], columns[1][n], columns[2][n]) = (overdue, round_trip, overdue.max(round_trip));
+        }
+        let [overdue, round_trip, delay] = columns.map(|mut times| {
+            times.sort_unstable();
+            times[quorum::needed(facts.view.seats()) - 1]
+        });
+        (delay < Duration::MAX).then(|| Self {
+            cluster: facts.view.cluster(),
+            delay,
+            round_trip,
+            is_overdue: overdue > round_trip,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::message::{Answers, Echo, Head};
+    use crate::testing::{at, large_view, member};
+
+    const HOUR_MS: u64 = 3_600_000;
+    const MS: Duration = Duration::from_millis(1);
+
+    #[test]
+    fn a_stall_is_remembered_for_a_day() {
+        let mut log = DelayLog::default();
+        assert_eq!(log.worst(at(0)), None);
+        for hour in 0..60 {
+            log.record(at(hour * HOUR_MS), if hour == 3 { MS * 700 } else { MS }, None);
+            let worst = log.worst(at(hour * HOUR_MS)).unwrap();
+            assert_eq!(worst.stall, if (3..=27).contains(&hour) { MS * 700 } else { MS }, "{hour}");
+            assert_eq!(worst.observed.as_secs(), hour.min(24) * 3600);
+        }
+    }
+
+    #[test]
+    fn a_cluster_restart_is_no_delay() {
+        for (last_cluster, expected) in [(1, 9000), (2, 2)] {
+            let mut log = DelayLog::default();
+            let samples = [(1, 2), (1, 2), (1, 4000), (1, 3900), (1, 9000), (last_cluster, 2)];
+            for (cluster, delay) in samples {
+                let cluster = ClusterId::from_bytes([cluster; 16]);
+                let sample = Sample { cluster, delay: MS * delay, round_trip: MS * 2, is_overdue: delay > 2 };
+                log.record(at(0), MS, Some(sample));
+            }
+            assert_eq!(log.worst(at(0)).unwrap().to_majority, MS * expected);
+        }
+    }
+
+    #[test]
+    fn only_the_fastest_majority_counts() {
+        let mut facts = Facts::new(at(0), member(4), Arc::new(large_view(5, 3, 3)));
+        for (voter, round_trip) in [(0, 10), (1, 150), (2, 30)] {
+            assert_eq!(Sample::take(&facts, at(150)).is_some(), voter == 2);
+            let number = facts.contacts.at_mut(voter).next_number(at(0));
+            let head = Head { number: 1, echo: Some(Echo { number, age_us: 0 }), ..Head::default() };
+            facts.contacts.handle_datagram(voter, &head, Answers::Nothing, at(round_trip));
+        }
+        assert_eq!(Sample::take(&facts, at(150)).unwrap().delay, MS * 30);
+        let due = at(30) + facts.timing().heartbeat_interval * 51 / 50;
+        let late = Sample::take(&facts, due + MS * 500).unwrap();
+        assert_eq!((late.delay, late.round_trip), (MS * 500, MS * 30));
+    }
+}
