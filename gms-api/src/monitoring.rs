@@ -24,6 +24,16 @@ pub struct Ready {
     pub state: State,
 }
 
+/// Which of the members that were asked can open a TCP connection to this one.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Inbound {
+    /// The members that connected.
+    pub connected: Vec<String>,
+    /// The members that tried and failed.
+    pub blocked: Vec<String>,
+}
+
 /// A member as a target for Prometheus.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[schema(title = "Target")] // utoipa inlines the items of a bare list, which loses their name

@@ -12,11 +12,11 @@ use crate::certificates::Certificates;
 use crate::runs::{OutputRequest, PastRun, RunOutput, Runs, StopRequest};
 use crate::{
     Accepted, Checked, Claim, ClaimQuery, ClaimRequest, Config, Entry, Event, Forgotten, Health, Healthy,
-    History, HistoryQuery, JobStory, Keys, Left, LimitAccepted, LimitRequest, Member, MemberAccepted,
-    MoveAccepted, MoveRequest, Ordered, Outage, Proof, ProofRequest, PublishRequest, Ready, ReasonRequest,
-    RecoverRequest, ReleaseRequest, Released, Renewal, RenewalRequest, Report, Role, Roles, RolesQuery,
-    Seeds, SeedsRequest, SeedsStep, SeedsStepRequest, Story, TagsAccepted, TagsRequest, Target, Timeline,
-    TurnId, TurnsRequest, View, Woken,
+    History, HistoryQuery, Inbound, JobStory, Keys, Left, LimitAccepted, LimitRequest, Member,
+    MemberAccepted, MoveAccepted, MoveRequest, Ordered, Outage, Proof, ProofRequest, PublishRequest, Ready,
+    ReasonRequest, RecoverRequest, ReleaseRequest, Released, Renewal, RenewalRequest, Report, Role, Roles,
+    RolesQuery, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest, Story, TagsAccepted, TagsRequest, Target,
+    Timeline, TurnId, TurnsRequest, View, Woken,
 };
 
 /// A route that takes `In` and returns `Out`. `In` is the query of a GET, or the body of a POST.
@@ -111,6 +111,8 @@ routes! {
     STATUS: Get "/v1/status", () => 200 JSON Health;
     /// What would stop if this member, seed or client's host went down now.
     OUTAGE: Get "/v1/status/without/{name}", () => 200 JSON Outage;
+    /// Asks up to three members to open a TCP connection to this one. It can take 7 s.
+    INBOUND: Get "/v1/inbound", () => 200 JSON Inbound;
     /// The view, and how each member looks from here.
     VIEW: Get "/v1/view", () => 200 JSON View;
     /// The current members, or 503 if this member does not know them. With `after`, it waits for a change.

@@ -43,6 +43,7 @@ pub(crate) fn mountable(app: Arc<App>, access: Access, limits: &Limits) -> Route
         .raw(routes::OPENAPI.spec, dashboard::openapi)
         .json(routes::STATUS, monitoring::status)
         .json(routes::OUTAGE, monitoring::outage)
+        .json(routes::INBOUND, monitoring::inbound)
         .json(routes::VIEW, members::view)
         .json(routes::MEMBERS, members::list)
         .json(routes::MEMBER, members::one)

@@ -2,6 +2,7 @@
 
 mod definitions;
 mod folder;
+mod inbound;
 mod owners;
 mod register;
 mod removals;
@@ -53,6 +54,8 @@ pub(crate) enum Question {
     Report,
     /// All members' parts, from the collector of a large cluster.
     Survey,
+    /// Whether the member can open a TCP connection to the one that asks.
+    ConnectBack,
     /// An operator at the member `at` has given up a member that had failed.
     Removed { member: String, at: String },
     Runs {
@@ -99,6 +102,7 @@ pub struct RunKeeper {
     register: Arc<Register>,
     asking: Arc<Semaphore>,
     catalog: definitions::Catalog,
+    inbound: Arc<inbound::LastTest>,
     pub(crate) surveyed: Arc<OnceLock<Weak<dyn Surveyed>>>,
 }
 
@@ -114,6 +118,7 @@ impl RunKeeper {
             register: Arc::default(),
             asking,
             catalog: definitions::Catalog::default(),
+            inbound: Arc::default(),
             surveyed: Arc::default(),
         }
     }
@@ -148,7 +153,7 @@ impl RunKeeper {
 
     /// Answers the other members until `gms` stops. It holds no handle, which would keep the member alive.
     pub fn answer(&self, gms: &Gms) -> impl Future<Output = ()> + use<> {
-        let (store, mut questions) = (self.store.clone(), gms.questions());
+        let (me, store, mut questions) = (self.name.clone(), self.store.clone(), gms.questions());
         let (register, views, is_guarded) =
             (Arc::clone(&self.register), gms.watch_view(), self.has_operators);
         let (archive, catalog, surveyed) =
@@ -166,6 +171,10 @@ impl RunKeeper {
                                 if let Some(app) = app { app.report().await } else { Some(Vec::new()) };
                             report.map(|it| question.answer(it))
                         });
+                        continue;
+                    }
+                    Ok(Question::ConnectBack) => {
+                        tokio::spawn(inbound::connect_back(views.borrow().clone(), me.clone(), question));
                         continue;
                     }
                     Ok(Question::Survey) => Ok(app.map(Surveyed::share_survey).unwrap_or_default()),

@@ -4,10 +4,10 @@ use super::{Client, Error, ErrorKind};
 use crate::certificates::Certificates;
 use crate::runs::{OutputRequest, PastRun, RunOutput, Runs, StopRequest};
 use crate::{
-    Accepted, Checked, Config, Forgotten, Health, Healthy, History, HistoryQuery, JobStory, Keys, Left,
-    LimitAccepted, LimitRequest, Member, MemberAccepted, MoveAccepted, MoveRequest, Ordered, Outage, Ready,
-    ReasonRequest, RecoverRequest, Role, Roles, RolesQuery, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest,
-    Story, TagsAccepted, TagsRequest, Target, Timeline, View, routes,
+    Accepted, Checked, Config, Forgotten, Health, Healthy, History, HistoryQuery, Inbound, JobStory, Keys,
+    Left, LimitAccepted, LimitRequest, Member, MemberAccepted, MoveAccepted, MoveRequest, Ordered, Outage,
+    Ready, ReasonRequest, RecoverRequest, Role, Roles, RolesQuery, Seeds, SeedsRequest, SeedsStep,
+    SeedsStepRequest, Story, TagsAccepted, TagsRequest, Target, Timeline, View, routes,
 };
 
 impl Client {
@@ -48,6 +48,11 @@ impl Client {
     /// Tells what would stop if this member, seed or client's host went down now.
     pub async fn outage(&self, host: &str) -> Result<Outage, Error> {
         self.call(routes::OUTAGE, host, ()).await
+    }
+
+    /// Tests whether other members can open TCP connections to this one. It can take 7 s.
+    pub async fn inbound(&self) -> Result<Inbound, Error> {
+        self.call(routes::INBOUND, "", ()).await
     }
 
     /// Accepts that a job which had standbys has one host.

@@ -10,6 +10,7 @@ use gms_core::event::{
 };
 use gms_core::evidence::{self, Verdict};
 use gms_core::member::Member;
+use gms_core::protocol::message::JoinRefusal;
 use gms_core::seeds::SeedName;
 use gms_core::view::View;
 
@@ -78,6 +79,7 @@ pub fn event_kind(event: &Core, names: &Names) -> Kind {
         Core::Waiting { seeds, refusal } => Kind::Waiting {
             seeds: replies(seeds),
             refusal: refusal.as_ref().map(ToString::to_string),
+            unreachable: refusal.as_ref().and_then(unreachable_address),
             advice: advice(seeds),
         },
         Core::JoinerRefused { joiner, address, reason } => Kind::JoinerRefused {
@@ -272,6 +274,10 @@ fn name(member: &Subject) -> String {
 
 fn word<W: for<'a> From<&'a str>>(shown: impl ToString) -> W {
     shown.to_string().as_str().into()
+}
+
+fn unreachable_address(refusal: &JoinRefusal) -> Option<String> {
+    if let JoinRefusal::Unreachable(address) = refusal { Some(address.clone()) } else { None }
 }
 
 #[cfg(test)]

@@ -42,6 +42,9 @@ pub enum EventKind {
         #[serde(deserialize_with = "Option::deserialize")]
         #[schema(required)]
         refusal: Option<String>,
+        /// The member's advertised address, if the cluster refused because it can't reach that.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        unreachable: Option<String>,
         /// What to do.
         advice: String,
     },

@@ -18,7 +18,9 @@ impl EventKind {
                 let socket = socket.as_ref().map(|path| format!(", socket {path}")).unwrap_or_default();
                 format!("started {name} on {addr}{http}{socket}, id {id}, pid {pid}")
             }
-            Self::Waiting { seeds, refusal, advice } => waiting(seeds, refusal.as_ref().unwrap_or(advice)),
+            Self::Waiting { seeds, refusal, advice, .. } => {
+                waiting(seeds, refusal.as_ref().unwrap_or(advice))
+            }
             Self::Joined(view) => format!("joined in {}", summary(view)),
             Self::Rejoined(view) => format!("joined again in {}", summary(view)),
             Self::LeaseStarted { token } => {

@@ -65,10 +65,33 @@ pub(super) fn find(program: &Path) -> Option<PathBuf> {
     std::env::split_paths(&dirs).map(|dir| dir.join(program)).find(is_executable)
 }
 
-pub(super) fn script_mistake(file: &Path) -> Option<String> {
+/// Returns a sentence if a script's interpreter is not executable, or if `env` would not find it.
+///
+/// This is only a doubt, because the script may run with another `PATH`.
+pub(super) fn interpreter_doubt(program: &Path) -> Option<String> {
+    let line = shebang(&find(program)?)?;
+    let mut words = line.split_whitespace();
+    let mut interpreter = words.next()?;
+    if interpreter.ends_with("/env") {
+        // Other options and variables can change where `env` looks.
+        interpreter = words
+            .find(|word| *word != "-S")
+            .filter(|it| !it.starts_with('-') && !it.contains(['=', '$', '"', '\'']))?;
+    }
+    find(interpreter.as_ref())
+        .is_none()
+        .then(|| format!("{} can't be run: install its interpreter {interpreter:?}", program.display()))
+}
+
+/// A script's first line, without the `#!`.
+fn shebang(file: &Path) -> Option<String> {
     let mut head = Vec::new();
     File::open(file).ok()?.take(HEAD_BYTES).read_to_end(&mut head).ok()?;
-    let line = str::from_utf8(head.strip_prefix(b"#!")?.split(|byte| *byte == b'\n').next()?).ok()?;
+    str::from_utf8(head.strip_prefix(b"#!")?.split(|byte| *byte == b'\n').next()?).ok().map(String::from)
+}
+
+pub(super) fn script_mistake(file: &Path) -> Option<String> {
+    let line = shebang(file)?;
     let interpreter = line.split([' ', '\t']).find(|word| !word.is_empty())?;
     // `perl -w` and `env -S` ignore a carriage return after their options.
     let is_strict =

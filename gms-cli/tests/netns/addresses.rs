@@ -192,7 +192,12 @@ fn the_doctor_tells_a_cut_from_a_start() {
         site.expect(3, &format!("{doctor} --bind 127.0.0.1:7790"), 1, "listens only on 127.0.0.1");
         site.start(1..=3);
         site.until_whole(&[1, 2, 3]);
-        site.expect(3, &format!("doctor --transport {}", site.transport), 1, "gms doctor was given none");
+        site.expect(
+            3,
+            &format!("doctor --http off --transport {}", site.transport),
+            1,
+            "gms doctor was given none",
+        );
         // A cut takes one direction after the other. The one towards h3 must come first: h3 says only once what it
         // hears, and would name the others if the second step came late.
         site.lab.cut(&[1, 2], &[3]).expect("the network changes");

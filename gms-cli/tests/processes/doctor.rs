@@ -62,3 +62,28 @@ fn what_the_cluster_would_refuse_is_found() {
         assert_eq!(problems(addr, &["--name", name, "--member-timeout", "1s"]), "", "its own settings");
     }
 }
+
+#[test]
+fn a_bare_doctor_accepts_a_healthy_member() {
+    let members = cluster_with(2, &["--cluster", "orders"]);
+    let report = says(&mut gms(&["doctor", "--http", &members[0].http]), 0, "the same flags as gms run");
+    assert_has(&report, &["ok       inbound: the cluster reaches this host"]);
+}
+
+#[test]
+fn a_hook_without_its_interpreter_is_found() {
+    let dir = tempfile::tempdir().unwrap();
+    for (line, is_absent) in [
+        ("/bin/absent", true),
+        ("/usr/bin/env absent", true),
+        ("/usr/bin/env -S absent -w", true),
+        ("/etc/passwd", true),
+        ("/usr/bin/env sh", false),
+        ("/usr/bin/env -S PATH=/opt absent", false),
+    ] {
+        let hook = dir.write_with_mode("hook", 0o755, format!("#!{line}\n"));
+        let flags = ["doctor", "--http", "off", "--bind", &free_addr(), "--on-event", &hook];
+        let (_, report, _) = streams(&mut gms(&flags));
+        assert_eq!(report.contains("install its interpreter"), is_absent, "{line}: {report}");
+    }
+}

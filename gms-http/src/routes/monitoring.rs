@@ -6,7 +6,7 @@ use std::sync::PoisonError;
 use axum::http::uri::Authority;
 use axum::http::{HeaderName, header};
 use gms_api::convert::{self, variant_name};
-use gms_api::{Health, Healthy, Outage, Ready, Target, routes};
+use gms_api::{Health, Healthy, Inbound, Outage, Ready, Target, routes};
 use gms_core::event::State;
 
 use super::call::Call;
@@ -37,6 +37,11 @@ pub(super) async fn status(Call { app, .. }: Call) -> Result<Health, Problem> {
     // The survey comes first. It may wait for a member that leaves the view meanwhile.
     let survey = app.survey(Age::Seconds).await?;
     Ok(app.local_state().await?.health(&survey))
+}
+
+pub(super) async fn inbound(Call { app, .. }: Call) -> Result<Inbound, Problem> {
+    // In a task, so that a reader who hangs up can't skip the pause between two tests.
+    tokio::spawn(app.runs.clone().test_inbound()).await.map_err(|_| Problem::stuck())
 }
 
 pub(super) async fn outage(Call { app, name, .. }: Call) -> Result<Outage, Problem> {

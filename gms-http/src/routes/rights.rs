@@ -21,6 +21,7 @@ const OPEN: &[Spec] = &[
     r::OPENAPI.spec,
     r::STATUS.spec,
     r::OUTAGE.spec,
+    r::INBOUND.spec,
     r::VIEW.spec,
     r::MEMBERS.spec,
     r::MEMBER.spec,

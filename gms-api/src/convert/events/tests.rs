@@ -163,6 +163,10 @@ fn every_event_has_the_documented_name_and_fields() {
         (Event::CoordinatorChanged { from: subject(), to: subject() }, "event me from to"),
         (Event::LeaseStarted { token: gms_core::Token(7) }, "event me token"),
         (Event::Waiting { seeds: Vec::new(), refusal: None }, "event me seeds refusal advice"),
+        (
+            Event::Waiting { seeds: Vec::new(), refusal: Some(JoinRefusal::Unreachable("[::1]:7".into())) },
+            "event me seeds refusal unreachable advice",
+        ),
         (Event::Stopped { reason: StopReason::Left }, "event me reason"),
         (Event::Lagged(3), "event me missed"),
         (

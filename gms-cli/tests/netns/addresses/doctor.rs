@@ -81,6 +81,24 @@ fn a_closed_port_is_found_beside_its_member() {
 
 #[test]
 #[ignore = "needs root, ip and nft"]
+fn tcp_blocked_after_the_join_is_found() {
+    on_sites(3, [V4, V4], |mut site| {
+        site.start_pair();
+        site.start_third(&site.flags());
+        site.until_whole(&[1, 2, 3]);
+        site.diagnose(0, "the cluster reaches this host at 10.214.78.3:7790");
+        let code = i32::from(site.transport == "udp");
+        site.drop_at(3, "tcp dport 7790");
+        site.diagnose(code, "h1, h2 can't open TCP connections to 10.214.78.3:7790");
+        site.drop_at(3, "tcp dport 1");
+        // Open connections still work here, and the doctor has no flags.
+        site.drop_at(1, "tcp flags == syn");
+        site.expect(1, "doctor", code, "h2, h3 can't open TCP connections to 10.214.78.1:7790");
+    });
+}
+
+#[test]
+#[ignore = "needs root, ip and nft"]
 fn a_cut_in_one_direction_is_named() {
     on_sites(3, [V4, V4], |mut site| {
         site.start_pair();

@@ -6,12 +6,14 @@
 //! on that connection, so the coordinator drops the request without a view or an event.
 //!
 //! If a member holds the port, both go to that member. The coordinator drops the request in silence
-//! when another process answers the connection, and rejects it when none does.
+//! when another process answers the connection, and rejects it when none does. A member that has
+//! joined asks other members to connect to it instead.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
+use gms_api::client::Client;
 use gms_core::member::{Endpoint, Member};
 use gms_core::protocol::codec::{decode_datagram, decode_frame, encode_datagram, encode_frame};
 use gms_core::protocol::message::{
@@ -26,6 +28,8 @@ use crate::args::{RunArgs, TransportName};
 use crate::network;
 
 const ABOUT: &str = "inbound";
+/// How long a member may take to have others connect to it.
+const MEMBER_TAKES_MAX: Duration = Duration::from_secs(10);
 
 /// What came of a request to join.
 #[derive(Debug, Default)]
@@ -151,6 +155,30 @@ impl Inbound<'_> {
         let next = "give this host a way to that address, or correct --advertise there";
         Finding::new(Grade::Problem, "coordinator", what, next)
     }
+}
+
+/// Tests TCP towards a member that has joined others. `view` is its own.
+pub(super) async fn test_member(client: &Client, view: &gms_api::View) -> Option<Finding> {
+    let me = view.members.iter().find(|it| it.name == view.me && view.members.len() > 1)?;
+    let at: SocketAddr = me.addr.parse().ok()?;
+    let found = client.clone().with_timeout(MEMBER_TAKES_MAX).inbound().await.unwrap_or_default();
+    let what = format!("{} can't open TCP connections to {at}", found.blocked.join(", "));
+    Some(match (&found.blocked[..], &found.connected[..]) {
+        ([], []) => {
+            unchecked("no other member has tested it", "upgrade members before 0.1.6, or see gms status")
+        }
+        ([], _) => Finding::ok(ABOUT, format!("the cluster reaches this host at {at}")),
+        // QUIC works without TCP.
+        _ if view.transport.as_deref() == Some("quic") => {
+            Finding::new(Grade::Warning, ABOUT, what + ", so takeovers will be slow", let_in(at, "TCP"))
+        }
+        _ => Finding::new(
+            Grade::Problem,
+            ABOUT,
+            what + ", so this member could not join again",
+            let_in(at, "TCP"),
+        ),
+    })
 }
 
 /// Says why the test did not run.

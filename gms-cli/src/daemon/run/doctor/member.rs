@@ -9,19 +9,22 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use gms_api::client::Client;
+use gms_api::convert::variant_name;
 use gms_api::{AnswerKind, EventKind};
 use gms_core::clock;
 use gms_core::protocol::message::ClusterInfo;
+use gms_core::seeds::DEFAULT_PORT;
 use gms_core::transport::Transport;
 use tokio::time::sleep;
 
 use super::ask::{AGAIN, PATIENCE, Question, ask};
 use super::here::Here;
-use super::inbound::{Inbound, let_in};
+use super::inbound::{Inbound, let_in, test_member};
 use super::seeds::Seed;
-use super::{Finding, Grade};
+use super::{Finding, Grade, access};
+use crate::args::settings::{is_packaged, usual_file};
 use crate::args::{At, HttpAddr, RunArgs, Secret};
-use crate::remote;
+use crate::{network, remote};
 
 const ABOUT: &str = "member";
 /// A coordinator gives a joiner a member timeout to answer, but at least the first of these. The
@@ -111,6 +114,12 @@ impl<'a> Running<'a> {
         lost.chain(halved.map(|it| Finding::new(Grade::Problem, ABOUT, &it.what, &it.next))).collect()
     }
 
+    /// Tests whether other members can still connect to it.
+    pub(super) async fn test_inbound(&self) -> Option<Finding> {
+        let (client, view) = self.api.as_ref()?;
+        test_member(client, view).await
+    }
+
     /// Waits for a member that should be able to join, and says why if it does not. `inbound` is
     /// set if a cluster runs.
     pub(super) async fn await_join(
@@ -126,9 +135,8 @@ impl<'a> Running<'a> {
             if self.info.membership.is_some() {
                 return None;
             }
-            let waiting = self.waiting().await;
-            let unreached = waiting.as_deref().and_then(unreached_address);
-            if let (Some(at), Some(inbound)) = (unreached, inbound) {
+            let (waiting, unreached) = self.waiting().await.unzip();
+            if let (Some(at), Some(inbound)) = (unreached.flatten(), inbound) {
                 return Some(inbound.explain(at, (member_timeout < patience).then_some(patience)).await);
             }
             if clock::now() >= end {
@@ -141,11 +149,13 @@ impl<'a> Running<'a> {
         Some(Finding::new(Grade::Problem, ABOUT, "does not join, although this host reaches the seeds", next))
     }
 
-    /// What the member last gave as the reason why it has not joined.
-    async fn waiting(&self) -> Option<String> {
+    /// The member's last reason for not joining, with the address that the cluster can't reach.
+    async fn waiting(&self) -> Option<(String, Option<SocketAddr>)> {
         let events = self.api.as_ref()?.0.history(0, EVENTS).await.ok()?.events;
         events.into_iter().rev().find_map(|event| match event.kind {
-            EventKind::Waiting { refusal, advice, .. } => Some(Some(refusal.unwrap_or(advice))),
+            EventKind::Waiting { refusal, advice, unreachable, .. } => {
+                Some(Some((refusal.unwrap_or(advice), unreachable.and_then(|at| at.parse().ok()))))
+            }
             // Older reasons belong to an earlier join.
             EventKind::Joined(_) | EventKind::Rejoined(_) => Some(None),
             _ => None,
@@ -153,20 +163,20 @@ impl<'a> Running<'a> {
     }
 }
 
-/// The address in the sentence of `JoinRefusal::Unreachable`. Events carry only the sentence.
-fn unreached_address(refusal: &str) -> Option<SocketAddr> {
-    refusal.split_once("advertised address ")?.1.split_once(": ")?.0.parse().ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use gms_core::protocol::message::JoinRefusal;
-
-    #[test]
-    fn the_unreached_address_is_read_from_the_rejection() {
-        for at in ["10.0.0.1:7790", "[fd00::1]:7790"] {
-            let sentence = JoinRefusal::Unreachable(at.into()).to_string();
-            assert_eq!(super::unreached_address(&sentence), at.parse().ok());
-        }
-    }
+/// Whether the doctor has no settings, but a member with some answers at `--http` or `--socket`.
+///
+/// The defaults would then describe another member, which lacks the key and finds its ports taken.
+pub(super) async fn has_unknown_flags(args: &RunArgs) -> bool {
+    let has_file = args.config.is_some() || usual_file().is_some() || is_packaged();
+    let has_place = !args.join.is_empty() || args.bind.is_some();
+    let is_bare = !has_file && !has_place && access::is_open(args);
+    let Some(client) = client(args).filter(|_| is_bare) else { return false };
+    // An embedded member shows no flags.
+    let Ok(config) = client.config().await else { return client.view().await.is_ok() };
+    let is_usual = |at: SocketAddr| at.ip() == network::loopback() && at.port() == DEFAULT_PORT;
+    config.key.or(config.tls_cert).is_some()
+        || config.cluster != args.cluster
+        || config.transport != variant_name(args.transport)
+        || !config.join.is_empty()
+        || !config.bind.parse().is_ok_and(is_usual)
 }

@@ -19,6 +19,7 @@ use super::{access, binding, http, operators, settings, take_private_files};
 use crate::args::RunArgs;
 use crate::args::environment::blame;
 use crate::args::settings::{Settings, is_packaged};
+use crate::daemon::executable;
 use crate::exit::{Code, Failure};
 use crate::render::{Paint, Tone};
 use crate::{output, package};
@@ -103,6 +104,10 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
         let runtime = runtime.map_err(|error| {
             Failure::fault(format!("no runtime can be started ({error}): raise this process's limits"))
         })?;
+        if private.is_none() && runtime.block_on(member::has_unknown_flags(args)) {
+            let why = "the member on this host has settings that gms doctor was not given";
+            private = Some((why.into(), "give gms doctor the same flags as gms run"));
+        }
         let looked = match &private {
             None => runtime.block_on(path::look(&settings::with_stored_seeds(args)?)),
             Some((why, next)) => Ok(runtime.block_on(look_from_outside(args, why, next))),
@@ -117,6 +122,9 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
     }
     findings.extend(seeds::outdated_join(&readable));
     let hook = settings::hook_mistake(args).filter(|_| settings::validate(args).is_ok());
+    let hook = hook.or_else(|| {
+        Some(format!("--on-event {}", executable::interpreter_doubt(args.outside.on_event.as_deref()?)?))
+    });
     findings.extend(hook.map(|why| Finding::new(Grade::Warning, "settings", why, "repair that program")));
     findings.extend(machine::look(args));
     let is_fine = findings.iter().all(|it| it.grade != Grade::Problem);
@@ -143,6 +151,9 @@ async fn look_from_outside(args: &RunArgs, why: &str, next: &str) -> Vec<Finding
         }
         None => Finding::new(Grade::Note, "member", "does not answer this user", "see systemctl status gms"),
     });
+    if let (Some(client), Some(view)) = (member::client(args), &view) {
+        findings.extend(inbound::test_member(&client, view).await);
+    }
     findings.extend(rights::judge(args, view.map(rights::of_answer).unwrap_or_default()));
     findings
 }

@@ -115,6 +115,9 @@ impl OwnPort<'_> {
                 member.await_join((transport, self.question), self.inbound(transport), timeout).await,
             );
         }
+        if self.cluster.is_some() {
+            problems.extend(member.test_inbound().await);
+        }
         [member.state(), problems].concat()
     }
 
