@@ -4,7 +4,7 @@
 install_packages() {
     local missing=() each
     is_root || return 0
-    for each in ip:iproute2 nft:nftables chromedriver:chromium-driver arping:iputils-arping curl:curl \
+    for each in ip:iproute2 nft:nftables chromedriver:chromium-driver arping:iputils-arping curl:curl jq:jq \
         keepalived:keepalived haproxy:haproxy nginx:nginx node:nodejs openssl:openssl go:golang-go c++:g++ \
         javac:default-jdk-headless pkill:procps mkfs.ext4:e2fsprogs socat:socat strace:strace unshare:util-linux; do
         command -v "${each%:*}" >/dev/null || missing+=("${each#*:}")

@@ -55,7 +55,9 @@ api() {
 programs() {
     compile
     test_step 10m "programs: benchmarks run" gms-bench/benchmarks -- --ignored --test-threads 2
-    is_root || { not_here "programs: cron and containers" "needs root" && return; }
+    is_root || { not_here "programs: followers, cron and containers" "needs root" && return; }
+    install_promtool
+    python_step 10m "programs: HAProxy, Prometheus and the README" deploy/tests/followers.py "$gms"
     unpack_cron
     python_step 10m "programs: beside Debian's cron" deploy/tests/cron_compare.py "$gms" "$cron"
     has_docker || { not_here "programs: containers" "needs a Docker engine" && return; }

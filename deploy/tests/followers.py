@@ -1,0 +1,227 @@
+#!/usr/bin/env python3
+"""Runs the blocks of the README and of docs/guide/members.md on hosts in network namespaces.
+
+Usage: deploy/tests/followers.py GMS [CHECK...]    Needs root, haproxy, promtool, jq, socat and curl.
+Each check is process 1 of its own namespaces, so nothing outlives it.
+"""
+
+import json
+import os
+import re
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterable
+from http.client import HTTPException
+from pathlib import Path
+from urllib.request import urlopen
+
+ROOT = Path(__file__).resolve().parents[2]
+GUIDE = "docs/guide/members.md"
+DEADLINE = 60
+MEMBER = "gms run --key gms.key --join 10.0.0.1,10.0.0.2,10.0.0.3"
+# Members can publish this, and it must stay data.
+ODD = '80; shutdown frontend www $(touch ran) "'
+# Stands in for Debian's unit.
+SYSTEMCTL = """systemctl() {
+    . /run/etc/default/haproxy
+    haproxy -W -D -n 100 -f /run/etc/haproxy/haproxy.cfg -p /run/haproxy.pid $EXTRAOPTS
+}
+"""
+
+
+def blocks(page: str, language: str = "sh") -> list[str]:
+    text = (ROOT / page).read_text().replace("/etc/", "/run/etc/").replace("/usr/lib/gms", "/run/recipes")
+    return re.findall(f"```{language}\n(.*?)```", text, re.DOTALL)
+
+
+def block(word: str) -> str:
+    [found] = [it for it in blocks(GUIDE) if word in it]
+    return found.strip()
+
+
+def sh(script: str) -> str:
+    return subprocess.check_output(["bash", "-ec", script], text=True, timeout=DEADLINE)
+
+
+def start(host: int, script: str) -> "subprocess.Popen[bytes]":
+    """Runs a script on the host 10.0.0.HOST, whose log is in its folder."""
+    enter = ["ip", "netns", "exec", f"h{host}", "unshare", "--uts"]
+    with open(f"h{host}/log", "ab") as output:
+        command = [*enter, "bash", "-ec", f"hostname h{host}\n{script}"]
+        return subprocess.Popen(command, cwd=f"h{host}", stdout=output, stderr=output)
+
+
+def log(host: int) -> str:
+    return Path(f"h{host}/log").read_text()
+
+
+def until(what: str, condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + DEADLINE
+    while not condition():
+        assert time.monotonic() < deadline, f"waited in vain for {what}"
+        time.sleep(0.1)
+
+
+def make_hosts(count: int, with_key: bool = True) -> None:
+    sh("ip link add hub up type bridge; ip address add 10.0.0.254/24 dev hub; gms keygen --out gms.key")
+    for n in range(1, count + 1):
+        sh(f"""ip netns add h{n}; ip link add v{n} up master hub type veth peer name eth0 netns h{n}
+            ip -n h{n} address add 10.0.0.{n}/24 dev eth0
+            ip -n h{n} link set eth0 up; ip -n h{n} link set lo up; mkdir h{n}""")
+        if with_key:
+            sh(f"cp gms.key h{n}")
+
+
+class Traffic:
+    """Steady requests to the load balancer. Each backend answers with its number."""
+
+    def __init__(self) -> None:
+        self.answers: list[str] = []
+        threading.Thread(target=self._run, daemon=True).start()
+
+    def _run(self) -> None:
+        while True:
+            try:
+                with urlopen("http://10.0.0.9/", timeout=DEADLINE) as answer:
+                    self.answers.append(answer.read().decode().strip())
+            except (OSError, HTTPException) as error:
+                self.answers.append(repr(error))
+            time.sleep(0.02)
+
+    def expect(self, when: str, hosts: Iterable[int]) -> None:
+        """Waits until HAProxy has exactly these servers, and each has answered again."""
+        wanted, since = set(map(str, hosts)), len(self.answers)
+        until(f"servers {wanted} {when}", lambda: self._servers() == wanted <= set(self.answers[since:]))
+        print(f"{when}: {len(self.answers)} requests, {len(self.failures())} failed", flush=True)
+
+    def _servers(self) -> set[str]:
+        table = sh("echo show servers state web | socat - /run/haproxy/admin.sock || :")
+        return set(re.findall(r" 10\.0\.0\.(\d) 2 ", table))
+
+    def failures(self) -> list[str]:
+        return [it for it in self.answers if not it.isdigit()]
+
+
+def haproxy() -> None:
+    """Hosts 1 to 3 are seeds, 4 to 8 backends, and 9 is the load balancer."""
+    make_hosts(9)
+    backends = range(4, 9)
+    members = {n: start(n, f"exec {MEMBER}") for n in (1, 2, 9)}
+    start(3, f"{MEMBER} --tag 'service=web,port={ODD}'")
+    serve = "echo {} >index.html; exec python3 -m http.server 8080 2>/dev/null"
+    services = {n: start(n, serve.format(n)) for n in backends}
+    members |= {n: start(n, f"exec {block('--health-cmd')}") for n in backends}
+    Path("etc/haproxy/haproxy.cfg").write_text("global\n stats socket /run/haproxy/admin.sock level admin\n")
+    start(9, f"{SYSTEMCTL}{block('systemctl')}\n{block('haproxy-servers')}")
+    traffic = Traffic()
+    traffic.expect("at first", backends)
+    traffic.answers.clear()
+
+    for end in subprocess.Popen.terminate, subprocess.Popen.kill:
+        end(members[9])
+        members[9].wait()
+        traffic.expect(f"without its member ({end.__name__})", backends)
+        members[9] = start(9, f"exec {MEMBER}")
+        assert start(9, "gms wait --members 9 --ready").wait() == 0
+        traffic.expect("after its member's restart", backends)
+
+    for n in 1, 2:
+        sh(f"ip link set v{n} down")
+        members[n].kill()
+    until("a lost majority", lambda: start(9, "gms wait --ready --timeout 1s").wait() != 0)
+    traffic.expect("without two seeds", backends)
+    members[9].kill()
+    members[9].wait()
+    start(9, MEMBER)
+    assert start(9, "gms wait --ready --timeout 3s").wait() != 0
+    traffic.expect("while its member can't join", backends)
+    for n in 1, 2:
+        sh(f"ip link set v{n} up")
+        start(n, MEMBER)
+    assert start(9, f"gms wait --members 9 --ready --timeout {DEADLINE}s").wait() == 0
+    members[4].kill()
+    traffic.expect("after the seeds' return and a killed member", [5, 6, 7, 8])
+    assert not traffic.failures(), traffic.failures()
+
+    # A request that a dying backend has already accepted may fail.
+    services[5].kill()
+    traffic.expect("after a killed service", [6, 7, 8])
+    sh("ip link set v6 down")
+    start(5, serve.format(5))
+    traffic.expect("after its return and a lost host", [5, 7, 8])
+    sh("kill $(cat haproxy.pid)")
+    until("HAProxy's end", lambda: not sh("ip netns exec h9 ss -Hltn sport 80"))
+    assert start(9, f"{SYSTEMCTL}systemctl").wait() == 0
+    traffic.expect("after HAProxy's restart", [5, 7, 8])
+    assert 'valid tag port":"h3"' in log(9) and not Path("h9/ran").exists()
+
+
+def prometheus() -> None:
+    make_hosts(3)
+    members = [start(n, f"exec {MEMBER} --tag 'service={ODD},__address__=x,a.b-c=d'") for n in (1, 2, 3)]
+    start(1, block("prometheus-targets"))
+    start(2, block("map(.name)"))
+    Path("prometheus.yml").write_text(blocks(GUIDE, "yaml")[0])
+
+    def finds(*hosts: int) -> bool:
+        found = json.loads(sh("promtool check service-discovery --timeout 1s prometheus.yml members"))
+        targets = [[it["labels"][key] for key in ("__address__", "member", "service")] for it in found]
+        return sorted(targets) == [[f"10.0.0.{n}:9100", f"h{n}", ODD] for n in hosts]
+
+    until("three targets", lambda: finds(1, 2, 3))
+    members[2].kill()
+    until("two targets", lambda: finds(1, 2))
+    assert start(1, "gms tag set service=web").wait() == 0
+    until("the new tag", lambda: '["h1"]' in log(2))
+
+
+def readme() -> None:
+    """Host 1 gets every block after the build, in order."""
+    make_hosts(3, with_key=False)
+    *local, member, cron = [it for it in blocks("README.md") if "cargo " not in it]
+    assert start(1, "".join(local)).wait(DEADLINE) == 0
+    sh("cp h1/gms.key h2; cp h1/gms.key h3")
+    for n in 1, 2, 3:
+        start(n, member.replace("&\n", "& echo $! >pid\n"))
+    until("three lists", lambda: all("10.0.0.3:7790" in log(n) for n in (1, 2, 3)))
+    before = len(log(1))
+    sh("kill -9 $(cat h3/pid)")
+    until(
+        "a list without h3", lambda: "h2" in (last := log(1)[before:].split("NAME")[-1]) and "h3" not in last
+    )
+    start(1, cron)
+    until("the job", lambda: start(2, "gms jobs | grep backup.*h1").wait() == 0)
+    assert start(2, "gms jobs run backup --wait").wait(DEADLINE) == 0
+
+
+CHECKS = {check.__name__: check for check in (readme, prometheus, haproxy)}
+
+
+def run_inside(gms: str, name: str) -> None:
+    # The mount also hides this machine's own member.
+    sh("mount -t tmpfs none /run; [ ! -d /etc/gms ] || mount -t tmpfs none /etc/gms")
+    os.chdir("/run")
+    sh("mkdir -p bin haproxy etc/{default,haproxy,prometheus}")
+    Path("bin/gms").symlink_to(gms)
+    Path("recipes").symlink_to(ROOT / "deploy/recipes")
+    try:
+        CHECKS[name]()
+    except Exception:
+        print(sh("tail -n 30 h*/*log"))
+        raise
+    print(f"ok {name}")
+
+
+if __name__ == "__main__":
+    if len(sys.argv) < 2 or set(sys.argv[2:]) - set(CHECKS):
+        sys.exit(__doc__)
+    if os.getpid() == 1 and os.environ["PATH"].startswith("/run/bin:"):
+        run_inside(*sys.argv[1:])
+    else:
+        again = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", sys.executable, __file__]
+        again.append(os.path.realpath(sys.argv[1]))
+        variables = {"PATH": f"/run/bin:{os.environ['PATH']}"}
+        codes = [subprocess.call([*again, name], env=variables) for name in sys.argv[2:] or CHECKS]
+        sys.exit(any(codes))
