@@ -18,7 +18,7 @@
 //! | p-5 | `fences_are_honest`, `fences_of_this_base`, `isolated_first`, `isolated_soon`, `voters_know` |
 //! | p-6 | `removals_explained` |
 //! | leases, tokens and roles | `one_cluster_acts`, `tokens_grow`, `leases_end`, `roles`, `clients`, `shares`, `priorities`, `schedules`, `schedules_survive`, `jobs` |
-//! | rules of the health monitor | `contact_is_first_hand`, `accusers_can_judge`, `one_check_at_a_time`, `pauses_are_noticed`, `verdicts_follow` |
+//! | rules of the health monitor | `contact_is_first_hand`, `accusers_can_judge`, `one_check_at_a_time`, `pauses_are_noticed`, `verdicts_follow`, `early_warning` |
 //! | rules of the views | `leavers_leave_last` |
 //! | recovery | `progress`, `stays_well` |
 //! | other rules | `upgrades`, `last_word`, `bounded` |
@@ -45,6 +45,7 @@ mod contact_is_first_hand;
 mod coordinator_proposes;
 mod crashed_leave_at_once;
 mod dead_leave_in_time;
+mod early_warning;
 mod fences_are_honest;
 mod fences_of_this_base;
 mod gone_is_gone;
@@ -116,6 +117,7 @@ pub fn all() -> Vec<Box<dyn Observer>> {
         Box::<dead_leave_in_time::DeadLeaveInTime>::default(),
         Box::<crashed_leave_at_once::CrashedLeaveAtOnce>::default(),
         Box::<lost_together::LostTogether>::default(),
+        Box::<early_warning::WarningsAreRight>::default(),
         Box::<last_word::LastWord>::default(),
         Box::<isolated_soon::IsolatedSoon>::default(),
         Box::<voters_know::VotersKnow>::default(),

@@ -132,6 +132,8 @@ pub(crate) static CASES: &[Case] = &[
     case(&[PauseUnnoticed], of!(coordinator_pauses), 8, "pauses are noticed"),
     case(&[DeafAccuses], of!(the_middle_of_a_star), 8, JUDGE),
     case(&[AcceptedIsAlive], of!(lost_host), 8, "who dies is out in time"),
+    case(&[QuietIsLate], of!(lost_host), 8, "has not warned of"),
+    case(&[QuietAfterOwnPause], of!(coordinator_pauses), 8, "warns of the healthy"),
     // Consensus on the member list, leases, and votes for removals.
     case(&[ValueChanges], of!(parted_between_vote_and_view), 8, ONE_VALUE),
     case(&[PromiseForgotten], MIXED, 40, ONE_VIEW),
