@@ -66,6 +66,8 @@ fn event(line: &Line) -> Option<String> {
     let member = &line.member;
     match line.event.as_str() {
         "member_suspected" if line.by == line.me => Some(format!("suspects {member}")),
+        "member_quiet" => Some(format!("warns that {member} is quiet")),
+        "member_heard" => Some(format!("hears {member} again")),
         "final_check_started" => Some(format!("final check of {member} begins")),
         "final_check_passed" => Some(format!("final check of {member}: alive")),
         "final_check_failed" => Some(format!("final check of {member}: {}", line.verdict)),

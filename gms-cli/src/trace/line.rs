@@ -36,6 +36,7 @@ pub(crate) struct Line {
     pub(crate) addr: String,
     pub(crate) check_addr: String,
     pub(crate) answers: String,
+    pub(crate) request: String,
     pub(crate) member: String,
     pub(crate) by: String,
     pub(crate) reason: String,
@@ -68,9 +69,10 @@ pub(crate) struct Evidence {
 }
 
 impl Line {
-    /// Whether this is the periodic heartbeat that answers nothing.
+    /// Whether this is the periodic heartbeat, or stands in for a late one. The early warning asks
+    /// for those with request id 0.
     pub(crate) fn is_periodic(&self) -> bool {
-        self.message == "Heartbeat" && self.answers == "nothing"
+        self.message == "Heartbeat" && self.answers == "nothing" || self.request == "0000000000000000"
     }
 }
 

@@ -36,6 +36,28 @@ fn reports_count_checked_and_exempt_cases() {
     }
 }
 
+/// After a change of the protocol, run this with `GMS_UPDATE_SNAPSHOTS=1`, and read the guide again.
+#[test]
+fn the_guides_diagrams_are_current() {
+    let (docs, dir) = (concat!(env!("CARGO_MANIFEST_DIR"), "/../docs"), tempfile::tempdir().unwrap());
+    for (name, story) in [
+        ("lost-host", ["warns that m3 is quiet", "final check of m3: silent", "crashed m3"]),
+        ("false-suspicion", ["warns that m3 is quiet", "suspects m3", "final check of m3: alive"]),
+        ("kill", ["m3: refused", "final check of m3: gone", "crashed m3"]),
+    ] {
+        let (scenario, stored) = (format!("{docs}/examples/{name}.toml"), format!("{docs}/guide/{name}.svg"));
+        stdout(gms(&["simulate", "--scenario", &scenario, "--trace", name]).current_dir(&dir));
+        stdout(gms(&["diagram", name, "--out", "drawn.svg"]).current_dir(&dir));
+        let drawn = fs::read_to_string(dir.path().join("drawn.svg")).unwrap();
+        assert_has(&drawn, &story);
+        if std::env::var_os("GMS_UPDATE_SNAPSHOTS").is_some() {
+            fs::write(&stored, &drawn).unwrap();
+        }
+        let is_current = fs::read_to_string(&stored).is_ok_and(|text| text == drawn);
+        assert!(is_current, "run this test with GMS_UPDATE_SNAPSHOTS=1; {stored} differs");
+    }
+}
+
 /// Runs a scenario file of the simulator's own tests.
 fn stored(name: &str) -> (i32, String, String) {
     let file = format!("{}/../gms-sim/tests/{name}", env!("CARGO_MANIFEST_DIR"));

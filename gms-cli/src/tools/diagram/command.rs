@@ -118,11 +118,25 @@ fn choose<'a>(traces: &Traces, all: &'a [Incident], args: &DiagramArgs) -> Resul
         from_ns: incident
             .first_ns
             .saturating_sub(LEAD_NS)
+            .min(first_warning(traces, incident).unwrap_or(u64::MAX))
             .max(before.map_or(0, |ended| ended + AFTERMATH_NS)),
         to_ns: incident.last_ns + AFTERMATH_NS,
         zero_ns: incident.first_ns,
     };
     Ok(Part { window, incident: Some(incident) })
+}
+
+/// When the first of the early warnings came that led up to an incident.
+fn first_warning(traces: &Traces, incident: &Incident) -> Option<u64> {
+    let is_news = |line: &&Line| {
+        matches!(line.event.as_str(), "member_quiet" | "member_heard")
+            && line.at_ns <= incident.first_ns
+            && incident.is_about(&line.member)
+            // A member of that name may have been removed and have joined again since.
+            || line.at_ns < incident.first_ns && line.joined.iter().any(|name| incident.is_about(name))
+    };
+    let latest = traces.members.values().filter_map(|lines| lines.iter().rfind(is_news));
+    latest.filter(|line| line.event == "member_quiet").map(|line| line.at_ns).min()
 }
 
 /// The moment in nanoseconds since 1970. A time of day is on the day that fits the traces best, the last of several.
