@@ -123,7 +123,7 @@ routes! {
     EXPLAIN: Get "/v1/explain/{name}", () => 200 JSON Story;
     /// Who came and went, and what happened to jobs.
     HISTORY: Get "/v1/history", HistoryQuery => 200 JSON History;
-    /// Events as they happen, as server-sent events.
+    /// Events as they happen, as server-sent events. `?quiet=true` adds `member_quiet` and `member_heard`.
     EVENTS: Get "/v1/events", () => 200 STREAM Event, or 400;
     /// The seeds, and who runs there.
     SEEDS: Get "/v1/seeds", () => 200 JSON Seeds;

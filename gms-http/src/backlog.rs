@@ -4,6 +4,8 @@
 //! gap. The high bits of an id stand for the member's name. That tells a reader that returns after
 //! a restart, to which all events are new, from one that has heard the past from another member.
 
+mod warnings;
+
 use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,6 +13,8 @@ use std::sync::Arc;
 use gms_api::Event;
 use gms_api::convert::{self, Removals};
 use tokio::sync::watch;
+
+use warnings::{Cursor, Warnings};
 
 /// The low bits of an id, which count a run's events. With the name, ids stay below 2^53, for JavaScript.
 const COUNTER_BITS: u32 = 37;
@@ -31,6 +35,7 @@ struct Ring {
     /// The member's name, for the notice of a gap.
     me: String,
     entries: VecDeque<Entry>,
+    warnings: Warnings,
     capacity: usize,
     /// The id before this run's first.
     origin: u64,
@@ -56,6 +61,7 @@ impl Backlog {
         Self(watch::Sender::new(Ring {
             me: me.into(),
             entries: VecDeque::new(),
+            warnings: Warnings::default(),
             capacity,
             origin,
             newest: origin,
@@ -70,8 +76,11 @@ impl Backlog {
 
     /// Keeps an event, which `json` has written out but for its `removals`.
     pub(crate) fn push_json(&self, event: &Event, json: &str, removals: Removals) {
-        let entry = Entry::new(0, event, json);
+        let entry = Entry::new(self.newest(), event, json);
         self.0.send_modify(|ring| {
+            if ring.warnings.take(event, &entry) {
+                return;
+            }
             if ring.entries.len() == ring.capacity {
                 ring.entries.pop_front();
             }
@@ -96,9 +105,30 @@ impl Backlog {
         ring.after(ring.position(last))
     }
 
+    /// Like [`Self::after`], but a reader with a cursor also gets early warnings. They repeat its id.
+    pub(crate) async fn next(&self, last: u64, cursor: Option<&mut Cursor>) -> Option<Entry> {
+        let Some(cursor) = cursor else { return self.after(last).await };
+        let (mut ring, mut next) = (self.0.subscribe(), None);
+        let has_next = |ring: &Ring| {
+            let last = ring.position(last);
+            // A reader with an id of another run first gets the notice of the gap.
+            let warning = if last <= ring.newest { ring.warnings.next(cursor, last) } else { None };
+            next = warning.or_else(|| ring.after(last));
+            next.is_some() || ring.is_closed
+        };
+        ring.wait_for(has_next).await.ok()?;
+        next
+    }
+
+    /// Starts a reader of early warnings, from now on or after the id `resume`.
+    pub(crate) fn cursor(&self, resume: Option<u64>) -> Cursor {
+        let ring = self.0.borrow();
+        ring.warnings.cursor(resume.filter(|id| *id >= ring.origin))
+    }
+
     /// Follows the events from now on.
     pub(crate) fn reader(&self) -> EventReader {
-        EventReader { backlog: self.clone(), last: self.newest(), after_gap: None }
+        EventReader { backlog: self.clone(), last: self.newest(), after_gap: None, cursor: None }
     }
 
     /// The newest events, oldest first.
@@ -114,14 +144,21 @@ pub struct EventReader {
     backlog: Backlog,
     last: u64,
     after_gap: Option<Entry>,
+    cursor: Option<Cursor>,
 }
 
 impl EventReader {
+    /// Also reports `member_quiet` and `member_heard`.
+    #[must_use]
+    pub fn with_quiet(self) -> Self {
+        Self { cursor: Some(self.backlog.cursor(None)), ..self }
+    }
+
     /// Returns the next event as `gms run --json` prints it, or `None` at the end. It is cancel safe.
     pub async fn next(&mut self, with_evidence: bool) -> Option<String> {
         let entry = match self.after_gap.take() {
             Some(entry) => entry,
-            None => self.backlog.after(self.last).await?,
+            None => self.backlog.next(self.last, self.cursor.as_mut()).await?,
         };
         self.last = entry.id;
         if entry.name == "lagged" {

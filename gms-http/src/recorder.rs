@@ -153,7 +153,9 @@ impl Recorder {
     pub fn record(&self, event: &Event) -> String {
         let json = self.members.as_ref().and_then(|members| members.complete(event));
         let json = json.unwrap_or_else(|| backlog::json(event));
-        self.archive.remember_with(event, &self.removals);
+        if !matches!(event.kind, EventKind::MemberQuiet { .. } | EventKind::MemberHeard { .. }) {
+            self.archive.remember_with(event, &self.removals);
+        }
         self.backlog.push_json(event, &json, self.removals.clone());
         json
     }
@@ -173,9 +175,10 @@ impl Recorder {
     /// Records on a thread, until the member stops or the sender is dropped.
     pub(crate) fn spawn(
         mut self,
-        mut events: EventStream,
+        events: EventStream,
         http: Option<SocketAddr>,
     ) -> std::io::Result<(oneshot::Sender<()>, JoinHandle<()>)> {
+        let mut events = events.with_quiet();
         let (wanted, mut unwanted) = oneshot::channel();
         let mut start = Some(clock::wall());
         let answer = self.runs.answer(&self.gms);

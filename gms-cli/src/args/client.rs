@@ -114,6 +114,9 @@ pub(crate) struct EventsArgs {
     /// Print this many past events, and end
     #[arg(long, value_name = "N")]
     pub(crate) last: Option<usize>,
+    /// Also print when a member becomes quiet, and when it is heard again
+    #[arg(long, conflicts_with = "last")]
+    pub(crate) with_quiet: bool,
     /// Print JSON, one event per line, and also the views that only runs and locks cause
     #[arg(long, env = "GMS_JSON", value_parser = BoolishValueParser::new())]
     pub(crate) json: bool,

@@ -303,6 +303,11 @@ pub(crate) struct OutsideArgs {
     /// It gets the event as JSON on stdin and in the variable GMS_EVENT.
     #[arg(long, env = "GMS_ON_EVENT", value_name = "PROGRAM", hide_short_help = true)]
     pub(crate) on_event: Option<PathBuf>,
+    /// Also print early warnings, and give them to --on-event
+    ///
+    /// The events are `member_quiet` and `member_heard`. The member list shows quiet members anyway.
+    #[arg(long, env = "GMS_WITH_QUIET", value_parser = BoolishValueParser::new(), hide_short_help = true)]
+    pub(crate) with_quiet: bool,
     /// Write every protocol message to this file, as JSON lines
     #[arg(long, env = "GMS_TRACE", value_name = "FILE", hide_short_help = true)]
     pub(crate) trace: Option<PathBuf>,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gms_api::client::{Blocking, Client, ErrorKind, Events};
+use gms_api::client::{Blocking, Client, Error, ErrorKind, Events};
 use gms_api::{Event, EventKind};
 
 use crate::args::EventsArgs;
@@ -27,7 +27,7 @@ pub(crate) fn command(args: &EventsArgs) -> Result<Code, Failure> {
         past[past.len().saturating_sub(last)..].iter().try_for_each(print)?;
         return Ok(Code::Success);
     }
-    follow(&member, None, &|news| match news {
+    follow(&member, None, args.with_quiet, &|news| match news {
         News::Told(event) => shown(event.clone()).iter().try_for_each(print),
         News::Broke => {
             output::complain(&format!("the connection to {} broke; trying again", args.at.at));
@@ -50,10 +50,11 @@ pub(super) enum News<'a> {
 pub(super) fn follow(
     member: &Blocking,
     last: Option<&str>,
+    with_quiet: bool,
     hear: &dyn Fn(News<'_>) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     member.ask(async |client| {
-        let mut events = client.events(last).await?;
+        let mut events = connect(client, last, with_quiet).await?;
         let mut reporter = None;
         loop {
             match events.next().await {
@@ -63,7 +64,7 @@ pub(super) fn follow(
                         .map_or_else(|| client.split().len() > 1, |last| last != event.me);
                     if is_other_member && matches!(event.kind, EventKind::Lagged { restarted: true, .. }) {
                         // Members up to 0.1.5 would now replay their whole past.
-                        events = reconnect(client, None).await;
+                        events = reconnect(client, None, with_quiet).await;
                     }
                     hear(News::Told(&event))?;
                 }
@@ -72,17 +73,21 @@ pub(super) fn follow(
                 Err(_) => {
                     hear(News::Broke)?;
                     tokio::time::sleep(RETRY.0).await;
-                    events = reconnect(client, events.last_id()).await;
+                    events = reconnect(client, events.last_id(), with_quiet).await;
                 }
             }
         }
     })
 }
 
-async fn reconnect(client: &Client, last: Option<&str>) -> Events {
+async fn connect(client: &Client, last: Option<&str>, with_quiet: bool) -> Result<Events, Error> {
+    if with_quiet { client.events_with_quiet(last).await } else { client.events(last).await }
+}
+
+async fn reconnect(client: &Client, last: Option<&str>, with_quiet: bool) -> Events {
     let (mut wait, longest) = RETRY;
     loop {
-        if let Ok(events) = client.events(last).await {
+        if let Ok(events) = connect(client, last, with_quiet).await {
             return events;
         }
         wait = (wait * 2).min(longest);

@@ -32,6 +32,7 @@ mod outside;
 mod proof;
 #[cfg(target_os = "linux")]
 mod quic;
+mod quiet;
 mod released;
 mod reload;
 mod roles;

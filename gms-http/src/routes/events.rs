@@ -17,8 +17,17 @@ use crate::seat::Seat;
 /// Silence after which a comment is sent, so that both ends notice a dead connection.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
 
+/// Unknown parameters are ignored, as in all releases.
+#[derive(serde::Deserialize)]
+struct Query {
+    #[serde(default)]
+    quiet: bool,
+}
+
 /// Streams the events after `Last-Event-ID`, or else from now on.
 pub(super) async fn follow(call: Call, readers: Arc<Semaphore>) -> Result<impl IntoResponse, Problem> {
+    let call = call.taking::<Query>();
+    let query = call.query("send quiet=true for early warnings, or leave it out")?;
     let room = readers.try_acquire_owned().map_err(|_| {
         Problem::unavailable(
             "too many follow this member's events already: end some of them, or ask another member",
@@ -31,10 +40,11 @@ pub(super) async fn follow(call: Call, readers: Arc<Semaphore>) -> Result<impl I
     let last = resume.unwrap_or_else(|| call.app.backlog.newest());
     // An id without data is no event. It lets a reader resume even if it is cut off before its first.
     let position = resume.is_none().then(|| Event::default().id(last.to_string()));
-    let events = stream::unfold((call.app, last, held), |(app, last, held)| async move {
-        let entry = app.backlog.after(last).await?;
+    let cursor = query.quiet.then(|| call.app.backlog.cursor(resume));
+    let events = stream::unfold((call.app, last, cursor, held), |(app, last, mut cursor, held)| async move {
+        let entry = app.backlog.next(last, cursor.as_mut()).await?;
         let event = Event::default().id(entry.id.to_string()).event(&entry.name).data(entry.json());
-        Some((event, (app, entry.id, held)))
+        Some((event, (app, entry.id, cursor, held)))
     });
     let stream = stream::iter(position).chain(events).map(Ok::<_, Infallible>);
     Ok(Sse::new(stream).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)))

@@ -29,6 +29,7 @@ mod network;
 mod operator;
 mod planted;
 mod published;
+mod quiet;
 mod released;
 mod schedules;
 mod seeds;

@@ -83,7 +83,7 @@ fn follow_events(client: &Blocking, happened: &Sender<()>, news: &Sender<News>) 
     let closed = |_| Failure::closed_output();
     loop {
         // From its first event on. A member that stopped may start again, with events of its own.
-        let ended = follow(client, Some("0"), &|heard| {
+        let ended = follow(client, Some("0"), true, &|heard| {
             if let events::News::Told(event) = heard {
                 news.send(News::Event(event.clone().into())).map_err(closed)?;
                 let _ = happened.send(());

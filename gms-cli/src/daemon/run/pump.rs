@@ -24,6 +24,7 @@ const QUEUE_LINES: usize = 1024;
 pub(super) struct Pump {
     json: bool,
     no_evidence: bool,
+    with_quiet: bool,
     has_program: bool,
     stdout: LineSink,
     recorder: Recorder,
@@ -50,12 +51,13 @@ impl Pump {
         let out: Box<dyn io::Write + Send> =
             if has_program { Box::new(io::stderr()) } else { Box::new(io::stdout()) };
         let stdout = LineSink::spawn("gms-stdout", QUEUE_LINES, out, lost).map_err(crate::exit::no_thread)?;
-        let start_hook =
-            |program| OnEvent::start(program, json(started), recorder.reader(), !args.no_evidence, remarks);
+        let reader = if args.with_quiet { recorder.reader().with_quiet() } else { recorder.reader() };
+        let start_hook = |program| OnEvent::start(program, json(started), reader, !args.no_evidence, remarks);
         let on_event = args.on_event.clone().map(start_hook);
         let pump = Self {
             json: args.json,
             no_evidence: args.no_evidence,
+            with_quiet: args.with_quiet,
             has_program,
             stdout,
             recorder,
@@ -72,8 +74,12 @@ impl Pump {
         self.own_key.advise(&stamped.event, &mut event.kind);
         // First, so that a script which reacts to the printed line finds the event over HTTP.
         let json = self.recorder.record(&event);
-        self.print(&event, &json);
-        service::tell(&event);
+        if self.with_quiet
+            || !matches!(event.kind, EventKind::MemberQuiet { .. } | EventKind::MemberHeard { .. })
+        {
+            self.print(&event, &json);
+            service::tell(&event);
+        }
     }
 
     fn print(&self, event: &Event, json: &str) {

@@ -308,3 +308,21 @@ fn an_event_prints_as_one_line() {
     let event = Event::Excluded { view: new.id(), cause };
     assert_eq!(event.to_string(), r"excluded from view 3: removed at é (it's\n\u{1b})");
 }
+
+#[test]
+fn only_streams_that_ask_report_quiet_members() {
+    let (lists, view) = (watch::Sender::<MemberList>::default(), Arc::new(view_with(3, 1, timing())));
+    let record = |n| Arc::clone(view.record(&id(n)).unwrap());
+    lists.send_if_modified(|list| list.follow(Some(&view), State::Member));
+    lists.send_modify(|list| list.set_quiet(id(1), true));
+    let mut plain = MemberStream::new(lists.subscribe());
+    assert_eq!(ready(&mut plain).count(), 3);
+    let mut changes = plain.with_quiet();
+    lists.send_modify(|list| list.set_quiet(id(2), true));
+    assert_eq!(ready(&mut changes).collect::<Vec<_>>(), [1, 2].map(|n| MemberChange::Quiet(record(n))));
+    lists.send_modify(|list| list.set_quiet(id(1), false));
+    lists.send_if_modified(|list| list.follow(Some(&leave(&view, &[2]).0), State::Member));
+    let expected = [MemberChange::Removed(record(2)), MemberChange::HeardAgain(record(1))];
+    assert_eq!(ready(&mut changes).collect::<Vec<_>>(), expected);
+    assert!(lists.borrow().quiet.is_empty());
+}
