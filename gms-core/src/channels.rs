@@ -101,9 +101,9 @@ impl Channels {
         let is_unreached = || self.0.get(&record.id()).is_some_and(|state| state.unreached.is_some());
         (record.is_expected() && facts.now.since(record.unacked_since()) > timeout || is_unreached())
             && view.has(Feature::Notes)
-            // In a large view only voters (holders) send each other copies. Otherwise a thousand
+            // In a large view only voters send each other copies. Otherwise a thousand
             // members would all connect to a voter that is only slow.
-            && (!reach::is_large(view) || view.is_holder(&facts.me.id) && view.is_holder(&record.id()))
+            && (!reach::is_large(view) || view.is_voter(&facts.me.id) && view.is_voter(&record.id()))
     }
 
     /// Records that datagrams from `member` arrive.
@@ -211,10 +211,9 @@ impl Channels {
                 out.note(*member, NoteBody::NoDatagrams);
             }
         }
-        // The fault may be ours. Test the streams to all voters, which `office` lists, so that they
-        // can warn about us too.
+        // The fault may be ours. Test the streams to all voters, so that they can warn about us too.
         if self.0.values().any(|state| has_lasted(facts, state.streams)) {
-            facts.view.office().for_each(|voter| self.doubt_streams(facts, voter.id, out));
+            facts.view.voters().for_each(|voter| self.doubt_streams(facts, voter.id, out));
         }
     }
 

@@ -89,8 +89,7 @@ pub fn senders(view: &View, me: usize) -> Option<Vec<usize>> {
 /// Returns the indices of the voters and the nearest `neighbours`, or `None` for all members.
 fn near(view: &View, me: usize, neighbours: impl Iterator<Item = usize>) -> Option<Vec<usize>> {
     let reach = predecessors(view)?;
-    // `office` lists the voters, and `place` gives a member's index.
-    let mut indices: Vec<usize> = view.office().filter_map(|m| view.place(&m.id)).collect();
+    let mut indices: Vec<usize> = view.voters().filter_map(|m| view.place(&m.id)).collect();
     if indices.contains(&me) {
         return None;
     }

@@ -240,6 +240,16 @@ impl View {
         self.holders().flatten().any(|m| m.id == *id)
     }
 
+    /// Whether `id` votes on views.
+    pub(crate) fn is_voter(&self, id: &MemberId) -> bool {
+        self.is_holder(id)
+    }
+
+    /// Returns the voters in order of succession: the coordinator, then the others, oldest first.
+    pub(crate) fn voters(&self) -> impl Iterator<Item = &Member> {
+        self.office()
+    }
+
     /// Counts the votes of the members for which `counts` returns true.
     #[doc(alias = "votes")]
     pub fn seats_of(&self, mut counts: impl FnMut(&MemberId) -> bool) -> usize {

@@ -38,6 +38,19 @@ use verifiers::Verifiers;
 /// Maximum number of user commands that wait for one verdict.
 const USERS_MAX: usize = 16;
 
+/// How far a check has come. Any stage ends at a sign of life, or at the deadline for `Silent`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Stage {
+    /// The checker sends heartbeat requests, probes and requests to the verifiers.
+    Asking,
+    /// The suspect has responded that it is hung, so further requests are pointless.
+    Hung,
+    /// Enough connections were refused. The checker sends nothing until the recheck.
+    Grace { ends: Timestamp },
+    /// The last probe is running.
+    Rechecking,
+}
+
 /// One final check.
 #[derive(Debug)]
 pub(super) struct FinalCheck {
@@ -56,10 +69,7 @@ pub(super) struct FinalCheck {
     /// When our probe was last refused.
     refused_at: Option<Timestamp>,
     verifiers: Verifiers,
-    /// When to recheck, once enough members' connections were refused.
-    grace_ends: Option<Timestamp>,
-    /// Whether that recheck is running.
-    is_rechecking: bool,
+    stage: Stage,
     /// Whether a datagram to the suspect came back as unreachable.
     is_unreachable: bool,
     /// Whether the suspect's watcher, its predecessor in the ring, died at about the time when this
@@ -91,8 +101,7 @@ impl FinalCheck {
             outcome: None,
             refused_at: None,
             verifiers: Verifiers::new(id, suspect, chosen),
-            grace_ends: None,
-            is_rechecking: false,
+            stage: Stage::Asking,
             is_unreachable: false,
             has_lost_watcher: false,
         };
@@ -107,7 +116,7 @@ impl FinalCheck {
     }
 
     pub(super) const fn is_rechecking(&self) -> bool {
-        self.is_rechecking
+        matches!(self.stage, Stage::Rechecking)
     }
 
     pub(super) const fn is_official(&self) -> bool {
@@ -159,7 +168,7 @@ impl FinalCheck {
     pub(super) fn send_requests(&mut self, facts: &Facts, out: &mut Outbox) {
         // Send nothing once the grace period has started. Over QUIC the recheck needs an ICMP
         // error, and kernels rate-limit those.
-        if self.outcome == Some(ProbeOutcome::Sick) || self.grace_ends.is_some() {
+        if self.stage != Stage::Asking {
             self.request.skip(facts.now);
             return;
         }
@@ -183,7 +192,7 @@ impl FinalCheck {
         rng: &mut Rng,
         out: &mut Outbox,
     ) {
-        if self.outcome != Some(ProbeOutcome::Sick) && self.grace_ends.is_none() {
+        if self.stage == Stage::Asking {
             self.verifiers.replace(facts, verifier, &self.suspect_reports, barred, rng, out);
         }
     }
@@ -246,12 +255,11 @@ impl FinalCheck {
                 self.outcome = Some(outcome);
                 Some(Verdict::Gone)
             }
-            ProbeOutcome::Refused if self.is_rechecking => Some(Verdict::Gone),
+            ProbeOutcome::Refused if self.is_rechecking() => Some(Verdict::Gone),
             // The kernel may have rate-limited its ICMP error, so repeat the recheck.
             //= docs/protocol.md#fd-21
-            ProbeOutcome::TimedOut if self.is_rechecking => {
-                self.is_rechecking = false;
-                self.grace_ends = Some(facts.now);
+            ProbeOutcome::TimedOut if self.is_rechecking() => {
+                self.stage = Stage::Grace { ends: facts.now };
                 None
             }
             ProbeOutcome::Refused => {
@@ -264,7 +272,7 @@ impl FinalCheck {
             //= docs/protocol.md#fd-28
             ProbeOutcome::Sick => {
                 self.outcome = Some(outcome);
-                (self.is_rechecking, self.grace_ends) = (false, None);
+                self.stage = Stage::Hung;
                 None
             }
             // Silence: a stopped process keeps its listener, and its kernel accepts.
@@ -279,9 +287,9 @@ impl FinalCheck {
                 None
             }
             ProbeOutcome::LocalFault => {
-                if std::mem::take(&mut self.is_rechecking) {
+                if self.is_rechecking() {
                     // A local error says nothing about the suspect, so repeat the recheck.
-                    self.grace_ends = Some(facts.now + self.request.step);
+                    self.stage = Stage::Grace { ends: facts.now + self.request.step };
                 }
                 self.outcome = self.outcome.or(Some(outcome));
                 None
@@ -291,10 +299,10 @@ impl FinalCheck {
 
     /// Handles a probe that was not refused but brought no sign of life.
     fn handle_no_response(&mut self, facts: &Facts, outcome: ProbeOutcome, out: &mut Outbox) {
-        if std::mem::take(&mut self.is_rechecking) {
+        if self.is_rechecking() {
             // The port no longer refuses connections, so the earlier refusals prove nothing.
             self.outcome = None;
-            self.grace_ends = None;
+            self.stage = Stage::Asking;
         }
         // Keep an earlier outcome that says more.
         if !matches!(self.outcome, Some(ProbeOutcome::Refused | ProbeOutcome::Sick)) {
@@ -308,7 +316,7 @@ impl FinalCheck {
     /// Returns `Silent` once the deadline has passed.
     //= docs/protocol.md#fd-22
     pub(super) fn verdict(&self, facts: &Facts) -> Option<Verdict> {
-        planted!(OneLookIsEnough => if self.grace_ends.is_some_and(|ends| facts.now >= ends) { return Some(Verdict::Gone); });
+        planted!(OneLookIsEnough => if facts.now >= self.recheck_at() { return Some(Verdict::Gone); });
         (facts.now >= self.silent_at(facts)).then_some(Verdict::Silent)
     }
 
@@ -325,13 +333,15 @@ impl FinalCheck {
     }
 
     pub(super) fn due(&self, facts: &Facts) -> Timestamp {
-        let grace = if self.is_rechecking { None } else { self.grace_ends };
-        let grace = grace.unwrap_or(Timestamp::FAR_FUTURE);
-        self.silent_at(facts).min(self.request.next_at).min(grace)
+        self.silent_at(facts).min(self.request.next_at).min(self.recheck_at())
+    }
+
+    const fn recheck_at(&self) -> Timestamp {
+        if let Stage::Grace { ends } = self.stage { ends } else { Timestamp::FAR_FUTURE }
     }
 
     pub(super) fn handle_timeout(&mut self, facts: &Facts, out: &mut Outbox) {
-        if self.grace_ends.is_some_and(|ends| facts.now >= ends) && !self.is_rechecking {
+        if facts.now >= self.recheck_at() {
             self.recheck(facts, out);
         }
         if facts.now >= self.request.next_at {
@@ -343,7 +353,9 @@ impl FinalCheck {
     pub(super) fn move_by(&mut self, pause: Duration) {
         self.late_from = self.late_from + pause;
         self.request.move_by(pause);
-        self.grace_ends = self.grace_ends.map(|end| end + pause);
+        if let Stage::Grace { ends } = &mut self.stage {
+            *ends = *ends + pause;
+        }
     }
 
     /// Ends the check without a verdict. Returns the commands that wait for it.
@@ -389,7 +401,7 @@ impl FinalCheck {
 
     /// Starts a probe, unless one is running, the grace period has started or the suspect is hung.
     fn start_probe(&mut self, facts: &Facts, out: &mut Outbox) {
-        if self.grace_ends.is_none() && self.outcome != Some(ProbeOutcome::Sick) {
+        if self.stage == Stage::Asking {
             let left = self.request.ends.since(facts.now).max(self.request.step);
             self.request.connect(facts, left, out);
         }

@@ -2,7 +2,7 @@
 //!
 //! Normally each member sends to all others once per interval. A heartbeat carries the number of
 //! the sender's *view*, the agreed member list, so a new view triggers an early round that confirms
-//! it. A few members vote on views: in the code, such a voter is the *holder* of a *seat*.
+//! it. A few members, the *voters*, decide the views.
 //!
 //! There are four variations:
 //!
@@ -82,20 +82,26 @@ impl Heartbeats {
         self.responded_to.clear();
     }
 
-    /// Returns whether to respond to a heartbeat from `from` now, and skip it in the next round.
+    /// Records a periodic heartbeat. Returns whether to respond now, instead of in the next round.
     ///
     /// A voter's round would wake a thousand members at once. The sender is already awake, and it
     /// gets a fresher ack this way.
     //= docs/protocol.md#lv-10
-    pub(crate) fn responds_to(&mut self, facts: &Facts, from: MemberId) -> bool {
-        reach::is_large(&facts.view)
+    pub(crate) fn handle_heartbeat(&mut self, facts: &Facts, from: MemberId) -> bool {
+        let may_respond = reach::is_large(&facts.view)
             && !self.staggers
-            && facts.view.is_holder(&facts.me.id)
-            && !facts.view.is_holder(&from)
-            // If the sender already got a response in this interval, our round is about to start.
+            && facts.view.is_voter(&facts.me.id)
+            && !facts.view.is_voter(&from);
+        if !may_respond {
+            return false;
+        }
+        let is_first = self.responded_to.insert(from);
+        if !is_first {
+            // The sender already got a response in this interval, so our round is about to start.
             // Put the sender back into that round instead of responding twice.
-            && !self.responded_to.remove(&from)
-            && self.responded_to.insert(from)
+            self.responded_to.remove(&from);
+        }
+        is_first
     }
 
     /// Takes the members that this round skips because they already got a response.
@@ -199,7 +205,7 @@ impl Heartbeats {
         let only_losses = decided
             .is_some_and(|change| change.joined.is_empty() && change.left.is_empty() && !change.is_empty());
         let is_bystander = reach::has_distant_members(&facts.view)
-            && !facts.view.is_holder(&facts.me.id)
+            && !facts.view.is_voter(&facts.me.id)
             && decided.is_some_and(|change| !change.is_empty() && !is_awaited(facts, change));
         // A round from all members after each of many joins would overload a cluster that forms.
         //= docs/protocol.md#lv-13
@@ -247,7 +253,7 @@ fn only_adds_bystanders(change: &Change) -> bool {
 fn is_awaited(facts: &Facts, change: &Change) -> bool {
     let me = facts.me.id;
     change.roles.iter().any(|role| role.owner == Some(Owner::Member(me)))
-        || facts.view.is_holder(&me) && (change.is_empty() || !change.left.is_empty())
+        || facts.view.is_voter(&me) && (change.is_empty() || !change.left.is_empty())
 }
 
 #[cfg(test)]

@@ -126,13 +126,13 @@ impl Suspicions {
 }
 
 impl OutgoingReport {
-    /// Sends the report to the voters (`is_holder`). In a small view all members get it, so that
+    /// Sends the report to the voters. In a small view all members get it, so that
     /// each can tell its application why the suspect is being checked.
     fn send(&mut self, facts: &Facts, peers: &Peers, requests: &[SuspectRequest], out: &mut Outbox) {
         let by_frame = !self.has_response;
         let is_small = facts.view.len() <= EVERYONE_VIEW_MAX;
         let is_recipient = |id: &MemberId| {
-            !facts.is_me(id) && !peers.is_suspect(id) && (is_small || facts.view.is_holder(id))
+            !facts.is_me(id) && !peers.is_suspect(id) && (is_small || facts.view.is_voter(id))
         };
         for to in facts.view.records().map(|m| m.id).filter(is_recipient) {
             send(to, self.id, &requests[..requests.len().min(SUSPECT_REQUESTS_PER_DATAGRAM)], out);

@@ -231,7 +231,7 @@ impl Fixture {
     /// Installs the view that is left when `gone` leave.
     pub(crate) fn installs_without(&mut self, gone: &[u8]) {
         let left: Vec<MemberId> = gone.iter().map(|n| id(*n)).collect();
-        let heir = self.view.office().find(|m| !left.contains(&m.id)).map_or(self.me.id, |m| m.id);
+        let heir = self.view.voters().find(|m| !left.contains(&m.id)).map_or(self.me.id, |m| m.id);
         self.installs(&Change { left, ..Change::empty(&self.view, heir) });
     }
 

@@ -191,10 +191,10 @@ impl RemovalVoteRequests {
         *self = Self::default();
     }
 
-    /// Sends each voter (`office` lists them) a request for the votes that it has not granted.
+    /// Sends each voter a request for the votes that it has not granted.
     fn send_requests(&mut self, facts: &Facts, out: &mut Outbox) {
         self.retry_at = None;
-        for to in facts.view.office().map(|m| m.id) {
+        for to in facts.view.voters().map(|m| m.id) {
             let members: Vec<FenceTarget> = self
                 .requested
                 .iter()

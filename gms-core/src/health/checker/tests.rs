@@ -330,7 +330,7 @@ fn others_that_heard_it_end_a_silent_verdict() {
 }
 
 #[test]
-fn an_exoneration_does_not_end_the_own_check() {
+fn hearsay_does_not_end_a_running_check() {
     let mut test = checking();
     test.with(|h, s, out| h.handle_final_check_passed(s, id(1), id(3), out));
     test.pass(250, &[1, 2, 4]);

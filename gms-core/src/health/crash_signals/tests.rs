@@ -47,7 +47,7 @@ fn the_watch_connection_follows_the_watched_member() {
 
 #[test]
 //= docs/protocol.md#fd-29
-fn a_broken_watch_makes_a_member_look() {
+fn a_broken_watch_starts_a_probe() {
     let mut test = watch_ended(WatchEnd::Broken);
     test.settle();
     assert_eq!(test.lines(), ["100 connect m3"]);
@@ -78,7 +78,7 @@ fn a_watch_that_keeps_breaking_costs_little() {
 
 #[test]
 //= docs/protocol.md#fd-29
-fn who_is_refused_then_accuses_at_once() {
+fn a_refused_probe_is_reported_at_once() {
     let mut test = watch_ended(WatchReport::proved());
     test.lines();
     test.probe_brings(ProbeOutcome::Refused);
@@ -114,7 +114,7 @@ fn goodbyes_and_failures_are_no_signs() {
 
 #[test]
 //= docs/protocol.md#fd-29
-fn a_look_that_meets_a_successor_accuses() {
+fn a_probe_reports_a_replaced_member() {
     let mut test = watch_ended(WatchEnd::Broken);
     test.probe_brings(ProbeOutcome::Other(id(9)));
     let accused = "100 ! m3 suspected by m2: another incarnation answered at its address";
@@ -123,7 +123,7 @@ fn a_look_that_meets_a_successor_accuses() {
 
 #[test]
 //= docs/protocol.md#fd-29
-fn an_unclear_look_begins_a_check() {
+fn an_inconclusive_probe_starts_a_check() {
     for outcome in [ProbeOutcome::Reset, ProbeOutcome::TimedOut, ProbeOutcome::Sick, ProbeOutcome::LocalFault]
     {
         let mut test = watch_ended(WatchEnd::Broken);
@@ -141,7 +141,7 @@ fn an_unclear_look_begins_a_check() {
 /// A kernel closes the connections of a killed process before its listener.
 #[test]
 //= docs/protocol.md#fd-29
-fn a_reset_look_is_repeated_seven_times() {
+fn a_reset_probe_is_repeated_seven_times() {
     let mut test = watch_ended(WatchEnd::Broken);
     let mut looked = Vec::new();
     for _ in 0..200 {
@@ -164,7 +164,7 @@ fn a_reset_look_is_repeated_seven_times() {
 
 #[test]
 //= docs/protocol.md#fd-30
-fn an_unreachable_datagram_makes_its_sender_look() {
+fn an_unreachable_datagram_starts_a_probe() {
     let mut test = resting(6, 2);
     test.finds_nobody_at(5);
     test.finds_nobody_at(5);
@@ -182,7 +182,7 @@ fn an_unreachable_datagram_makes_its_sender_look() {
 }
 
 #[test]
-fn looks_are_bounded_however_many_errors_are_forged() {
+fn forged_errors_start_few_probes() {
     let mut test = resting(64, 0);
     (1..64).for_each(|n| test.finds_nobody_at(n));
     (1..64).for_each(|n| test.finds_nobody_at(n));
@@ -199,7 +199,7 @@ fn looks_are_bounded_however_many_errors_are_forged() {
 }
 
 #[test]
-fn the_isolated_and_the_sick_do_not_look() {
+fn isolated_and_hung_members_do_not_probe() {
     for (isolated, sick) in [(true, false), (false, true)] {
         let mut test = resting(5, 2);
         (test.isolated, test.hung) = (isolated, sick);
@@ -210,7 +210,7 @@ fn the_isolated_and_the_sick_do_not_look() {
 }
 
 #[test]
-fn a_suspect_is_not_looked_at_again() {
+fn a_suspect_is_not_probed_again() {
     let mut test = resting(5, 2);
     test.with(|h, s, out| h.handle_command_suspect(s, id(4), out));
     test.lines();
@@ -219,7 +219,7 @@ fn a_suspect_is_not_looked_at_again() {
 }
 
 #[test]
-fn an_accused_member_is_not_looked_at() {
+fn a_reported_member_is_not_probed() {
     let mut test = resting(5, 2);
     test.hears_accusation(1, 1, &[4], Flags::default());
     test.lines();
@@ -231,7 +231,7 @@ fn an_accused_member_is_not_looked_at() {
 }
 
 #[test]
-fn whoever_verifies_does_not_look_besides() {
+fn a_verifier_starts_no_second_probe() {
     let mut test = resting(5, 2);
     let contact = test.hears(0);
     test.with(|h, s, out| h.handle_verify_request(s, &contact, CheckId(7), id(4), out));
@@ -241,7 +241,7 @@ fn whoever_verifies_does_not_look_besides() {
 }
 
 #[test]
-fn a_view_without_the_member_ends_its_look() {
+fn a_removal_ends_the_probe() {
     let mut test = resting(5, 2);
     test.finds_nobody_at(4);
     test.lines();

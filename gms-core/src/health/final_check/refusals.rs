@@ -18,7 +18,7 @@ use crate::outbox::Outbox;
 use crate::time::Timestamp;
 use crate::wire::Feature;
 
-use super::FinalCheck;
+use super::{FinalCheck, Stage};
 
 impl FinalCheck {
     /// Starts the recheck, whose outcome decides.
@@ -26,7 +26,7 @@ impl FinalCheck {
     pub(super) fn recheck(&mut self, facts: &Facts, out: &mut Outbox) {
         self.request.disconnect(out);
         self.request.connect(facts, self.request.step, out);
-        self.is_rechecking = true;
+        self.stage = Stage::Rechecking;
     }
 
     /// Returns until when this check is likely to end as `Gone`. Other removals wait that long, so
@@ -73,9 +73,9 @@ impl FinalCheck {
     /// Cancels the grace period if a third member has joined and only our connection was refused.
     //= docs/protocol.md#fd-21
     pub(in crate::health) fn handle_view_installed(&mut self, facts: &Facts) {
-        if self.grace_ends.is_some() && !self.is_refusal_confirmed(facts) {
-            self.grace_ends = None;
-            self.is_rechecking = false;
+        if matches!(self.stage, Stage::Grace { .. } | Stage::Rechecking) && !self.is_refusal_confirmed(facts)
+        {
+            self.stage = Stage::Asking;
         }
     }
 
@@ -104,10 +104,12 @@ impl FinalCheck {
         if is_strict || self.outcome != Some(ProbeOutcome::Refused) || !self.is_refusal_confirmed(facts) {
             return;
         }
-        if self.needs_no_grace(facts) {
-            self.grace_ends = Some(facts.now);
-        } else if self.grace_ends.is_none() {
-            self.grace_ends = Some(facts.now + self.grace(facts));
-        }
+        self.stage = match self.stage {
+            Stage::Asking | Stage::Grace { .. } if self.needs_no_grace(facts) => {
+                Stage::Grace { ends: facts.now }
+            }
+            Stage::Asking => Stage::Grace { ends: facts.now + self.grace(facts) },
+            stage => stage,
+        };
     }
 }

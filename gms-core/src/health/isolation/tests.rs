@@ -66,7 +66,7 @@ fn vacant_seats_count_against_the_majority() {
 
 #[test]
 //= docs/protocol.md#st-3
-fn a_lease_counts_echoes_from_after_the_rest() {
+fn leases_need_acks_after_the_grace_period() {
     let view = view_of(3);
     let mut contacts = contacts(&view);
     let lease = |me, contacts: &Contacts| heard_until(&view, &id(me), contacts, None, at(600));
@@ -159,7 +159,7 @@ fn an_old_echo_ends_no_isolation() {
 
 #[test]
 //= docs/protocol.md#st-3
-fn contact_that_runs_out_is_looked_at_again_and_again() {
+fn expiring_contact_is_rechecked_repeatedly() {
     let mut isolation = Isolation::new(at(0));
     isolation.update(at(5_000), at(6_000), &timing());
     let mut looks = Vec::new();

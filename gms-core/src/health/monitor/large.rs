@@ -36,8 +36,7 @@ impl Health {
         let is_one_of_many =
             self.pinged_all_at.is_some_and(|at| died_at < at + facts.timing().heartbeat_interval);
         let wait = if is_one_of_many { REPORTS_PER_MEMBER * facts.view.len() as u32 } else { REPORTS_MAX };
-        // `office` lists the voters, also called seeds.
-        let rtts = facts.view.office().filter_map(|seed| facts.contacts.get(&seed.id)?.link().rtt());
+        let rtts = facts.view.voters().filter_map(|seed| facts.contacts.get(&seed.id)?.link().rtt());
         // A long series of deaths must not delay the failover after the first one.
         let limit = self.first_death_at? + facts.timing().check_timeout / 2;
         Some(limit.min(died_at + rtts.max().unwrap_or_default() * 4 + wait))

@@ -1,7 +1,7 @@
 //! Decides which member runs final checks, and which members it checks.
 //!
 //! A final check is the last test of a suspect before its removal. The coordinator normally runs
-//! it, but may be dead itself. So the voters form a succession (`View::office`): the coordinator,
+//! it, but may be dead itself. So the voters form a succession (`View::voters`): the coordinator,
 //! then the others by age. The first one that seems healthy is the *acting checker*. In a *sweep*,
 //! it starts checks of the members that are reported as suspects or have been silent too long.
 //!
@@ -29,14 +29,14 @@ impl Health {
     //= docs/protocol.md#fd-17
     pub(crate) fn is_acting_checker(&self, facts: &Facts) -> bool {
         let Some(index) = facts.view.office_place(&facts.me.id) else { return false };
-        let before_me = facts.view.office().take(index).map(|m| m.id);
+        let before_me = facts.view.voters().take(index).map(|m| m.id);
         // The longer work stays undone, the more healthy predecessors we skip too (`passed_over`).
         before_me.filter(|id| !self.is_unfit_to_check(facts, id)).count() <= facts.passed_over
     }
 
     /// Returns the first voter in the succession that we don't suspect. Requests go to it.
     pub(crate) fn acting_coordinator(&self, facts: &Facts) -> MemberId {
-        let first = facts.view.office().find(|m| !self.is_suspect(&m.id));
+        let first = facts.view.voters().find(|m| !self.is_suspect(&m.id));
         first.map_or(facts.me.id, |m| m.id)
     }
 
@@ -57,7 +57,7 @@ impl Health {
             return;
         }
         self.has_checked_since_full_sweep = false;
-        if reach::is_large(&facts.view) && facts.view.is_holder(&facts.me.id) {
+        if reach::is_large(&facts.view) && facts.view.is_voter(&facts.me.id) {
             self.next_full_sweep = facts.now + facts.timing().check_timeout / 100;
         }
         self.peers.timers.sweep = self.next_sweep(facts, is_acting);
@@ -113,7 +113,7 @@ impl Health {
     /// Sends each voter a heartbeat request. Their acks renew our lease, the right to act.
     //= docs/protocol.md#st-7
     pub(crate) fn request_acks(&mut self, facts: &Facts, out: &mut Outbox) {
-        for target in facts.view.office().map(|m| m.id).filter(|id| !facts.is_me(id)) {
+        for target in facts.view.voters().map(|m| m.id).filter(|id| !facts.is_me(id)) {
             let request = RequestId(self.rng.u64(..));
             out.datagram(
                 target,
@@ -177,7 +177,7 @@ impl Health {
     /// predecessors in the succession (`Reason::InOffice`).
     fn candidates(&self, facts: &Facts) -> Vec<(MemberId, Reason)> {
         let before_me: Vec<MemberId> =
-            facts.view.office().map(|m| m.id).take_while(|id| !facts.is_me(id)).collect();
+            facts.view.voters().map(|m| m.id).take_while(|id| !facts.is_me(id)).collect();
         let mut found = Vec::new();
         let mut quiet = Vec::new();
         for id in facts.others().map(|m| m.id).filter(|id| self.is_open(id)) {

@@ -215,7 +215,7 @@ fn only_those_who_send_heartbeats_here_are_silent() {
 
 #[test]
 //= docs/protocol.md#lv-11
-fn a_dead_subject_takes_nobody_along_who_is_on_the_way_back() {
+fn reconnecting_neighbours_are_not_checked() {
     for is_back in [false, true] {
         let mut test = Fixture::in_view(large_view(130, 3, 3), 50).after(400, &[0, 1, 2, 52]);
         test.regained_at = is_back.then_some(test.now);

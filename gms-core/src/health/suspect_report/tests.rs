@@ -70,7 +70,7 @@ fn a_datagram_carries_sixteen_accused() {
 }
 
 #[test]
-fn those_whom_the_accuser_suspects_are_not_asked() {
+fn reports_skip_suspected_recipients() {
     let mut test = Fixture::new(12, 10);
     let heard: Vec<u8> = (1..10).collect();
     test.pass(1300, &heard);
@@ -131,7 +131,7 @@ fn other_members_note_the_accusation() {
 
 #[test]
 //= docs/protocol.md#fd-17
-fn the_next_in_office_checks_an_accused_coordinator() {
+fn the_successor_checks_a_reported_coordinator() {
     let mut test = Fixture::new(5, 1);
     test.pass_up_to(1000, &[2, 3, 4]);
     test.hears_accusation(4, 9, &[0], Flags::default());
@@ -166,7 +166,7 @@ fn a_deaf_coordinator_checks_nobody_at_first() {
 }
 
 #[test]
-fn the_next_in_office_checks_a_silent_coordinator() {
+fn the_successor_checks_a_silent_coordinator() {
     let mut test = Fixture::new(5, 2).after(1000, &[3, 4]);
     assert_eq!(
         test.lines_with("!"),
@@ -210,7 +210,7 @@ fn ten_accusers_make_one_final_check() {
 }
 
 #[test]
-fn accusations_of_strangers_start_nothing() {
+fn reports_about_non_members_start_nothing() {
     let mut test = Fixture::new(5, 0).after(1200, &[1, 2, 3]);
     test.lines();
     let requests = [request(9, Reason::Silent, None), request(2, Reason::Silent, None)];
@@ -255,7 +255,7 @@ fn an_accuser_that_others_contradict_backs_off() {
 
 #[test]
 //= docs/protocol.md#fd-2
-fn an_exoneration_is_no_contact() {
+fn hearsay_is_not_contact() {
     let mut test = Fixture::new(5, 2).after(1100, &[0, 1, 4]);
     test.lines();
     test.with(|h, s, out| h.handle_final_check_passed(s, id(0), id(3), out));
@@ -304,7 +304,7 @@ fn a_replaced_member_is_accused_once() {
 }
 
 #[test]
-fn patience_lasts_until_own_contact_has_lasted() {
+fn backoff_lasts_until_contact_is_steady() {
     let doubtful = || {
         let mut test = Fixture::new(5, 2);
         for _ in 0..2 {
@@ -372,7 +372,7 @@ fn accusers_outside_the_view_count_no_more() {
 }
 
 #[test]
-fn condemned_accusers_start_nothing() {
+fn reporters_with_a_verdict_start_nothing() {
     let mut test = Fixture::new(5, 0).after(1500, &[1, 2, 3]);
     assert!(test.health.verdict(&id(4)).is_some());
     test.lines();

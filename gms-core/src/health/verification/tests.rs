@@ -113,7 +113,7 @@ fn repeated_requests_get_the_known_answer() {
 }
 
 #[test]
-fn nobody_verifies_itself_the_checker_or_a_stranger() {
+fn verifiers_skip_themselves_the_checker_and_non_members() {
     let mut test = Fixture::new(5, 1);
     asked(&mut test, 0, 1, 1);
     asked(&mut test, 0, 2, 0);
@@ -144,7 +144,7 @@ fn a_view_without_checker_or_suspect_ends_it() {
 }
 
 #[test]
-fn a_pause_of_the_verifier_extends_its_look() {
+fn a_pause_extends_the_verification() {
     let mut test = verifying();
     test.pauses(400);
     test.pass(249, &[0, 2, 4]);

@@ -110,10 +110,11 @@ impl InView {
             record.move_by(self.facts.now, std::time::Duration::MAX);
         });
         match body {
-            DatagramBody::Heartbeat { answers: Answers::Nothing }
-                if self.heartbeats.responds_to(&self.facts, from) =>
-            {
-                out.datagram(from, DatagramBody::Heartbeat { answers: Answers::Nothing });
+            DatagramBody::Heartbeat { answers: Answers::Nothing } => {
+                let responds = self.heartbeats.handle_heartbeat(&self.facts, from);
+                if responds {
+                    out.datagram(from, DatagramBody::Heartbeat { answers: Answers::Nothing });
+                }
             }
             DatagramBody::Heartbeat { .. }
             | DatagramBody::FindCoordinator { .. }

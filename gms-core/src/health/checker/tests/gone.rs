@@ -75,7 +75,7 @@ fn a_listener_that_is_back_keeps_its_member() {
 
 #[test]
 //= docs/protocol.md#fd-21
-fn only_a_refused_last_look_proves_anything() {
+fn only_a_refused_recheck_proves_anything() {
     let outcomes =
         [ProbeOutcome::TimedOut, ProbeOutcome::Reset, ProbeOutcome::Joining, ProbeOutcome::LocalFault];
     for outcome in outcomes {
@@ -103,7 +103,7 @@ fn a_process_that_answers_is_not_gone() {
 }
 
 #[test]
-fn a_datagram_that_finds_nobody_ends_the_last_look() {
+fn an_unreachable_datagram_ends_the_recheck() {
     let mut test = checking();
     test.probe_brings(ProbeOutcome::Refused);
     test.finds_nobody_at(3);

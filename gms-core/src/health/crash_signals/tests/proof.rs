@@ -65,7 +65,7 @@ fn proof_after_the_refusal_is_reported_too() {
 }
 
 #[test]
-fn proof_survives_recent_looks_and_quick_restarts() {
+fn proof_survives_recent_probes_and_quick_restarts() {
     let mut test = resting(5, 2);
     test.finds_nobody_at(3);
     test.probe_brings(ProbeOutcome::Ok);

@@ -90,7 +90,7 @@ fn an_accusation_right_after_a_sweep_passes_over_nobody() {
 
 #[test]
 //= docs/protocol.md#lv-12
-fn quiet_members_are_checked_although_the_accused_is_gone_before_the_next_look() {
+fn a_finished_check_still_widens_the_next_sweep() {
     let mut test = Fixture::in_view(view_with(200, 3, timing()), 0).after(500, &[1, 2]);
     test.now = test.health.next_full_sweep.max(test.now);
     test.with(|health, facts, out| health.sweep(facts, out));
