@@ -227,6 +227,15 @@ impl Record {
         self.acked(|_| true).map_or(self.since, |sent| sent.max(self.since))
     }
 
+    /// Whether the peer has lost its quorum, and our packets don't reach it although its own arrive.
+    ///
+    /// It stayed in contact long after the last datagram that it acked. A cut in both directions
+    /// ends contact and acks together, so it does not match.
+    pub(crate) fn is_deaf(&self, timing: &Timing) -> bool {
+        let outlasts_acks = |at: Timestamp| at.since(self.unacked_since()) > timing.member_timeout / 2;
+        self.flags().isolated && self.real_last_contact().is_some_and(outlasts_acks)
+    }
+
     /// Returns the arrival time of the newest datagram that we have acked.
     pub(crate) fn newest_acked(&self) -> Option<Timestamp> {
         self.exchange().newest_acked

@@ -8,7 +8,7 @@
 //!
 //! The hard case is a suspect that keeps sending, but says that it is hung or isolated. That counts
 //! as silence, yet its messages are still acked. The voter first stops the acks, and grants once
-//! the last one is R old.
+//! the last one is R old. If the suspect is deaf, the acks [stop earlier](skips_acks).
 
 use std::time::Duration;
 
@@ -211,6 +211,16 @@ impl RemovalVotes {
             since.max(self.may_grant_from)
         })
     }
+}
+
+/// Whether this voter sends no acks to a deaf peer, even without a vote request.
+///
+/// The acks would probably be lost, but one might arrive. So each would postpone the vote by R.
+//= docs/protocol.md#vw-26
+pub(crate) fn skips_acks(facts: &Facts, record: &Record) -> bool {
+    planted!(NoHold => return false);
+    // Two isolated voters would each wait for the other's ack forever.
+    record.is_deaf(facts.timing()) && !facts.isolated && facts.view.is_voter(&facts.me.id)
 }
 
 /// How long a suspect must have been silent here before this member votes for its removal.

@@ -44,7 +44,7 @@ use crate::membership::requests::{OpenRequests, OwnRequests};
 use crate::membership::seed_table::SeedTable;
 use crate::membership::shedding::Shedding;
 use crate::membership::view_transfer::ViewTransfer;
-use crate::membership::{abandon, succession};
+use crate::membership::{abandon, removal_votes, succession};
 use crate::memo::InheritedSnapshot;
 use crate::message::{Echo, Flags};
 use crate::outbox::Outbox;
@@ -242,7 +242,15 @@ impl InView {
     //= docs/protocol.md#vw-21
     pub(super) fn take_ack(&mut self, index: usize) -> Option<Echo> {
         let is_withheld = self.agreement.removal_votes.withholds_ack(&self.facts.contacts.at(index).id());
-        if is_withheld { None } else { self.facts.contacts.take_ack(index, self.facts.now) }
+        if is_withheld || self.skips_acks(index) {
+            None
+        } else {
+            self.facts.contacts.take_ack(index, self.facts.now)
+        }
+    }
+
+    fn skips_acks(&self, index: usize) -> bool {
+        removal_votes::skips_acks(&self.facts, self.facts.contacts.at(index))
     }
 
     /// Whether the application has been notified of the join.

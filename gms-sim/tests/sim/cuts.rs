@@ -14,6 +14,7 @@
 //! By default these tests run a sample of their cases. `GMS_SWEEP=full` runs all, unless it has a
 //! time budget.
 
+mod bounds;
 mod case;
 mod channels;
 

@@ -196,6 +196,15 @@ fn a_member_knows_before_its_removal_for_silence() {
 }
 
 #[test]
+//= docs/protocol.md#vw-26
+fn a_deaf_member_knows_before_its_removal() {
+    let mut model = one_view(0, 2, 1);
+    model.setting.skips_deaf = true;
+    breaks("fences, acks taken for lost", with(Flaw::DeafStaysDeaf, model.clone()), WARNED);
+    large_holds("fences, no acks for the deaf", model);
+}
+
+#[test]
 fn flaws_of_fences_are_found() {
     for flaw in [Flaw::EchoUnnoted, Flaw::EchoAfterGrant, Flaw::OneGrant] {
         breaks(&format!("fences, {flaw:?}"), with(flaw, one_view(0, 2, 1)), WARNED);

@@ -175,8 +175,11 @@ impl World {
         let number = peer.contacts.at_mut(place).next_number(now);
         let mut head = peer.head(setting, who, setting.victim, number);
         let is_withheld = peer.fences.withholds_ack(&victim) && setting.flaw != Flaw::EchoAfterGrant;
+        let is_deaf = setting.skips_deaf && peer.contacts.at(place).is_deaf(setting.views[0].timing());
         head.echo = match setting.flaw {
             _ if is_withheld => None,
+            Flaw::DeafStaysDeaf if is_deaf => peer.contacts.clone().take_ack(place, now),
+            _ if is_deaf => None,
             Flaw::EchoUnnoted => peer.contacts.clone().take_ack(place, now),
             _ => peer.contacts.take_ack(place, now),
         };

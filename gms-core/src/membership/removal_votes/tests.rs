@@ -182,3 +182,24 @@ fn new_views_do_not_shorten_the_wait() {
     test.fences.lift_all();
     assert_eq!(test.ask(1_500, 250), [not_yet(&test, 750)]);
 }
+
+#[test]
+//= docs/protocol.md#vw-26
+fn only_a_deaf_peer_loses_its_acks() {
+    let isolated = Flags { isolated: true, ..Flags::default() };
+    let skips = |test: &Fixture| skips_acks(&test.facts, test.facts.contacts.at(SUSPECT.into()));
+    // The peer's last contact, whether this voter is isolated, and whether it skips acks.
+    for (last_contact, is_isolated, expected) in
+        [(1_000, false, true), (300, false, false), (1_000, true, false)]
+    {
+        let mut test = test();
+        test.facts.isolated = is_isolated;
+        test.hear(110, Some(100), Flags::default());
+        test.hear(last_contact, None, Flags::default());
+        assert!(!skips(&test), "it still has a lease");
+        test.hear(1_200, None, isolated);
+        assert_eq!(skips(&test), expected);
+        test.hear(1_400, Some(1_390), isolated);
+        assert!(!skips(&test), "it hears us again");
+    }
+}

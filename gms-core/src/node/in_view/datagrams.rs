@@ -76,7 +76,13 @@ impl InView {
             DatagramBody::Heartbeat { answers } => *answers,
             _ => Answers::Nothing,
         };
+        let was_deaf = self.skips_acks(index);
         let contact = self.facts.contacts.handle_datagram(index, head, answers, received_at);
+        //= docs/protocol.md#vw-26
+        if was_deaf && !self.skips_acks(index) {
+            // The sender hears us again, and needs an ack for a new lease.
+            out.datagram(contact.from, DatagramBody::Heartbeat { answers: Answers::Nothing });
+        }
         self.handle_contact(&contact, head, out);
         if contact.fresh {
             // If the sender owns a job or lock and can't fetch the views that it lacks, push them.

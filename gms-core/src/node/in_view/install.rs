@@ -115,9 +115,9 @@ impl InView {
         assert!(next.contains(&self.facts.me.id), "a member installs only views that contain it");
         assert!(next.id() > self.facts.view.id(), "views never go back");
         let changes_nobody = change.is_some_and(Change::is_empty);
-        if change.is_some_and(|change| !change.updated.is_empty()) {
+        if !changes_nobody {
             // A voter must stop acking a suspect for a while before it votes to remove it. Carry
-            // that over into the new view, or frequent record updates would postpone it forever.
+            // that over into the new view, or each view would start that wait again.
             self.agreement.removal_votes.linger(&self.facts);
         }
         self.agreement.end_view(&self.facts, changes_nobody);

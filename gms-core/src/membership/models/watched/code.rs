@@ -46,6 +46,10 @@ impl World {
             let echo = record.clone().take_ack(now);
             let sent = echo.map(|e| peer.sent[usize::try_from(e.number).expect("few datagrams") - 1]);
             code.push(sent.map_or(lapse + 1, |sent| (self.tick - sent).min(lapse)));
+            if setting.skips_deaf {
+                let is_deaf = record.is_deaf(setting.views[0].timing());
+                code.extend([is_deaf, record.real_last_contact().is_some()].map(u64::from));
+            }
             if setting.asks {
                 let received = echo.map(|e| Duration::from_micros(u64::from(e.age_us)));
                 let echoed = record.newest_acked().map(|t| now.since(t));

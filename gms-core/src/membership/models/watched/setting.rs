@@ -15,6 +15,8 @@ pub(in crate::membership::models) enum Flaw {
     None,
     /// A voter does not record its acks, so it grants a fence without waiting for them to expire.
     EchoUnnoted,
+    /// A voter acks a deaf victim, and assumes that those acks are lost.
+    DeafStaysDeaf,
     /// A member that granted a fence goes on echoing.
     EchoAfterGrant,
     /// One grant counts as everybody's.
@@ -46,6 +48,8 @@ pub(in crate::membership::models) struct Setting {
     pub(in crate::membership::models) silence: u64,
     /// Whether fences are asked for.
     pub(in crate::membership::models) asks: bool,
+    /// Whether voters stop acking a deaf victim. Older releases do not.
+    pub(in crate::membership::models) skips_deaf: bool,
     /// Whether a run is bounded. If so, the time and the number of datagrams belong to a state.
     pub(in crate::membership::models) is_bounded: bool,
     pub(in crate::membership::models) flaw: Flaw,
@@ -75,6 +79,7 @@ impl Setting {
             lapse,
             silence,
             asks: true,
+            skips_deaf: false,
             is_bounded: false,
             flaw: Flaw::None,
             planted: &[],
