@@ -48,6 +48,7 @@ pub const PROBLEM_CODES: &[&str] = &[
     "seed_missing",
     "seeds_lag",
     "seeds_not_stored",
+    "shared_seat",
     "shared_seed_name",
     "similar_roles",
     "standby_lost",

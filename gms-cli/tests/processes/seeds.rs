@@ -40,6 +40,15 @@ fn a_joiner_gets_the_right_list() {
     });
 }
 
+#[test]
+fn two_processes_in_one_seat_are_noticed() {
+    let seed = free_addr();
+    let first = Member::start_at("m1", &seed, &[&seed], &["--seat", &seed]);
+    let mut second = Member::start_at("m2", &free_addr(), &[&seed], &["--seat", &seed]);
+    second.wait_log(&format!("with a process at {seed}"));
+    follow(&second.http, "shared_seat", "stop all but one", || drop(first));
+}
+
 /// What the name `svc` resolves to, for members in namespaces of their own.
 struct Hosts(NamedTempFile);
 

@@ -111,6 +111,14 @@ pub enum Warning {
         /// How long the CA's certificate is still valid.
         left: Option<Duration>,
     },
+    /// Other processes claim to be the same seed as this member. Each may run its own cluster.
+    #[non_exhaustive]
+    SharedSeat {
+        /// The seed's name.
+        seed: SeedName,
+        /// The addresses of the other processes, sorted.
+        others: Vec<SocketAddr>,
+    },
 }
 
 impl Warning {
@@ -124,6 +132,9 @@ impl Warning {
                 "give both the same --join, and grow a running cluster with `gms seeds set` or `gms seeds add`"
             }
             Self::SharedSeedName(_) => SharedSeedName::ADVICE,
+            Self::SharedSeat { .. } => {
+                "stop all but one of them; then list each seed in --join by a name of its own, and give no two the same --seat"
+            }
             Self::StuckHandover { .. } => {
                 "look at the owner's program: it must end on SIGTERM, or drop its turn when `handover_asked` returns"
             }
@@ -172,6 +183,7 @@ impl fmt::Display for Warning {
                 "{address} has other seeds ({seeds}), so it can't join and may run a second cluster"
             ),
             Self::SharedSeedName(shared) => shared.fmt(f),
+            Self::SharedSeat { seed, others } => write_shared_seat(f, seed, others),
             Self::StuckHandover { role, owner, to, waited } => {
                 let (role, waited) = (label(role), waited.as_secs());
                 let what = to.as_ref().map_or_else(|| "its drain".into(), |to| format!("the move to {to}"));
@@ -236,6 +248,11 @@ impl fmt::Display for Warning {
     }
 }
 
+fn write_shared_seat(f: &mut fmt::Formatter<'_>, seed: &SeedName, others: &[SocketAddr]) -> fmt::Result {
+    let others = others.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    write!(f, "this member shares the seat {seed} with a process at {others}, so jobs may run twice")
+}
+
 /// Formats a duration in the largest unit that gives a value of at least 2.
 fn rounded(span: Duration) -> String {
     let units = [(86_400_000, "days"), (3_600_000, "h"), (60_000, "min"), (1_000, "s")];
@@ -255,8 +272,8 @@ pub struct SharedSeedName {
 }
 
 impl SharedSeedName {
-    pub(super) const ADVICE: &str = "list each seed in --join by a name or address of its own; if all these addresses are this \
-                                     member's, add --seat";
+    pub(super) const ADVICE: &str = "list each seed in --join by a name or address of its own; add --seat only if all these \
+                                     addresses lead to this one process";
 }
 
 impl fmt::Display for SharedSeedName {

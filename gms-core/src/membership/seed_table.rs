@@ -32,6 +32,8 @@ use crate::view::View;
 use polling::Polling;
 use seed::{Heard, Responder, Seed};
 
+#[cfg(feature = "runtime")]
+pub(crate) use polling::discovery_request;
 pub(crate) use polling::{Channel, asked};
 pub(super) use polling::{seat_of, time_of};
 

@@ -357,9 +357,7 @@ impl Driver {
                 if self.engine.node().me().seat.is_some() {
                     self.priority.handle_datagram(now, from, &datagram.body, &*self.transport);
                 }
-                if let Some(view) = self.engine.node().view() {
-                    self.warnings.handle_datagram(now, view, from, &datagram.body);
-                }
+                self.warnings.handle_datagram(now, self.engine.node().view(), from, &datagram.body);
                 let step = StepKind::ReceivedDatagram { from, datagram: &datagram };
                 self.trace.record(now, &self.me, step);
                 Input::Datagram { from, received_at: received_at.min(now), datagram }

@@ -44,6 +44,7 @@ mod questions;
 mod request;
 mod resolve;
 mod role;
+mod seat_watch;
 mod seeds;
 mod shared;
 mod shutdown;

@@ -155,6 +155,17 @@ impl Resolver {
         self.names.get(seed).map_or_else(|| seed.address().into_iter().collect(), |known| known.all.clone())
     }
 
+    /// Returns the addresses of a seed at which another process might listen.
+    pub(super) fn others_of(&self, seed: &SeedName) -> Vec<SocketAddr> {
+        let local = &self.local;
+        let is_own = |addr: SocketAddr| {
+            local.is_at(addr) || addr.ip().is_loopback() && local.listens_everywhere(addr.port())
+        };
+        let mut all = self.all_of(seed);
+        all.retain(|addr| addr.is_ipv4() == local.advertised.is_ipv4() && !is_own(*addr));
+        all
+    }
+
     /// Updates the member's own address, and chooses each seed's address again, because the IP
     /// family may have changed.
     pub(super) fn set_advertised(&mut self, advertised: SocketAddr) {

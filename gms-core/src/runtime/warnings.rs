@@ -8,12 +8,14 @@
 //! owner to end its *turn* (its term of ownership). The *view* lists the members and the owners.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use crate::event::{SharedSeedName, Status, Warning};
-use crate::member::Member;
+use crate::member::{Member, canonical};
 use crate::message::DatagramBody;
 use crate::roles::appearance;
+use crate::runtime::seat_watch::SeatWatch;
 use crate::seeds::SeedList;
 use crate::small_map::SmallMap;
 use crate::time::Timestamp;
@@ -45,6 +47,7 @@ struct NonMember {
 pub(super) struct Warnings {
     non_members: SmallMap<SocketAddr, NonMember>,
     shared_names: Vec<Warning>,
+    pub(super) seat: SeatWatch,
     /// The clock warnings that are already logged.
     wrong_clocks: Vec<Warning>,
     /// When each pending handover was first seen, by role and the owner's fencing token.
@@ -52,15 +55,20 @@ pub(super) struct Warnings {
 }
 
 impl Warnings {
-    /// Tracks the senders of discovery requests with an incompatible seed list.
+    /// Tracks the senders of discovery messages that have an incompatible seed list, or our seat.
     pub(super) fn handle_datagram(
         &mut self,
         now: Timestamp,
-        view: &View,
+        view: Option<&Arc<View>>,
         from: SocketAddr,
         body: &DatagramBody,
     ) {
-        let DatagramBody::FindCoordinator { cluster_name, seeds, .. } = body else { return };
+        if let DatagramBody::Coordinator(info) = body {
+            self.seat.handle_response(canonical(from), info).iter().for_each(log);
+        }
+        let (DatagramBody::FindCoordinator { cluster_name, seeds, .. }, Some(view)) = (body, view) else {
+            return;
+        };
         self.non_members.retain(|_, non_member| now < non_member.until);
         if cluster_name != view.cluster_name() || fits(seeds, view.seeds()) || !seeds.is_plausible() {
             self.non_members.remove(&from);
@@ -105,6 +113,7 @@ impl Warnings {
     pub(super) fn list(&self, now: Timestamp, status: &Status) -> Vec<Warning> {
         let non_members = self.non_members.values().filter(|non_member| now < non_member.until);
         let mut warnings = self.shared_names.clone();
+        warnings.extend(self.seat.warning());
         warnings.extend(non_members.filter_map(|non_member| non_member.warning.clone()));
         if !status.is_stale()
             && let Some(view) = status.view.as_deref()

@@ -185,13 +185,7 @@ impl SeedTable {
     }
 
     fn ask(&self, addr: SocketAddr, asked: Asked, out: &mut Outbox) {
-        let body = DatagramBody::FindCoordinator {
-            cluster_name: self.cluster_name.clone(),
-            asker: self.me,
-            asked,
-            seeds: self.list.clone(),
-            padding: Zeros(PADDING_MAX.saturating_sub(self.list.bytes() + self.cluster_name.len())),
-        };
+        let body = discovery_request(&self.cluster_name, self.me, asked, &self.list);
         out.datagram_to(addr, ShortId::default(), body);
     }
 
@@ -240,6 +234,22 @@ impl SeedTable {
     pub(crate) fn may_answer(&self, requested_by: (&str, &SeedList), padding: Zeros) -> bool {
         let request = requested_by.0.len() + requested_by.1.bytes() + padding.0;
         request >= self.cluster_name.len() + self.list.bytes() + RESPONSE_EXTRA
+    }
+}
+
+/// Builds a request with enough padding for any process to respond.
+pub(crate) fn discovery_request(
+    cluster_name: &str,
+    asker: MemberId,
+    asked: Asked,
+    seeds: &SeedList,
+) -> DatagramBody {
+    DatagramBody::FindCoordinator {
+        cluster_name: cluster_name.to_owned(),
+        asker,
+        asked,
+        seeds: seeds.clone(),
+        padding: Zeros(PADDING_MAX.saturating_sub(seeds.bytes() + cluster_name.len())),
     }
 }
 

@@ -12,10 +12,11 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use crate::engine::seat_guard::wait_for_seed_name;
-use crate::event::{State, StopReason};
-use crate::io::{Command, Input, Update};
+use crate::event::{State, StopReason, Warning};
+use crate::io::{Command, Input, Output, Update};
 use crate::member::Endpoint;
 use crate::runtime::advertise;
+use crate::runtime::seat_watch::SeatClaim;
 use crate::runtime::state_dir::Write;
 use crate::seeds::SeedName;
 use crate::time::Timestamp;
@@ -98,6 +99,7 @@ impl Driver {
             self.set_guessed(is_guessed);
         }
         self.use_last_addresses(now);
+        self.watch_seat(now);
         let stale = self.names_to_refresh(now);
         stale.iter().for_each(|name| self.resolver.look_up(name));
         self.addresses.is_urgent = !stale.is_empty();
@@ -137,6 +139,22 @@ impl Driver {
         let routed = advertise::choose(self.transport.endpoint(), None, &self.seed_addresses()?);
         self.addresses.is_guessed = routed.addr.ip().is_loopback();
         (!self.addresses.is_guessed && routed != self.engine.setup().endpoint).then_some(routed)
+    }
+
+    /// Asks who else answers at the name of this member's configured seat.
+    fn watch_seat(&mut self, now: Timestamp) {
+        let (config, seeds) = (&self.engine.setup().config, self.engine.node().seeds());
+        let seat = config.seat.clone().filter(|seat| seeds.seat(seat).is_some());
+        let others = seat.as_ref().map(|seat| self.resolver.others_of(seat)).unwrap_or_default();
+        let own = seat.map(|seat| SeatClaim {
+            cluster_name: config.cluster_name.clone(),
+            member: self.me.id,
+            seat,
+        });
+        let Some(request) = self.warnings.seat.start_round(now, own, seeds) else { return };
+        for to in others.into_iter().take(Warning::KIND_MAX) {
+            self.perform_output(now, Output::Send { to, datagram: request.clone() });
+        }
     }
 
     /// Falls back to the stored addresses of names that have not resolved since the start.
