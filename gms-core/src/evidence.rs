@@ -212,10 +212,10 @@ impl Evidence {
         let mut parts = Vec::new();
         for a in &self.accusations {
             parts.push(format!(
-                "accused by {} ({}, last heard {} ms before)",
+                "accused by {} ({}, last heard {} before)",
                 name_of(&a.by),
                 a.reason,
-                a.silent_for.as_millis()
+                rounded(a.silent_for)
             ));
         }
         let probe = match self.probe {
@@ -226,29 +226,34 @@ impl Evidence {
             Some(outcome) => outcome.to_string(),
         };
         parts.push(format!(
-            "checked by {} for {} ms: {} request{}, connection {probe}",
+            "checked by {} for {}: {} request{}, connection {probe}",
             name_of(&self.checker),
-            self.check_took.as_millis(),
+            rounded(self.check_took),
             self.requests_sent,
             if self.requests_sent == 1 { "" } else { "s" }
         ));
         for report in &self.verifiers {
             let by = name_of(&report.by);
-            parts.push(match (report.finding, self.verdict) {
-                (Some(finding), _) => format!("{by} looked: {finding}"),
-                (None, Verdict::Silent) => format!("{by} was asked to look: did not answer"),
-                // The verdict did not wait for it.
-                (None, Verdict::Gone | Verdict::Alive) => {
-                    format!("{by} was asked to look: had not answered yet")
-                }
+            parts.push(match report.finding {
+                Some(finding) => format!("{by} looked: {finding}"),
+                // A verifier starts after the checker, so its report of silence is usually too late.
+                None => format!("{by} was also asked to probe it"),
             });
         }
-        parts.push(format!("verdict {} after {} ms of silence", self.verdict, self.silent_for.as_millis()));
+        parts.push(format!("verdict {} after {} of silence", self.verdict, rounded(self.silent_for)));
         if !self.fenced_by.is_empty() {
             let names: Vec<_> = self.fenced_by.iter().map(name_of).collect();
             parts.push(format!("fenced by {}", names.join(", ")));
         }
         parts.join("; ")
+    }
+}
+
+fn rounded(span: Duration) -> String {
+    if span.as_secs() == 0 {
+        format!("{} ms", span.as_millis())
+    } else {
+        format!("{:.1} s", span.as_secs_f64())
     }
 }
 
@@ -274,14 +279,14 @@ mod tests {
     fn a_verifier_not_waited_for_is_not_late() {
         let said = |finding, verdict| {
             let sentence = evidence(finding, verdict).sentence(&|_| "m2".into());
-            sentence.split("; ").find(|part| part.contains("look")).map(str::to_owned)
+            sentence.split("; ").find(|part| part.starts_with("m2")).map(str::to_owned)
         };
         let looked = said(Some(Finding::Refused), Verdict::Gone);
         assert_eq!(looked.as_deref(), Some("m2 looked: refused"));
         let pending = said(None, Verdict::Gone);
-        assert_eq!(pending.as_deref(), Some("m2 was asked to look: had not answered yet"));
+        assert_eq!(pending.as_deref(), Some("m2 was also asked to probe it"));
         let silent = said(None, Verdict::Silent);
-        assert_eq!(silent.as_deref(), Some("m2 was asked to look: did not answer"));
+        assert_eq!(silent.as_deref(), Some("m2 was also asked to probe it"));
     }
 
     #[test]

@@ -178,13 +178,14 @@ fn misfit(SeedReply { seed, answer }: &SeedReply) -> String {
 }
 
 fn suspicion(reason: &Reason, silence: u64, note: Option<&str>) -> String {
+    let silence = gms_text::millis(silence);
     match (reason, note) {
-        (Reason::Silent, _) => format!("silent for {silence} ms"),
+        (Reason::Silent, _) => format!("silent for {silence}"),
         (Reason::SilentBesideAnother, _) => {
-            format!("silent for {silence} ms while another member was checked")
+            format!("silent for {silence} while another member was checked")
         }
-        (Reason::InOffice, _) => format!("silent for {silence} ms while coordinator or next in line"),
-        (Reason::Refused, _) => format!("its address refused a connection (last heard {silence} ms before)"),
+        (Reason::InOffice, _) => format!("silent for {silence} while coordinator or next in line"),
+        (Reason::Refused, _) => format!("its address refused a connection (last heard {silence} before)"),
         (Reason::Replaced, _) => String::from("another process answers at its address"),
         (Reason::Requested, Some(note)) if !note.is_empty() => format!("requested ({note})"),
         (other, _) => words(other.as_str()),
@@ -196,7 +197,7 @@ fn checked(how: &str, result: &CheckResult) -> String {
 }
 
 fn link(how: &str, Link { member, loss_in, loss_out, rtt_us }: &Link) -> String {
-    let rtt = rtt_us.map(|rtt| format!(", round trip {rtt} µs")).unwrap_or_default();
+    let rtt = rtt_us.map(|rtt| format!(", round trip {}", gms_text::micros(rtt))).unwrap_or_default();
     format!("link {how} with {member}: loss in {}, loss out {}{rtt}", percent(*loss_in), percent(*loss_out))
 }
 

@@ -226,14 +226,17 @@ pub(super) fn members(view: &View, seeds: &Seeds, problems: &mut Vec<Warning>) {
         if would_be_removed && member.status == MemberStatus::Alive && u128::from(silent / 2) > timeout {
             problems.push(Warning::new(
                 "member_silent",
-                format!("{name} answers when it is asked, but has sent nothing for {} s.", silent / 1000),
-                format!("see the log of {name}: its packets get lost, or its key is outdated"),
+                format!("{name} answers when it is asked, but has been out of contact for {} s.", silent / 1000),
+                format!("see the log of {name}: it can't reach the seeds, its packets get lost, or its key is outdated"),
             ));
         }
         if member.status != MemberStatus::Alive {
             problems.push(Warning::new(
                 "member_suspected",
-                format!("{name} may have failed: it is being checked, after {silent} ms of silence."),
+                format!(
+                    "{name} may have failed: it is being checked, after {} of silence.",
+                    gms_text::millis(silent)
+                ),
                 format!("wait for the result, which gms why {name} explains"),
             ));
         }

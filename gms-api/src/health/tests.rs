@@ -57,7 +57,7 @@ fn missing_seeds_and_bad_links_degrade_it() {
     let expected = [
         "Seed c:1 refused the connection. No further seed may fail. -> start the member at c:1, or repair its network; if it is gone for good, use gms seeds set",
         "Packets get lost: 25 % from b, 10 % to b. -> repair the network between a and b",
-        "c may have failed: it is being checked, after 6000 ms of silence. -> wait for the result, which gms why c explains",
+        "c may have failed: it is being checked, after 6.0 s of silence. -> wait for the result, which gms why c explains",
         "b was started with another --join list than the cluster has. -> gms seeds shows the right list: restart the member with it",
     ];
     let (code, problems) = judged(&view, &seeds, &json!({}));
@@ -83,7 +83,7 @@ fn a_member_that_only_answers_is_not_healthy() {
     let (code, problems) = judged(&view, &seeds(), &json!({}));
     assert_eq!(code, 1);
     assert!(
-        problems[0].starts_with("c answers when it is asked, but has sent nothing for 15 s."),
+        problems[0].starts_with("c answers when it is asked, but has been out of contact for 15 s."),
         "{problems:?}"
     );
     view["quorum"]["reachable"] = json!(1);

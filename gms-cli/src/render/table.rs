@@ -71,9 +71,9 @@ fn row(member: &Member) -> [String; 11] {
         member.addr.clone(),
         cell(member.seed.as_ref().map(|_| "yes")),
         format!("view {}", member.joined_in_view),
-        format!("{} ms", member.silent_for_ms),
+        gms_text::millis(member.silent_for_ms),
         cell(member.watched_by.as_ref()),
-        cell(member.rtt_us.map(|us| format!("{us} µs"))),
+        cell(member.rtt_us.map(gms_text::micros)),
         format!("{:.1}% / {:.1}%", member.loss_in * 100.0, member.loss_out * 100.0),
         tags_text(&member.tags, "-"),
     ]

@@ -24,7 +24,7 @@ fn events_are_sentences() {
         ),
         (
             json!({ "event": "member_suspected", "member": "c", "by": "b", "reason": "silent", "silent_for_ms": 1250 }),
-            "b suspects c: silent for 1250 ms",
+            "b suspects c: silent for 1.2 s",
         ),
         (
             json!({ "event": "member_suspected", "member": "c", "by": "b", "reason": "refused", "silent_for_ms": 204 }),

@@ -23,10 +23,4 @@ impl From<Line> for gms_api::StoryLine {
 }
 
 /// Milliseconds as people say them.
-pub(super) fn spoken(millis: u64) -> String {
-    match millis {
-        0..1000 => format!("{millis} ms"),
-        1000..100_000 => format!("{:.1} s", millis as f64 / 1e3),
-        _ => format!("{} min", millis / 60_000),
-    }
-}
+pub(super) use gms_text::millis as spoken;

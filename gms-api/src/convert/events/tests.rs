@@ -98,8 +98,8 @@ fn a_view_names_who_left_it_and_why() {
         "expelled": [],
         "digest": digest,
         "removals": [{ "member": "m3", "evidence": {
-            "sentence": "accused by m2 (silent, last heard 1250 ms before); checked by m1 for 250 ms: 4 requests, connection timed out; \
-                         m2 looked: silent; verdict silent after 1500 ms of silence; fenced by m1, m2",
+            "sentence": "accused by m2 (silent, last heard 1.2 s before); checked by m1 for 250 ms: 4 requests, connection timed out; \
+                         m2 looked: silent; verdict silent after 1.5 s of silence; fenced by m1, m2",
             "checker": "m1",
             "reason": "silent",
             "accusations": [{ "by": "m2", "reason": "silent", "silent_for_ms": 1250, "age_ms": 251 }],

@@ -158,8 +158,8 @@ fn members(view: &View) -> Vec<Row> {
             if is_unknown(member) { "unknown" } else { member_status(member) }.into(),
             member.role.to_string(),
             if member.seed.is_some() { "yes" } else { "-" }.into(),
-            format!("{} ms", member.silent_for_ms),
-            member.rtt_us.map_or_else(|| "-".into(), |us| format!("{us} µs")),
+            gms_text::millis(member.silent_for_ms),
+            member.rtt_us.map_or_else(|| "-".into(), gms_text::micros),
             format!("{} / {}", percent(member.loss_in), percent(member.loss_out)),
             watched.map_or_else(|| "-".into(), |it| short(&it.name)),
         ]

@@ -76,13 +76,13 @@ b may have failed: it is being checked, after 216 ms of silence.
   backup  b (moves to a)  -      owned  -         -            -
   mail    (nobody)        -      free   -         -            -
 
-  MEMBER  STATUS    ROLE         SEED  SILENT  RTT      LOSS IN/OUT  WATCHES
-  a       alive     coordinator  yes   216 ms  1417 µs  0% / 2%      b
-  b       checking  member       yes   216 ms  1417 µs  0% / 2%      c
-  c       alive     member       yes   216 ms  1417 µs  0% / 2%      a
+  MEMBER  STATUS    ROLE         SEED  SILENT  RTT     LOSS IN/OUT  WATCHES
+  a       alive     coordinator  yes   216 ms  1.4 ms  0% / 2%      b
+  b       checking  member       yes   216 ms  1.4 ms  0% / 2%      c
+  c       alive     member       yes   216 ms  1.4 ms  0% / 2%      a
 
   EVENTS
-  03:05:06  a suspects b: silent for 6250 ms
+  03:05:06  a suspects b: silent for 6.2 s
   03:04:05  view 7: a, b, c (coordinator a); joined: c
 
 

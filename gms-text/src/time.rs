@@ -1,0 +1,28 @@
+//! Rounds measured times for people.
+
+/// Formats microseconds: `180 µs`, `1.4 ms`, `28 ms`.
+pub fn micros(us: u64) -> String {
+    match us {
+        ..1_000 => format!("{us} µs"),
+        1_000..9_950 => format!("{:.1} ms", us as f64 / 1e3),
+        _ => millis(us.saturating_add(500) / 1_000),
+    }
+}
+
+/// Formats milliseconds: `216 ms`, `16.1 s`, `3 min`.
+pub fn millis(ms: u64) -> String {
+    match ms {
+        ..1_000 => format!("{ms} ms"),
+        1_000..100_000 => format!("{:.1} s", ms as f64 / 1e3),
+        _ => format!("{} min", ms / 60_000),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn times_have_at_most_three_digits() {
+        let times = [180, 1_417, 27_717, 999_999, 16_054_000, 200_000_000].map(super::micros);
+        assert_eq!(times, ["180 µs", "1.4 ms", "28 ms", "1.0 s", "16.1 s", "3 min"]);
+    }
+}
