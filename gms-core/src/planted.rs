@@ -66,9 +66,9 @@ faults! {
     ChecksReplaceEachOther,
     /// fd-26: a pause is not noticed.
     PauseUnnoticed,
-    /// fd-40: the early warning comes a heartbeat interval late.
+    /// fd-36: the early warning comes a heartbeat interval late.
     QuietIsLate,
-    /// fd-40: a member that was paused reports its peers as quiet.
+    /// fd-36: a member that was paused reports its peers as quiet.
     QuietAfterOwnPause,
     /// fd-27: a member that hears no peer still reports suspects.
     DeafAccuses,

@@ -7,6 +7,7 @@
 //!
 //! The hard case is a fault of our own, which makes all peers seem quiet. So a pause of this process
 //! restarts the count, and a warning needs a *witness*: another host that we hear meanwhile.
+//! Overload makes all peers late too, and requests would add to it. So those have a budget.
 //!
 //! This is advice for the application. No other rule reads the state in this module.
 
@@ -25,10 +26,12 @@ use crate::time::Timestamp;
 
 /// Number of requests. At 5 % loss, a heartbeat and all of them fail once in 220 000 intervals.
 const ATTEMPTS: u8 = 4;
+/// For how many intervals the budget of requests can be saved up.
+const BUDGET_INTERVALS: usize = 8;
 /// The shortest step. An ordinary scheduler delays a process by several milliseconds.
 const STEP_MIN: Duration = Duration::from_millis(10);
-/// How many heartbeats a peer must miss in a large view, where no requests rule out packet loss.
-const MISSED_IN_LARGE_VIEW: u32 = 3;
+/// How many heartbeats a peer must miss if we can't afford requests to rule out packet loss.
+const MISSED_WITHOUT_REQUESTS: u32 = 3;
 
 /// A peer whose heartbeat is late.
 #[derive(Debug)]
@@ -51,6 +54,8 @@ pub(crate) struct EarlyWarning {
     counts_from: Timestamp,
     /// Since when no witness has been heard. Nothing is sent or reported meanwhile.
     deaf_since: Option<Timestamp>,
+    /// Recent requests to peers that turned out to be alive. Each interval forgives some.
+    wasted: usize,
 }
 
 impl EarlyWarning {
@@ -59,6 +64,8 @@ impl EarlyWarning {
     /// A peer that we hear from now on can't be late before the next call. So a heartbeat only
     /// removes deadlines, and no timer of this module fires while all peers are on time.
     pub(crate) fn plan(&mut self, facts: &Facts) {
+        // The cap lets warnings be prompt again soon after a long overload.
+        self.wasted = self.wasted.min(budget(facts) * BUDGET_INTERVALS * 2).saturating_sub(budget(facts));
         if let Some(since) = self.deaf_since {
             let heard = witnesses(facts).filter_map(Record::last_heard).max();
             let Some(heard) = heard.filter(|at| *at > since) else { return };
@@ -81,7 +88,9 @@ impl EarlyWarning {
         if !contact.fresh || contact.flags.sick {
             return;
         }
-        self.late.retain(|peer| peer.id != contact.from);
+        if let Some(index) = self.late.iter().position(|peer| peer.id == contact.from) {
+            self.wasted += usize::from(self.late.remove(index).attempts);
+        }
         self.end_warnings(facts, |id| *id == contact.from, out);
         if self.deadlines.last().is_some_and(|(_, id)| *id == contact.from) {
             self.drop_met_deadlines(facts);
@@ -108,7 +117,7 @@ impl EarlyWarning {
     }
 
     /// Sends the requests and warnings that are due.
-    //= docs/protocol.md#fd-40
+    //= docs/protocol.md#fd-36
     pub(crate) fn handle_timeout(&mut self, facts: &Facts, out: &mut Outbox) {
         let now = facts.now;
         if self.poll_timeout().is_none_or(|at| at > now) {
@@ -149,11 +158,17 @@ impl EarlyWarning {
     }
 
     fn find_late_peers(&mut self, facts: &Facts) {
-        // Witnesses in a large view get no requests, so their regular heartbeats must do.
-        let is_large = reach::is_large(&facts.view);
-        let witness_after = if is_large { facts.now - facts.timing().heartbeat_interval } else { facts.now };
+        let interval = facts.timing().heartbeat_interval;
+        let (mut next_at, mut witness_after) = (facts.now, facts.now);
+        if reach::is_large(&facts.view) {
+            // Witnesses in a large view get no requests, so their regular heartbeats must do.
+            witness_after = facts.now - interval;
+        } else if self.wasted > budget(facts) * BUDGET_INTERVALS {
+            next_at = facts.now + interval * (MISSED_WITHOUT_REQUESTS - 1);
+            witness_after = next_at;
+        }
         while let Some((_, id)) = self.deadlines.pop_if(|(at, _)| *at <= facts.now) {
-            self.late.push(LatePeer { id, attempts: 0, next_at: facts.now, witness_after });
+            self.late.push(LatePeer { id, attempts: 0, next_at, witness_after });
             self.drop_met_deadlines(facts);
         }
     }
@@ -174,7 +189,7 @@ impl EarlyWarning {
         let heard = record.last_heard().unwrap_or_else(|| record.expected_since() + interval);
         let mut period = record.period(facts.timing());
         if reach::is_large(&facts.view) {
-            period *= MISSED_IN_LARGE_VIEW;
+            period *= MISSED_WITHOUT_REQUESTS;
         }
         planted!(QuietIsLate => period += interval);
         heard.max(record.expected_since()).max(self.counts_from) + period + step(facts)
@@ -200,6 +215,7 @@ impl EarlyWarning {
     fn end_warnings(&mut self, facts: &Facts, ends: impl Fn(&MemberId) -> bool, out: &mut Outbox) {
         for id in self.quiet.extract_if(.., |id| ends(id)) {
             if let Some(member) = facts.view.record(&id).cloned() {
+                self.wasted += usize::from(ATTEMPTS);
                 out.event(Event::HeardAgain { member });
             }
         }
@@ -219,6 +235,11 @@ impl LatePeer {
         }
         self.next_at = facts.now + wait;
     }
+}
+
+/// Returns how many requests per interval may go to peers that are alive.
+fn budget(facts: &Facts) -> usize {
+    facts.view.len() / 4 + usize::from(ATTEMPTS)
 }
 
 fn step(facts: &Facts) -> Duration {
@@ -242,9 +263,14 @@ fn witnesses(facts: &Facts) -> impl Iterator<Item = &Record> {
 fn request(facts: &Facts, target: MemberId, out: &mut Outbox) {
     // If a voter is only slow, requests from a thousand members would overload it.
     if !reach::is_large(&facts.view) {
-        // Any message will do as a response. Checks have random ids, so none takes it for its own.
-        let (request, reason) = (RequestId(0), Reason::Requested);
-        out.datagram(target, DatagramBody::HeartbeatRequest { target, request, reason });
+        out.datagram(
+            target,
+            DatagramBody::HeartbeatRequest {
+                target,
+                request: RequestId::EARLY_WARNING,
+                reason: Reason::Requested,
+            },
+        );
     }
 }
 

@@ -19,3 +19,8 @@ id_type! {
     /// Identifies one of a member's final checks, the last test of a suspect before its removal.
     CheckId
 }
+
+impl RequestId {
+    /// The id of an early warning's requests. Checks have random ids, so none takes the response for its own.
+    pub(crate) const EARLY_WARNING: Self = Self(0);
+}

@@ -136,7 +136,21 @@ fn heartbeats(node: &mut Node, end: u64) -> Vec<(Timestamp, SocketAddr, u64)> {
         }
         _ => None,
     };
-    run(node, end).into_iter().filter_map(heartbeat).collect()
+    let view = Arc::clone(node.view().expect("it has joined"));
+    let me = (0..3).find(|n| id(*n) == node.me().id).expect("one of three");
+    let mut outputs = Vec::new();
+    for millis in (1_000..=end).step_by(100) {
+        outputs.extend(run(node, millis));
+        // Silent peers would get heartbeat requests too.
+        for from in (0..3).filter(|n| *n != me) {
+            let mut input = frame(from, me, &view, millis, FrameBody::Installed { view: view.id() });
+            if let Input::Frame { received_at, .. } = &mut input {
+                *received_at = at(millis);
+            }
+            node.handle_input(at(millis).max(node.now), input);
+        }
+    }
+    outputs.into_iter().filter_map(heartbeat).collect()
 }
 
 /// The times of its rounds of heartbeats up to `end`.

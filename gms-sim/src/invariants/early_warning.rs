@@ -1,6 +1,6 @@
 //! Invariant: members report a lost peer as *quiet* in time, and a healthy one never.
 //!
-//! The early warning (fd-40 in `docs/protocol.md`) is each member's own advice to its application.
+//! The early warning (fd-36 in `docs/protocol.md`) is each member's own advice to its application.
 //! It needs no majority, so each pair of an *observer* and a peer is judged by itself:
 //!
 //! - A lost peer is quiet or removed within 1.5 heartbeat intervals, if the observer still hears

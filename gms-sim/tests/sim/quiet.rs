@@ -23,7 +23,7 @@ fn assert_all_warn(world: &mut World, members: usize, limit: Duration) {
 }
 
 #[test]
-//= docs/protocol.md#fd-40
+//= docs/protocol.md#fd-36
 fn every_survivor_warns_of_a_lost_host() {
     for (members, limit) in [(3, 1_500), (32, 1_500), (40, 3_500)] {
         assert_all_warn(&mut cluster(members, Link::default()), members, millis(limit));

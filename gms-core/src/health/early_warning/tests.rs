@@ -57,7 +57,7 @@ impl Observer {
 }
 
 #[test]
-//= docs/protocol.md#fd-40
+//= docs/protocol.md#fd-36
 fn a_lost_peer_is_quiet_until_heard() {
     let mut m0 = Observer::new(view_of(3));
     assert_eq!(
@@ -81,6 +81,20 @@ fn a_lost_heartbeat_costs_one_request() {
     let mut m0 = Observer::new(view_of(3));
     m0.run(200, &[2]);
     assert_eq!(m0.run(2_000, &[1, 2]), "220 ask m1");
+}
+
+#[test]
+fn overloaded_peers_get_few_requests() {
+    let (mut m0, all) = (Observer::new(view_with(32, 3, timing())), Vec::from_iter(1..32));
+    let mut requests = 0;
+    // For 200 intervals, all peers but the witness stall until just before the warning.
+    while m0.ms < 40_000 {
+        requests += m0.run(m0.ms + 290, &[1]).matches("ask").count();
+        all.iter().for_each(|n| m0.hears(*n));
+    }
+    assert!(requests < 200 * 31 / 2, "{requests}");
+    m0.run(42_000, &all);
+    assert!(m0.run(43_000, &all[1..]).ends_with("42300 m1 is quiet"));
 }
 
 #[test]

@@ -60,9 +60,11 @@ fn a_node_ends_once() {
 //= docs/protocol.md#st-7
 fn a_lease_needs_an_echo_after_the_rest() {
     let (mut node, view) = member_of_three(2);
+    let to_m0 = pick!((_, Output::Send { to, datagram }) if to == addr(0) => datagram.head.number);
+    let last = run(&mut node, 1_800).into_iter().filter_map(to_m0).max().expect("it sends heartbeats");
     run(&mut node, 1_900);
     // Sent at 1.8 s, and the rest ends at 2.25 s.
-    node.handle_input(at(1_900), echo_of(&view, 1_900, 2, 5));
+    node.handle_input(at(1_900), echo_of(&view, 1_900, 2, last));
     assert_eq!(events(run(&mut node, 2_249)), []);
     let asks = |(when, output): &(Timestamp, Output)| match output {
         Output::Send { to, datagram: Datagram { head, body: DatagramBody::HeartbeatRequest { .. } } } => {
@@ -71,9 +73,10 @@ fn a_lease_needs_an_echo_after_the_rest() {
         _ => None,
     };
     let asked: Vec<_> = run(&mut node, 2_260).iter().filter_map(asks).collect();
-    assert_eq!(asked, [(at(2_250), addr(0), 12), (at(2_250), addr(1), 11)], "it waits for no heartbeat");
+    let sent: Vec<_> = asked.iter().map(|(when, to, _)| (*when, *to)).collect();
+    assert_eq!(sent, [(at(2_250), addr(0)), (at(2_250), addr(1))], "it waits for no heartbeat");
     assert_eq!(node.lease(), None);
-    node.handle_input(at(2_260), echo_of(&view, 2_260, 3, 12));
+    node.handle_input(at(2_260), echo_of(&view, 2_260, 3, asked[0].2));
     let lease = node.lease().expect("m0 has answered");
     assert_eq!((lease.token, lease.until), (view.token(), at(3_250)));
     let expected = lines([
