@@ -29,9 +29,7 @@ impl Observer for Bounded {
         self.tally.check();
         let up = look.processes.len();
         let name = || &look.processes[by].member().name;
-        // One view may give a member all jobs of its crontab, with an event for each.
-        let jobs = look.truth.jobs.hosts.get(&look.processes[by].host).map_or(0, |host| host.crontab.len());
-        if outputs > OUTPUTS_BASE + OUTPUTS_PER_PROCESS * up + jobs {
+        if outputs > OUTPUTS_BASE + OUTPUTS_PER_PROCESS * up {
             return Err(format!("{} answered one input with {outputs} outputs", name()));
         }
         if look.queued > QUEUED_BASE + QUEUED_PER_PAIR * up * up {

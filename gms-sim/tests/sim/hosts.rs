@@ -13,19 +13,21 @@ use crate::*;
 /// lacks their program.
 pub(crate) fn programs_are_missing(seed: u64) -> Scenario {
     let mut text =
-        format!("members = 2\nseeds = 1\nseed = {seed}\nmember_timeout = '1s'\nfor = '5s'\nfault = [");
+        format!("members = 2\nseeds = 1\nseed = {seed}\nmember_timeout = '1s'\nfor = '7s'\nfault = [");
     for (job, place) in pairs(0..100, ["host = 0, priority = 1, lacks_program = true", "host = 1"]) {
-        text += &format!("{{ at = '0s', do = 'job', job = {job}, every = '60s', {place} }},");
+        // The lines come gradually, because an invariant limits the events of one step.
+        let at = job * 20;
+        text += &format!("{{ at = '{at}ms', do = 'job', job = {job}, every = '60s', {place} }},");
     }
     text += "{ at = '0s', do = 'start-worker', hosts = '0-1', via = 'own-member' }]";
     Scenario::from_toml(&text).expect("a valid scenario")
 }
 
-/// Whether host 1 of that scenario still lacks a job after four member timeouts.
+/// Whether host 1 of that scenario still lacks a job after six member timeouts.
 pub(crate) fn a_job_stays_without_its_program(world: &World) -> bool {
     let has_moved =
         |job| world.view(1).job(&format!("job-{job}")).owner.is_some_and(|it| it.id == world.id(1));
-    world.elapsed() >= seconds(4) && !(0..100).all(has_moved)
+    world.elapsed() >= seconds(6) && !(0..100).all(has_moved)
 }
 
 #[test]
