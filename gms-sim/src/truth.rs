@@ -19,7 +19,7 @@ use gms_core::seeds::SeedList;
 use gms_core::trace::StepKind;
 use gms_core::view::ViewId;
 use gms_core::wire::WireVersion;
-use gms_core::{Timestamp, View};
+use gms_core::{Event, Timestamp, View};
 
 use crate::client::{Client, Work};
 use crate::conditions::Conditions;
@@ -93,6 +93,8 @@ pub struct Truth {
     /// When the last fault happened, or when the frames that it held up arrived.
     pub(crate) changed_at: Timestamp,
     losses: Vec<Loss>,
+    /// How often each member was suspected, and passed its final check.
+    pub(crate) checks_passed: BTreeMap<MemberId, u32>,
     /// Indexed by the receiving process, and then by the sender.
     heard: Vec<BTreeMap<usize, Heard>>,
     /// The list of seeds (voting members) with which the operator starts processes.
@@ -121,6 +123,7 @@ impl Truth {
             calm_since: Some(now),
             changed_at: now,
             losses: Vec::new(),
+            checks_passed: BTreeMap::new(),
             heard: Vec::new(),
             seeds: seed_list(0..scenario.seed_count()),
             conditions: Conditions::default(),
@@ -287,13 +290,17 @@ impl Truth {
         Exemption::ForgottenTiming.when(now < self.timing_forgotten_until)
     }
 
-    /// Records a message that process `by` has read, if it counts as a contact.
+    /// Records a message that process `by` has read, if it counts as a contact, or a passed check.
     pub(crate) fn note(&mut self, now: Timestamp, processes: &[Process], by: usize, kind: &StepKind<'_>) {
         let (head, channel) = match kind {
             StepKind::ReceivedDatagram { datagram, .. } if !is_discovery(&datagram.body) => {
                 (&datagram.head, 0)
             }
             StepKind::ReceivedFrame { frame, .. } if !is_joining(&frame.body) => (&frame.head, 1),
+            StepKind::Event(Event::FinalCheckPassed { member, .. }) => {
+                *self.checks_passed.entry(member.id).or_default() += 1;
+                return;
+            }
             _ => return,
         };
         let hearer = &processes[by];

@@ -153,6 +153,7 @@ impl Group {
             Limit::AtOnce => (self.at, AT_ONCE, AT_ONCE_TRIPS),
             Limit::Silence => {
                 let mut wait = t * 5 / 4 + t / 50 + self.time_for_troubles(look);
+                wait += self.lost.iter().map(|lost| self.backoff(look, *lost)).max().unwrap_or_default();
                 if conditions.were_mildly_lossy_since(since) {
                     wait += conditions.loss_allowance(since, t);
                 }
@@ -204,6 +205,33 @@ impl Group {
         } else {
             Duration::ZERO
         }
+    }
+
+    /// The extra time for a member that was wrongly suspected before it died.
+    ///
+    /// Its watcher and the coordinator double their timeout for it with each such mistake, up to 8 T
+    /// (fd-12). That delays the removal only if neither had a good link to it.
+    fn backoff(&self, look: Look<'_>, lost: usize) -> Duration {
+        let id = look.processes[lost].member.id;
+        let Some(passed) = look.truth.checks_passed.get(&id) else { return Duration::ZERO };
+        let Ok(majority) = self.majority(look) else { return Duration::ZERO };
+        let hears_it = |index: usize| {
+            let hosts = [look.processes[index].host, look.processes[lost].host];
+            self.survivors.contains(&index)
+                && majority.reaches(look, index)
+                && look.truth.conditions.were_fair_among(&hosts, self.history_from(look)).is_ok()
+        };
+        // Each member watches the next in the list, and the last watches the first.
+        let before = self.view.records().take_while(|member| member.id != id).last();
+        let watcher = before.or_else(|| self.view.records().last()).and_then(|it| look.process_of(&it.id));
+        let checker = voters(look, &self.view).into_iter().find(|index| self.survivors.contains(index));
+        // A member without a majority flags its messages, and then even a good link brings no contact.
+        let was_heard =
+            |index: usize| look.truth.last_heard(index, lost) >= Some(self.at - look.scenario.member_timeout);
+        if watcher.into_iter().chain(checker).any(|index| hears_it(index) && was_heard(index)) {
+            return Duration::ZERO;
+        }
+        look.scenario.member_timeout * (2_u32.pow((passed - 1).min(3)) - 1)
     }
 
     /// The start of the period whose faults can affect this removal: 2.5 T before the loss. Members

@@ -100,6 +100,15 @@ fn one_troubled_member_excuses_no_other() {
     }
 }
 
+/// m0 is the coordinator and watches m1, but has long stopped trusting its link to it.
+#[test]
+fn a_death_behind_a_cut_is_judged_later() {
+    let faults = vec![at(0, Fault::Cut { from: 1, to: 0 }), at(9, Fault::Down { host: 1 })];
+    let outcome = run(quick(4, 18, faults));
+    assert_eq!(tally(&outcome, IN_TIME).checked, 1);
+    assert!(outcome.metrics.detections.iter().any(|detection| detection.after > seconds(6)));
+}
+
 #[test]
 fn a_deadline_after_the_end_is_reported() {
     let outcome = run(scenario(5, 5, vec![at(2, Fault::Down { host: 3 })]));
