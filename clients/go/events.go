@@ -151,7 +151,8 @@ func (s *Events) skipReplay() {
 	if json.Unmarshal(s.pending.JSON, &fields) != nil {
 		return
 	}
-	if s.pending.IsGap() && fields.Restarted && fields.Me != s.source {
+	isOther := fields.Me != s.source && (s.source != "" || len(s.client.endpoints) > 1)
+	if s.pending.IsGap() && fields.Restarted && isOther {
 		s.lastID, s.lines = "", nil
 		s.hangUp()
 	}

@@ -64,8 +64,8 @@ leaving or cut off from the majority. --watch keeps its last list meanwhile.";
 #[derive(Args, Clone, Debug)]
 #[command(after_help = MEMBERS_EXAMPLES)]
 pub(crate) struct MembersArgs {
-    /// Show only members with this tag; if repeated, with all of them
-    #[arg(long, value_name = "KEY=VALUE", value_parser = values::tag)]
+    /// Show only members with all these tags, separated by commas
+    #[arg(long, value_name = "KEY=VALUE", value_delimiter = ',', value_parser = values::tag)]
     pub(crate) tag: Vec<(String, String)>,
     /// Leave out members that have stopped answering, unless none would remain
     #[arg(long)]

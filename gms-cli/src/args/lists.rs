@@ -17,7 +17,7 @@ pub(super) fn split(command: &mut Command) -> Vec<String> {
         return split_member(run);
     }
     match command {
-        Command::Members(args) => return joined_tags(&args.tag, "repeat --tag"),
+        Command::Members(args) => return joined_tags(&args.tag, "separate them by commas"),
         Command::Recover(args) => flatten(&mut args.lost),
         Command::Seeds(SeedsArgs {
             command: Some(SeedsCommand::Add(args) | SeedsCommand::Remove(args)),

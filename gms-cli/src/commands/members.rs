@@ -3,6 +3,7 @@
 mod program;
 mod selection;
 
+use std::cell::RefCell;
 use std::io::IsTerminal as _;
 
 use gms_api::client::{Client, Error, ErrorKind};
@@ -39,8 +40,17 @@ pub(crate) fn command(args: &MembersArgs) -> Result<Code, Failure> {
     }
     if !json && std::io::stdout().is_terminal() {
         // People also want the measurements, and a stale table with its note.
+        let last = RefCell::new(None::<String>);
         return watch(&member, false, || {
-            Ok(((), text(args, &member.ask(best_view)?).unwrap_or_else(|it| it.sentence)))
+            let mut last = last.borrow_mut();
+            let shown = match text(args, &member.ask(best_view)?) {
+                Ok(table) => last.insert(table).clone(),
+                Err(Failure { sentence, .. }) => match &*last {
+                    Some(table) => format!("{table}\nKeeping the last list: {sentence}"),
+                    None => sentence,
+                },
+            };
+            Ok(((), shown))
         });
     }
     let print = |members: &[Member]| output::line(&show(members, json, members_table));
@@ -77,8 +87,9 @@ fn text(args: &MembersArgs, view: &View) -> Result<String, Failure> {
 
 /// Whether the wanted members may just not have joined a new cluster yet.
 fn is_too_early(args: &MembersArgs, list: &MemberList, selected: &[Member]) -> bool {
+    let has_filter = !args.tag.is_empty() || args.list.name.is_some() || args.skip_failing;
     // A program would replace the whole list that it got from an earlier follower.
-    list.forming && (!args.program.is_empty() || (selected.is_empty() && !args.tag.is_empty()))
+    list.forming && (!args.program.is_empty() || (selected.is_empty() && has_filter))
 }
 
 /// Calls `deliver` with the selected members, and again whenever they change. Trouble goes to stderr.

@@ -28,7 +28,7 @@ mod guardian;
 mod launch;
 mod link;
 mod orphans;
-mod procfs;
+pub(crate) mod procfs;
 mod program;
 mod reach;
 mod run;

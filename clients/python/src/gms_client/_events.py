@@ -99,7 +99,8 @@ class Subscription(Worker):
                 fields = json.loads(data)
                 event = Event(fields["event"], fields.get("text") or "", fields)
                 source, self._source = self._source, fields.get("me")
-                if event.is_gap and fields.get("restarted") and source != self._source:
+                is_other = source != self._source if source else len(self._endpoints) > 1
+                if event.is_gap and fields.get("restarted") and is_other:
                     # Before 0.1.6, another member would now replay its past. Ask for the present instead.
                     self._gap, self._last_id = event, b""
                     return True

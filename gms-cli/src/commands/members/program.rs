@@ -29,11 +29,14 @@ pub(super) async fn run(line: &[OsString], lists: watch::Receiver<Vec<Member>>) 
     };
     let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
+    let is_under_nohup = guard::procfs::not_ignored(&[SignalKind::hangup().as_raw_value()]).is_empty();
+    let mut hangup = (!is_under_nohup).then(|| signal(SignalKind::hangup())).transpose().map_err(failed)?;
     // Dropping a run kills it. Otherwise it could overwrite the work of the next follower.
     tokio::select! {
         () = run_each(program, &line[1..], lists) => {}
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}
+        Some(()) = async { hangup.as_mut()?.recv().await } => {}
     }
     Ok(Code::Success)
 }

@@ -76,7 +76,7 @@ pub(super) fn has_ended(pid: Pid) -> bool {
 }
 
 /// Those of `signals` that this process does not ignore. Catching the others would undo `nohup` for the program.
-pub(super) fn not_ignored(signals: &[i32]) -> Vec<i32> {
+pub(crate) fn not_ignored(signals: &[i32]) -> Vec<i32> {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask =
         status.lines().find_map(|line| u128::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());

@@ -136,7 +136,8 @@ public final class Events implements AutoCloseable {
             JsonObject json = Text.parse(data);
             pending = new Event(json != null ? json : Text.parse("{\"event\": \"lagged\"}"));
             String sender = Text.string(pending.json, "me");
-            if (pending.isGap() && Text.flag(pending.json, "restarted") && !sender.equals(source)) {
+            boolean isOther = source.isEmpty() ? client.endpoints.size() > 1 : !sender.equals(source);
+            if (pending.isGap() && Text.flag(pending.json, "restarted") && isOther) {
                 // Before 0.1.6, another member would now replay its past. The gap waits for an id of the present.
                 lastId = "";
                 hangUp();
