@@ -1,7 +1,7 @@
 //! A client for a member's HTTP API. It keeps its connections for the requests about claims.
 
 mod blocking;
-mod changes;
+pub(crate) mod changes;
 mod claims;
 mod endpoint;
 mod error;
@@ -29,8 +29,6 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 pub use blocking::Blocking;
-#[doc(hidden)]
-pub use changes::ChangeSignal;
 pub use error::{Error, ErrorKind};
 pub use events::Events;
 pub use members::MemberWatch;

@@ -40,6 +40,8 @@ mod evidence;
 pub mod groups;
 mod health;
 mod history;
+#[doc(hidden)]
+pub mod internal;
 mod jobs;
 mod keys;
 mod members;

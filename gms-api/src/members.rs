@@ -41,23 +41,22 @@ pub struct MemberList {
     pub forming: bool,
 }
 
-impl MemberList {
-    /// Returns the view's list, or says why it is not current.
-    #[doc(hidden)]
-    pub fn of(view: &View) -> Result<Self, String> {
-        let why = match &view.state {
-            State::Member | State::Resting if view.stale != Some(true) => return Ok(Self::new(view)),
-            State::Joining => "has not joined a cluster yet (see gms seeds)",
-            State::Excluded => "was removed from its cluster (see gms status)",
-            State::Leaving => "is leaving its cluster",
-            State::Unknown(_) => "is in a state that this release does not know",
-            _ => "is cut off from the majority of the seeds (see gms status)",
-        };
-        Err(format!("{} {why}", view.me))
-    }
+/// Returns the view's list, or says why it is not current.
+pub fn current_list(view: &View) -> Result<MemberList, String> {
+    let why = match &view.state {
+        State::Member | State::Resting if view.stale != Some(true) => return Ok(MemberList::new(view)),
+        State::Joining => "has not joined a cluster yet (see gms seeds)",
+        State::Excluded => "was removed from its cluster (see gms status)",
+        State::Leaving => "is leaving its cluster",
+        State::Unknown(_) => "is in a state that this release does not know",
+        _ => "is cut off from the majority of the seeds (see gms status)",
+    };
+    Err(format!("{} {why}", view.me))
+}
 
+impl MemberList {
     fn new(view: &View) -> Self {
-        let facts: Vec<_> = view.members.iter().map(Member::without_measurements).collect();
+        let facts: Vec<_> = view.members.iter().map(without_measurements).collect();
         let mut hasher = DefaultHasher::new();
         serde_json::to_string(&facts).expect("all keys are text").hash(&mut hasher);
         Self {
@@ -69,17 +68,12 @@ impl MemberList {
             forming: view.state == State::Resting,
         }
     }
-
-    /// Says why a list that is forming has to wait.
-    #[doc(hidden)]
-    pub const FORMING: &str = "the cluster has just started, and members may still be joining";
 }
 
-impl Member {
-    /// Returns a copy without the numbers that change all the time.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn without_measurements(&self) -> Self {
-        Self { silent_for_ms: 0, rtt_us: None, loss_in: 0.0, loss_out: 0.0, ..self.clone() }
-    }
+/// Says why a list that is forming has to wait.
+pub const FORMING: &str = "the cluster has just started, and members may still be joining";
+
+/// Returns a copy without the numbers that change all the time.
+pub fn without_measurements(member: &Member) -> Member {
+    Member { silent_for_ms: 0, rtt_us: None, loss_in: 0.0, loss_out: 0.0, ..member.clone() }
 }

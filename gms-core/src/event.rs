@@ -21,13 +21,13 @@ use crate::view::{Change, View, ViewId};
 
 mod display;
 mod explain;
-mod status;
+pub(crate) mod status;
 mod view_change;
 mod warning;
 
 pub use explain::advice;
-#[doc(hidden)]
-pub use status::Delays;
+#[cfg(feature = "runtime")]
+pub(crate) use status::Delays;
 pub use status::{Lease, MemberRow, MemberStatus, SeedRow, State, Status};
 pub use view_change::{ExpelledMember, Removed, ViewChange};
 pub use warning::{SharedSeedName, Warning};

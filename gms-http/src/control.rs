@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use gms_core::clients::{ClaimRequest, StoppedTurn};
-use gms_core::event::{Delays, State, Status, StopReason, Warning};
+use gms_core::event::{State, Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
+use gms_core::internal::Delays;
 use gms_core::member::MemberId;
 use gms_core::metrics::Metrics;
 use gms_core::roles::{AnyOrder, Progress};
@@ -131,11 +132,11 @@ impl Control for Gms {
     }
 
     fn delays(&self) -> Option<Delays> {
-        Self::delays(self)
+        gms_core::internal::delays(self)
     }
 
     fn transport_name(&self) -> Option<&'static str> {
-        Some(Self::transport_name(self))
+        Some(gms_core::internal::transport_name(self))
     }
 
     fn quiet_members(&self) -> Vec<MemberId> {

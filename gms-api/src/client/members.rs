@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use super::changes::ChangeSignal;
 use super::{Client, Error, ErrorKind};
 use crate::MemberList;
+use crate::members::{FORMING, current_list};
 
 /// How long an address may take at first, if there are others. Each timeout doubles it.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(1);
@@ -112,7 +113,7 @@ impl MemberWatch {
                 self.timeout = time.saturating_mul(2);
             }
         })?;
-        let list = MemberList::of(&view).and_then(|list| {
+        let list = current_list(&view).and_then(|list| {
             let Some((last, confirmed)) = &self.last else { return Ok(list) };
             let leases_ended = confirmed.elapsed() / 2 > view.timing.member_timeout_ms.to_duration();
             check_successor(last, &list, leases_ended).map(|()| list)
@@ -131,7 +132,7 @@ fn check_successor(last: &MemberList, new: &MemberList, leases_ended: bool) -> R
     if new.forming && !is_same_cluster {
         let names: BTreeSet<_> = new.members.iter().map(|it| &it.name).collect();
         if !last.members.iter().all(|it| names.contains(&it.name)) {
-            return Err(MemberList::FORMING.into());
+            return Err(FORMING.into());
         }
     }
     Ok(())
@@ -147,7 +148,7 @@ mod tests {
     fn list(cluster: &str, token: u64, state: &str, names: &str) -> Result<MemberList, String> {
         let members: Vec<_> =
             names.chars().map(|name| json!({ "name": name, "silent_for_ms": token })).collect();
-        MemberList::of(&sample(
+        current_list(&sample(
             json!({ "cluster_id": cluster, "token": token, "state": state, "members": members }),
         ))
     }

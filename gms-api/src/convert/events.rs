@@ -187,7 +187,7 @@ fn changes(change: &ViewChange, removals: Vec<Removal>) -> Changes {
 /// The members of `view` that had other tags `before`.
 pub fn retagged(before: Option<&View>, view: &View) -> Vec<Retagged> {
     let Some(before) = before else { return Vec::new() };
-    view.records_apart_from(before)
+    gms_core::internal::records_apart_from(view, before)
         .filter(|new| before.member(&new.id).is_some_and(|old| old.tags != new.tags))
         .map(|new| Retagged { member: new.name.clone(), tags: new.tags.iter().cloned().collect() })
         .collect()

@@ -43,7 +43,7 @@ pub struct LocalState {
     /// The fingerprints of its cluster keys. It sends with the first.
     pub keys: Vec<String>,
     /// Its worst delays of the last day.
-    pub delays: Option<event::Delays>,
+    pub delays: Option<gms_core::internal::Delays>,
     now_ms: u64,
 }
 

@@ -7,6 +7,7 @@ use std::cell::RefCell;
 use std::io::IsTerminal as _;
 
 use gms_api::client::{Client, Error, ErrorKind};
+use gms_api::internal::{FORMING, current_list};
 use gms_api::{Member, MemberList, View};
 
 use super::watch::watch;
@@ -36,7 +37,7 @@ pub(crate) fn command(args: &MembersArgs) -> Result<Code, Failure> {
         let view = member.ask(best_view)?;
         output::line(&text(args, &view)?)?;
         // Exit code 6 tells scripts not to rely on what was printed.
-        return Ok(if MemberList::of(&view).is_ok() { Code::Success } else { Code::Isolated });
+        return Ok(if current_list(&view).is_ok() { Code::Success } else { Code::Isolated });
     }
     if !json && std::io::stdout().is_terminal() {
         // People also want the measurements, and a stale table with its note.
@@ -60,9 +61,9 @@ pub(crate) fn command(args: &MembersArgs) -> Result<Code, Failure> {
 /// Returns the first view with a current list, or else the first answer.
 async fn best_view(client: &Client) -> Result<View, Error> {
     let (first, all) = (client.view().await?, client.split());
-    if all.len() > 1 && MemberList::of(&first).is_err() {
+    if all.len() > 1 && current_list(&first).is_err() {
         for other in all {
-            if let Some(view) = other.view().await.ok().filter(|view| MemberList::of(view).is_ok()) {
+            if let Some(view) = other.view().await.ok().filter(|view| current_list(view).is_ok()) {
                 return Ok(view);
             }
         }
@@ -73,9 +74,9 @@ async fn best_view(client: &Client) -> Result<View, Error> {
 /// Formats the selected members. Fails where an empty list would only mean that they are unknown.
 fn text(args: &MembersArgs, view: &View) -> Result<String, Failure> {
     let members = select(args, &view.members, &[]);
-    let why = match MemberList::of(view) {
+    let why = match current_list(view) {
         Err(why) if view.members.is_empty() => why,
-        Ok(list) if is_too_early(args, &list, &members) => MemberList::FORMING.into(),
+        Ok(list) if is_too_early(args, &list, &members) => FORMING.into(),
         _ => {
             let table =
                 |members: &[Member], paint| members_table(members, paint) + &stale_note(view.stale, paint);
@@ -113,7 +114,7 @@ async fn follow(
                     }
                     continue;
                 }
-                MemberList::FORMING.to_owned()
+                FORMING.to_owned()
             }
             Err(Error { kind: ErrorKind::NotCurrent(why), .. }) => why,
             Err(error) if last.is_none() && trouble.is_none() && !waits_at_start(args, &error) => {

@@ -41,7 +41,7 @@ pub(super) fn is_selected(args: &Listing, member: &Member) -> bool {
 
 /// What counts as a change of the members: neither measurements, nor the views that locks make.
 fn member_facts(view: &View) -> (State, Vec<Member>) {
-    (view.state.clone(), view.members.iter().map(Member::without_measurements).collect())
+    (view.state.clone(), view.members.iter().map(gms_api::internal::without_measurements).collect())
 }
 
 #[cfg(test)]

@@ -2,7 +2,8 @@
 
 use std::io::IsTerminal as _;
 
-use gms_api::client::{Blocking, ChangeSignal};
+use gms_api::client::Blocking;
+use gms_api::internal::ChangeSignal;
 
 use crate::exit::{Code, Failure};
 use crate::output;

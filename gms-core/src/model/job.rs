@@ -64,8 +64,7 @@ pub struct RoleMark {
 
 impl RoleMark {
     /// Whether the job is a line of a crontab.
-    #[doc(hidden)]
-    pub const fn is_from_crontab(&self) -> bool {
+    pub(crate) const fn is_from_crontab(&self) -> bool {
         self.listing.is_some() || self.origin.is_some()
     }
 

@@ -409,14 +409,12 @@ impl Gms {
     }
 
     /// Returns the worst delays of the last day, or `None` until the member has had a lease.
-    #[doc(hidden)]
-    pub fn delays(&self) -> Option<Delays> {
+    pub(crate) fn delays(&self) -> Option<Delays> {
         self.inner.shared.counters.delays().worst(crate::clock::now())
     }
 
     /// Returns the name of the member's transport, such as `udp`.
-    #[doc(hidden)]
-    pub fn transport_name(&self) -> &'static str {
+    pub(crate) fn transport_name(&self) -> &'static str {
         self.inner.shared.transport.name()
     }
 

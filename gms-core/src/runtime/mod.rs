@@ -48,7 +48,7 @@ mod seat_watch;
 mod seeds;
 mod shared;
 mod shutdown;
-mod sources;
+pub(crate) mod sources;
 mod state_dir;
 mod stats;
 #[cfg(test)]
@@ -75,7 +75,6 @@ pub use network::{Network, NetworkError};
 #[doc(hidden)]
 pub use questions::{AskError, Question};
 pub use role::{JobError, JobResult, Reporter, Role, Shards};
-pub use sources::TwoSources;
 pub use stats::Stats;
 pub use turn::Turn;
 pub use watchdog::Watchdog;

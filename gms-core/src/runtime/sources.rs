@@ -22,7 +22,6 @@ use crate::runtime::interfaces::{Link, host_addresses};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A member's address that is not the source of its routes. Public only for `gms doctor`.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct TwoSources {
     own: SocketAddr,

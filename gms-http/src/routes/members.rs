@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt as _};
+use gms_api::internal::{FORMING, current_list};
 use gms_api::{Checked, Member, MemberAccepted, MemberList, MembersQuery, ReasonRequest, View, convert};
 use gms_core::event::{MemberRow, Status};
 use gms_core::member::MemberId;
@@ -31,9 +32,9 @@ pub(super) async fn list(call: Call<MembersQuery>) -> Result<MemberList, Problem
     let changes = stream::iter(call.app.control.watch_members()).flatten();
     let mut changes = changes.ready_chunks(CHANGES_MAX).chain(stream::pending()).boxed();
     loop {
-        let list = MemberList::of(&call.app.local_state().await?.view).map_err(|why| unknown(&why))?;
+        let list = current_list(&call.app.local_state().await?.view).map_err(|why| unknown(&why))?;
         if list.forming {
-            return Err(unknown(MemberList::FORMING));
+            return Err(unknown(FORMING));
         }
         if query.after.as_ref() != Some(&list.version) || Instant::now() >= end {
             return Ok(list);

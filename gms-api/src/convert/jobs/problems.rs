@@ -79,7 +79,7 @@ impl Problems {
             JobState::Orphaned => {
                 let last =
                     job.mark.as_ref().and_then(|it| Some(words::reason(it.cause?, it.last_owner.as_ref()?)));
-                let has_line = job.mark.as_ref().is_some_and(|mark| mark.is_from_crontab());
+                let has_line = job.mark.as_ref().is_some_and(internal::is_from_crontab);
                 let line = if has_line { " or correct its line" } else { "" };
                 ownerless(
                     &format!("{}no candidate is left", last.map(|last| last + ", and ").unwrap_or_default()),

@@ -2,6 +2,7 @@
 
 use gms_api::Member;
 use gms_api::convert::HEALTH_TAG;
+use gms_api::internal::without_measurements;
 
 use crate::args::MembersArgs;
 use crate::commands::view::is_selected;
@@ -32,7 +33,7 @@ pub(super) fn select(args: &MembersArgs, members: &[Member], last: &[Member]) ->
 pub(super) fn is_same(args: &MembersArgs, old: &[Member], new: &[Member]) -> bool {
     let is_same_member = |(old, new): (&Member, &Member)| {
         if args.program.is_empty() {
-            return old.without_measurements() == new.without_measurements();
+            return without_measurements(old) == without_measurements(new);
         }
         // Another watcher or coordinator is no reason to reload a balancer. The id covers name and address.
         (&old.id, &old.tags, old.drains) == (&new.id, &new.tags, new.drains)

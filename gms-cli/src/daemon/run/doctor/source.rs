@@ -5,7 +5,7 @@
 
 use std::net::SocketAddr;
 
-use gms_core::runtime::TwoSources;
+use gms_core::internal::TwoSources;
 
 use super::ask::{Question, ask};
 use super::here::Here;

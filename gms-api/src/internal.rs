@@ -1,0 +1,5 @@
+//! What only the project's own crates may use. Any release may change or remove it.
+
+#[cfg(feature = "client")]
+pub use crate::client::changes::ChangeSignal;
+pub use crate::members::{FORMING, current_list, without_measurements};
