@@ -23,6 +23,11 @@ pub fn answers_surveys(view: &View, member: &Member) -> bool {
     member.is_capable(Capability::Surveys) && view.has(Feature::Notes)
 }
 
+/// Whether a member connects to another one that asks it to.
+pub fn connects_back(member: &Member) -> bool {
+    member.is_capable(Capability::ConnectsBack)
+}
+
 /// Whether a job's state comes from a line of a crontab.
 pub const fn is_from_crontab(mark: &RoleMark) -> bool {
     mark.is_from_crontab()

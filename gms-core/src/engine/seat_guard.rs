@@ -34,7 +34,7 @@ impl Engine {
         seat.is_some() && *seat != self.seat_guard.seat && self.node.view().is_some() && !self.has_moved()
     }
 
-    pub(super) fn note_seat(&mut self) {
+    pub(crate) fn note_seat(&mut self) {
         if self.has_new_seat() {
             self.seat_guard.seat.clone_from(&self.node.me().seat);
         }

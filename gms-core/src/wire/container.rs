@@ -19,13 +19,16 @@ pub(crate) enum Capability {
     Surveys = 1,
     /// It expects no heartbeats from a new, distant peer at first.
     PhaseIn = 2,
+    /// It connects to a member that wants to know whether its TCP port is open.
+    ConnectsBack = 4,
 }
 
 /// Returns the container of this build's records.
 //= docs/protocol.md#wr-31
 pub(crate) fn of_this_build() -> (u8, Vec<u8>) {
     let mut bytes = Vec::new();
-    write_field(&mut bytes, CAPABILITIES, Some(Capability::Surveys as u64 | Capability::PhaseIn as u64));
+    let bits = Capability::Surveys as u64 | Capability::PhaseIn as u64 | Capability::ConnectsBack as u64;
+    write_field(&mut bytes, CAPABILITIES, Some(bits));
     (CONTAINER, bytes)
 }
 
@@ -35,6 +38,7 @@ pub(crate) fn has(extensions: &[(u8, Vec<u8>)], build: &str, capability: Capabil
     let bits = fields.find(|(tag, _)| *tag == CAPABILITIES).and_then(|(_, field)| value_of::<u64>(field));
     match (bits, capability) {
         (Some(bits), _) => bits & capability as u64 != 0,
+        (None, Capability::ConnectsBack) => false,
         // Release 0.1.5 can do both, but only its name says so.
         (None, Capability::Surveys | Capability::PhaseIn) => {
             build.split(['.', '-', '+']).map_while(|part| part.parse::<u32>().ok()).ge([0, 1, 5])
@@ -49,7 +53,7 @@ mod tests {
     #[test]
     //= docs/protocol.md#wr-31
     fn bits_override_the_name_of_a_build() {
-        assert_eq!(of_this_build(), (8, vec![1, 1, 3]));
+        assert_eq!(of_this_build(), (8, vec![1, 1, 7]));
         for (container, build, expected) in [
             (&[1, 1, 3][..], "nightly", [true, true]),
             (&[99, 2, 0, 0, 1, 1, 0x42], "0.2.0", [false, true]),

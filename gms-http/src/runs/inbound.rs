@@ -39,8 +39,7 @@ impl RunKeeper {
         let Some(view) = self.control.view() else { return Inbound::default() };
         let mut others: Vec<_> = view.records().filter(|it| it.name != self.name).collect();
         // Older releases ignore the question.
-        others
-            .retain(|it| it.build.split(['.', '-', '+']).map_while(|n| n.parse::<u32>().ok()).ge([0, 1, 6]));
+        others.retain(|it| gms_core::internal::connects_back(it));
         others.sort_by_key(|it| !view.is_holder(&it.id));
         let mut asking = JoinSet::new();
         for other in others.into_iter().take(ASKED_MAX) {

@@ -226,6 +226,8 @@ impl Driver {
         {
             self.move_to(now, endpoint);
         }
+        // The address may change for another reason before the next timeout.
+        self.engine.note_seat();
     }
 
     /// Whether the member reaches a majority. `Resting` is a new cluster's startup grace period.

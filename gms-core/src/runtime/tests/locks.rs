@@ -73,7 +73,10 @@ async fn used_and_cancelled_locks_leave_no_trace() {
         }
     }
     until(&m1, |view| {
-        view.roles().is_empty() && view.records().all(|m| m.roles.is_empty() && m.extensions.is_empty())
+        view.roles().is_empty()
+            && view
+                .records()
+                .all(|m| m.roles.is_empty() && m.extensions == [crate::wire::container::of_this_build()])
     })
     .await;
     m1.set_tags(vec![("zone".into(), "a".into())]).await.unwrap();

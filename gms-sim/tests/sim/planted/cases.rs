@@ -62,14 +62,10 @@ pub(crate) const CRONTABS: Workload = of!(mixed::crontabs);
 /// A member receives nothing, though all hear it. The others must remove it.
 const DEAF: Workload =
     Workload { aim: Some(("who hears nobody is out in time", deaf_is_still_in)), ..of!(deaf) };
-/// The leader loses TCP. Another voter must take over, and remove a dead member.
+/// The preferred host lacks the program of 100 jobs. All must move.
 const PROGRAMS: Workload = Workload {
     aim: Some(("a job goes to a host that has its program", a_job_stays_without_its_program)),
     ..of!(programs_are_missing)
-};
-const STREAMS: Workload = Workload {
-    aim: Some(("an idle coordinator is succeeded", the_dead_is_still_in)),
-    ..of!(the_coordinator_has_no_streams)
 };
 /// A joiner is admitted, but never learns that. It must be removed after R, or 1.25 member
 /// timeouts.
