@@ -53,8 +53,8 @@ impl From<CommandError> for Problem {
                 Self::not_found("the member left the view in this moment: ask GET /v1/view who is in it")
             }
             CommandError::NotNow => Self::conflict(
-                "this member can't do that now, since it is not in a view, isolated or leaving: ask another member, \
-                 or try again when GET /readyz answers 200",
+                "this member can't do that now, since it is not in a view, isolated or leaving, or hears too few \
+                 members: ask another member, or try again when GET /readyz answers 200",
             ),
             CommandError::Needed => Self::conflict(
                 "the cluster needs this member for a majority of its seeds: first start a seed that is down (gms seeds \

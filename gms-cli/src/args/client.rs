@@ -65,7 +65,7 @@ leaving or cut off from the majority. --watch keeps its last list meanwhile.";
 #[command(after_help = MEMBERS_EXAMPLES)]
 pub(crate) struct MembersArgs {
     /// Show only members with all these tags, separated by commas
-    #[arg(long, value_name = "KEY=VALUE", value_delimiter = ',', value_parser = values::tag)]
+    #[arg(long, value_name = "KEY=VALUE", value_delimiter = ',', value_parser = |text: &str| values::tag(text.trim_start()))]
     pub(crate) tag: Vec<(String, String)>,
     /// Leave out members that have stopped answering, unless none would remain
     #[arg(long)]
