@@ -22,7 +22,7 @@ use job::{JOB, Job};
 
 /// The prefix of every role name that a client asks for.
 pub(crate) const PREFIX: &str = "client-";
-/// How many shards clients share.
+/// The number of *shards*: a group of locks that the cluster spreads evenly over the clients.
 const SHARDS: u16 = 12;
 
 /// What a client asks for. All clients compete for the same role, lock and shards.
@@ -69,6 +69,7 @@ struct Turn {
     done_at: Timestamp,
     /// The turn's index in the list of all `Work`, once work has begun.
     work: Option<usize>,
+    /// Lets the client release the lock through any member, if its own has died.
     secret: Option<TurnSecret>,
 }
 

@@ -11,8 +11,9 @@ use gms_core::Timestamp;
 
 /// The largest drift that the protocol tolerates, in parts per million.
 ///
-/// A lease lasts for the member timeout T, and a removal needs a silence of R = 1.25 T. With drift
-/// ρ, the lease ends first if `R (1 - ρ) ≥ T (1 + ρ)` (p-5 in `docs/protocol.md`).
+/// A member's right to act (its lease) lasts for the member timeout T, and a removal needs a
+/// silence of R = 1.25 T. With drift ρ, the lease ends first if `R (1 - ρ) ≥ T (1 + ρ)` (p-5 in
+/// `docs/protocol.md`).
 pub(crate) const DRIFT_PPM_MAX: i32 = 100_000;
 /// Parts per million in one.
 const MILLION: i128 = 1_000_000;

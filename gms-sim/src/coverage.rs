@@ -13,10 +13,10 @@ use serde::Serialize;
 
 pub use exemption::Exemption;
 
-/// The name of the invariant that judges how soon a dead member is removed.
+/// The name, as reports print it, of the invariant that a dead member is removed by its deadline.
 pub(crate) const REMOVAL_DEADLINE: &str = "who dies is out in time";
 /// A batch of random runs must check that deadline for half of its deaths, if it has at least this
-/// many. A smaller batch could fall short by chance. About 150 runs produce this number.
+/// many. A smaller batch could fall short by chance. About 200 runs produce this number.
 const DEATHS_MIN: u64 = 3_000;
 
 /// The counts of one invariant. A *case* is whatever it checks: a membership change, a failed
@@ -75,7 +75,8 @@ impl Coverage {
         }
     }
 
-    /// For how many deaths the deadline of the removal was judged, and how many deaths there were.
+    /// Returns the number of deaths whose removal deadline was checked, and the number of all
+    /// deaths.
     ///
     /// Members that fail at one instant count once. One that is back by its deadline has not died.
     pub fn judged_deaths(&self) -> (u64, u64) {

@@ -15,19 +15,25 @@ use crate::scenario::{Fault, JobCommand, JobLine, Via};
 #[strum(serialize_all = "kebab-case")]
 pub(crate) enum Situation {
     SeveralJobs,
+    /// A job without a schedule ran.
     Service,
     HungRun,
     TimedOutRun,
     RetriedRun,
     ManualRun,
+    /// An on-failure hook reported a failure.
     Notice,
     Reload,
+    /// A run left work in the background, which was killed.
     KilledWork,
+    /// A job was paused because the hosts' crontabs disagree about it.
     HeldJob,
     UnequalFiles,
     UnequalDisks,
     UnequalVersions,
+    /// One request renewed all of a host's job locks.
     SharedRenewal,
+    /// A client released a lock by presenting the secret that came with it.
     ReleaseBySecret,
 }
 

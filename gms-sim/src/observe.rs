@@ -66,7 +66,8 @@ impl<'a> Look<'a> {
         self.processes.iter().filter(|process| process.is_up()).filter_map(Process::view)
     }
 
-    /// Whether the member on `host` can grant roles to clients: it has a lease and is not draining.
+    /// Whether the member on `host` can grant locks to clients: a majority backs it (it has a
+    /// lease), and it is not draining.
     pub(crate) fn serves(&self, host: Host) -> bool {
         self.processes.iter().any(|it| it.host == host && it.may_act(self.now) && !it.engine.setup().drains)
     }

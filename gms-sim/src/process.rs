@@ -50,8 +50,11 @@ pub(crate) enum Running {
 #[derive(Debug)]
 pub(crate) enum Arrival {
     Datagram { from: SocketAddr, at: Timestamp, bytes: Vec<u8> },
+    // A message on a TCP stream.
     Frame { from: usize, bytes: Vec<u8> },
+    // A liveness probe on a new connection.
     Check { from: usize, handle: CheckHandle, request: CheckRequest },
+    // A peer opens a *watch*: an idle connection whose closing tells it of this process's death.
     Handshake { from: usize, watch: WatchId },
     WatchEnded { watch: WatchId, report: WatchReport },
     Result(Box<Input>),
@@ -70,6 +73,7 @@ pub struct Process {
     pub(crate) engine: Engine,
     pub(crate) member: Member,
     pub(crate) host: Host,
+    /// The offset of its port from the default port.
     pub(crate) slot: u16,
     pub(crate) clock: Clock,
     pub(crate) started_at: Timestamp,

@@ -68,6 +68,8 @@ impl Client {
         if let Some(status) = ended.filter(|_| !self.is_killed) {
             self.judge_exit(status, report);
         }
+        // The first `Hit` is for the client itself. The others are for its watchdogs and its
+        // program.
         let keeps_down =
             |fault: &Fault| matches!(fault, Fault::Client(at, [Hit::Kill, ..]) if *at == self.place);
         if self.is_running() || now() < self.start_at || faults.iter().any(|(_, fault)| keeps_down(fault)) {

@@ -51,6 +51,7 @@ impl Conditions<'_> {
 
     /// Whether a fault hits the client at this place, or its connection to the members.
     pub(super) fn is_client_hit(&self, place: usize) -> bool {
+        // The first `Hit` is the signal for the client's main process.
         self.has(|fault| matches!(fault, Fault::Client(at, [Hit::Kill | Hit::Stop, ..]) | Fault::Path(at, _) if *at == place))
     }
 
@@ -69,12 +70,15 @@ impl Conditions<'_> {
     /// Whether a fault has signalled this host's processes, or told its member to give up the job.
     pub(super) fn is_hit(&self, place: usize) -> bool {
         self.has(|fault| match fault {
+            // The signal reached none of the four: the member, its two watchdogs and the job's
+            // program.
             Fault::Signal(_, hits) if *hits == [Hit::Nothing; 4] => false,
             _ => fault.target() == Some(place) || fault.ends(place),
         })
     }
 
     fn is_with_majority(&self, place: usize, seeds: usize) -> bool {
+        // Try each majority of the voters, as a bit mask.
         let mut majorities = (0_usize..1 << seeds).filter(|bits| bits.count_ones() as usize > seeds / 2);
         majorities.any(|bits| {
             let group = || (0..seeds).filter(move |seed| bits >> seed & 1 == 1).chain([place]);

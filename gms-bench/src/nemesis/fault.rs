@@ -40,6 +40,7 @@ pub struct Step {
 pub enum Fault {
     /// Kills or freezes any of a host's member, its two watchdog processes and the job's program. A
     /// killed member restarts when the fault ends.
+    /// The array has one entry for each of the four, in that order.
     Signal(usize, [Hit; 4]),
     /// Kills everything on these hosts. They start again when the fault ends.
     Restart(Vec<usize>),

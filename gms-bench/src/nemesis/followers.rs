@@ -1,4 +1,5 @@
-//! Runs a follower of the member list of each kind on each of the nemesis's hosts.
+//! Runs *followers*, programs that subscribe to the member list, during fault injection. Each host
+//! has one for each way to subscribe.
 //!
 //! A follower appends every list that it gets to its own file, as a line of JSON. No fault hits it
 //! directly, and it is never restarted: it must outlive whatever happens to its member.
@@ -25,8 +26,11 @@ const WITH_FALLBACK: [usize; 2] = [1, 3];
 #[derive(Clone, Copy, PartialEq, Eq, Debug, strum::Display, strum::EnumIter)]
 #[strum(serialize_all = "lowercase")]
 enum Kind {
+    /// The output of `gms members --watch`.
     Command,
+    /// A program that `gms members --watch` runs for each list.
     Program,
+    /// A script that the member runs for each event.
     Hook,
     Http,
     Rust,

@@ -70,6 +70,8 @@ impl Record {
             (false, true) => (Check::OwnerAfterHealing, INTACT),
             (false, false) => (Check::RecoveryAfterHealing, RECOVERING),
         };
+        // The array is [member, outer watchdog, inner watchdog, program]. A watchdog is a
+        // *guardian*.
         let hangs = |fault: &Fault| matches!(fault, Fault::Signal(_, [Hit::Nothing, below @ ..]) if below.contains(&Hit::Stop));
         let limit = if now.has(hangs) {
             Err("a running member's program or guardian was frozen")

@@ -1,4 +1,5 @@
-//! Generates the nemesis's rounds: random faults, with their start and end times.
+//! Generates the test cases (*rounds*) of the fault injector: random faults, with their start and
+//! end times. They hit five hosts that compete for one job, which only its *owner* may run.
 //!
 //! A round depends only on the random seed and its number, so it can be repeated without the
 //! earlier ones. Faults favour the job's owner, and often begin while the cluster is still handling
@@ -14,12 +15,13 @@ use super::conditions::MILD_LOSS;
 use super::{Claim, Fault, HOSTS, Links, PROXIED, PathFault, Round, Route, SEEDS, Step, Worker, Workload};
 use crate::harness::{Hit, supervisor_hits};
 
-/// The number of rounds in an *era*. Leaks show only in long-lived processes, so one voter is
-/// spared from kills for most of each era.
+/// The number of rounds in an *era*. Memory leaks show only in long-lived processes, so one voter
+/// is spared from kills for most of each era.
 const ERA: u64 = 240;
 /// The number of rounds at the start of an era in which any member may be killed.
 const UNSPARED: u64 = 60;
 
+/// Generates a round in which the cluster's members run the job themselves.
 pub(super) fn draw(seed: u64, number: u64) -> Round {
     let mut dice = Dice::new(seed, number);
     Round { number, owner: dice.owner, workload: None, steps: dice.steps() }
@@ -30,21 +32,26 @@ pub(super) fn draw(seed: u64, number: u64) -> Round {
 pub(super) fn draw_with_clients(seed: u64, number: u64) -> Round {
     let mut dice = Dice::new(seed, number);
     let (owner, workload) = (dice.owner, dice.workload());
+    // A client gets the job through a member. Aim the cluster faults at the owner's first member.
     dice.owner = workload.members(owner)[0];
     let mut steps = match dice.rng.u8(..4) {
         0 => Vec::new(),
         1 => {
+            // Kill or freeze that member. A member that must not be killed is only frozen.
             let hit =
                 if dice.spared == Some(dice.owner) { Hit::Stop } else { dice.pick(&[Hit::Kill, Hit::Stop]) };
             vec![dice.step(Fault::Signal(dice.owner, [hit; 4]), 0.0)]
         }
         _ => dice.steps(),
     };
-    // These members run no program, so drop the signals that would hit only a program or its
-    // watchdogs.
+    // A signal's array says what happens to [member, outer watchdog, inner watchdog, job program].
+    // Here only the member exists, so drop the signals that spare it.
     steps.retain(|step| !matches!(step.fault, Fault::Signal(_, [Hit::Nothing, ..])));
+    // Add up to two client faults, and at least one if the round is empty. The first hits the
+    // owner.
     for index in 0..dice.rng.usize(usize::from(steps.is_empty())..=2) {
         let place = if index == 0 { owner } else { dice.rng.usize(..HOSTS) };
+        // Negative times become 0, so half of these faults begin with the round.
         let (fault, from) = (dice.client_fault(place, &workload), dice.time(-1.0, 1.0).max(0.0));
         if !steps.iter().any(|step| conflict(&step.fault, &fault)) {
             steps.push(dice.step(fault, from));

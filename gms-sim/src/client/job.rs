@@ -11,7 +11,7 @@ use gms_core::Timestamp;
 use gms_core::roles::Progress;
 use gms_core::wire::WireVersion;
 
-/// The name of the job's role.
+/// The name of the job's *role*: the distributed lock that a client must hold to run it.
 pub(crate) const JOB: &str = "client-job";
 /// The first wire version that has schedules.
 pub(crate) const SCHEDULES_SINCE: WireVersion = WireVersion(2);

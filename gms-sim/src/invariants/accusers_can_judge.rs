@@ -36,6 +36,7 @@ impl AccusersCanJudge {
         let Some(fell_silent) = self.tally.admit(heard(accused).ok_or(Exemption::Unobserved)) else {
             return Ok(());
         };
+        // `view` is the member list, and `Seats` counts votes: is the accuser a majority by itself?
         let is_alone = view.len() <= 2 || Seats::of(view, |id| *id == me.id).are_majority();
         let others = view.records().map(|m| m.id).filter(|id| *id != me.id && id != accused);
         let newest = others.filter_map(|id| heard(&id)).max();

@@ -52,6 +52,7 @@ impl Connected {
 }
 
 /// The processes that vote in `view`: the coordinator, then its successors in their order.
+/// A *view* is one version of the member list, and its `office` is that order of succession.
 pub(super) fn voters(look: Look<'_>, view: &View) -> Vec<usize> {
     view.office().filter_map(|member| look.process_of(&member.id)).collect()
 }

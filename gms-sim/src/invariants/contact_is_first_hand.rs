@@ -38,6 +38,8 @@ impl ContactIsFirstHand {
     /// Updates which peers owe process `by` heartbeats in its new view (member list).
     fn installed(&mut self, look: Look<'_>, by: usize, view: &View) {
         let process = &look.processes[by];
+        // A `place` is an index in the member list. `None` means that all peers send heartbeats
+        // here.
         let senders = view.place(&process.member().id).and_then(|me| reach::senders(view, me));
         // If connections need handshakes, members open them gradually. Only heartbeats from and to
         // voters then start with the view.

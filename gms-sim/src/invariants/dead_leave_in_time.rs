@@ -63,6 +63,7 @@ mod tests {
 
     #[test]
     fn only_a_lost_coordinator_restarts_the_deadline() {
+        // The second failure hits the leader (0) or the voter that is next in line (1).
         for (place_in_office, tenths) in [(0, 21), (1, 16)] {
             let mut world = formed(5);
             let seed = view(&world).office().nth(place_in_office).unwrap().id;

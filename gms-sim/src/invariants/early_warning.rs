@@ -1,7 +1,9 @@
-//! Invariant: members report a lost peer as *quiet* in time, and a healthy one never.
+//! Invariant: members warn of a failed peer in time, and never of a healthy one.
 //!
-//! The early warning (fd-36 in `docs/protocol.md`) is each member's own advice to its application.
-//! It needs no majority, so each pair of an *observer* and a peer is judged by itself:
+//! When a peer's heartbeat is late, a member (the *observer*) pings it. If no reply comes, it tells
+//! its application that the peer is *quiet*. This removes nobody and needs no majority (fd-36 in
+//! `docs/protocol.md`). A peer is *lost* if it has crashed, frozen or dropped off the network. For
+//! each observer and peer:
 //!
 //! - A lost peer is quiet or removed within 1.5 heartbeat intervals, if the observer still hears
 //!   another member. In a cluster of more than 32, it may take 3.5.
@@ -34,9 +36,9 @@ const PATIENCE_MIN: Duration = Duration::from_millis(50);
 /// The round trips that a deadline allows: two, and room for the tails of delays.
 const TRIPS: u32 = 6;
 
-/// The requests to living peers that a member can afford in each heartbeat interval.
+/// Pings (heartbeat requests) are rate limited. This many may go to live peers in each interval.
 const REQUESTS: u32 = 4;
-/// A member that has spent the requests of this many intervals in advance may warn later.
+/// A member that has used up this many intervals' worth of pings in advance may warn late.
 const BUDGET_INTERVALS: u32 = 7;
 
 /// The process indices of an observer and its peer.
@@ -50,13 +52,14 @@ pub(crate) struct WarningsAreRight {
     /// The warnings that must come: the deadline, the pair and the time of the loss.
     awaited: BTreeSet<(Timestamp, Pair, Timestamp)>,
     losses_seen: usize,
-    /// Until when each observer has spent its budget of requests.
+    /// Each observer's rate limiter: the time at which its budget of pings is full again.
     spent_until: BTreeMap<usize, Timestamp>,
     /// The hosts that have ever been off the network.
     were_offline: BTreeSet<Host>,
     tally: Tally,
 }
 
+// `Observer` is the simulator's hook for invariants. `look` shows the true state of the run.
 impl Observer for WarningsAreRight {
     reported_as!("early warnings are timely and true");
 
@@ -64,6 +67,7 @@ impl Observer for WarningsAreRight {
         if let Fault::Down { host } | Fault::Suspend { host, .. } = fault {
             self.were_offline.insert(*host);
         }
+        // Start the deadlines for the failures that this injected fault has caused.
         for loss in &look.truth.losses()[self.losses_seen..] {
             self.losses_seen += 1;
             self.await_warnings(look, loss);

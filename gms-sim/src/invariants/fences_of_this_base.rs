@@ -30,6 +30,8 @@ impl FencesOfThisBase {
         for removed in change.crashed.iter().filter(|c| c.evidence.verdict == Verdict::Silent) {
             self.tally.check();
             let subject = removed.member;
+            // Each removal lists its voters (`fenced_by`) and the member that probed the suspect
+            // (`checker`).
             let voters = removed.evidence.fenced_by.iter().filter(|id| **id != removed.evidence.checker);
             let mut missing =
                 voters.filter(|id| !self.granted.contains_key(&(cluster, change.base, subject, **id)));

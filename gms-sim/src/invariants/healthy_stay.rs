@@ -52,6 +52,7 @@ impl HealthyStay {
                 let since = hearer.and_then(|by| look.truth.heard_steadily_since(by, process, look.now));
                 since.is_some_and(|since| since <= steady_from)
             };
+            // Count the votes (seats) of the members that kept hearing it.
             let seats = Seats::of(base, heard);
             let is_heard_by_few = !seats.are_majority() && base.records().any(|member| heard(&member.id));
             self.tally.admit(Exemption::HeardByMinority.when(is_heard_by_few));

@@ -63,6 +63,7 @@ pub(super) fn lease_beyond(limit: Timestamp, of: &Process, out: Out, tally: &mut
     // here or by another cluster.
     let is_out = of.view().is_some_and(|view| view.cluster() == out.0 && view.id() < out.1);
     let is_late = is_out && of.claims_lease_beyond(limit);
+    // A process whose clock stood still can't know that its lease is over, and is excused.
     tally.admit(if is_late { of.knows_the_time() } else { Ok(()) })?;
     is_late.then(|| of.lease_until())
 }

@@ -47,6 +47,7 @@ impl LeaversLeaveLast {
                     || look.processes[process].node().view_in_place().is_some_and(has)
             })
         };
+        // Count the votes (seats) of the members that have the new view.
         let seats = Seats::of(next, holds);
         if seats.are_majority() {
             return Ok(());

@@ -6,8 +6,8 @@
 //!
 //! - A crash shows at once through refused connections, and its removal does not wait for hosts
 //!   that are only silent. So the check is skipped if a proxy or the network hides a crash.
-//! - A view that admits a joiner or updates a member's record also carries the removals that are
-//!   ready. Such views don't count as a split.
+//! - A view that admits a joiner or updates a member's metadata (its *record*) also carries the
+//!   removals that are ready. Such views don't count as a split.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,6 +51,7 @@ impl LostTogether {
         let is_for_them = |id: &&ViewId| !self.is_made_anyway(group.view.cluster(), **id);
         let is_split_by_others = || by.len() > 1 && by.iter().filter(is_for_them).count() <= 1;
         let applies = self.applies(look, group).and_then(|()| Exemption::Churn.when(is_split_by_others()));
+        // `admit` counts the case, and returns `None` if there is a reason to skip it.
         if self.tally.admit(applies).is_none() || by.len() <= 1 {
             return Ok(());
         }
@@ -59,12 +60,15 @@ impl LostTogether {
 
     /// Exempts a group unless all of its failures show at once, or all show only by silence.
     fn applies(&self, look: Look<'_>, group: &Group) -> Result<(), Exemption> {
-        // The promise holds only if no other fault or change came in between.
+        // Skip the check if another fault or change came in between. The returned list of survivors
+        // (witnesses) is not needed here.
         group.undisturbed_witnesses(look)?;
+        // A new process on a failed member's host can reveal that one failure early.
         Exemption::Churn.when(group.is_replaced(look))?;
         let lost = || group.lost.iter().map(|index| &look.processes[*index]);
-        // A proxy accepts connections for a dead process. Where a firewall drops TCP, only ICMP
-        // errors show the crash, and the host may have used up its rate limit for those.
+        // A proxy accepts connections for a dead process. Where a firewall drops TCP
+        // (`drops_watches`), only ICMP errors show the crash, and the host may have used up its
+        // rate limit for those.
         let hides = |host: &HostState| host.proxy.is_some() || host.drops_watches && !group.had_errors_left;
         let is_hidden = |host| {
             self.went_down.get(&host).is_some_and(|at| *at >= group.at)
@@ -74,7 +78,7 @@ impl LostTogether {
         Exemption::NoSign.when(lost().any(|process| !process.is_alive && is_hidden(process.host())))
     }
 
-    /// Whether a view also admits a joiner or updates a record, which members with shards do often.
+    /// Whether a view was needed anyway, to admit a joiner or to update a member's metadata.
     fn is_made_anyway(&self, cluster: ClusterId, id: ViewId) -> bool {
         let view = |number| self.views.get(cluster.tag(), ViewId(number));
         let Some((before, view)) = view(id.0.saturating_sub(1)).zip(view(id.0)) else { return false };

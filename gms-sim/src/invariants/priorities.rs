@@ -19,6 +19,7 @@ use super::progress::quiet_since;
 /// Checks each *view*, a version of the members and role owners, when it is first installed.
 #[derive(Debug, Default)]
 pub(crate) struct BestCandidateOwns {
+    /// The fencing token of the newest view that was checked. Each view has a larger one.
     seen: Token,
     /// The role as the view before had it.
     before: Option<Role>,
@@ -43,6 +44,7 @@ impl Observer for BestCandidateOwns {
             return Ok(());
         };
         let (all, name, is_new) = (view.candidacies(JOB), view.name_of(&owner), role.since == view.id());
+        // Each candidate is a member `m`, and what one of its clients `said` about itself.
         let mut fit = all.iter().filter(|(m, said)| !m.drains && said.report.unfit.is_none());
         let own = fit.clone().filter(|(m, _)| m.id == owner).map(|(_, said)| said.priority).max();
         let Some(own) = own else {

@@ -29,7 +29,8 @@ const LOOKS_PER_TIMEOUT: u32 = 4;
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     next_look: Timestamp,
-    /// The token of the newest view at any live member, and when it was first seen.
+    /// The fencing token (version) of the newest view at any live member, and when it was first
+    /// seen.
     newest: (Token, Timestamp),
     tally: Tally,
 }
@@ -48,6 +49,8 @@ impl Observer for Progress {
         }
         let conditions = &look.truth.conditions;
         let seeds = Vec::from_iter(look.truth.seeds.names().iter().map(seed_host));
+        // The deadline counts from the last fault (`quiet`). *Fair* means good links and enough CPU
+        // time.
         let case = conditions
             .were_fair_among(&seeds, look.now)
             .and_then(|()| has_majority_since(look))

@@ -50,6 +50,7 @@ impl RemovalsExplained {
             return Err(format!("the checker had not heard it for {:?} only", evidence.silent_for));
         }
         let granted = |id: &MemberId| id != subject && evidence.fenced_by.contains(id);
+        // Count the votes (seats) for the removal.
         let seats = Seats::of(base, granted);
         if seats.are_majority() { Ok(()) } else { Err(format!("{seats} voted for it")) }
     }
@@ -59,6 +60,7 @@ impl RemovalsExplained {
 /// suspect, or from a *verifier* that probed it for the checker. A cluster of two needs only one.
 fn is_proven(base: &View, subject: &MemberId, evidence: &Evidence) -> Result<(), String> {
     let is_other = |id: &MemberId| id != subject;
+    // The probe reached a process that has another id, or is in another cluster.
     let met = match evidence.probe {
         Some(ProbeOutcome::Other(id)) => is_other(&id),
         Some(ProbeOutcome::Elsewhere) => true,

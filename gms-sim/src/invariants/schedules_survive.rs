@@ -63,6 +63,7 @@ impl Observer for SchedulesSurvive {
             self.foundings.push(look.now);
         }
         self.lacked_memos |= view.wire_version() < MEMOS_SINCE;
+        // The mark is the job's entry in the replicated state (the view).
         let mark = view.role_mark(JOB).unwrap_or_default();
         let Some((schedule, progress)) = mark.schedule.zip(mark.progress) else { return Ok(()) };
         if self.newest.as_ref().is_none_or(|old| old.progress.version <= progress.version) {

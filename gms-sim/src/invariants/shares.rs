@@ -1,8 +1,9 @@
 //! Invariant: in a stable cluster, the members' numbers of shards differ by at most one.
 //!
-//! Each shard has one owner, which the *view* (the agreed member list) names. Rebalancing after a
-//! join or a failure takes time, so only an imbalance that lasts is a violation (ro-9 in
-//! `docs/protocol.md`). T is the member timeout.
+//! A *shard* is one of a group of locks, with which an application splits its work. Each has one
+//! owner, which the *view* (the agreed member list) names. Rebalancing after a join or a failure
+//! takes time, so only an imbalance that lasts is a violation (ro-9 in `docs/protocol.md`). T is
+//! the member timeout.
 
 use std::collections::BTreeMap;
 
@@ -59,6 +60,7 @@ fn is_even(view: &View) -> bool {
 fn shares(view: &View) -> BTreeMap<&str, usize> {
     let mut shares: BTreeMap<&str, usize> =
         view.members().iter().map(|m| (m.member.name.as_str(), 0)).collect();
+    // The view lists all locks as *roles*. A shard's name is its group, a slash and its number.
     let shards = view.roles().iter().filter(|role| role.name.starts_with(SHARDS) && role.name.contains('/'));
     let owners = shards.filter_map(|role| view.member(&role.member()?));
     owners.for_each(|owner| *shares.entry(owner.name.as_str()).or_default() += 1);

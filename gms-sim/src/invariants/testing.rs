@@ -40,8 +40,8 @@ pub(super) fn id(world: &World, process: usize) -> MemberId {
     world.processes()[process].member().id
 }
 
-/// Evidence against the last process, as checked by the first. For the verdict `Silent`, all others
-/// have voted for the removal.
+/// The reasons for removing the last process, as the first found them by probing it. For the
+/// verdict `Silent`, all others have voted for the removal (`fenced_by`).
 pub(super) fn evidence(world: &World, verdict: Verdict) -> Evidence {
     let last = world.processes().len() - 1;
     let fenced_by =

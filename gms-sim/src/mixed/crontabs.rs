@@ -30,7 +30,9 @@ const OTHER_APP: u8 = 0b1100_0000;
 /// Generates the crontab scenario for a random seed.
 pub fn crontabs(seed: u64) -> Scenario {
     let mut rng = Rng::with_seed(seed ^ 0x6372_6f6e_7461_6273);
+    // `seeds` is the number of voting members, and has nothing to do with the random seed.
     let (seeds, t) = ([3, 3, 3, 3, 3, 1][rng.usize(0..6)], Duration::from_secs([1, 5][rng.usize(0..2)]));
+    // Whether the hosts' files list different jobs.
     let has_copies = rng.bool();
     let mut rests = has_copies && rng.u32(0..5) == 0;
     let mut scenario = Scenario {
@@ -55,6 +57,7 @@ pub fn crontabs(seed: u64) -> Scenario {
         at += if has_copies && !day.one_in(4) { t * 8 + day.site.up_to(6) } else { day.site.up_to(30) };
         at = match day.site.rng.u32(if has_copies { 4..28 } else { 0..10 }) {
             _ if at > t * 50 && std::mem::take(&mut rests) => {
+                // A bit mask, which picks each host with a chance of one in four.
                 let hosts = day.site.rng.u8(..) & day.site.rng.u8(..);
                 day.stop_workers(at, hosts, t * REST)
             }

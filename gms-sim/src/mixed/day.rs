@@ -23,6 +23,7 @@ const JUMP_MAX: f64 = 0.25;
 pub(super) struct Day {
     rng: Rng,
     member_timeout: Duration,
+    /// The number of voting members, which run on the first hosts.
     seeds: usize,
     hosts: usize,
     /// Whether clocks may stand still. Not if the scenario has exclusive roles or shards: a stopped

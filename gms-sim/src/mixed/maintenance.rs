@@ -46,6 +46,7 @@ pub fn maintenance(seed: u64) -> Scenario {
         Scenario { members, seeds, roles, run_for, heartbeat_recipients, ..empty_day(seed, t) };
     let mut day = Day::new(&scenario, rng.fork());
     match rng.u32(0..4) {
+        // Each pair is a weight and a family of faults.
         0 => {}
         1 => day.draw(&[(4, Day::outage), (1, Day::process), (1, Day::cuts)]),
         _ => day.draw(&[(1, Day::outage)]),

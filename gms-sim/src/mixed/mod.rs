@@ -75,6 +75,7 @@ pub fn scenario(seed: u64) -> Scenario {
         seeds: seeds(seed),
         run_for: member_timeout * rng.u32(15_000..25_000) / 1_000,
         heartbeat_recipients: recipients(seed),
+        // The members compete for single locks (roles), and share a group of locks (shards).
         roles: roles(seed),
         shards: shards(seed),
         ..empty_day(seed, member_timeout)

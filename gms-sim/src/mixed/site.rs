@@ -22,6 +22,7 @@ pub(super) fn add(scenario: &mut Scenario) {
     }
     if site.scenario.transport == Transport::Quic && site.rng.bool() {
         for host in 0..site.scenario.members {
+            // Block the idle TCP connections (watches) whose closing would reveal a crash.
             site.push(Duration::ZERO, Fault::DropWatches { host, on: true });
         }
     }

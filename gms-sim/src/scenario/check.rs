@@ -35,14 +35,15 @@ impl Scenario {
         if self.members == 0 || self.members > HOSTS_MAX {
             return wrong(format!("members is {}: a cluster has 1 to {HOSTS_MAX}", self.members));
         }
+        // Seeds are the voting members.
         if self.seeds == 0 || self.seeds > SEEDS_MAX {
             return wrong(format!(
                 "seeds is {}: a cluster has 1, 3 or 5, and {SEEDS_MAX} at most",
                 self.seeds
             ));
         }
-        // A member can request at most `WISHES_MAX` roles, and all shards together count as one
-        // more request.
+        // A member can request at most `WISHES_MAX` distributed locks (roles). Shards are a group
+        // of locks, and together count as one more request.
         if usize::from(self.roles) >= WISHES_MAX {
             return wrong(format!("roles is {}: a member wants {} at most", self.roles, WISHES_MAX - 1));
         }

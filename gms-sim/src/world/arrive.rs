@@ -54,21 +54,26 @@ impl World {
                     self.catch_up(process);
                 }
             }
+            // A removed member rejoins under a new id.
             Item::Begin { host, slot, after } => {
                 if self.listener(host, PORT + slot).is_none() && self.processes[after].is_alive {
                     self.reincarnate(after, slot);
                 }
             }
             Item::Fault(fault) => self.apply(*fault),
+            // The operator retries a refused command.
             Item::Order { order, until } => self.insist(*order, until),
             Item::Client { client, item } => self.happen_to_client(client, *item),
             Item::Worker { worker, item } => self.happen_to_worker(worker, *item),
+            // A role is a distributed lock.
             Item::Move { role } => self.move_role(role),
             Item::WorkEnds { process, role, token } => self.end_work(process, role, token),
+            // A disk write ends: of the list of voters, or of the cluster's snapshot (memo).
             Item::Synced { process } => self.finish_write(process),
             Item::MemoSynced { process } => self.finish_memo(process),
             Item::Leaves { process, shutdown } => self.leave_when_done(process, shutdown),
             Item::Awake { host } => self.wake_machine(host),
+            // A watch is an idle connection to a peer, which closes when that peer dies.
             Item::WatchOpens { process, watch, host, port } => self.open_watch(process, watch, (host, port)),
             Item::FlipFlop { host, outward, lossy, period, until } => {
                 self.flip_flop(host, outward, lossy, period, until);

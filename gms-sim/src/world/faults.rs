@@ -42,6 +42,7 @@ impl World {
             Fault::Start { host } if self.resident(host).is_none() => self.start(host, 0),
             Fault::Crash { host } => self.crash(host),
             Fault::Restart { host, elsewhere } => {
+                // The slot is the offset of the process's port from the default port.
                 let slot = self.resident(host).map_or(0, |index| self.processes[index].slot);
                 self.crash(host);
                 self.start(host, if elsewhere { (slot + 1) % 1_000 } else { slot });
@@ -57,6 +58,7 @@ impl World {
                     process.clock.jump_wall((seconds * 1_000.0) as i64);
                 }
             }
+            // Seeds are the voting members.
             Fault::AddSeed { .. }
             | Fault::RemoveSeed { .. }
             | Fault::Recover { .. }

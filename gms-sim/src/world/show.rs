@@ -41,6 +41,7 @@ impl World {
                 StepKind::Event(&event)
             }
             Output::Event(event) => StepKind::Event(event),
+            // A watch is an idle connection to a peer, which closes when that peer dies.
             Output::StartWatch { address, .. } => StepKind::WatchStarted { address: *address },
             _ => return,
         };

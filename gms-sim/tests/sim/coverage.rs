@@ -11,6 +11,7 @@ use crate::files::load;
 use crate::jobs::crontab;
 use crate::*;
 
+// The names under which invariants report. A *role* is a distributed lock.
 const AT_ONCE: &str = "a crashed process is out within milliseconds";
 const IN_TIME: &str = "who dies is out in time";
 const LIVENESS: [&str; 4] =
@@ -68,6 +69,7 @@ fn heavy_loss_is_reported_as_an_exemption() {
 fn large_clusters_are_checked_like_small_ones() {
     let outcome =
         run(scenario(132, 28, vec![at(0, Fault::Crash { host: 7 }), at(1, Fault::Down { host: 70 })]));
+    // These invariants track each pair of members. A *fence* is a vote to remove a silent member.
     let by_pairs = ["no healthy member is removed", "fences are honest", "contact is first-hand and new"];
     assert_checked(&outcome, &by_pairs);
     assert_checked(&outcome, &[AT_ONCE, IN_TIME, PROGRESS]);

@@ -30,6 +30,7 @@ fn bytes_of_a_run(jobs: u64, wire: u8) -> usize {
 #[test]
 //= docs/protocol.md#wr-21
 fn a_run_among_1000_jobs_moves_at_most_twice_the_bytes_of_one_among_10() {
+    // Each pair is a number of jobs and a wire version.
     let [few, many, whole] = [(10, 4), (1_000, 4), (100, 3)].map(|(jobs, wire)| bytes_of_a_run(jobs, wire));
     assert!(many <= few * 2, "{many} bytes against {few}");
     assert!(whole > few * 5, "version 3 sends whole records: {whole} bytes against {few}");
@@ -40,6 +41,7 @@ fn a_run_among_1000_jobs_moves_at_most_twice_the_bytes_of_one_among_10() {
 fn a_host_without_streams_keeps_and_runs_many_jobs() {
     for &(jobs, owner) in short_or_full(&[(150, 0), (300, 1)][..], &[(150, 2), (1_000, 0), (1_000, 1)]) {
         let mut site = Site::start(jobs, owner, 4);
+        // The owner's fencing token for each job. It would change if the owner lost the job.
         let turns = site.turns_of(owner);
         site.without_streams = Some(owner);
         site.run(0..1);

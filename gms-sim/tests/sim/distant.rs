@@ -69,6 +69,7 @@ fn a_joiner_gets_time_to_connect_to_distant_members() {
     let distant = host_at(&world, 15);
     world.inflict(Fault::Start { host: MEMBERS });
     for (from, to) in [(distant, MEMBERS), (MEMBERS, distant)] {
+        // The IP and UDP headers alone take 28 bytes, so this drops every datagram.
         world.inflict(Fault::Link { from, to, link: Link { mtu: Some(28), ..Link::default() } });
     }
     world.pass(T);

@@ -30,6 +30,8 @@ fn variants(stored: Scenario) -> Vec<Scenario> {
     let transport = if stored.transport == Transport::Udp { Transport::Quic } else { Transport::Udp };
     let mut variants = vec![stored.clone(); 3];
     variants[0].transport = transport;
+    // Watches are idle TCP connections that reveal crashes. `DropWatches` blocks them, and `Forget`
+    // resets them.
     variants[0].faults.retain(|step| !matches!(step.fault, Fault::DropWatches { .. }));
     variants[1].heartbeat_recipients = None;
     variants[2].faults.retain(|step| !matches!(step.fault, Fault::Forget { .. }));
@@ -66,6 +68,7 @@ fn regressions_stay_fixed() {
 
 #[test]
 fn random_days_that_once_failed_stay_fixed() {
+    // A *day* is one randomly generated scenario.
     let days = stored("regressions/days", short_or_full(1, usize::MAX), short_or_full(8, 1));
     in_parallel(&days, assert_holds);
 }

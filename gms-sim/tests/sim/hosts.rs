@@ -9,8 +9,9 @@ use crate::cluster::seed_name;
 use crate::jobs::{after, progress};
 use crate::*;
 
-/// Two hosts share 100 jobs, which is too many to publish a text for each. Host 0 is preferred, but
-/// lacks their program.
+/// Two hosts share 100 cron jobs, which is too many to publish an error message for each. Host 0 is
+/// preferred, but lacks their program. A *worker* is a host's cron daemon, and `seeds` counts
+/// voters.
 pub(crate) fn programs_are_missing(seed: u64) -> Scenario {
     let mut text =
         format!("members = 2\nseeds = 1\nseed = {seed}\nmember_timeout = '1s'\nfor = '7s'\nfault = [");
@@ -44,6 +45,7 @@ fn a_broken_line_keeps_its_jobs_state() {
                 {{ at = '8s', hosts = '0-2', {change} }}]"
         );
         let world = run(Scenario::from_toml(&text).expect("a valid scenario")).world;
+        // The mark is the job's entry in the replicated state (the view).
         assert_eq!(world.view(0).role_mark("job-0").is_some(), is_kept, "{change} in version {version}");
     }
 }
@@ -64,6 +66,7 @@ fn voters_that_shut_down_wait_for_a_run() {
 //= docs/protocol.md#wr-11
 fn a_moved_member_takes_no_other_voters_seat() {
     // The third voter is absent. Its address is the one that host 2 gets next.
+    // A vote (seat) belongs to an address, but a member must not gain one by moving there.
     let third = SeedName::of_address(address(2, 1)).expect("a usable address");
     let voters = SeedList::new([seed_name(0), seed_name(1), third]).expect("few seeds");
     // The invariants know only voters at their hosts' first addresses.

@@ -68,6 +68,7 @@ pub(crate) fn run_during_pause(seed: u64) -> Scenario {
     crontab(seed, "every = '20s'", faults)
 }
 
+/// Half of the workers' reports that a run starts or has ended (*entries*) are lost.
 pub(crate) fn entries_get_lost(seed: u64) -> Scenario {
     crontab(seed, "every = '10s'", "{ at = '0s', do = 'lose-entries', hosts = '0-2', share = 0.5 }")
 }

@@ -64,6 +64,7 @@ fn split(mut world: World, minority: &[Host]) {
 #[test]
 //= docs/protocol.md#st-2
 fn hosts_that_are_lost_together_leave_in_one_view() {
+    // The number of members, the number of voters, and the hosts that fail.
     let cases: [(usize, usize, &[Host]); 12] = [
         (2, 1, &[1]),
         (3, 3, &[0]),

@@ -40,6 +40,7 @@ fn no_bad_day_breaks_an_invariant_and_all_of_them_heal() {
     });
     let mut total = Coverage::default();
     days.iter().for_each(|(_, coverage)| total.add(coverage));
+    // A death is *judged* if its removal deadline was checked. At least half must be.
     let (judged, deaths) = total.judged_deaths();
     // A few new seeds may judge too little by chance, but the fixed ones can't.
     let has_fixed_seeds = days.iter().filter(|(seed, _)| *seed < 6).count() == 6;

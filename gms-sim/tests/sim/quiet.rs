@@ -1,8 +1,10 @@
-//! Tests the speed, the cost and the mistakes of the early warning. T is 5 s.
+//! Tests the speed, the cost and the false alarms of the early warning. A member reports a peer as
+//! *quiet* when its heartbeat is late and it answers no ping. That removes nobody.
 
 use crate::cluster::{all_told, begin, clear_log, datagrams_in, empty, events, plain, told};
 use crate::*;
 
+/// A running cluster with three voters. The member timeout T is 5 s, with a heartbeat every second.
 fn cluster(members: usize, network: Link) -> World {
     let mut world = begin(Scenario { member_timeout: T, network, ..plain(1, members, 3) });
     world.pass(T);
@@ -39,6 +41,7 @@ fn members_that_connect_gradually_warn_too() {
     world.each(3..32, |host| Fault::Start { host });
     world.wait(T, |world| world.is_whole(32));
     world.pass(seconds(19));
+    // `all_told` counts the events of one kind on all hosts, and `told` on one.
     assert_eq!(all_told("Quiet"), 0);
     assert_all_warn(&mut world, 32, millis(1_500));
 }
@@ -46,6 +49,7 @@ fn members_that_connect_gradually_warn_too() {
 #[test]
 fn a_sound_cluster_sends_only_heartbeats() {
     let mut world = cluster(10, delayed(millis(40)));
+    // Ten members, nine peers each, twenty heartbeats.
     assert_eq!(datagrams_in(&mut world, seconds(20)), 10 * 9 * 20);
 }
 

@@ -10,6 +10,7 @@ use crate::*;
 /// Runs the cluster for a minute with these host priorities. Returns each job's last owner, and why
 /// it moved there.
 fn ends(seed: u64, priorities: [i32; 3], faults: &str) -> Vec<(usize, Option<Cause>)> {
+    // The three ways in which a host's cron daemon (worker) can connect to its member.
     let via = ["session", "own-member", "claims"][seed as usize % 3];
     let mut text = format!("members = 3\nseed = {seed}\nmember_timeout = '1s'\nfor = '60s'\nfault = [\n");
     for (job, host) in pairs(0..9, 0..3) {
@@ -26,6 +27,7 @@ fn ends(seed: u64, priorities: [i32; 3], faults: &str) -> Vec<(usize, Option<Cau
         let job = view.job(&format!("job-{n}"));
         let (progress, owner) = (job.progress().expect("a schedule"), job.owner.expect("an owner").id);
         assert!(progress.finished > 3 && progress.missed + progress.interrupted == 0, "{job:?}");
+        // The mark is the job's replicated state, with the time and cause of its last move.
         let mark = job.mark.expect("a mark");
         assert!(mark.since_ms < progress.from_ms + 40_000, "it still moves: {mark:?}");
         (world.up().position(|process| process.member().id == owner).expect("the owner is up"), mark.cause)

@@ -23,6 +23,7 @@ use crate::sweep::in_parallel;
 use crate::*;
 
 /// The deliberate bugs in the core that only these tests find.
+/// A *witness* is a voter without jobs, and a *standby* is a host that could take a job over.
 pub(crate) const PLANTED: [Planted; 5] = [
     Planted::WitnessBlocksRuns,
     Planted::StandbysUncounted,
@@ -40,6 +41,7 @@ const GOES_ON_IN: u32 = PERIOD + 4;
 /// and for the run that clears the warning about the job's lost history.
 const HEALS_IN: u32 = 2 * PERIOD + 12;
 
+// Parts of the messages that a run can produce.
 const BROKEN_WORD: &str = "stood still, though status said it would go on";
 const IMPROVED: &str = "is worse off, and the verdict has improved";
 const KILLED: &str = "a host was killed";

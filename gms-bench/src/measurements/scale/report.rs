@@ -18,17 +18,22 @@ use crate::harness::{DASH, figure, table, time};
 /// The cluster size to which a seed's cost is extrapolated.
 const ESTIMATED: usize = 10_000;
 
+/// The notes below the tables. A *lease* is a member's right to act for the cluster, which expires
+/// unless a majority of the voters keeps acknowledging its heartbeats.
 const LEGEND: &str = "\
 - A run fails if its cluster does not form, misses a fault, or removes or isolates a healthy member.
 - An isolated member has lost its lease for a while.
 - \"GMS\" is the library, embedded in `gms-bench`. In the bare fan-out, one process writes to all others.
 ";
+/// The note for members whose JSON events omit the *evidence*: the details of why a peer was
+/// removed.
 const NO_EVIDENCE: &str = "- `gms run` has `--json --no-evidence`.\n";
 
 /// A row of a table: the size of the cluster, the system, and the further cells.
 type Row = (usize, String, Vec<String>);
 
 /// Renders the tables and their legend. `tried` includes the runs that ended without a result.
+/// `patience` is how long the benchmark waited before it gave up.
 pub(super) fn markdown(runs: &[Run], tried: usize, patience: Duration, has_evidence: bool) -> String {
     let failed = tried - runs.iter().filter(|run| run.is_sound()).count();
     let mut text = format!("Failed runs: {failed} of {tried}.\n\n");
@@ -39,6 +44,8 @@ pub(super) fn markdown(runs: &[Run], tried: usize, patience: Duration, has_evide
     text += &section(&head, runs.iter().flat_map(faults));
     text += &section(&["idle CPU ms/s", "packets sent/s", "bytes sent/s", "private MiB"], cost_rows(runs));
     let (member, seed) = ("a member's idle CPU / the baseline's", "a seed's idle CPU / the baseline's");
+    // Two ratios of the time until all know: one killed member against the TCP broadcast, and a
+    // tenth of the members killed at once against one.
     let head = ["a kill / the bare fan-out", "a tenth killed / a kill", member, seed];
     text += &section(&head, runs.iter().filter(|run| run.system.is_ours()).map(|run| ratios_row(run, runs)));
     if text.contains("not in time") {
@@ -55,6 +62,7 @@ fn section(head: &[&str], rows: impl IntoIterator<Item = Row>) -> String {
     if rows.is_empty() { String::new() } else { table(&[&["members", "system"], head].concat(), rows) + "\n" }
 }
 
+/// The time to start and form, and how many healthy members were removed or lost their lease.
 fn forming_row(run: &Run) -> Row {
     let mut harm = format!("{}, {}", run.healthy_removed, run.healthy_isolated);
     if run.healthy_isolated > 0 {
@@ -68,6 +76,7 @@ pub(super) fn formed(run: &Run) -> String {
         .map_or_else(|| format!("not in time: the shortest list had {} members", run.fewest_seen), time)
 }
 
+/// How long all members took to notice `fault`, and how often they did not. `None` if it never ran.
 fn fault_row(run: &Run, fault: Fault) -> Option<Row> {
     let times = || run.noticed_s.iter().filter(|(kind, _)| *kind == fault);
     let noticed = match run.spread(fault) {

@@ -1,8 +1,9 @@
-//! Judges the series of member lists that one follower gets: none may be empty, or older than the
-//! one before.
+//! Checks the series of member lists that one subscriber (a *follower*) gets: none may be empty, or
+//! older than the one before.
 //!
-//! Some lists come with their view's token, which only grows. The others give their age away by
-//! their ids: a member takes a new id whenever it joins, so an id that went must not return.
+//! Some lists come with a version number, the *token*, which only grows. The others give their age
+//! away by their ids: a member takes a new id whenever it joins, so an id that went must not
+//! return.
 
 use std::collections::BTreeSet;
 
@@ -20,6 +21,7 @@ pub(in crate::nemesis) struct History {
     joined: List,
 }
 
+/// Collects one field of each member in a JSON array. A plain string stands for itself.
 fn column(members: &Value, field: &str) -> Option<List> {
     members.as_array()?.iter().map(|it| it.get(field).unwrap_or(it).as_str().map(String::from)).collect()
 }
@@ -55,7 +57,8 @@ impl History {
     /// Whether the newest list has exactly the members of this answer of `gms view`.
     pub(in crate::nemesis) fn matches(&self, view: &Value) -> bool {
         let has = |field| column(&view["members"], field).as_ref() == Some(&self.newest);
-        // Names repeat, so a hook must also have seen this view or a later one.
+        // Events list only names, which repeat. So the list must also be this version or a later
+        // one.
         has("id") || (has("name") && self.token >= view["token"].as_u64())
     }
 

@@ -62,6 +62,7 @@ fn only_its_own_trouble_excuses_an_owner() {
         (vec![Fault::Restart(vec![1, 3, 4]), Fault::RotateKeys], DISTURBED),
         (vec![Fault::Drain(1), Fault::KillProxy(2)], DISTURBED),
         (vec![Fault::Loss(Links::around(&[0]), 2), Fault::ChangeSeeds], DISTURBED),
+        // A signal that reached none of the owner's four processes.
         (vec![Fault::Signal(0, [Hit::Nothing; 4])], DISTURBED),
         (vec![Fault::Restart(vec![1, 3]), Fault::ChangeSeeds], ""),
         (vec![cut(0, &[1]), Fault::Leave(2)], ""),

@@ -49,6 +49,8 @@ impl Policy {
     /// failures.
     pub(super) fn draw(seed: u64, job: usize) -> Self {
         let mut rng = Rng::with_seed(!seed.rotate_left(32) ^ job as u64).fork();
+        // The index of the option that this job certainly gets. At 6 and 7 it gets none of these
+        // six.
         let sure = (seed.wrapping_add(job as u64) % 8) as usize;
         let [retries, has_start_within, has_run_timeout, has_no_retry, has_finish_timeout, trusts_exit_code] =
             std::array::from_fn(|option| option == sure || (sure < 6 && rng.u8(..4) == 0));

@@ -45,6 +45,7 @@ impl Outages {
                     let asked = self.order(host, &["drain"])?;
                     self.calendar.drain(name(host), asked.end);
                 }
+                // Minute 61 makes the crontab invalid.
                 Order::Spoil(host) => self.site.write_crontab(host, "61 * * * * true\n")?,
                 Order::Edit(host) => self.site.write_crontab(host, "")?,
             }

@@ -1,7 +1,9 @@
-//! Checks that each follower of the member list ends up with the list of its member.
+//! Checks that each *follower*, a program that subscribes to a member's list of members (its
+//! *view*), ends up with that list.
 //!
-//! The nemesis asks twice in a round: while the last faults still stand, and once all members agree
-//! again. T is the member timeout, and a *place* is a host's index.
+//! The fault injector (`Nemesis`) asks twice in a round: while the last faults still stand, and
+//! once the cluster is *whole*, with all members agreeing again. T is the member timeout, and a
+//! *place* is a host's index.
 
 use serde_json::Value;
 
@@ -65,7 +67,8 @@ impl Nemesis {
             }
             self.wait_until(now() + nanos(TICK))?;
         }
-        // A follower may skip a list that a newer one has replaced.
+        // A follower may skip a list that a newer one has replaced. The token is the list's
+        // version.
         let has_stood = self.current_view(place).is_some_and(|newest| newest["token"] == view["token"]);
         for index in behind {
             let late = format!(

@@ -25,7 +25,7 @@ impl Rule for NoTimeVanishes {
 
     fn progress(&mut self, case: Case<'_>, new: &Seen) -> Result<(), String> {
         let Some(old) = &case.history.seen else { return Ok(()) };
-        // Below wire version 3, a manual run looks like a scheduled one.
+        // Below wire version 3 (`has_orders` is false), a manual run looks like a scheduled one.
         let has_changed_wire = old.progress.has_orders != new.progress.has_orders;
         if case.tally.admit(Exemption::OldWire.when(has_changed_wire)).is_none() {
             return Ok(());

@@ -37,6 +37,7 @@ fn fault_of_start(case: Case<'_>, at: Timestamp, run: Run, line: &JobLine) -> Op
     if run.attempt == 1 && !run.is_manual && !run.slot_ms.is_multiple_of(line.every?.as_millis() as u64) {
         return Some("a time ran that the schedule lacks");
     }
+    // The limit on late starts is checked only from wire version 3 on (`has_orders`).
     if let Some(within) = line.start_within
         && !run.is_manual
         && history.seen?.progress.has_orders

@@ -19,6 +19,8 @@ const UNDISTURBED: usize = 4;
 /// passed by then.
 const SILENT_FOR: u64 = 2_300;
 
+// A `Day` builds one random scenario. Its first `seeds` hosts vote, and `wait` takes a range in
+// thousandths of the member timeout.
 impl Day {
     /// Draws the opening, and returns its length. All hosts run again at its end.
     pub(in crate::mixed) fn deaths(&mut self) -> Duration {
@@ -39,6 +41,7 @@ impl Day {
             self.now = self.now.max(mortal[0].0);
             // The first deaths come together and get time to themselves, so they must leave in one view.
             let count = if round == 0 { self.rng.usize(2..=3) } else { 1 };
+            // 0 disconnects the host, 1 freezes the process, and the rest crash it.
             let way = self.rng.u32(0..4);
             let at = self.now + self.thousandths(if way < 2 || round == 0 { SILENT_FOR } else { 400 });
             for (back_at, host) in mortal.iter_mut().take(count) {

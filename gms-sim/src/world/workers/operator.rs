@@ -41,11 +41,14 @@ impl World {
             Fault::NameHost { host } => self.job_host(host).names += 1,
             Fault::StopWorker { host } => self.set_unit(host, None),
             Fault::FailHealth { host, span } => self.job_host(host).unhealthy_until = self.now + span,
+            // An entry is a worker's report that a run starts or has ended.
             Fault::LoseEntries { host, share } => self.job_host(host).entry_loss = share,
             Fault::Roles { host, job, command } => match self.command_job(host, job, command) {
                 Ok(()) => self.draws.note(command),
                 Err(reason) => self.note_refusal(fault, &reason),
             },
+            // With `proof`, the member can tell that the worker is dead, and frees its jobs at
+            // once.
             Fault::KillClients { host, proof } => {
                 self.daemons_on(host).into_iter().for_each(|number| self.kill_daemon(number, proof));
                 return false;

@@ -1,12 +1,15 @@
 //! Tests each row of "Network cuts" in `docs/guarantees.md`.
 //!
-//! The first hosts are the seeds, and host 0 is the coordinator. T is the member timeout.
+//! Each test cuts links, and checks how soon members are removed or recover. A member may act only
+//! while a majority renews its *lease*. The first hosts are the *seeds* (voters), and host 0 is the
+//! coordinator (leader). T is the member timeout.
 
 use super::case::{Cut, T};
 use crate::cluster::{all_told, formed};
 use crate::*;
 
 const MEMBERS: usize = 6;
+// From the lowest up, the bits cut UDP and TCP from a host, and then UDP and TCP to it.
 const OUTBOUND: u8 = 0b0011;
 const INBOUND: u8 = 0b1100;
 const ROUND_TRIPS: Duration = millis(20);
@@ -36,6 +39,7 @@ fn assert_removed_within(kind: u8, bound: Duration) {
             cut(&mut world, hosts, &others, kind);
             world.pass(T);
             assert!(hosts.iter().all(|host| !world.on(*host).may_act(world.now())), "{hosts:?}");
+            // `see(hosts, n)` holds once each of these hosts lists `n` members.
             world.wait(bound - T + ROUND_TRIPS, |world| world.see(others.iter().copied(), others.len()));
             assert!(others.iter().all(|host| world.has_lease(*host)), "{hosts:?}");
         }

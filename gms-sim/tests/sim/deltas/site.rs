@@ -36,6 +36,7 @@ pub(super) struct Site {
     engines: Vec<Engine>,
     jobs: u64,
     mail: VecDeque<(Host, Input)>,
+    /// By host and job that it owns: the fencing token, and the state machine that plans the runs.
     turns: BTreeMap<(Host, u64), (Token, Planner)>,
     renew_at: Timestamp,
     /// The host to and from which no stream works.

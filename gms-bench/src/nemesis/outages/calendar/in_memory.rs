@@ -63,7 +63,7 @@ fn read(logs: &str, runs: &str) -> Result<Job, (String, &'static str)> {
     };
     let (mut job, mut calendar) = (Job::default(), Calendar::default());
     job.timetable.step = nanos(PERIOD);
-    // A frozen program may write its line late, so the tokens give the order.
+    // A frozen program may write its line late, so sort by fencing token, which never goes back.
     let mut runs: Vec<_> = runs.lines().map(|line| (parse(line), line)).collect();
     runs.sort_unstable();
     for (run, line) in runs {
