@@ -18,11 +18,11 @@ use crate::scenario::{Fault, JobCommand, JobLine, Scenario, Via};
 use super::site::Site;
 use super::{HEAL_FOR, transport};
 
-/// The length of a day, in T. Deadlines are checked only between faults, so the faults are far
-/// apart.
+/// The length of a day, in T. The invariants demand timely runs only between faults, so the faults
+/// are far apart.
 const DAY: u32 = 120;
-/// The length of a long absence of some workers, in T. After it, their files no longer count when
-/// the cluster compares the hosts' crontabs. Days with such an absence are longer.
+/// The length of a long absence of some workers, in T. The cluster drops a job that half of the
+/// hosts have removed, and after this long an absent host no longer counts. Such days are longer.
 const REST: u32 = 140;
 /// The jobs of another application, whose crontab has the same name.
 const OTHER_APP: u8 = 0b1100_0000;
@@ -46,6 +46,7 @@ pub fn crontabs(seed: u64) -> Scenario {
         ..Scenario::default()
     };
     let (end, files) = (scenario.run_for, vec![0; scenario.members]);
+    // It draws hosts and times (`up_to` a number of T), and adds faults to the scenario.
     let site = Site { scenario: &mut scenario, rng };
     let ways = [Way::Reload, Way::Restart, if seed.is_multiple_of(3) { Way::NewName } else { Way::Restart }];
     let mut day =
@@ -55,6 +56,7 @@ pub fn crontabs(seed: u64) -> Scenario {
     let mut at = t * 4;
     while at < end {
         at += if has_copies && !day.one_in(4) { t * 8 + day.site.up_to(6) } else { day.site.up_to(30) };
+        // Episodes below 4 need equal files, and those from 10 make them differ. Each returns its end.
         at = match day.site.rng.u32(if has_copies { 4..28 } else { 0..10 }) {
             _ if at > t * 50 && std::mem::take(&mut rests) => {
                 // A bit mask, which picks each host with a chance of one in four.

@@ -1,4 +1,4 @@
-//! The expected results of the published scenarios.
+//! The expected results of the named scenarios that `gms simulate --published` runs.
 //!
 //! Invariants apply to every run, at every step. These checks apply only to the scenarios that list
 //! them, once the run is over. A *view* is one numbered version of the member list. T is the member

@@ -4,6 +4,9 @@
 //! *worker*. That is the daemon that runs the host's jobs, and its *unit* says how it is started.
 //! Commands and their confirmations are logged, so that the invariants can check that they took
 //! effect.
+//!
+//! A running worker is a `Daemon`. It is one kind of *client*, a program that gets jobs from a
+//! member, and `Via` says how it connects. A *job client* is a worker with a single job.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
