@@ -44,7 +44,7 @@ fn a_joiner_gets_the_right_list() {
 fn two_processes_in_one_seat_are_noticed() {
     let seed = free_addr();
     let first = Member::start_at("m1", &seed, &[&seed], &["--seat", &seed]);
-    let mut second = Member::start_at("m2", &free_addr(), &[&seed], &["--seat", &seed]);
+    let second = Member::start_at("m2", &free_addr(), &[&seed], &["--seat", &seed]);
     second.wait_log(&format!("with a process at {seed}"));
     follow(&second.http, "shared_seat", "stop all but one", || drop(first));
 }
