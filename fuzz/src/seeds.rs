@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 /// The golden bytes of every kind of message. They are read late, so that one run of the tests renews them and the seeds.
 pub static GOLDEN: LazyLock<String> = LazyLock::new(|| {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../gms-core/src/codec/golden.txt");
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../gms-core/src/message/codec/golden.txt");
     std::fs::read_to_string(file).expect("the repository has the golden bytes")
 });
 

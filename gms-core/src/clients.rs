@@ -31,11 +31,11 @@ mod stopped;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::io::RoleCommand;
+use crate::model::small_map::SmallMap;
+use crate::model::token::Token;
 use crate::node::Node;
 use crate::roles::{Entry, OptionError, Report};
-use crate::small_map::SmallMap;
 use crate::time::Timestamp;
-use crate::token::Token;
 
 use claim::{Claim, ClientLease, valid_turn};
 use queue::Queue;

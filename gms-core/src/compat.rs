@@ -16,6 +16,26 @@ use crate::view::View;
 
 /// The old names at the crate's root.
 pub(crate) mod root {
+    /// Encodes and decodes the messages that members exchange.
+    pub mod codec {
+        pub use crate::message::codec::*;
+    }
+
+    /// Majority arithmetic for view changes and leases.
+    pub mod quorum {
+        pub use crate::seeds::quorum::*;
+    }
+
+    /// Index arithmetic for the ring in which members watch each other.
+    pub mod ring {
+        pub use crate::view::ring_order::*;
+    }
+
+    /// The reasons for a node's timers.
+    pub mod timer {
+        pub use crate::time::timer::*;
+    }
+
     /// Moved to [`protocol::Command`](crate::protocol::Command).
     #[deprecated(note = "use `gms_core::protocol::Command`")]
     pub type Command = crate::io::Command;
@@ -40,13 +60,13 @@ pub(crate) mod root {
     #[deprecated(note = "use `gms_core::protocol::RejoinBackoff`")]
     pub mod comeback {
         /// Renamed to [`RejoinBackoff`](crate::protocol::RejoinBackoff).
-        pub type Comeback = crate::rejoin::RejoinBackoff;
+        pub type Comeback = crate::engine::rejoin::RejoinBackoff;
     }
 
     /// Renamed to [`protocol::reach`](crate::protocol::reach).
     #[deprecated(note = "use `gms_core::protocol::reach`")]
     pub mod hubs {
-        pub use crate::reach::{predecessors, recipients, senders, spreads_views};
+        pub use crate::view::reach::{predecessors, recipients, senders, spreads_views};
     }
 }
 

@@ -16,6 +16,7 @@
 //! one that ships. It is public for those crates only, and may change in any release.
 
 mod job_commands;
+pub(crate) mod rejoin;
 mod requests;
 pub(crate) mod seat_guard;
 pub(crate) mod shutdown;
@@ -30,6 +31,7 @@ use fastrand::Rng;
 
 use crate::clients::Clients;
 use crate::config::{Config, ConfigError, MEMBERS_MAX, Timing};
+use crate::engine::rejoin::RejoinBackoff;
 use crate::event::{Event, State, StopReason};
 use crate::io::{Command, CommandResult};
 use crate::member::{Endpoint, Member, MemberId, RecordFault};
@@ -38,11 +40,10 @@ use crate::memo::TOKEN_HEADROOM;
 use crate::memo::durable::Storage;
 use crate::message::{Note, NoteBody};
 use crate::model::secret::TurnKey;
+use crate::model::token::Token;
 use crate::node::Node;
-use crate::rejoin::RejoinBackoff;
 use crate::seeds::{SeedList, SeedName};
 use crate::time::Timestamp;
-use crate::token::Token;
 use crate::view::View;
 use crate::wire::{WireVersion, container};
 

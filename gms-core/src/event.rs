@@ -14,9 +14,9 @@ use std::time::Duration;
 
 use crate::evidence::{Evidence, Reason, Verdict};
 use crate::member::{Member, MemberId};
-use crate::proof::NoProof;
+use crate::model::proof::NoProof;
+use crate::model::token::Token;
 use crate::seeds::SeedName;
-use crate::token::Token;
 use crate::view::{Change, View, ViewId};
 
 mod display;

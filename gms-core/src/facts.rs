@@ -4,17 +4,20 @@
 //! Only some members vote. Each vote is a *seat*, and the voter that has it is its *holder*. The
 //! *coordinator* is the voter that leads. The others stand in line to succeed it, oldest first.
 
+pub(crate) mod contacts;
+pub(crate) mod seat_clocks;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::Timing;
-use crate::contacts::Contacts;
 use crate::event::Subject;
+use crate::facts::contacts::Contacts;
+use crate::facts::seat_clocks::{Clocks, SeatClocks};
 use crate::member::{Member, MemberId};
-use crate::reach;
-use crate::seat_clocks::{Clocks, SeatClocks};
 use crate::time::{Timestamp, WallClock};
 use crate::view::View;
+use crate::view::reach;
 
 /// The facts at one moment.
 #[derive(Clone, Debug)]

@@ -12,6 +12,8 @@
 //! - A *memo* is a snapshot of timing, fencing token and job schedules, for use after a restart.
 //! - `Token` is a fencing token. `FrameToken` and `CommandToken` only match results to requests.
 
+pub(crate) mod outbox;
+
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -22,11 +24,11 @@ use crate::member::{Endpoint, MemberId, RecordFault};
 use crate::memo::Memo;
 use crate::message::{CheckAnswer, CheckRequest, Datagram, Frame, Note, NoteBody};
 use crate::model::claim::{ClaimId, ClaimState};
+use crate::model::proof::WatchReport;
 use crate::model::refusals::{ClaimError, MoveRefusal};
-use crate::proof::WatchReport;
+use crate::model::token::Token;
 use crate::seeds::{RecoveryRefusal, SeedChange, SeedChangeRefusal, SeedList, SeedName};
 use crate::time::Timestamp;
-use crate::token::Token;
 use crate::wire::{WireVersion, WireVersions};
 
 /// An input to the protocol: a message, an I/O result, a command or a timeout.

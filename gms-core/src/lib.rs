@@ -84,35 +84,22 @@ pub mod wire;
 #[doc(hidden)]
 pub mod worker;
 
-mod channels;
 mod compat;
-mod contacts;
 mod facts;
 mod health;
 mod io;
 mod membership;
 mod memo;
 mod model;
-mod outbox;
-mod proof;
-mod reach;
-mod rejoin;
-mod seat_clocks;
-mod small_map;
-mod token;
 
 // Public only because an earlier release exported these paths. `#[deprecated]` on a module would
 // also mark its items under their current paths, and with `#[doc(hidden)]` cargo-semver-checks
 // takes `Transport` for sealed.
-pub mod codec;
 pub mod message;
 pub mod node;
-pub mod quorum;
-pub mod ring;
 #[cfg(feature = "runtime")]
 pub mod runtime;
 pub mod time;
-pub mod timer;
 
 #[cfg(test)]
 pub(crate) mod testing;
@@ -130,6 +117,7 @@ pub use compat::{input, output};
 pub use event::Event;
 #[doc(inline)]
 pub use member::{Member, MemberId};
+pub use model::token::Token;
 #[doc(inline)]
 pub use roles::RoleOptions;
 #[cfg(feature = "runtime")]
@@ -145,7 +133,6 @@ pub use runtime::{
 pub use runtime::{AskError, ClientSession, Question};
 #[doc(inline)]
 pub use time::Timestamp;
-pub use token::Token;
 #[cfg(feature = "runtime")]
 #[doc(inline)]
 pub use transport::Transport;

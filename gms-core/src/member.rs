@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::request::RoleWish;
 use crate::model::secret::TurnKey;
+use crate::model::token::Token;
 use crate::seeds::{SeedName, SeedsTag};
-use crate::token::Token;
 use crate::wire::container::{self, Capability};
 use crate::wire::v3::{self, Extension};
 use crate::wire::{Feature, WireVersions, v2};

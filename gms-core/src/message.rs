@@ -2,11 +2,12 @@
 //!
 //! A [`Datagram`] is best effort, and fits [`DATAGRAM_BYTES_MAX`]. Failure detection and discovery
 //! use datagrams. Anything that can grow with the cluster travels on a stream, as a [`Frame`] of at
-//! most [`FRAME_BYTES_MAX`]. Only `codec.rs` encodes and decodes them.
+//! most [`FRAME_BYTES_MAX`]. Only `message/codec.rs` encodes and decodes them.
 
 mod agreement;
 mod change_request;
 mod check;
+pub(crate) mod codec;
 mod datagram;
 mod frame;
 mod head;

@@ -13,22 +13,22 @@
 //!                          └──────────┘
 //! ```
 
+pub use crate::engine::rejoin::RejoinBackoff;
 #[doc(inline)]
 pub use crate::input::{Command, Input};
 pub use crate::membership::past::Past;
+pub use crate::model::proof::{NoProof, WatchReport};
 #[doc(inline)]
 pub use crate::node::Node;
 #[doc(inline)]
 pub use crate::output::Output;
-pub use crate::proof::{NoProof, WatchReport};
-pub use crate::rejoin::RejoinBackoff;
 #[doc(inline)]
-pub use crate::timer::WakeReason;
+pub use crate::time::timer::WakeReason;
 
 /// Encodes and decodes messages.
 pub mod codec {
     #[doc(inline)]
-    pub use crate::codec::*;
+    pub use crate::message::codec::*;
 }
 
 /// What goes into a [`Node`].
@@ -58,16 +58,16 @@ pub mod planted {
 /// How votes are counted.
 pub mod quorum {
     #[doc(inline)]
-    pub use crate::quorum::*;
+    pub use crate::seeds::quorum::*;
 }
 
 /// Which members receive each member's heartbeats.
 pub mod reach {
-    pub use crate::reach::*;
+    pub use crate::view::reach::*;
 }
 
 /// The ring in which each member watches its successor.
 pub mod ring {
     #[doc(inline)]
-    pub use crate::ring::*;
+    pub use crate::view::ring_order::*;
 }

@@ -8,12 +8,13 @@
 //! token of the view that decided it.
 
 mod answers;
+pub(crate) mod quorum;
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::token::Token;
+use crate::model::token::Token;
 
 pub use answers::{RecoveryRefusal, SeedChangeRefusal, SeedProgress};
 

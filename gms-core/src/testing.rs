@@ -5,29 +5,29 @@
 
 use std::cell::Cell;
 
-use crate::codec::{encode_datagram, encode_frame, encode_note};
-use crate::contacts::Contact;
+use crate::facts::contacts::Contact;
+use crate::facts::seat_clocks::SeatClocks;
 use crate::membership::seed_table;
-use crate::reach;
-use crate::seat_clocks::SeatClocks;
+use crate::message::codec::{encode_datagram, encode_frame, encode_note};
+use crate::view::reach;
 
 pub(crate) use std::net::SocketAddr;
 pub(crate) use std::sync::Arc;
 pub(crate) use std::time::Duration;
 
 pub(crate) use crate::config::{HeartbeatRecipients, Timing};
-pub(crate) use crate::contacts::Contacts;
 pub(crate) use crate::event::Event;
 pub(crate) use crate::evidence::{Evidence, Finding, ProbeOutcome, Reason, Verdict};
 pub(crate) use crate::facts::Facts;
+pub(crate) use crate::facts::contacts::Contacts;
+pub(crate) use crate::io::outbox::{Action, Outbox};
 pub(crate) use crate::io::{Destination, Output};
 pub(crate) use crate::member::{ClusterId, Endpoint, Member, MemberId};
 pub(crate) use crate::message::*;
-pub(crate) use crate::outbox::{Action, Outbox};
+pub(crate) use crate::model::token::Token;
 pub(crate) use crate::roles::{Owner, RoleChange, RoleWish};
 pub(crate) use crate::seeds::{SEEDS_MAX, SeedList, SeedName};
 pub(crate) use crate::time::{Timestamp, WallClock};
-pub(crate) use crate::token::Token;
 pub(crate) use crate::view::{Change, Crashed, DigestTag, Expelled, Founding, View, ViewId};
 pub(crate) use crate::wire::{WireVersion, WireVersions};
 

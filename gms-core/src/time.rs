@@ -4,6 +4,8 @@
 //! on Linux it stands still while the machine sleeps. The runtime fills these from
 //! `CLOCK_BOOTTIME`.
 
+pub(crate) mod timer;
+
 use std::fmt;
 use std::ops::{Add, Sub};
 use std::time::Duration;

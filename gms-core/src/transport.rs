@@ -28,7 +28,7 @@ use crate::time::Timestamp;
 
 pub use crate::io::{CheckHandle, Destination, Misfit, ReplyHandle, SendFailure};
 pub use crate::message::{DATAGRAM_BYTES_MAX, FRAME_BYTES_MAX};
-pub use crate::proof::{NoProof, WatchEnd, WatchReport};
+pub use crate::model::proof::{NoProof, WatchEnd, WatchReport};
 
 pub use certificates::{Certificate, CertificateStatus};
 

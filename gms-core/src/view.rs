@@ -16,6 +16,8 @@ mod index;
 pub(crate) mod inherited;
 mod members;
 mod pages;
+pub(crate) mod reach;
+pub(crate) mod ring_order;
 mod rows;
 pub(crate) mod table;
 
@@ -26,9 +28,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::Timing;
 use crate::member::{ClusterId, Member, MemberId, ShortId};
-use crate::quorum;
+use crate::model::token::Token;
+use crate::seeds::quorum;
 use crate::seeds::{SeedList, SeedName};
-use crate::token::Token;
 use crate::wire::{Feature, WireVersion, WireVersions};
 
 use members::MemberPages;

@@ -109,7 +109,7 @@ fn planted_faults_are_used_and_never_shipped() {
 #[test]
 fn only_the_codec_sees_bytes_and_only_programs_see_json() {
     let bincode = product_files()
-        .filter(|file| !["codec", "wire"].iter().any(|m| is_module(&file.name, "gms-core/src", m)))
+        .filter(|file| !["message/codec", "wire"].iter().any(|m| is_module(&file.name, "gms-core/src", m)))
         .flat_map(|file| code_hits(&file, &["bincode"]));
     let json = product_files()
         .filter(|file| {
@@ -203,7 +203,7 @@ fn each_rule_has_code_and_a_test() {
 
 #[test]
 fn each_reason_to_wake_stands_in_the_timer_table() {
-    let timer = read("gms-core/src/timer.rs");
+    let timer = read("gms-core/src/time/timer.rs");
     let variants: BTreeSet<String> = code_only(&timer)
         .lines()
         .map(|line| line.trim().trim_end_matches(','))

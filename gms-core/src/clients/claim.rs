@@ -14,11 +14,11 @@
 use std::time::Duration;
 
 use crate::model::request::Kind;
+use crate::model::small_map::SmallMap;
+use crate::model::token::Token;
 use crate::node::Node;
 use crate::roles::{Cause, Progress, shard_of};
-use crate::small_map::SmallMap;
 use crate::time::Timestamp;
-use crate::token::Token;
 
 use super::refusals::{obstacle, wait_reason};
 use crate::model::claim::{ClaimRequest, ClaimState, ClientTurn};

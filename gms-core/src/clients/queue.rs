@@ -13,9 +13,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::io::RoleCommand;
+use crate::model::small_map::SmallMap;
 use crate::node::Node;
 use crate::roles::{MOVES_MAX, RequestOptions, Trouble};
-use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 
 use super::claim::{Claim, is_wanted_elsewhere};

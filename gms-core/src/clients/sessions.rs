@@ -13,10 +13,10 @@ use std::time::Duration;
 
 use crate::model::claim::{ClaimId, ClaimState};
 use crate::model::refusals::ClaimError;
+use crate::model::small_map::SmallMap;
+use crate::model::token::Token;
 use crate::node::Node;
-use crate::small_map::SmallMap;
 use crate::time::Timestamp;
-use crate::token::Token;
 
 use super::Clients;
 use super::claim::time_to_give;

@@ -14,11 +14,11 @@ use std::time::Duration;
 
 use crate::member::is_name;
 use crate::model::secret::{StoppedTurn, TurnKey};
+use crate::model::small_map::SmallMap;
+use crate::model::token::Token;
 use crate::node::Node;
 use crate::roles::Owner;
-use crate::small_map::SmallMap;
 use crate::time::Timestamp;
-use crate::token::Token;
 use crate::view::View;
 use crate::wire::Feature;
 

@@ -16,7 +16,7 @@ use crate::time::Timestamp;
 pub use crate::io::{
     CheckHandle, Command, CommandToken, DropCause, Misfit, ReplyHandle, RoleCommand, SendFailure,
 };
-pub use crate::proof::WatchEnd;
+pub use crate::model::proof::WatchEnd;
 
 /// An input to the protocol: a message, an I/O result, a command or a timeout.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -16,8 +16,8 @@ use crate::event::Event;
 use crate::io::{self, Destination, FrameToken, WatchId};
 use crate::member::MemberId;
 use crate::message::{Frame, NoteBody};
+use crate::model::proof::WatchReport;
 use crate::node::Node;
-use crate::proof::WatchReport;
 use crate::time::Timestamp;
 
 /// Marks a frame (a stream message) that should go in a datagram, because [`Output`] has no variant

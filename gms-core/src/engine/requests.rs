@@ -15,11 +15,11 @@ use crate::io::{Command, CommandError, ForgetError, Input, MoveError, OrderError
 use crate::member::MemberId;
 use crate::membership::seed_plan::Target;
 use crate::model::options::RoleOptions;
+use crate::model::token::Token;
 use crate::roles::{AnyOrder, Entry, Progress, Report};
 use crate::seeds::SeedProgress;
 use crate::seeds::{SeedChange, SeedName};
 use crate::time::Timestamp;
-use crate::token::Token;
 use crate::wire::Feature;
 
 use super::Engine;

@@ -13,8 +13,8 @@ use std::sync::Arc;
 
 use crate::memo::{Memo, TOKEN_HEADROOM};
 use crate::model::job::Entry;
+use crate::model::token::Token;
 use crate::node::Node;
-use crate::token::Token;
 use crate::view::View;
 
 /// Tracks the snapshot writes since the member last joined.

@@ -8,11 +8,11 @@
 use crate::config::Timing;
 use crate::event::{State, Warning};
 use crate::member::{Member, MemberId};
-use crate::quorum;
+use crate::model::small_map::SmallMap;
+use crate::model::token::Token;
 use crate::seeds::SeedName;
-use crate::small_map::SmallMap;
+use crate::seeds::quorum;
 use crate::time::Timestamp;
-use crate::token::Token;
 use crate::view::{Having, View};
 
 use super::Engine;

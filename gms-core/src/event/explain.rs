@@ -7,8 +7,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::quorum;
 use crate::seeds::SeedName;
+use crate::seeds::quorum;
 
 use super::{JoinFailure, Misfit, SeedAnswer, SharedSeedName, StopReason};
 

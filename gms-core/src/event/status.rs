@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use crate::config::Timing;
 use crate::member::Member;
+use crate::model::token::Token;
 use crate::seeds::SeedName;
 use crate::time::Timestamp;
-use crate::token::Token;
 use crate::view::{View, ViewId};
 
 use super::{QuorumReport, SeedAnswer};

@@ -12,10 +12,10 @@ use std::collections::BTreeSet;
 
 use fastrand::Rng;
 
-use crate::contacts::Contact;
 use crate::event::Event;
 use crate::evidence::{Finding, ProbeOutcome, Reason, Verdict};
 use crate::facts::Facts;
+use crate::facts::contacts::Contact;
 use crate::health::final_check::FinalCheck;
 use crate::health::peers::{Peer, Peers};
 use crate::health::received_reports::SuspectReport;
@@ -23,11 +23,11 @@ use crate::health::removal::revoke;
 use crate::health::suspect_report;
 use crate::health::verdict::{CheckResult, PROOF_MAX};
 use crate::io::ProbeId;
+use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::message::CheckId;
-use crate::outbox::Outbox;
-use crate::ring;
 use crate::time::Timestamp;
+use crate::view::ring_order;
 
 /// Ends the sender's check, or revokes its verdict, if the message shows that it is alive.
 pub(super) fn handle_contact(
@@ -71,7 +71,7 @@ pub(super) fn handle_unreachable(
 /// successor dies. A check of a successor that died with its watcher must use other evidence.
 //= docs/protocol.md#fd-21
 pub(super) fn handle_watcher_died(facts: &Facts, peers: &mut Peers, watcher: &MemberId) {
-    let next = facts.view.place(watcher).and_then(|index| ring::after(facts.view.len(), index).next());
+    let next = facts.view.place(watcher).and_then(|index| ring_order::after(facts.view.len(), index).next());
     let Some(next) = next.map(|index| facts.contacts.at(index).id()).filter(|id| !facts.is_me(id)) else {
         return;
     };

@@ -10,8 +10,8 @@
 use std::time::Duration;
 
 use crate::config::Timing;
-use crate::contacts::{Contact, Record};
 use crate::facts::Facts;
+use crate::facts::contacts::{Contact, Record};
 use crate::health::peers::{Clearing, Peers};
 use crate::member::MemberId;
 use crate::time::Timestamp;

@@ -7,7 +7,7 @@
 //! So it only starts a *probe*, a request on a new connection, whose outcome is evidence.
 //!
 //! A watch connection may start with a handshake that identifies the process at the other end. If
-//! the kernel there later closes it, that can be [proof of death](crate::proof). This member then
+//! the kernel there later closes it, that can be [proof of death](crate::model::proof). This member then
 //! passes the proof to the coordinator, in its report that it suspects the successor.
 
 use std::time::Duration;
@@ -16,11 +16,11 @@ use crate::evidence::{Finding, ProbeOutcome};
 use crate::facts::Facts;
 use crate::health::heartbeat_request::{check_target, finding};
 use crate::health::peers::{CrashProbe, Peer, Peers};
+use crate::io::outbox::Outbox;
 use crate::io::{ProbeId, WatchId};
 use crate::member::MemberId;
-use crate::outbox::Outbox;
-use crate::proof::{NoProof, WatchEnd, WatchReport};
-use crate::small_map::SmallMap;
+use crate::model::proof::{NoProof, WatchEnd, WatchReport};
+use crate::model::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::wire::Feature;
 

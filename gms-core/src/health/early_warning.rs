@@ -14,15 +14,15 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use crate::contacts::{Contact, Record};
 use crate::event::Event;
 use crate::evidence::Reason;
 use crate::facts::Facts;
+use crate::facts::contacts::{Contact, Record};
+use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::message::{DatagramBody, RequestId};
-use crate::outbox::Outbox;
-use crate::reach;
 use crate::time::Timestamp;
+use crate::view::reach;
 
 /// Number of requests. At 5 % loss, a heartbeat and all of them fail once in 220 000 intervals.
 const ATTEMPTS: u8 = 4;

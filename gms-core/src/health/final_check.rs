@@ -21,16 +21,16 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::contacts::Contact;
 use crate::evidence::{ACCUSATIONS_MAX, Evidence, Finding, ProbeOutcome, Reason, Verdict};
 use crate::facts::Facts;
+use crate::facts::contacts::Contact;
 use crate::health::heartbeat_request::{ATTEMPTS, HeartbeatRequest};
 use crate::health::received_reports::SuspectReport;
 use crate::health::verdict::{CheckResult, VerdictInForce};
+use crate::io::outbox::Outbox;
 use crate::io::{CommandToken, ProbeId};
 use crate::member::MemberId;
 use crate::message::CheckId;
-use crate::outbox::Outbox;
 use crate::time::Timestamp;
 
 use verifiers::Verifiers;

@@ -21,9 +21,9 @@ use std::time::Duration;
 
 use crate::facts::Facts;
 use crate::member::MemberId;
-use crate::reach;
 use crate::roles::Owner;
 use crate::time::Timestamp;
+use crate::view::reach;
 use crate::view::{Change, View};
 
 use super::phase_in::{AT_ONCE_VIEW_MAX, PhaseIn};

@@ -12,13 +12,13 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::contacts::Contact;
 use crate::evidence::{Finding, ProbeOutcome, Reason};
 use crate::facts::Facts;
+use crate::facts::contacts::Contact;
+use crate::io::outbox::Outbox;
 use crate::io::{CheckTarget, ProbeId};
 use crate::member::MemberId;
 use crate::message::{Answers, CheckRequest, DatagramBody, RequestId};
-use crate::outbox::Outbox;
 use crate::time::Timestamp;
 
 /// Number of requests per check timeout. Three of them may be lost.
@@ -154,7 +154,7 @@ pub(super) fn is_proof_of_life(contact: &Contact, started_at: Timestamp, request
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::contacts::Proof;
+    use crate::facts::contacts::Proof;
     use crate::testing::*;
 
     #[test]

@@ -12,9 +12,9 @@
 use std::time::Duration;
 
 use crate::config::Timing;
-use crate::contacts::{Contacts, Record, Shown};
+use crate::facts::contacts::{Contacts, Record, Shown};
 use crate::member::MemberId;
-use crate::quorum;
+use crate::seeds::quorum;
 use crate::time::Timestamp;
 use crate::view::{DigestTag, View};
 

@@ -5,9 +5,9 @@
 //! resumes, because the application may already have stopped its work. Later acks start a new one.
 
 use crate::event::{Event, Lease};
-use crate::outbox::Outbox;
+use crate::io::outbox::Outbox;
+use crate::model::token::Token;
 use crate::time::Timestamp;
-use crate::token::Token;
 
 /// Starts, extends and ends leases.
 #[derive(Debug, Default)]

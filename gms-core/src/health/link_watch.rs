@@ -3,8 +3,8 @@
 use crate::event::{Event, LinkReport};
 use crate::facts::Facts;
 use crate::health::peers::Peers;
+use crate::io::outbox::Outbox;
 use crate::member::MemberId;
-use crate::outbox::Outbox;
 
 /// Loss at which a link is degraded: one of the five heartbeats per member timeout.
 const DEGRADED: f32 = 0.2;

@@ -10,7 +10,7 @@
 //!
 //! The observer itself may be at fault. So a member reports no suspects while it is *isolated*
 //! (without a quorum) or its application is hung, and its own pauses extend all checks.
-//! [`Contacts`](crate::contacts::Contacts) records when each member was last heard.
+//! [`Contacts`](crate::facts::contacts::Contacts) records when each member was last heard.
 
 mod blame;
 mod fast_path;
@@ -22,10 +22,10 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::contacts::Contact;
 use crate::event::{Event, MemberStatus};
 use crate::evidence::{Finding, ProbeOutcome, Reason, Verdict, VerifierReport};
 use crate::facts::Facts;
+use crate::facts::contacts::Contact;
 use crate::health::crash_signals::CrashSignals;
 use crate::health::link_watch::link_report;
 use crate::health::pause::PauseDetector;
@@ -34,13 +34,13 @@ use crate::health::suspect_report::Suspicions;
 use crate::health::verdict::{CheckResult, VerdictInForce};
 use crate::health::verification::Verifications;
 use crate::health::{checker, removal, ring, suspect_report};
+use crate::io::outbox::Outbox;
 use crate::io::{CommandResult, CommandToken, ProbeId};
 use crate::member::MemberId;
 use crate::message::{AccusationId, Answers, CheckId, DatagramBody, Flags, RequestId, SuspectRequest};
-use crate::outbox::Outbox;
-use crate::reach;
 use crate::time::Timestamp;
-use crate::timer::{Earliest, WakeReason};
+use crate::time::timer::{Earliest, WakeReason};
+use crate::view::reach;
 
 /// What this member knows and does about the health of the others.
 ///

@@ -17,10 +17,10 @@ use std::time::Duration;
 
 use crate::facts::Facts;
 use crate::member::MemberId;
-use crate::reach;
-use crate::small_map::SmallMap;
+use crate::model::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::view::ViewId;
+use crate::view::reach;
 use crate::wire::container::Capability;
 
 /// Largest view whose members all connect at once.

@@ -13,14 +13,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::contacts::Contact;
 use crate::event::{ContactReport, Event, Lease, ViewChange};
 use crate::facts::Facts;
+use crate::facts::contacts::Contact;
 use crate::health::isolation::{self, Isolation, IsolationChange, Pending};
 use crate::health::lease::Leases;
 use crate::health::quorum_watch::{self, QuorumWatch};
+use crate::io::outbox::Outbox;
 use crate::member::MemberId;
-use crate::outbox::Outbox;
 use crate::time::Timestamp;
 
 /// This member's contact with the majority, and its lease.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::event::{Event, QuorumReport};
 use crate::facts::Facts;
 use crate::member::MemberId;
-use crate::quorum;
+use crate::seeds::quorum;
 
 /// Remembers whether the quorum was last reported as lost.
 #[derive(Debug, Default)]

@@ -12,16 +12,16 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::contacts::Record;
 use crate::evidence::Reason;
 use crate::facts::Facts;
+use crate::facts::contacts::Record;
 use crate::health::heartbeat_request::{ATTEMPTS, HeartbeatRequest};
 use crate::health::peers::Peers;
+use crate::io::outbox::Outbox;
 use crate::member::{Member, MemberId};
-use crate::outbox::Outbox;
-use crate::reach;
-use crate::ring;
 use crate::time::Timestamp;
+use crate::view::reach;
+use crate::view::ring_order;
 
 /// Repeats requests, and ends the checks that have timed out. Returns the new suspects.
 pub(super) fn end_checks(facts: &Facts, peers: &mut Peers, out: &mut Outbox) -> Vec<MemberId> {
@@ -138,14 +138,14 @@ fn check_silent_successors(facts: &Facts, peers: &mut Peers, first: usize, rng: 
         is_suspect(index) || is_expected(index) && is_quiet
     };
     let run: Vec<usize> = if is_expected(first) {
-        ring::silent_run(len, me, first, is_silent).collect()
+        ring_order::silent_run(len, me, first, is_silent).collect()
     } else {
         // In a large cluster these members send us no heartbeats, so their silence says nothing.
         // Check as many as there are suspects between us and `first`. If those fail too, the next
         // batch is twice as large.
         let passed = (first + len - me - 1) % len;
         let width = passed.max(reach::predecessors(&facts.view).unwrap_or(1));
-        let unheard = ring::after(len, first).take_while(|index| *index != me).take(width - 1);
+        let unheard = ring_order::after(len, first).take_while(|index| *index != me).take(width - 1);
         unheard.filter(|index| !is_expected(*index)).collect()
     };
     for id in run.into_iter().map(|index| facts.contacts.at(index).id()) {
@@ -199,7 +199,7 @@ pub(super) fn would_hear(facts: &Facts, peers: &Peers, id: &MemberId) -> bool {
 //= docs/protocol.md#fd-7
 pub(super) fn watched_index(facts: &Facts, peers: &Peers) -> Option<usize> {
     let me = facts.view.place(&facts.me.id)?;
-    ring::watched(facts.view.len(), me, |index| peers.is_suspect(&facts.contacts.at(index).id()))
+    ring_order::watched(facts.view.len(), me, |index| peers.is_suspect(&facts.contacts.at(index).id()))
 }
 
 #[cfg(test)]

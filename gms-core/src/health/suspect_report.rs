@@ -15,9 +15,9 @@ use crate::evidence::Reason;
 use crate::facts::Facts;
 use crate::health::peers::{Peers, Suspicion};
 use crate::health::received_reports::SuspectReport;
+use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::message::{AccusationId, DatagramBody, FrameBody, SUSPECT_REQUESTS_PER_DATAGRAM, SuspectRequest};
-use crate::outbox::Outbox;
 use crate::time::Timestamp;
 
 /// Largest view in which all members get the reports.

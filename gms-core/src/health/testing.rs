@@ -9,12 +9,12 @@
 
 use std::ops::{Deref, DerefMut};
 
-use crate::contacts::Contact;
+use crate::facts::contacts::Contact;
 use crate::health::{Health, VerdictInForce};
 use crate::io::ProbeId;
-use crate::proof::WatchReport;
-use crate::reach;
+use crate::model::proof::WatchReport;
 use crate::testing::*;
+use crate::view::reach;
 
 /// Origin of every test's clock.
 const START: Timestamp = Timestamp::from_millis(100_000);

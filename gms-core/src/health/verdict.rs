@@ -11,9 +11,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::contacts::Contact;
 use crate::evidence::{Evidence, Verdict};
 use crate::facts::Facts;
+use crate::facts::contacts::Contact;
 use crate::health::heartbeat_request::is_proof_of_life;
 use crate::io::CommandToken;
 use crate::member::MemberId;

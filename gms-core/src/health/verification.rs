@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::contacts::Contact;
 use crate::evidence::{Finding, ProbeOutcome, Reason};
 use crate::facts::Facts;
+use crate::facts::contacts::Contact;
 use crate::health::heartbeat_request::{ATTEMPTS, HeartbeatRequest, finding};
 use crate::io::ProbeId;
+use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::message::{CheckId, DatagramBody};
-use crate::outbox::Outbox;
 use crate::time::Timestamp;
 
 /// Maximum number of concurrent verifications, unless the view has more members. In a large view,

@@ -9,7 +9,7 @@
 //! as lock or job) and the [`Requests`] (such as schedules and addresses).
 
 use crate::model::request::{Kind, MEMBER_ROLES_MAX, Requests, RoleWish, ShardsWish, WISHES_MAX, shard_of};
-use crate::token::Token;
+use crate::model::token::Token;
 use crate::wire::{Feature, v2};
 
 use super::Member;

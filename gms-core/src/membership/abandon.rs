@@ -19,7 +19,7 @@ use crate::evidence::Verdict;
 use crate::facts::Facts;
 use crate::health::VerdictInForce;
 use crate::member::{Member, MemberId};
-use crate::quorum;
+use crate::seeds::quorum;
 
 use super::seed_table::SeedTable;
 

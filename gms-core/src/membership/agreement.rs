@@ -18,11 +18,11 @@ use fastrand::Rng;
 use crate::evidence::Verdict;
 use crate::facts::Facts;
 use crate::health::VerdictInForce;
+use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::message::{Ballot, FenceTarget, Refusal, UnfinishedReason};
-use crate::outbox::Outbox;
 use crate::time::Timestamp;
-use crate::timer::{Earliest, WakeReason};
+use crate::time::timer::{Earliest, WakeReason};
 use crate::view::Change;
 
 use super::acceptor::Acceptor;

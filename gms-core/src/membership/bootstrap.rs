@@ -17,13 +17,13 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use crate::config::{Timing, TimingOverrides};
+use crate::io::outbox::Outbox;
 use crate::member::{ClusterId, Member, MemberId};
 use crate::memo::Summary;
 use crate::message::{FrameBody, JoinRefusal};
-use crate::outbox::Outbox;
-use crate::quorum;
+use crate::model::token::Token;
+use crate::seeds::quorum;
 use crate::time::Timestamp;
-use crate::token::Token;
 use crate::view::{Founding, View};
 
 use super::joiner::Joiner;

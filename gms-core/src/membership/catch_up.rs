@@ -9,12 +9,12 @@
 //! A proposal can overtake the view that it builds on. It is buffered here until that view arrives.
 
 use crate::facts::Facts;
+use crate::io::outbox::Outbox;
 use crate::member::{MemberId, ShortId};
 use crate::message::FrameBody;
-use crate::outbox::Outbox;
-use crate::reach;
 use crate::time::Timestamp;
 use crate::view::ViewId;
+use crate::view::reach;
 
 use super::history::CHANGES_PER_RESPONSE;
 

@@ -11,12 +11,12 @@
 use std::collections::VecDeque;
 
 use crate::facts::Facts;
+use crate::facts::seat_clocks::Reading;
+use crate::io::outbox::Outbox;
 use crate::member::{Member, MemberId, ShortId};
 use crate::message::{Asked, ClusterInfo, FrameBody};
-use crate::outbox::Outbox;
-use crate::seat_clocks::Reading;
+use crate::model::small_map::SmallMap;
 use crate::seeds::SEEDS_MAX;
-use crate::small_map::SmallMap;
 use crate::time::{Timestamp, WallClock};
 use crate::view::Having;
 

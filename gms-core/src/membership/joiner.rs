@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 
 use crate::config::{Timing, TimingOverrides};
 use crate::io::FrameToken;
+use crate::io::outbox::Outbox;
 use crate::member::{Member, MemberId};
 use crate::message::{Asked, ClusterInfo, FrameBody};
-use crate::outbox::Outbox;
 use crate::seeds::SeedList;
 use crate::time::{Timestamp, WallClock};
 

@@ -15,14 +15,14 @@ use fastrand::Rng;
 
 use crate::config::{Config, TimingOverrides};
 use crate::event::{Event, JoinFailure, SeedAnswer};
+use crate::io::outbox::Outbox;
 use crate::io::{FrameToken, SendFailure};
 use crate::member::{ClusterId, Endpoint, Member, MemberId};
 use crate::message::{Asked, ClusterInfo, JoinRefusal, Membership};
-use crate::outbox::Outbox;
 use crate::roles::RoleWish;
 use crate::seeds::{RecoveryRefusal, SeedList, SeedName};
+use crate::time::timer::WakeReason;
 use crate::time::{Timestamp, WallClock};
-use crate::timer::WakeReason;
 use crate::view::{View, ViewId};
 
 use super::bootstrap::{self, Bootstrap, FirstView};

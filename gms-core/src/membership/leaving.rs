@@ -17,9 +17,9 @@ use std::time::Duration;
 
 use crate::event::StopReason;
 use crate::facts::Facts;
+use crate::io::outbox::Outbox;
 use crate::member::{Member, MemberId};
 use crate::message::{Decided, FrameBody, Installation};
-use crate::outbox::Outbox;
 use crate::time::Timestamp;
 use crate::view::{View, ViewId};
 

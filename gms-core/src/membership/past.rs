@@ -3,10 +3,10 @@
 //! Each id is one incarnation. This state keeps fencing tokens growing across incarnations, and
 //! makes a new cluster wait until the old one's leases have expired.
 
+use crate::model::token::Token;
 use crate::roles::Turns;
 use crate::seeds::SeedList;
 use crate::time::Timestamp;
-use crate::token::Token;
 use crate::view::View;
 
 /// What a process knows from its earlier incarnations. A process that was just started knows

@@ -18,8 +18,8 @@ use crate::evidence::{Evidence, FENCES_MAX, Verdict};
 use crate::facts::Facts;
 use crate::health::VerdictInForce;
 use crate::member::{Member, MemberId};
-use crate::quorum;
 use crate::roles::{self, Move, RoleTracker};
+use crate::seeds::quorum;
 use crate::time::Timestamp;
 use crate::view::{Change, Crashed, Expelled, Having, ViewId};
 

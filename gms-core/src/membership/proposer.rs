@@ -15,10 +15,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::facts::Facts;
+use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::message::{Ballot, FrameBody, Refusal};
-use crate::outbox::Outbox;
-use crate::small_map::SmallMap;
+use crate::model::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::view::{Change, View};
 

@@ -5,10 +5,10 @@
 //! if a working cluster is visible or a "lost" seed responds. A majority of the rest must be up.
 
 use crate::config::Timing;
-use crate::quorum;
+use crate::model::token::Token;
+use crate::seeds::quorum;
 use crate::seeds::{RecoveryRefusal, SeedList, SeedName};
 use crate::time::Timestamp;
-use crate::token::Token;
 
 use super::seed_table::SeedTable;
 
@@ -101,7 +101,7 @@ mod tests {
         for (on_stream, interval, age) in [(false, 250, 1_000), (true, 250, 250), (false, 3_000, 12_000)] {
             let mut table = table(&[(1, stranger(1))]);
             let after = |ms: u64| Timestamp::from_millis(10_000 + ms);
-            table.send_requests(NOW, after(interval), &mut crate::outbox::Outbox::default());
+            table.send_requests(NOW, after(interval), &mut crate::io::outbox::Outbox::default());
             for (now, expected) in
                 [(after(age), Err(RecoveryRefusal::Answering(vec![seed(1)]))), (after(interval * 9), Ok(1))]
             {

@@ -12,10 +12,10 @@
 use std::time::Duration;
 
 use crate::facts::Facts;
+use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::message::{CheckId, FenceTarget, FrameBody};
-use crate::outbox::Outbox;
-use crate::small_map::SmallMap;
+use crate::model::small_map::SmallMap;
 use crate::time::Timestamp;
 
 /// The votes collected against one suspect. `check` identifies the failure detector's last direct

@@ -12,12 +12,12 @@
 
 use std::time::Duration;
 
-use crate::contacts::{Contact, Record};
 use crate::facts::Facts;
+use crate::facts::contacts::{Contact, Record};
+use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::message::{CheckId, FenceTarget, FrameBody};
-use crate::outbox::Outbox;
-use crate::small_map::SmallMap;
+use crate::model::small_map::SmallMap;
 use crate::time::Timestamp;
 
 /// The state of this member's vote on one suspect.

@@ -13,9 +13,9 @@ use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
 
 use crate::facts::Facts;
+use crate::io::outbox::Outbox;
 use crate::member::{Member, MemberId, NAME_BYTES_MAX};
 use crate::message::{ChangeRequest, FrameBody, UnfinishedReason};
-use crate::outbox::Outbox;
 use crate::roles::Move;
 use crate::seeds::{SeedChange, SeedName};
 use crate::time::Timestamp;

@@ -8,7 +8,7 @@
 
 use crate::facts::Facts;
 use crate::member::Member;
-use crate::quorum;
+use crate::seeds::quorum;
 use crate::seeds::{SeedChange, SeedChangeRefusal, SeedList, SeedName};
 
 use super::stored_seeds;

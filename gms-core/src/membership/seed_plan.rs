@@ -11,9 +11,9 @@ use std::net::SocketAddr;
 
 use crate::facts::Facts;
 use crate::member::Member;
-use crate::quorum;
+use crate::model::token::Token;
+use crate::seeds::quorum;
 use crate::seeds::{SEEDS_MAX, SeedChange, SeedChangeRefusal, SeedList, SeedName, SeedProgress};
-use crate::token::Token;
 
 use super::seed_change::next_list;
 use super::stored_seeds;

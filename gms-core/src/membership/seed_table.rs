@@ -24,9 +24,9 @@ use crate::event::SeedAnswer;
 use crate::io::{Misfit, SendFailure};
 use crate::member::{ClusterId, Member, MemberId, canonical};
 use crate::message::{Asked, ClusterInfo, Membership};
+use crate::model::token::Token;
 use crate::seeds::{SeedList, SeedName};
 use crate::time::Timestamp;
-use crate::token::Token;
 use crate::view::View;
 
 use polling::Polling;

@@ -10,8 +10,8 @@
 use crate::facts::Facts;
 use crate::member::Member;
 use crate::message::ClusterInfo;
+use crate::model::token::Token;
 use crate::seeds::{SeedList, SeedName};
-use crate::token::Token;
 use crate::view::View;
 
 /// The members that have a state directory, and have not stored the view's list yet.

@@ -13,11 +13,11 @@ use std::time::Duration;
 
 use crate::facts::Facts;
 use crate::io::ReplyHandle;
+use crate::io::outbox::Outbox;
 use crate::member::{Member, MemberId};
 use crate::message::{DatagramBody, Decided, FrameBody, Head, Installation};
-use crate::outbox::Outbox;
-use crate::reach;
 use crate::time::Timestamp;
+use crate::view::reach;
 use crate::view::{View, ViewId};
 
 use super::history::History;

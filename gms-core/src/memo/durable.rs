@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::member::Member;
 use crate::model::job::Terms;
-use crate::quorum;
-use crate::token::Token;
+use crate::model::token::Token;
+use crate::seeds::quorum;
 use crate::view::{Change, View};
 use crate::wire::v3::{self, Extension};
 

@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::evidence::{Finding, Reason};
 use crate::member::{ClusterId, Endpoint, MemberId};
+use crate::model::token::Token;
 use crate::seeds::SeedList;
-use crate::token::Token;
 use crate::view::ViewId;
 
 use super::{AccusationId, CheckId, Head, RequestId, Zeros};

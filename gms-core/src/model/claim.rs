@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use crate::token::Token;
+use crate::model::token::Token;
 
 use super::job::Progress;
 use super::options::RoleOptions;

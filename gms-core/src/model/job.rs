@@ -16,7 +16,7 @@ mod stop;
 
 use serde::{Deserialize, Serialize};
 
-use crate::token::Token;
+use crate::model::token::Token;
 
 use super::crontab::{Hold, Hosts, Listing, Origin};
 

@@ -15,7 +15,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use crate::token::Token;
+use crate::model::token::Token;
 
 use super::candidacy::Candidacy;
 use super::identity::NAME_BYTES_MAX;

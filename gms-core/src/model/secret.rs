@@ -9,7 +9,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::token::Token;
+use crate::model::token::Token;
 
 /// The key from which a member derives its turns' secrets. Other members read it from the view, and
 /// clients never see it.

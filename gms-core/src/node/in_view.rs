@@ -21,7 +21,6 @@ mod snapshot;
 
 use std::sync::Arc;
 
-use crate::channels::Channels;
 use crate::config::Config;
 use crate::event::{ExclusionCause, Lease, MemberRow, MemberStatus, SeedRow, State, Status, StopReason};
 use crate::facts::Facts;
@@ -31,6 +30,7 @@ use crate::health::isolation::Pending;
 use crate::health::quorum_state::QuorumState;
 use crate::health::{Health, quorum_watch};
 use crate::io::Input;
+use crate::io::outbox::Outbox;
 use crate::member::{Member, canonical};
 use crate::membership::admission::Admission;
 use crate::membership::agreement::Agreement;
@@ -47,13 +47,14 @@ use crate::membership::view_transfer::ViewTransfer;
 use crate::membership::{abandon, removal_votes, succession};
 use crate::memo::InheritedSnapshot;
 use crate::message::{Echo, Flags};
-use crate::outbox::Outbox;
-use crate::proof::WatchEnd;
+use crate::model::proof::WatchEnd;
+use crate::node::channels::Channels;
+use crate::roles;
 use crate::roles::RoleTracker;
 use crate::time::Timestamp;
-use crate::timer::{Earliest, WakeReason};
+use crate::time::timer::{Earliest, WakeReason};
+use crate::view::ring_order;
 use crate::view::{Change, View, ViewId};
-use crate::{ring, roles};
 
 /// Why the membership ends.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -458,7 +459,8 @@ impl InView {
                     self.health.reported_status(&self.facts, record)
                 },
                 silent_for: if is_me { std::time::Duration::ZERO } else { record.silence(now) },
-                watched_by: ring::watcher(members.len(), index, is_suspect).map(|p| names[p].to_owned()),
+                watched_by: ring_order::watcher(members.len(), index, is_suspect)
+                    .map(|p| names[p].to_owned()),
                 rtt: link.rtt(),
                 loss_in: link.loss_in(),
                 loss_out: link.loss_out(),

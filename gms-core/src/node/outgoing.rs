@@ -9,16 +9,16 @@
 
 use std::net::SocketAddr;
 
-use crate::channels::{needs_segments, pieces};
-use crate::codec;
 use crate::config::AUTO_RECIPIENTS_VIEW_MAX;
+use crate::io::outbox::Action;
 use crate::io::{Destination, FrameToken, Output};
 use crate::member::{Endpoint, MemberId, ShortId};
+use crate::message::codec;
 use crate::message::{
     Answers, DATAGRAM_BYTES_MAX, Datagram, DatagramBody, Frame, FrameBody, Head, Installation, Note,
     NoteBody, RequestId,
 };
-use crate::outbox::Action;
+use crate::node::channels::{needs_segments, pieces};
 use crate::wire::Feature;
 
 use super::{Node, Phase};

@@ -14,9 +14,9 @@ use crate::event::{Event, Warning};
 use crate::io::{Output, RoleCommand};
 use crate::member::MemberId;
 use crate::model::secret::{StoppedTurn, TurnKey};
+use crate::model::token::Token;
 use crate::roles::{self, MoveRefusal, Turns};
 use crate::time::Timestamp;
-use crate::token::Token;
 use crate::view::{DigestTag, ViewId};
 
 use super::{InView, Node, Phase};

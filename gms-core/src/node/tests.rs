@@ -356,7 +356,7 @@ fn with_last_number(view: &View) -> FrameBody {
     // The kind of the frame, the variant of the installation, the number.
     let index = encoded(FrameBody::ViewRequest { held: ViewId::NONE }).len() - 2 + 2;
     bytes.splice(index..=index, [253, 255, 255, 255, 255, 255, 255, 255, 255]);
-    let frame = crate::codec::decode_frame(&bytes).expect("a frame in its only form");
+    let frame = codec::decode_frame(&bytes).expect("a frame in its only form");
     let FrameBody::Install(Installation::Whole { view: forged, .. }) = &frame.body else {
         panic!("{frame:?}")
     };

@@ -14,10 +14,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::facts::Facts;
+use crate::io::outbox::Outbox;
 use crate::member::{Member, MemberId};
 use crate::message::DatagramBody;
-use crate::outbox::Outbox;
-use crate::small_map::SmallMap;
+use crate::model::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::view::table::Role;
 

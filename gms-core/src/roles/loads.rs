@@ -10,7 +10,7 @@
 
 use crate::member::{Member, MemberId};
 use crate::model::request::shard_of;
-use crate::small_map::SmallMap;
+use crate::model::small_map::SmallMap;
 use crate::view::ViewId;
 use crate::view::decoded::RequestTable;
 use crate::view::table::{Owner, RoleChange};

@@ -7,7 +7,7 @@
 use crate::member::MemberId;
 use crate::model::label::label;
 use crate::model::refusals::MoveRefusal;
-use crate::token::Token;
+use crate::model::token::Token;
 use crate::view::View;
 use crate::view::table::Move;
 

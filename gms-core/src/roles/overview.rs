@@ -13,8 +13,8 @@ use crate::model::candidacy::{Candidacy, Unfit};
 use crate::model::crontab::Hold;
 use crate::model::job::{Outcome, Progress, RoleMark, Run};
 use crate::model::request::{RoleRequest, shard_of};
-use crate::small_map::SmallMap;
-use crate::token::Token;
+use crate::model::small_map::SmallMap;
+use crate::model::token::Token;
 use crate::view::table::Role;
 use crate::view::{Having, View};
 

@@ -20,7 +20,7 @@
 use std::time::Duration;
 
 use crate::model::job::{Action, Entry, Notice, Outcome, Progress, Retry, Run};
-use crate::token::Token;
+use crate::model::token::Token;
 
 /// Most consecutive missed slots that are counted. A job that runs every second misses millions in
 /// a year, and the owner could lose its turn while it counts them.

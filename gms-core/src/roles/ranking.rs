@@ -17,7 +17,7 @@ use crate::member::{Member, MemberId};
 use crate::model::candidacy::{Candidacy, Trouble};
 use crate::model::refusals::ScheduleConflict;
 use crate::model::request::shard_of;
-use crate::small_map::SmallMap;
+use crate::model::small_map::SmallMap;
 use crate::view::View;
 use crate::view::decoded::RequestTable;
 use crate::view::table::Role;

@@ -17,15 +17,15 @@
 //! *durable* if each run waits until a majority has recorded it on disk.
 
 use crate::facts::Facts;
+use crate::io::outbox::Outbox;
 use crate::member::{Member, MemberId};
 use crate::memo::{Memo, Schedules, Summary};
 use crate::message::NoteBody;
 use crate::model::job::{Class, Progress, RoleMark, Terms};
-use crate::outbox::Outbox;
-use crate::quorum;
-use crate::small_map::SmallMap;
+use crate::model::small_map::SmallMap;
+use crate::model::token::Token;
+use crate::seeds::quorum;
 use crate::time::Timestamp;
-use crate::token::Token;
 use crate::view::View;
 use crate::view::decoded::{JobChange, SCHEDULES_MAX};
 use crate::wire::Feature;

@@ -13,7 +13,7 @@ use crate::facts::Facts;
 use crate::member::{Member, MemberId};
 use crate::model::candidacy::Candidacy;
 use crate::model::job::{Cause, RoleMark};
-use crate::small_map::SmallMap;
+use crate::model::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::view::Having;
 use crate::view::decoded::RequestTable;

@@ -13,11 +13,11 @@ use crate::config::CrashDetection;
 use crate::event::{Event, Subject};
 use crate::evidence::{Reason, Verdict};
 use crate::facts::Facts;
+use crate::io::outbox::Outbox;
 use crate::member::MemberId;
-use crate::outbox::Outbox;
-use crate::proof::NoProof;
-use crate::ring;
-use crate::token::Token;
+use crate::model::proof::NoProof;
+use crate::model::token::Token;
+use crate::view::ring_order;
 use crate::view::table::Owner;
 use crate::view::{Change, Crashed, View};
 use crate::wire::Feature;
@@ -81,7 +81,7 @@ pub(crate) fn explain_waits(
         };
         let subject = |index: usize| Subject::from(&*base.at(index).member);
         if let Some(index) = base.place(&crashed.member)
-            && let Some(watcher) = ring::before(base.len(), index).next()
+            && let Some(watcher) = ring_order::before(base.len(), index).next()
         {
             out.event(Event::TakeoverWaits { member: subject(index), watcher: subject(watcher), why });
         }

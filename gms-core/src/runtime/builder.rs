@@ -16,6 +16,7 @@ use tokio::time::timeout;
 use crate::config::{Config, ConfigError, TimingOverrides};
 use crate::engine::Setup;
 use crate::member::{Endpoint, MemberId};
+use crate::model::token::Token;
 use crate::runtime::advertise::{self, Advertise};
 use crate::runtime::alarm;
 use crate::runtime::driver::Driver;
@@ -28,7 +29,6 @@ use crate::runtime::state_dir::{self, StateDir};
 use crate::runtime::token_file::TokenFile;
 use crate::runtime::trace::{TraceSink, Tracer};
 use crate::seeds::{SeedList, SeedName};
-use crate::token::Token;
 use crate::transport::Transport;
 
 /// How long to wait for the transport to close after the event loop has panicked.

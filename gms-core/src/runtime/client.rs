@@ -17,10 +17,10 @@ use crate::clients::{
     ClaimError, ClaimId, ClaimRequest, ClaimState, Renewal, Renewed, SessionId, StoppedTurn,
 };
 use crate::engine::{ClaimCall, ClaimRelease};
+use crate::model::token::Token;
 use crate::roles::{Entry, Report};
 use crate::runtime::handle::Gms;
 use crate::runtime::request::{ClaimHandle, ClaimUpdate, ClientCall, Listener, Request, RequestQueue};
-use crate::token::Token;
 
 impl Gms {
     /// Asks for a role, a lock or shards on behalf of another program.

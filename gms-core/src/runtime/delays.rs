@@ -14,8 +14,8 @@ use crate::event::{Delays, State};
 use crate::facts::Facts;
 use crate::member::ClusterId;
 use crate::node::Node;
-use crate::quorum;
 use crate::seeds::SEEDS_MAX;
+use crate::seeds::quorum;
 use crate::time::Timestamp;
 
 /// A whole day, and the hour that has begun.

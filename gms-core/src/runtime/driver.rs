@@ -29,13 +29,15 @@ use tokio::time::timeout;
 
 use crate::clients::{ClaimError, ClaimId, SessionId};
 use crate::clock;
-use crate::codec::{self, DecodeError};
 use crate::engine::{CommandError, Engine, OrderError, OrderId, Setup};
 use crate::event::{Event, State, StopReason};
 use crate::evidence::Verdict;
 use crate::io::{Command, CommandToken, Destination, Input, Output, Update};
 use crate::member::{Member, MemberId};
+use crate::message::codec::{self, DecodeError};
 use crate::message::{DatagramBody, JoinRefusal, Message, Note};
+use crate::model::small_map::SmallMap;
+use crate::model::token::Token;
 use crate::roles::{Progress, names_max};
 use crate::runtime::effects::{Completion, Effects};
 use crate::runtime::errors::StartError;
@@ -54,9 +56,7 @@ use crate::runtime::trace::{StepKind, Tracer};
 use crate::runtime::warnings::Warnings;
 use crate::runtime::watchdog_state::Watchdogs;
 use crate::seeds::SeedName;
-use crate::small_map::SmallMap;
 use crate::time::{Timestamp, WallClock};
-use crate::token::Token;
 use crate::transport::{Incoming, Transport, TransportError};
 use crate::view::View;
 

@@ -16,13 +16,13 @@ use bytes::Bytes;
 use tokio::task::{AbortHandle, JoinError, JoinSet};
 use tokio::time::timeout;
 
-use crate::codec::{self, EncodeError};
 use crate::evidence::ProbeOutcome;
 use crate::io::{CheckHandle, CheckTarget, Destination, FrameToken, ProbeId, SendFailure, WatchId};
 use crate::member::MemberId;
+use crate::message::codec::{self, EncodeError};
 use crate::message::{CheckAnswer, CheckRequest, DATAGRAM_BYTES_MAX, Datagram, Frame, Note};
-use crate::proof::{NoProof, WatchReport};
-use crate::small_map::SmallMap;
+use crate::model::proof::{NoProof, WatchReport};
+use crate::model::small_map::SmallMap;
 use crate::transport::{Outgoing, ProbeReply, Transport, TransportError, Watch, WatchEnd};
 
 /// The limit on frames in flight: two proposals to each member of the largest cluster.

@@ -17,8 +17,8 @@ use std::time::Duration;
 
 use crate::clock;
 use crate::member::MemberId;
+use crate::model::small_map::SmallMap;
 use crate::roles::OptionError;
-use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 
 /// The lease under which turns run.

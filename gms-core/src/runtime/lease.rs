@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use crate::clock;
 use crate::member::MemberId;
+use crate::model::token::Token;
 use crate::runtime::alarm;
 use crate::runtime::shared::{Published, Shared};
-use crate::token::Token;
 
 /// A member's right to act for the cluster, returned by [`Gms::lease`](crate::Gms::lease).
 ///

@@ -12,7 +12,7 @@ use crate::event::Event;
 use crate::evidence::Verdict;
 use crate::member::{MemberId, ShortId};
 use crate::message::Head;
-use crate::small_map::SmallMap;
+use crate::model::small_map::SmallMap;
 use crate::time::Timestamp;
 
 /// How many failed checks are tracked until their removal. Further ones are not measured.

@@ -5,9 +5,9 @@
 use std::fmt;
 
 use crate::event::{MemberStatus, State, Status};
+use crate::model::small_map::SmallMap;
 use crate::runtime::measures::Histogram;
 use crate::runtime::stats::{Counters, Stats};
-use crate::small_map::SmallMap;
 
 mod jobs;
 #[cfg(feature = "metrics")]

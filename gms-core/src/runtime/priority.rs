@@ -13,11 +13,11 @@ use std::time::Duration;
 
 use crate::member::MemberId;
 use crate::message::DatagramBody;
-use crate::reach;
 use crate::runtime::alarm;
 use crate::time::Timestamp;
 use crate::transport::Transport;
 use crate::view::View;
+use crate::view::reach;
 
 /// Gives a thread 87 times the CPU share of a normal one. A seed needs a tenth of a core while
 /// hundreds of members start on its host.

@@ -9,7 +9,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::member::MemberId;
 use crate::message::NoteBody;
-use crate::small_map::SmallMap;
+use crate::model::small_map::SmallMap;
 
 /// The maximum size of a request or response.
 pub(super) const BYTES_MAX: usize = 256 << 10;

@@ -25,6 +25,8 @@ use crate::io::{Command, Update};
 use crate::member::MemberId;
 use crate::membership::seed_plan::Target;
 use crate::message::NoteBody;
+use crate::model::small_map::SmallMap;
+use crate::model::token::Token;
 use crate::roles::{AnyOrder, Progress};
 use crate::runtime::lease::Lease;
 use crate::runtime::questions::QuestionInbox;
@@ -32,8 +34,6 @@ use crate::runtime::shared::Shared;
 use crate::runtime::watchdog_state::WatchdogState;
 use crate::seeds::SeedProgress;
 use crate::seeds::{SeedChange, SeedName};
-use crate::small_map::SmallMap;
-use crate::token::Token;
 
 /// The limit on queued client calls. It bounds the work of one iteration, and the wait of other
 /// requests.

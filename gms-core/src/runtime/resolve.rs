@@ -18,10 +18,10 @@ use tokio::sync::mpsc;
 use crate::clock;
 use crate::event::SharedSeedName;
 use crate::member::canonical;
+use crate::model::small_map::SmallMap;
 use crate::runtime::advertise;
 use crate::runtime::advertise::is_local;
 use crate::seeds::SeedName;
-use crate::small_map::SmallMap;
 
 /// The initial interval between two lookups of a name.
 const REFRESH_MIN: Duration = Duration::from_millis(500);

@@ -12,8 +12,8 @@ use crate::event::Warning;
 use crate::member::MemberId;
 use crate::membership::seed_table::discovery_request;
 use crate::message::{Asked, ClusterInfo, Datagram, Head};
+use crate::model::small_map::SmallMap;
 use crate::seeds::{SeedList, SeedName};
-use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 
 /// How many rounds of requests a response counts for, so that packet loss hides no warning.

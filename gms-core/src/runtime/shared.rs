@@ -16,7 +16,9 @@ use tokio::sync::watch;
 
 use crate::clock;
 use crate::event::{Lease, State, StopReason};
+use crate::facts::seat_clocks::owners_time;
 use crate::member::{Member, MemberId};
+use crate::model::token::Token;
 use crate::roles::{names_max, overlaps};
 use crate::runtime::alarm;
 use crate::runtime::errors::RoleError;
@@ -24,9 +26,7 @@ use crate::runtime::events::Subscriptions;
 use crate::runtime::kill_timer::{KillTimer, LeaseWindow};
 use crate::runtime::members::MemberList;
 use crate::runtime::stats::Counters;
-use crate::seat_clocks::owners_time;
 use crate::time::WallClock;
-use crate::token::Token;
 use crate::transport::Transport;
 use crate::view::View;
 

@@ -12,8 +12,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 
+use crate::model::token::Token;
 use crate::runtime::durable;
-use crate::token::Token;
 
 /// How many views are stored without headroom. It is less than the 1000 tokens that a new cluster
 /// skips.

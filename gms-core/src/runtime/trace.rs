@@ -11,7 +11,7 @@ use crate::evidence::ProbeOutcome;
 use crate::io::{CheckTarget, Destination, SendFailure};
 use crate::member::Member;
 use crate::message::{CheckAnswer, CheckRequest, Datagram, Frame};
-use crate::proof::WatchEnd;
+use crate::model::proof::WatchEnd;
 use crate::time::Timestamp;
 
 /// Receives the steps of one member, in order.

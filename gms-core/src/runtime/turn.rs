@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::engine::ClaimCall;
+use crate::model::token::Token;
 use crate::roles::{Entry, Progress};
 use crate::runtime::kill_timer::Guard;
 use crate::runtime::request::{ClaimHandle, Grant, TurnUpdate};
-use crate::token::Token;
 
 /// One term of ownership of a role, returned by [`Role::next`](crate::Role::next),
 /// [`Shards::next`](crate::Shards::next) or [`Gms::lock`](crate::Gms::lock).

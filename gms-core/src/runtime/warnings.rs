@@ -14,12 +14,12 @@ use std::time::{Duration, SystemTime};
 use crate::event::{SharedSeedName, Status, Warning};
 use crate::member::{Member, canonical};
 use crate::message::DatagramBody;
+use crate::model::small_map::SmallMap;
+use crate::model::token::Token;
 use crate::roles::appearance;
 use crate::runtime::seat_watch::SeatWatch;
 use crate::seeds::SeedList;
-use crate::small_map::SmallMap;
 use crate::time::Timestamp;
-use crate::token::Token;
 use crate::transport::{Certificate, CertificateStatus};
 use crate::view::View;
 

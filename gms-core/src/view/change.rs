@@ -15,9 +15,9 @@ use super::table::{Owner, RoleChange};
 use super::{Digest, View, ViewId, ViewMember};
 use crate::evidence::Evidence;
 use crate::member::{Member, MemberId};
+use crate::model::small_map::SmallMap;
+use crate::model::token::Token;
 use crate::seeds::{SeedList, SeedName};
-use crate::small_map::SmallMap;
-use crate::token::Token;
 use crate::wire::Feature;
 
 /// A member that leaves a view because it is dead or silent, and why.

@@ -19,7 +19,7 @@ use crate::member::{Member, MemberId, is_name};
 use crate::model::crontab::{CRONTAB_PREFIX, Hosts};
 use crate::model::job::{Class, Progress, RoleMark, Terms};
 use crate::model::request::{ROLES_MAX, Requests, RoleRequest};
-use crate::token::Token;
+use crate::model::token::Token;
 use crate::wire::{Feature, v2, v3};
 
 use super::pages::Page;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::TimingOverrides;
 use crate::member::Member;
-use crate::token::Token;
+use crate::model::token::Token;
 use crate::wire::WireVersion;
 use crate::wire::v3::{self, Extension};
 

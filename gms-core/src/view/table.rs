@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::member::{Member, MemberId};
 use crate::model::request::{shard_names, shard_of};
-use crate::token::Token;
+use crate::model::token::Token;
 use crate::wire::v2::is_job_row;
 
 use super::{Having, View, ViewId};

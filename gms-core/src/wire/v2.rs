@@ -17,7 +17,7 @@
 use crate::model::job::{Class, JobUpdate, RoleMark, Terms};
 use crate::model::options::{is_address, is_schedule};
 use crate::model::request::{Kind, Requests, RoleRequest, WISHES_MAX};
-use crate::token::Token;
+use crate::model::token::Token;
 
 use super::decode::{read_value, value_bytes};
 use super::{WireVersion, WireVersions, v3};

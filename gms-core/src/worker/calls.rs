@@ -8,8 +8,8 @@
 use std::time::Duration;
 
 use crate::clients::{ClaimError, ClaimId, ClaimState, TurnSecret};
+use crate::model::token::Token;
 use crate::roles::{Entry, Progress, Report};
-use crate::token::Token;
 
 /// Names a job. The driver picks it, and uses it once.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

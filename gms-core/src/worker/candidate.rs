@@ -18,9 +18,9 @@ use super::io::Event;
 use super::outbox::UpdateOutbox;
 use super::spec::JobSpec;
 use crate::clients::{ClaimId, TurnSecret};
+use crate::model::token::Token;
 use crate::roles::{Report, Unfit};
 use crate::time::Timestamp;
-use crate::token::Token;
 
 /// The pause after all members were tried.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);

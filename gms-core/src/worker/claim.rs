@@ -19,9 +19,9 @@ use super::context::{Context, SentRequest, WallClockSample};
 use super::outbox::UpdateOutbox;
 use super::session::{renewal_interval, retry_pause};
 use crate::clients::{ClaimError, ClaimId, TurnDeadline, TurnSecret};
+use crate::model::token::Token;
 use crate::roles::{Progress, Report};
 use crate::time::Timestamp;
-use crate::token::Token;
 
 /// Most claims that long-poll one member without a session. Each needs a connection. The others get
 /// their updates with the next renewal.

@@ -11,8 +11,8 @@ use super::calls::{Call, JobId, Request};
 use super::io::{Event, JobOutput, Output};
 use super::session::WorkerSession;
 use crate::clients::ClaimId;
-use crate::seat_clocks::owners_time;
-use crate::small_map::SmallMap;
+use crate::facts::seat_clocks::owners_time;
+use crate::model::small_map::SmallMap;
 use crate::time::Timestamp;
 
 #[derive(Debug, Default)]

@@ -15,8 +15,8 @@ use super::io::Event;
 use super::spec::JobSpec;
 use crate::model::candidacy::Findings;
 use crate::model::crontab::CrontabReport;
+use crate::model::small_map::SmallMap;
 use crate::roles::{Report, Trouble, Unfit};
-use crate::small_map::SmallMap;
 use crate::time::Timestamp;
 
 /// The first pause. It doubles each time: a program that fails on all hosts keeps moving between

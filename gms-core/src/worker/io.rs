@@ -11,9 +11,9 @@ use super::calls::{Answer, JobId, Obstacle, Request, Status};
 use super::spec::JobSpec;
 use crate::clients::ClaimId;
 use crate::model::crontab::CrontabReport;
+use crate::model::token::Token;
 use crate::roles::{Notice, Outcome, Progress, Run, Trouble};
 use crate::time::Timestamp;
-use crate::token::Token;
 
 /// What has happened.
 #[derive(Clone, Debug)]

@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use super::calls::{Call, Renewal};
 use crate::clients::ClaimId;
-use crate::small_map::SmallMap;
+use crate::model::small_map::SmallMap;
+use crate::model::token::Token;
 use crate::time::Timestamp;
-use crate::token::Token;
 
 /// Keeps renewals below the member's limit on requests, however short the member timeout is.
 const PAUSE_MIN: Duration = Duration::from_millis(3);

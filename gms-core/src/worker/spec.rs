@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::model::crontab::CrontabReport;
+use crate::model::token::Token;
 use crate::roles::{Planner, Progress};
-use crate::token::Token;
 
 /// Where a worker gets its turns.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -3,7 +3,7 @@ mod proof;
 use crate::config::CrashDetection;
 use crate::health::peers::Peers;
 use crate::health::testing::{Fixture, request};
-use crate::proof::{WatchEnd, WatchReport};
+use crate::model::proof::{WatchEnd, WatchReport};
 use crate::testing::*;
 
 /// Member `me` of `len`, at rest after a heartbeat of everybody.

@@ -14,7 +14,7 @@ use crate::config::CrashDetection;
 use crate::evidence::{ProbeOutcome, Reason, Verdict};
 use crate::facts::Facts;
 use crate::health::verdict::PROOF_MAX;
-use crate::outbox::Outbox;
+use crate::io::outbox::Outbox;
 use crate::time::Timestamp;
 use crate::wire::Feature;
 

@@ -12,10 +12,10 @@ use fastrand::Rng;
 use crate::evidence::{Finding, VerifierReport};
 use crate::facts::Facts;
 use crate::health::received_reports::SuspectReport;
+use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::message::{CheckId, DatagramBody};
-use crate::outbox::Outbox;
-use crate::reach;
+use crate::view::reach;
 
 /// Number of verifiers per check. One of them may be unreachable or dead too.
 pub(super) const WANTED: usize = 2;

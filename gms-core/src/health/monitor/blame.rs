@@ -5,10 +5,10 @@
 //! harms nobody, because a removal needs a majority's votes. A user sees one member's opinion, so
 //! that member must tell these cases apart.
 
-use crate::contacts::Record;
 use crate::event::MemberStatus;
 use crate::evidence::Verdict;
 use crate::facts::Facts;
+use crate::facts::contacts::Record;
 use crate::health::verdict::VerdictInForce;
 use crate::io::CommandResult;
 use crate::member::MemberId;

@@ -18,11 +18,11 @@ use crate::evidence::{Finding, ProbeOutcome, Reason};
 use crate::facts::Facts;
 use crate::health::verdict::PROOF_MAX;
 use crate::health::{checker, crash_signals, ring};
+use crate::io::outbox::Outbox;
 use crate::io::{ProbeId, WatchId};
 use crate::member::MemberId;
 use crate::message::{Answers, DatagramBody, RequestId};
-use crate::outbox::Outbox;
-use crate::proof::{NoProof, WatchReport};
+use crate::model::proof::{NoProof, WatchReport};
 use crate::time::Timestamp;
 use crate::wire::Feature;
 

@@ -13,11 +13,11 @@ use std::time::Duration;
 use crate::config::AUTO_PREDECESSORS;
 use crate::evidence::Evidence;
 use crate::facts::Facts;
+use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::message::{Answers, DatagramBody};
-use crate::outbox::Outbox;
 use crate::time::Timestamp;
-use crate::{reach, ring};
+use crate::view::{reach, ring_order};
 
 use super::Health;
 use super::fast_path::is_fast;
@@ -63,7 +63,7 @@ impl Health {
         }
         // Waking all members would double the cost of one death. Members elsewhere in the ring
         // still have their watchers.
-        let next = ring::after(facts.view.len(), index).take(AUTO_PREDECESSORS.into());
+        let next = ring_order::after(facts.view.len(), index).take(AUTO_PREDECESSORS.into());
         for id in next.map(|index| facts.contacts.at(index).id()).filter(|id| !facts.is_me(id)) {
             out.datagram(id, DatagramBody::Heartbeat { answers: Answers::Nothing });
         }
@@ -79,7 +79,7 @@ impl Health {
             return;
         }
         let mut left = AUTO_PREDECESSORS;
-        for id in ring::after(len, index).map(|index| facts.contacts.at(index).id()) {
+        for id in ring_order::after(len, index).map(|index| facts.contacts.at(index).id()) {
             if self.is_in_doubt(&id) {
                 continue;
             }

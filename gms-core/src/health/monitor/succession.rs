@@ -15,11 +15,11 @@ use crate::facts::Facts;
 use crate::health::checker;
 use crate::health::ring;
 use crate::health::suspect_report;
+use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::message::{Answers, DatagramBody, RequestId};
-use crate::outbox::Outbox;
-use crate::reach;
 use crate::time::Timestamp;
+use crate::view::reach;
 
 use super::Health;
 

@@ -1,4 +1,4 @@
-use crate::contacts::Contact;
+use crate::facts::contacts::Contact;
 use crate::health::testing::Fixture;
 use crate::testing::*;
 

@@ -14,10 +14,10 @@ use fastrand::Rng;
 
 use crate::evidence::{Evidence, ProbeOutcome, Reason, Verdict};
 use crate::facts::Facts;
+use crate::io::outbox::Outbox;
 use crate::io::{CheckTarget, ProbeId, ReplyHandle};
 use crate::member::{Member, MemberId, canonical};
 use crate::message::{CheckRequest, DatagramBody, JoinRefusal, RequestId};
-use crate::outbox::Outbox;
 use crate::time::Timestamp;
 use crate::view::Crashed;
 

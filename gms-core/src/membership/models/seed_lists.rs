@@ -18,8 +18,8 @@ use stateright::{Model, Property};
 use super::is_full;
 use super::report::{breaks, holds};
 use crate::membership::{seed_change, stored_seeds};
-use crate::quorum;
 use crate::seeds::SeedChange;
+use crate::seeds::quorum;
 use crate::testing::*;
 
 /// One bit for each host.

@@ -205,7 +205,7 @@ fn all_removals_of_a_change_fit_one_frame() {
     let ballot = Ballot { round: 0, place: 0 };
     let head = head(0, 1, &view_of(2), 1);
     let frame = Frame { head, body: FrameBody::Prepare { ballot, change } };
-    assert_eq!(crate::codec::encode_frame(&frame, &mut Vec::new()), Ok(()));
+    assert_eq!(codec::encode_frame(&frame, &mut Vec::new()), Ok(()));
 }
 
 #[test]

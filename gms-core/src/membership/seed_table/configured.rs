@@ -4,7 +4,7 @@
 //! not "near"), their majorities need not overlap, and the configured seeds may run a cluster of
 //! their own. The process polls these "outsiders", so that it does not bootstrap a second cluster.
 
-use crate::outbox::Outbox;
+use crate::io::outbox::Outbox;
 use crate::seeds::{SeedList, SeedName};
 use crate::time::Timestamp;
 

@@ -15,9 +15,9 @@ use crate::config::Timing;
 use crate::event::Event;
 use crate::facts::Facts;
 use crate::io::FrameToken;
+use crate::io::outbox::Outbox;
 use crate::member::{MemberId, ShortId};
 use crate::message::{Asked, ClusterInfo, DatagramBody, FrameBody, Zeros};
-use crate::outbox::Outbox;
 use crate::seeds::{SEEDS_MAX, SeedList};
 use crate::time::Timestamp;
 

@@ -14,7 +14,7 @@
 
 use std::time::Duration;
 
-use crate::token::Token;
+use crate::model::token::Token;
 
 use super::{Action, AnyOrder, Entry, Gap, Notice, Outcome, Progress, Retry, Run};
 

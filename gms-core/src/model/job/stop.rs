@@ -5,7 +5,7 @@
 //! the program. Otherwise the run is closed at once. It is never retried.
 
 use super::Progress;
-use crate::token::Token;
+use crate::model::token::Token;
 
 impl Progress {
     /// Returns whether an operator has stopped the open run. Its owner should end the work, and

@@ -8,9 +8,9 @@
 use std::time::Duration;
 
 use crate::event::Warning;
+use crate::facts::seat_clocks::Clocks;
 use crate::member::MemberId;
 use crate::message::ClusterInfo;
-use crate::seat_clocks::Clocks;
 use crate::time::Timestamp;
 
 use super::InView;

@@ -10,11 +10,11 @@
 
 use crate::event::{ExclusionCause, StopReason};
 use crate::io::Command;
+use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::membership::seed_plan::{self, Target};
 use crate::membership::{recovery, stored_seeds};
 use crate::message::{ChangeRequest, CheckAnswer, CheckRequest, FrameBody};
-use crate::outbox::Outbox;
 use crate::roles::{self, Move, Turns};
 use crate::seeds::SeedProgress;
 use crate::seeds::{RecoveryRefusal, SeedChangeRefusal, SeedList, SeedName};

@@ -8,10 +8,10 @@
 
 use std::net::SocketAddr;
 
-use crate::contacts::Contact;
+use crate::facts::contacts::Contact;
 use crate::io::DropCause;
+use crate::io::outbox::Outbox;
 use crate::message::{Answers, Datagram, DatagramBody, Head};
-use crate::outbox::Outbox;
 use crate::time::Timestamp;
 use crate::wire::Feature;
 

@@ -10,12 +10,12 @@
 
 use std::net::SocketAddr;
 
+use crate::io::outbox::Outbox;
 use crate::io::{Input, ReplyHandle};
 use crate::member::{MemberId, canonical};
 use crate::membership::admission::{AfterJoin, Join};
 use crate::membership::seed_table::Channel;
 use crate::message::{Asked, ClusterInfo, DatagramBody, FrameBody, Head, Membership};
-use crate::outbox::Outbox;
 use crate::view::ViewId;
 
 use super::InView;

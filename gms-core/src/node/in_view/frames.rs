@@ -16,9 +16,9 @@ use std::sync::Arc;
 
 use crate::facts::Facts;
 use crate::io::ReplyHandle;
+use crate::io::outbox::Outbox;
 use crate::member::{Member, MemberId};
 use crate::message::{Asked, ChangeRequest, Frame, FrameBody, Refusal};
-use crate::outbox::Outbox;
 use crate::time::Timestamp;
 use crate::view::{Digest, ViewId};
 use crate::wire::Feature;

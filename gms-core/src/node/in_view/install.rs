@@ -11,13 +11,14 @@ use std::sync::Arc;
 
 use crate::event::{Event, ExclusionCause, StopReason, Subject, ViewChange};
 use crate::io::ReplyHandle;
+use crate::io::outbox::Outbox;
 use crate::member::{Member, MemberId};
 use crate::membership::leaving::Departures;
 use crate::membership::plan::Agenda;
 use crate::message::{Asked, Decided, FrameBody, Head, Installation};
-use crate::outbox::Outbox;
+use crate::roles;
+use crate::view::reach;
 use crate::view::{Change, Having, View, ViewId};
-use crate::{reach, roles};
 
 use super::{End, InView};
 

@@ -6,10 +6,10 @@
 
 use std::collections::BTreeSet;
 
+use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::message::{FrameBody, Message, Note, NoteBody};
 use crate::model::secret::StoppedTurn;
-use crate::outbox::Outbox;
 
 use super::InView;
 

@@ -13,10 +13,10 @@
 //! - A proposer that can't collect votes abandons the view, to bootstrap a new cluster.
 
 use crate::event::ExclusionCause;
+use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::membership::abandon;
 use crate::message::{Answers, DatagramBody, FrameBody, Head, Installation, NoteBody};
-use crate::outbox::Outbox;
 use crate::roles;
 use crate::wire::Feature;
 

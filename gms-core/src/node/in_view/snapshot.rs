@@ -10,12 +10,12 @@
 //! period.
 
 use crate::event::ExclusionCause;
+use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::memo::durable::Storage;
 use crate::memo::{Memo, Summary, TOKEN_HEADROOM};
 use crate::message::NoteBody;
-use crate::outbox::Outbox;
-use crate::token::Token;
+use crate::model::token::Token;
 
 use super::{End, InView};
 

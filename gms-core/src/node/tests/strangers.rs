@@ -1,12 +1,13 @@
 //! What strangers get: less than they send.
 
 use super::*;
-use crate::codec::decode_datagram;
 use crate::member::ClusterTag;
+use crate::message::codec::decode_datagram;
 
 /// One datagram of each kind, as the format's golden bytes have it.
 fn one_of_each_kind() -> Vec<Datagram> {
-    let lines = include_str!("../../codec/golden.txt").lines().filter(|line| line.starts_with("datagram "));
+    let lines =
+        include_str!("../../message/codec/golden.txt").lines().filter(|line| line.starts_with("datagram "));
     let bytes = |line: &str| {
         let hex = line.rsplit(' ').next().expect("a line has words").as_bytes();
         let byte = |pair: &[u8]| u8::from_str_radix(str::from_utf8(pair).unwrap(), 16).unwrap();

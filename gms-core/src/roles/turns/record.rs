@@ -18,10 +18,10 @@ use crate::model::candidacy::Candidacy;
 use crate::model::crontab::CRONTAB_PREFIX;
 use crate::model::request::{Kind, Requests, RoleWish, ShardsWish, WISHES_MAX, shard_names, shard_of};
 use crate::model::secret::TurnKey;
+use crate::model::small_map::SmallMap;
+use crate::model::token::Token;
 use crate::roles::limits::next_wishes_max;
-use crate::small_map::SmallMap;
 use crate::time::Timestamp;
-use crate::token::Token;
 use crate::wire::Feature;
 
 use super::{RequestOptions, TurnFacts, Turns, Wanted};

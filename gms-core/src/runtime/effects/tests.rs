@@ -1,7 +1,7 @@
 //! Effects over the network in memory.
 
 use super::*;
-use crate::codec::{decode_check_request, decode_datagram, decode_frame, encode_check_answer};
+use crate::message::codec::{decode_check_request, decode_datagram, decode_frame, encode_check_answer};
 use crate::testing::*;
 use crate::transport::Incoming;
 use crate::transport::memory::{MemoryNetwork, MemoryTransport};

@@ -8,8 +8,8 @@
 
 use super::{CONTACTS_VIEW_MAX, Kind, List, Value, flag, number};
 use crate::event::Status;
+use crate::model::small_map::SmallMap;
 use crate::roles::{JobStatus, Progress};
-use crate::small_map::SmallMap;
 use crate::view::View;
 
 /// Each job with the value of its label.

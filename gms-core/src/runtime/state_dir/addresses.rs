@@ -6,8 +6,8 @@
 use std::fmt;
 use std::net::SocketAddr;
 
+use crate::model::small_map::SmallMap;
 use crate::seeds::SeedName;
-use crate::small_map::SmallMap;
 
 /// The last address of each name, and whether it was this member's.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

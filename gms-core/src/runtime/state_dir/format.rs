@@ -4,8 +4,8 @@
 //! operator forced the list after losing a majority. A wrong list could bootstrap a second cluster,
 //! so a checksum covers the values. White space and comments don't matter.
 
+use crate::model::token::Token;
 use crate::seeds::{SeedList, SeedName};
-use crate::token::Token;
 
 const VERSION: u32 = 1;
 

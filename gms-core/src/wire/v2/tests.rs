@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use serde::de::DeserializeOwned;
 
 use super::*;
-use crate::codec::decode_frame;
+use crate::message::codec::decode_frame;
 use crate::model::candidacy::Candidacy;
 use crate::roles::testing::Fixture;
 use crate::roles::{Action, Cause, Outcome, Unfit};

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::candidacy::{self, Unfit};
 use crate::model::job::{self, Action, Cause, Outcome};
-use crate::token::Token;
+use crate::model::token::Token;
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Mark {

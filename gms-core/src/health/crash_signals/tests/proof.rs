@@ -1,7 +1,7 @@
 //! When an accusation carries proof of death.
 
 use super::*;
-use crate::proof::NoProof;
+use crate::model::proof::NoProof;
 
 /// The reasons for which m2 has accused m3.
 fn reasons(test: &mut Fixture) -> Vec<String> {

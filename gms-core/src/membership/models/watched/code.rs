@@ -6,7 +6,7 @@
 //! `lapse` ticks. A voter ("holder") grants a removal vote ("fence") after `silence` ticks.
 
 use super::{Flaw, Setting, TICK, World, at, numbered};
-use crate::contacts::Shown;
+use crate::facts::contacts::Shown;
 use crate::membership::models::digest_of;
 use crate::testing::*;
 

@@ -11,6 +11,7 @@
 //! then own *roles* (jobs and locks), and one term of ownership is a *turn*. A snapshot (`Memo`)
 //! carries the job schedules and the fencing token from one cluster to the next.
 
+mod channels;
 mod in_view;
 mod outgoing;
 mod roles;
@@ -20,6 +21,7 @@ use std::sync::Arc;
 
 use crate::config::{Config, ConfigError, Timing};
 use crate::event::{Event, ExclusionCause, Lease, QuorumReport, SeedRow, State, Status, StopReason};
+use crate::io::outbox::Outbox;
 use crate::io::{Command, CommandResult, DropCause, Input, Output, ReplyHandle, Update, WatchId};
 use crate::member::{ClusterTag, Member, MemberId, canonical};
 use crate::membership::bootstrap::FirstView;
@@ -30,12 +32,11 @@ use crate::membership::seed_plan::Target;
 use crate::membership::seed_table::Channel;
 use crate::memo::{InheritedSnapshot, Memo};
 use crate::message::{CheckAnswer, DatagramBody, Frame, FrameBody, Installation};
-use crate::outbox::Outbox;
 use crate::roles::Turns;
 use crate::seeds::SeedProgress;
 use crate::seeds::{RecoveryRefusal, SeedChange, SeedChangeRefusal, SeedList, SeedName};
+use crate::time::timer::WakeReason;
 use crate::time::{Timestamp, WallClock};
-use crate::timer::WakeReason;
 use crate::view::View;
 
 use in_view::{End, InView};
@@ -634,7 +635,7 @@ impl Node {
         let seeds = self.seeds();
         let nobody = QuorumReport {
             seeds_reachable: 0,
-            seeds_needed: crate::quorum::needed(seeds.len()),
+            seeds_needed: crate::seeds::quorum::needed(seeds.len()),
             seeds_total: seeds.len(),
             unreachable: seeds.names().to_vec(),
         };

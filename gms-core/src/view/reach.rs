@@ -11,8 +11,8 @@
 use std::time::Duration;
 
 use crate::config::{AUTO_PREDECESSORS, AUTO_RECIPIENTS_VIEW_MAX, HeartbeatRecipients};
-use crate::ring;
 use crate::view::View;
+use crate::view::ring_order;
 use crate::wire::Feature;
 
 /// Distant members exchange heartbeats once in this many rounds.
@@ -77,13 +77,13 @@ pub fn spreads_views(view: &View) -> bool {
 /// Returns the indices of the members that get heartbeats from index `me`, or `None` for all.
 //= docs/protocol.md#lv-1
 pub fn recipients(view: &View, me: usize) -> Option<Vec<usize>> {
-    near(view, me, ring::before(view.len(), me))
+    near(view, me, ring_order::before(view.len(), me))
 }
 
 /// Returns the indices of the members that send heartbeats to index `me`, or `None` for all.
 //= docs/protocol.md#lv-1
 pub fn senders(view: &View, me: usize) -> Option<Vec<usize>> {
-    near(view, me, ring::after(view.len(), me))
+    near(view, me, ring_order::after(view.len(), me))
 }
 
 /// Returns the indices of the voters and the nearest `neighbours`, or `None` for all members.

@@ -15,7 +15,7 @@ use arbitrary::{message_of_kind, message_of_seed};
 const DATAGRAM_KINDS: u8 = DatagramBody::COUNT as u8;
 const FRAME_KINDS: u8 = FrameBody::COUNT as u8;
 const REQUEST_KINDS: u8 = ChangeRequest::COUNT as u8;
-const GOLDEN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../gms-core/src/codec/golden.txt");
+const GOLDEN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../gms-core/src/message/codec/golden.txt");
 /// The golden bytes as each release had them. No test writes these files.
 const RELEASED: [&str; 3] = [
     concat!(env!("CARGO_MANIFEST_DIR"), "/../gms-cli/tests/released/b40744b/wire.txt"),

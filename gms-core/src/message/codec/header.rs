@@ -15,8 +15,8 @@
 //! Flag bits 0 to 3 give the sender's state: isolated, sick (hung), paused, leaving. Bits 4 and 5
 //! announce `accepted` and the echo. Bit 6 marks a frame, and bit 7 a note (see [`Family`]).
 
-use crate::codec::DecodeError;
 use crate::member::{ClusterTag, ShortId};
+use crate::message::codec::DecodeError;
 use crate::message::{Echo, Flags, Head};
 use crate::view::{DigestTag, ViewId};
 use crate::wire::{Feature, WireVersion, WireVersions};

@@ -12,9 +12,9 @@ use std::time::Duration;
 use crate::config::Timing;
 use crate::member::MemberId;
 use crate::message::{Answers, Echo, Flags, Head};
-use crate::reach::DISTANT_ROUNDS;
 use crate::time::Timestamp;
 use crate::view::ViewId;
+use crate::view::reach::DISTANT_ROUNDS;
 
 use super::exchange::{Exchange, Proof, Shown};
 use super::links::Link;

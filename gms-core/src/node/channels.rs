@@ -17,15 +17,15 @@ mod segments;
 
 use std::collections::BTreeMap;
 
-use crate::codec;
 use crate::event::Warning;
 use crate::facts::Facts;
+use crate::io::outbox::Outbox;
 use crate::member::MemberId;
+use crate::message::codec;
 use crate::message::{Asked, FrameBody, Message, NoteBody};
-use crate::outbox::Outbox;
-use crate::reach;
 use crate::time::Timestamp;
 use crate::view::View;
+use crate::view::reach;
 use crate::wire::Feature;
 
 use pieces::Assembly;

@@ -14,9 +14,9 @@ use std::time::Duration;
 
 use crate::config::Timing;
 use crate::member::MemberId;
-use crate::quorum;
+use crate::model::small_map::SmallMap;
+use crate::seeds::quorum;
 use crate::seeds::{SEEDS_MAX, SeedName};
-use crate::small_map::SmallMap;
 use crate::time::{Timestamp, WallClock};
 use crate::view::View;
 

@@ -10,7 +10,7 @@
 use super::header::{Reader, write_number};
 use crate::message::NoteBody;
 use crate::model::secret::{StoppedTurn, TurnSecret};
-use crate::token::Token;
+use crate::model::token::Token;
 use crate::wire::decode::DecodeError;
 
 const ASK_MEMO: u8 = 0;
@@ -112,7 +112,7 @@ fn small<T: TryFrom<u64>>(number: u64) -> Result<T, DecodeError> {
 
 #[cfg(test)]
 mod tests {
-    use crate::codec::{DecodeError, decode_datagram, decode_frame, decode_message};
+    use crate::message::codec::{DecodeError, decode_datagram, decode_frame, decode_message};
     use crate::testing::*;
 
     #[test]

@@ -4,9 +4,9 @@
 
 use super::arbitrary::message_of_seed;
 use super::{head, hex, seed_list};
-use crate::codec::decode_message;
 use crate::memo::durable::Storage;
 use crate::memo::{Memo, Summary};
+use crate::message::codec::decode_message;
 use crate::model::candidacy::{Candidacy, Report, Unfit};
 use crate::model::job::{
     Action, AnyOrder, Cause, Class, Entry, Gap, JobUpdate, Notice, Outcome, Progress, Retry, RoleMark, Run,

@@ -3,7 +3,7 @@
 //! Members use this when streams between them are blocked. Pieces are not acked, because the
 //! protocol retries whole requests. A receiver keeps only each sender's newest partial message.
 
-use crate::codec;
+use crate::message::codec;
 use crate::message::{Message, NoteBody};
 use crate::time::Timestamp;
 

@@ -18,7 +18,8 @@ fn a_change_gives_the_same_records_as_the_whole_view() {
         let (left, joined) = (left.into_iter().map(id).collect(), vec![member(40 + step).into()]);
         let change = Change { left, joined, ..Change::empty(&view, id(0)) };
         view = view.apply(&change).unwrap();
-        let (now, senders) = (at(step.into()), crate::reach::senders(&view, view.place(&id(10)).unwrap()));
+        let (now, senders) =
+            (at(step.into()), crate::view::reach::senders(&view, view.place(&id(10)).unwrap()));
         by_change.install_next(&view, &change, now);
         by_view.install(&view, now);
         assert_eq!(by_change.expect(senders.clone(), now), by_view.expect(senders, now));

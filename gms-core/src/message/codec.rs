@@ -1,7 +1,7 @@
 //! Encodes and decodes the messages that members exchange.
 //!
 //! A *datagram* is a small message that may be lost, such as a heartbeat. A *frame* is a message
-//! for a reliable stream, such as a new membership view. Each has a header (`codec/header.rs`) and a
+//! for a reliable stream, such as a new membership view. Each has a header (`message/codec/header.rs`) and a
 //! body in bincode's standard configuration, whose first byte is the message's kind. A *note* is an
 //! auxiliary message with an extensible body. A *check* is a direct liveness probe, and has only a
 //! version byte for a header.
