@@ -130,7 +130,7 @@ type TurnTokens = Vec<(String, Token)>;
 /// A request about a claim. Other programs can cause these as often as they like.
 #[derive(Debug)]
 pub(super) enum ClientCall {
-    Open { id: ClaimId, request: ClaimRequest, listener: Listener },
+    Open { id: ClaimId, request: Box<ClaimRequest>, listener: Listener },
     Call { id: ClaimId, call: ClaimCall, reply: Reply<ClaimUpdate> },
     Release { id: ClaimId, how: ClaimRelease, reply: Reply<TurnTokens> },
     Active { role: String, reply: Reply<Option<Token>> },
@@ -170,7 +170,7 @@ impl ClaimHandle {
             shared: Arc::clone(shared),
             requests: requests.clone(),
         });
-        let open = ClientCall::Open { id: claim.id, request, listener: listener(&claim) };
+        let open = ClientCall::Open { id: claim.id, request: Box::new(request), listener: listener(&claim) };
         requests.send(Request::Client(open, permit));
         claim
     }

@@ -145,7 +145,7 @@ impl Driver {
 
     pub(super) fn handle_client_call(&mut self, now: Timestamp, call: ClientCall) {
         match call {
-            ClientCall::Open { id, request, listener } => match self.open_claim(now, id, request) {
+            ClientCall::Open { id, request, listener } => match self.open_claim(now, id, *request) {
                 Ok(()) => drop(self.listeners.insert(id, listener)),
                 Err(error) => listener.end(error),
             },
