@@ -119,7 +119,9 @@ fn detector_lines(health: &Health) -> String {
         seconds => format!("{} h", seconds / 3600),
     });
     let span = if least == most { most } else { format!("{least} to {most}") };
-    out + &format!("observed     {span}, on {} of {} members\n", it.members, health.members)
+    let is_brief = it.observed_by_all_ms < 3_600_000;
+    let caution = if is_brief { "; wait a day before you shorten the timeout" } else { "" };
+    out + &format!("observed     {span}, on {} of {} members{caution}\n", it.members, health.members)
 }
 
 /// What would happen without a host.
