@@ -35,7 +35,9 @@ present=$(servers .)
 # Add first, so that the backend is never empty in between.
 answers=$({
     for server in $wanted; do
-        printf '%s\n' "add server $backend/$server $server" "enable server $backend/$server"
+        # HAProxy logs an alert for a server that is added twice.
+        echo "$present" | grep -qxF "$server" || echo "add server $backend/$server $server"
+        echo "enable server $backend/$server"
     done
     # A server with open connections stays disabled, and a later run deletes it.
     for server in $(echo "$present" | grep -vxF "$wanted"); do
