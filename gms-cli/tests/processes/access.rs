@@ -187,7 +187,8 @@ fn the_secret_counts_at_the_socket_too() {
         member --key /run/key --name a --operators gms-admin --socket /run/gms/gms.sock --http-secret /run/secret --member-timeout 1s &
         gms wait
         # This doctor lacks the key, and must not judge the member by its own flags.
-        refuses 'only operators can command jobs on a' gms doctor
+        gms doctor > /run/doctor
+        grep -q 'only operators can command jobs on a' /run/doctor
         job gms lead web --at 127.0.0.1:7780 --http-secret /run/secret -- sleep 1000 &
         soon 'web.*running' gms roles
         refuses 'is the job of an operator' job gms lock -n web --at unix:/run/gms/gms.sock true
