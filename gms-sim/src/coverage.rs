@@ -16,7 +16,7 @@ pub use exemption::Exemption;
 /// The name, as reports print it, of the invariant that a dead member is removed by its deadline.
 pub(crate) const REMOVAL_DEADLINE: &str = "who dies is out in time";
 /// A batch of random runs must check that deadline for half of its deaths, if it has at least this
-/// many. A smaller batch could fall short by chance. About 200 runs produce this number.
+/// many. A smaller batch could fall short by chance. About 150 runs produce this number.
 const DEATHS_MIN: u64 = 3_000;
 
 /// The counts of one invariant. A *case* is whatever it checks: a membership change, a failed

@@ -52,7 +52,9 @@ pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View
         },
         timing: timing(&status.timing),
         members: status.members.iter().map(|row| member(view, row)).collect(),
-        warnings: Some(warnings.iter().map(warning).collect()),
+        warnings: Some(
+            warnings.iter().filter(|it| !blames_tcp_for_silence(status, it)).map(warning).collect(),
+        ),
         transport: None,
         certificate_expires: None,
         notes: notes(status),

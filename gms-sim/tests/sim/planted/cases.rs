@@ -104,6 +104,8 @@ const ISOLATED: &str = "the lease ends before the removal";
 const HONEST: &str = "fences are honest";
 /// Each view needs the votes of a majority in the view before it (its base).
 const MAJORITY: &str = "only a majority of the base decides";
+/// Every survivor drops a dead member by the promised deadline.
+const IN_TIME: &str = "who dies is out in time";
 /// After the last fault, all live members soon form one cluster.
 const PROGRESS: &str = gms_sim::invariants::PROGRESS;
 /// An old cluster and its replacement never hold leases at once.
@@ -127,7 +129,7 @@ pub(crate) static CASES: &[Case] = &[
     case(&[ChecksReplaceEachOther], of!(leavers_kept_it_connected), 8, ONE_CHECK),
     case(&[PauseUnnoticed], of!(coordinator_pauses), 8, "pauses are noticed"),
     case(&[DeafAccuses], of!(the_middle_of_a_star), 8, JUDGE),
-    case(&[AcceptedIsAlive], of!(lost_host), 8, "who dies is out in time"),
+    case(&[AcceptedIsAlive], of!(lost_host), 8, IN_TIME),
     case(&[QuietIsLate], of!(lost_host), 8, "has not warned of"),
     case(&[QuietAfterOwnPause], of!(coordinator_pauses), 8, "warns of the healthy"),
     // Consensus on the member list, leases, and votes for removals.
