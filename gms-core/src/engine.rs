@@ -17,6 +17,7 @@
 
 mod job_commands;
 pub(crate) mod rejoin;
+mod replica;
 mod requests;
 pub(crate) mod seat_guard;
 pub(crate) mod shutdown;
@@ -35,13 +36,16 @@ use crate::engine::rejoin::RejoinBackoff;
 use crate::event::{Event, State, StopReason};
 use crate::io::{Command, CommandResult};
 use crate::member::{Endpoint, Member, MemberId, RecordFault};
+use crate::membership::leaving;
 use crate::membership::past::Past;
+use crate::membership::replicas::ReplicaSetup;
 use crate::memo::TOKEN_HEADROOM;
 use crate::memo::durable::Storage;
 use crate::message::{Note, NoteBody};
 use crate::model::secret::TurnKey;
 use crate::model::token::Token;
 use crate::node::Node;
+use crate::node::replica::Replica;
 use crate::seeds::{SeedList, SeedName};
 use crate::time::Timestamp;
 use crate::view::View;
@@ -91,6 +95,10 @@ pub struct Setup {
     pub members_max: usize,
     /// Whether the first datagram to a peer costs the transport a handshake.
     pub needs_handshakes: bool,
+    /// Set if the cluster chooses its own voters. The seeds of `config` don't count then.
+    pub replica: Option<ReplicaSetup>,
+    /// Whether the member has announced its shutdown.
+    retires: bool,
     pub(crate) access: Option<crate::member::Access>,
     /// The key for the secrets with which clients release roles through any member. The runtime
     /// picks it at random, and simulated members share the default.
@@ -130,6 +138,8 @@ impl Setup {
             stored_token: Token::NONE,
             members_max: MEMBERS_MAX,
             needs_handshakes: false,
+            replica: None,
+            retires: false,
             access: None,
             turn_key: TurnKey([0; 32]),
         }
@@ -142,6 +152,7 @@ impl Setup {
         me.tags.clone_from(&self.tags);
         me.drains = self.drains;
         me.extensions.push(container::of_this_build());
+        self.replica_field().into_iter().for_each(|field| me.set_replica(field));
         me.set_extension(self.access.as_ref());
         if self.stores_seeds {
             // A stamp is the version of a seed list. `NONE` says: has a disk, but no list yet.
@@ -165,6 +176,8 @@ struct SeedStore {
     is_empty: bool,
     /// The list last queued for writing.
     wanted: Option<SeedList>,
+    /// Whether a replica waits for that write to succeed.
+    is_writing: bool,
     /// How the last write ended.
     outcome: Option<Result<SeedList, String>>,
     /// The configured seeds that no stored list has had since the start.
@@ -203,7 +216,15 @@ pub struct Engine {
 impl Engine {
     /// Creates the first incarnation. `id` must be random. `seed` seeds the generator for backoffs
     /// and request ids.
-    pub fn new(now: Timestamp, setup: Setup, id: MemberId, seed: u64) -> Result<Self, SetupError> {
+    pub fn new(now: Timestamp, mut setup: Setup, id: MemberId, seed: u64) -> Result<Self, SetupError> {
+        if let Some(replica) = &mut setup.replica {
+            setup.config.seeds = SeedList::placeholder();
+            // `planted!` lets a test inject a bug here.
+            planted!(AddressesAreSeats => replica.seat = SeedName::personal(
+                setup.endpoint.addr.to_string().bytes().fold(0, |sum: u64, byte| sum.wrapping_mul(131) ^ u64::from(byte))
+            ));
+        }
+        let replica = setup.replica.clone().map(|it| Box::new(Replica::new(it, setup.endpoint.addr)));
         // Start from the largest token on disk. Tokens also version the seed list, and must keep
         // growing even if the clock was set back.
         let token = setup.stored_seeds.as_ref().map_or(Token::NONE, SeedList::stamp).max(setup.stored_token);
@@ -220,7 +241,7 @@ impl Engine {
         for (role, entry) in snapshot.iter_mut().flat_map(|snapshot| snapshot.results.drain(..)) {
             past.turns.keep_result(&role, entry);
         }
-        let mut engine = Self::with_past(now, setup, (past, snapshot), id, seed)?;
+        let mut engine = Self::with_past(now, setup, (past, snapshot, replica), id, seed)?;
         engine.node.note_start();
         Ok(engine)
     }
@@ -228,25 +249,30 @@ impl Engine {
     fn with_past(
         now: Timestamp,
         mut setup: Setup,
-        (past, snapshot): (Past, Option<Memo>),
+        (past, snapshot, replica): (Past, Option<Memo>, Option<Box<Replica>>),
         id: MemberId,
         seed: u64,
     ) -> Result<Self, SetupError> {
         let mut record = setup.record(id)?;
         record.set_extension(snapshot.as_ref().map(Memo::summary).as_ref());
+        let last_list = past.seeds.clone();
         let mut node =
             Node::new(setup.config.clone(), record.clone(), past, seed, now).map_err(SetupError::Config)?;
         (node.members_max, node.last_snapshot) = (setup.members_max, snapshot);
         node.needs_handshakes = setup.needs_handshakes;
         node.set_turn_key(setup.turn_key);
+        if let Some(replica) = replica {
+            node.become_replica(replica, last_list);
+        }
         let store = SeedStore {
             is_empty: setup.stored_seeds.is_none(),
             // The list that was read counts only once it is written again: the last process may
             // have died before its sync.
             wanted: None,
+            is_writing: false,
             outcome: None,
             snapshot_error: None,
-            unused: setup.config.seeds.names().to_vec(),
+            unused: setup.config.seeds.names().iter().filter(|name| !name.is_personal()).cloned().collect(),
         };
         Ok(Self {
             timing: setup.config.timing.resolve().map_err(SetupError::Config)?,
@@ -276,8 +302,11 @@ impl Engine {
         if self.makes_own_list() && self.has_moved() {
             past.seeds = None;
         }
-        let first =
-            Self::with_past(now, self.setup.clone(), (past, self.node.last_snapshot.clone()), id, seed)?;
+        if self.setup.replica.is_some() {
+            past.seeds = self.next_list(&past);
+        }
+        let kept = (past, self.node.last_snapshot.clone(), self.node.replica.take());
+        let first = Self::with_past(now, self.setup.clone(), kept, id, seed)?;
         Ok(Self {
             clients: std::mem::take(&mut self.clients),
             store: self.store.clone(),
@@ -315,7 +344,11 @@ impl Engine {
                 self.note_move();
                 self.setup.endpoint = *endpoint;
             }
-            Input::Update(Update::SeedsStored(outcome)) => self.store.outcome = Some(outcome.clone()),
+            Input::Update(Update::SeedsStored(outcome)) => {
+                // The driver repeats a write that has failed.
+                self.store.is_writing &= outcome.is_err();
+                self.store.outcome = Some(outcome.clone());
+            }
             Input::Update(Update::MemoStored(outcome)) => {
                 outcome.iter().for_each(|token| self.snapshot_store.handle_stored(*token));
                 self.store.snapshot_error = outcome.clone().err();
@@ -340,13 +373,20 @@ impl Engine {
                 self.setup.tags.clone_from(tags);
                 self.has_unsent_tags = self.node.view().is_none();
             }
-            Command::Drain(drains) => self.setup.drains = *drains,
+            Command::Drain(drains) => {
+                self.setup.drains = *drains;
+                self.setup.retires &= *drains;
+            }
             Command::LimitWire(limit) => self.setup.wire_limit = *limit,
             Command::Check { token, .. } if !self.is_running() => {
                 self.outputs.push_back(Output::CommandDone { token: *token, result: CommandResult::NotNow });
             }
             Command::Leave => {
-                let timeout = self.setup.config.leave_timeout.unwrap_or(self.timing.member_timeout);
+                let timeout = self
+                    .setup
+                    .config
+                    .leave_timeout
+                    .unwrap_or_else(|| leaving::default_timeout(&self.timing, &self.record));
                 self.leave_by.get_or_insert(now + timeout + LEAVE_SLACK);
                 if !self.is_running() {
                     self.outputs.push_back(Output::Stopped(StopReason::Left));
@@ -377,7 +417,7 @@ impl Engine {
     /// the node.
     //= docs/protocol.md#st-14
     fn store_seeds(&mut self, now: Timestamp) {
-        if !self.setup.stores_seeds {
+        if !self.setup.stores_seeds || self.setup.replica.is_some() {
             return;
         }
         let Some(view) = self.node.view() else { return };
@@ -410,6 +450,7 @@ impl Engine {
         self.lags.follow(now, self.node.view().map(Arc::as_ref));
         // Any input may have decided a view, and runs of durable schedules wait for this write.
         self.write_snapshot();
+        self.advance_replica(now);
         self.job_commands.advance(now, &self.node);
     }
 

@@ -6,6 +6,10 @@
 pub use crate::engine::seat_guard::wait_for_seed_name;
 pub use crate::engine::shutdown::Shutdown;
 pub use crate::event::status::Delays;
+pub use crate::membership::replicas::discovery::Listing;
+pub use crate::membership::replicas::report::{BootstrapError, BootstrapProgress, ReplicaReport, Wait};
+pub use crate::membership::replicas::voters::choice::Electorate;
+pub use crate::membership::replicas::{ReplicaSetup, VOTERS_DEFAULT, VOTERS_MAX};
 pub use crate::model::candidacy::Findings;
 #[cfg(feature = "runtime")]
 pub use crate::runtime::sources::TwoSources;
@@ -13,6 +17,7 @@ pub use crate::wire::words::{Mistake, RUNS_AS};
 pub use crate::worker::crontab::{Reload, must_forget};
 
 use crate::roles::RoleMark;
+use crate::seeds::{SeedList, SeedName};
 use crate::wire::Feature;
 use crate::wire::container::Capability;
 use crate::{Member, View};
@@ -26,6 +31,31 @@ pub fn answers_surveys(view: &View, member: &Member) -> bool {
 /// Whether a member connects to another one that asks it to.
 pub fn connects_back(member: &Member) -> bool {
     member.is_capable(Capability::ConnectsBack)
+}
+
+/// Returns the personal seat of a replica that has drawn this random number.
+pub fn personal_seat(random: u64) -> SeedName {
+    SeedName::personal(random)
+}
+
+/// Whether a seat belongs to a replica, and not to an address. Users need never see such a name.
+pub fn is_personal(seat: &SeedName) -> bool {
+    seat.is_personal()
+}
+
+/// Returns the target for `step_seeds` that makes all seats personal.
+pub fn automatic_seeds() -> SeedList {
+    SeedList::placeholder()
+}
+
+/// Returns who could vote, if any seat of the cluster is personal.
+pub fn electorate(view: &View) -> Option<Electorate<'_>> {
+    view.seeds().has_personal_seat().then(|| Electorate::of(view))
+}
+
+/// Whether a replica has `--trust-dns`. Returns `None` for a member that is no replica.
+pub fn trusts_dns(member: &Member) -> Option<bool> {
+    Some(member.replica()?.trusts_dns)
 }
 
 /// Whether a job's state comes from a line of a crontab.

@@ -17,7 +17,7 @@ use crate::model::request::RoleWish;
 use crate::model::secret::TurnKey;
 use crate::model::token::Token;
 use crate::seeds::{SeedName, SeedsTag};
-use crate::wire::container::{self, Capability};
+use crate::wire::container::{self, Capability, ReplicaField};
 use crate::wire::v3::{self, Extension};
 use crate::wire::{Feature, WireVersions, v2};
 
@@ -164,6 +164,15 @@ impl Member {
 
     pub(crate) fn is_capable(&self, capability: Capability) -> bool {
         container::has(&self.extensions, &self.build, capability)
+    }
+
+    /// Returns what the member publishes if it is a replica: one that was started with `any:`.
+    pub(crate) fn replica(&self) -> Option<ReplicaField> {
+        container::read_replica(&self.extensions)
+    }
+
+    pub(crate) fn set_replica(&mut self, field: ReplicaField) {
+        container::write_replica(&mut self.extensions, field);
     }
 
     /// Returns the stamp (the version) of the seed list that the member has synced to disk, or

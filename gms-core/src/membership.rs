@@ -10,6 +10,7 @@
 //!   [`agreement`] votes on it. Removing a silent member first needs [`removal_votes`].
 //! - Distributing: [`view_transfer`] sends views, and [`catch_up`] fetches missed ones.
 //! - Ending: [`leaving`] is the graceful exit. [`abandon`] drops a view that has lost quorum.
+//! - Without fixed addresses: [`replicas`] lets the voters replace themselves.
 
 pub(crate) mod abandon;
 pub(crate) mod acceptor;
@@ -28,6 +29,7 @@ pub(crate) mod proposer;
 pub(crate) mod recovery;
 pub(crate) mod removal_vote_requests;
 pub(crate) mod removal_votes;
+pub(crate) mod replicas;
 pub(crate) mod requests;
 pub(crate) mod seed_change;
 pub(crate) mod seed_plan;

@@ -23,7 +23,7 @@ use crate::member::Member;
 use crate::message::Ballot;
 use crate::model::job::{Entry, JobUpdate};
 use crate::model::token::Token;
-use crate::seeds::{SeedName, SeedsTag};
+use crate::seeds::{SeedList, SeedName, SeedsTag};
 use crate::view::{Having, View};
 use crate::wire::decode::{read_large_value, value_bytes};
 use crate::wire::{Feature, WireVersion, v2};
@@ -125,6 +125,15 @@ impl Memo {
         (schedules.seeds, schedules.is_durable) = (Some(SeedsTag::default()), false);
     }
 
+    /// Keeps the schedules from counting as intact. A replica that founds a cluster may have been
+    /// the only voter before, but other clusters may have run jobs since.
+    //= docs/protocol.md#rp-12
+    pub(crate) fn forget_list(&mut self) {
+        for schedules in self.schedules.iter_mut().filter(|it| !it.is_distrusted()) {
+            schedules.seeds = Some(SeedList::placeholder().tag());
+        }
+    }
+
     /// Whether this snapshot differs enough from `stored` to be written to disk.
     pub(crate) fn outdates(&self, stored: &Self) -> bool {
         fn content(snapshot: &Memo) -> impl PartialEq {
@@ -208,7 +217,7 @@ impl Schedules {
 }
 
 fn seeds_of(view: &View) -> Option<SeedsTag> {
-    (view.seats() > 1).then(|| view.seeds().tag())
+    (view.seats() > 1 || view.seeds().has_personal_seat()).then(|| view.seeds().tag())
 }
 
 /// The snapshot with which an incarnation started, and how much of it still applies.

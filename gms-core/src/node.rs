@@ -14,6 +14,7 @@
 mod channels;
 mod in_view;
 mod outgoing;
+pub(crate) mod replica;
 mod roles;
 
 use std::collections::VecDeque;
@@ -58,6 +59,8 @@ pub struct Node {
     pub(crate) needs_handshakes: bool,
     /// The snapshot of the last cluster, kept here outside a view. The engine sets it too.
     pub(crate) last_snapshot: Option<Memo>,
+    /// Set if the cluster chooses its own voters. The engine passes it from node to node.
+    pub(crate) replica: Option<Box<replica::Replica>>,
     me: Member,
     now: Timestamp,
     rng: fastrand::Rng,
@@ -105,7 +108,12 @@ impl Node {
         seed: u64,
         now: Timestamp,
     ) -> Result<Self, ConfigError> {
-        config.validate_for(&me.name, me.stores_seeds())?;
+        if me.replica().is_some() {
+            // A fixed seed keeps its configured seat until the cluster is converted.
+            Config { seat: None, ..config.clone() }.validate()?;
+        } else {
+            config.validate_for(&me.name, me.stores_seeds())?;
+        }
         assert!(me.fault().is_none(), "the caller checks its own record: {:?}", me.fault());
         if config.seeds.is_empty() {
             let name = SeedName::of_address(me.endpoint.addr).expect("a record without fault has an address");
@@ -122,6 +130,7 @@ impl Node {
             members_max: usize::MAX,
             needs_handshakes: false,
             last_snapshot: None,
+            replica: None,
             me,
             now,
             rng,
@@ -247,6 +256,7 @@ impl Node {
         }
         self.start_step(now);
         self.is_in_batch &= !matches!(input, Input::Timeout);
+        self.show_to_replica(&input);
         match (input, &mut self.phase) {
             // Role requests pass to the next incarnation, so record them in every phase.
             (Input::Command(Command::Role { role, wish }), _) => self.handle_role_command(&role, wish),
@@ -280,6 +290,9 @@ impl Node {
                 }
             }
             Update::LastSeedAddresses(last) => {
+                if let Some(replica) = &mut self.replica {
+                    replica.discovery.remember(last.iter().map(|(_, addr)| *addr));
+                }
                 if let Phase::Joining(joining) = &mut self.phase {
                     joining.joiner.seeds.set_last_addresses(&last);
                 }
@@ -353,7 +366,11 @@ impl Node {
             }
         }
         self.next = match &mut self.phase {
-            Phase::Joining(joining) => joining.poll_timeout(),
+            Phase::Joining(joining) => {
+                // In a view, heartbeats wake the node often enough for a replica's rounds.
+                let round = self.replica.as_ref().map_or(Timestamp::FAR_FUTURE, |it| it.next_round_at);
+                joining.poll_timeout().map(|(at, reason)| (at.min(round), reason))
+            }
             Phase::InView(member) => {
                 let next = if self.is_in_batch {
                     Some((self.now, WakeReason::Drain))
@@ -418,6 +435,7 @@ impl Node {
         self.me = self.me().clone();
         if let Phase::InView(member) = &self.phase {
             self.last_snapshot = member.build_snapshot(true);
+            self.replica.iter_mut().for_each(|replica| replica.remember(member));
         }
         self.phase = Phase::Stopped(state, self.past());
     }
@@ -591,6 +609,7 @@ impl Node {
             .names()
             .iter()
             .chain(table.into_iter().flat_map(|table| table.outsiders()))
+            .filter(|name| !name.is_personal())
             .cloned()
             .collect()
     }
@@ -607,6 +626,7 @@ impl Node {
     /// Why [`Command::ChangeSeeds`] with these would be rejected, as far as this member can tell.
     pub fn refuses_seeds(&self, change: &SeedChange, confirmed: &[SeedName]) -> Option<SeedChangeRefusal> {
         match &self.phase {
+            _ if self.seeds().has_personal_seat() => Some(SeedChangeRefusal::Automatic),
             Phase::InView(member) => seed_change::next_list(&member.facts, change, confirmed).err(),
             Phase::Joining(_) | Phase::Stopped(..) => None,
         }
@@ -640,7 +660,7 @@ impl Node {
             unreachable: seeds.names().to_vec(),
         };
         let answers = match &self.phase {
-            Phase::Joining(joining) => joining.joiner.seeds.responses(now),
+            Phase::Joining(joining) => joining.responses(now),
             Phase::InView(member) => member.seeds.responses(now),
             Phase::Stopped(..) => Vec::new(),
         };

@@ -227,6 +227,26 @@ faults! {
     StandbysAreNotedLate,
     /// ro-13: a member with many jobs drops their troubles along with their details.
     TroublesGoWithDetails,
+    /// rp-1: a replica's seat follows from its address.
+    AddressesAreSeats,
+    /// rp-3: a replica responds with a new list before it has stored it.
+    AnswersBeforeSync,
+    /// rp-3: a bootstrap gives a stored list no new stamp.
+    ListKeepsItsStamp,
+    /// rp-6: the list changes again before most voters have stored it.
+    ChangesBeforeSync,
+    /// rp-8: a voter leaves without waiting for its seat to pass on.
+    NoHandover,
+    /// rp-9: a founder's call has the founder's own seat.
+    CallNamesFounder,
+    /// rp-10: a roll call accepts replicas with another list.
+    AnyListAgrees,
+    /// rp-11: a roll call does not wait for the lag of DNS.
+    RollCallSkipsLag,
+    /// rp-11: a roll call leaves out the listed addresses that don't answer.
+    RollCallSkipsSilent,
+    /// rp-11: voters with a stored list bootstrap without a roll call.
+    StoredListSkipsRollCall,
 }
 
 /// Whether this fault is planted: never, without the feature.

@@ -8,6 +8,7 @@
 //! token of the view that decided it.
 
 mod answers;
+mod personal;
 pub(crate) mod quorum;
 
 use std::fmt;

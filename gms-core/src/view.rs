@@ -171,7 +171,7 @@ impl View {
     #[doc(alias = "bootstrap")]
     pub fn founding(founding: Founding, members: Vec<Member>) -> Result<Self, ChangeError> {
         let Founding { cluster, cluster_name, timing, epoch, seeds, founder: coordinator } = founding;
-        let nobody = Self {
+        let mut nobody = Self {
             id: ViewId::NONE,
             digest: Digest(*cluster.as_bytes()),
             cluster,
@@ -185,6 +185,8 @@ impl View {
             members: MemberPages::default(),
             index: Arc::default(),
         };
+        // `planted!` lets a test inject a bug here.
+        planted!(ListKeepsItsStamp => if seeds.is_decided() { nobody.seeds = seeds; });
         let mut first = Change::empty(&nobody, coordinator);
         first.joined = members.into_iter().map(Arc::new).collect();
         nobody.apply(&first)

@@ -29,6 +29,8 @@ pub(super) struct SnapshotStore {
     schedules_since: Option<Token>,
     /// The newest such write that has finished. The engine takes it and notifies the node.
     pub(super) synced: Option<Token>,
+    /// The token of the newest write of any kind that has finished.
+    stored: Token,
     /// The uncommitted job results in the newest write, by role.
     results: Vec<(String, Entry)>,
 }
@@ -89,8 +91,14 @@ impl SnapshotStore {
         Some(snapshot)
     }
 
+    /// Whether the disk has a snapshot from the view with this token or later, or needs none.
+    pub(super) fn has_stored(&self, token: Token) -> bool {
+        self.wanted.as_ref().is_none_or(|wanted| self.stored >= wanted.token.min(token))
+    }
+
     /// Records a finished write, unless it is outside the range that held this cluster's schedules.
     pub(super) fn handle_stored(&mut self, token: Token) {
+        self.stored = token;
         let requested = self.schedules_since.zip(self.wanted.as_ref());
         if requested.is_some_and(|(first, last)| (first..=last.token).contains(&token)) {
             self.synced = Some(token);

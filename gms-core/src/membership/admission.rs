@@ -37,7 +37,7 @@ use crate::view::Crashed;
 
 use candidate::{QueueAction, QueuedJoiner};
 
-pub(crate) use rejection::{clash, clashes};
+pub(crate) use rejection::{clash, clashes, fits_list};
 pub(crate) use roster::Roster;
 
 /// The queue limit for non-voting joiners; the rest must retry. It bounds the coordinator's work

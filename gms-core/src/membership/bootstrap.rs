@@ -186,6 +186,8 @@ fn free_seeds(now: Timestamp, Joiner { seeds, timing, .. }: &Joiner) -> impl Ite
     seeds
         .occupants(now, timing)
         .filter(|o| o.info.membership.is_none() && o.info.seeds.has_names_of(seeds.list()))
+        // Replicas take over each newer stamp, and must have stored it.
+        .filter(|o| !seeds.list().has_personal_seat() || o.info.seeds == *seeds.list())
 }
 
 /// Merges the timing settings. Ours win, then the other seeds', then the previous cluster's.

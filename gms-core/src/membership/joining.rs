@@ -53,6 +53,10 @@ pub(crate) enum JoinOutcome {
 #[derive(Debug)]
 pub(crate) struct Joining {
     pub(crate) joiner: Joiner,
+    /// A replica needs permission to bootstrap, and a fixed seed does not.
+    pub(crate) may_bootstrap: bool,
+    /// What a replica reports in place of its seeds' responses.
+    pub(crate) found_replicas: Option<Vec<(SeedName, SeedAnswer)>>,
     rng: Rng,
     started: Timestamp,
     deadline: Option<Timestamp>,
@@ -84,12 +88,17 @@ impl Joining {
         let timing = config.timing.resolve().expect("a validated configuration has valid timing");
         // Prefer the seed list of our last cluster to the configured one if we keep lists on disk,
         // if the two differ by at most one entry ("near"), or if it supersedes the configured one.
+        let is_replica = me.replica().is_some();
         let newest = past.seeds.clone().filter(|list| {
+            if is_replica {
+                // The node passes a list of personal seats on once it is stored.
+                return !list.has_personal_seat();
+            }
             me.stores_seeds() || list.is_near(&config.seeds) || list.supersedes(&config.seeds)
         });
         let list = newest.unwrap_or_else(|| config.seeds.clone());
         let mut seeds = SeedTable::new(me, &config.cluster_name, &list, config.seat.clone());
-        if me.stores_seeds() {
+        if me.stores_seeds() && !is_replica {
             seeds.keep_polling(&config.seeds);
         }
         seeds.restart_polling(now);
@@ -104,6 +113,8 @@ impl Joining {
         };
         Self {
             joiner,
+            may_bootstrap: true,
+            found_replicas: None,
             rng: Rng::with_seed(seed),
             started: now,
             deadline: config.join_timeout.map(|timeout| now + timeout),
@@ -217,7 +228,7 @@ impl Joining {
     fn compare_clocks(&mut self, now: Timestamp, info: &ClusterInfo, out: &mut Outbox) {
         let (own, other) = (self.joiner.clock.unix_us(now), info.unix_us);
         let by = Duration::from_micros(own.abs_diff(other));
-        let seed = info.seat.and_then(|seat| info.seeds.names().get(usize::from(seat)));
+        let seed = info.seat_name();
         let is_off =
             self.joiner.clock.is_set() && other != 0 && by > self.joiner.timing.removal_silence() / 4;
         if is_off
@@ -308,6 +319,9 @@ impl Joining {
         let is_requested = self.request.is_some_and(|request| request.cluster == view.cluster());
         let seeds = &self.joiner.seeds;
         let is_first = view.number() == 1 && view.seeds().has_names_of(seeds.list()) && !seeds.has_rival();
+        // A replica has promised to use no list that is older than its own.
+        let is_first =
+            is_first && !(view.seeds().has_personal_seat() && seeds.list().is_newer_than(view.seeds()));
         view.cluster_name() == self.joiner.cluster_name
             && (is_requested || is_first)
             && view
@@ -345,7 +359,27 @@ impl Joining {
         self.notify_waiting(now, out);
     }
 
-    fn adopt(&mut self, now: Timestamp, list: &SeedList) {
+    /// Starts a cluster in which `seat` is the only one. Returns `false` if a cluster was just found.
+    //= docs/protocol.md#rp-9
+    pub(crate) fn found(&mut self, now: Timestamp, seat: &SeedName, out: &mut Outbox) -> bool {
+        if self.is_over || self.joiner.seeds.best_cluster(now, &self.joiner.timing).is_some() {
+            return false;
+        }
+        self.adopt(now, &SeedList::only(seat.clone()));
+        (self.joiner.me.seat, self.may_bootstrap) = (Some(seat.clone()), true);
+        self.try_bootstrap(now, out);
+        self.is_over
+    }
+
+    /// Returns each address that this process asks, and what it last answered.
+    pub(crate) fn responses(&self, now: Timestamp) -> Vec<(SeedName, SeedAnswer)> {
+        match &self.found_replicas {
+            Some(found) if self.joiner.seeds.list().has_personal_seat() => found.clone(),
+            _ => self.joiner.seeds.responses(now),
+        }
+    }
+
+    pub(crate) fn adopt(&mut self, now: Timestamp, list: &SeedList) {
         self.joiner.seeds.adopt(now, list);
         // The seed indexes of earlier frames refer to the old list.
         self.sent = SentFrames::default();
@@ -363,7 +397,7 @@ impl Joining {
         // the stored list, we would otherwise bootstrap a second cluster at once.
         //= docs/protocol.md#st-16
         let is_early = now.since(self.started) < self.joiner.timing.request_interval() * 2;
-        if is_early && self.joiner.seeds.outsiders().next().is_some() {
+        if !self.may_bootstrap || is_early && self.joiner.seeds.outsiders().next().is_some() {
             return self.bootstrap.cancel();
         }
         if let Some(first) = self.bootstrap.advance(now, &self.joiner, &mut self.rng, out) {
@@ -392,7 +426,7 @@ impl Joining {
             return;
         }
         self.notify_at = now + NOTIFY_AFTER;
-        let seeds = self.joiner.seeds.responses(now);
+        let seeds = self.responses(now);
         let waiting = Event::Waiting {
             refusal: self.rejection_to_report(&seeds).or_else(|| self.bootstrap.outdated.clone()),
             seeds,
@@ -414,7 +448,7 @@ impl Joining {
 
     fn fail(&mut self, now: Timestamp) {
         self.is_over = true;
-        let seeds = self.joiner.seeds.responses(now);
+        let seeds = self.responses(now);
         self.outcome = Some(JoinOutcome::Failed(JoinFailure {
             refusal: self.rejection_to_report(&seeds),
             seeds,

@@ -15,6 +15,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::config::Timing;
 use crate::event::StopReason;
 use crate::facts::Facts;
 use crate::io::outbox::Outbox;
@@ -22,6 +23,18 @@ use crate::member::{Member, MemberId};
 use crate::message::{Decided, FrameBody, Installation};
 use crate::time::Timestamp;
 use crate::view::{View, ViewId};
+
+use super::replicas::voters::awaits_handover;
+
+/// Docker kills a container 10 s after it asks it to stop.
+const HANDOVER_MAX: Duration = Duration::from_secs(8);
+
+/// Returns how long `me` waits to be let go, unless that is configured. A replica may have to hand
+/// over its seat first.
+pub(crate) fn default_timeout(timing: &Timing, me: &Member) -> Duration {
+    let t = timing.member_timeout;
+    if me.replica().is_some() { (t * 3).min(HANDOVER_MAX).max(t) } else { t }
+}
 
 /// The state of this member's own departure, and of those that it has decided for others.
 #[derive(Default, Debug)]
@@ -51,7 +64,7 @@ impl Leaving {
     pub(crate) fn start(&mut self, facts: &mut Facts) -> bool {
         let is_new = self.deadline.is_none();
         if is_new {
-            let timeout = self.timeout.unwrap_or_else(|| facts.timing().member_timeout);
+            let timeout = self.timeout.unwrap_or_else(|| default_timeout(facts.timing(), &facts.me));
             self.deadline = Some(facts.now + timeout);
             facts.leaving = true;
         }
@@ -91,13 +104,17 @@ impl Leaving {
     /// The seed list has grown. The new seed gets its seat in a later view, which may need this
     /// member's vote.
     pub(crate) fn handle_seed_added(&mut self, facts: &Facts) {
-        self.seat_due = facts.now + facts.timing().check_timeout;
+        // A replica has its seat from the view that adds it.
+        if !facts.view.seeds().has_personal_seat() {
+            self.seat_due = facts.now + facts.timing().check_timeout;
+        }
     }
 
     /// Returns whether this leaver must stop without a view, as the others are not a majority.
     //= docs/protocol.md#st-2
     pub(crate) fn stop_if_needed(&mut self, facts: &Facts, out: &mut Outbox) -> bool {
-        let is_needed = facts.leaving && !facts.view.is_majority(|id| !facts.is_me(id));
+        let is_needed =
+            facts.leaving && !facts.view.is_majority(|id| !facts.is_me(id)) && !awaits_handover(facts);
         self.awaits_seat = is_needed && facts.now < self.seat_due;
         let must_stop = is_needed && !self.awaits_seat;
         if must_stop {

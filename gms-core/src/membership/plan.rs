@@ -19,13 +19,14 @@ use crate::facts::Facts;
 use crate::health::VerdictInForce;
 use crate::member::{Member, MemberId};
 use crate::roles::{self, Move, RoleTracker};
-use crate::seeds::quorum;
+use crate::seeds::{SeedChange, quorum};
 use crate::time::Timestamp;
 use crate::view::{Change, Crashed, Expelled, Having, ViewId};
 
 use super::admission::{self, Admissible, Roster};
 use super::proposer::Plan;
 use super::removal_vote_requests::{RemovalVoteRequests, RemovalVoteState};
+use super::replicas::voters::Voters;
 use super::requests::OpenRequests;
 use super::seed_change;
 
@@ -37,6 +38,8 @@ pub(crate) struct Agenda<'a> {
     /// Returns the joiners to admit. Lazy, so that it does not run for each input during a ballot.
     pub(crate) admissible: &'a dyn Fn() -> Admissible,
     pub(crate) roles: &'a RoleTracker,
+    /// The plan for voters that replace themselves.
+    pub(crate) voters: &'a Voters,
     /// When this member last saw a new voter.
     pub(crate) last_seated: Timestamp,
     /// Until when other running final checks are likely to prove that their members are gone.
@@ -50,7 +53,9 @@ pub(crate) struct Agenda<'a> {
 pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, votes: &RemovalVoteRequests) -> Plan {
     let mut change = Change::empty(&facts.view, facts.me.id);
     let voters_stay_until = voters_stay_until(facts, agenda);
-    let may_go = |id: &MemberId| voters_stay_until.is_none() || !facts.view.is_holder(id);
+    let may_go = |id: &MemberId| {
+        !facts.view.is_holder(id) || voters_stay_until.is_none() && !agenda.voters.holds_leavers(facts)
+    };
     change.left = agenda.requests.leavers().filter(may_go).collect();
     let is_not_leaving = |expelled: &&Expelled| !change.left.contains(&expelled.member);
     change.expelled = agenda.requests.removals().filter(is_not_leaving).cloned().collect();
@@ -175,10 +180,22 @@ fn add_records(facts: &Facts, agenda: Agenda<'_>, joiners: &[Arc<Member>], chang
         }
     }
     change.updated.sort_by_key(|record| facts.view.place(&record.id));
-    if let Some((seeds, confirmed)) = agenda.requests.seeds() {
-        // Validate again: the cluster may have changed since the operator's request.
-        change.seeds = seed_change::next_list(facts, seeds, confirmed).ok();
-    }
+    let automatic = agenda.voters.step.as_ref().map(|step| (step, &[][..]));
+    // Validate again: the cluster may have changed since the step was asked for.
+    let mut steps = agenda.requests.seeds().into_iter().chain(automatic);
+    change.seeds = steps.find_map(|(step, confirmed)| {
+        let next = seed_change::next_list(facts, step, confirmed).ok()?;
+        let fits = change.joined.iter().all(|joiner| admission::fits_list(&next, joiner));
+        (fits && !adds_vacancy(facts, change, step)).then_some(next)
+    });
+}
+
+/// Whether `step` adds a personal seat whose replica leaves, or withdraws, with `change`.
+fn adds_vacancy(facts: &Facts, change: &Change, step: &SeedChange) -> bool {
+    let SeedChange::Add(seat) = step else { return false };
+    let mut after =
+        facts.view.records_having(Having::Seat).filter_map(|m| facts.view.member_after(change, &m.id));
+    seat.is_personal() && !after.any(|m| m.seat.as_ref() == Some(seat))
 }
 
 fn staying<'a>(facts: &'a Facts, change: &'a Change) -> impl Iterator<Item = &'a Member> + Clone {
@@ -230,10 +247,15 @@ fn can_decide_after(facts: &Facts, change: &Change) -> bool {
 /// If the proposer is leaving, hands over to the oldest other voter, preferably one heard lately.
 //= docs/protocol.md#st-8
 fn name_coordinator(facts: &Facts, change: &mut Change) {
-    if !change.removes(&facts.me.id) {
+    let loses_seat = |m: &Member| {
+        let personal = m.seat.as_ref().filter(|seat| seat.is_personal());
+        personal.zip(change.seeds.as_ref()).is_some_and(|(seat, list)| list.seat(seat).is_none())
+    };
+    if !change.removes(&facts.me.id) && !loses_seat(&facts.me) {
         return;
     }
-    let staying = || facts.view.records().map(|m| m.id).filter(|id| !change.removes(id));
+    let staying =
+        || facts.view.records().filter(|m| !loses_seat(m)).map(|m| m.id).filter(|id| !change.removes(id));
     let voters = || staying().filter(|id| facts.view.is_holder(id));
     if let Some(next) = voters().find(|id| facts.is_heard_lately(id)).or_else(|| voters().next()) {
         change.coordinator = next;

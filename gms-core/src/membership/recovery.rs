@@ -22,6 +22,9 @@ pub(crate) fn list_without(
     newest: Token,
 ) -> Result<SeedList, RecoveryRefusal> {
     let list = table.list();
+    if list.has_personal_seat() {
+        return Err(RecoveryRefusal::Automatic);
+    }
     let pick = |names: &[SeedName], keep: &dyn Fn(&SeedName) -> bool| -> Vec<SeedName> {
         names.iter().filter(|name| keep(name)).cloned().collect()
     };

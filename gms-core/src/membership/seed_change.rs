@@ -10,7 +10,9 @@ use crate::facts::Facts;
 use crate::member::Member;
 use crate::seeds::quorum;
 use crate::seeds::{SeedChange, SeedChangeRefusal, SeedList, SeedName};
+use crate::view::View;
 
+use super::admission::fits_list;
 use super::stored_seeds;
 
 /// Returns the seed list after `change`, or why the change is not allowed now.
@@ -32,6 +34,14 @@ pub(crate) fn next_list(
     }
     let next = view.seeds().changed(change).ok_or(SeedChangeRefusal::Length)?;
     let members = || view.records();
+    if view.seeds().has_personal_seat() {
+        check_majority(facts, &next)?;
+        return check_voters_stored(view).map(|()| next);
+    }
+    let others: Vec<String> = members().filter(|m| !fits_list(&next, m)).map(|m| m.name.clone()).collect();
+    if !others.is_empty() {
+        return Err(SeedChangeRefusal::NotReplicas(others));
+    }
     // A member that was already started with the new list is not outdated.
     let fits =
         |m: &Member| m.stores_seeds() || m.started_with == view.seeds().tag() || m.started_with == next.tag();
@@ -52,14 +62,37 @@ pub(crate) fn next_list(
     if !unconfirmed.is_empty() {
         return Err(SeedChangeRefusal::Unconfirmed(unconfirmed));
     }
+    check_majority(facts, &next)?;
+    let behind = stored_seeds::behind(view);
+    if behind.is_empty() { Ok(next) } else { Err(SeedChangeRefusal::Unstored(behind)) }
+}
+
+fn check_majority(facts: &Facts, next: &SeedList) -> Result<(), SeedChangeRefusal> {
     let is_up = |m: &&Member| facts.is_me(&m.id) || facts.is_heard_lately(&m.id);
     let holds = |m: &&Member| m.seat.as_ref().is_some_and(|seat| next.seat(seat).is_some());
-    let up = members().filter(holds).filter(is_up).count();
+    let up = facts.view.records().filter(holds).filter(is_up).count();
     if !quorum::is_majority(up, next.len()) {
         return Err(SeedChangeRefusal::NoMajority { up, seeds: next.len() });
     }
-    let behind = stored_seeds::behind(view);
-    if behind.is_empty() { Ok(next) } else { Err(SeedChangeRefusal::Unstored(behind)) }
+    Ok(())
+}
+
+/// Among replicas, it is enough that most voters have stored the list. A replica that loses its
+/// disk loses its seat too, so the previous list can never find a majority again.
+//= docs/protocol.md#rp-6
+fn check_voters_stored(view: &View) -> Result<(), SeedChangeRefusal> {
+    if view.is_majority(|id| view.member(id).is_some_and(|voter| has_stored_list(view, voter))) {
+        return Ok(());
+    }
+    let behind = view.office().filter(|voter| !has_stored_list(view, voter));
+    Err(SeedChangeRefusal::Unstored(behind.map(|voter| voter.name.clone()).collect()))
+}
+
+/// Whether a replica says that it has stored the list of `view`.
+pub(super) fn has_stored_list(view: &View, replica: &Member) -> bool {
+    // `planted!` lets a test inject a bug here.
+    planted!(ChangesBeforeSync => return true);
+    replica.replica().is_some_and(|it| it.stored == view.seeds().stamp())
 }
 
 #[cfg(test)]

@@ -46,6 +46,9 @@ fn plan(facts: &Facts, target: &Target) -> Result<SeedProgress, SeedChangeRefusa
     if target.seeds.is_empty() {
         return Err(SeedChangeRefusal::Length);
     }
+    if target.seeds.has_personal_seat() {
+        return super::replicas::conversion::next_step(facts, &target.confirmed);
+    }
     if view.seeds().has_names_of(&target.seeds) {
         let behind = stored_seeds::behind(view);
         // A member that has always been alone writes no list to disk (its stamp is `NONE`), so

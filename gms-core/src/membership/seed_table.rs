@@ -35,7 +35,7 @@ use seed::{Heard, Responder, Seed};
 #[cfg(feature = "runtime")]
 pub(crate) use polling::discovery_request;
 pub(crate) use polling::{Channel, asked};
-pub(super) use polling::{seat_of, time_of};
+pub(super) use polling::{next_nonce, seat_of, time_of};
 
 /// How long a response stays valid for joining. It is long because non-seeds poll rarely.
 const KNOWN_FOR: Duration = Duration::from_secs(5);
@@ -59,6 +59,11 @@ pub(crate) struct SeedTable {
     cluster_name: String,
     /// The seat that the user says this process has.
     claimed: Option<SeedName>,
+    /// A replica's own seat, which has no address.
+    personal: Option<SeedName>,
+    /// Whether this replica is about to found a cluster with `list`. It then responds for the list's
+    /// seat, so that no other replica starts a roll call too.
+    pub(crate) is_calling: bool,
     /// Whether the list can change without a restart, so that `claimed` may be out of date.
     may_be_renamed: bool,
     list: SeedList,
@@ -83,6 +88,8 @@ impl SeedTable {
             my_addr: canonical(me.endpoint.addr),
             cluster_name: cluster_name.to_owned(),
             claimed,
+            personal: None,
+            is_calling: false,
             may_be_renamed: me.stores_seeds(),
             list: list.clone(),
             seeds: Vec::new(),
@@ -103,18 +110,30 @@ impl SeedTable {
             self.numbered_at = time_of(asked(now, 0));
         }
         self.seeds = list.names().iter().map(|name| Seed::among(&self.seeds, name)).collect();
-        self.list = list.clone();
+        (self.list, self.is_calling) = (list.clone(), false);
         self.outsiders = self.outsiders_among(&self.outsiders);
     }
 
     /// Notes which seats have a new holder in `view`, whose list this table has adopted.
     pub(crate) fn note_holders(&mut self, now: Timestamp, view: &View) {
         for (seed, holder) in self.seeds.iter_mut().zip(view.holders()) {
+            if seed.name.is_personal() && seed.holder.map(|(id, _)| id) != holder.map(|holder| holder.id) {
+                *seed = Seed::new(seed.name.clone(), holder.map(|holder| canonical(holder.endpoint.addr)));
+            }
             let holder = holder.map(|holder| holder.id);
             if seed.holder.map(|(id, _)| id) != holder {
                 seed.holder = holder.map(|id| (id, time_of(asked(now, 0))));
             }
         }
+    }
+
+    /// Makes this the table of a replica, which joins a working cluster whatever its list.
+    pub(crate) fn set_personal_seat(&mut self, seat: SeedName) {
+        self.personal = Some(seat);
+    }
+
+    pub(crate) const fn personal_seat(&self) -> Option<&SeedName> {
+        self.personal.as_ref()
     }
 
     /// Records the resolved addresses of host names. Returns whether any has changed.
@@ -135,7 +154,7 @@ impl SeedTable {
 
     /// Records where unresolved names led earlier.
     pub(crate) fn set_last_addresses(&mut self, last: &[(SeedName, SocketAddr)]) {
-        for seed in self.seeds.iter_mut().filter(|seed| seed.addr.is_none()) {
+        for seed in self.seeds.iter_mut().filter(|seed| seed.addr.is_none() && !seed.name.is_personal()) {
             seed.last_addr = last.iter().find(|(name, _)| *name == seed.name).map(|(_, addr)| *addr);
         }
     }
@@ -148,13 +167,18 @@ impl SeedTable {
     /// Returns this process's seat: the configured one, or else the first whose name leads here.
     //= docs/protocol.md#st-5
     pub(crate) fn own_seat(&self) -> Option<usize> {
+        if let Some(seat) = self.personal.as_ref().and_then(|personal| self.list.seat(personal)) {
+            return Some(seat);
+        }
         let claimed = self.claimed.as_ref().map(|claimed| self.list.seat(claimed));
         let claimed = claimed.filter(|seat| seat.is_some() || !self.may_be_renamed);
         claimed.unwrap_or_else(|| self.seeds.iter().position(|seed| self.leads_here(seed)))
     }
 
     fn leads_here(&self, seed: &Seed) -> bool {
-        !seed.is_contested() && (seed.is_me() || seed.addr.is_some_and(|addr| self.is_my_address(addr)))
+        !seed.name.is_personal()
+            && !seed.is_contested()
+            && (seed.is_me() || seed.addr.is_some_and(|addr| self.is_my_address(addr)))
     }
 
     /// Whether `addr` is ours. Loopback counts, since many hosts resolve their own name to it.
@@ -177,7 +201,9 @@ impl SeedTable {
     /// Handles our own request arriving here, which shows that the seed's name is ours.
     pub(crate) fn handle_own_question(&mut self, asked: Asked) {
         let is_own = self.has_sent_request(asked) && time_of(asked) >= self.numbered_at;
-        if is_own && let Some(seed) = self.seeds.get_mut(seat_of(asked)) {
+        if is_own
+            && let Some(seed) = self.seeds.get_mut(seat_of(asked)).filter(|seed| !seed.name.is_personal())
+        {
             seed.led_back = Some(time_of(asked));
         }
     }
@@ -196,8 +222,7 @@ impl SeedTable {
     fn take(&mut self, now: Timestamp, info: &ClusterInfo) {
         let asked = time_of(info.asked);
         let is_ours = info.cluster_name == self.cluster_name;
-        let is_near =
-            info.seeds.is_near(&self.list) || info.seeds.supersedes(&self.list) || self.is_same_single(info);
+        let is_near = self.is_compatible(info);
         let heard = (is_ours && is_near).then(|| Heard { at: now, asked, info: info.clone() });
         if heard.is_some() {
             self.largest_token = self.largest_token.max(info.token);
@@ -211,19 +236,30 @@ impl SeedTable {
         }
         let seed = self.polled_mut().nth(seat_of(info.asked));
         let Some(seed) = seed.filter(is_new) else { return };
+        // Another replica may have this address by now, and it inherits nothing.
+        //= docs/protocol.md#rp-1
+        if seed.name.is_personal() && info.seat_name() != Some(&seed.name) {
+            (seed.heard, seed.responder, seed.answer) = (None, None, SeedAnswer::NoAnswer);
+            return self.record_unsolicited(now, heard);
+        }
         seed.led_elsewhere = Some(asked);
         seed.responded_at = now;
         let cluster = info.membership.as_ref().map(|membership| membership.cluster);
         seed.responder = Some(Responder { asked, id: info.sender, cluster });
         seed.heard = heard;
-        seed.is_rival = is_ours && !is_near && info.membership.as_ref().is_some_and(|m| !m.isolated);
-        seed.answer = match &info.membership {
-            _ if !is_ours => SeedAnswer::OtherCluster(info.cluster_name.clone()),
-            _ if !is_near => SeedAnswer::OtherSeeds(info.seeds.to_string()),
-            Some(membership) if membership.isolated => SeedAnswer::Isolated,
-            Some(membership) => SeedAnswer::Coordinator(membership.endpoint.addr),
-            None => SeedAnswer::NotInCluster,
+        seed.is_rival = is_ours && !is_near && info.is_working();
+        seed.answer = match (is_ours, is_near) {
+            (false, _) => SeedAnswer::OtherCluster(info.cluster_name.clone()),
+            (true, false) => SeedAnswer::OtherSeeds(info.seeds.as_join()),
+            (true, true) => answer_of(info),
         };
+    }
+
+    /// Whether this process could be in one cluster with the responder, as far as the lists go.
+    fn is_compatible(&self, info: &ClusterInfo) -> bool {
+        let is_near =
+            info.seeds.is_near(&self.list) || info.seeds.supersedes(&self.list) || self.is_same_single(info);
+        self.personal.is_some() || is_near && !info.seeds.has_personal_seat()
     }
 
     /// Records an unsolicited response, if it names a cluster.
@@ -348,7 +384,9 @@ impl SeedTable {
         planted!(ListsWithoutStamps => return None);
         let lists =
             self.occupants(now, timing).filter(|o| o.info.membership.is_none()).map(|o| &o.info.seeds);
-        let newer = lists.filter(|list| list.supersedes(&self.list));
+        // A replica must store a list before it uses it.
+        let is_fixed = |list: &SeedList| !list.has_personal_seat() && !self.list.has_personal_seat();
+        let newer = lists.filter(|list| list.supersedes(&self.list) && is_fixed(list));
         newer.max_by_key(|list| list.stamp()).cloned()
     }
 
@@ -408,7 +446,11 @@ impl SeedTable {
             cluster_name: self.cluster_name.clone(),
             sender: self.me,
             asked,
-            seat: self.own_seat().and_then(|seat| u8::try_from(seat).ok()),
+            seat: self
+                .is_calling
+                .then_some(0)
+                .or_else(|| self.own_seat())
+                .and_then(|seat| u8::try_from(seat).ok()),
             seeds: self.list.clone(),
             token: Token::NONE,
             unix_us: 0,
@@ -442,8 +484,17 @@ impl SeedTable {
     }
 }
 
+/// Sums up the response of a compatible process.
+pub(super) const fn answer_of(info: &ClusterInfo) -> SeedAnswer {
+    match &info.membership {
+        Some(membership) if membership.isolated => SeedAnswer::Isolated,
+        Some(membership) => SeedAnswer::Coordinator(membership.endpoint.addr),
+        None => SeedAnswer::NotInCluster,
+    }
+}
+
 /// Rejects absurd values, which could keep a cluster from ever bootstrapping or acting.
-fn is_plausible(info: &ClusterInfo) -> bool {
+pub(super) fn is_plausible(info: &ClusterInfo) -> bool {
     info.seeds.is_plausible() && info.token <= Token::MAX && info.lease_left <= MEMBER_TIMEOUT_MAX * 2
 }
 

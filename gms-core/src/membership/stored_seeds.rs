@@ -48,7 +48,8 @@ pub(crate) fn follows(me: &Member, own: &SeedList, response: &ClusterInfo) -> bo
     // process whose own list came from a real cluster must not follow it.
     let is_doubtful = own.is_decided() && list.len() == 1;
     me.stores_seeds()
-        && response.membership.as_ref().is_some_and(|membership| !membership.isolated)
+        && me.replica().is_none()
+        && response.is_working()
         && is_distant(own, list)
         && !is_doubtful
 }
@@ -59,6 +60,7 @@ pub(crate) fn follows(me: &Member, own: &SeedList, response: &ClusterInfo) -> bo
 //= docs/protocol.md#st-16
 pub(crate) fn yields(facts: &Facts, own: &SeedList, requested_with: &SeedList) -> bool {
     facts.me.stores_seeds()
+        && facts.me.replica().is_none()
         && !own.is_decided()
         && facts.now < facts.startup_grace_ends
         && facts.view.seats() == 1
@@ -76,6 +78,7 @@ fn is_distant(own: &SeedList, other: &SeedList) -> bool {
     other.stamp() > own.stamp()
         && other.stamp() <= Token::MAX
         && other.is_plausible()
+        && !other.has_personal_seat()
         && !other.is_near(own)
         && (has_loopback(own) || !has_loopback(other))
 }

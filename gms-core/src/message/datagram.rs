@@ -83,6 +83,18 @@ pub struct ClusterInfo {
     pub membership: Option<Membership>,
 }
 
+impl ClusterInfo {
+    /// Returns the name of the sender's seat.
+    pub(crate) fn seat_name(&self) -> Option<&crate::seeds::SeedName> {
+        self.seeds.names().get(usize::from(self.seat?))
+    }
+
+    /// Whether the sender is in a cluster, and in contact with its majority.
+    pub(crate) fn is_working(&self) -> bool {
+        self.membership.as_ref().is_some_and(|membership| !membership.isolated)
+    }
+}
+
 /// The part of [`ClusterInfo`] that a member adds.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Membership {

@@ -17,6 +17,7 @@ mod frames;
 mod install;
 mod notes;
 mod one_channel;
+mod replica;
 mod snapshot;
 
 use std::sync::Arc;
@@ -40,6 +41,7 @@ use crate::membership::clock_poll::ClockPoll;
 use crate::membership::joiner::Joiner;
 use crate::membership::leaving::Leaving;
 use crate::membership::past::Past;
+use crate::membership::replicas::voters::Voters;
 use crate::membership::requests::{OpenRequests, OwnRequests};
 use crate::membership::seed_table::SeedTable;
 use crate::membership::shedding::Shedding;
@@ -51,6 +53,7 @@ use crate::model::proof::WatchEnd;
 use crate::node::channels::Channels;
 use crate::roles;
 use crate::roles::RoleTracker;
+use crate::seeds::SeedName;
 use crate::time::Timestamp;
 use crate::time::timer::{Earliest, WakeReason};
 use crate::view::ring_order;
@@ -91,6 +94,10 @@ pub(super) struct InView {
     last_join: Timestamp,
     /// When a member last became a voter.
     last_seated: Timestamp,
+    /// The plan for voters that replace themselves.
+    voters: Voters,
+    /// The seat that this member was last offered, and when.
+    offer: Option<(SeedName, Timestamp)>,
 
     // Requests to other members, and views sent to them.
     own_requests: OwnRequests,
@@ -138,6 +145,8 @@ impl InView {
             roles: RoleTracker::default(),
             last_join: now,
             last_seated: now,
+            voters: Voters::default(),
+            offer: None,
             seeds,
             past,
             heritage: InheritedSnapshot::default(),
@@ -149,6 +158,7 @@ impl InView {
         member.seeds.note_holders(now, &member.facts.view);
         member.seeds.restart_polling(now);
         member.roles.handle_view_installed(&member.facts, None);
+        member.voters.handle_view_installed(&member.facts, None);
         member.follow_schedules();
         member.agreement.delay_removal_votes(&member.facts);
         member.heartbeats.update_recipients(&mut member.facts);
@@ -353,6 +363,7 @@ impl InView {
         let coordinator = self.health.acting_coordinator(&self.facts);
         self.own_requests.handle_timeout(&self.facts, coordinator, out);
         self.admission.handle_timeout(&self.facts, out);
+        self.plan_voters(beats, out);
         beats
     }
 
@@ -371,6 +382,7 @@ impl InView {
         // until this member may act as the coordinator itself.
         let undone = [
             self.requests.oldest(),
+            self.voters.undone_since,
             self.health.awaits_response_since(),
             self.admission.oldest_pending_request(&self.facts),
         ];
@@ -414,6 +426,7 @@ impl InView {
         next.note(self.quorum_state.poll_timeout(&self.facts), WakeReason::Isolation);
         next.note(self.quorum_state.renewal_at(&self.facts), WakeReason::Isolation);
         next.note(self.roles.poll_timeout(), WakeReason::Proposal);
+        next.note(self.voters.poll_timeout(), WakeReason::Proposal);
         next.note(self.seeds.poll_timeout(&self.facts), WakeReason::Seeds);
         next.note(self.clock_poll.poll_timeout(&self.facts), WakeReason::Seeds);
         next.note_pair(self.health.poll_timeout());
@@ -481,7 +494,8 @@ impl InView {
         let aliases = crate::membership::stored_seeds::aliases(&self.facts.view);
         let lists = aliases.into_iter().filter_map(|name| crate::seeds::SeedList::new([name]).ok());
         let tags: Vec<_> = lists.map(|list| list.tag()).chain([self.facts.view.seeds().tag()]).collect();
-        let has_list = |m: &Member| m.stores_seeds() || tags.contains(&m.started_with);
+        let has_list =
+            |m: &Member| m.stores_seeds() || m.replica().is_some() || tags.contains(&m.started_with);
         let outdated = members.iter().map(|m| &*m.member).filter(|m| !has_list(m));
         Status {
             me: self.facts.me.clone(),

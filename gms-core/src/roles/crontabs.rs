@@ -105,8 +105,9 @@ pub(super) fn follow(
 fn host(record: &Member, role: &str, report: &CrontabReport) -> u16 {
     let checksum = match &record.seat {
         _ if record.kind_of(role).is_client => report.host ^ report.location.rotate_left(16),
-        Some(seat) => key_hash(seat.to_string()),
-        None => key_hash(&record.name),
+        // A replica's seat comes and goes.
+        Some(seat) if !seat.is_personal() => key_hash(seat.to_string()),
+        _ => key_hash(&record.name),
     };
     checksum as u16
 }

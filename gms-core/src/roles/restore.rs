@@ -65,7 +65,9 @@ impl Restorer {
         let view = &facts.view;
         let is_new =
             facts.now < facts.startup_grace_ends && view.has(Feature::Memos) && !view.has_own_schedules();
-        self.is_restoring() || is_new && view.holders().any(|holder| holder.is_none())
+        // A replica founds a cluster alone, and the others bring their snapshots afterwards.
+        let expects_more = view.holders().any(|holder| holder.is_none()) || view.seeds().has_personal_seat();
+        self.is_restoring() || is_new && expects_more
     }
 
     /// Requests the missing snapshots. `own` is this member's.

@@ -52,10 +52,14 @@ impl Lease {
         let lease = if published.lease_id() == self.id { published.lease } else { None };
         let remaining = lease.map_or(Duration::ZERO, |lease| lease.until.since(clock::now()));
         // A sole seed is a majority by itself, so its lease has no expiry. But if it stores its
-        // seed list and has peers, an operator can make them seeds at any time. The lease would
-        // then depend on their acks, so promise at most one member timeout.
+        // seed list and has peers, an operator can make them seeds at any time. Replicas do
+        // that by themselves. The lease would then depend on their acks, so promise at most
+        // one member timeout.
         //= docs/protocol.md#st-15
-        let may_grow = published.view.as_ref().filter(|view| view.len() > 1 && published.me.stores_seeds());
+        let may_grow = published
+            .view
+            .as_ref()
+            .filter(|view| view.len() > 1 && published.me.stores_seeds() || view.seeds().has_personal_seat());
         may_grow.map_or(remaining, |view| remaining.min(view.timing().member_timeout))
     }
 

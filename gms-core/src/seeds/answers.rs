@@ -29,6 +29,12 @@ impl fmt::Display for SeedProgress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Done => f.write_str("the cluster has these seeds"),
+            Self::Offering(_, seat) if seat.is_personal() => {
+                f.write_str("a replica has not taken its seat yet")
+            }
+            Self::Changing(SeedChange::Add(seat) | SeedChange::Remove(seat)) if seat.is_personal() => {
+                f.write_str("the cluster has not moved a replica's vote yet")
+            }
             Self::Offering(_, seat) => write!(f, "the member at {seat} has not taken its seat yet"),
             Self::Changing(SeedChange::Add(seed)) => write!(f, "the cluster has not added {seed} yet"),
             Self::Changing(SeedChange::Remove(seed)) => write!(f, "the cluster has not removed {seed} yet"),
@@ -94,6 +100,17 @@ pub enum SeedChangeRefusal {
         "{0} and {1} are the same member: keep one of the two names; to rename the only seed, add another seed too"
     )]
     SameMember(SeedName, SeedName),
+    /// These members were started with fixed seeds, so the voters can't replace themselves yet.
+    #[error("not started with `--join any:HOST`: {}; restart them with it, one at a time", .0.join(", "))]
+    NotReplicas(Vec<String>),
+    /// No replica can take the vote of the last fixed seed.
+    #[error("no other member can take the seed's vote: start another replica, without --voters 0")]
+    NoSpare,
+    /// The cluster chooses its voters itself.
+    #[error(
+        "this cluster chooses its own voters: see --voters, or go back to fixed seeds with `gms seeds set A,B,C`"
+    )]
+    Automatic,
 }
 
 /// Why a request to continue without lost seeds was rejected.
@@ -118,4 +135,7 @@ pub enum RecoveryRefusal {
     /// These remaining seeds don't respond either, and a majority needs them.
     #[error("silent too, and needed for a majority: {}; start them, or name them as lost as well", names(.0))]
     NoMajority(Vec<SeedName>),
+    /// The cluster chooses its voters itself.
+    #[error("replicas have no fixed seeds: if most voters are permanently lost, use `gms bootstrap`")]
+    Automatic,
 }

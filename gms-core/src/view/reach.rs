@@ -11,8 +11,8 @@
 use std::time::Duration;
 
 use crate::config::{AUTO_PREDECESSORS, AUTO_RECIPIENTS_VIEW_MAX, HeartbeatRecipients};
-use crate::view::View;
 use crate::view::ring_order;
+use crate::view::{Having, View};
 use crate::wire::Feature;
 
 /// Distant members exchange heartbeats once in this many rounds.
@@ -90,6 +90,10 @@ pub fn senders(view: &View, me: usize) -> Option<Vec<usize>> {
 fn near(view: &View, me: usize, neighbours: impl Iterator<Item = usize>) -> Option<Vec<usize>> {
     let reach = predecessors(view)?;
     let mut indices: Vec<usize> = view.voters().filter_map(|m| view.place(&m.id)).collect();
+    // A replica names its seat before it votes, so that leases can rest on its acks from the start.
+    let offered =
+        view.records_having(Having::Seat).filter(|m| !view.is_holder(&m.id) && m.replica().is_some());
+    indices.extend(offered.filter_map(|m| view.place(&m.id)));
     if indices.contains(&me) {
         return None;
     }

@@ -4,13 +4,46 @@
 //! extensions (numbered byte strings), and seven have a meaning. So the eighth is a container of
 //! *fields*, each with a tag, a length and a value. Readers skip the tags that they don't know.
 //!
-//! Its first field has a bit for each [`Capability`].
+//! Its first field has a bit for each [`Capability`]. The second is a [`ReplicaField`].
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::token::Token;
 
 use super::v2::find;
 use super::v3::{fields, value_of, write_field};
 
 const CONTAINER: u8 = 8;
 const CAPABILITIES: u8 = 1;
+const REPLICA: u8 = 2;
+
+/// What a member with `--join any:` publishes, so that the cluster can choose its voters.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct ReplicaField {
+    /// How many voters it wants, or 0 if it never votes.
+    pub(crate) voters: u8,
+    pub(crate) trusts_dns: bool,
+    /// Whether it is shutting down.
+    pub(crate) leaves: bool,
+    pub(crate) has_broken_disk: bool,
+    /// The stamp of the newest list of voters that it has stored, with that list's snapshot.
+    pub(crate) stored: Token,
+}
+
+//= docs/protocol.md#rp-14
+pub(crate) fn read_replica(extensions: &[(u8, Vec<u8>)]) -> Option<ReplicaField> {
+    value_of(fields(find(extensions, CONTAINER)?).find(|(tag, _)| *tag == REPLICA)?.1)
+}
+
+/// Writes the field into a record of this build.
+pub(crate) fn write_replica(extensions: &mut Vec<(u8, Vec<u8>)>, field: ReplicaField) {
+    let mut container = of_this_build();
+    write_field(&mut container.1, REPLICA, Some(field));
+    match extensions.iter_mut().find(|(number, _)| *number == CONTAINER) {
+        Some(old) => *old = container,
+        None => extensions.push(container),
+    }
+}
 
 /// What one member can do, whichever wire version its cluster uses. The value is its bit.
 #[derive(Clone, Copy, Debug)]

@@ -13,6 +13,7 @@
 use crate::facts::Facts;
 use crate::member::{Member, canonical};
 use crate::message::JoinRefusal;
+use crate::seeds::SeedList;
 use crate::time::Timestamp;
 use crate::wire::Feature;
 
@@ -31,11 +32,18 @@ pub(super) fn of_request(facts: &Facts, join: &Join<'_>) -> Option<JoinRefusal> 
     }
     // Two seed lists are "near" if they differ by at most one entry.
     //= docs/protocol.md#st-1
-    if !join.seeds.is_near(facts.view.seeds()) {
-        let (joiner, cluster) = (join.seeds.to_string(), facts.view.seeds().to_string());
+    let is_near = join.member.replica().is_some() || join.seeds.is_near(facts.view.seeds());
+    if !is_near || !fits_list(facts.view.seeds(), join.member) {
+        let (joiner, cluster) = (join.seeds.to_string(), facts.view.seeds().as_join());
         return Some(JoinRefusal::Seeds { joiner, cluster });
     }
     join.timing.conflict(facts.timing()).map(JoinRefusal::Timing)
+}
+
+/// Whether `member` could follow the changes of `list`. Only replicas can find personal seats.
+//= docs/protocol.md#rp-14
+pub(crate) fn fits_list(list: &SeedList, member: &Member) -> bool {
+    !list.has_personal_seat() || member.replica().is_some()
 }
 
 /// Runs the coordinator's checks on a joiner whose first request arrived at `since`.
@@ -43,6 +51,10 @@ pub(super) fn of_request(facts: &Facts, join: &Join<'_>) -> Option<JoinRefusal> 
 pub(super) fn of_joiner(facts: &Facts, joiner: &Member, since: Timestamp) -> Option<JoinRefusal> {
     if facts.isolated {
         return Some(JoinRefusal::Isolated);
+    }
+    // The list has changed since the request was queued. The next request gets the real reason.
+    if !fits_list(facts.view.seeds(), joiner) {
+        return Some(JoinRefusal::Busy);
     }
     if facts.view.by_short(joiner.id.short()).is_some() {
         return Some(JoinRefusal::IdInUse);

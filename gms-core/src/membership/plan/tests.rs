@@ -74,6 +74,7 @@ impl Fixture {
             verdicts: &self.verdicts.iter().map(|(member, verdict)| (member, verdict)).collect::<Vec<_>>(),
             admissible: &|| self.admissible.clone(),
             roles: &self.roles,
+            voters: &Voters::default(),
             last_seated: Timestamp::ZERO,
             proof_expected_until: self.proof_expected_until,
             check_ends_before: &check_ends_before,

@@ -184,7 +184,7 @@ impl SeedTable {
         self.ask(addr, asked, out);
     }
 
-    fn ask(&self, addr: SocketAddr, asked: Asked, out: &mut Outbox) {
+    pub(crate) fn ask(&self, addr: SocketAddr, asked: Asked, out: &mut Outbox) {
         let body = discovery_request(&self.cluster_name, self.me, asked, &self.list);
         out.datagram_to(addr, ShortId::default(), body);
     }
@@ -234,6 +234,11 @@ impl SeedTable {
     pub(crate) fn may_answer(&self, requested_by: (&str, &SeedList), padding: Zeros) -> bool {
         let request = requested_by.0.len() + requested_by.1.bytes() + padding.0;
         request >= self.cluster_name.len() + self.list.bytes() + RESPONSE_EXTRA
+    }
+
+    /// Whether a request is about our cluster, and as long as the one that we would send back.
+    pub(crate) fn may_ask_back(&self, (name, seeds): (&str, &SeedList), padding: Zeros) -> bool {
+        name == self.cluster_name && name.len() + seeds.bytes() + padding.0 >= PADDING_MAX
     }
 }
 
@@ -296,12 +301,12 @@ impl SeedTable {
     /// Repeats a request on a stream.
     pub(crate) fn poll_on_stream(&self, asked: Asked, out: &mut Outbox) -> Option<FrameToken> {
         let to = self.polled().nth(seat_of(asked))?.addr?;
+        Some(self.ask_on_stream(to, asked, out))
+    }
+
+    pub(crate) fn ask_on_stream(&self, to: SocketAddr, asked: Asked, out: &mut Outbox) -> FrameToken {
         let (cluster_name, asker, seeds) = (self.cluster_name.clone(), self.me, self.list.clone());
-        Some(out.frame_to(
-            to,
-            ShortId::default(),
-            FrameBody::FindCoordinator { cluster_name, asker, asked, seeds },
-        ))
+        out.frame_to(to, ShortId::default(), FrameBody::FindCoordinator { cluster_name, asker, asked, seeds })
     }
 }
 
@@ -313,6 +318,11 @@ pub(super) const SEATS_POLLED_MAX: usize = SEAT_BITS as usize + 1;
 /// Packs a send time and a seed's index.
 pub(crate) fn asked(now: Timestamp, seat: usize) -> Asked {
     Asked(now.as_nanos() & !SEAT_BITS | seat as u64 & SEAT_BITS)
+}
+
+/// Returns the next value with the same index, for several requests at one moment.
+pub(crate) const fn next_nonce(asked: Asked) -> Asked {
+    Asked(asked.0 + SEAT_BITS + 1)
 }
 
 /// The seat that was asked.

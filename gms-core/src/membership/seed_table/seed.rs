@@ -111,6 +111,7 @@ impl Seed {
             // A rival cluster keeps this process from bootstrapping. Show its response however old
             // it is, so that the operator sees the cause.
             None if self.is_rival => self.answer.clone(),
+            None if self.addr.is_none() && self.name.is_personal() => SeedAnswer::NoAnswer,
             None => self.answer(now),
         }
     }

@@ -68,7 +68,7 @@ impl InView {
     //= docs/protocol.md#st-2
     pub(super) fn request_seat(&mut self) {
         if self.facts.me.seat.is_none()
-            && let Some(name) = self.seeds.own_name()
+            && let Some(name) = self.seeds.own_name().filter(|name| !name.is_personal())
         {
             self.own_requests.amend(&self.facts, |me| me.seat = Some(name.clone()));
         }
@@ -113,7 +113,7 @@ impl InView {
 
     /// Returns the seed list for a recovery without the permanently `lost` seeds.
     pub(in crate::node) fn list_without(&self, lost: &[SeedName]) -> Result<SeedList, RecoveryRefusal> {
-        if !self.facts.isolated {
+        if !self.facts.isolated && !self.facts.view.seeds().has_personal_seat() {
             return Err(RecoveryRefusal::NotNeeded);
         }
         recovery::list_without(lost, &self.seeds, (self.facts.now, self.facts.timing()), self.past().token)
@@ -176,8 +176,12 @@ impl InView {
     /// Handles the offer of a vote: our address is about to be added to the seeds as `seat`.
     //= docs/protocol.md#st-15
     pub(super) fn handle_seat_offer(&mut self, seat: &SeedName) {
+        if seat.is_personal() {
+            return self.handle_personal_offer();
+        }
         let is_new = seat.is_plausible() && self.facts.view.seeds().seat(seat).is_none();
         if is_new && self.facts.me.stores_seeds() && self.may_take(Some(seat)) {
+            self.offer = Some((seat.clone(), self.facts.now));
             self.own_requests.amend(&self.facts, |me| me.seat = Some(seat.clone()));
         }
     }
@@ -186,7 +190,12 @@ impl InView {
     /// accept that request, so it would block all later updates of our record.
     pub(super) fn withdraw_from_seat(&mut self) {
         let (held, wanted) = (&self.facts.me.seat, &self.own_requests.record(&self.facts).seat);
-        if wanted != held && self.facts.me.stores_seeds() && !self.may_take(wanted.as_ref()) {
+        // A replica chooses its seat again after each view.
+        if wanted != held
+            && self.facts.me.stores_seeds()
+            && self.facts.me.replica().is_none()
+            && !self.may_take(wanted.as_ref())
+        {
             self.own_requests.amend(&self.facts, |me| me.seat.clone_from(held));
         }
     }
@@ -210,7 +219,7 @@ impl InView {
     //= docs/protocol.md#st-14
     pub(in crate::node) fn handle_seeds_stored(&mut self, list: &SeedList) {
         let is_published = self.own_requests.record(&self.facts).stored_stamp() == Some(list.stamp());
-        if !is_published && list == self.facts.view.seeds() {
+        if !is_published && list == self.facts.view.seeds() && !list.has_personal_seat() {
             self.past.seeds = Some(list.clone());
             self.own_requests.amend(&self.facts, |me| {
                 me.set_stored_stamp(list.stamp());

@@ -162,11 +162,24 @@ impl InView {
         if !self.seeds.record(self.facts.now, info) {
             return;
         }
+        self.note_newer_view(info);
+        self.consider_abandoning_view();
+    }
+
+    /// Starts to catch up if a response shows a newer view of our cluster.
+    pub(in crate::node) fn note_newer_view(&mut self, info: &ClusterInfo) {
         if let Some(other) = &info.membership
             && other.cluster == self.facts.view.cluster()
             && other.view > self.facts.view.id()
         {
-            if self.facts.view.contains(&other.coordinator) {
+            if self.facts.view.contains(&other.coordinator) && info.seeds.has_personal_seat() {
+                // Most other members of our view may have been replaced since.
+                self.catch_up.note(
+                    &self.facts,
+                    other.view,
+                    Some(other.coordinator).filter(|id| !self.facts.is_me(id)),
+                );
+            } else if self.facts.view.contains(&other.coordinator) {
                 // We have missed a view. Don't fetch it from that coordinator in particular: it may
                 // be dead, and `catch_up` tries the members of our view anyway.
                 self.catch_up.note(&self.facts, other.view, None);
@@ -175,7 +188,6 @@ impl InView {
                 self.catch_up.note_non_member(&self.facts, other.view, address, id);
             }
         }
-        self.consider_abandoning_view();
     }
 
     /// Builds the response to a discovery request.

@@ -159,6 +159,8 @@ impl InView {
         self.update_snapshots();
         self.follow_schedules();
         self.quorum_state.handle_view_installed(&self.facts);
+        self.voters.handle_view_installed(&self.facts, Some(&old));
+        self.plan_voters(false, out);
         self.stop_if_needed(out);
         self.heartbeats.confirm_view(&self.facts, change);
     }
@@ -175,6 +177,9 @@ impl InView {
         if *me != self.facts.me {
             self.facts.me = me.clone();
         }
+        if self.facts.view.is_holder(&id) {
+            self.offer = None;
+        }
         let is_new_list = self.facts.view.seeds() != old.seeds();
         if is_new_list {
             self.seeds.adopt(self.facts.now, self.facts.view.seeds());
@@ -190,7 +195,9 @@ impl InView {
         }
         // Distant members exchange only every third heartbeat, and pending ones none, so a future
         // voter's acks may be old. Treat it like a joiner, which delays the next change of the list.
-        let may_be_old = reach::has_distant_members(old) || self.heartbeats.phases_in(old);
+        let may_be_old = reach::has_distant_members(old)
+            || self.heartbeats.phases_in(old)
+            || reach::predecessors(old).is_some() && self.facts.me.replica().is_some();
         let had_no_seat = |m: &Member| old.member(&m.id).is_some_and(|before| before.seat.is_none());
         //= docs/protocol.md#st-15
         if may_be_old && self.facts.view.records_having(Having::Seat).any(had_no_seat) {
@@ -253,6 +260,7 @@ impl InView {
             verdicts: &verdicts.collect::<Vec<_>>(),
             admissible: &|| self.admission.admissible(&self.facts),
             roles: &self.roles,
+            voters: &self.voters,
             last_seated: self.last_seated,
             proof_expected_until: health.proof_expected_until(&self.facts),
             check_ends_before: &|limit| health.latest_check_end_before(&self.facts, limit),
@@ -272,6 +280,7 @@ impl InView {
             && self.health.verdicts().next().is_none()
             && self.admission.is_idle(&self.facts)
             && !self.roles.is_due()
+            && self.voters.step.is_none()
     }
 
     /// Installs and broadcasts a change that this member proposed and a majority accepted.

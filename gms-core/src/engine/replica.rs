@@ -1,0 +1,121 @@
+//! The engine's part of a *replica*, a member whose cluster chooses its own voters.
+//!
+//! The driver resolves the names of `--join any:` and passes on the addresses. The engine stores
+//! each list of voters before the node relies on it, in a view or outside one. Without a state
+//! directory, memory counts as storage, because the replica's seat (its vote) dies with it.
+
+use std::time::Duration;
+
+use crate::event::State;
+use crate::io::{Input, Output, Update};
+use crate::membership::past::Past;
+use crate::membership::replicas::discovery::Listing;
+use crate::membership::replicas::report::{BootstrapError, BootstrapProgress, ReplicaReport};
+use crate::model::token::Token;
+use crate::seeds::SeedList;
+use crate::time::Timestamp;
+use crate::wire::container::ReplicaField;
+
+use super::{Engine, Setup};
+
+/// How often a replica without a working cluster resolves its names. DNS lifetimes are whole seconds.
+const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
+
+impl Setup {
+    /// Returns what a replica's first record says.
+    pub(super) fn replica_field(&self) -> Option<ReplicaField> {
+        let replica = self.replica.as_ref()?;
+        Some(ReplicaField {
+            voters: replica.voters,
+            trusts_dns: replica.trust_dns.is_some(),
+            leaves: self.retires,
+            has_broken_disk: false,
+            stored: Token::NONE,
+        })
+    }
+}
+
+impl Engine {
+    /// Takes the result of resolving the names of `--join any:`. Pass every result, even an
+    /// unchanged or empty one.
+    pub fn handle_listing(&mut self, now: Timestamp, listing: Listing) {
+        self.node.handle_listing(now, listing);
+    }
+
+    /// Returns how long after its last lookup the driver should resolve those names again.
+    pub fn listing_interval(&self) -> Duration {
+        match self.state() {
+            State::Member | State::Resting | State::Leaving => {
+                self.timing.member_timeout.max(LOOKUP_INTERVAL)
+            }
+            _ => LOOKUP_INTERVAL,
+        }
+    }
+
+    /// Founds a cluster, unless one works. The operator vouches that all replicas which this one
+    /// can't reach are permanently off. Repeat the call at least every second until it is done.
+    pub fn bootstrap(&mut self, now: Timestamp) -> Result<BootstrapProgress, BootstrapError> {
+        if self.is_leaving() { Err(BootstrapError::Stopped) } else { self.node.order_bootstrap(now) }
+    }
+
+    /// Announces a shutdown, so that a replica's seat passes on while its jobs still stop.
+    /// `Command::Drain(false)` takes that back.
+    pub const fn retire(&mut self) {
+        self.setup.retires = true;
+    }
+
+    /// Returns what the operator should know of a replica, or `None` for any other member.
+    pub fn replica_report(&self, now: Timestamp) -> Option<ReplicaReport> {
+        self.node.replica_report(now)
+    }
+
+    /// Stores the node's list, and tells the node and the cluster what is stored.
+    //= docs/protocol.md#rp-3
+    pub(super) fn advance_replica(&mut self, now: Timestamp) {
+        let Some(mut field) = self.setup.replica_field() else { return };
+        let store = &mut self.store;
+        // One write at a time, so that each result shows what the disk has now.
+        if let Some(list) = self.node.list_to_store()
+            && store.wanted.as_ref() != Some(list)
+            && !store.is_writing
+        {
+            store.wanted = Some(list.clone());
+            if self.setup.stores_seeds {
+                store.is_writing = true;
+                self.outputs.push_back(Output::StoreSeeds(list.clone()));
+            } else {
+                store.outcome = Some(Ok(list.clone()));
+            }
+        }
+        field.has_broken_disk = matches!(store.outcome, Some(Err(_))) || store.snapshot_error.is_some();
+        // `planted!` lets a test inject a bug here.
+        planted!(AnswersBeforeSync => self.node.use_pending_list(now));
+        if let Some(Ok(list)) = &store.outcome
+            && !store.is_writing
+            && self.node.list_to_store() == Some(list)
+        {
+            // Schedules count as intact after a power cut if most voters have them under one list.
+            if self.snapshot_store.has_stored(list.stamp()) {
+                field.stored = list.stamp();
+            }
+            if self.setup.stores_seeds
+                && !list.has_personal_seat()
+                && self.node.me().stored_stamp() != Some(list.stamp())
+            {
+                self.node.step(now, Input::Update(Update::SeedsStored(Ok(list.clone()))));
+            }
+            self.node.use_pending_list(now);
+        }
+        self.node.publish_replica(now, field);
+    }
+
+    /// Returns the list with which a replica's next incarnation starts.
+    pub(super) fn next_list(&self, past: &Past) -> Option<SeedList> {
+        let stored = self.store.wanted.as_ref().or(self.setup.stored_seeds.as_ref());
+        // `gms recover` works until the first seat is personal.
+        let is_forced = |list: &&SeedList| {
+            list.is_recovered() && !list.has_personal_seat() && stored.is_none_or(|it| list.is_newer_than(it))
+        };
+        past.seeds.as_ref().filter(is_forced).or(stored).cloned()
+    }
+}

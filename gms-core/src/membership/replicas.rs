@@ -1,0 +1,41 @@
+//! Voters that replace themselves, for clusters of identical, disposable *replicas*.
+//!
+//! With fixed seeds, each vote (a *seat*) belongs to an address, and the cluster stops when most of
+//! those hosts are gone. A replica has a *personal seat* instead: a random name that dies with its
+//! state directory, or with the process if it has none. The coordinator changes the list of seats
+//! by itself, one entry at a time. Paxos, leases and fencing tokens work as with fixed seeds.
+//!
+//! - [`discovery`] finds other replicas, because a seat's name says nothing about where it is.
+//! - [`voters`] moves the seats of dead and leaving voters to other replicas.
+//! - [`founding`] decides when a new cluster may start, after a [`roll_call`].
+//! - [`conversion`] turns fixed seeds into personal seats.
+//!
+//! The hard case is the start. To new replicas, "there is no cluster" looks exactly like "the
+//! cluster is cut off and missing from DNS". So an operator, or DNS, must vouch for each founding.
+
+pub(crate) mod conversion;
+pub(crate) mod discovery;
+pub(crate) mod founding;
+pub(crate) mod report;
+mod roll_call;
+pub(crate) mod voters;
+
+use std::time::Duration;
+
+use crate::seeds::SeedName;
+
+/// The number of voters that a cluster of replicas keeps by default.
+pub const VOTERS_DEFAULT: u8 = 3;
+/// The largest number of voters. A list needs room for one more while a seat changes hands.
+pub const VOTERS_MAX: u8 = 7;
+
+/// The settings of a replica. The driver validates them.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ReplicaSetup {
+    /// The replica's personal seat. With a state directory, it must be synced there already.
+    pub seat: SeedName,
+    /// How many voters the cluster should keep: an odd number, or 0 if this member never votes.
+    pub voters: u8,
+    /// If set, each DNS answer lists all replicas, as they were at most this long ago.
+    pub trust_dns: Option<Duration>,
+}

@@ -1,0 +1,304 @@
+//! Finds other replicas, and keeps what each last said about itself.
+//!
+//! Replicas come and go, and DNS may lag or list only some of them. So a replica asks every address
+//! that it knows: those that DNS lists, those of its last cluster, and those that have asked it. It
+//! asks a few in each round, least recently asked first.
+//!
+//! Addresses are reused, so an address stands for nothing by itself. Each request has its own nonce
+//! (`Asked`), which tells where and when the responder was reached. With hundreds of addresses, a
+//! response may be several timeouts old before its turn comes again. It therefore expires by
+//! unanswered requests, and not by age alone.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use crate::config::MEMBERS_MAX;
+use crate::event::SeedAnswer;
+use crate::io::outbox::Outbox;
+use crate::io::{FrameToken, Misfit, SendFailure};
+use crate::member::canonical;
+use crate::membership::seed_table::{self, SeedTable};
+use crate::message::{Asked, ClusterInfo};
+use crate::seeds::{SEEDS_MAX, SeedName};
+use crate::time::Timestamp;
+
+/// Room for one full cluster that is remembered, and another that is listed.
+const PEERS_MAX: usize = 2 * MEMBERS_MAX;
+/// How many requests a response may lag behind.
+const REQUESTS_MAX: usize = 1024;
+/// An address is silent after this many unanswered requests, if they span a member timeout.
+const MISSES_FOR_SILENCE: u32 = 4;
+/// Marks our requests, in place of a seed's index. No list is that long.
+const TAG: usize = 13;
+
+/// The result of resolving all names of `--join any:` once.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Listing {
+    /// Every address of every name.
+    pub addresses: Vec<SocketAddr>,
+    /// When the first of the lookups started.
+    pub started_at: Timestamp,
+    /// Whether no lookup failed.
+    pub is_complete: bool,
+}
+
+/// The last response of a process with our cluster name.
+#[derive(Clone, Debug)]
+pub(crate) struct Response {
+    pub(crate) info: ClusterInfo,
+    /// When we sent the request.
+    pub(super) asked_at: Timestamp,
+    /// When the first response with this id and list arrived.
+    pub(super) same_since: Timestamp,
+}
+
+/// What is known of one address.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Peer {
+    pub(super) response: Option<Response>,
+    /// When we last sent a request there that arrived at this very process.
+    pub(super) led_here: Option<Timestamp>,
+    pub(super) is_silent: bool,
+    /// Why there is no response, if the transport or a stranger said so.
+    failure: Option<SeedAnswer>,
+    /// Whether a member of our last cluster was there.
+    is_remembered: bool,
+    asked_at: Option<Timestamp>,
+    /// The requests since the last response, and when the first of them went out.
+    misses: u32,
+    missed_since: Timestamp,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Request {
+    nonce: Asked,
+    to: SocketAddr,
+    at: Timestamp,
+    on_stream: Option<FrameToken>,
+}
+
+/// The addresses that this process knows, over all its incarnations.
+#[derive(Debug)]
+pub(crate) struct Discovery {
+    /// The address that this process advertises.
+    pub(crate) own: SocketAddr,
+    /// The newest listing, with sorted addresses, and when it arrived.
+    pub(super) listing: Option<(Listing, Timestamp)>,
+    pub(super) peers: BTreeMap<SocketAddr, Peer>,
+    requests: VecDeque<Request>,
+}
+
+impl Discovery {
+    pub(crate) const fn new(own: SocketAddr) -> Self {
+        Self { own, listing: None, peers: BTreeMap::new(), requests: VecDeque::new() }
+    }
+
+    /// Takes a new listing. Returns whether its addresses differ from the last one's.
+    pub(crate) fn handle_listing(&mut self, now: Timestamp, mut listing: Listing) -> bool {
+        let addresses = &mut listing.addresses;
+        addresses.iter_mut().for_each(|addr| *addr = canonical(*addr));
+        // A name with both IP families lists each replica twice.
+        let is_our_family = |addr: &SocketAddr| addr.is_ipv4() == self.own.is_ipv4();
+        if addresses.iter().any(is_our_family) {
+            addresses.retain(is_our_family);
+        }
+        addresses.sort_unstable();
+        addresses.dedup();
+        let is_new = self.listed() != addresses;
+        self.listing = Some((listing, now));
+        is_new
+    }
+
+    pub(crate) fn listed(&self) -> &[SocketAddr] {
+        self.listing.as_ref().map_or(&[], |(listing, _)| &listing.addresses)
+    }
+
+    /// Adds the addresses of an earlier cluster's members.
+    pub(crate) fn remember(&mut self, addresses: impl Iterator<Item = SocketAddr>) {
+        for addr in addresses {
+            if let Some(peer) = self.peer(canonical(addr)) {
+                peer.is_remembered = true;
+            }
+        }
+    }
+
+    /// Forgets all addresses that DNS does not list, and those for which `is_member` holds.
+    pub(crate) fn keep_outsiders(&mut self, is_member: impl Fn(&SocketAddr) -> bool) {
+        let listed = self.listed().to_vec();
+        self.peers.retain(|addr, _| listed.binary_search(addr).is_ok() && !is_member(addr));
+    }
+
+    /// Forgets everything but the listing.
+    pub(crate) fn clear(&mut self) {
+        self.peers.clear();
+        self.requests = VecDeque::new();
+    }
+
+    fn peer(&mut self, addr: SocketAddr) -> Option<&mut Peer> {
+        let has_room = self.peers.len() < PEERS_MAX || self.peers.contains_key(&addr);
+        (has_room && addr != self.own).then(|| self.peers.entry(addr).or_default())
+    }
+
+    /// Notes which addresses have fallen silent, and adds the listed ones.
+    pub(crate) fn refresh(&mut self, now: Timestamp, member_timeout: Duration) {
+        let (own, listed) = (self.own, self.listed().to_vec());
+        self.peers.retain(|addr, peer| {
+            if peer.misses >= MISSES_FOR_SILENCE && now.since(peer.missed_since) >= member_timeout {
+                (peer.is_silent, peer.response, peer.led_here) = (true, None, None);
+            }
+            *addr != own && (!peer.is_silent || peer.is_remembered || listed.binary_search(addr).is_ok())
+        });
+        for addr in listed {
+            self.peer(addr);
+        }
+    }
+
+    /// Asks the next few addresses. `hurries` makes that all of them within eight rounds.
+    //= docs/protocol.md#rp-2
+    pub(crate) fn ask_round(&mut self, now: Timestamp, hurries: bool, table: &SeedTable, out: &mut Outbox) {
+        // One working cluster is all that we look for. Over QUIC, each further address would cost a
+        // handshake.
+        let mut due: Vec<SocketAddr> = self.working().map(|(addr, _)| addr).take(2).collect();
+        if due.is_empty() {
+            // Start behind our own address, so that a crowd does not all ask the same replicas.
+            let order = self.peers.range(self.own..).chain(self.peers.range(..self.own));
+            due = order.map(|(addr, _)| *addr).collect();
+            due.sort_by_key(|addr| self.peers[addr].asked_at);
+            due.truncate(if hurries { due.len().div_ceil(8).max(SEEDS_MAX) } else { SEEDS_MAX });
+        }
+        for addr in due {
+            self.ask(now, addr, table, out);
+        }
+    }
+
+    /// Asks a process that has asked us, unless we have done so within `pause`. It may be the
+    /// coordinator of a cluster that DNS omits.
+    pub(crate) fn ask_back(
+        &mut self,
+        now: Timestamp,
+        pause: Duration,
+        to: SocketAddr,
+        table: &SeedTable,
+        out: &mut Outbox,
+    ) {
+        // The source may be forged, so a new address is kept only once it has responded.
+        let mut recent = self.requests.iter().rev().take_while(|request| now.since(request.at) < pause);
+        if recent.all(|request| request.to != to) {
+            self.ask(now, to, table, out);
+        }
+    }
+
+    fn ask(&mut self, now: Timestamp, to: SocketAddr, table: &SeedTable, out: &mut Outbox) {
+        let after_last = self.requests.back().map(|last| seed_table::next_nonce(last.nonce));
+        let nonce = seed_table::asked(now, TAG).max(after_last.unwrap_or_default());
+        table.ask(to, nonce, out);
+        let mut on_stream = None;
+        if let Some(peer) = self.peers.get_mut(&to) {
+            if peer.misses == 0 {
+                peer.missed_since = now;
+            }
+            // Datagrams may be blocked, and a failed connection says why nobody answers.
+            on_stream = (peer.misses % MISSES_FOR_SILENCE == 1).then(|| table.ask_on_stream(to, nonce, out));
+            (peer.asked_at, peer.misses) = (Some(now), peer.misses.saturating_add(1));
+        }
+        if self.requests.len() == REQUESTS_MAX {
+            self.requests.pop_front();
+        }
+        self.requests.push_back(Request { nonce, to, at: now, on_stream });
+    }
+
+    fn request(&self, nonce: Asked) -> Option<Request> {
+        let index = self.requests.binary_search_by_key(&nonce, |request| request.nonce).ok()?;
+        Some(self.requests[index])
+    }
+
+    /// Records a response to one of our requests. Returns where its sender is, if that is news from
+    /// a process with our `cluster_name`.
+    pub(crate) fn handle_response(
+        &mut self,
+        now: Timestamp,
+        cluster_name: &str,
+        info: &ClusterInfo,
+    ) -> Option<SocketAddr> {
+        let request = self.request(info.asked)?;
+        let peer = self.peer(request.to)?;
+        let is_overtaken = peer.response.as_ref().is_some_and(|known| known.asked_at > request.at);
+        if is_overtaken || !seed_table::is_plausible(info) {
+            return None;
+        }
+        if info.cluster_name != cluster_name {
+            peer.failure = Some(SeedAnswer::OtherCluster(info.cluster_name.clone()));
+            return None;
+        }
+        let same =
+            peer.response.take().filter(|it| it.info.sender == info.sender && it.info.seeds == info.seeds);
+        let same_since = same.map_or(now, |known| known.same_since);
+        peer.response = Some(Response { info: info.clone(), asked_at: request.at, same_since });
+        (peer.misses, peer.is_silent, peer.failure, peer.led_here) = (0, false, None, None);
+        Some(request.to)
+    }
+
+    /// Handles our own request arriving here: that address is another one of this host's.
+    pub(crate) fn handle_own_request(&mut self, nonce: Asked) {
+        if let Some(request) = self.request(nonce)
+            && let Some(peer) = self.peers.get_mut(&request.to)
+        {
+            *peer = Peer { led_here: Some(request.at), asked_at: peer.asked_at, ..Peer::default() };
+        }
+    }
+
+    pub(crate) fn handle_stream_failed(&mut self, token: FrameToken, failure: SendFailure) {
+        let request = self.requests.iter().rfind(|request| request.on_stream == Some(token));
+        if let Some(peer) = request.and_then(|request| self.peers.get_mut(&request.to)) {
+            peer.failure = match failure {
+                SendFailure::Refused => Some(SeedAnswer::Refused),
+                SendFailure::Misfit(mismatch) => Some(SeedAnswer::Misfit(mismatch)),
+                _ => None,
+            };
+        }
+    }
+
+    pub(crate) fn note_mismatch(&mut self, at: SocketAddr, mismatch: Misfit) {
+        if let Some(peer) = self.peers.get_mut(&at).filter(|peer| peer.response.is_none()) {
+            peer.failure = Some(SeedAnswer::Misfit(mismatch));
+        }
+    }
+
+    pub(crate) fn response_at(&self, addr: &SocketAddr) -> Option<&Response> {
+        self.peers.get(addr)?.response.as_ref()
+    }
+
+    pub(crate) fn responses(&self) -> impl Iterator<Item = (SocketAddr, &Response)> {
+        self.peers.iter().filter_map(|(addr, peer)| Some((*addr, peer.response.as_ref()?)))
+    }
+
+    /// Returns the members that still respond, and say that their cluster has a majority.
+    pub(crate) fn working(&self) -> impl Iterator<Item = (SocketAddr, &Response)> {
+        self.responses().filter(|(addr, response)| response.info.is_working() && self.peers[addr].misses <= 2)
+    }
+
+    /// Returns the listed addresses of processes that can't be in one cluster with this one.
+    pub(super) fn mismatches(&self) -> Vec<SocketAddr> {
+        let differs = |peer: &Peer| match &peer.response {
+            Some(response) => !response.info.seeds.has_personal_seat(),
+            None => peer.failure.as_ref().is_some_and(SeedAnswer::is_misfit),
+        };
+        self.listed().iter().copied().filter(|addr| self.peers.get(addr).is_some_and(differs)).collect()
+    }
+
+    /// Returns a few addresses and what each last answered, for the operator. Mismatches come first.
+    pub(crate) fn summary(&self) -> Vec<(SeedName, SeedAnswer)> {
+        let answer = |peer: &Peer| match &peer.response {
+            Some(response) => seed_table::answer_of(&response.info),
+            None if peer.led_here.is_some() => SeedAnswer::ThisProcess,
+            None => peer.failure.clone().unwrap_or(SeedAnswer::NoAnswer),
+        };
+        let rows =
+            self.peers.iter().filter_map(|(addr, peer)| Some((SeedName::of_address(*addr)?, answer(peer))));
+        let mut rows: Vec<_> = rows.collect();
+        rows.sort_by_key(|(_, answer)| (!answer.is_misfit(), !answer.is_from_process()));
+        rows.truncate(SEEDS_MAX);
+        rows
+    }
+}

@@ -1,0 +1,283 @@
+//! Decides when replicas without a working cluster may start one.
+//!
+//! If most voters of the newest list are back, they bootstrap as fixed seeds do. Otherwise one
+//! replica must *found* a cluster with itself as the only voter. It does so on an operator's
+//! *order*, or by itself if it trusts DNS to list all replicas.
+//!
+//! The founder first spreads a *call*: a list that is newer than all others, and whose one seat
+//! (vote) belongs to nobody. A replica that stores it can never again help an older list to a
+//! majority. The founder starts once a [roll call](super::roll_call) shows that all have stored it.
+//! If the founder dies first, the call starts nothing, and another one can follow.
+//!
+//! T is the member timeout.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use fastrand::Rng;
+
+use crate::config::Timing;
+use crate::model::token::Token;
+use crate::seeds::{SeedList, SeedName, quorum};
+use crate::time::Timestamp;
+
+use super::ReplicaSetup;
+use super::discovery::Discovery;
+use super::report::{BootstrapError, BootstrapProgress, Wait};
+use super::roll_call::{self, RollCall};
+
+/// An order lapses this long after the operator last asked about it. It vouches only for now.
+const ORDER_LASTS: Duration = Duration::from_secs(3);
+/// After this many T, an order that has started no cluster fails.
+const ORDER_TIMEOUTS: u32 = 12;
+/// How many T an order leaves to voters that could go on by themselves, or to another founder.
+const DEFERENCE: u32 = 4;
+/// How many T voters with durable schedules get to return, before DNS alone replaces them.
+const DURABLE_WAIT: u32 = 60;
+
+/// What the rules need to know of this process.
+#[derive(Clone, Copy)]
+pub(crate) struct Situation<'a> {
+    pub(crate) now: Timestamp,
+    pub(crate) timing: &'a Timing,
+    pub(crate) setup: &'a ReplicaSetup,
+    /// The stored list of voters, or that of the view.
+    pub(crate) list: &'a SeedList,
+    /// Whether the process is in no view.
+    pub(crate) is_free: bool,
+    pub(crate) wants_durable: bool,
+    pub(crate) discovery: &'a Discovery,
+}
+
+/// What this process may do now.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Permission {
+    Nothing,
+    /// Bootstrap with a majority of the stored list, if there is one.
+    Resume,
+    /// Abandon any view, and spread a call.
+    Call,
+    /// Start a cluster as its only voter.
+    Found,
+}
+
+#[derive(Debug)]
+struct Order {
+    since: Timestamp,
+    until: Timestamp,
+    has_seen_cluster: bool,
+    /// Once this process has founded a cluster: the addresses that were silent.
+    founded_without: Option<Vec<SocketAddr>>,
+}
+
+/// This process's progress towards a new cluster, over all its incarnations.
+#[derive(Debug, Default)]
+pub(crate) struct Founding {
+    pub(crate) waits_for: Wait,
+    order: Option<Order>,
+    /// The call that this process has made.
+    call: Option<SeedList>,
+    roll_call: Option<RollCall>,
+    /// When to call, if DNS keeps showing replicas without a cluster or a majority.
+    call_at: Option<Timestamp>,
+    /// When the replicas in DNS have had time to name a working cluster.
+    looked_at: Option<Timestamp>,
+}
+
+impl Founding {
+    /// Starts or renews an operator's order. `works_since` says whether a majority has heard this
+    /// member since the given time.
+    //= docs/protocol.md#rp-10
+    pub(crate) fn handle_order(
+        &mut self,
+        now: Timestamp,
+        timing: &Timing,
+        works_since: impl Fn(Timestamp) -> bool,
+    ) -> Result<BootstrapProgress, BootstrapError> {
+        let new = Order { since: now, until: now, has_seen_cluster: false, founded_without: None };
+        let order = self.order.take().filter(|order| now < order.until).unwrap_or(new);
+        let waited = now.since(order.since);
+        let is_hopeless = matches!(self.waits_for, Wait::Mismatch(_) | Wait::Unresolved);
+        match order.founded_without {
+            Some(silent) => Ok(BootstrapProgress::Founded { silent }),
+            None if works_since(order.since) => Ok(BootstrapProgress::Works),
+            None if order.has_seen_cluster
+                && !matches!(self.waits_for, Wait::Looking | Wait::Joining(_) | Wait::Disk) =>
+            {
+                Err(BootstrapError::JustLost)
+            }
+            None if waited
+                >= timing.member_timeout * if is_hopeless { 1 } else { ORDER_TIMEOUTS } + ORDER_LASTS =>
+            {
+                Err(BootstrapError::Blocked(self.waits_for.to_string()))
+            }
+            None => {
+                self.order = Some(Order { until: now + ORDER_LASTS, ..order });
+                Ok(BootstrapProgress::Waiting(self.waits_for.clone()))
+            }
+        }
+    }
+
+    /// Returns when the order was given, if one stands that may found a cluster.
+    fn ordered_at(&self, now: Timestamp) -> Option<Timestamp> {
+        self.order
+            .as_ref()
+            .filter(|order| now < order.until && !order.has_seen_cluster)
+            .map(|order| order.since)
+    }
+
+    /// Whether somebody waits for the responses of all replicas.
+    pub(crate) fn is_in_a_hurry(&self, now: Timestamp) -> bool {
+        self.call.is_some() || self.ordered_at(now).is_some()
+    }
+
+    /// Whether `list` is this process's call.
+    pub(crate) fn calls_with(&self, list: &SeedList) -> bool {
+        self.call.as_ref() == Some(list)
+    }
+
+    /// Ends all attempts, because a cluster worked at `seen_at`.
+    pub(crate) fn handle_working_cluster(&mut self, seen_at: Timestamp, waits_for: Wait) {
+        (self.call, self.roll_call, self.call_at, self.waits_for) = (None, None, None, waits_for);
+        // The operator expects no change while a cluster works. If it falls silent a moment later,
+        // the operator has not vouched for that.
+        if let Some(order) = &mut self.order {
+            order.has_seen_cluster |= seen_at >= order.since;
+        }
+    }
+
+    /// Notes that this process is in a view, so it has not agreed to any roll call.
+    pub(crate) fn handle_view(&mut self) {
+        (self.call, self.roll_call) = (None, None);
+    }
+
+    /// Returns a new call with this stamp.
+    //= docs/protocol.md#rp-9
+    pub(crate) fn make_call(&mut self, setup: &ReplicaSetup, stamp: Token, rng: &mut Rng) -> SeedList {
+        // `planted!` lets a test inject a bug here.
+        planted!(CallNamesFounder => return self.call.insert(SeedList::call(setup.seat.clone(), stamp)).clone());
+        // With our own seat in it, we could restart and bootstrap without the roll call.
+        self.call.insert(SeedList::call(SeedName::personal(rng.u64(..)), stamp)).clone()
+    }
+
+    pub(crate) fn handle_founded(&mut self, discovery: &Discovery) {
+        if let Some(order) = &mut self.order {
+            let silent = discovery.peers.iter().filter(|(_, peer)| peer.is_silent);
+            order.founded_without = Some(silent.map(|(addr, _)| *addr).collect());
+        }
+    }
+
+    /// Returns what this process may do now, and notes what it waits for.
+    pub(crate) fn advance(&mut self, at: Situation<'_>, rng: &mut Rng) -> Permission {
+        if let Some((addr, response)) = at.discovery.working().max_by_key(|(_, it)| it.asked_at) {
+            self.handle_working_cluster(response.asked_at, Wait::Joining(addr));
+            return Permission::Nothing;
+        }
+        let ordered_at = self.ordered_at(at.now);
+        self.call.take_if(|call| call != at.list || ordered_at.is_none() && at.setup.trust_dns.is_none());
+        self.roll_call.take_if(|roll_call| roll_call.list != *at.list);
+        if at.is_free && self.roll_call.is_none() {
+            self.roll_call = Some(RollCall::new(at.list.clone(), at.now));
+        }
+        let has_looked = self.has_looked(at);
+        self.waits_for = if has_looked { self.obstacle(at) } else { Wait::Looking };
+        let roll_call = self.roll_call.as_mut().zip(at.setup.trust_dns);
+        let dns_vouches = roll_call.is_some_and(|(it, lag)| it.is_complete_by_dns(lag, at.discovery));
+        if self.call.is_some() {
+            let is_complete =
+                |it: &RollCall| it.is_complete_for_operator(at.now, at.timing.member_timeout, at.discovery);
+            let is_ordered = ordered_at.is_some_and(|since| has_surveyed(at, since));
+            let may_found = dns_vouches || is_ordered && self.roll_call.as_ref().is_some_and(is_complete);
+            return if may_found { Permission::Found } else { Permission::Nothing };
+        }
+        if self.is_call_due(at, rng) {
+            return Permission::Call;
+        }
+        planted!(StoredListSkipsRollCall => if has_looked { return Permission::Resume });
+        // Trusted DNS may have founded a cluster while our voters were off, with their directories.
+        //= docs/protocol.md#rp-11
+        let may_resume = if at.setup.trust_dns.is_some() { dns_vouches } else { has_looked };
+        if may_resume { Permission::Resume } else { Permission::Nothing }
+    }
+
+    /// Whether other replicas have had time to respond. Without this wait, the only voter of an old
+    /// list would start a cluster beside the one that an operator has founded since.
+    fn has_looked(&mut self, at: Situation<'_>) -> bool {
+        let span = at.timing.member_timeout / if at.discovery.listing.is_some() { 4 } else { 1 };
+        let due = self.looked_at.unwrap_or(Timestamp::FAR_FUTURE).min(at.now + span);
+        at.now >= *self.looked_at.insert(due)
+    }
+
+    fn is_call_due(&mut self, at: Situation<'_>, rng: &mut Rng) -> bool {
+        let t = at.timing.member_timeout;
+        let has_majority = quorum::is_majority(voters_up(at), at.list.len());
+        let is_ordered = self.ordered_at(at.now).is_some_and(|since| {
+            has_surveyed(at, since) && (!has_majority || at.now >= since + t * DEFERENCE)
+        });
+        //= docs/protocol.md#rp-11
+        let is_due_by_dns = at.setup.trust_dns.is_some() && !has_majority && dns_obstacle(at).is_none();
+        let wait = if at.wants_durable && has_voters(at.list) { t * DURABLE_WAIT } else { t * 2 };
+        // The random part lets one replica call before the others do.
+        let first = || at.now + wait + (t * 2).mul_f64(rng.f64());
+        self.call_at = is_due_by_dns.then(|| self.call_at.unwrap_or_else(first));
+        at.setup.voters > 0 && (is_ordered || self.call_at.is_some_and(|due| at.now >= due))
+    }
+
+    fn obstacle(&self, at: Situation<'_>) -> Wait {
+        let (mismatches, up) = (at.discovery.mismatches(), voters_up(at));
+        let (has_majority, is_ordered) =
+            (quorum::is_majority(up, at.list.len()), self.ordered_at(at.now).is_some());
+        let dissenters = || self.roll_call.as_ref().map(|it| it.dissenters(at.discovery)).unwrap_or_default();
+        let by_dns = at.setup.trust_dns.is_some() && !is_ordered;
+        if !mismatches.is_empty() {
+            Wait::Mismatch(mismatches)
+        } else if at.discovery.listed().is_empty() {
+            Wait::Unresolved
+        } else if by_dns && let Some(wait) = dns_obstacle(at) {
+            wait
+        } else if has_majority && has_voters(at.list) {
+            Wait::Voters
+        } else if has_majority || self.call.is_some() {
+            Wait::RollCall(dissenters())
+        } else if is_ordered || by_dns && !(at.wants_durable && has_voters(at.list)) {
+            Wait::RollCall(Vec::new())
+        } else {
+            Wait::Operator { up, seats: if has_voters(at.list) { at.list.len() } else { 0 } }
+        }
+    }
+}
+
+/// Whether a cluster had this list, as opposed to a call or the list of a new process.
+fn has_voters(list: &SeedList) -> bool {
+    list.is_decided() && !list.is_recovered()
+}
+
+/// Counts the seats of the list for which a process responds. A founder responds for its call's.
+fn voters_up(at: Situation<'_>) -> usize {
+    let named = at.discovery.responses().filter_map(|(_, response)| response.info.seat_name());
+    named.chain([&at.setup.seat]).filter_map(|seat| at.list.seat(seat)).collect::<BTreeSet<_>>().len()
+}
+
+/// Whether the names have resolved since an order, and each address has responded or is silent.
+fn has_surveyed(Situation { discovery, .. }: Situation<'_>, since: Timestamp) -> bool {
+    let mut others = discovery.peers.values().filter(|peer| !peer.is_silent && peer.led_here.is_none());
+    discovery.listing.as_ref().is_some_and(|(it, _)| it.started_at >= since && !it.addresses.is_empty())
+        // A replica with a wrong key would otherwise take a working cluster for a silent one.
+        && discovery.mismatches().is_empty()
+        && others.all(|peer| peer.response.as_ref().is_some_and(|response| response.asked_at >= since))
+}
+
+/// Returns why DNS can't vouch for a founding now.
+fn dns_obstacle(at: Situation<'_>) -> Option<Wait> {
+    let mismatches = at.discovery.mismatches();
+    let others = match roll_call::listed_replicas(at.discovery) {
+        Ok(others) if mismatches.is_empty() => others,
+        Ok(_) => return Some(Wait::Mismatch(mismatches)),
+        Err(wait) => return Some(wait),
+    };
+    let found = others.iter().map(|it| it.info.sender).collect::<BTreeSet<_>>().len() + 1;
+    let needed = quorum::needed(at.setup.voters.into());
+    let can_resume = quorum::is_majority(voters_up(at), at.list.len());
+    (found < needed && !can_resume).then_some(Wait::TooFew { found, needed })
+}

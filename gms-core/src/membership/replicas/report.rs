@@ -1,0 +1,135 @@
+//! What a replica tells its operator: why it is in no working cluster, and how a bootstrap went.
+//!
+//! A *replica* is a member whose cluster chooses its own voters. The rules only produce these
+//! values, and never read them.
+
+use std::fmt;
+use std::net::SocketAddr;
+
+/// How many addresses a sentence names.
+const NAMED_MAX: usize = 8;
+
+/// The state of a replica, beyond what its view shows.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ReplicaReport {
+    /// What it waits for, unless it is in contact with a majority of the voters.
+    pub waits_for: Option<Wait>,
+    /// Whether it trusts DNS, and DNS has left it out for longer than it may lag.
+    pub is_unlisted: bool,
+    /// A listed replica that works in another cluster of this name. Only the coordinator looks.
+    pub second_cluster: Option<SocketAddr>,
+}
+
+/// What a replica without a working cluster waits for. It prints as a sentence.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub enum Wait {
+    /// It has only just started to look.
+    #[default]
+    Looking,
+    /// The names of `--join` don't resolve.
+    Unresolved,
+    /// It has found a working cluster at this address.
+    Joining(SocketAddr),
+    /// Its state directory has not stored the list of voters.
+    Disk,
+    /// Enough voters answer, so they can go on without help.
+    Voters,
+    /// Only an operator can start a cluster, unless more of the last one's voters return.
+    Operator {
+        /// The voters that answer.
+        up: usize,
+        /// The last cluster's votes, or 0 if no cluster is known.
+        seats: usize,
+    },
+    /// The processes at these addresses have another key, transport or cluster name, or fixed seeds.
+    Mismatch(Vec<SocketAddr>),
+    /// DNS lists these addresses, but no replica answers there.
+    Silent(Vec<SocketAddr>),
+    /// DNS does not list this replica.
+    Unlisted,
+    /// DNS lists too few replicas to start a cluster unattended.
+    TooFew {
+        /// The listed replicas.
+        found: usize,
+        /// More than half of the wanted voters.
+        needed: usize,
+    },
+    /// A cluster is about to start. The replicas at these addresses have not agreed yet.
+    RollCall(Vec<SocketAddr>),
+}
+
+impl fmt::Display for Wait {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Looking => f.write_str("this replica is looking for the others"),
+            Self::Unresolved => f.write_str("a name of --join does not resolve"),
+            Self::Joining(at) => write!(f, "a cluster works at {at}, but this replica is not part of it yet"),
+            Self::Disk => f.write_str("the state directory has not stored the list of voters"),
+            Self::Voters => f.write_str("most voters answer, but they have not formed a majority yet"),
+            Self::Operator { seats: 0, .. } => f.write_str("no replica that answers is in a cluster"),
+            Self::Operator { up, seats } => write!(f, "this replica reaches {up} of {seats} voters"),
+            Self::Mismatch(at) => {
+                write!(f, "another key, transport, cluster name or kind of --join is in use at {}", named(at))
+            }
+            Self::Silent(at) => write!(f, "--join leads to {}, where no replica answers", named(at)),
+            Self::Unlisted => f.write_str("--join does not lead to the address that this replica advertises"),
+            Self::TooFew { found, needed } => {
+                write!(
+                    f,
+                    "--trust-dns needs {needed} replicas to start a cluster, and --join leads to {found}"
+                )
+            }
+            Self::RollCall(at) if at.is_empty() => f.write_str("the replicas are about to start a cluster"),
+            Self::RollCall(at) => write!(f, "a new cluster waits for {} to agree", named(at)),
+        }
+    }
+}
+
+fn named(addresses: &[SocketAddr]) -> String {
+    let first: Vec<String> = addresses.iter().take(NAMED_MAX).map(ToString::to_string).collect();
+    match addresses.len() - first.len() {
+        0 => first.join(", "),
+        more => format!("{} and {more} more", first.join(", ")),
+    }
+}
+
+/// How far an operator's bootstrap has come.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum BootstrapProgress {
+    /// It is under way. Ask again, or it lapses.
+    Waiting(Wait),
+    /// A cluster works, and nothing was changed.
+    Works,
+    /// This replica has started a cluster.
+    Founded {
+        /// The known addresses at which no replica answered.
+        silent: Vec<SocketAddr>,
+    },
+}
+
+/// Why a bootstrap started no cluster.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum BootstrapError {
+    /// The cluster has fixed seeds.
+    #[error(
+        "only replicas with `--join any:HOST` need a bootstrap. Fixed seeds start by themselves; if most of them \
+         are permanently lost, use `gms recover`"
+    )]
+    FixedSeeds,
+    /// This member never votes.
+    #[error("this member has --voters 0, so it can't start a cluster: run this at another replica")]
+    NoVote,
+    /// A cluster worked when the request came, and is now out of reach.
+    #[error(
+        "a cluster worked a moment ago, and may only be cut off: see `gms status`, and repeat this if its voters \
+         are permanently gone"
+    )]
+    JustLost,
+    /// The bootstrap waited in vain, for the given reason.
+    #[error("no cluster was started: {0}")]
+    Blocked(String),
+    /// The member is leaving, or has stopped.
+    #[error("the member is stopping")]
+    Stopped,
+}

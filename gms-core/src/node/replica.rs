@@ -1,0 +1,402 @@
+//! Runs the discovery and founding of a *replica*, a member whose cluster chooses its own voters.
+//!
+//! This state outlives the node, because a member must abandon its view before it can found a
+//! cluster. It sees each input before the node's current phase does. For that phase it takes the
+//! place of DNS: it says at which address each personal *seat* (vote) was found. The ordinary rules
+//! for joining, bootstrapping and abandoning a view then apply.
+//!
+//! A process outside a view takes over any newer list of voters. Its response promises that it will
+//! never use an older one, so a new list stays *pending* until the engine has stored it.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use fastrand::Rng;
+
+use crate::config::Timing;
+use crate::event::ExclusionCause;
+use crate::io::Input;
+use crate::io::outbox::Outbox;
+use crate::member::canonical;
+use crate::membership::joining::Joining;
+use crate::membership::replicas::ReplicaSetup;
+use crate::membership::replicas::discovery::{Discovery, Listing};
+use crate::membership::replicas::founding::{Founding, Permission, Situation};
+use crate::membership::replicas::report::{BootstrapError, BootstrapProgress, ReplicaReport, Wait};
+use crate::membership::seed_table::{Channel, SeedTable};
+use crate::memo::durable::Storage;
+use crate::message::{Asked, ClusterInfo, DatagramBody, FrameBody};
+use crate::model::token::Token;
+use crate::seeds::SeedList;
+use crate::time::Timestamp;
+use crate::wire::container::ReplicaField;
+
+use super::in_view::InView;
+use super::{Node, Phase};
+
+/// The longest time between two rounds of a process that is in no cluster.
+const ROUND_MAX: Duration = Duration::from_secs(1);
+
+/// What a replica knows beside its node.
+#[derive(Debug)]
+pub(crate) struct Replica {
+    setup: ReplicaSetup,
+    pub(super) discovery: Discovery,
+    founding: Founding,
+    pending: Option<SeedList>,
+    pub(super) next_round_at: Timestamp,
+    /// Since when DNS has left this replica out.
+    unlisted_since: Option<Timestamp>,
+}
+
+impl Replica {
+    pub(crate) fn new(setup: ReplicaSetup, own: SocketAddr) -> Self {
+        Self {
+            setup,
+            discovery: Discovery::new(own),
+            founding: Founding::default(),
+            pending: None,
+            next_round_at: Timestamp::ZERO,
+            unlisted_since: None,
+        }
+    }
+
+    /// Keeps the addresses of a view that this process is about to lose.
+    pub(super) fn remember(&mut self, member: &InView) {
+        self.discovery.remember(member.facts.others().map(|m| m.endpoint.addr));
+        self.founding.handle_view();
+    }
+
+    fn ask_round(
+        &mut self,
+        now: Timestamp,
+        (timing, interval): (&Timing, Duration),
+        table: &SeedTable,
+        out: &mut Outbox,
+    ) {
+        let hurries = self.founding.is_in_a_hurry(now);
+        self.next_round_at = now + if hurries { timing.request_interval() } else { interval };
+        self.discovery.refresh(now, timing.member_timeout);
+        self.discovery.ask_round(now, hurries, table, out);
+    }
+
+    /// Takes over the list in a response, if it is newer than `own`.
+    //= docs/protocol.md#rp-3
+    fn consider_list(&mut self, own: &SeedList, info: &ClusterInfo) {
+        let own = self.pending.as_ref().unwrap_or(own);
+        // A first view that never had a majority gives an old list a new stamp.
+        let is_real = info.membership.as_ref().is_none_or(|it| !it.isolated || it.view.0 > 1);
+        // New replicas may have the addresses of former seeds, and must not revive their list.
+        let is_safe =
+            own.is_decided() || info.is_working() || info.seeds.names().iter().all(|it| it.is_personal());
+        if is_real && is_safe && info.seeds.is_newer_than(own) {
+            self.pending = Some(info.seeds.clone());
+        }
+    }
+
+    /// Looks for a cluster to join, or starts one. Returns whether it has founded one.
+    fn advance_free(
+        &mut self,
+        now: Timestamp,
+        joining: &mut Joining,
+        rng: &mut Rng,
+        out: &mut Outbox,
+    ) -> bool {
+        let joiner = &mut joining.joiner;
+        if now >= self.next_round_at {
+            let interval = (joiner.timing.member_timeout / 5).min(ROUND_MAX);
+            self.ask_round(now, (&joiner.timing, interval), &joiner.seeds, out);
+            joining.found_replicas = Some(self.discovery.summary());
+        }
+        let (list, discovery) = (joiner.seeds.list(), &self.discovery);
+        let wants_durable = Storage::of(&joiner.me).wants_durable;
+        let at = Situation {
+            now,
+            timing: &joiner.timing,
+            setup: &self.setup,
+            list,
+            is_free: true,
+            wants_durable,
+            discovery,
+        };
+        let permission = match &self.pending {
+            Some(_) if discovery.working().next().is_none() => {
+                self.founding.waits_for = Wait::Disk;
+                Permission::Nothing
+            }
+            None if !list.has_personal_seat() => Permission::Resume,
+            _ => self.founding.advance(at, rng),
+        };
+        joiner.seeds.is_calling = self.founding.calls_with(list);
+        joining.may_bootstrap = permission == Permission::Resume;
+        if matches!(permission, Permission::Nothing | Permission::Resume) {
+            return false;
+        }
+        let infos = || discovery.responses().map(|(_, response)| &response.info);
+        let known = joiner.past.token.max(joiner.seeds.list().stamp());
+        joiner.past.token = infos().map(|info| info.token).fold(known, Token::max);
+        if permission == Permission::Call {
+            let stamp = Token(Token::epoch(joiner.clock.unix_us(now), joiner.past.token));
+            self.pending = Some(self.founding.make_call(&self.setup, stamp, rng));
+            return false;
+        }
+        joiner.past.leases_end =
+            infos().map(|info| now + info.lease_left).fold(joiner.past.leases_end, Timestamp::max);
+        let has_founded = joining.found(now, &self.setup.seat, out);
+        if has_founded {
+            self.founding.handle_founded(discovery);
+        }
+        has_founded
+    }
+
+    /// Looks for a way back into a working cluster, and abandons the view if that takes a new id.
+    fn advance_isolated(&mut self, member: &mut InView, rng: &mut Rng, out: &mut Outbox) {
+        let (facts, t) = (&member.facts, member.facts.timing().member_timeout);
+        // Overloaded voters isolate all members at once. A search by hundreds would add to that.
+        if member.alone_for() < t / 2 {
+            return;
+        }
+        if facts.now >= self.next_round_at {
+            self.remember(member);
+            let interval = if facts.is_non_voter_in_large_view() { t } else { t / 5 };
+            self.ask_round(facts.now, (facts.timing(), interval), &member.seeds, out);
+        }
+        let (list, discovery) = (facts.view.seeds(), &self.discovery);
+        let wants_durable = Storage::of(&facts.me).wants_durable;
+        let at = Situation {
+            now: facts.now,
+            timing: facts.timing(),
+            setup: &self.setup,
+            list,
+            is_free: false,
+            wants_durable,
+            discovery,
+        };
+        let wants_to_call = list.has_personal_seat() && self.founding.advance(at, rng) == Permission::Call;
+        let mut infos = discovery.responses().map(|(_, response)| &response.info);
+        // Our seat outlives this incarnation, so a newer list can still count on our vote.
+        //= docs/protocol.md#rp-3
+        let newer = infos.find(|info| info.membership.is_none() && info.seeds.is_newer_than(list));
+        if self.other_cluster(member).is_some() {
+            member.abandon(ExclusionCause::OtherCluster);
+        } else if discovery.working().next().is_some() {
+            // Our own cluster works, and we are fetching its view.
+        } else if wants_to_call || newer.is_some_and(|info| info.seeds.is_recovered()) {
+            member.abandon(ExclusionCause::Recovered);
+        } else if newer.is_some() {
+            member.abandon(ExclusionCause::MajorityElsewhere);
+        }
+    }
+
+    /// Has the coordinator ask the listed addresses outside its view. They ask back, and so find a
+    /// cluster that DNS omits.
+    //= docs/protocol.md#rp-2
+    fn advance_in_contact(&mut self, member: &mut InView, out: &mut Outbox) {
+        let (facts, t) = (&member.facts, member.facts.timing().member_timeout);
+        self.founding.handle_working_cluster(facts.now, Wait::Looking);
+        if !facts.is_coordinator() {
+            return self.discovery.clear();
+        }
+        let is_new = facts.now < facts.startup_grace_ends;
+        if facts.now >= self.next_round_at {
+            self.next_round_at = facts.now + if is_new { t / 5 } else { t };
+            let members: BTreeSet<_> = facts.view.records().map(|m| canonical(m.endpoint.addr)).collect();
+            self.discovery.refresh(facts.now, t);
+            self.discovery.keep_outsiders(|addr| members.contains(addr));
+            self.discovery.ask_round(facts.now, false, &member.seeds, out);
+        }
+        // No member of ours has acted yet, so give way.
+        if is_new && self.other_cluster(member).is_some() {
+            member.abandon(ExclusionCause::OtherCluster);
+        }
+    }
+
+    fn other_cluster(&self, member: &InView) -> Option<SocketAddr> {
+        let is_other = |info: &ClusterInfo| {
+            info.membership.as_ref().is_some_and(|it| it.cluster != member.facts.view.cluster())
+        };
+        self.discovery.working().find(|(_, response)| is_other(&response.info)).map(|(addr, _)| addr)
+    }
+}
+
+impl Node {
+    /// Makes a new node a replica. `stored` is the last list that the process has asked to store.
+    pub(crate) fn become_replica(&mut self, mut replica: Box<Replica>, stored: Option<SeedList>) {
+        let Phase::Joining(joining) = &mut self.phase else { return };
+        joining.joiner.seeds.set_personal_seat(replica.setup.seat.clone());
+        (joining.may_bootstrap, joining.found_replicas) = (false, Some(Vec::new()));
+        replica.discovery.own = canonical(self.me.endpoint.addr);
+        // The list counts once it is stored again: the last process may have died before its sync.
+        replica.pending = stored.filter(SeedList::has_personal_seat);
+        replica.next_round_at = self.now;
+        self.replica = Some(replica);
+    }
+
+    /// Lets discovery see an input. The node's phase gets it afterwards.
+    pub(super) fn show_to_replica(&mut self, input: &Input) {
+        let Some(replica) = &mut self.replica else { return };
+        let discovery = &mut replica.discovery;
+        match input {
+            Input::Datagram { from, datagram, .. } => match &datagram.body {
+                DatagramBody::Coordinator(info) => self.handle_replica_response(info),
+                DatagramBody::FindCoordinator { asker, asked, .. } if *asker == self.me.id => {
+                    discovery.handle_own_request(*asked)
+                }
+                DatagramBody::FindCoordinator { cluster_name, seeds, padding, .. } => {
+                    let (table, timing) = match &self.phase {
+                        Phase::Joining(joining) => (&joining.joiner.seeds, &joining.joiner.timing),
+                        Phase::InView(member) if member.facts.isolated => {
+                            (&member.seeds, member.facts.timing())
+                        }
+                        Phase::InView(_) | Phase::Stopped(..) => return,
+                    };
+                    let from = canonical(*from);
+                    let is_news = discovery.response_at(&from).is_none_or(|known| known.info.seeds != *seeds);
+                    if is_news && table.may_ask_back((cluster_name, seeds), *padding) {
+                        discovery.ask_back(self.now, timing.request_interval(), from, table, &mut self.out);
+                    }
+                }
+                _ => {}
+            },
+            Input::Frame { frame, .. } => match &frame.body {
+                FrameBody::Coordinator(info) => self.handle_replica_response(info),
+                FrameBody::FindCoordinator { asker, asked, .. } if *asker == self.me.id => {
+                    discovery.handle_own_request(*asked)
+                }
+                _ => {}
+            },
+            Input::FrameFailed { token, failure } => discovery.handle_stream_failed(*token, *failure),
+            Input::Misfit { at, misfit } => discovery.note_mismatch(canonical(*at), *misfit),
+            Input::Timeout => self.advance_replica(),
+            _ => {}
+        }
+    }
+
+    fn handle_replica_response(&mut self, info: &ClusterInfo) {
+        let Some(replica) = &mut self.replica else { return };
+        let Some(addr) = replica.discovery.handle_response(self.now, &self.config.cluster_name, info) else {
+            return;
+        };
+        if let Phase::Joining(joining) = &self.phase {
+            replica.consider_list(joining.joiner.seeds.list(), info);
+        }
+        // This comes first, because the response may take back the permission to bootstrap.
+        self.advance_replica();
+        let seat = info.seat_name().filter(|seat| seat.is_personal()).map(|seat| (seat.clone(), addr));
+        match &mut self.phase {
+            Phase::Joining(joining) => {
+                // Without its nonce the response counts like a redirect, which names a cluster to join.
+                let redirect = ClusterInfo { asked: Asked::default(), ..info.clone() };
+                joining.handle_cluster_info(self.now, &redirect, Channel::Datagram, &mut self.out);
+                joining.handle_seed_addresses(self.now, seat.as_slice(), &mut self.out);
+            }
+            Phase::InView(member) => {
+                member.seeds.resolve(seat.as_slice());
+                member.note_newer_view(info);
+            }
+            Phase::Stopped(..) => {}
+        }
+    }
+
+    fn advance_replica(&mut self) {
+        let Some(replica) = &mut self.replica else { return };
+        match &mut self.phase {
+            Phase::Joining(joining) => {
+                let has_founded = replica.advance_free(self.now, joining, &mut self.rng, &mut self.out);
+                if has_founded && let Some(snapshot) = &mut self.last_snapshot {
+                    snapshot.forget_list();
+                }
+            }
+            Phase::InView(member) if member.facts.isolated => {
+                replica.advance_isolated(member, &mut self.rng, &mut self.out)
+            }
+            Phase::InView(member) => replica.advance_in_contact(member, &mut self.out),
+            Phase::Stopped(..) => {}
+        }
+    }
+
+    /// Handles newly resolved addresses of `--join any:`.
+    pub(crate) fn handle_listing(&mut self, now: Timestamp, listing: Listing) {
+        self.start_step(now);
+        let Some(replica) = &mut self.replica else { return };
+        let is_complete = listing.is_complete;
+        let is_searching = !matches!(&self.phase, Phase::InView(member) if !member.facts.isolated);
+        if replica.discovery.handle_listing(now, listing) && is_searching {
+            replica.next_round_at = now;
+        }
+        let is_unlisted = !is_complete || !replica.discovery.listed().contains(&replica.discovery.own);
+        replica.unlisted_since = is_unlisted.then(|| replica.unlisted_since.unwrap_or(now));
+        self.advance_replica();
+        self.settle();
+    }
+
+    /// Returns the list that a replica should have stored.
+    pub(crate) fn list_to_store(&self) -> Option<&SeedList> {
+        match &self.phase {
+            Phase::Joining(_) => self.replica.as_ref()?.pending.as_ref(),
+            _ => Some(self.view()?.seeds()),
+        }
+    }
+
+    /// Starts to use the pending list, which the engine has stored.
+    pub(crate) fn use_pending_list(&mut self, now: Timestamp) {
+        let (Some(replica), Phase::Joining(joining)) = (&mut self.replica, &mut self.phase) else { return };
+        let Some(list) = replica.pending.take() else { return };
+        joining.adopt(now, &list);
+        joining.joiner.past.token = joining.joiner.past.token.max(list.stamp());
+        let found =
+            replica.discovery.responses().filter_map(|(addr, it)| Some((it.info.seat_name()?.clone(), addr)));
+        joining.joiner.seeds.resolve(&found.filter(|(seat, _)| seat.is_personal()).collect::<Vec<_>>());
+        joining.joiner.seeds.restart_polling(now);
+        self.step(now, Input::Timeout);
+    }
+
+    /// Has the member's record say what `field` does, and name the right seat.
+    pub(crate) fn publish_replica(&mut self, now: Timestamp, field: ReplicaField) {
+        let Phase::InView(member) = &self.phase else { return };
+        let Some(record) = member.outdated_replica_record(field) else { return };
+        self.start_step(now);
+        if let Phase::InView(member) = &mut self.phase {
+            member.publish_replica_record(record);
+        }
+        self.settle();
+    }
+
+    /// Starts or renews an operator's order to found a cluster.
+    pub(crate) fn order_bootstrap(&mut self, now: Timestamp) -> Result<BootstrapProgress, BootstrapError> {
+        let timing = self.view_in_place().map_or_else(|| self.timing(), |view| view.timing().clone());
+        let has_fixed_seeds = !self.is_stopped() && !self.seeds().has_personal_seat();
+        let (Some(replica), false) = (&mut self.replica, has_fixed_seeds) else {
+            return Err(BootstrapError::FixedSeeds);
+        };
+        let member = if let Phase::InView(member) = &self.phase { Some(member) } else { None };
+        if replica.setup.voters == 0 && member.is_none_or(|member| member.facts.isolated) {
+            return Err(BootstrapError::NoVote);
+        }
+        // Contact outlasts the voters' death by a member timeout, so only new acks count.
+        replica.founding.handle_order(now, &timing, |since| member.is_some_and(|it| it.is_heard_since(since)))
+    }
+
+    pub(crate) fn replica_report(&self, now: Timestamp) -> Option<ReplicaReport> {
+        let replica = self.replica.as_ref()?;
+        let member = match &self.phase {
+            Phase::InView(member) if !member.facts.isolated => member,
+            Phase::Stopped(..) => {
+                return Some(ReplicaReport { waits_for: Some(Wait::Looking), ..ReplicaReport::default() });
+            }
+            _ => {
+                let waits_for = self.seeds().has_personal_seat().then(|| replica.founding.waits_for.clone());
+                return Some(ReplicaReport { waits_for, ..ReplicaReport::default() });
+            }
+        };
+        let is_overdue = |(since, lag): (Timestamp, Duration)| {
+            now >= since + lag + member.facts.timing().member_timeout * 2
+        };
+        Some(ReplicaReport {
+            waits_for: None,
+            is_unlisted: replica.unlisted_since.zip(replica.setup.trust_dns).is_some_and(is_overdue),
+            second_cluster: replica.other_cluster(member),
+        })
+    }
+}
