@@ -173,12 +173,13 @@ pub(crate) struct CheckSocket {
 impl CheckSocket {
     /// A socket at `from`, connected to `to`. Must be called within the runtime.
     pub(crate) fn connect(from: SocketAddr, to: SocketAddr) -> io::Result<Self> {
-        let socket = std::net::UdpSocket::bind(from)?;
-        socket.connect(to)?;
-        if socket.local_addr()? == to {
-            // The socket connected to itself, which would reveal nothing about the peer.
-            return Err(io::ErrorKind::AddrNotAvailable.into());
+        let mut socket = std::net::UdpSocket::bind(from)?;
+        if socket.local_addr()?.port() == to.port() {
+            // The kernel may hand out the port of a dead peer on this host, and the check would then
+            // reach itself. The first socket is still open here, so the second gets another port.
+            socket = std::net::UdpSocket::bind(SocketAddr::new(from.ip(), 0))?;
         }
+        socket.connect(to)?;
         socket.set_nonblocking(true)?;
         Ok(Self { io: Arc::new(UdpSocket::from_std(socket)?), fault: watch::Sender::new(None) })
     }
@@ -273,6 +274,14 @@ impl AsyncUdpSocket for CheckSocket {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_check_never_takes_its_peers_port() {
+        let dead = std::net::UdpSocket::bind("127.0.0.77:0").unwrap().local_addr().unwrap();
+        let socket = Arc::new(CheckSocket::connect(dead, dead).unwrap());
+        socket.io.send(b"is anybody there?").await.unwrap();
+        assert_eq!(socket.first_fault().await, Fault::Refused);
+    }
 
     #[tokio::test]
     async fn whoever_was_refused_sends_nothing_more() {
