@@ -25,6 +25,7 @@ const PAGES: &[&str] = &[
     "docs/guide/locks.md",
     "docs/guide/members.md",
     "docs/guide/monitoring.md",
+    "docs/guide/replicas.md",
     "docs/guide/runbooks.md",
     "docs/guide/schedules.md",
     "docs/guide/security.md",
