@@ -11,7 +11,7 @@
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 
-PARTS="builds peers api programs clients networks owners fuzz nemesis sweeps artifacts releases models"
+PARTS="builds peers api programs clients networks owners replicas fuzz nemesis sweeps artifacts releases models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -98,6 +98,14 @@ owners() {
     # This seed begins with a failing job, a kill of members alone, and a power cut of all hosts. No run hangs.
     chosen_nemesis "with durable schedules" 'The newest due time' --durable-schedules 8 --for 35s --seed 33167
     together
+}
+
+# Identical replicas whose voters replace themselves.
+replicas() {
+    is_root || { not_here "replicas: all" "needs root" && return; }
+    compile
+    released 0.1.5 GMS_RELEASED_0_1_5
+    python_step 20m "replicas: all" deploy/tests/replicas.py "$gms"
 }
 
 # `cargo test` replays the corpora.

@@ -1,0 +1,496 @@
+#!/usr/bin/env python3
+"""Replaces, cuts off and restarts identical replicas (`--join any:web`) in network namespaces.
+
+Usage: deploy/tests/replicas.py GMS [SCENARIO...]    Needs root, iproute2 and nftables.
+
+A service runs throughout. It must have one owner at a time and rising tokens, and each scenario must end
+with a healthy status. A failed scenario keeps its logs. Variables:
+
+  GMS_RELEASED_0_1_5   that release's program, for old_release and convert_and_back
+  REPLACEMENTS, JOINS  the lengths of many_replaced (default 100) and many_joins (default 600)
+  AT_ONCE              how many scenarios run side by side (default 4)
+  GMS_PLANTED          a fault for a test build, such as NoHandover or RollCallSkipsSilent
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+import traceback
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from followers import DEADLINE, sh, until
+from replica_lab import Lab, Replica, T, names, spawn
+
+DISK = "--state-dir /run/{}.state"
+LAG = 2
+TRUST = f"--trust-dns {LAG}s"
+RELEASE = "GMS_RELEASED_0_1_5"
+SCENARIOS: dict[str, Callable[[Lab], None]] = {}
+
+
+def scenario(function: Callable[[Lab], None]) -> Callable[[Lab], None]:
+    SCENARIOS[function.__name__] = function
+    return function
+
+
+@contextmanager
+def one_turn(lab: Lab) -> Iterator[Replica]:
+    """Demands that the present owner keeps its turn."""
+    owner, before = lab.owner(), len(lab.turns())
+    yield owner
+    assert lab.owner() == owner and len(lab.turns()) == before, f"a turn ended: {lab.turns()[before - 1 :]}"
+
+
+@contextmanager
+def short_pauses(lab: Lab) -> Iterator[None]:
+    """Demands that the service moves, each time sooner than it would from a lost host."""
+    before = len(lab.turns())
+    yield
+    lab.owner()
+    turns = lab.turns()[before - 1 :]
+    longest = max(new.first - old.last for old, new in zip(turns, turns[1:]))
+    print(f"longest pause {longest:.2f} s")
+    assert longest < 1.25 * T, turns
+
+
+def found_with_survivor(lab: Lab, count: int) -> Replica:
+    """Gives the service to a member that never votes, so that every voter can be replaced."""
+    lab.found(count)
+    survivor = lab.start("--voters 0")
+    lab.settle()
+    return lab.move_to(survivor)
+
+
+@scenario
+def many_replaced(lab: Lab) -> None:
+    lab.dns.lag = LAG
+    survivor = found_with_survivor(lab, 4)
+    spawn("follower", f"gms members --watch --json {survivor.at}")
+
+    def lists() -> list[set[str]]:
+        lines = Path("follower.log").read_text().split("\n")[:-1]
+        return [{member["name"] for member in json.loads(line)} for line in lines]
+
+    until("the follower", lists)
+    for step in range(int(os.environ.get("REPLACEMENTS", 100))):
+        before, seen = set(names(lab.live)), len(lists())
+        with one_turn(lab):
+            (lab.stop, lab.kill, lab.lose)[step % 3](lab.settle()[step // 3 % 3])
+            # Every other successor gets a new address.
+            lab.start(host=step % 2 * (10 + step % 240))
+            lab.settle()
+        until("the follower's list", lambda: lists()[-1] == set(names(lab.live)))
+        after, shown = set(names(lab.live)), [before, *lists()[seen:]]
+        # Each list must be at least as close to the truth as the one before.
+        assert all(new ^ after <= old ^ after for old, new in zip(shown, shown[1:])), shown
+
+
+def usage(replica: Replica) -> tuple[int, int, int]:
+    """Returns the kB of private memory, the bytes in the state directory, and the open files."""
+    [memory] = re.findall(r"RssAnon:\s*(\d+)", Path(f"/proc/{replica.process.pid}/status").read_text())
+    # A temporary file may vanish while du reads.
+    stored = sh(f"du -sb {replica}.state || :").split()[0]
+    return int(memory), int(stored), len(os.listdir(f"/proc/{replica.process.pid}/fd"))
+
+
+@scenario
+def many_joins(lab: Lab) -> None:
+    """Three replicas stay. The others come five at a time with new names and ports, and two of them vote."""
+    lab.flags = f"{DISK} --voters 5"
+    veterans, rounds = lab.found(3), max(int(os.environ.get("JOINS", 600)) // 5, 4)
+    samples = []
+    for step in range(rounds):
+        with one_turn(lab):
+            guests = lab.add(5, f"--bind 0.0.0.0:{10000 + step % 20000}")
+            lab.settle(5)
+            samples.append([usage(it) for it in veterans])
+            (lab.stop, lab.kill)[step % 2](*guests)
+        sh("rm -r " + " ".join(f"{it}.*" for it in guests))
+    lab.add(2)
+    lab.settle(5)
+    for replica, series in zip(veterans, zip(*samples)):
+        print(f"{replica} (kB, stored bytes, files):", *series[:: rounds // 4], series[-1])
+        # The first half fills the history of views and events.
+        for values, slack in zip(zip(*series), (1024, 512, 8)):
+            assert min(values[-3:]) <= max(values[: rounds // 2]) + slack, f"{replica} keeps growing"
+
+
+@scenario
+def first_by_command(lab: Lab) -> None:
+    lab.dns.at_most = 2
+    lab.wait_outside(lab.add(6))
+    assert all("needs_bootstrap" in it.problems() for it in lab.live)
+    # Two operators have the same idea.
+    with ThreadPoolExecutor() as pool:
+        results = list(pool.map(Replica.bootstrap, lab.live[:2]))
+    assert sorted(it["founded"] for it in results) == [False, True], results
+    lab.settle()
+    with one_turn(lab):
+        assert not lab.live[-1].bootstrap()["founded"]
+
+
+@scenario
+def first_by_dns(lab: Lab) -> None:
+    """Answers are partial because they lag, which is all that --trust-dns allows."""
+    lab.flags, lab.dns.lag = TRUST, LAG
+    for _ in range(6):
+        lab.start()
+        time.sleep(T)
+    lab.settle()
+    assert len(lab.turns()) == 1
+
+
+@scenario
+def deaths(lab: Lab) -> None:
+    """Spares replace all first voters. No replica starts meanwhile, and DNS keeps listing the dead."""
+    found_with_survivor(lab, 7)
+    with one_turn(lab):
+        for end in lab.kill, lab.lose, lab.kill, lab.lose:
+            end(victim := lab.settle()[0])
+            lab.dns.add(victim)
+        lab.settle()
+
+
+@scenario
+def rolling(lab: Lab) -> None:
+    """Like a platform, this waits only until each new replica is ready, and never for its vote."""
+    lab.dns.lag = LAG
+    survivor = found_with_survivor(lab, 3)
+    with one_turn(lab):
+        for stops_first in [False] * 4 + [True] * 4:
+            oldest = lab.besides(survivor)[0]
+            if stops_first:
+                lab.stop(oldest)
+            lab.start()
+            until("the new replica", lambda: lab.live[-1].get("view").get("state") == "member")
+            if not stops_first:
+                lab.stop(oldest)
+        lab.settle()
+
+
+@scenario
+def quic(lab: Lab) -> None:
+    """All replicas share one certificate."""
+    sh("gms certs ca --out tls 2>&1; gms certs member web --cluster default --ca tls --out tls 2>&1")
+    lab.security = "--transport quic --tls-ca tls/ca.pem --tls-cert tls/web.pem --tls-key tls/web.key"
+    found_with_survivor(lab, 3)
+    with one_turn(lab):
+        for end in [lab.stop, lab.kill, lab.lose] * 2:
+            end(lab.settle()[0])
+            lab.start()
+        lab.settle()
+
+
+@scenario
+def ten_to_three(lab: Lab) -> None:
+    """The seven include all voters, and the spares that are next in line."""
+    staying = lab.besides(*lab.found(10))[-3:]
+    lab.move_to(staying[0])
+    with one_turn(lab):
+        lab.stop(*lab.besides(*staying))
+        lab.settle()
+
+
+@scenario
+def to_one_and_back(lab: Lab) -> None:
+    """First all at once down to a spare, and then one by one down to a voter."""
+    lab.move_to(lab.besides(*lab.found(4))[0])
+    with one_turn(lab) as last:
+        lab.stop(*lab.besides(last))
+        lab.settle(1)
+        others = lab.add(2)
+        lab.settle()
+        for replica in others:
+            lab.stop(replica)
+            lab.settle(len(lab.live))
+        lab.add(4)
+        lab.settle()
+
+
+@scenario
+def surge(lab: Lab) -> None:
+    """All old replicas stop as soon as three new ones are ready."""
+    lab.found(3)
+    with short_pauses(lab):
+        for _ in range(3):
+            new = lab.add(3)
+            until("the new replicas", lambda: all(it.get("view").get("state") == "member" for it in lab.live))
+            lab.stop(*lab.besides(*new))
+            lab.settle()
+
+
+def restart_each(lab: Lab, join: str, gms: str) -> None:
+    lab.join = join
+    for old in list(lab.live):
+        lab.stop(old)
+        lab.start(name=old.name, host=old.host, gms=gms)
+        lab.settle()
+
+
+@scenario
+def convert_and_back(lab: Lab) -> None:
+    """From fixed seeds of 0.1.5 to replicas on other hosts, and from those back to 0.1.5."""
+    lab.flags, lab.join = DISK, "10.0.0.1,10.0.0.2,10.0.0.3"
+    for _ in range(3):
+        lab.start(gms="bin/released")
+    lab.settle()
+    with short_pauses(lab):
+        restart_each(lab, "any:web", "gms")
+        sh(f"gms seeds set auto {lab.live[0].at}")
+        for old in lab.settle():
+            lab.kill(old)
+            lab.start(host=old.host + 10)
+            lab.settle()
+        seeds = ",".join(it.ip for it in lab.live)
+        sh(f"gms seeds set {seeds} {lab.live[0].at}")
+        lab.settle()
+        restart_each(lab, seeds, "bin/released")
+
+
+@scenario
+def to_zero_and_back(lab: Lab) -> None:
+    lab.stop(*lab.found(3))
+    lab.wait_outside(lab.add(3))
+    lab.stop(*lab.found(0))
+    lab.flags = TRUST
+    lab.found(3)
+
+
+def kill_majority(lab: Lab) -> list[Replica]:
+    """Ends two of three voters, which DNS keeps listing. A newcomer gets the first one's address."""
+    dead = lab.found(5)[:2]
+    lab.move_to(lab.besides(*dead)[-1])
+    lab.lose(*dead)
+    lab.dns.add(*dead)
+    lab.start()
+    lab.wait_outside(lab.live)
+    assert lab.turns()[-1].last < time.time() - 9 * T, "the service ran without a majority"
+    return dead
+
+
+@scenario
+def majority_killed(lab: Lab) -> None:
+    dead = kill_majority(lab)
+    assert all("needs_bootstrap" in it.problems() for it in lab.live)
+    assert lab.live[0].bootstrap() == {"founded": True, "silent": [f"{dead[1].ip}:7790"]}
+    lab.settle()
+
+
+@scenario
+def majority_killed_trusting(lab: Lab) -> None:
+    lab.flags, lab.dns.lag = TRUST, LAG
+    dead = kill_majority(lab)
+    assert all(dead[1].ip in str(it.get("status")["problems"]) for it in lab.live)
+    lab.dns.drop(dead[1])
+    lab.settle()
+
+
+@scenario
+def gone_from_dns(lab: Lab) -> None:
+    """Newcomers have the addresses of all first voters. DNS never lists the cluster again."""
+    first, second = lab.found(3), lab.add(3)
+    lab.settle()
+    lab.stop(*first)
+    lab.settle()
+    with one_turn(lab):
+        lab.dns.drop(*second)
+        lab.cut(*second)
+        lab.wait_outside(lab.add(3))
+        lab.heal()
+        lab.settle()
+
+
+@scenario
+def cut_or_frozen(lab: Lab) -> None:
+    """Trusted DNS lists a cluster that newcomers can't hear."""
+    lab.flags, lab.dns.lag = TRUST, LAG
+    old = lab.found(3)
+    with one_turn(lab):
+        lab.cut(*old)
+        lab.wait_outside(lab.add(3))
+        lab.heal()
+        voters = lab.settle()
+    lab.signal(voters, signal.SIGSTOP)
+    lab.wait_outside(lab.besides(*voters))
+    lab.signal(voters, signal.SIGCONT)
+    lab.settle()
+
+
+@scenario
+def missed_changes(lab: Lab) -> None:
+    """A voter with the service, and a spare, return when all members that they knew are gone."""
+    voters = lab.found(5)
+    absent = [lab.move_to(voters[0]), lab.besides(*voters)[0]]
+    lab.cut(*absent)
+    for old in lab.settle(without=absent):
+        lab.kill(old)
+        lab.start(host=old.host + 10)
+        lab.settle(without=absent)
+    with one_turn(lab):
+        lab.wait_outside(absent)
+        lab.heal()
+        lab.settle()
+
+
+def return_behind_cut(lab: Lab, old: list[Replica]) -> None:
+    with one_turn(lab):
+        lab.cut(*lab.live)
+        lab.wait_outside([lab.start(name=it.name) for it in old])
+        lab.heal()
+        lab.settle()
+
+
+@scenario
+def stale_disks(lab: Lab) -> None:
+    """All first voters were replaced in turn, and return together with their directories."""
+    lab.flags = DISK
+    for voter in (old := lab.found(3)):
+        lab.kill(voter)
+        lab.start()
+        lab.settle()
+    return_behind_cut(lab, old)
+
+
+@scenario
+def stale_disks_trusting(lab: Lab) -> None:
+    """The directories hold a full majority, but DNS has founded another cluster since."""
+    lab.flags, lab.dns.lag = f"{DISK} {TRUST}", LAG
+    lab.lose(*(old := lab.found(3)))
+    lab.found(3)
+    return_behind_cut(lab, old)
+
+
+@scenario
+def power_cut(lab: Lab) -> None:
+    """The first outage follows a run, which must not repeat. The second spans a time, which must run late."""
+    lab.flags, period = f"{DISK} --durable-schedules", 20
+    job = ["--schedule", f"@every {period}s", "--", "sh", "-c", 'date -d "$GMS_SCHEDULED_AT" +%s >>runs']
+
+    def runs() -> list[int]:
+        return [int(it) for it in Path("runs").read_text().split()]
+
+    def progress() -> dict[str, Any]:
+        return (lab.live[0].get("roles/tick").get("job") or {}).get("progress") or {}
+
+    def run_once() -> list[subprocess.Popen[bytes]]:
+        before = len(runs())
+        workers = [spawn(f"{it}.tick", f"gms lead tick {it.at}", *job) for it in lab.live]
+        until("another run", lambda: before < len(runs()) == progress().get("finished"))
+        assert not progress().get("gap") and not progress()["missed"], progress()
+        return workers
+
+    Path("runs").touch()
+    lab.found(4)
+    for dark_until in 0, period + 1:
+        workers = run_once()
+        lab.lose(*(old := lab.live))
+        for worker in workers:
+            worker.kill()
+        time.sleep(max(0, runs()[-1] + dark_until - time.time()))
+        for it in old:
+            lab.start(name=it.name, host=it.host + 10)
+        lab.settle()
+    run_once()
+    assert runs() == list(range(runs()[0], runs()[-1] + 1, period)), runs()
+
+
+@scenario
+def who_votes(lab: Lab) -> None:
+    durable = f"{DISK} --durable-schedules"
+    first = lab.add(3, f"{durable} --tag zone=a")
+    lab.found(0)
+    # Their zones and their age would make these the first choice.
+    ineligible = {lab.start(f"{durable} --voters 0 --tag zone=x"), lab.start("--tag zone=y")}
+    lab.settle()
+    b, c = (lab.start(f"{durable} --tag zone={zone}") for zone in "bc")
+    with one_turn(lab) as owner:
+        lab.holds("that newcomers displace no voter", lambda: lab.settle() == first, 6 * T)
+        until("a voter in each zone", lambda: {b, c} < set(lab.settle()))
+        sh(f"gms drain {b.at}")
+        until("a drained voter to lose its seat", lambda: b not in lab.settle())
+        lab.stop(*lab.besides(owner, c, *ineligible))
+        until("too few voters", lambda: owner.get("status")["voters"]["spares"] == 0 and owner.problems())
+        pair = names([owner, c])
+        lab.holds("two voters", lambda: sorted(owner.get("status")["voters"]["members"]) == pair, 3 * T)
+        last = lab.start(durable)
+        assert lab.settle() == [owner, c, last]
+
+
+@scenario
+def old_release(lab: Lab) -> None:
+    """0.1.5 refuses the prefix, and can't join through the replicas' addresses either."""
+    voters = lab.found(3)
+    with one_turn(lab):
+        for lab.join, code in ("any:web", 2), (",".join(it.ip for it in voters), 3):
+            old = lab.start(f"--join-timeout {4 * T}s", gms="bin/released")
+            assert old.process.wait(DEADLINE) == code
+            lab.live.remove(old)
+        assert lab.settle() == voters
+
+
+def run_inside(gms: str, name: str) -> None:
+    # The mounts also hide this machine's own member.
+    sh("mount --bind . /run; [ ! -d /etc/gms ] || mount -t tmpfs none /etc/gms; mkdir bin")
+    os.chdir("/run")
+    Path("bin/gms").symlink_to(gms)
+    if release := os.environ.pop(RELEASE, None):
+        Path("bin/released").symlink_to(release)
+    lab = Lab()
+    try:
+        SCENARIOS[name](lab)
+        until("a healthy status", lambda: not any(it.problems() for it in lab.live))
+        lab.owner()
+    except Exception:
+        sys.exit(traceback.format_exc() + lab.describe())
+
+
+def passes(name: str) -> bool:
+    began, folder = time.monotonic(), tempfile.mkdtemp(prefix=f"gms-{name}-")
+    variables = {it: os.environ[it] for it in ("GMS_PLANTED", "JOINS", "REPLACEMENTS") if it in os.environ}
+    variables["PATH"] = f"/run/bin:{os.environ['PATH']}"
+    if RELEASE in os.environ:
+        variables[RELEASE] = os.path.realpath(os.environ[RELEASE])
+    # Nothing outlives the shell, which is process 1. It also reaps the children of killed members.
+    command = [
+        "unshare",
+        "--net",
+        "--pid",
+        "--mount-proc",
+        "--kill-child",
+        "bash",
+        "-c",
+        '"$@" 2>&1; exit',
+        "-",
+    ]
+    command += [sys.executable, "-B", __file__, os.path.realpath(sys.argv[1]), name]
+    result = subprocess.run(command, env=variables, cwd=folder, stdout=subprocess.PIPE, text=True)
+    verdict = f"FAIL {name} (logs in {folder})" if result.returncode else f"ok {name}"
+    print(f"{verdict} {time.monotonic() - began:.0f} s\n{result.stdout}", end="", flush=True)
+    if not result.returncode:
+        shutil.rmtree(folder)
+    return not result.returncode
+
+
+if __name__ == "__main__":
+    chosen = sys.argv[2:] or list(SCENARIOS)
+    if len(sys.argv) < 2 or set(chosen) - set(SCENARIOS):
+        sys.exit(f"{__doc__}\nScenarios: {' '.join(SCENARIOS)}")
+    if RELEASE not in os.environ and {"old_release", "convert_and_back"} & set(chosen):
+        sys.exit(f"set {RELEASE} to the path that `scripts/released.sh build 0.1.5` prints")
+    if os.getppid() == 1 and os.environ["PATH"].startswith("/run/bin:"):
+        run_inside(*sys.argv[1:])
+    else:
+        with ThreadPoolExecutor(int(os.environ.get("AT_ONCE", 4))) as scenarios:
+            sys.exit(False in list(scenarios.map(passes, chosen)))
