@@ -92,7 +92,7 @@ pub use roles::{MoveAccepted, MoveRequest, Role, RoleState, Roles, RolesQuery};
 pub use runs::{MissedTimes, OutputRequest, PastRun, RunOutput, Runs, StopRequest};
 pub use seeds::{AnswerKind, RecoverRequest, Seed, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest};
 pub use values::{Millis, Tags};
-pub use view::{Member, MemberStatus, Office, Quorum, Seat, State, View, Warning, WireVersions};
+pub use view::{Member, MemberStatus, Office, Quorum, Seat, State, View, Voters, Warning, WireVersions};
 pub use writes::{
     Accepted, Checked, Left, LimitAccepted, LimitRequest, MemberAccepted, ReasonRequest, TagsAccepted,
     TagsRequest,

@@ -124,6 +124,20 @@ pub struct Quorum {
     pub may_lose: usize,
 }
 
+/// Who votes in a cluster of replicas.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Voters {
+    /// The largest `--voters`.
+    pub wanted: usize,
+    /// The voters' names. Empty outside a view.
+    pub members: Vec<String>,
+    /// Votes whose replica is gone.
+    pub vacant: usize,
+    /// Replicas that could get a vote.
+    pub spares: usize,
+}
+
 /// Something that needs an operator.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]

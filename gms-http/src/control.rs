@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use gms_core::clients::{ClaimRequest, StoppedTurn};
 use gms_core::event::{State, Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
-use gms_core::internal::Delays;
+use gms_core::internal::{Delays, ReplicaReport};
 use gms_core::member::MemberId;
 use gms_core::metrics::Metrics;
 use gms_core::roles::{AnyOrder, Progress};
@@ -55,6 +55,10 @@ pub(crate) trait Control: Send + Sync + 'static {
     }
     /// Its worst delays of the last day.
     fn delays(&self) -> Option<Delays> {
+        None
+    }
+    /// What it waits for or has noticed, if it is a replica.
+    fn replica_report(&self) -> Option<ReplicaReport> {
         None
     }
     /// The name of its transport.
@@ -133,6 +137,10 @@ impl Control for Gms {
 
     fn delays(&self) -> Option<Delays> {
         gms_core::internal::delays(self)
+    }
+
+    fn replica_report(&self) -> Option<ReplicaReport> {
+        gms_core::internal::replica_report(self)
     }
 
     fn transport_name(&self) -> Option<&'static str> {

@@ -22,7 +22,10 @@ pub(crate) mod voters;
 
 use std::time::Duration;
 
+use crate::member::Member;
+use crate::model::token::Token;
 use crate::seeds::SeedName;
+use crate::wire::container::ReplicaField;
 
 /// The number of voters that a cluster of replicas keeps by default.
 pub const VOTERS_DEFAULT: u8 = 3;
@@ -38,4 +41,22 @@ pub struct ReplicaSetup {
     pub voters: u8,
     /// If set, each DNS answer lists all replicas, as they were at most this long ago.
     pub trust_dns: Option<Duration>,
+}
+
+impl ReplicaSetup {
+    /// Returns the `--voters` that a member publishes, or `None` if it is no replica.
+    pub fn voters_of(member: &Member) -> Option<u8> {
+        Some(member.replica()?.voters)
+    }
+
+    /// Marks a record as a replica that never votes. A cluster of replicas tests no other joiner.
+    pub fn mark_non_voter(member: &mut Member) {
+        member.set_replica(ReplicaField {
+            voters: 0,
+            trusts_dns: false,
+            leaves: false,
+            has_broken_disk: false,
+            stored: Token::NONE,
+        });
+    }
 }

@@ -71,7 +71,9 @@ pub(super) fn how_to_join(args: &RunArgs, addr: SocketAddr) -> String {
     let limit = if is_open(args) && !args.insecure {
         format!("only this host can reach it, unless you {}", remedy(args.transport))
     } else {
-        String::from("the cluster stops without it, unless all members list the same three hosts in --join")
+        String::from(
+            "the cluster stops without it, unless all members list the same three hosts in --join, or use --join any:HOST",
+        )
     };
     format!("this member is the only seed of a new cluster, and others can --join {addr}; {limit}")
 }
