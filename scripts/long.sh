@@ -123,13 +123,15 @@ fuzz() {
 }
 
 # Each run has its own namespaces. Seeds that follow each other draw different networks.
-# All ten at once would starve two slow cores for seconds, so they run in two groups, which must fit the part's time.
+# All twelve at once would starve two slow cores for seconds, so they run in two groups, which must fit the part's time.
 nemesis() {
     local seconds=$((budget < 480 ? budget : 480))
     local service=('An owner within .* under faults' --for "${seconds}s")
     local crontab=('The newest due time' --durable-schedules 8 --member-timeout 3s --for "${seconds}s")
     local status=('After a yes of --without' --status --for "${seconds}s")
     local copies=('A job runs if most hosts' --crontabs --for "${seconds}s")
+    # Of two seeds that are six apart, one trusts DNS and the other has an operator.
+    local replicas=('The job has an owner in time after a death' --replicas --for "${seconds}s")
     is_root || { not_here "nemesis: all" "needs root" && return; }
     compile
     released 0.1.3 GMS_RELEASED_0_1_3
@@ -139,11 +141,13 @@ nemesis() {
     beside nemesis_step "nemesis: a service over quic" "${service[@]}" --seed $((seed + 1)) --transport quic
     beside nemesis_step "nemesis: a crontab over udp" "${crontab[@]}" --seed $((seed + 2))
     beside nemesis_step "nemesis: with 0.1.3" "${crontab[@]}" --seed $((seed + 4)) --older-gms "$GMS_RELEASED_0_1_3"
+    beside nemesis_step "nemesis: replicas over udp" "${replicas[@]}" --seed $((seed + 10))
     beside nemesis_step "nemesis: status over udp" "${status[@]}" --seed $((seed + 6))
     together
     beside nemesis_step "nemesis: a crontab over quic" "${crontab[@]}" --seed $((seed + 3)) --transport quic
     beside nemesis_step "nemesis: with 0.1.4" "${crontab[@]}" --seed $((seed + 5)) --older-gms "$GMS_RELEASED_0_1_4"
     beside nemesis_step "nemesis: status over quic" "${status[@]}" --seed $((seed + 7)) --transport quic
+    beside nemesis_step "nemesis: replicas over quic" "${replicas[@]}" --seed $((seed + 16)) --transport quic
     beside nemesis_step "nemesis: copies of a crontab" "${copies[@]}" --seed $((seed + 8))
     beside nemesis_step "nemesis: with 0.1.5" "${crontab[@]}" --seed $((seed + 9)) --older-gms "$GMS_RELEASED_0_1_5"
     together
