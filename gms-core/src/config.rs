@@ -355,14 +355,23 @@ pub enum ConfigError {
     /// The member asks for durable schedules, and has nowhere to store them.
     #[error("durable schedules need a state directory: add --state-dir, or leave --durable-schedules out")]
     NoStateDir,
+    /// The number of voters is even or too large.
+    #[error("--voters is {0}: choose 1, 3, 5 or 7, or 0 for a member that never votes")]
+    Voters(u8),
+    /// This setting is for replicas, and the member has fixed seeds.
+    #[error("--{0} is only for replicas: use --join any:HOST, or leave it out")]
+    OnlyForReplicas(&'static str),
+    /// A replica names a seat, and has no stored list that could contain it.
+    #[error("replicas choose their own voters: leave --seat out, or list fixed seeds without `any:`")]
+    SeatOfReplica,
 }
 
 /// A duration as people write it: `0s`, where the standard library says `0ns`.
-fn plain(duration: Duration) -> String {
+pub(crate) fn plain(duration: Duration) -> String {
     if duration.is_zero() { String::from("0s") } else { format!("{duration:?}") }
 }
 
-fn within<V: PartialOrd + Copy>(
+pub(crate) fn within<V: PartialOrd + Copy>(
     knob: &'static str,
     value: V,
     min: V,

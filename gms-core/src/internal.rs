@@ -13,6 +13,7 @@ pub use crate::membership::replicas::{ReplicaSetup, VOTERS_DEFAULT, VOTERS_MAX};
 pub use crate::model::candidacy::Findings;
 #[cfg(feature = "runtime")]
 pub use crate::runtime::sources::TwoSources;
+pub use crate::seeds::join::{Join, parse_join};
 pub use crate::wire::words::{Mistake, RUNS_AS};
 pub use crate::worker::crontab::{Reload, must_forget};
 
@@ -78,4 +79,10 @@ pub fn delays(gms: &crate::Gms) -> Option<Delays> {
 #[cfg(feature = "runtime")]
 pub fn transport_name(gms: &crate::Gms) -> &'static str {
     gms.transport_name()
+}
+
+/// Returns what a replica waits for or has noticed, or `None` for any other member.
+#[cfg(feature = "runtime")]
+pub fn replica_report(gms: &crate::Gms) -> Option<ReplicaReport> {
+    gms.replica_report()
 }

@@ -46,6 +46,12 @@
 //!
 //! Each gives you a [`Turn`]: one term of ownership, with a fencing [`Token`].
 //!
+//! # Identical replicas
+//!
+//! If no host has a lasting name, give each one `.join(["any:web"])`, where `web` resolves to the
+//! replicas. The cluster then chooses its [voters](Builder::voters), and replaces those that go.
+//! Start it once with [`Gms::bootstrap`], or let it [trust DNS](Builder::trust_dns).
+//!
 //! # Old paths
 //!
 //! The modules `codec`, `input`, `message`, `node`, `output`, `quorum`, `ring`, `runtime`, `time`

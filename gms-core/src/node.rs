@@ -614,6 +614,13 @@ impl Node {
             .collect()
     }
 
+    /// Returns where a replica has answered for this seat.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn address_of_seat(&self, seat: &SeedName) -> Option<std::net::SocketAddr> {
+        let mut responses = self.replica.as_ref()?.discovery.responses();
+        responses.find(|(_, it)| it.info.seat_name() == Some(seat)).map(|(addr, _)| addr)
+    }
+
     /// Why [`Command::Recover`] with these seeds would be rejected now.
     pub fn refuses_recovery(&self, now: Timestamp, lost: &[SeedName]) -> Option<RecoveryRefusal> {
         match &self.phase {

@@ -35,6 +35,7 @@ mod interfaces;
 mod kill_timer;
 mod lease;
 mod lifetimes;
+mod listing;
 mod lock;
 mod measures;
 mod members;

@@ -8,6 +8,7 @@
 //! token of the view that decided it.
 
 mod answers;
+pub(crate) mod join;
 mod personal;
 pub(crate) mod quorum;
 
@@ -17,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::token::Token;
 
-pub use answers::{RecoveryRefusal, SeedChangeRefusal, SeedProgress};
+pub use answers::{BootstrapError, Bootstrapped, RecoveryRefusal, SeedChangeRefusal, SeedProgress};
 
 /// The port of a seed whose name has no port.
 pub const DEFAULT_PORT: u16 = 7790;
@@ -141,6 +142,17 @@ pub enum SeedError {
     /// There are more than [`SEEDS_MAX`].
     #[error("{0} seeds are too many: name 1, 3 or 5 (9 at most); other members need no seat")]
     TooMany(usize),
+    /// The prefix `any:` has no host after it.
+    #[error("`any:` names no host: write any:HOST, with a name or an address that leads to the replicas")]
+    NoHost,
+    /// This entry has the prefix `any:`, and the first one does not.
+    #[error(
+        "{0:?} follows a fixed seed: put `any:` before the first host, where it covers all, or leave it out"
+    )]
+    LatePrefix(String),
+    /// `any:` has this many hosts, which is more than a cluster has members.
+    #[error("{0} hosts are too many for `any:`: list a few replicas, or one name that leads to all")]
+    TooManyHosts(usize),
 }
 
 /// A set of seeds, with a stamp that orders it among earlier and later lists.

@@ -7,8 +7,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::seeds::SeedName;
-use crate::seeds::quorum;
+use crate::seeds::{SeedList, SeedName, quorum};
 
 use super::{JoinFailure, Misfit, SeedAnswer, SharedSeedName, StopReason};
 
@@ -41,14 +40,32 @@ impl fmt::Display for JoinFailure {
             Some(rejection) => write!(f, "could not join the cluster: {rejection}")?,
             None => write!(f, "could not join a cluster in {tried:?}: {}", advice(&self.seeds))?,
         }
-        self.seeds.iter().try_for_each(|(seed, response)| write!(f, "\n  seed {seed} {response}"))
+        let (kind, rows) = replica_rows(&self.seeds).map_or(("seed ", &self.seeds[..]), |rows| ("", rows));
+        rows.iter().try_for_each(|(seed, response)| write!(f, "\n  {kind}{seed} {response}"))
+    }
+}
+
+/// Returns the addresses that a replica has asked. They follow a row for its `any:` as a whole.
+fn replica_rows(seeds: &[(SeedName, SeedAnswer)]) -> Option<&[(SeedName, SeedAnswer)]> {
+    let ((first, _), rows) = seeds.split_first()?;
+    first.is_any().then_some(rows)
+}
+
+fn advice_to_replica((hosts, response): &(SeedName, SeedAnswer)) -> String {
+    match response {
+        SeedAnswer::Unresolved => format!("{hosts} {response}: check DNS, or correct --join"),
+        _ => format!("this replica has found no working cluster at {hosts}: its log says what it waits for"),
     }
 }
 
 /// Explains why a process has not joined although it was not rejected, and what to do.
 pub fn advice(seeds: &[(SeedName, SeedAnswer)]) -> String {
-    if let Some((seed, response)) = seeds.iter().find(|(_, response)| response.is_misfit()) {
-        return advice_on_mismatch(seed, response);
+    let replicas = replica_rows(seeds);
+    if let Some((seed, response)) =
+        replicas.unwrap_or(seeds).iter().find(|(_, response)| response.is_misfit())
+    {
+        let kind = if replicas.is_some() { "the process at" } else { "seed" };
+        return format!("{kind} {}", advice_on_mismatch(seed, response));
     }
     if let Some((seed, response)) = seeds.iter().find(|(_, response)| *response == SeedAnswer::TwoProcesses) {
         return format!(
@@ -57,7 +74,7 @@ pub fn advice(seeds: &[(SeedName, SeedAnswer)]) -> String {
     }
     let is_mine = |(_, response): &&(SeedName, SeedAnswer)| *response == SeedAnswer::ThisProcess;
     let mine: Vec<&str> = seeds.iter().filter(is_mine).map(|(seed, _)| seed.as_str()).collect();
-    if mine.len() > 1 {
+    if mine.len() > 1 && replicas.is_none() {
         return format!(
             "these seeds are all this member: {}; name each process once in --join",
             mine.join(", ")
@@ -71,6 +88,9 @@ pub fn advice(seeds: &[(SeedName, SeedAnswer)]) -> String {
         return format!(
             "the coordinator at {coordinator} did not let this member in: check that it runs and that the two reach each other"
         );
+    }
+    if replicas.is_some() {
+        return advice_to_replica(&seeds[0]);
     }
     let up = seeds.iter().filter(|(_, response)| response.is_from_process()).count();
     let needed = quorum::needed(seeds.len());
@@ -98,13 +118,16 @@ fn advice_on_mismatch(seed: &SeedName, response: &SeedAnswer) -> String {
     if let SeedAnswer::Misfit(misfit) = response
         && let Some(change) = misfit.network_advice()
     {
-        return format!("seed {seed} {response}: {change}");
+        return format!("{seed} {response}: {change}");
     }
     let change = match response {
         SeedAnswer::OtherCluster(name) => format!("start this member with the cluster name {name:?}"),
+        SeedAnswer::OtherSeeds(seeds) if *seeds == SeedList::placeholder().as_join() => {
+            return format!("{seed} is a replica: start this member with the same `--join any:HOST`");
+        }
         SeedAnswer::OtherSeeds(_) => {
             return format!(
-                "seed {seed} {response}: give both the same --join, and grow a running cluster with `gms seeds set` or `gms seeds add`; if that seed is \
+                "{seed} {response}: give both the same --join, and grow a running cluster with `gms seeds set` or `gms seeds add`; if that seed is \
                  off for good, restart this member"
             );
         }
@@ -115,7 +138,7 @@ fn advice_on_mismatch(seed: &SeedName, response: &SeedAnswer) -> String {
         SeedAnswer::Misfit(Misfit::Key) => String::from("give both the same key file (--key)"),
         _ => String::from("start this member with the transport of the others"),
     };
-    format!("seed {seed} {response}: {change}, or correct --join")
+    format!("{seed} {response}: {change}, or correct --join")
 }
 
 impl fmt::Display for StopReason {

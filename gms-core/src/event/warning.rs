@@ -273,7 +273,7 @@ pub struct SharedSeedName {
 
 impl SharedSeedName {
     pub(super) const ADVICE: &str = "list each seed in --join by a name or address of its own; add --seat only if all these \
-                                     addresses lead to this one process";
+                                     addresses lead to this one process; for identical replicas, use --join any:HOST";
 }
 
 impl fmt::Display for SharedSeedName {

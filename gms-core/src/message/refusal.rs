@@ -5,6 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::config::{MEMBERS_MAX, TimingConflict};
+use crate::seeds::SeedName;
 use crate::wire::{WireVersion, WireVersions};
 
 /// Why a join request was rejected.
@@ -40,7 +41,7 @@ pub enum JoinRefusal {
         cluster: String,
     },
     /// A live member has the joiner's seat: its entry in the seed list, and so its vote.
-    #[error("the seed {0} is another process that is running: start one process at each seed's name")]
+    #[error("{}", seat_taken(.0))]
     SeatTaken(String),
     /// The first 8 bytes of the joiner's id match a member's. The joiner retries with a new id.
     #[error("another member has the same short id")]
@@ -66,6 +67,13 @@ pub enum JoinRefusal {
         "too many members are joining at this moment, or the cluster has reached its limit of {MEMBERS_MAX} members"
     )]
     Busy,
+}
+
+fn seat_taken(seat: &str) -> String {
+    if SeedName::parse(seat).is_ok_and(|seat| seat.is_personal()) {
+        return "a running replica has the same vote, so its state directory was copied: give the copy an empty one".into();
+    }
+    format!("the seed {seat} is another process that is running: start one process at each seed's name")
 }
 
 impl JoinRefusal {

@@ -13,13 +13,14 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use crate::config::{Config, ConfigError, TimingOverrides};
+use crate::config::{self, Config, ConfigError, TimingOverrides};
 use crate::engine::Setup;
 use crate::member::{Endpoint, MemberId};
+use crate::membership::replicas::{ReplicaSetup, VOTERS_DEFAULT, VOTERS_MAX};
 use crate::model::token::Token;
 use crate::runtime::advertise::{self, Advertise};
 use crate::runtime::alarm;
-use crate::runtime::driver::Driver;
+use crate::runtime::driver::{Driver, random};
 use crate::runtime::errors::StartError;
 use crate::runtime::events::{CAPACITY_DEFAULT, EventStream};
 use crate::runtime::handle::Gms;
@@ -28,11 +29,14 @@ use crate::runtime::resolve::{self, LocalAddresses, Resolver};
 use crate::runtime::state_dir::{self, StateDir};
 use crate::runtime::token_file::TokenFile;
 use crate::runtime::trace::{TraceSink, Tracer};
+use crate::seeds::join::{Join, parse_join};
 use crate::seeds::{SeedList, SeedName};
 use crate::transport::Transport;
 
 /// How long to wait for the transport to close after the event loop has panicked.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The longest lag of trusted DNS. Each start of a cluster waits that long.
+const DNS_LAG_MAX: Duration = Duration::from_secs(3600);
 /// A placeholder for the member's address until the transport is known.
 const NOWHERE: Endpoint = Endpoint::single(SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1));
 
@@ -46,6 +50,8 @@ pub struct Builder {
     setup: Setup,
     seeds: Vec<String>,
     seat: Option<String>,
+    voters: Option<u8>,
+    trust_dns: Option<Duration>,
     member_timeout: Option<Duration>,
     /// The member timeout from the deprecated `profile` method. Any other setting overrides it.
     pub(super) preset: Option<Duration>,
@@ -72,6 +78,8 @@ impl Builder {
             setup: Setup::new(Config::new(cluster), NOWHERE),
             seeds: Vec::new(),
             seat: None,
+            voters: None,
+            trust_dns: None,
             member_timeout: None,
             preset: None,
             state_dir: None,
@@ -97,6 +105,10 @@ impl Builder {
     ///
     /// Give every member the same list, usually of three or five seeds. The cluster works while a
     /// majority of them does. Without seeds, this member starts a cluster of its own.
+    ///
+    /// With `any:` before the first entry, as in `any:web`, the member is a *replica*. The entries
+    /// then only lead to other replicas, and the cluster chooses its [voters](Self::voters). It
+    /// starts after [`Gms::bootstrap`], or by itself with [`trust_dns`](Self::trust_dns).
     pub fn join<S: Into<String>>(mut self, seeds: impl IntoIterator<Item = S>) -> Self {
         self.seeds.extend(seeds.into_iter().map(Into::into));
         self
@@ -105,6 +117,23 @@ impl Builder {
     /// Adds seeds like [`join`](Self::join), each as a [`SocketAddr`].
     pub fn join_addrs(self, seeds: impl IntoIterator<Item = SocketAddr>) -> Self {
         self.join(seeds.into_iter().map(|seed| seed.to_string()))
+    }
+
+    /// Sets how many voters a cluster of [replicas](Self::join) keeps: 1, 3, 5 or 7. Defaults to 3.
+    ///
+    /// The largest value among the members holds. With 0, this member never votes.
+    pub const fn voters(mut self, voters: u8) -> Self {
+        self.voters = Some(voters);
+        self
+    }
+
+    /// Lets [replicas](Self::join) start a cluster without [`Gms::bootstrap`]. Set it on all of them.
+    ///
+    /// You vouch that each DNS answer lists all replicas, as they were at most `lag` ago (up to an
+    /// hour). **If DNS omits a running majority that new replicas can't reach, two clusters act.**
+    pub const fn trust_dns(mut self, lag: Duration) -> Self {
+        self.trust_dns = Some(lag);
+        self
     }
 
     /// Sets how long a member may be silent before the others check it.
@@ -194,9 +223,13 @@ impl Builder {
         self.in_state_dir(state_dir::read).map(Option::flatten)
     }
 
-    fn in_state_dir<T>(&self, act: fn(&Path, &str) -> io::Result<T>) -> Result<Option<T>, StartError> {
+    fn in_state_dir<T>(
+        &self,
+        act: impl FnOnce(&Path, &str, bool) -> io::Result<T>,
+    ) -> Result<Option<T>, StartError> {
         let Some(dir) = &self.state_dir else { return Ok(None) };
-        let result = act(dir, &self.setup.config.cluster_name);
+        let is_replica = matches!(parse_join(&self.seeds), Ok(Join::Any(_)));
+        let result = act(dir, &self.setup.config.cluster_name, is_replica);
         result.map(Some).map_err(|error| StartError::StateDir { path: dir.display().to_string(), error })
     }
 
@@ -207,7 +240,7 @@ impl Builder {
     }
 
     /// Sets how long [`Gms::leave`] waits for the cluster to confirm. Defaults to the member
-    /// timeout.
+    /// timeout. A replica hands over its vote first, and gets up to three timeouts within 8 s.
     pub const fn leave_timeout(mut self, timeout: Duration) -> Self {
         self.setup.config.leave_timeout = Some(timeout);
         self
@@ -283,7 +316,7 @@ impl Builder {
     ///
     /// Returns the error for the first invalid setting.
     pub fn check(&self) -> Result<(), StartError> {
-        self.complete_setup()?.record(MemberId::from_bytes([0; 16])).map(drop).map_err(StartError::of)
+        self.complete_setup()?.0.record(MemberId::from_bytes([0; 16])).map(drop).map_err(StartError::of)
     }
 
     /// Starts the member on its own thread, and returns its handle and events.
@@ -356,8 +389,14 @@ impl Builder {
     }
 
     fn prepare(self, transport: Arc<dyn Transport>) -> Result<(Driver, Gms, EventStream), StartError> {
-        let mut setup = self.complete_setup()?;
-        let state_dir = self.in_state_dir(StateDir::open)?;
+        let (mut setup, hosts) = self.complete_setup()?;
+        let state_dir = self.in_state_dir(|dir, cluster, is_replica| {
+            let dir = StateDir::open(dir, cluster, is_replica)?;
+            if let Some(replica) = &mut setup.replica {
+                replica.seat = dir.seat_or(replica.seat.clone())?;
+            }
+            Ok(dir)
+        })?;
         setup.stored_seeds = state_dir.as_ref().and_then(|dir| dir.stored.clone());
         // The memo is the snapshot of the last cluster's timing, fencing token and job schedules.
         setup.stored_memo = state_dir.as_ref().and_then(|dir| dir.snapshot.clone());
@@ -365,11 +404,16 @@ impl Builder {
         let lookup = if self.prefers_ipv4 { resolve::ipv4_first_lookup() } else { resolve::system_lookup() };
         let bound = transport.endpoint();
         let seeds = setup.stored_seeds.as_ref().unwrap_or(&configured).names();
+        let seeds: Vec<_> = seeds.iter().filter(|seed| !seed.is_personal()).chain(&hosts).cloned().collect();
         // On a wildcard address, the member advertises the interface that leads to the seeds.
         let follows_routes = self.advertise.is_none() && bound.addr.ip().is_unspecified();
         let last_addresses = state_dir.as_ref().map(|dir| dir.last_addresses.clone());
         let last_of = |name: &SeedName| last_addresses.as_ref()?.of(name);
-        let found = if follows_routes { resolve::resolve_once(seeds, &lookup, last_of) } else { Vec::new() };
+        let mut found =
+            if follows_routes { resolve::resolve_once(&seeds, &lookup, last_of) } else { Vec::new() };
+        if found.is_empty() && !hosts.is_empty() {
+            found.extend(last_addresses.iter().flat_map(|last| last.other_voters()).map(|(_, addr)| addr));
+        }
         let network = if self.advertise.is_none() { self.network } else { None };
         let may_guess = follows_routes && network.is_none();
         let guess = if may_guess { advertise::guess(bound, seeds.len(), &found) } else { None };
@@ -395,23 +439,66 @@ impl Builder {
         driver.set_guessed(guess.is_some());
         (driver.network, driver.last_addresses) = (network, last_addresses);
         driver.priority.is_wanted = self.raises_seed_priority;
-        driver.state_writer =
-            state_dir.map(|dir| dir.start(&configured, gms.parts().1.clone())).transpose()?;
+        let (configured, queue) = (hosts.is_empty().then_some(&configured), gms.parts().1);
+        driver.state_writer = state_dir.map(|dir| dir.start(configured, queue.clone())).transpose()?;
+        if !hosts.is_empty() {
+            driver.look_for_replicas(hosts, self.prefers_ipv4, queue.clone());
+        }
         Ok((driver, gms, events))
     }
 
-    /// Parses and validates the settings. The result still has the placeholder address.
-    fn complete_setup(&self) -> Result<Setup, StartError> {
-        let names = self.seeds.iter().map(|seed| SeedName::parse(seed)).collect::<Result<Vec<_>, _>>()?;
-        let mut setup = self.setup.clone();
+    /// Parses and validates the settings. The result still has the placeholder address. Also returns
+    /// the hosts of `any:`.
+    fn complete_setup(&self) -> Result<(Setup, Vec<SeedName>), StartError> {
+        let (join, mut setup) = (parse_join(&self.seeds)?, self.setup.clone());
         let config = &mut setup.config;
-        config.seeds = SeedList::new(names)?;
-        config.seat = self.seat.as_deref().map(SeedName::parse).transpose()?;
+        config.seat = self.seat.as_deref().map(SeedName::parse_given).transpose()?;
         config.timing.member_timeout = self.member_timeout.or(config.timing.member_timeout).or(self.preset);
-        config.validate_for(setup.name.as_deref().unwrap_or_default(), setup.stores_seeds)?;
+        let hosts = match join {
+            Join::Seeds(_) if self.voters.is_some() => {
+                return Err(ConfigError::OnlyForReplicas("voters").into());
+            }
+            Join::Seeds(_) if self.trust_dns.is_some() => {
+                return Err(ConfigError::OnlyForReplicas("trust-dns").into());
+            }
+            Join::Seeds(seeds) => {
+                config.seeds = seeds;
+                config.validate_for(setup.name.as_deref().unwrap_or_default(), setup.stores_seeds)?;
+                Vec::new()
+            }
+            Join::Any(hosts) => {
+                Config { seat: None, ..config.clone() }.validate()?;
+                setup.replica = Some(self.replica_setup()?);
+                hosts
+            }
+        };
         if setup.durable_schedules && !setup.stores_seeds {
             return Err(ConfigError::NoStateDir.into());
         }
-        Ok(setup)
+        Ok((setup, hosts))
+    }
+
+    /// Validates the settings of a replica, and draws a seat.
+    fn replica_setup(&self) -> Result<ReplicaSetup, StartError> {
+        let voters = self.voters.unwrap_or(VOTERS_DEFAULT);
+        if voters > VOTERS_MAX || voters != 0 && voters % 2 != 1 {
+            return Err(ConfigError::Voters(voters).into());
+        }
+        // A fixed seed needs its seat until the cluster is converted, which takes a directory.
+        if self.seat.is_some() && self.state_dir.is_none() {
+            return Err(ConfigError::SeatOfReplica.into());
+        }
+        config::within(
+            "trust-dns",
+            self.trust_dns.unwrap_or_default(),
+            Duration::ZERO,
+            DNS_LAG_MAX,
+            config::plain,
+        )?;
+        Ok(ReplicaSetup {
+            seat: SeedName::personal(u64::from_le_bytes(random()?)),
+            voters,
+            trust_dns: self.trust_dns,
+        })
     }
 }

@@ -17,6 +17,7 @@
 mod addresses;
 mod family;
 mod loop_timer;
+mod replica;
 mod requests;
 
 use std::collections::BTreeMap;
@@ -96,6 +97,7 @@ pub(super) struct Driver {
     trace: Tracer,
     resolver: Resolver,
     addresses: Addresses,
+    replica: Option<replica::Replica>,
     requests: mpsc::UnboundedReceiver<Request>,
     requests_open: bool,
     watchdogs: Watchdogs,
@@ -177,6 +179,7 @@ impl Driver {
             trace,
             resolver,
             addresses: Addresses::new(now),
+            replica: None,
             requests,
             requests_open: true,
             watchdogs: Watchdogs::default(),
@@ -245,6 +248,7 @@ impl Driver {
         self.handle_completions(now);
         self.handle_requests(now);
         self.update_seed_addresses(now);
+        self.follow_listing(now);
         self.follow_addresses(now);
         self.check_watchdogs_and_rejoin(now);
         //= docs/protocol.md#fd-26
@@ -261,7 +265,7 @@ impl Driver {
             return Timestamp::ZERO;
         }
         let engine = self.engine.poll_timeout().unwrap_or(Timestamp::FAR_FUTURE);
-        engine.min(self.watchdogs.deadline()).min(self.addresses.deadline())
+        engine.min(self.watchdogs.deadline()).min(self.addresses.deadline()).min(self.listing_deadline())
     }
 
     /// Waits for work, at most until `until`. Returns `true` if it slept and the transport woke it.
@@ -461,6 +465,7 @@ impl Driver {
     /// sees its isolation before peers can act on it.
     //= docs/protocol.md#st-3
     fn publish(&mut self) {
+        self.publish_report();
         let state = self.engine.state();
         let view = if state == State::Excluded { None } else { self.engine.node().view() };
         let known = self.shared.published().view.clone();
@@ -600,6 +605,7 @@ impl Driver {
             }
             // Views in which only locks changed would flood the application's event buffer.
             Output::Event(event) if self.is_lock_traffic(&event) => {}
+            Output::Event(event) if self.replica.is_some() => self.announce_for_replica(now, event),
             Output::Event(event) => self.announce(now, event),
             Output::CommandDone { token, result } => self.respond_to_command(token, result),
             // Sending can't fail: the writer thread runs until this sender is dropped.
@@ -651,7 +657,10 @@ impl Driver {
         if !self.engine.is_running() || self.ended.is_some() {
             return;
         }
-        let reason = self.retry_if_moved(now, reason);
+        let mut reason = self.retry_if_moved(now, reason);
+        if let StopReason::JoinFailed(failure) = &mut reason {
+            self.add_summary(&mut failure.seeds);
+        }
         let failure = match &reason {
             StopReason::JoinFailed(failure) => Some(failure.to_string().replace("\n ", ";")),
             _ => None,
@@ -714,7 +723,7 @@ fn deliver((to, grant): (GrantSender, Grant)) {
 }
 
 /// Bytes of the system's randomness.
-fn random<const N: usize>() -> std::io::Result<[u8; N]> {
+pub(super) fn random<const N: usize>() -> std::io::Result<[u8; N]> {
     let mut bytes = [0; N];
     getrandom::fill(&mut bytes).map_err(std::io::Error::other)?;
     Ok(bytes)

@@ -1,20 +1,69 @@
 //! Changes the seeds (the voting members) of a running cluster, one safe step at a time.
 //!
 //! This part resolves the new seeds' names off the event loop. The engine chooses the step.
+//! Replicas change their voters by themselves, and need an operator only to start a cluster.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use tokio::sync::oneshot;
 
 use crate::engine::SeedsError;
+use crate::membership::replicas::report::{BootstrapProgress, ReplicaReport};
 use crate::membership::seed_plan::Target;
+use crate::runtime::alarm;
 use crate::runtime::handle::Gms;
 use crate::runtime::request::Request;
 use crate::runtime::resolve;
-use crate::seeds::SeedProgress;
-use crate::seeds::{SeedList, SeedName};
+use crate::seeds::{BootstrapError, Bootstrapped, SeedList, SeedName, SeedProgress};
+
+/// How often a bootstrap asks for its result, which also keeps it from lapsing.
+const BOOTSTRAP_POLL: Duration = Duration::from_millis(100);
 
 impl Gms {
+    /// Starts a cluster of [replicas](crate::Builder::join), unless one works. Call it at one
+    /// replica: for the first start, or after most voters are permanently lost.
+    ///
+    /// **You vouch that all replicas which this one can't reach are permanently off.** If they run
+    /// behind a partition, there will be two clusters. So leave the decision to an operator, and
+    /// don't call this at every start. It takes a few member timeouts.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use gms_core::{Gms, Transport};
+    /// # async fn run(transport: impl Transport) -> Result<(), Box<dyn std::error::Error>> {
+    /// let (gms, _events) = Gms::builder("shop").join(["any:web"]).start(transport).await?;
+    /// if std::env::args().any(|arg| arg == "--bootstrap") {
+    ///     gms.bootstrap().await?;
+    /// }
+    /// gms.joined().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// Fails for the reasons in [`BootstrapError`], at the latest after 12 member timeouts and 3 s.
+    ///
+    /// # Cancel safety
+    ///
+    /// If you drop the future, the member may still start a cluster within 3 s.
+    //= docs/protocol.md#rp-10
+    pub async fn bootstrap(&self) -> Result<Bootstrapped, BootstrapError> {
+        loop {
+            match self.parts().1.request(Request::Bootstrap).await.map_err(|_| BootstrapError::Stopped)?? {
+                BootstrapProgress::Waiting(_) => alarm::sleep(BOOTSTRAP_POLL).await,
+                BootstrapProgress::Works => return Ok(Bootstrapped { is_new: false, silent: Vec::new() }),
+                BootstrapProgress::Founded { silent } => return Ok(Bootstrapped { is_new: true, silent }),
+            }
+        }
+    }
+
+    pub(crate) fn replica_report(&self) -> Option<ReplicaReport> {
+        self.parts().0.replica_report.load().as_deref().cloned()
+    }
+
     /// Takes the next safe step towards this seed list. Repeat it until it returns
     /// [`SeedProgress::Done`].
     ///
@@ -43,7 +92,9 @@ impl Gms {
         confirmed: &[SeedName],
     ) -> Result<SeedProgress, SeedsError> {
         let view = self.view();
-        let is_new = |name: &&SeedName| view.as_ref().is_some_and(|view| view.seeds().seat(name).is_none());
+        let is_new = |name: &&SeedName| {
+            !name.is_personal() && view.as_ref().is_some_and(|view| view.seeds().seat(name).is_none())
+        };
         let lookups: Vec<_> =
             seeds.names().iter().filter(is_new).map(|name| (name, look_up(name.clone()))).collect();
         let mut addresses = Vec::new();

@@ -11,13 +11,14 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::watch;
 
 use crate::clock;
 use crate::event::{Lease, State, StopReason};
 use crate::facts::seat_clocks::owners_time;
 use crate::member::{Member, MemberId};
+use crate::membership::replicas::report::ReplicaReport;
 use crate::model::token::Token;
 use crate::roles::{names_max, overlaps};
 use crate::runtime::alarm;
@@ -86,6 +87,7 @@ pub(super) struct Shared {
     /// stops.
     views: watch::Receiver<Option<Arc<View>>>,
     pub(super) members: watch::Receiver<MemberList>,
+    pub(super) replica_report: ArcSwapOption<ReplicaReport>,
     names: Mutex<Names>,
     pub(super) counters: Counters,
     pub(super) kill_timer: KillTimer,
@@ -115,6 +117,7 @@ impl Shared {
             changes: watch::Sender::new(()),
             views,
             members,
+            replica_report: ArcSwapOption::empty(),
             names: Mutex::default(),
             counters: Counters::default(),
             kill_timer: KillTimer::default(),

@@ -9,6 +9,7 @@ use crate::engine::shutdown::Shutdown;
 use crate::event::StopReason;
 use crate::runtime::alarm;
 use crate::runtime::handle::Gms;
+use crate::runtime::request::Request;
 
 impl Gms {
     /// Asks this member's jobs to stop, waits for them for at most `grace`, and then
@@ -19,7 +20,7 @@ impl Gms {
     ///
     /// Any number of members may call this together. A seed whose vote the cluster needs also waits
     /// for the jobs of others that shut down. It gives them a quarter of the member timeout to
-    /// start doing so.
+    /// start doing so. A replica hands over its vote meanwhile.
     ///
     /// # Cancel safety
     ///
@@ -39,6 +40,8 @@ impl Gms {
     /// The wait of [`Self::shut_down`], without its limits.
     #[doc(hidden)]
     pub async fn drain_and_wait(&self) {
+        //= docs/protocol.md#rp-8
+        self.parts().1.send(Request::Retire);
         let (Ok(()), Some(view)) = (self.drain().await, self.view()) else { return };
         let (shutdown, mut views) = (Shutdown::new(clock::now(), self.me().id, &view), self.watch_view());
         loop {

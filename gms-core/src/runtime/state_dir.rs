@@ -5,6 +5,7 @@
 //! - A snapshot ([`Memo`]) of timing, fencing token and job schedules, for the next cluster to
 //!   inherit.
 //! - The last addresses of the seeds' names, for a restart while DNS is silent.
+//! - The personal seat (vote) of a replica.
 //!
 //! A file lock keeps other members out. A separate thread writes, retries after failures, and
 //! reports each result to the member's event loop (the driver).
@@ -14,6 +15,7 @@
 
 mod addresses;
 mod format;
+mod seat;
 mod snapshot_files;
 
 use std::fs::{self, File, TryLockError};
@@ -27,7 +29,7 @@ use crate::io::Update;
 use crate::memo::Memo;
 use crate::runtime::durable;
 use crate::runtime::request::{Request, RequestQueue};
-use crate::seeds::SeedList;
+use crate::seeds::{SeedList, SeedName};
 
 pub(super) use addresses::LastAddresses;
 use snapshot_files::SnapshotFiles;
@@ -76,7 +78,7 @@ pub(super) struct StateDir {
 
 impl StateDir {
     /// Creates the directory if it is missing, locks it and reads it.
-    pub(super) fn open(dir: &Path, cluster: &str) -> io::Result<Self> {
+    pub(super) fn open(dir: &Path, cluster: &str, is_replica: bool) -> io::Result<Self> {
         // The application may change its working directory.
         let dir = std::path::absolute(dir)?;
         let missing: Vec<&Path> = dir.ancestors().take_while(|folder| !folder.exists()).collect();
@@ -97,7 +99,10 @@ impl StateDir {
             }
             own => (Some(own?), old),
         };
-        let stored = read(&dir, cluster)?;
+        let stored = read(&dir, cluster, is_replica)?;
+        if stored.is_none() {
+            seat::forget(&dir)?;
+        }
         let (snapshot_files, mut snapshot) = SnapshotFiles::open(&dir, cluster);
         let format = read_format(&dir.join(FORMAT_FILE));
         //= docs/protocol.md#sc-9
@@ -120,14 +125,22 @@ impl StateDir {
         })
     }
 
+    /// Returns a replica's stored seat. If there is none, it stores `new`.
+    pub(super) fn seat_or(&self, new: SeedName) -> io::Result<SeedName> {
+        let is_expected = self.stored.as_ref().is_some_and(SeedList::has_personal_seat);
+        seat::read_or_store(&self.file.with_file_name(seat::FILE), new, is_expected)
+    }
+
     /// Starts the thread that writes. It reports each result to the driver, and ends with the
-    /// sender.
+    /// sender. A replica has no `configured` list.
     pub(super) fn start(
         self,
-        configured: &SeedList,
+        configured: Option<&SeedList>,
         driver: RequestQueue,
     ) -> io::Result<mpsc::Sender<Write>> {
-        if let Some(seeds) = self.stored.as_ref().filter(|stored| !stored.has_names_of(configured)) {
+        if let Some(seeds) =
+            self.stored.as_ref().filter(|stored| configured.is_some_and(|it| !stored.has_names_of(it)))
+        {
             tracing::warn!(target: "gms::stored_seeds", %seeds, file = %self.file.display(), "the stored seeds win: in case the file is lost, set --join to what `gms seeds` shows on a working member");
         }
         let (writer, writes) = mpsc::channel();
@@ -223,16 +236,25 @@ fn lock(path: &Path) -> io::Result<File> {
 }
 
 /// Reads the seed list in `dir`, if there is one.
-pub(super) fn read(dir: &Path, cluster: &str) -> io::Result<Option<SeedList>> {
+pub(super) fn read(dir: &Path, cluster: &str, is_replica: bool) -> io::Result<Option<SeedList>> {
     let why = match gms_text::read_plain(&dir.join(SEEDS_FILE), gms_text::limits::STATE) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         Err(error) if error.kind() == ErrorKind::NotADirectory => return Err(error.kind().into()),
         Err(error) => format!("can't be read ({error})"),
         Ok(text) => match format::parse(&text, cluster) {
+            Ok(list) if list.has_personal_seat() && !is_replica => {
+                return Err(io::Error::other(
+                    "it belongs to a replica: start with `--join any:HOST`; to go back to fixed seeds, then run `gms seeds set A,B,C`",
+                ));
+            }
             Ok(list) => return Ok(Some(list)),
             Err(fault) => fault.to_string(),
         },
     };
-    let remedy = "to start without it, set --join to the cluster's current seeds and then delete it";
+    let remedy = if is_replica {
+        "to start as a new replica, delete it"
+    } else {
+        "to start without it, set --join to the cluster's current seeds and then delete it"
+    };
     Err(io::Error::new(ErrorKind::InvalidData, format!("its file `{SEEDS_FILE}` {why}; {remedy}")))
 }

@@ -141,7 +141,9 @@ impl Warnings {
 /// Whether a process with one seed list can join a cluster with the other. One list may have one
 /// extra entry. Two lists of a single seed always pass, because they may name the same host.
 fn fits(one: &SeedList, other: &SeedList) -> bool {
-    one.is_near(other) || one.len() == 1 && other.len() == 1
+    // A replica joins whatever the list, and only a replica can follow personal seats.
+    one.has_personal_seat()
+        || !other.has_personal_seat() && (one.is_near(other) || one.len() == 1 && other.len() == 1)
 }
 
 /// Finds roles whose names differ only in spaces or invisible characters.

@@ -4,6 +4,7 @@
 //! Recovery instead drops seeds without a vote, after a majority of them is permanently lost.
 
 use std::fmt;
+use std::net::SocketAddr;
 
 use crate::model::identity::MemberId;
 
@@ -138,4 +139,41 @@ pub enum RecoveryRefusal {
     /// The cluster chooses its voters itself.
     #[error("replicas have no fixed seeds: if most voters are permanently lost, use `gms bootstrap`")]
     Automatic,
+}
+
+/// The result of [`Gms::bootstrap`](crate::Gms::bootstrap).
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Bootstrapped {
+    /// Whether this call started the cluster. Otherwise one works already.
+    pub is_new: bool,
+    /// The known addresses at which no replica answered. The new cluster started without them.
+    pub silent: Vec<SocketAddr>,
+}
+
+/// Why a bootstrap started no cluster.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum BootstrapError {
+    /// The cluster has fixed seeds.
+    #[error(
+        "only replicas with `--join any:HOST` need a bootstrap. Fixed seeds start by themselves; if most of them \
+         are permanently lost, use `gms recover`"
+    )]
+    FixedSeeds,
+    /// This member never votes.
+    #[error("this member has --voters 0, so it can't start a cluster: run this at another replica")]
+    NoVote,
+    /// A cluster worked when the request came, and is now out of reach.
+    #[error(
+        "a cluster worked a moment ago, and may only be cut off: see `gms status`, and repeat this if its voters \
+         are permanently gone"
+    )]
+    JustLost,
+    /// The bootstrap waited in vain, for the given reason.
+    #[error("no cluster was started: {0}")]
+    Blocked(String),
+    /// The member is leaving, or has stopped.
+    #[error("the member is stopping")]
+    Stopped,
 }

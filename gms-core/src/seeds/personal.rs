@@ -22,6 +22,11 @@ impl SeedName {
         Self(format!("{:016x}{SUFFIX}", 0))
     }
 
+    /// Returns how a report names this seat: a personal one by the member that holds it.
+    pub(crate) fn shown(&self, holder: Option<&str>) -> Self {
+        if self.is_personal() { Self(holder.unwrap_or("a lost voter").to_owned()) } else { self.clone() }
+    }
+
     pub(crate) fn is_personal(&self) -> bool {
         self.0
             .strip_suffix(SUFFIX)

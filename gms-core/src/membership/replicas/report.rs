@@ -6,6 +6,8 @@
 use std::fmt;
 use std::net::SocketAddr;
 
+pub use crate::seeds::BootstrapError;
+
 /// How many addresses a sentence names.
 const NAMED_MAX: usize = 8;
 
@@ -105,31 +107,4 @@ pub enum BootstrapProgress {
         /// The known addresses at which no replica answered.
         silent: Vec<SocketAddr>,
     },
-}
-
-/// Why a bootstrap started no cluster.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum BootstrapError {
-    /// The cluster has fixed seeds.
-    #[error(
-        "only replicas with `--join any:HOST` need a bootstrap. Fixed seeds start by themselves; if most of them \
-         are permanently lost, use `gms recover`"
-    )]
-    FixedSeeds,
-    /// This member never votes.
-    #[error("this member has --voters 0, so it can't start a cluster: run this at another replica")]
-    NoVote,
-    /// A cluster worked when the request came, and is now out of reach.
-    #[error(
-        "a cluster worked a moment ago, and may only be cut off: see `gms status`, and repeat this if its voters \
-         are permanently gone"
-    )]
-    JustLost,
-    /// The bootstrap waited in vain, for the given reason.
-    #[error("no cluster was started: {0}")]
-    Blocked(String),
-    /// The member is leaving, or has stopped.
-    #[error("the member is stopping")]
-    Stopped,
 }

@@ -126,6 +126,7 @@ impl Driver {
             return None;
         }
         let names = if self.engine.makes_own_list() { 0 } else { self.engine.node().seeds().len() };
+        let names = self.replica.as_ref().map_or(names, |it| it.lister.names().len());
         advertise::guess(self.transport.endpoint(), names, &self.seed_addresses()?)
     }
 
@@ -162,7 +163,7 @@ impl Driver {
     fn use_last_addresses(&mut self, now: Timestamp) {
         let Some(last) = &self.last_addresses else { return };
         let mut last = last.usable_at(self.engine.setup().endpoint.addr);
-        last.retain(|(name, _)| self.resolver.all_of(name).is_empty());
+        last.retain(|(name, _)| !name.is_personal() && self.resolver.all_of(name).is_empty());
         if last.is_empty() {
             return;
         }
@@ -281,11 +282,14 @@ impl Driver {
             let is_only_seed = names.iter().all(|name| name.address() == Some(self.me.endpoint.addr));
             return is_only_seed.then(Vec::new);
         }
-        let addresses_of = |name| match self.resolver.all_of(name) {
+        let listed = self.listed_sample();
+        let addresses_of = |name: &SeedName| match self.resolver.all_of(name) {
+            _ if name.is_personal() && !listed.is_empty() => Vec::new(),
             all if all.is_empty() => self.last_addresses.iter().filter_map(|last| last.of(name)).collect(),
             all => all,
         };
-        let known: Vec<SocketAddr> = names.iter().flat_map(addresses_of).collect();
+        let known: Vec<SocketAddr> =
+            names.iter().flat_map(addresses_of).chain(listed.iter().copied()).collect();
         (!known.is_empty()).then_some(known)
     }
 
@@ -316,16 +320,15 @@ impl Driver {
 
     fn warn_of_other_family(&mut self) {
         let bound = self.transport.endpoint().addr;
-        let is_out_of_reach = |name: &&SeedName| {
-            let all = self.resolver.all_of(name);
-            let fits =
-                |addr: &SocketAddr| addr.ip().is_loopback() || advertise::speaks(bound.ip(), addr.ip());
-            !all.is_empty() && !all.iter().any(fits)
-        };
-        if let Some(name) = self.engine.node().seeds().names().iter().find(is_out_of_reach) {
+        let fits = |addr: &SocketAddr| addr.ip().is_loopback() || advertise::speaks(bound.ip(), addr.ip());
+        let seeds =
+            self.engine.node().seeds().names().iter().map(|name| ("seed", name, self.resolver.all_of(name)));
+        let listed = self.replica.iter().map(|it| ("--join", &it.hosts, it.lister.addresses()));
+        let out_of_reach = seeds.chain(listed).find(|(.., all)| !all.is_empty() && !all.iter().any(fits));
+        if let Some((kind, name, _)) = out_of_reach {
             let (family, port) = (if bound.is_ipv4() { "IPv6" } else { "IPv4" }, bound.port());
             self.addresses.warn(format!(
-                "seed {name} has only {family}, and this member listens on {bound}: bind it to [::]:{port}"
+                "{kind} {name} has only {family}, and this member listens on {bound}: bind it to [::]:{port}"
             ));
         }
     }
@@ -348,9 +351,13 @@ impl Driver {
         let found = self.resolver.addresses();
         if let (Some(last), Some(writer)) = (&mut self.last_addresses, &self.state_writer)
             && self.engine.is_running()
-            && last.update(&names, &found, self.engine.setup().endpoint.addr)
         {
-            drop(writer.send(Write::Addresses(last.clone())));
+            let (own, view) = (self.engine.setup().endpoint.addr, self.engine.node().view());
+            let has_new_voters =
+                self.replica.is_some() && view.is_some_and(|view| last.set_voters(view, own));
+            if last.update(&names, &found, own) || has_new_voters {
+                drop(writer.send(Write::Addresses(last.clone())));
+            }
         }
         let mut shared = self.resolver.shared_names();
         shared.retain(|shared| self.engine.node().seeds().seat(&shared.seed).is_some());

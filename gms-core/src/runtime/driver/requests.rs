@@ -54,6 +54,8 @@ impl Driver {
             }
             Request::StepSeeds { target, reply } => reply.send(self.engine.step_seeds(now, target)),
             Request::Recover { lost, reply } => reply.send(self.engine.recover(now, lost)),
+            Request::Bootstrap(reply) => reply.send(self.engine.bootstrap(now)),
+            Request::Retire => self.engine.retire(),
             Request::MoveRole { role, to, reply } => reply.send(self.engine.move_role(now, role, to)),
             Request::Update(update) => self.update(now, update),
             Request::ForgetStandbys { role, reply } => reply.send(self.engine.forget_standbys(role)),

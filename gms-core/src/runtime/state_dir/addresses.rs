@@ -1,13 +1,15 @@
 //! The addresses that the seeds' names had last, so that a member can restart while DNS is silent.
 //!
 //! Each line of the file has a name and its address, and ends in `self` if that was the member's
-//! own. The addresses are only hints, so a damaged line is skipped.
+//! own. The addresses are only hints, so a damaged line is skipped. A replica has a line for each
+//! voter of its last view, under the name of its personal seat.
 
 use std::fmt;
 use std::net::SocketAddr;
 
 use crate::model::small_map::SmallMap;
 use crate::seeds::SeedName;
+use crate::view::View;
 
 /// The last address of each name, and whether it was this member's.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -32,9 +34,30 @@ impl LastAddresses {
         own: SocketAddr,
     ) -> bool {
         let before = self.clone();
-        self.0.retain(|name, _| names.contains(name));
+        self.0.retain(|name, _| name.is_personal() || names.contains(name));
         self.0.extend(found.iter().map(|(name, addr)| (name.clone(), (*addr, *addr == own))));
         *self != before
+    }
+
+    /// Records where the personal seats of `view` are, and forgets all others. Returns whether
+    /// anything has changed.
+    pub(in crate::runtime) fn set_voters(&mut self, view: &View, own: SocketAddr) -> bool {
+        let before = self.clone();
+        self.0.retain(|name, _| !name.is_personal() || view.seeds().seat(name).is_some());
+        for (seat, holder) in view.seeds().names().iter().zip(view.holders()) {
+            if seat.is_personal()
+                && let Some(holder) = holder
+            {
+                self.0.insert(seat.clone(), (holder.endpoint.addr, holder.endpoint.addr == own));
+            }
+        }
+        *self != before
+    }
+
+    /// Where the personal seats of other replicas were.
+    pub(in crate::runtime) fn other_voters(&self) -> Vec<(SeedName, SocketAddr)> {
+        let others = self.0.iter().filter(|(name, (_, was_own))| name.is_personal() && !was_own);
+        others.map(|(name, (addr, _))| (name.clone(), *addr)).collect()
     }
 
     /// The last address of this seed.

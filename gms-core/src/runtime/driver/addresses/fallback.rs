@@ -96,7 +96,9 @@ impl Driver {
         }
         // An IP address in the seed list means the same to all hosts, but a name may not.
         let own = self.engine.setup().endpoint.addr;
-        let is_literal = self.engine.node().seeds().names().iter().any(|name| name.address() == Some(own));
+        let hosts = self.replica.iter().flat_map(|it| it.lister.names());
+        let is_literal =
+            self.engine.node().seeds().names().iter().chain(hosts).any(|name| name.address() == Some(own));
         let is_first = self.addresses.choice == Choice::Listed;
         let is_wrong = is_blocked && !is_literal && is_first || self.addresses.fallback.is_unreachable;
         if is_wrong && admitted != Admitted::OnlyOwn {

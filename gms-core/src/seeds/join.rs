@@ -1,0 +1,88 @@
+//! Parses `--join`, which names either fixed seeds or the hosts at which to look for replicas.
+//!
+//! The prefix `any:` on the first entry chooses replicas. The hard case is `any:7790`, which has
+//! always meant a seed on the host `any`, and still does.
+
+use super::{SeedError, SeedList, SeedName};
+
+const PREFIX: &str = "any:";
+/// One for each member of the largest cluster.
+const HOSTS_MAX: usize = 1024;
+
+/// What `--join` names.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Join {
+    /// The voters. The list is empty for a member that starts a cluster of its own.
+    Seeds(SeedList),
+    /// Hosts that lead to replicas, sorted. There is at least one.
+    Any(Vec<SeedName>),
+}
+
+/// Parses the entries of `--join`.
+pub fn parse_join(entries: &[impl AsRef<str>]) -> Result<Join, SeedError> {
+    let entries = || entries.iter().map(AsRef::as_ref);
+    match entries().enumerate().find(|(_, entry)| after_prefix(entry).is_some()) {
+        None => {
+            let names = entries().map(SeedName::parse_given).collect::<Result<Vec<_>, _>>()?;
+            SeedList::new(names).map(Join::Seeds)
+        }
+        Some((0, _)) => {
+            let parse = |entry| match after_prefix(entry) {
+                Some("") => Err(SeedError::NoHost),
+                host => SeedName::parse_given(host.unwrap_or(entry)),
+            };
+            let hosts = entries().flat_map(|entry| entry.split(','));
+            let mut hosts = hosts.map(parse).collect::<Result<Vec<_>, _>>()?;
+            hosts.sort_unstable();
+            hosts.dedup();
+            if hosts.len() > HOSTS_MAX {
+                Err(SeedError::TooManyHosts(hosts.len()))
+            } else {
+                Ok(Join::Any(hosts))
+            }
+        }
+        Some((_, late)) => Err(SeedError::LatePrefix(late.into())),
+    }
+}
+
+fn after_prefix(entry: &str) -> Option<&str> {
+    let (prefix, rest) = entry.trim().split_at_checked(PREFIX.len())?;
+    let is_port = rest.parse::<u64>().is_ok();
+    (prefix.eq_ignore_ascii_case(PREFIX) && !is_port).then_some(rest)
+}
+
+impl SeedName {
+    /// Parses a name from the settings, where a personal seat has no place.
+    pub(crate) fn parse_given(text: &str) -> Result<Self, SeedError> {
+        let name = Self::parse(text)?;
+        let why = "is the internal name of a replica's vote, and leads to no host";
+        if name.is_personal() { Err(SeedError::Malformed { seed: text.into(), why }) } else { Ok(name) }
+    }
+
+    /// Returns what stands for all of `any:` in a report. No seed can have such a name.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn any_of(hosts: &[Self]) -> Self {
+        Self(format!("{PREFIX}{}{}", hosts[0], if hosts.len() > 1 { ",…" } else { "" }))
+    }
+
+    pub(crate) fn is_any(&self) -> bool {
+        after_prefix(&self.0).is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::name;
+
+    #[test]
+    fn the_first_prefix_covers_all_hosts() {
+        for entries in [&["any:a", "b:1"][..], &["any:b:1", "any:a", "a"], &[" ANY:a, b:1"]] {
+            assert_eq!(parse_join(entries), Ok(Join::Any(vec![name("a"), name("b:1")])));
+        }
+        assert_eq!(parse_join(&["any:7790"]), SeedList::new([name("any")]).map(Join::Seeds));
+        let many: Vec<_> = (0..=HOSTS_MAX).map(|n| format!("any:h{n}")).collect();
+        assert!(parse_join(&many[1..]).is_ok());
+        assert_eq!(parse_join(&many), Err(SeedError::TooManyHosts(1025)));
+    }
+}
