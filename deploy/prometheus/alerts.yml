@@ -101,7 +101,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: No member of {{ with $labels.cluster }}cluster {{ . }}{{ else }}any cluster{{ end }} answers
-          description: Start the seeds. If they are running, check that Prometheus can reach their --http address.
+          description: Start the seeds or replicas. If they are running, check that Prometheus can reach their --http address.
 
       - alert: GmsNoMajority
         expr: max by (cluster) (gms_ready) == 0
@@ -109,7 +109,15 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: No member of cluster {{ $labels.cluster }} may act
-          description: A majority of the seeds is missing. Run `gms status` on a seed that is up, and start the others.
+          description: Most seeds or voters are missing. Run `gms status` on a member that is up, and follow the advice.
+
+      - alert: GmsSecondCluster
+        expr: max by (cluster) (gms_problems{code="second_cluster"}) > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: Two clusters are called {{ $labels.cluster }}, so jobs may run twice
+          description: Run `gms status`, and stop all replicas of one cluster.
 
       - alert: GmsDegraded
         # Longer than the reboot of a host.
@@ -135,7 +143,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The next seed that fails stops cluster {{ $labels.cluster }}
-          description: Start or repair the seeds that `gms status` names.
+          description: Start or repair the seeds that `gms status` names, or start more replicas.
 
       - alert: GmsViewsDiffer
         # Schedules and locks make new views between the scrapes of two members, so compare with the past.

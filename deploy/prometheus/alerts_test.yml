@@ -27,14 +27,14 @@ tests:
           - exp_labels: { cluster: orders, severity: critical }
             exp_annotations:
               summary: No member of cluster orders may act
-              description: A majority of the seeds is missing. Run `gms status` on a seed that is up, and start the others.
+              description: Most seeds or voters are missing. Run `gms status` on a member that is up, and follow the advice.
       - alertname: GmsNoSpareSeed
         eval_time: 6m
         exp_alerts:
           - exp_labels: { cluster: orders, severity: warning }
             exp_annotations:
               summary: The next seed that fails stops cluster orders
-              description: Start or repair the seeds that `gms status` names.
+              description: Start or repair the seeds that `gms status` names, or start more replicas.
       - alertname: GmsViewsDiffer
         eval_time: 6m
         exp_alerts: []
@@ -60,14 +60,14 @@ tests:
           - exp_labels: { cluster: orders, severity: critical }
             exp_annotations:
               summary: No member of cluster orders answers
-              description: Start the seeds. If they are running, check that Prometheus can reach their --http address.
+              description: Start the seeds or replicas. If they are running, check that Prometheus can reach their --http address.
       - alertname: GmsClusterDown
         eval_time: 70m
         exp_alerts:
           - exp_labels: { cluster: orders, severity: critical }
             exp_annotations:
               summary: No member of cluster orders answers
-              description: Start the seeds. If they are running, check that Prometheus can reach their --http address.
+              description: Start the seeds or replicas. If they are running, check that Prometheus can reach their --http address.
 
   - name: one of two clusters is no longer discovered
     interval: 10s
@@ -83,7 +83,7 @@ tests:
           - exp_labels: { cluster: orders, severity: critical }
             exp_annotations:
               summary: No member of cluster orders answers
-              description: Start the seeds. If they are running, check that Prometheus can reach their --http address.
+              description: Start the seeds or replicas. If they are running, check that Prometheus can reach their --http address.
 
   - name: Prometheus starts while all members are dead
     interval: 10s
@@ -95,7 +95,7 @@ tests:
           - exp_labels: { severity: critical }
             exp_annotations:
               summary: No member of any cluster answers
-              description: Start the seeds. If they are running, check that Prometheus can reach their --http address.
+              description: Start the seeds or replicas. If they are running, check that Prometheus can reach their --http address.
 
   - name: a takeover is quiet, but a lost job is not
     interval: 10s
@@ -274,7 +274,7 @@ tests:
           - exp_labels: { cluster: orders, severity: warning }
             exp_annotations:
               summary: The next seed that fails stops cluster orders
-              description: Start or repair the seeds that `gms status` names.
+              description: Start or repair the seeds that `gms status` names, or start more replicas.
       - { alertname: GmsDegraded, eval_time: 14m, exp_alerts: [] }
       - { alertname: GmsNoSpareSeed, eval_time: 14m, exp_alerts: [] }
 
@@ -317,4 +317,24 @@ tests:
           - exp_labels: { cluster: orders, severity: critical }
             exp_annotations:
               summary: No member of cluster orders may act
-              description: A majority of the seeds is missing. Run `gms status` on a seed that is up, and start the others.
+              description: Most seeds or voters are missing. Run `gms status` on a member that is up, and follow the advice.
+
+  - name: a replaced replica is quiet, but a second cluster is not
+    interval: 10s
+    input_series:
+      - series: 'gms_ready{cluster="orders",member="a"}'
+        values: 1x6 stale
+      - series: 'gms_ready{cluster="orders",member="b"}'
+        values: 0x3 1x60
+      - series: 'gms_problems{cluster="orders",member="b",code="second_cluster"}'
+        values: 0x30 1x30
+    alert_rule_test:
+      - { alertname: GmsClusterDown, eval_time: 4m, exp_alerts: [] }
+      - { alertname: GmsSecondCluster, eval_time: 4m, exp_alerts: [] }
+      - alertname: GmsSecondCluster
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { cluster: orders, severity: critical }
+            exp_annotations:
+              summary: Two clusters are called orders, so jobs may run twice
+              description: Run `gms status`, and stop all replicas of one cluster.

@@ -10,6 +10,7 @@ mod health;
 mod jobs;
 mod names;
 mod removals;
+mod replicas;
 mod replies;
 mod status;
 mod survey;

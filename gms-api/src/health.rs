@@ -4,6 +4,7 @@
 
 pub(crate) mod cluster;
 pub(crate) mod codes;
+pub(crate) mod replicas;
 pub(crate) mod timeout;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::values::{Millis, Unknown, words};
-use crate::{CRONTAB_PREFIX, History, Quorum, RoleState, Roles, Seeds, State, View, Warning, groups};
+use crate::{CRONTAB_PREFIX, History, Quorum, RoleState, Roles, Seeds, State, View, Voters, Warning, groups};
 use timeout::TimeoutAdvice;
 
 /// Jobs that one problem names.
@@ -62,6 +63,9 @@ pub struct Health {
     pub draining: Vec<String>,
     /// How many seeds are in contact, and how many hosts may fail.
     pub quorum: Quorum,
+    /// Who votes. Only with `--join any:`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub voters: Option<Voters>,
     /// The member that answers.
     pub asked: String,
     /// Where it stands.
@@ -102,6 +106,9 @@ pub struct Outage {
     pub moves: Vec<String>,
     /// Whether the member that answers is out of contact, and so can't tell.
     pub stale: bool,
+    /// Who votes. Only with `--join any:`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub voters: Option<Voters>,
     /// The members and links that the answer does not rely on, and what could not be checked.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<Warning>,
@@ -111,21 +118,31 @@ impl Health {
     /// Judges by the answers to `/v1/view`, `/v1/seeds`, `/v1/roles` and `/v1/history`, at this Unix time.
     #[doc(hidden)]
     pub fn of(view: &View, seeds: &Seeds, roles: &Roles, history: &History, now_ms: u64) -> Self {
-        let mut problems = Vec::new();
+        let (mut problems, mut notes) = (Vec::new(), view.notes.clone());
         let is_stuck = cluster::standing(view, &mut problems);
         let is_new = view.state == State::Resting;
         // A missing seed threatens all jobs, so it comes first.
-        cluster::missing_seeds(view, seeds, history, is_stuck, &mut problems);
+        match &view.voters {
+            None => cluster::missing_seeds(view, seeds, history, is_stuck, &mut problems),
+            Some(_) if is_stuck => replicas::reword_standing(view, seeds, &mut problems),
+            Some(voters) => problems.extend(replicas::missing_voters(view, voters, seeds)),
+        }
         if !is_new {
             problems.extend(job_problems(roles));
         }
         cluster::missing_members(view, history, now_ms, &mut problems);
         cluster::members(view, seeds, &mut problems);
         problems.extend(view.warnings.iter().flatten().cloned());
+        if let Some(voters) = &view.voters {
+            // The replacement of a lone replica is its standby for a moment.
+            let is_alone = voters.wanted == 1 && view.members.len() == 1;
+            problems.retain(|it| !(is_alone && it.kind == "standby_lost"));
+            notes.extend(replicas::failed_members(view, history, now_ms));
+        }
         let passes = |problem: &Warning| match problem.kind.as_str() {
             "cluster_starting" | "job_starting" => true,
             // A majority founds the cluster, so its other seeds may still be on their way.
-            "seed_missing" => is_new,
+            "seed_missing" | "too_few_voters" => is_new,
             _ => false,
         };
         let (health, exit_code) = match &problems[..] {
@@ -144,7 +161,7 @@ impl Health {
             health,
             exit_code,
             problems,
-            notes: view.notes.clone(),
+            notes,
             cluster: view.cluster.clone(),
             view: view.view,
             jobs: tally(
@@ -156,6 +173,7 @@ impl Health {
             coordinator: view.coordinator.clone(),
             draining: view.members.iter().filter(|it| it.drains).map(|it| it.name.clone()).collect(),
             quorum: view.quorum.clone(),
+            voters: view.voters.clone(),
             asked: view.me.clone(),
             state: view.state.clone(),
             version: view.version.clone(),

@@ -45,10 +45,12 @@ pub struct MemberList {
 pub fn current_list(view: &View) -> Result<MemberList, String> {
     let why = match &view.state {
         State::Member | State::Resting if view.stale != Some(true) => return Ok(MemberList::new(view)),
+        State::Joining if view.voters.is_some() => "has not joined a cluster yet (see gms status)",
         State::Joining => "has not joined a cluster yet (see gms seeds)",
         State::Excluded => "was removed from its cluster (see gms status)",
         State::Leaving => "is leaving its cluster",
         State::Unknown(_) => "is in a state that this release does not know",
+        _ if view.voters.is_some() => "is cut off from the majority of the voters (see gms status)",
         _ => "is cut off from the majority of the seeds (see gms status)",
     };
     Err(format!("{} {why}", view.me))

@@ -49,6 +49,9 @@ pub struct View {
     pub seeds: Vec<Seat>,
     /// How many seeds are in contact.
     pub quorum: Quorum,
+    /// Who votes. Only with `--join any:`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub voters: Option<Voters>,
     /// Time until the members of a new cluster may act.
     pub rest_left_ms: u64,
     /// Time left of the lease. Null if the member is a majority by itself.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
 
 use gms_api::convert::{LocalState, mark_quiet};
-use gms_api::{Grade, Health, PROBLEM_CODES};
+use gms_api::{Grade, Health, PROBLEM_CODES, Voters};
 use gms_core::event::Status;
 use gms_core::metrics::{Kind, Metric, Metrics, Value};
 use gms_core::{Stats, clock};
@@ -21,6 +21,9 @@ impl App {
         local.lost = self.archive.lost();
         local.keys = self.extras.keys.iter().flat_map(|keys| keys.own()).collect();
         local.delays = self.control.delays();
+        if let Some(report) = self.control.replica_report() {
+            local.add_replica(report);
+        }
         let view = &mut local.view;
         view.transport = self.control.transport_name().map(String::from);
         mark_quiet(&mut view.members, &self.control.quiet_members());
@@ -58,6 +61,10 @@ pub fn metrics(stats: &Stats, status: &Status, health: &Health, certificate_expi
         "Hosts that may fail, counting the seeds' links, disks, clocks and certificates.",
         &[("", health.quorum.may_lose as u64)],
     );
+    let of_voters = |count: fn(&Voters) -> usize| health.voters.as_ref().map(|it| ("", count(it) as u64));
+    gauge("gms_voters", "", "Replicas that vote.", of_voters(|it| it.members.len()).as_slice());
+    gauge("gms_voters_wanted", "", "Replicas that should vote.", of_voters(|it| it.wanted).as_slice());
+    gauge("gms_replicas_spare", "", "Replicas that could get a vote.", of_voters(|it| it.spares).as_slice());
     let on_one_host = health.one_host.len() as u64;
     gauge("gms_jobs_on_one_host", "", "Jobs that would stop with one host.", &[("", on_one_host)]);
     gauge(

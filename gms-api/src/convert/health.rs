@@ -1,17 +1,19 @@
 //! The verdict on a cluster, and what the loss of a host would stop.
 
 use gms_core::event::{self, Status};
+use gms_core::internal::{ReplicaReport, Wait};
 use gms_core::roles::{Failover, Majority};
 
 use super::jobs::owners_by;
 use super::status::{seeds, view};
 use super::survey::{Findings, Report, Survey};
-use super::variant_name;
+use super::{replicas, variant_name};
 use crate::health::cluster;
-use crate::{CRONTAB_PREFIX, Health, History, Member, Outage, State, TimeoutAdvice, View, Warning};
+use crate::health::replicas::explain_wait;
+use crate::{CRONTAB_PREFIX, Grade, Health, History, Member, Outage, State, TimeoutAdvice, View, Warning};
 
 /// The warnings that each member derives from the view, so that no report needs them.
-const KNOWN_TO_ALL: [&str; 8] = [
+const KNOWN_TO_ALL: [&str; 9] = [
     "cluster_full",
     "schedule_in_future",
     "schedules_not_stored",
@@ -19,6 +21,7 @@ const KNOWN_TO_ALL: [&str; 8] = [
     "seeds_lag",
     "similar_roles",
     "stuck_handover",
+    "trust_differs",
     "wrong_clock",
 ];
 /// The note of a member that has given up real-time priority. Every member's status shows it.
@@ -44,6 +47,7 @@ pub struct LocalState {
     pub keys: Vec<String>,
     /// Its worst delays of the last day.
     pub delays: Option<gms_core::internal::Delays>,
+    waits_for: Option<Wait>,
     now_ms: u64,
 }
 
@@ -59,8 +63,19 @@ impl LocalState {
             lost: Vec::new(),
             keys: Vec::new(),
             delays: None,
+            waits_for: None,
             now_ms,
         }
+    }
+
+    /// Adds what a replica knows beyond its view.
+    pub fn add_replica(&mut self, report: ReplicaReport) {
+        // In front, because a report is cut short.
+        self.view
+            .warnings
+            .get_or_insert_default()
+            .splice(..0, replicas::local_problems(&self.status, &report));
+        self.waits_for = report.waits_for;
     }
 
     /// The reply to another member's survey.
@@ -82,10 +97,13 @@ impl LocalState {
         // Without contact, the member knows only its own delays, and not yet the longest one.
         let timeout_advice = TimeoutAdvice::of(&found.delays).filter(|_| !self.status.is_stale());
         view.notes.extend(timeout_advice.as_ref().and_then(|it| it.note(self.status.timing.member_timeout)));
-        Health {
-            timeout_advice,
-            ..Health::of(&view, &seeds(&self.status), &roles, &self.history, self.now_ms)
+        let mut health = Health::of(&view, &seeds(&self.status), &roles, &self.history, self.now_ms);
+        if let (Grade::NoMajority, Some(wait), Some(_)) = (&health.health, &self.waits_for, &view.voters) {
+            explain_wait(&view.me, wait, &mut health.problems);
         }
+        // Two owners are worse than none.
+        health.problems.sort_by_key(|it| it.kind != "second_cluster");
+        Health { timeout_advice, ..health }
     }
 
     /// What would stop without `host`, if the cluster knows it.
@@ -176,6 +194,7 @@ fn outage_by(status: &Status, failover: &Failover<'_>, host: &str) -> Option<Out
         stops,
         moves: jobs(&found.moves),
         stale: status.is_stale(),
+        voters: replicas::voters(status),
         notes: Vec::new(),
     })
 }

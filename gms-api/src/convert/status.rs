@@ -7,10 +7,11 @@ use gms_core::roles::{Failover, label};
 use gms_core::{Timestamp, view};
 
 use super::jobs::{argument, some};
-use super::{micros, variant_name};
+use super::{micros, replicas, variant_name};
 use crate::values::{Unknown, whole_millis};
 use crate::{
-    AnswerKind, Member, Office, Quorum, Recipients, Seat, Seed, Seeds, Timing, View, Warning, WireVersions,
+    AnswerKind, Member, Office, Quorum, Recipients, Seat, Seed, Seeds, Timing, View, Voters, Warning,
+    WireVersions,
 };
 
 /// The tag in which a member publishes the result of its health check: `passing` or `failing`.
@@ -24,6 +25,13 @@ pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View
     let (view, quorum) = (status.view.as_deref(), &status.quorum);
     let seat = |seed: &SeedRow| Seat { name: seed.name.to_string(), member: seed.member.clone() };
     let warning = |it: &event::Warning| warning(variant_name(it), &format!("{it}."), &advice(it));
+    let mut problems: Vec<_> =
+        warnings.iter().filter(|it| !blames_tcp_for_silence(status, it)).map(warning).collect();
+    let voters = replicas::voters(status);
+    if voters.is_some() {
+        problems.iter_mut().for_each(|problem| replicas::reword(status, problem));
+        problems.extend(view.and_then(replicas::trust_differs));
+    }
     View {
         cluster: cluster.into(),
         cluster_id: view.map(|v| v.cluster().to_string()),
@@ -52,12 +60,11 @@ pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View
         },
         timing: timing(&status.timing),
         members: status.members.iter().map(|row| member(view, row)).collect(),
-        warnings: Some(
-            warnings.iter().filter(|it| !blames_tcp_for_silence(status, it)).map(warning).collect(),
-        ),
+        warnings: Some(problems),
         transport: None,
         certificate_expires: None,
-        notes: notes(status),
+        notes: notes(status, voters.as_ref()),
+        voters,
         schedules: view.and_then(schedules).map(String::from),
         unknown: Unknown::default(),
     }
@@ -112,8 +119,8 @@ fn single_point(view: &view::View) -> Option<Warning> {
     if view.seats() == 1 && view.len() > 1 {
         let name = &view.holders().flatten().next()?.name;
         let what = format!("{name} is the only seed, so the cluster stops when it fails.");
-        let next = "stop all members, and start them with the same three hosts in --join; \
-                    if they have a --state-dir, use gms seeds set instead";
+        let next = "stop all members, and start them with the same three hosts in --join, or with \
+                    --join any:HOST if no host is permanent; if they have a --state-dir, use gms seeds set instead";
         return Some(warning("one_seed", &what, next));
     }
     let ips = || view.holders().flatten().map(|seed| seed.endpoint.addr.ip());
@@ -125,22 +132,26 @@ fn single_point(view: &view::View) -> Option<Warning> {
     Some(warning("seeds_share_host", &what, "give each seed its own host, with gms seeds set"))
 }
 
-fn notes(status: &Status) -> Vec<Warning> {
+fn notes(status: &Status, voters: Option<&Voters>) -> Vec<Warning> {
     let mut notes = Vec::new();
-    if status.quorum.seeds_total == 2 {
+    if status.quorum.seeds_total == 2 && voters.is_none() {
         let what = "With two seeds, the cluster stops when either fails.";
         notes.push(warning("two_seeds", what, "add a third seed on any small host, with gms seeds set"));
     }
-    notes.extend(status.view.as_deref().filter(|_| !status.is_stale()).and_then(single_point));
+    if let (Some(view), false) = (status.view.as_deref(), status.is_stale()) {
+        match voters {
+            Some(voters) => notes.extend(replicas::note(view, voters)),
+            None => notes.extend(single_point(view).into_iter().chain(replicas::unconverted(view))),
+        }
+    }
     let can_be_durable =
         |view: &&view::View| view.role_marks().any(|(_, it)| it.progress.is_some_and(|it| it.has_orders));
     if status.view.as_deref().filter(can_be_durable).and_then(schedules) == Some(IN_MEMORY) {
-        let what = "Schedules live in memory, so a run can be lost when most seeds restart together.";
-        notes.push(warning(
-            "schedules_in_memory",
-            what,
-            "start the seeds with --state-dir and --durable-schedules",
-        ));
+        let (most, all) = if voters.is_some() { ("voters", "replicas") } else { ("seeds", "seeds") };
+        let what =
+            format!("Schedules live in memory, so a run can be lost when most {most} restart together.");
+        let next = format!("start the {all} with --state-dir and --durable-schedules");
+        notes.push(warning("schedules_in_memory", &what, &next));
     }
     if !status.is_stale() {
         notes.extend(status.view.iter().flat_map(|view| planned_waits(view)));

@@ -97,6 +97,8 @@ impl Survey {
     pub(super) fn read(&self, status: &Status, own: &Report, failover: &mut Failover<'_>) -> Findings {
         let (mut found, mut unchecked) = (Findings::default(), Vec::new());
         let (mut reports, mut absent) = (vec![(&status.me, own)], BTreeSet::new());
+        let has_replicas = status.seeds.iter().any(|seed| gms_core::internal::is_personal(&seed.name));
+        let (title, voters) = if has_replicas { ("Voter", "voters") } else { ("Seed", "seeds") };
         // Members that have left since the survey began are not among the subjects.
         for (row, need) in subjects(status).into_iter().filter(|(row, _)| row.member.id != status.me.id) {
             let (member, name) = (&row.member, &row.member.name);
@@ -106,9 +108,11 @@ impl Survey {
                     match report.state {
                         State::Member | State::Resting => continue,
                         State::Isolated => {
-                            Some(format!("{name} has no contact with a majority of the seeds."))
+                            Some(format!("{name} has no contact with a majority of the {voters}."))
                         }
-                        State::Joining if need == Need::Seed => Some(format!("Seed {name} can't vote yet.")),
+                        State::Joining if need == Need::Seed => {
+                            Some(format!("{title} {name} can't vote yet."))
+                        }
                         _ => None,
                     }
                 }

@@ -157,7 +157,7 @@ fn way_out(seeds: &Seeds) -> &'static str {
     }
 }
 
-fn check_ports(others: &str, me: &str) -> String {
+pub(super) fn check_ports(others: &str, me: &str) -> String {
     format!("check that UDP and TCP pass both ways between {others} and {me}")
 }
 
@@ -181,6 +181,17 @@ pub(crate) fn missing_members(view: &View, history: &History, now_ms: u64, probl
         let next = format!("gms why {name}; then run gms doctor on its host, and repair what that finds");
         problems.push(Warning::new("member_flapping", what, next));
     }
+    // A replica's name never returns, so its failure is only a note.
+    if view.voters.is_none() {
+        for (name, ago) in failed(view, history, now_ms) {
+            let ago = if ago < 60 { format!("{ago} s") } else { format!("{} min", ago / 60) };
+            problems.push(missing_member(name, &format!("{ago} ago")));
+        }
+    }
+}
+
+/// Returns the members that have failed lately and are not back, oldest first, each with the seconds since.
+pub(super) fn failed<'a>(view: &View, history: &'a History, now_ms: u64) -> Vec<(&'a str, u64)> {
     let mut missing: Vec<(&str, u64)> = Vec::new();
     for past in &history.views {
         let Ok(at) = past.at.parse::<Timestamp>() else { continue };
@@ -193,10 +204,8 @@ pub(crate) fn missing_members(view: &View, history: &History, now_ms: u64, probl
         }
     }
     let is_member = |name: &str| view.members.iter().any(|member| member.name == name);
-    for (name, ago) in missing.into_iter().filter(|(name, ago)| *ago < MISSED_FOR && !is_member(name)) {
-        let ago = if ago < 60 { format!("{ago} s") } else { format!("{} min", ago / 60) };
-        problems.push(missing_member(name, &format!("{ago} ago")));
-    }
+    missing.retain(|(name, ago)| *ago < MISSED_FOR && !is_member(name));
+    missing
 }
 
 pub(crate) fn missing_member(name: &str, when: &str) -> Warning {

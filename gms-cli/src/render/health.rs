@@ -6,6 +6,7 @@ use std::time::Duration;
 use gms_api::{Grade, Health, Outage, Warning};
 use gms_core::roles::label;
 
+use super::table::vote_lines;
 use super::{Paint, words};
 
 /// Most problems of one kind that get their own lines.
@@ -32,7 +33,10 @@ pub(crate) fn health_text(health: &Health, paint: Paint) -> String {
     }
     if let Some(word) = &health.schedules {
         let kept = if word == "restoring" {
-            "restoring schedules from the seeds".into()
+            format!(
+                "restoring schedules from the {}",
+                if health.voters.is_some() { "voters" } else { "seeds" }
+            )
         } else {
             word.replace('_', " ")
         };
@@ -43,10 +47,9 @@ pub(crate) fn health_text(health: &Health, paint: Paint) -> String {
     if !draining.is_empty() {
         out.push_str(&format!("draining     {}\n", draining.join(", ")));
     }
-    out.push_str(&format!(
-        "seeds        {} of {} in contact, {} needed, {spare}\n",
-        quorum.reachable, quorum.seeds, quorum.needed
-    ));
+    let contact =
+        format!("{} of {} in contact, {} needed, {spare}", quorum.reachable, quorum.seeds, quorum.needed);
+    out.push_str(&vote_lines(health.voters.as_ref(), &contact));
     let mut lonely = BTreeMap::<_, Vec<_>>::new();
     for (job, host) in health.one_host.iter().filter(|_| health.members > 1) {
         lonely.entry(host).or_default().push(label(job).into_owned());
@@ -126,7 +129,7 @@ fn detector_lines(health: &Health) -> String {
 
 /// What would happen without a host.
 pub(crate) fn outage_text(outage: &Outage, paint: Paint) -> String {
-    let host = &outage.host;
+    let (host, voters) = (&outage.host, if outage.voters.is_some() { "voters" } else { "seeds" });
     let mut out = match outage.exit_code {
         _ if outage.stale => return paint.bad("no majority: the member asked can't tell; see gms status"),
         0 => paint.good(&format!("without {host}, nothing would stop")),
@@ -146,16 +149,21 @@ pub(crate) fn outage_text(outage: &Outage, paint: Paint) -> String {
             "clocks" => "have right clocks",
             _ => "are in contact with each other",
         };
-        let next = "repair what gms status names, or add seeds on other hosts";
-        out.push_str(&advice(&format!("Too few of the other seeds {lack}."), next, paint));
+        let next = if outage.voters.is_some() {
+            "repair what gms status names; or stop that replica with SIGTERM, so that it hands over its vote"
+        } else {
+            "repair what gms status names, or add seeds on other hosts"
+        };
+        out.push_str(&advice(&format!("Too few of the other {voters} {lack}."), next, paint));
     } else if !outage.stops.is_empty() {
         out.push_str(&advice("No other host can run them now.", "start, undrain or repair a standby", paint));
     }
     out.extend(outage.notes.iter().map(|it| advice(&format!("Note: {}", it.what), &it.next, paint)));
     if !outage.has_member {
-        let next =
-            "the members that its clients use count as lost seeds; if one runs there, ask for its name";
-        out.push_str(&advice(&format!("Note: No running member is called {host}."), next, paint));
+        let next = format!(
+            "the members that its clients use count as lost {voters}; if one runs there, ask for its name"
+        );
+        out.push_str(&advice(&format!("Note: No running member is called {host}."), &next, paint));
     }
     out
 }

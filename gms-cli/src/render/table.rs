@@ -1,6 +1,7 @@
 //! Members and views as tables.
 
-use gms_api::{Certificates, Keys, Member, MemberStatus, Seeds, State, Tags, View};
+use gms_api::internal::is_personal_seat;
+use gms_api::{Certificates, Keys, Member, MemberStatus, Seeds, State, Tags, View, Voters};
 use unicode_width::UnicodeWidthStr as _;
 
 use super::{Paint, Tone};
@@ -22,7 +23,9 @@ const HEADINGS: [&str; 11] = [
 /// The table of these members' rows. The column of tags is left out where nobody has any.
 pub(crate) fn members_table(members: &[Member], paint: Paint) -> String {
     let has_tags = members.iter().any(|member| !member.tags.is_empty());
-    let mut rows = vec![HEADINGS.map(String::from)];
+    let has_replicas = members.iter().any(|member| member.seed.as_deref().is_some_and(is_personal_seat));
+    let mut rows =
+        vec![HEADINGS.map(|it| String::from(if it == "SEED" && has_replicas { "VOTER" } else { it }))];
     rows.extend(members.iter().map(row));
     if !has_tags {
         rows.iter_mut().for_each(|row| row[HEADINGS.len() - 1].clear());
@@ -104,11 +107,28 @@ pub(crate) fn view_text(view: &View, paint: Paint) -> String {
         out.push_str(&format!("timeout      {:?}\n", view.timing.member_timeout_ms.to_duration()));
     }
     out.push_str(&format!("asked        {}: {state}{}\n", view.me, connected(view)));
-    out.push_str(&format!(
-        "seeds        {} of {} reachable, {} needed, {} may be lost\n\n",
+    let contact = format!(
+        "{} of {} reachable, {} needed, {} may be lost",
         quorum.reachable, quorum.seeds, quorum.needed, quorum.may_lose
-    ));
-    out + &members_table(&view.members, paint) + &stale_note(view.stale, paint)
+    );
+    out.push_str(&vote_lines(view.voters.as_ref(), &contact));
+    out + "\n" + &members_table(&view.members, paint) + &stale_note(view.stale, paint)
+}
+
+/// The lines on the seeds, or on voters and spares. `contact` says how many are reachable.
+pub(super) fn vote_lines(voters: Option<&Voters>, contact: &str) -> String {
+    let Some(Voters { wanted, members, vacant, spares, .. }) = voters else {
+        return format!("seeds        {contact}\n");
+    };
+    if members.is_empty() {
+        return "voters       -\n".into();
+    }
+    let remark = match vacant {
+        0 if members.len() == *wanted => String::new(),
+        0 => format!(" ({wanted} wanted)"),
+        _ => format!(" ({wanted} wanted, {vacant} vacant)"),
+    };
+    format!("voters       {}{remark}\nvotes        {contact}\nspares       {spares}\n", members.join(", "))
 }
 
 /// A paragraph to go beneath an answer that may be outdated; empty for others.
@@ -128,10 +148,18 @@ fn connected(view: &View) -> String {
 
 /// The seeds as a table, and the members that have another list.
 pub(crate) fn seeds_table(seeds: &Seeds, paint: Paint) -> String {
+    if seeds.state == State::Joining && seeds.seeds.iter().any(|seed| is_personal_seat(&seed.name)) {
+        return "This replica is in no cluster yet. gms status says what it waits for.".into();
+    }
     let rows = seeds.seeds.iter().map(|seed| {
-        let status =
-            if seed.reachable { paint.good("in contact") } else { paint.bad(&cell(seed.answer.as_ref())) };
-        [seed.name.clone(), cell(seed.member.as_ref()), status]
+        let is_personal = is_personal_seat(&seed.name);
+        let status = match seed.member {
+            _ if seed.reachable => paint.good("in contact"),
+            None if is_personal => paint.warn("vacant"),
+            Some(_) if is_personal => paint.bad("not in contact"),
+            _ => paint.bad(&cell(seed.answer.as_ref())),
+        };
+        [if is_personal { "auto".into() } else { seed.name.clone() }, cell(seed.member.as_ref()), status]
     });
     let mut out = table(["SEED", &format!("{:16}", "MEMBER"), "STATUS"], rows, paint);
     if !seeds.outdated.is_empty() {

@@ -2,6 +2,7 @@
 
 mod endings;
 mod hosts;
+pub(crate) mod replicas;
 mod simulated;
 mod surveys;
 
@@ -16,9 +17,15 @@ use crate::support::*;
 #[test]
 fn every_problem_is_listed_documented_and_mended() {
     let listed: BTreeSet<String> = PROBLEM_CODES.iter().map(|code| (*code).into()).collect();
-    let sources = ["health/cluster.rs", "convert/jobs", "convert/survey.rs"]
-        .map(|it| read(format!("gms-api/src/{it}")))
-        .concat();
+    let sources = [
+        "health/cluster.rs",
+        "convert/jobs",
+        "convert/survey.rs",
+        "health/replicas.rs",
+        "convert/replicas.rs",
+    ]
+    .map(|it| read(format!("gms-api/src/{it}")))
+    .concat();
     let mut made = found(r#"(?:(?:warning|problem|add|Warning::new)\(\s*|kind: )"([a-z_]+)""#, &sources);
     // A note is no problem.
     made.remove("not_checked");

@@ -4,7 +4,8 @@
 
 use std::net::TcpStream;
 
-use crate::jobs::{host, seed};
+use crate::advice::replicas::replica;
+use crate::jobs::{expect, host, seed};
 use crate::operate::Site;
 use crate::support::*;
 
@@ -272,4 +273,15 @@ async fn the_page_works_below_a_path() {
     browser.open(&format!("http://{at}"));
     browser.wait_text("verdict", "text.startsWith('Healthy.')");
     browser.wait_text("events", "text.includes('view 1')");
+}
+
+#[test]
+#[ignore = "needs chromedriver"]
+fn the_page_shows_voters_and_spares() {
+    let (browser, addrs) = (Browser::start(), [(); 2].map(|()| free_addr()));
+    let all = [0, 1].map(|n| replica(n, &addrs, &addrs, "--voters 1"));
+    browser.open(&format!("http://{}/", all[0].http));
+    browser.wait_text("advice", "text.includes('gms bootstrap')");
+    expect(&all[0].http, "bootstrap", 0, "");
+    browser.wait_text("voters", "text === 'Voters: r0 (1 wanted, 1 spare).' && !$('voters').hidden");
 }

@@ -61,6 +61,15 @@ impl Roster {
     /// Takes the next view of the member `me`. Returns each replaced seed with its successor.
     pub(super) fn follow(&mut self, change: &ViewChange, me: &str, now: u64) -> Vec<(String, String)> {
         let view = &change.view;
+        // The names of replicas never return, so none is missed, and no join costs a sync.
+        if view.seeds().names().iter().any(gms_core::internal::is_personal) {
+            let had_names = self.workers.len() + self.seats.len() + self.lost.len() > 0;
+            *self = Self { file: self.file.take(), ..Self::default() };
+            if had_names {
+                self.store();
+            }
+            return Vec::new();
+        }
         let expected = match self.view.replace(Arc::clone(view)) {
             Some(old) if old.cluster() != view.cluster() => workers(&old),
             Some(old) if is_routine(&old, change) => return Vec::new(),

@@ -24,6 +24,9 @@ pub(super) async fn ready(call: Call) -> Result<Ready, Problem> {
     let state = call.app.status().await?.state;
     let why = match state {
         State::Member => return Ok(convert::ready()),
+        State::Joining | State::Isolated if call.app.control.replica_report().is_some() => {
+            "it is in no working cluster: gms status says whether it needs `gms bootstrap`"
+        }
         State::Joining => "it is not in a view yet: see its log for what its seeds answer",
         State::Isolated => "it has no contact to a majority of the seeds: start them, or look at the network",
         State::Resting => "the cluster is new, and nobody may act for it yet: wait a few seconds",

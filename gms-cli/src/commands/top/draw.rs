@@ -112,10 +112,14 @@ fn head(screen: &Screen, width: usize, height: usize) -> Vec<Row> {
         "{word}: cluster {}, view {}, {} members, coordinator {coordinator}",
         health.cluster, health.view, health.members
     );
-    let seeds = format!(
-        "{} of {} seeds in contact, {} needed; asked {} at {}",
-        quorum.reachable, quorum.seeds, quorum.needed, health.asked, screen.at
-    );
+    let contact =
+        |who| format!("{} of {} {who} in contact, {} needed", quorum.reachable, quorum.seeds, quorum.needed);
+    let contact = match &health.voters {
+        None => contact("seeds"),
+        Some(voters) if voters.members.is_empty() => "no voters known".into(),
+        Some(voters) => format!("{}, {} spare", contact("voters"), voters.spares),
+    };
+    let seeds = format!("{contact}; asked {} at {}", health.asked, screen.at);
     let mut rows = vec![(cluster, tone), (seeds, Tone::Plain)];
     if let Some(why) = &screen.silent {
         rows[0] = (format!("NO ANSWER from {}. What follows is old.", screen.at), Tone::Bad);
@@ -148,8 +152,9 @@ fn members(view: &View) -> Vec<Row> {
     // A member that is cut off can't judge others.
     let is_unknown = |it: &Member| view.stale == Some(true) && it.name != view.me;
     let percent = |loss: f64| format!("{:.0}%", loss * 100.0);
+    let votes = if view.voters.is_some() { "VOTER" } else { "SEED" };
     let mut cells = vec![
-        ["MEMBER", "STATUS", "ROLE", "SEED", "SILENT", "RTT", "LOSS IN/OUT", "WATCHES"].map(String::from),
+        ["MEMBER", "STATUS", "ROLE", votes, "SILENT", "RTT", "LOSS IN/OUT", "WATCHES"].map(String::from),
     ];
     cells.extend(members.iter().map(|member| {
         let watched = members.iter().find(|other| other.watched_by.as_ref() == Some(&member.name));

@@ -87,11 +87,13 @@ function assignSlots() {
   const now = Date.now();
   const unplaced = new Set(view.members.map((member) => member.name));
   for (const slot of slots) if (unplaced.delete(slot.name)) slot.listedAt = now;
+  // A replica does not return under its name, so crosses would soon fill the ring.
+  const [reserved, kept] = view.voters ? [0, RESERVED_MS] : [RESERVED_MS, RECENT_MS];
   for (const name of unplaced) {
-    const vacant = slots.findIndex((slot) => now - slot.listedAt > RESERVED_MS);
+    const vacant = slots.findIndex((slot) => now - slot.listedAt > reserved);
     slots[vacant < 0 ? slots.length : vacant] = { name, listedAt: now };
   }
-  slots = slots.filter((slot) => now - slot.listedAt < RECENT_MS);
+  slots = slots.filter((slot) => now - slot.listedAt < kept);
 }
 
 // A member that is cut off can't judge others. It knows only how long they have been silent.
@@ -131,9 +133,10 @@ function showHealth({ health, problems: [worst, ...others], notes, members, quor
   const lonely = quorum.may_lose > 0 ? Object.keys(one_host) : [];
   const named = lonely.slice(0, LONELY_SHOWN).join(", ") + (lonely.length > LONELY_SHOWN ? " and more" : "");
   judge("alive", `Healthy. ${count(members, "member")}.`, [
-    quorum.may_lose > 0 ? `${count(quorum.may_lose, "host")} may fail.` : "No seed may fail.",
+    quorum.may_lose > 0 ? `${count(quorum.may_lose, "host")} may fail.` : `No ${view.voters ? "voter" : "seed"} may fail.`,
     ...(lonely.length ? [`With only one host: ${named}.`] : []),
-    ...notes.map(({ what, next }) => `${what} To change that, ${next}.`),
+    // These two pass by themselves.
+    ...notes.map(({ kind, what, next }) => ["member_missing", "voters_changing"].includes(kind) ? what : `${what} To change that, ${next}.`),
   ].join(" "));
 }
 
@@ -144,10 +147,20 @@ function draw() {
   drawPage(roles);
   $("number").textContent = view.view || "?";
   $("count").textContent = view.stale ? "members unknown" : count(view.members.length, "member");
+  drawVoters();
   drawRing();
   drawMembers();
   drawDeaths();
   drawChosen();
+}
+
+function drawVoters() {
+  $("squares").textContent = view.voters ? "Voters" : "Seeds";
+  $("voters").hidden = !view.voters?.members.length;
+  if (!view.voters) return;
+  const { members, wanted, vacant, spares } = view.voters;
+  const counts = [`${wanted} wanted`, vacant && `${vacant} vacant`, count(spares, "spare")].filter(Boolean);
+  $("voters").textContent = `${view.stale ? "Last known voters" : "Voters"}: ${members.join(", ")} (${counts.join(", ")}).`;
 }
 
 function place(index, of, radius) {
@@ -217,7 +230,7 @@ function arrow(from, to, member, r) {
 
 function drawMembers() {
   const wanted = $("filter").value.trim().toLowerCase();
-  const text = (member) => [member.name, member.addr, member.seed, member.status, ...tagsOf(member)].join(" ").toLowerCase();
+  const text = (member) => [member.name, member.addr, member.seed && view.voters ? "voter" : member.seed, member.status, ...tagsOf(member)].join(" ").toLowerCase();
   const rows = view.members.filter((member) => text(member).includes(wanted));
   // Whoever needs attention comes first.
   rows.sort((one, other) => (one.status === "alive") - (other.status === "alive"));
@@ -267,7 +280,8 @@ function choose(name) {
 function drawChosen() {
   const member = view.members.find((one) => one.name === chosen);
   const facts = member ? { Name: member.name, Id: member.id, "Joined in view": member.joined_in_view,
-    Role: member.role, Seed: member.seed ?? "no", "Watched by": member.watched_by ?? "nobody",
+    Role: member.role, ...(view.voters ? { Voter: member.seed ? "yes" : "no" } : { Seed: member.seed ?? "no" }),
+    "Watched by": member.watched_by ?? "nobody",
     Tags: tagsOf(member).join(", ") || "none" } : {};
   const text = JSON.stringify(facts);
   if ($("chosen").dataset.shown === text) return;

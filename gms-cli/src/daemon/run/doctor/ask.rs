@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use gms_core::internal::{self, Join};
 use gms_core::member::MemberId;
 use gms_core::protocol::codec::{decode_datagram, decode_frame, encode_datagram, encode_frame};
 use gms_core::protocol::message::{
@@ -26,6 +27,8 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(3);
 pub(super) const AGAIN: Duration = Duration::from_millis(300);
 /// Zeros of the small question. It must be as long as its answer, or nobody answers.
 const SMALL_PADDING: usize = 250;
+/// Further zeros of a replica, whose question lacks the list of voters that the answer has.
+const VOTERS_PADDING: usize = 300;
 /// What is left out of the largest question for its own fields.
 const LENGTHS: usize = 4;
 /// Questions in a burst on a connection. They fill whole packets, and so do their answers.
@@ -89,10 +92,18 @@ enum Way {
 impl Question {
     /// A question about this cluster. Malformed seeds were refused with the flags.
     pub(super) fn new(cluster: &str, join: &[String]) -> Result<Self, SeedError> {
-        let seeds = SeedList::new(join.iter().filter_map(|seed| SeedName::parse(seed).ok()))?;
+        let seeds = match internal::parse_join(join) {
+            Ok(Join::Any(_)) => internal::automatic_seeds(),
+            _ => SeedList::new(join.iter().filter_map(|seed| SeedName::parse(seed).ok()))?,
+        };
         let mut id = [0; 16];
         fastrand::Rng::with_seed(clock::now().as_nanos() ^ u64::from(std::process::id())).fill(&mut id);
         Ok(Self { cluster_name: cluster.to_owned(), asker: MemberId::from_bytes(id), seeds })
+    }
+
+    /// Whether this member has `--join any:`.
+    pub(super) fn is_from_replica(&self) -> bool {
+        is_automatic(&self.seeds)
     }
 
     pub(super) fn head(&self) -> Head {
@@ -116,6 +127,7 @@ impl Question {
         };
         match way {
             Way::Large => sized(DATAGRAM_BYTES_MAX - sized(0).len() - LENGTHS).into(),
+            _ if self.is_from_replica() => sized(SMALL_PADDING + VOTERS_PADDING).into(),
             _ => sized(SMALL_PADDING).into(),
         }
     }
@@ -131,6 +143,11 @@ impl Question {
         drop(encode_frame(&Frame { head: self.head(), body }, &mut bytes));
         bytes.into()
     }
+}
+
+/// Whether this is a list of replicas, which choose their own voters.
+pub(super) fn is_automatic(list: &SeedList) -> bool {
+    list.names().iter().any(internal::is_personal)
 }
 
 fn asked(way: Way, number: usize) -> Asked {

@@ -36,6 +36,9 @@ pub(super) fn unseen(at: SocketAddr) -> Finding {
 
 /// The place of `seed` in `view`, unless the cluster has no such seed.
 pub(super) fn seat(seed: &Seed, view: &View, running: Option<&Running<'_>>) -> Option<Seat> {
+    if seed.is_replica {
+        return view.records().any(|member| seed.found.contains(&member.endpoint.addr)).then_some(Seat::Held);
+    }
     let mut seats = view.seeds().names().iter().zip(view.holders());
     Some(match seats.find(|(name, _)| name.as_str() == seed.name)?.1 {
         None => Seat::Vacant,

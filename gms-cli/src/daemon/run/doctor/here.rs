@@ -6,7 +6,7 @@ use gms_core::protocol::message::ClusterInfo;
 use gms_core::runtime::choose_address;
 use gms_core::transport::{SendFailure, Transport};
 
-use super::ask::{Heard, explain_misfit};
+use super::ask::{Heard, explain_misfit, is_automatic};
 use super::{Finding, Grade, Opened, binding, http};
 use crate::args::RunArgs;
 use crate::exit::Failure;
@@ -93,14 +93,17 @@ impl<'a> Here<'a> {
 
     /// How the member that runs here is doing.
     pub(super) fn member(self, info: &ClusterInfo) -> Finding {
-        let next = if self.args.join.is_empty() {
+        let voters = if is_automatic(&info.seeds) { "voters" } else { "seeds" };
+        let next = if is_automatic(&info.seeds) {
+            "gms status says what it waits for"
+        } else if self.args.join.is_empty() {
             "add its --join to check the seeds"
         } else {
             "see what each seed answers"
         };
         match &info.membership {
             Some(membership) if membership.isolated => {
-                let what = "is isolated: it has no contact with a majority of the seeds";
+                let what = format!("is isolated: it has no contact with a majority of the {voters}");
                 Finding::new(Grade::Problem, "member", what, next)
             }
             Some(membership) => Finding::ok("member", format!("is in view {}", membership.view.0)),

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use gms_api::client::Client;
+use gms_core::internal::ReplicaSetup;
 use gms_core::member::{Endpoint, Member};
 use gms_core::protocol::codec::{decode_datagram, decode_frame, encode_datagram, encode_frame};
 use gms_core::protocol::message::{
@@ -112,9 +113,13 @@ impl Inbound<'_> {
     /// The request. It claims no seat and has a name of its own, so it clashes with no member.
     fn join(self, at: SocketAddr) -> Bytes {
         let id = self.question.asker;
+        let mut member = Member::new(id, format!("gms-doctor-{id}"), Endpoint::single(at));
+        if self.question.is_from_replica() {
+            ReplicaSetup::mark_non_voter(&mut member);
+        }
         let body = FrameBody::Join {
             cluster_name: self.cluster.cluster_name.clone(),
-            member: Box::new(Member::new(id, format!("gms-doctor-{id}"), Endpoint::single(at))),
+            member: Box::new(member),
             timing: gms_core::config::TimingOverrides::default(),
             seeds: self.cluster.seeds.clone(),
         };

@@ -146,7 +146,9 @@ impl<'a> Running<'a> {
             self.info = ask(transport, question, &[self.here.reachable()]).await.pop()?.info?;
         };
         let next = waiting.unwrap_or_else(|| "see its log, or stop it and run gms doctor again".into());
-        Some(Finding::new(Grade::Problem, ABOUT, "does not join, although this host reaches the seeds", next))
+        let others = if question.is_from_replica() { "cluster" } else { "seeds" };
+        let what = format!("does not join, although this host reaches the {others}");
+        Some(Finding::new(Grade::Problem, ABOUT, what, next))
     }
 
     /// The member's last reason for not joining, with the address that the cluster can't reach.

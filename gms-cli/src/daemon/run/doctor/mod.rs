@@ -7,6 +7,7 @@ mod inbound;
 mod machine;
 mod member;
 mod path;
+mod replicas;
 mod rights;
 mod seeds;
 mod source;
@@ -109,6 +110,7 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
             private = Some((why.into(), "give gms doctor the same flags as gms run"));
         }
         let looked = match &private {
+            None if replicas::hosts(args).is_some() => runtime.block_on(path::look(args)),
             None => runtime.block_on(path::look(&settings::with_stored_seeds(args)?)),
             Some((why, next)) => Ok(runtime.block_on(look_from_outside(args, why, next))),
         };

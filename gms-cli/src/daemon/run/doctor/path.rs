@@ -15,7 +15,7 @@ use super::here::Here;
 use super::inbound::{Inbound, let_in, unchecked};
 use super::member::Running;
 use super::seeds::{self, Seed};
-use super::{Finding, Grade, cluster, rights, settings, source, takeover};
+use super::{Finding, Grade, cluster, replicas, rights, settings, source, takeover};
 use crate::args::RunArgs;
 use crate::exit::Failure;
 
@@ -23,9 +23,7 @@ use crate::exit::Failure;
 pub(super) async fn look(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
     let question =
         Question::new(&args.cluster, &args.join).map_err(|error| Failure::usage(error.to_string()))?;
-    let found = seeds::look_up(args).await;
-    let mut here = Here::new(args, &found).await?;
-    let mut seeds = seeds::locate_all(here, found);
+    let (mut here, mut seeds) = locate(args).await?;
     let taken = here.try_port().await.err();
     let is_free = taken.is_none();
     let source = source::look(&mut here, &question, &seeds).await?;
@@ -52,6 +50,8 @@ pub(super) async fn look(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
     findings.extend(source);
     findings.extend(if seeds.is_empty() {
         vec![seeds::none(own_port.info.as_ref())]
+    } else if question.is_from_replica() {
+        replicas::judge(here, &question, &seeds, &heard, own_port.info.as_ref(), view.as_ref())
     } else {
         seeds::judge(args, &question, &seeds, heard.clone())
     });
@@ -84,6 +84,16 @@ pub(super) async fn look(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
     Ok(findings)
 }
 
+/// Resolves `--join`. Returns the member's addresses, and the processes to ask.
+async fn locate(args: &RunArgs) -> Result<(Here<'_>, Vec<Seed>), Failure> {
+    let hosts = replicas::hosts(args);
+    let names = hosts.as_ref().unwrap_or(&args.join);
+    let found = seeds::look_up(names).await;
+    let here = Here::new(args, &found).await?;
+    let seeds = seeds::locate_all(here, names, found);
+    Ok((here, if hosts.is_some() { replicas::one_per_address(here, seeds) } else { seeds }))
+}
+
 /// Tests the member's own port against what another port has got.
 struct OwnPort<'a> {
     here: Here<'a>,
@@ -106,7 +116,9 @@ impl OwnPort<'_> {
         let answering: Vec<_> = self.answering.iter().map(|(seed, _)| *seed).collect();
         let mut problems = member.broken_links(&answering).await;
         let up = answering.len() + usize::from(seeds.iter().any(|seed| seed.is_here));
-        let should_join = self.cluster.is_some() || !answering.is_empty() && up > seeds.len() / 2;
+        // Replicas wait for a bootstrap, however many they are.
+        let can_start = !self.question.is_from_replica() && !answering.is_empty() && up > seeds.len() / 2;
+        let should_join = self.cluster.is_some() || can_start;
         if problems.is_empty() && should_join {
             let timeout = self.view.map(|view| view.timing().member_timeout);
             let timeout = timeout.or_else(|| settings::member_timeout(self.here.args));
@@ -145,12 +157,7 @@ impl OwnPort<'_> {
             // A seed that refuses has stopped meanwhile.
             if before.small && !now.small && !now.is_refused() {
                 let what = format!("its UDP answers arrive at other ports of this host, but not at {at}");
-                findings.push(Finding::new(
-                    Grade::Problem,
-                    format!("seed {}", seed.name),
-                    what,
-                    let_in(at, "UDP"),
-                ));
+                findings.push(Finding::new(Grade::Problem, seed.about(), what, let_in(at, "UDP")));
             }
         }
         if findings.is_empty() {

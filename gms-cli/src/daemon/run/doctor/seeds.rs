@@ -8,7 +8,7 @@ use gms_core::protocol::message::ClusterInfo;
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::transport::SendFailure;
 
-use super::ask::{Heard, Question, explain_misfit};
+use super::ask::{Heard, Question, explain_misfit, is_automatic};
 use super::here::Here;
 use super::{Finding, Grade, settings};
 use crate::args::{RunArgs, TransportName};
@@ -33,6 +33,8 @@ pub(super) struct Seed {
     pub(super) has_unrouted_ipv4: bool,
     /// What the cluster knows of it, if one runs.
     pub(super) seat: Option<Seat>,
+    /// Whether it is only an address of `--join any:`.
+    pub(super) is_replica: bool,
 }
 
 /// A seed's place in the running cluster.
@@ -45,6 +47,11 @@ pub(super) enum Seat {
 }
 
 impl Seed {
+    /// Its name in a finding.
+    pub(super) fn about(&self) -> String {
+        format!("{} {}", if self.is_replica { "replica" } else { "seed" }, self.name)
+    }
+
     /// Whether it is a member of the running cluster.
     pub(super) const fn is_held(&self) -> bool {
         matches!(self.seat, Some(Seat::Held | Seat::Heard))
@@ -57,12 +64,12 @@ impl Seed {
 }
 
 /// Looks all names up. An entry is `None` if DNS does not answer.
-pub(super) async fn look_up(args: &RunArgs) -> Vec<Option<Vec<SocketAddr>>> {
-    join_all(args.join.iter().map(|name| network::try_look_up(name, LOOKUP))).await
+pub(super) async fn look_up(names: &[String]) -> Vec<Option<Vec<SocketAddr>>> {
+    join_all(names.iter().map(|name| network::try_look_up(name, LOOKUP))).await
 }
 
 /// Makes seeds of what [`look_up`] has found.
-pub(super) fn locate_all(here: Here<'_>, found: Vec<Option<Vec<SocketAddr>>>) -> Vec<Seed> {
+pub(super) fn locate_all(here: Here<'_>, names: &[String], found: Vec<Option<Vec<SocketAddr>>>) -> Vec<Seed> {
     let seed = |(name, found): (&String, Option<_>)| match found {
         Some(found) => locate(here, name, found),
         None => {
@@ -72,7 +79,7 @@ pub(super) fn locate_all(here: Here<'_>, found: Vec<Option<Vec<SocketAddr>>>) ->
             Seed { obstacle, ..locate(here, name, Vec::new()) }
         }
     };
-    let mut seeds: Vec<Seed> = here.args.join.iter().zip(found).map(seed).collect();
+    let mut seeds: Vec<Seed> = names.iter().zip(found).map(seed).collect();
     // If even this host's name has such an address, the whole network may lack IPv4.
     if seeds.iter().any(|seed| seed.is_here && seed.has_unrouted_ipv4) {
         seeds.iter_mut().for_each(|seed| seed.has_unrouted_ipv4 = false);
@@ -80,7 +87,7 @@ pub(super) fn locate_all(here: Here<'_>, found: Vec<Option<Vec<SocketAddr>>>) ->
     seeds
 }
 
-fn locate(here: Here<'_>, name: &str, mut found: Vec<SocketAddr>) -> Seed {
+pub(super) fn locate(here: Here<'_>, name: &str, mut found: Vec<SocketAddr>) -> Seed {
     if here.args.bind.is_none() {
         // The member prefers IPv4 then.
         found.sort_by_key(SocketAddr::is_ipv6);
@@ -93,7 +100,7 @@ fn locate(here: Here<'_>, name: &str, mut found: Vec<SocketAddr>) -> Seed {
     let is_here =
         here.args.member.seat.as_deref() == Some(name) || found.iter().any(|addr| here.is_at(*addr));
     let obstacle = best.filter(|_| !is_here).and_then(|addr| obstacle(here, name, addr));
-    Seed { name: name.to_owned(), found, is_here, obstacle, has_unrouted_ipv4, seat: None }
+    Seed { name: name.to_owned(), found, is_here, obstacle, has_unrouted_ipv4, seat: None, is_replica: false }
 }
 
 fn obstacle(here: Here<'_>, name: &str, addr: SocketAddr) -> Option<Finding> {
@@ -115,7 +122,8 @@ fn obstacle(here: Here<'_>, name: &str, addr: SocketAddr) -> Option<Finding> {
 /// What to say without `--join`. `running` is the answer of the member on this host.
 pub(super) fn none(running: Option<&ClusterInfo>) -> Finding {
     if let Some(info) = running.filter(|info| info.seeds.len() > 1 || info.seat.is_none()) {
-        let what = format!("the running member has {}, which were not checked", info.seeds);
+        let seeds = if is_automatic(&info.seeds) { "other replicas".into() } else { info.seeds.to_string() };
+        let what = format!("the running member has {seeds}, which were not checked");
         return Finding::new(Grade::Note, "seeds", what, "give gms doctor the member's --join");
     }
     let next = "give all members the same --join, unless this one is to stay alone";
@@ -126,7 +134,7 @@ pub(super) fn none(running: Option<&ClusterInfo>) -> Finding {
 pub(super) fn outdated_join(args: &RunArgs) -> Option<Finding> {
     let stored = settings::stored_seeds(args).ok()??;
     let configured = Question::new(&args.cluster, &args.join).ok()?.seeds;
-    (!stored.is_near(&configured)).then(|| {
+    (!is_automatic(&configured) && !stored.is_near(&configured)).then(|| {
         let what = format!("--state-dir has {stored}, and --join is out of date");
         let next = "put the cluster's seeds into --join, or a lost directory can lead to a second cluster";
         Finding::new(Grade::Warning, "seeds", what, next)
@@ -135,6 +143,14 @@ pub(super) fn outdated_join(args: &RunArgs) -> Option<Finding> {
 
 /// What to think of a seed whose list is more than one step from this member's.
 fn other_seeds(args: &RunArgs, own: &SeedList, about: String, info: &ClusterInfo) -> Finding {
+    if is_automatic(&info.seeds) {
+        return Finding::new(
+            Grade::Problem,
+            about,
+            "is a replica, and no fixed seed",
+            "use --join any:HOST, as it does",
+        );
+    }
     let has_loopback = |list: &SeedList| list.names().iter().any(SeedName::is_loopback);
     let is_alone_there = has_loopback(&info.seeds) && !has_loopback(own);
     let works = !is_alone_there && info.membership.as_ref().is_some_and(|membership| !membership.isolated);
@@ -210,15 +226,18 @@ fn name(seed: &Seed) -> Option<Finding> {
             Grade::Warning,
             about,
             format!("its name leads to {} addresses, and a seed is one process", seed.found.len()),
-            format!("name one host in --join, such as {first}"),
+            format!(
+                "name one host in --join, such as {first}; for identical replicas, use --join any:{}",
+                seed.name
+            ),
         )),
     }
 }
 
 /// What a seed answered.
-fn answer(args: &RunArgs, question: &Question, seed: &Seed, heard: &Heard) -> Finding {
+pub(super) fn answer(args: &RunArgs, question: &Question, seed: &Seed, heard: &Heard) -> Finding {
     let name = &seed.name;
-    let about = format!("seed {name}");
+    let about = seed.about();
     let problem = |what: String, next: String| Finding::new(Grade::Problem, about.clone(), what, next);
     let port = name.rsplit_once(':').map_or("7790", |(_, port)| port);
     let protocols = if args.transport == TransportName::Udp { "UDP and TCP" } else { "UDP" };
@@ -231,7 +250,7 @@ fn answer(args: &RunArgs, question: &Question, seed: &Seed, heard: &Heard) -> Fi
         let what = format!("belongs to the cluster {}", info.cluster_name);
         return problem(what, String::from("give both the same --cluster, or name another seed"));
     }
-    if !info.seeds.is_near(&question.seeds) {
+    if !seed.is_replica && !info.seeds.is_near(&question.seeds) {
         return other_seeds(args, &question.seeds, about, info);
     }
     let closed = |works: &str, fails: &str| {
@@ -275,7 +294,7 @@ fn answer(args: &RunArgs, question: &Question, seed: &Seed, heard: &Heard) -> Fi
 /// Why a seed has not answered at `port`.
 fn no_answer(seed: &Seed, heard: &Heard, port: &str, protocols: &str) -> Finding {
     let name = &seed.name;
-    let about = format!("seed {name}");
+    let about = seed.about();
     let problem = |what: String, next: String| Finding::new(Grade::Problem, about.clone(), what, next);
     // QUIC's first packets are large, so to QUIC a narrow path can look like a closed port.
     let mtu = if protocols == "UDP" { ", or raise the path's MTU to 1280" } else { "" };

@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use gms_core::transport::{NoProof, Transport};
 use tokio::time::timeout;
 
-use super::ask::Heard;
+use super::ask::{Heard, is_automatic};
 use super::{Finding, Grade};
 
 /// Time for a few round trips. The seed has just answered, so only a firewall takes longer.
@@ -22,9 +22,11 @@ pub(super) async fn look(transport: &dyn Transport, seeds: &[SocketAddr], heard:
     }))
     .await;
     if !results.is_empty() && results.iter().all(Option::is_none) {
+        let has_replicas = heard.iter().flat_map(|it| &it.info).any(|info| is_automatic(&info.seeds));
+        let others = if has_replicas { "replicas" } else { "seeds" };
         return vec![Finding::ok(
             "takeover",
-            "connections to the seeds are direct, so they can prove a death",
+            format!("connections to the {others} are direct, so they can prove a death"),
         )];
     }
     results.into_iter().flatten().collect()

@@ -1,0 +1,121 @@
+//! What the status of a *replica* adds: a member whose cluster chooses its own voters.
+//!
+//! A vote is a *seat* with a random name, so people are shown the member that holds it. A spare may
+//! name a seat that it was offered, but votes only once the view lists that seat.
+//!
+//! The hard case is a conversion. A member with `--join any:` follows the rules for fixed seeds until
+//! the first seat is personal. So the list decides which words and advice apply, and not the flag.
+
+use gms_core::event::Status;
+use gms_core::internal::{self, ReplicaReport, ReplicaSetup};
+use gms_core::member::Member;
+use gms_core::view::View;
+
+use super::jobs::some;
+use crate::{Voters, Warning};
+
+/// Returns who votes, unless all seeds are fixed.
+pub(super) fn voters(status: &Status) -> Option<Voters> {
+    let Some(view) = status.view.as_deref() else {
+        let wanted = ReplicaSetup::voters_of(&status.me)?.into();
+        // A replica that is between two incarnations lists no seeds.
+        let is_personal =
+            status.seeds.is_empty() || status.seeds.iter().any(|it| internal::is_personal(&it.name));
+        return is_personal.then_some(Voters { wanted, members: Vec::new(), vacant: 0, spares: 0 });
+    };
+    let electorate = internal::electorate(view)?;
+    let mut members: Vec<_> = view.holders().flatten().map(|it| it.name.clone()).collect();
+    members.sort_unstable();
+    let vacant = view.seats() - members.len();
+    Some(Voters { wanted: electorate.wanted, members, vacant, spares: electorate.spares.len() })
+}
+
+/// Rewords a problem that clusters with fixed seeds have too.
+pub(super) fn reword(status: &Status, problem: &mut Warning) {
+    for text in [&mut problem.what, &mut problem.next] {
+        for seat in status.seeds.iter().filter(|it| internal::is_personal(&it.name)) {
+            *text = text.replace(seat.name.as_str(), seat.member.as_deref().unwrap_or("a lost voter"));
+        }
+        // Whole phrases, because commands, files and members' names may have the word too.
+        for phrase in ["the seeds", "the other seeds", "those seeds", "most seeds", "this seed "] {
+            *text = text.replace(phrase, &phrase.replace("seed", "voter"));
+        }
+    }
+}
+
+/// Whether a member could be part of a majority, now or later.
+fn may_vote(view: &View, member: &Member) -> bool {
+    ReplicaSetup::voters_of(member).is_some_and(|voters| voters > 0) || view.is_holder(&member.id)
+}
+
+/// Finds replicas that could restart an old cluster beside one that trusted DNS has started.
+pub(super) fn trust_differs(view: &View) -> Option<Warning> {
+    let having = |trusts| {
+        let all = view.records().filter(|it| internal::trusts_dns(it) == Some(trusts) && may_vote(view, it));
+        Some(some(all.map(|it| it.name.clone()))).filter(|names| !names.is_empty())
+    };
+    let (with, without) = (having(true)?, having(false)?);
+    let what =
+        format!("--trust-dns is set on {with}, but not on {without}, so an outage can lead to two clusters.");
+    Some(Warning::new("trust_differs", what, "give --trust-dns to all replicas, or to none"))
+}
+
+/// Returns the problems that only this replica can see.
+pub(super) fn local_problems(status: &Status, report: &ReplicaReport) -> Vec<Warning> {
+    let (me, mut problems) = (&status.me, Vec::new());
+    if let Some(at) = report.second_cluster {
+        let what = format!("A second cluster of this name works at {at}, so jobs may run twice.");
+        let next = "stop all replicas of one cluster, and start them with empty state directories";
+        problems.push(Warning::new("second_cluster", what, next));
+    }
+    if report.is_unlisted && status.view.as_deref().is_some_and(|view| may_vote(view, me)) {
+        let at = me.endpoint.addr;
+        let what = format!(
+            "--join does not lead to this replica ({at}), so --trust-dns can start a second cluster."
+        );
+        let next = "make DNS list every running replica, ready or not; or remove --trust-dns from all";
+        problems.push(Warning::new("not_in_dns", what, next));
+    }
+    problems
+}
+
+/// Returns a note on voters that are not spread as they should be, unless that is a problem.
+pub(super) fn note(view: &View, voters: &Voters) -> Option<Warning> {
+    let ips = || view.holders().flatten().map(|voter| voter.endpoint.addr.ip());
+    let (kind, what, next) = match &voters.members[..] {
+        all if all.len() < voters.wanted && voters.spares > 0 => (
+            "voters_changing",
+            "A spare is about to get a vote.".into(),
+            "wait for that before you kill a voter",
+        ),
+        all if all.len() != voters.wanted => return None,
+        [_] if view.len() == 1 => return None,
+        [only] => (
+            "one_seed",
+            format!("{only} is the only voter, so the cluster stops when it fails."),
+            "run three replicas or more with --voters 3",
+        ),
+        all => {
+            // A cluster on loopback is only a trial.
+            let ip =
+                ips().find(|ip| !ip.is_loopback() && ips().filter(|it| it == ip).count() * 2 >= all.len())?;
+            let what = format!("Most voters run at {ip}, so the cluster stops when that host fails.");
+            ("seeds_share_host", what, "run replicas on three hosts or more, with --tag zone=HOST")
+        }
+    };
+    Some(Warning::new(kind, what, next))
+}
+
+/// Returns a note on replicas among fixed seeds. It is no problem, so that rolling restarts can wait for health.
+pub(super) fn unconverted(view: &View) -> Option<Warning> {
+    let replicas = view.records().filter(|it| ReplicaSetup::voters_of(it).is_some());
+    let names = some(replicas.map(|it| it.name.clone()));
+    let (kind, next) = (
+        "fixed_seeds",
+        "run gms seeds set auto once all members have it, or restart these with the fixed seeds in --join",
+    );
+    (!names.is_empty()).then(|| {
+        let what = format!("The seeds are fixed and never replaced, despite --join any: on {names}.");
+        Warning::new(kind, what, next)
+    })
+}

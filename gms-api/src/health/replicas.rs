@@ -1,0 +1,125 @@
+//! What is wrong in a cluster of *replicas*, which chooses its own voters.
+//!
+//! Replicas are disposable, and votes move all the time. So a vacant vote is a problem only if no
+//! spare can take it, and a failed replica is only a note.
+//!
+//! The hard case is a lost majority. `gms bootstrap` cures that, but starts a second cluster if the
+//! voters are merely cut off. So the advice never names the command without its condition.
+
+use gms_core::internal::{self, Wait};
+use gms_core::seeds::SeedName;
+
+use super::{NAMED_MAX, cluster};
+use crate::{History, MemberStatus, Seeds, State, View, Voters, Warning};
+
+/// How to start a cluster, and when not to.
+pub const BOOTSTRAP: &str = "run gms bootstrap once, but only if all replicas that don't answer are permanently \
+                             off: if they are merely cut off, jobs run twice";
+/// How to finish a conversion, in either direction.
+const CONVERT: &str = "finish with gms seeds set auto, or with gms seeds set and all fixed seeds";
+
+/// Whether a seed's name stands for a replica's vote. People never need to see such a name.
+pub fn is_personal_seat(name: &str) -> bool {
+    SeedName::parse(name).is_ok_and(|name| internal::is_personal(&name))
+}
+
+/// Replaces the words for fixed seeds in the problem of a member that can't act.
+pub(super) fn reword_standing(view: &View, seeds: &Seeds, problems: &mut [Warning]) {
+    let (me, [problem]) = (&view.me, problems) else { return };
+    let silent = seeds.seeds.iter().filter(|it| !it.reachable).filter_map(|it| it.member.as_deref());
+    let silent = silent.collect::<Vec<_>>().join(", ");
+    let missed = if silent.is_empty() { silent } else { format!(" It misses {silent}.") };
+    (problem.what, problem.next) = match view.state {
+        State::Joining => (format!("{me} is in no cluster yet."), "see this member's log".into()),
+        State::Member | State::Isolated => (
+            format!("{me} has no contact with a majority of the voters, so its jobs stop.{missed}"),
+            if view.quorum.reachable >= view.quorum.needed {
+                cluster::check_ports("the voters", me)
+            } else {
+                "repair the network, or restart the voters with their state directories".into()
+            },
+        ),
+        _ => return,
+    };
+}
+
+/// Adds what a replica waits for. The first of the `problems` says that it can't act.
+pub(crate) fn explain_wait(me: &str, wait: &Wait, problems: &mut Vec<Warning>) {
+    let (needs_bootstrap, next) = match wait {
+        Wait::Operator { seats: 0, .. } => (true, BOOTSTRAP.into()),
+        Wait::Operator { .. } => (true, format!("bring the voters back; or {BOOTSTRAP}")),
+        Wait::Silent(_) => {
+            (true, format!("start a replica there, or take it out of DNS and --join; or {BOOTSTRAP}"))
+        }
+        Wait::TooFew { .. } => (true, format!("start more replicas; or {BOOTSTRAP}")),
+        Wait::Unlisted => (true, "add this replica to DNS, or correct --join or --advertise".into()),
+        Wait::Unresolved => (false, "correct --join, or repair DNS".into()),
+        Wait::Mismatch(_) => {
+            (false, "give all replicas the same settings; gms doctor finds the difference".into())
+        }
+        Wait::Disk => (false, "wait, or repair --state-dir".into()),
+        Wait::Looking | Wait::Joining(_) | Wait::Voters | Wait::RollCall(_) => {
+            (false, "wait; if this lasts, read this member's log, and run gms doctor".into())
+        }
+    };
+    if needs_bootstrap {
+        problems.retain(|it| it.kind != "not_joined");
+        let what = format!("{me} waits for a cluster to start: {wait}.");
+        // A member that had a majority should first try to get it back.
+        let place = usize::from(problems.first().is_some_and(|it| it.kind == "no_majority"));
+        problems.insert(place, Warning::new("needs_bootstrap", what, next));
+    } else if let Some(first) = problems.first_mut() {
+        match (first.kind.as_str(), wait) {
+            ("not_joined", _) => {
+                (first.what, first.next) = (format!("{me} is in no cluster yet: {wait}."), next)
+            }
+            ("no_majority", Wait::Unresolved | Wait::Mismatch(_) | Wait::RollCall(_)) => {
+                (first.what, first.next) = (format!("{} Also, {wait}.", first.what), next);
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Returns the problems with the votes of a working cluster.
+pub(super) fn missing_voters(view: &View, voters: &Voters, seeds: &Seeds) -> Vec<Warning> {
+    let mut problems = Vec::new();
+    let fixed: Vec<_> =
+        seeds.seeds.iter().map(|it| it.name.as_str()).filter(|it| !is_personal_seat(it)).collect();
+    if !fixed.is_empty() {
+        let fixed = fixed.join(", ");
+        let what = format!("Only some votes belong to fixed seeds ({fixed}), so no lost voter is replaced.");
+        problems.push(Warning::new("conversion_unfinished", what, CONVERT));
+    }
+    let (able, wanted) = (voters.members.len() + voters.spares, voters.wanted);
+    if able < wanted {
+        let what = format!("The cluster wants {wanted} voters, and has replicas for only {able}.");
+        let mut next = format!("start {} more, or lower --voters on all replicas", wanted - able);
+        if view.members.len() > able {
+            next += "; a member gets no vote with --voters 0, a broken --state-dir, or without the voters' \
+                     --durable-schedules";
+        }
+        problems.push(Warning::new("too_few_voters", what, next));
+    }
+    for name in seeds.seeds.iter().filter(|it| !it.reachable).filter_map(|it| it.member.as_ref()) {
+        // A voter that is being checked has its own problem.
+        if view.members.iter().any(|it| it.name == *name && it.status == MemberStatus::Alive) {
+            let next = cluster::check_ports(name, &view.me) + ", or stop that replica";
+            problems.push(Warning::new("seed_missing", format!("Voter {name} is not in contact."), next));
+        }
+    }
+    problems
+}
+
+/// Returns one note for all members that have failed lately.
+pub(super) fn failed_members(view: &View, history: &History, now_ms: u64) -> Option<Warning> {
+    let failed = cluster::failed(view, history, now_ms);
+    let names: Vec<_> = failed.iter().rev().take(NAMED_MAX).map(|(name, _)| *name).collect();
+    let next = format!("if you did not expect that, see gms why {}", names.first()?);
+    let more = if failed.len() > NAMED_MAX { " and others" } else { "" };
+    Some(Warning::new(
+        "member_missing",
+        format!("{}{more} failed within the last hour.", names.join(", ")),
+        next,
+    ))
+}

@@ -1,0 +1,117 @@
+//! The checks for `--join any:`, whose names lead to identical *replicas*.
+//!
+//! Each address gets the tests of a seed, but the addresses have no votes to count. What matters is
+//! that exactly one cluster works among them.
+//!
+//! The hard case is an address without a replica. DNS lags behind every replacement, so that is
+//! normal, unless it keeps `--trust-dns` from starting a cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use gms_api::internal::BOOTSTRAP;
+use gms_core::internal::{self, Join, ReplicaSetup};
+use gms_core::protocol::message::ClusterInfo;
+use gms_core::view::View;
+
+use super::ask::{Heard, Question, is_automatic};
+use super::here::Here;
+use super::seeds::{self, Seed};
+use super::{Finding, Grade};
+use crate::args::RunArgs;
+
+const ABOUT: &str = "replicas";
+/// Most addresses that are asked. Each gets a line, and a burst of questions.
+const ASKED_MAX: usize = 16;
+
+/// Returns the names of `--join any:`, or `None` for fixed seeds.
+pub(super) fn hosts(args: &RunArgs) -> Option<Vec<String>> {
+    let Ok(Join::Any(hosts)) = internal::parse_join(&args.join) else { return None };
+    Some(hosts.iter().map(ToString::to_string).collect())
+}
+
+/// Splits the resolved names into their addresses. A name without any stays as it is.
+pub(super) fn one_per_address(here: Here<'_>, mut names: Vec<Seed>) -> Vec<Seed> {
+    let addresses: BTreeSet<_> = names.iter().flat_map(|name| name.found.clone()).collect();
+    let located = addresses.into_iter().map(|addr| seeds::locate(here, &addr.to_string(), vec![addr]));
+    let (own, others): (Vec<_>, Vec<_>) = located.partition(|seed| seed.is_here);
+    names.retain(|name| name.found.is_empty());
+    let all = names.into_iter().chain(own).chain(others.into_iter().take(ASKED_MAX));
+    all.map(|seed| Seed { is_replica: true, ..seed }).collect()
+}
+
+/// What to think of each address, and of all together. `heard` has an entry for each that was asked,
+/// and `running` is the answer of the member on this host.
+pub(super) fn judge(
+    here: Here<'_>,
+    question: &Question,
+    listed: &[Seed],
+    heard: &[Heard],
+    running: Option<&ClusterInfo>,
+    view: Option<&View>,
+) -> Vec<Finding> {
+    let (args, mut answers) = (here.args, heard.iter());
+    let trusts_dns = args.member.trust_dns.is_some();
+    let needs_all_names = trusts_dns || listed.iter().all(|it| it.found.is_empty());
+    let each = listed.iter().map(|it| match (&it.obstacle, it.address().and_then(|_| answers.next())) {
+        (Some(obstacle), _) => Finding { about: it.about(), ..obstacle.clone() },
+        (_, Some(heard)) => seeds::answer(args, question, it, heard),
+        _ if it.is_here => Finding::ok(it.about(), "is this host"),
+        _ => Finding::new(
+            if needs_all_names { Grade::Problem } else { Grade::Warning },
+            it.about(),
+            "its name does not resolve",
+            "correct --join, or make DNS list replicas before they are ready",
+        ),
+    });
+    let mut findings: Vec<_> = each.collect();
+    // A known fault may hide a working cluster, and then a bootstrap is bad advice.
+    if findings.iter().all(|it| it.grade != Grade::Problem) {
+        findings.push(clusters(trusts_dns, heard, running));
+    }
+    if heard.len() == ASKED_MAX {
+        let what = format!("only the first {ASKED_MAX} addresses were asked");
+        findings.push(Finding::new(Grade::Note, ABOUT, what, "to check another, name it in --join any:"));
+    }
+    if trusts_dns && !listed.iter().any(|it| it.found.contains(&here.advertised)) {
+        let what = format!("--join does not lead to this replica ({})", here.advertised);
+        let next = "make DNS list every running replica, or remove --trust-dns from all";
+        findings.push(Finding::new(Grade::Warning, ABOUT, what, next));
+    }
+    let mut others =
+        view.iter().flat_map(|view| view.records()).filter(|it| ReplicaSetup::voters_of(it) > Some(0));
+    if let Some(other) = others.find(|it| internal::trusts_dns(it) != Some(trusts_dns))
+        && args.member.voters != Some(0)
+    {
+        let what = format!("--trust-dns differs between {} and this replica", other.name);
+        findings.push(Finding::new(Grade::Warning, ABOUT, what, "give it to all replicas, or to none"));
+    }
+    findings
+}
+
+/// Says whether exactly one cluster works, and if none does, how it starts.
+fn clusters(trusts_dns: bool, heard: &[Heard], running: Option<&ClusterInfo>) -> Finding {
+    let infos = || heard.iter().flat_map(|it| &it.info).chain(running);
+    let working = infos().flat_map(|info| &info.membership).filter(|it| !it.isolated);
+    let clusters: BTreeMap<_, _> =
+        working.map(|it| (it.cluster.to_string(), it.endpoint.addr.to_string())).collect();
+    let none = "no replica that answers is in a working cluster";
+    if clusters.len() > 1 {
+        let at = clusters.into_values().collect::<Vec<_>>().join(" and ");
+        let what = format!("separate clusters work at {at}, so jobs may run twice");
+        let next = "stop all replicas of one cluster, and start them with empty state directories";
+        Finding::new(Grade::Problem, ABOUT, what, next)
+    } else if infos().any(|info| !is_automatic(&info.seeds)) {
+        let next = "once all members have --join any: and --state-dir, run gms seeds set auto";
+        Finding::new(Grade::Warning, ABOUT, "--join leads to members with fixed seeds", next)
+    } else if !clusters.is_empty() {
+        Finding::ok(ABOUT, "a cluster works")
+    } else if !heard.is_empty() && heard.iter().all(Heard::is_silent) {
+        let next = "start their machines, or repair the network or the firewall between them";
+        Finding::new(Grade::Problem, ABOUT, "all others are down or cut off from this host", next)
+    } else if trusts_dns {
+        let next = "start a replica at every listed address; they must be more than half of --voters";
+        Finding::new(Grade::Note, ABOUT, none, next)
+    } else {
+        Finding::new(Grade::Note, ABOUT, none, format!("when the replicas are up, {BOOTSTRAP}"))
+    }
+}
