@@ -7,7 +7,7 @@
 //! - `42 0` prints the faults and the trace of seed 42.
 //! - `42 0 1` does the same with heartbeats between all members.
 //!
-//! Add the word `maintenance`, `restarts` or `crontabs` to use that generator.
+//! Add the word `maintenance`, `restarts`, `crontabs` or `replicas` to use that generator.
 
 #![allow(clippy::print_stdout, clippy::disallowed_methods, reason = "a program that reports")]
 
@@ -21,11 +21,12 @@ fn main() {
     let mut args = std::env::args().skip(1).filter_map(|n| n.parse::<u64>().ok());
     let (from, to) = (args.next().unwrap_or(0), args.next().unwrap_or(100));
     let draw = match std::env::args()
-        .find(|arg| ["maintenance", "restarts", "crontabs"].contains(&arg.as_str()))
+        .find(|arg| ["maintenance", "restarts", "crontabs", "replicas"].contains(&arg.as_str()))
         .as_deref()
     {
         Some("maintenance") => mixed::maintenance,
         Some("crontabs") => mixed::crontabs,
+        Some("replicas") => mixed::replicas,
         Some(_) => mixed::restarts,
         None => mixed::scenario,
     };

@@ -4,7 +4,7 @@
 //! take time, so a crash can lose the newest one. A disk writes one memo at a time, and keeps only
 //! the newest of those that wait.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use gms_core::engine::Memo;
@@ -25,6 +25,8 @@ struct Disk {
 #[derive(Debug, Default)]
 pub(crate) struct Disks {
     by_host: BTreeMap<Host, Disk>,
+    /// The hosts whose disks have no room for a list of voters.
+    pub(crate) full: BTreeSet<Host>,
     /// The longest time that a write has taken.
     pub(crate) slowest: Duration,
 }

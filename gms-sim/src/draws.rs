@@ -69,6 +69,9 @@ impl Draws {
         let mut all =
             [Fault::VARIANTS, &options, Via::VARIANTS, JobCommand::VARIANTS, Situation::VARIANTS].concat();
         all.retain(|name| !self.0.contains(name));
+        // These mean nothing to a cluster with fixed seeds.
+        let of_replicas = ["replicas", "dns", "bootstrap", "auto-seeds"];
+        all.retain(|name| self.0.contains("replicas") || !of_replicas.contains(name));
         all
     }
 }

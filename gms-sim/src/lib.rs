@@ -25,6 +25,7 @@ mod observe;
 mod process;
 pub mod published;
 mod queue;
+mod replicas;
 pub mod report;
 pub mod run;
 pub mod scenario;

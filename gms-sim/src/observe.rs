@@ -9,13 +9,15 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use gms_core::internal::is_personal;
 use gms_core::member::ShortId;
+use gms_core::seeds::{SeedList, SeedName};
 use gms_core::trace::StepKind;
 use gms_core::{Timestamp, View};
 
 use crate::coverage::Tally;
 use crate::network::{Host, Network};
-use crate::process::{Process, Running};
+use crate::process::{Process, Running, seed_host};
 use crate::scenario::{Fault, Scenario};
 use crate::truth::Truth;
 
@@ -59,6 +61,19 @@ impl<'a> Look<'a> {
     /// Whether a process is neither frozen nor on a host that is off the network.
     pub(crate) fn is_reachable(&self, process: &Process) -> bool {
         process.running != Running::Stopped && !self.network.is_down(process.host())
+    }
+
+    /// The hosts of a list's voters. A personal seat has none once another replica has its host.
+    pub(crate) fn hosts_of(self, list: &'a SeedList) -> impl Iterator<Item = Host> {
+        list.names().iter().filter_map(move |name: &SeedName| {
+            if !is_personal(name) {
+                return Some(seed_host(name));
+            }
+            let last =
+                self.processes.iter().rposition(|it| it.replica().is_some_and(|it| it.seat == *name))?;
+            let host = self.processes[last].host;
+            self.processes[last + 1..].iter().all(|later| later.host != host).then_some(host)
+        })
     }
 
     /// The views of the processes that are up.

@@ -16,6 +16,7 @@ use gms_api::convert::{LocalState, Survey};
 use gms_core::config::{Config, Timing};
 use gms_core::engine::{Engine, Input, Setup};
 use gms_core::event::StopReason;
+use gms_core::internal::ReplicaSetup;
 use gms_core::member::{Endpoint, Member, MemberId};
 use gms_core::protocol::input::CheckHandle;
 use gms_core::protocol::message::{CheckRequest, Datagram, Echo};
@@ -228,7 +229,23 @@ impl Process {
 
     /// Whether a cluster with these seeds lets it in.
     pub(crate) fn fits(&self, seeds: &SeedList) -> bool {
-        self.node().seeds().is_near(seeds)
+        self.replica().is_some() || self.node().seeds().is_near(seeds)
+    }
+
+    pub(crate) const fn replica(&self) -> Option<&ReplicaSetup> {
+        self.engine.setup().replica.as_ref()
+    }
+
+    /// Whether the vote with this name is its own, by its address or as its personal seat.
+    pub(crate) fn has_seat(&self, name: &SeedName) -> bool {
+        self.replica().is_some_and(|replica| replica.seat == *name)
+            || self.slot == 0 && name.address() == Some(address(self.host, 0))
+    }
+
+    /// What a replica without a working cluster waits for, as a sentence.
+    #[doc(hidden)]
+    pub fn waits_for(&self, now: Timestamp) -> Option<String> {
+        Some(self.engine.replica_report(self.clock.local(now))?.waits_for?.to_string())
     }
 
     /// When it started, in the world's time.

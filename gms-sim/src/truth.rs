@@ -27,6 +27,7 @@ use crate::coverage::Exemption;
 use crate::disks::Disks;
 use crate::jobs::Jobs;
 use crate::process::{Process, seed_list};
+use crate::replicas::Replicas;
 use crate::scenario::Scenario;
 
 /// The largest cluster in which earlier releases tracked contacts between pairs of members.
@@ -97,8 +98,11 @@ pub struct Truth {
     pub(crate) checks_passed: BTreeMap<MemberId, u32>,
     /// Indexed by the receiving process, and then by the sender.
     heard: Vec<BTreeMap<usize, Heard>>,
-    /// The list of seeds (voting members) with which the operator starts processes.
+    /// The list of seeds (voting members) with which the operator starts processes. Among replicas,
+    /// it is the newest view's list.
     pub(crate) seeds: SeedList,
+    /// Set once processes start as replicas.
+    pub(crate) replicas: Option<Replicas>,
     pub(crate) conditions: Conditions,
     pub(crate) disks: Disks,
     pub(crate) clients: Vec<Client>,
@@ -107,7 +111,7 @@ pub struct Truth {
     /// The scheduled runs that clients started, in order.
     pub(crate) runs: Vec<Run>,
     /// The newest view that any member installed, going by its fencing token.
-    newest: Option<Arc<View>>,
+    pub(crate) newest: Option<Arc<View>>,
     /// For each wire version, when a newer view last replaced one that used it.
     wire_used_at: BTreeMap<WireVersion, Timestamp>,
     /// Until when an old cluster's leases may outlast the wait of a new one that forgot the member
@@ -126,6 +130,7 @@ impl Truth {
             checks_passed: BTreeMap::new(),
             heard: Vec::new(),
             seeds: seed_list(0..scenario.seed_count()),
+            replicas: None,
             conditions: Conditions::default(),
             disks: Disks::default(),
             clients: Vec::new(),

@@ -133,6 +133,9 @@ pub(crate) struct ReadyArgs {
     /// Run random scheduled jobs, with edits, commands and failures
     #[arg(long, conflicts_with_all = ["WorldArgs", "FaultArgs", "scenario", "mixed", "published"], hide_short_help = true)]
     pub(crate) crontabs: bool,
+    /// Run random replicas that come and go, with faults of DNS and disks
+    #[arg(long, conflicts_with_all = ["WorldArgs", "FaultArgs", "scenario", "mixed", "crontabs", "published"], hide_short_help = true)]
+    pub(crate) replicas: bool,
     /// Run a published scenario with its checks, such as r2-crashes-1000; `list` lists them
     #[arg(long, value_name = "NAME", conflicts_with_all = ["WorldArgs", "FaultArgs"], hide_short_help = true)]
     pub(crate) published: Option<String>,

@@ -39,8 +39,10 @@ impl CrashedLeaveAtOnce {
         // A watcher probes and reconnects at most once per heartbeat interval.
         let was_reset = self.watches_reset_at + look.scenario.member_timeout / 2 >= group.at;
         let is_strict = look.scenario.crash_detection == Some(CrashDetection::Strict);
+        // A founder votes alone, so it can outlive all members that could confirm a refusal (fd-21).
+        let is_unconfirmed = look.truth.replicas.is_some() && group.lost.len() > 1 && witnesses.len() == 1;
         Exemption::NoSign
-            .when(is_hidden || self.died_unseen_at == group.at || was_reset || is_strict)
+            .when(is_hidden || is_unconfirmed || self.died_unseen_at == group.at || was_reset || is_strict)
             .map(|()| witnesses)
     }
 }

@@ -26,6 +26,7 @@ use crate::truth::{Loss, LossKind};
 
 use super::connected::{Connected, carries_on, voters};
 use super::progress::by_slowest_clock;
+use super::replicas::last_list_change;
 
 /// The "milliseconds" of p-1. They cover the kernel's teardown of the process, the pause before a
 /// refused connection is retried (`refused_grace`), and the wait for other deaths.
@@ -157,7 +158,8 @@ impl Group {
                 if conditions.were_mildly_lossy_since(since) {
                     wait += conditions.loss_allowance(since, t);
                 }
-                (self.silent_since(look), wait, SILENCE_TRIPS)
+                let from = self.silent_since(look);
+                (last_list_change(look, from, from + wait).unwrap_or(from), wait, SILENCE_TRIPS)
             }
         };
         from + by_slowest_clock(look, wait) + look.network.mild_round_trip(t) * trips
@@ -181,7 +183,16 @@ impl Group {
     fn majority(&self, look: Look<'_>) -> Result<Connected, Exemption> {
         // Count only the original voters. A new one can't vote on a member's silence for 1.25 T
         // (st-4).
-        Connected::find(look, &self.view, self.history_from(look), |index| self.survivors.contains(&index))
+        let find = |view: &View| {
+            Connected::find(look, view, self.history_from(look), |index| self.survivors.contains(&index))
+        };
+        match &look.truth.newest {
+            // Replicas have passed their seats on, and the removal is up to the successors.
+            Some(newest) if last_list_change(look, self.at, look.now).is_some() => {
+                find(&self.view).and_then(|_| find(newest))
+            }
+            _ => find(&self.view),
+        }
     }
 
     /// The extra time for bad links, starved hosts and unsteady voters outside the connected majority.

@@ -68,6 +68,7 @@ mod priorities;
 mod progress;
 mod recent;
 mod removals_explained;
+mod replicas;
 mod roles;
 mod schedules;
 mod schedules_survive;
@@ -85,6 +86,7 @@ mod voters_know;
 
 use crate::observe::Observer;
 
+pub(crate) use progress::lacks_majority;
 pub use progress::{PROGRESS, unsettled};
 
 /// All invariants, for one run.

@@ -12,11 +12,14 @@
 use std::time::Duration;
 
 use gms_core::event::State;
+use gms_core::seeds::SeedName;
 use gms_core::{MemberId, Timestamp, Token, View};
 
 use crate::coverage::{Exemption, Tally};
 use crate::observe::{Look, Observer};
-use crate::process::{Process, seed_host};
+use crate::process::Process;
+
+use super::replicas;
 
 /// The name of this invariant.
 pub const PROGRESS: &str = "all that live come together";
@@ -48,7 +51,7 @@ impl Observer for Progress {
             self.newest = (newest, look.now);
         }
         let conditions = &look.truth.conditions;
-        let seeds = Vec::from_iter(look.truth.seeds.names().iter().map(seed_host));
+        let seeds = Vec::from_iter(look.hosts_of(&look.truth.seeds));
         // The deadline counts from the last fault (`quiet`). *Fair* means good links and enough CPU
         // time.
         let case = conditions
@@ -91,16 +94,21 @@ pub(super) fn quiet_since(look: Look<'_>) -> Result<Timestamp, Exemption> {
 /// Like `quiet_since`, but ignores bad links and starved hosts.
 fn has_majority_since(look: Look<'_>) -> Result<Timestamp, Exemption> {
     Exemption::Sick.when(up(look).any(|process| process.is_sick))?;
+    Exemption::NoMajority.when(lacks_majority(look))?;
+    Ok(look.truth.changed_at + replicas::time_to_meet(look)?)
+}
+
+/// Whether too few voters run to go on, or to bootstrap with their list.
+pub(crate) fn lacks_majority(look: Look<'_>) -> bool {
     let seeds = &look.truth.seeds;
     // Seeds with different seed lists don't bootstrap a cluster together (st-1).
-    let is_seed = |p: &Process, host| p.host() == host && p.slot == 0 && p.node().seeds().has_names_of(seeds);
-    let runs = |host: &usize| {
+    let is_seed = |p: &Process, name: &SeedName| p.has_seat(name) && p.node().seeds().has_names_of(seeds);
+    let runs = |name: &&SeedName| {
         up(look).any(|process| {
-            is_seed(process, *host) && look.is_reachable(process) && look.truth.suits(process).is_ok()
+            is_seed(process, name) && look.is_reachable(process) && look.truth.suits(process).is_ok()
         })
     };
-    let running = seeds.names().iter().map(seed_host).filter(runs).count();
-    Exemption::NoMajority.when(running <= seeds.len() - running).map(|()| look.truth.changed_at)
+    2 * seeds.names().iter().filter(runs).count() <= seeds.len()
 }
 
 /// A time limit of `timeouts` times T by the slowest clock, extended if packets were lost after
@@ -159,6 +167,7 @@ fn missing(look: Look<'_>, is_due: impl Fn(&Process) -> bool, is_view_due: bool)
     }
     let dead = newest.members().iter().find(|m| is_view_due && !is_alive(look, newest, &m.member.id));
     dead.map(|dead| format!("{} is in view {} and gone", dead.member.name, newest.id()))
+        .or_else(|| if is_view_due { replicas::wrong_voters(look, newest) } else { None })
 }
 
 fn up(look: Look<'_>) -> impl Iterator<Item = &Process> {

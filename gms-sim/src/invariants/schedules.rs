@@ -17,7 +17,7 @@ use gms_core::{Timestamp, View};
 use crate::client::job::{ATTEMPTS, JOB, SCHEDULES_SINCE, period_ms, through_ms};
 use crate::coverage::{Exemption, Tally};
 use crate::observe::{Look, Observer};
-use crate::process::{Process, seed_host};
+use crate::process::Process;
 
 use super::clients::is_waiting;
 use super::progress::{are_together, time_limit};
@@ -45,7 +45,7 @@ pub(super) fn counted(progress: &Progress) -> u64 {
 
 /// The newest process of each voter, dead or alive. It has the host's clock.
 fn seed_hosts<'a>(look: Look<'a>) -> impl Iterator<Item = &'a Process> {
-    let hosts = look.truth.seeds.names().iter().map(seed_host);
+    let hosts = look.hosts_of(&look.truth.seeds);
     hosts.filter_map(move |host| look.processes.iter().rfind(|it| it.host == host))
 }
 

@@ -19,7 +19,6 @@ use crate::client::job::{JOB, MEMOS_SINCE, period_ms, through_ms};
 use crate::coverage::{Exemption, Tally};
 use crate::network::Host;
 use crate::observe::{Look, Observer};
-use crate::process::seed_host;
 use crate::scenario::Fault;
 
 use super::progress::quiet_since;
@@ -105,7 +104,7 @@ impl SchedulesSurvive {
             let born_at = self.witnesses.get(host).copied();
             look.processes.iter().any(|it| it.host == *host && it.exists() && Some(it.born_at) == born_at)
         };
-        let seeds: BTreeSet<Host> = new.seeds.names().iter().map(seed_host).collect();
+        let seeds: BTreeSet<Host> = look.hosts_of(&new.seeds).collect();
         let was_turned_off = look.has_had(|fault| matches!(fault, Fault::DurableSchedules { on: false, .. }));
         let is_durable = old.is_durable && !was_turned_off;
         let is_intact = |host: &Host| runs_on(host) || is_durable && look.truth.disks.has_schedules(*host);
@@ -120,9 +119,9 @@ impl SchedulesSurvive {
         let wait = t * WAITS[usize::from(is_durable)] * 7 / 8;
         let has_waited = self.foundings.first().is_some_and(|first| look.now >= *first + wait);
         let could_fetch =
-            2 * present > seeds.len() && quiet_since(look).is_ok_and(|since| look.now > since + t * 6);
-        if 2 * intact > seeds.len() && (!has_waited || could_fetch) {
-            let all = seeds.len();
+            2 * present > new.seeds.len() && quiet_since(look).is_ok_and(|since| look.now > since + t * 6);
+        if 2 * intact > new.seeds.len() && (!has_waited || could_fetch) {
+            let all = new.seeds.len();
             return Err(format!("{lost} slots are lost, though {intact} of {all} seeds remember them"));
         }
         // A cluster in between may have known nothing, and its memos say so.

@@ -15,6 +15,7 @@ use crate::coverage::{Exemption, Tally};
 use crate::observe::{Look, Observer};
 
 use super::progress::{are_together, quiet_since};
+use super::replicas::must_keep_lease;
 
 /// The number of samples per T.
 const LOOKS_PER_TIMEOUT: u32 = 4;
@@ -54,7 +55,15 @@ impl Observer for StaysWell {
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let StepKind::Event(event) = kind else { return Ok(()) };
-        if matches!(event, Event::Joined { .. }) && look.processes[by].engine.setup().stores_seeds {
+        let process = &look.processes[by];
+        if matches!(event, Event::LeaseEnded { .. }) && must_keep_lease(look, process) {
+            return Err(format!(
+                "{} lost its lease, though replicas only came and left",
+                process.member.name
+            ));
+        }
+        let stores_list = process.engine.setup().stores_seeds || process.replica().is_some();
+        if matches!(event, Event::Joined { .. }) && stores_list {
             // Another view follows once the joiner has stored the list of voters (st-14 in
             // `docs/protocol.md`).
             self.well_since = None;
@@ -87,6 +96,10 @@ impl Observer for StaysWell {
         if look.now >= self.next_look {
             self.next_look = look.now + look.scenario.member_timeout / LOOKS_PER_TIMEOUT;
             self.well_since = are_together(look).ok().map(|()| self.well_since.unwrap_or(look.now));
+            // Replicas fill their vacant seats once the wait for the schedules has ended (rp-12).
+            if look.truth.replicas.is_some() && look.views().any(|view| view.is_restoring_schedules()) {
+                self.well_since = None;
+            }
             self.tally.admit(self.is_settled(look));
         }
         Ok(())

@@ -5,16 +5,18 @@
 //! drawn independently of the faults: the member timeout T, the number of *seeds* (voting members),
 //! the heartbeat recipients, the transport, and wrong seed lists.
 //!
-//! `scenario` is the general generator. Three more have a narrower subject:
+//! `scenario` is the general generator. Four more have a narrower subject:
 //!
 //! - [`maintenance()`]: operators reconfigure and upgrade a cluster.
 //! - [`restarts()`]: a schedule has to outlive its cluster.
 //! - [`crontabs()`]: operators run and edit several jobs.
+//! - [`replicas()`]: identical replicas come and go, and choose their own voters.
 
 mod clients;
 mod crontabs;
 mod day;
 mod maintenance;
+mod replicas;
 mod restarts;
 mod site;
 
@@ -31,6 +33,7 @@ use day::Day;
 
 pub use crontabs::crontabs;
 pub use maintenance::maintenance;
+pub use replicas::replicas;
 pub use restarts::restarts;
 
 /// The longest time that healing may take, in T. A member that was removed repeatedly waits up to
@@ -208,7 +211,7 @@ mod tests {
     #[test]
     fn every_seed_gives_a_valid_scenario_and_the_same_one_again() {
         for seed in 0..300 {
-            for draw in [scenario, maintenance, restarts, crontabs] {
+            for draw in [scenario, maintenance, restarts, crontabs, replicas] {
                 assert_eq!(draw(seed).validate(), Ok(()), "seed {seed}");
                 assert_eq!(draw(seed), draw(seed));
             }
@@ -230,10 +233,12 @@ mod tests {
     #[test]
     fn all_kinds_of_faults_are_drawn() {
         let steps = (0..100)
-            .flat_map(|seed| [scenario, maintenance, restarts, crontabs].map(|draw| draw(seed).faults))
+            .flat_map(|seed| {
+                [scenario, maintenance, restarts, crontabs, replicas].map(|draw| draw(seed).faults)
+            })
             .flatten();
         let kinds: BTreeSet<&str> = steps.map(|step| (&step.fault).into()).collect();
         // All but `HangOutgoing`: the list grows with the enum.
-        assert_eq!(kinds.len(), 55, "{kinds:?}");
+        assert_eq!(kinds.len(), 59, "{kinds:?}");
     }
 }

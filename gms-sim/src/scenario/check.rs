@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use gms_core::config::TimingOverrides;
+use gms_core::internal::VOTERS_MAX;
 use gms_core::roles::{ROLES_MAX, WISHES_MAX};
 use gms_core::seeds::SEEDS_MAX;
 use gms_core::wire::WireVersions;
@@ -110,7 +111,7 @@ impl Scenario {
     }
 
     /// The scenario without what it says about hosts on which no process ever starts.
-    pub(super) fn without_strays(&self) -> Self {
+    pub(crate) fn without_strays(&self) -> Self {
         let mut scenario = self.clone();
         let started = self.started();
         for step in &mut scenario.faults {
@@ -152,9 +153,6 @@ pub(super) fn fault_of(fault: &Fault) -> Option<String> {
     if let Some(host) = hosts_of(fault).into_iter().find(|host| *host >= HOSTS_MAX) {
         return Some(format!("host is {host}: below {HOSTS_MAX}"));
     }
-    let share = |name: &str, value: f64| {
-        (!(0.0..=1.0).contains(&value)).then(|| format!("{name} is {value}: a share lies between 0 and 1"))
-    };
     let spoken = WireVersions::of_this_build();
     match fault {
         Fault::Loss { share: value } | Fault::LoseEntries { share: value, .. } => share("share", *value),
@@ -210,8 +208,26 @@ pub(super) fn fault_of(fault: &Fault) -> Option<String> {
         {
             Some(format!("fallback is {other}: name another host, and only for a worker that is a client"))
         }
+        Fault::Replicas { .. } | Fault::Dns { .. } => fault_of_replicas(fault),
         Fault::Partition { groups } => fault_of_groups(groups),
         Fault::Link { link, .. } | Fault::Links { link } => link.fault(),
+        _ => None,
+    }
+}
+
+fn share(name: &str, value: f64) -> Option<String> {
+    (!(0.0..=1.0).contains(&value)).then(|| format!("{name} is {value}: a share lies between 0 and 1"))
+}
+
+fn fault_of_replicas(fault: &Fault) -> Option<String> {
+    match *fault {
+        Fault::Replicas { voters, .. } if voters > VOTERS_MAX || voters > 0 && voters % 2 == 0 => {
+            Some(format!("voters is {voters}: 0, or an odd number up to {VOTERS_MAX}"))
+        }
+        Fault::Replicas { trust_dns: Some(lag), .. } | Fault::Dns { lag, .. } if lag > SPAN_MAX => {
+            Some(format!("the lag of DNS is {lag:?}: at most 1000h"))
+        }
+        Fault::Dns { fails, lacks, .. } => share("fails", fails).or_else(|| share("lacks", lacks)),
         _ => None,
     }
 }
@@ -271,6 +287,8 @@ fn hosts_of(fault: &Fault) -> Vec<Host> {
         | Fault::StopWorker { host }
         | Fault::NameHost { host }
         | Fault::ShutDown { host }
+        | Fault::Bootstrap { host }
+        | Fault::AutoSeeds { by: host }
         | Fault::Drift { host, .. }
         | Fault::HostLoss { host, .. }
         | Fault::FlipFlop { host, .. } => vec![*host],
@@ -283,6 +301,7 @@ fn hosts_of(fault: &Fault) -> Vec<Host> {
         Fault::StartWorker { host, fallback, .. } => [*host].into_iter().chain(*fallback).collect(),
         Fault::Cut { from, to } | Fault::Link { from, to, .. } => vec![*from, *to],
         Fault::Partition { groups } => groups.concat(),
-        Fault::Loss { .. } | Fault::Links { .. } | Fault::Heal => Vec::new(),
+        Fault::Dns { omits, .. } => omits.clone(),
+        Fault::Loss { .. } | Fault::Links { .. } | Fault::Replicas { .. } | Fault::Heal => Vec::new(),
     }
 }

@@ -436,4 +436,37 @@ pub enum Fault {
         /// The member's host.
         host: Host,
     },
+    /// Processes that start from now on have `--join any:`. At time 0, that includes the first.
+    Replicas {
+        /// Their `--voters`.
+        voters: u8,
+        /// Their `--trust-dns`.
+        #[serde(default, with = "humantime_serde", skip_serializing_if = "Option::is_none")]
+        trust_dns: Option<Duration>,
+    },
+    /// Sets how the replicas' name resolves. `Heal` ends all of this but the lag.
+    Dns {
+        /// The age of the oldest answers. The newest are half as old.
+        #[serde(default, with = "humantime_serde")]
+        lag: Duration,
+        /// The share of lookups that fail, 0 to 1.
+        #[serde(default, deserialize_with = "share")]
+        fails: f64,
+        /// The share of addresses that each answer lacks, 0 to 1.
+        #[serde(default, deserialize_with = "share")]
+        lacks: f64,
+        /// The hosts that no answer has.
+        #[serde(default, deserialize_with = "values::hosts", skip_serializing_if = "Vec::is_empty")]
+        omits: Vec<Host>,
+    },
+    /// An operator empties the directories of all replicas that are off, and runs `gms bootstrap`.
+    Bootstrap {
+        /// The host on which the operator runs the command.
+        host: Host,
+    },
+    /// An operator runs `gms seeds set auto`.
+    AutoSeeds {
+        /// The host on which the operator runs the command.
+        by: Host,
+    },
 }

@@ -72,6 +72,9 @@ impl World {
             Item::Synced { process } => self.finish_write(process),
             Item::MemoSynced { process } => self.finish_memo(process),
             Item::Leaves { process, shutdown } => self.leave_when_done(process, shutdown),
+            Item::Lookup { process, last } => self.look_up(process, last),
+            Item::Bootstrap { host, until } => self.bootstrap(host, until),
+            Item::Rescue => self.rescue(),
             Item::Awake { host } => self.wake_machine(host),
             // A watch is an idle connection to a peer, which closes when that peer dies.
             Item::WatchOpens { process, watch, host, port } => self.open_watch(process, watch, (host, port)),

@@ -17,9 +17,11 @@ use gms_core::protocol::input::WatchEnd;
 use crate::clock::DRIFT_PPM_MAX;
 use crate::network::{Host, Proxy, address};
 use crate::process::Running;
+use crate::replicas::Replicas;
 use crate::scenario::Fault;
 use crate::truth::LossKind;
 
+use super::operator::PATIENCE;
 use super::{Item, World};
 
 impl World {
@@ -28,6 +30,7 @@ impl World {
         // Record the change first, because observers already run while the fault is being applied.
         self.truth.note_change(self.now);
         self.draws.note_fault(&fault);
+        self.note_trouble(&fault);
         self.apply_one(fault.clone());
         self.note_conditions(&fault);
         self.observe(|observer, look| {
@@ -35,6 +38,7 @@ impl World {
             Ok(())
         });
         self.note_calm();
+        self.keep_orders_true();
     }
 
     fn apply_one(&mut self, fault: Fault) {
@@ -62,7 +66,18 @@ impl World {
             Fault::AddSeed { .. }
             | Fault::RemoveSeed { .. }
             | Fault::Recover { .. }
+            | Fault::AutoSeeds { .. }
             | Fault::SetSeeds { .. } => self.operate(fault),
+            Fault::Bootstrap { host } => {
+                self.bootstrap(host, self.now + self.scenario.member_timeout * PATIENCE)
+            }
+            Fault::Dns { lag, fails, lacks, omits } => {
+                if let Some(Replicas { dns, .. }) = &mut self.truth.replicas {
+                    (dns.lag, dns.fails, dns.lacks, dns.omits) = (lag, fails, lacks, omits);
+                }
+            }
+            // A replica outside a view has nothing to hand over, and just exits.
+            Fault::ShutDown { host } if self.is_free_replica(host) => self.crash(host),
             _ if self.apply_to_process(&fault).is_some()
                 || self.install(&fault)
                 || self.apply_to_jobs(&fault) => {}
@@ -123,6 +138,7 @@ impl World {
                 let process = &self.processes[index];
                 let shutdown =
                     Shutdown::new(process.clock.local(self.now), process.member.id, process.view()?);
+                self.processes[index].engine.retire();
                 self.command(index, Command::Drain(true));
                 self.queue.push(self.now, Item::Leaves { process: index, shutdown });
             }
@@ -141,6 +157,9 @@ impl World {
             self.queue.push(soon, Item::Leaves { process: index, shutdown });
         } else if process.is_up() {
             self.apply(Fault::Leave { host: process.host });
+        } else if process.replica().is_some() && self.owner_of(index).is_some() {
+            // It has lost its view meanwhile.
+            self.apply(Fault::ShutDown { host: process.host });
         }
     }
 
@@ -254,6 +273,7 @@ impl World {
         self.streams.forget(index);
         self.end_watches(index, WatchEnd::Broken);
         self.lose_server(host);
+        self.publish_addresses();
     }
 
     pub(super) fn wake_machine(&mut self, host: Host) {
@@ -290,6 +310,7 @@ impl World {
 
     fn heal(&mut self) {
         self.net.heal(self.scenario.network.clone());
+        self.truth.replicas.iter_mut().for_each(|replicas| replicas.dns.heal());
         self.truth.clients.iter_mut().for_each(|client| client.delay = Duration::ZERO);
         self.truth.jobs.hosts.values_mut().for_each(|host| host.entry_loss = 0.0);
         for index in 0..self.processes.len() {
@@ -309,6 +330,6 @@ impl World {
     /// Starts the healing phase: ends all faults, and makes each voter run at its listed address.
     pub(crate) fn restore(&mut self) {
         self.apply(Fault::Heal);
-        self.restore_seeds();
+        if self.has_fixed_seeds() { self.restore_seeds() } else { self.rescue() }
     }
 }

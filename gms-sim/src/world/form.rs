@@ -87,6 +87,7 @@ impl World {
                     | Fault::DurableSchedules { .. }
                     | Fault::LimitWire { .. }
                     | Fault::MemberTimeout { .. }
+                    | Fault::Replicas { .. }
             ) {
                 world.install(&step.fault);
             }
@@ -108,6 +109,9 @@ impl World {
     fn form(&mut self, mut meanwhile: impl FnMut(&Self) -> ControlFlow<()>) -> Result<(), ScenarioError> {
         let members = self.scenario.members;
         let end = self.now + FORMING_MAX;
+        if self.truth.replicas.as_ref().is_some_and(|replicas| replicas.trust_dns.is_none()) {
+            self.bootstrap(0, end);
+        }
         let is_formed = |world: &Self| invariants::unsettled(world.look()).is_none();
         while !is_formed(self) {
             let next = end.min(self.now + Duration::from_secs(1));

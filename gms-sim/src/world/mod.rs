@@ -13,6 +13,7 @@ mod clients;
 mod faults;
 mod form;
 mod operator;
+mod replicas;
 mod roles;
 mod send;
 mod show;
@@ -114,6 +115,12 @@ enum Item {
     MemoSynced { process: usize },
     /// A member that shuts down checks whether it may leave.
     Leaves { process: usize, shutdown: gms_core::internal::Shutdown },
+    /// A replica may resolve its name again. It last did so at `last`.
+    Lookup { process: usize, last: Timestamp },
+    /// An operator gives or renews `gms bootstrap`, and waits for a safe moment until `until`.
+    Bootstrap { host: Host, until: Timestamp },
+    /// In the healing phase, an operator looks whether the replicas need help.
+    Rescue,
     /// A machine that slept wakes.
     Awake { host: Host },
     /// A host's link enters its next phase.
@@ -306,7 +313,9 @@ impl World {
 
     fn drain(&mut self, index: usize) {
         let process = &mut self.processes[index];
-        if !self.truth.clients.is_empty() || self.scenario.roles > 0 || self.scenario.shards > 0 {
+        let has_claims =
+            !self.truth.clients.is_empty() || self.scenario.roles > 0 || self.scenario.shards > 0;
+        if has_claims || process.replica().is_some() {
             process.engine.advance(process.clock.local(self.now));
             self.answer_orders(index);
         }

@@ -5,7 +5,10 @@
 //! while, so the operator retries. The operator also updates the list with which new processes
 //! start.
 
+use std::collections::BTreeMap;
+
 use gms_core::engine::{Input, Target};
+use gms_core::internal::{automatic_seeds, is_personal};
 use gms_core::protocol::Command;
 use gms_core::seeds::{SeedChange, SeedList, SeedName, SeedProgress};
 use gms_core::{Timestamp, Token, View};
@@ -17,7 +20,7 @@ use crate::scenario::{Fault, Scenario};
 use super::{Item, World};
 
 /// For how many member timeouts the operator retries a refused command.
-const PATIENCE: u32 = 5;
+pub(super) const PATIENCE: u32 = 5;
 
 /// What the operator remembers.
 #[derive(Debug, Default)]
@@ -27,6 +30,8 @@ pub(super) struct Operator {
     /// The fencing token of the newest view (member list) that any member installed.
     newest: Token,
     refused: Vec<String>,
+    /// The process on each host at which `gms bootstrap` runs.
+    pub(super) founders: BTreeMap<Host, usize>,
 }
 
 impl World {
@@ -48,7 +53,12 @@ impl World {
         }
         // `set-seeds` takes many steps, and goes on to the end of the run.
         let Scenario { run_for, member_timeout: t, .. } = self.scenario;
-        let until = self.now + if matches!(order, Fault::SetSeeds { .. }) { run_for } else { t * PATIENCE };
+        let until = self.now
+            + if matches!(order, Fault::SetSeeds { .. } | Fault::AutoSeeds { .. }) {
+                run_for
+            } else {
+                t * PATIENCE
+            };
         self.insist(order, until.min(self.began + run_for));
     }
 
@@ -59,6 +69,7 @@ impl World {
             Fault::RemoveSeed { host, by } => self.change_seeds(*by, SeedChange::Remove(seed_name(*host))),
             Fault::Recover { host, lost } => self.recover(*host, lost),
             Fault::SetSeeds { seeds, by } => self.step_seeds(*by, seeds),
+            Fault::AutoSeeds { by } => self.step_seeds(*by, &[]),
             _ => return,
         };
         let again = self.now + self.scenario.member_timeout / 2;
@@ -92,8 +103,15 @@ impl World {
             let setup = self.resident(seed_host(name)).map(|index| self.processes[index].engine.setup());
             setup.is_none_or(|setup| setup.config.seeds.has_names_of(view.seeds()))
         };
-        let confirmed: Vec<SeedName> =
-            view.seeds().names().iter().chain(view.retired_seed()).filter(is_current).cloned().collect();
+        let confirmed: Vec<SeedName> = view
+            .seeds()
+            .names()
+            .iter()
+            .chain(view.retired_seed())
+            .filter(|it| !is_personal(it))
+            .filter(is_current)
+            .cloned()
+            .collect();
         if let Some(refusal) = process.node().refuses_seeds(&change, &confirmed) {
             return Err(refusal.to_string());
         }
@@ -103,11 +121,14 @@ impl World {
     }
 
     /// Takes one step of `gms seeds set`. It returns an error until the cluster has the new list,
-    /// so that the operator retries.
+    /// so that the operator retries. No `hosts` stand for `auto`.
     fn step_seeds(&mut self, by: Host, hosts: &[Host]) -> Result<(), String> {
         let index = self.answering(by)?;
         let addresses = hosts.iter().map(|host| (seed_name(*host), address(*host, 0))).collect();
-        let seeds = SeedList::new(hosts.iter().copied().map(seed_name)).map_err(|error| error.to_string())?;
+        let seeds = match hosts {
+            [] => automatic_seeds(),
+            _ => SeedList::new(hosts.iter().copied().map(seed_name)).map_err(|error| error.to_string())?,
+        };
         let process = &mut self.processes[index];
         let target = Target { seeds, addresses, confirmed: Vec::new() };
         let progress = process.engine.step_seeds(process.clock.local(self.now), target);
@@ -142,7 +163,9 @@ impl World {
             return;
         }
         self.operator.newest = view.token();
-        if self.operator.has_acted && !view.seeds().has_names_of(&self.truth.seeds) {
+        if self.truth.replicas.is_some() {
+            self.follow_voters(view);
+        } else if self.operator.has_acted && !view.seeds().has_names_of(&self.truth.seeds) {
             self.configure(view.seeds().names().to_vec());
         }
     }

@@ -271,6 +271,7 @@ impl World {
             None => {
                 self.flush_memos(self.processes[index].host);
                 self.end_watches(index, WatchEnd::Goodbye);
+                self.publish_addresses();
             }
         }
     }

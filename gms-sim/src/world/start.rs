@@ -9,11 +9,12 @@
 
 use std::time::Duration;
 
+use gms_core::Timestamp;
 use gms_core::config::TimingOverrides;
 use gms_core::engine::{Input, Memo, Setup, Update};
-use gms_core::internal::wait_for_seed_name;
+use gms_core::internal::{ReplicaSetup, personal_seat, wait_for_seed_name};
 use gms_core::protocol::Command;
-use gms_core::seeds::SeedList;
+use gms_core::seeds::{SeedList, SeedName};
 use gms_core::wire::WireVersion;
 
 use crate::clock::Clock;
@@ -36,7 +37,8 @@ pub(super) struct Installation {
     timing: Option<TimingOverrides>,
     /// How long a write takes. `None` without a state directory.
     sync: Option<Duration>,
-    is_full: bool,
+    /// A replica's personal seat, which is in its state directory.
+    pub(super) seat: Option<SeedName>,
     /// The seed list that is being written. `stored` is the one on disk.
     writing: Option<SeedList>,
     stored: Option<SeedList>,
@@ -51,9 +53,16 @@ impl World {
     pub(super) fn install(&mut self, fault: &Fault) -> bool {
         match *fault {
             Fault::StateDir { host, sync } => self.installation(host).sync = Some(sync),
-            Fault::FullDisk { host, on } => self.installation(host).is_full = on,
+            Fault::FullDisk { host, on: true } => _ = self.truth.disks.full.insert(host),
+            Fault::FullDisk { host, on: false } => _ = self.truth.disks.full.remove(&host),
+            Fault::Replicas { voters, trust_dns } => {
+                let replicas = self.truth.replicas.get_or_insert_default();
+                (replicas.voters, replicas.trust_dns) = (voters, trust_dns);
+                replicas.has_had_trouble |= self.processes.iter().any(|it| it.replica().is_none());
+            }
             Fault::LoseStateDir { host } => {
                 self.installation(host).stored = None;
+                self.installation(host).seat = None;
                 if self.resident(host).is_none() {
                     self.truth.disks.drop_writes(host);
                 }
@@ -111,7 +120,7 @@ impl World {
     pub(super) fn finish_memo(&mut self, process: usize) {
         let Some(index) = self.owner_of(process) else { return };
         let host = self.processes[index].host;
-        let is_full = self.installation(host).is_full;
+        let is_full = self.truth.disks.full.contains(&host);
         let synced = self.truth.disks.finish(host, is_full).map(Memo::token);
         if self.truth.disks.is_writing(host) {
             self.plan_sync(process, if synced.is_some() { Duration::ZERO } else { WRITE_AGAIN });
@@ -121,9 +130,8 @@ impl World {
 
     /// A member that stops waits a while for its disk, as the runtime does.
     pub(super) fn flush_memos(&mut self, host: Host) {
-        let installation = self.installation(host);
-        let is_in_time =
-            !installation.is_full && installation.sync.is_some_and(|sync| sync * 2 <= LAST_WRITES);
+        let is_in_time = !self.truth.disks.full.contains(&host)
+            && self.installation(host).sync.is_some_and(|sync| sync * 2 <= LAST_WRITES);
         while is_in_time && self.truth.disks.is_writing(host) {
             self.truth.disks.finish(host, false);
         }
@@ -132,7 +140,7 @@ impl World {
     /// The host's last process is gone. The memo that it had not synced may have reached the disk.
     fn end_writes(&mut self, host: Host) {
         if self.truth.disks.is_writing(host) && self.rng.bool() {
-            let is_full = self.installation(host).is_full;
+            let is_full = self.truth.disks.full.contains(&host);
             self.truth.disks.finish(host, is_full);
         }
         self.truth.disks.drop_writes(host);
@@ -141,9 +149,10 @@ impl World {
     /// The write of a list ends, unless its process has died.
     pub(super) fn finish_write(&mut self, process: usize) {
         let Some(index) = self.owner_of(process) else { return };
+        let is_full = self.truth.disks.full.contains(&self.processes[index].host);
         let installation = self.installation(self.processes[index].host);
         let Some(list) = installation.writing.clone() else { return };
-        let outcome = if installation.is_full {
+        let outcome = if is_full {
             self.queue.push(self.now + WRITE_AGAIN, Item::Synced { process });
             Err(String::from("the disk is full"))
         } else {
@@ -198,11 +207,25 @@ impl World {
             setup.config.timing = installation.timing.clone().unwrap_or(setup.config.timing);
         }
         setup.needs_handshakes = self.net.handshakes.is_some();
+        setup.replica = self.replica_setup(host);
         change(&mut setup);
         let process = Process::start(self.now, setup, clock, &mut self.rng);
         let index = self.begin(process);
         self.take_roles(index);
         self.start_unit(host);
+        if self.processes[index].replica().is_some() {
+            self.queue.push(self.now, Item::Lookup { process: index, last: Timestamp::ZERO });
+        }
+    }
+
+    /// Returns the settings of a new replica. It has the seat in its directory, or draws one.
+    fn replica_setup(&mut self, host: Host) -> Option<ReplicaSetup> {
+        let replicas = self.truth.replicas.as_ref()?;
+        let mut seat = personal_seat(self.rng.u64(..));
+        if let Some(installation) = self.installations.get_mut(&host).filter(|it| it.sync.is_some()) {
+            seat = installation.seat.get_or_insert(seat).clone();
+        }
+        Some(ReplicaSetup { seat, voters: replicas.voters, trust_dns: replicas.trust_dns })
     }
 
     /// Adds an incarnation to the world, and returns its index.
@@ -220,6 +243,12 @@ impl World {
         // Schedule only the node's timer. Clients inherited from the last incarnation wait for the
         // next step.
         self.tick(index);
+        self.publish_addresses();
+        if self.processes[index].replica().is_some() {
+            // A replica has a list to store.
+            self.drain(index);
+            return index;
+        }
         self.carry_outputs(index);
         self.wake_at(index, self.processes[index].node().poll_timeout().map(|(at, _)| at));
         index

@@ -97,7 +97,7 @@ impl Sum {
             return Some(format!("seed {seed}: {text}"));
         }
         // Other workloads may be harsh on purpose, such as a user's scenario with heavy loss.
-        let must_judge = plan.workload == "mixed" && self.broken.is_none();
+        let must_judge = matches!(&*plan.workload, "mixed" | "replicas") && self.broken.is_none();
         let (judged, deaths) = self.coverage.judged_deaths();
         (must_judge && self.coverage.judges_too_few_deaths()).then(|| {
             format!("the deadline was judged for only {judged} of {deaths} deaths: the exemptions in the report say why")

@@ -32,6 +32,8 @@ enum Source {
     Mixed,
     /// The days of crontabs.
     Crontabs,
+    /// The days of replicas.
+    Replicas,
     /// A published one, by its name.
     Published(String),
 }
@@ -87,6 +89,8 @@ impl Plan {
             (Source::Published(name.clone()), &*format!("published {name}"))
         } else if args.ready.crontabs {
             (Source::Crontabs, "crontabs")
+        } else if args.ready.replicas {
+            (Source::Replicas, "replicas")
         } else if args.ready.mixed || (args.seeds.is_some() && is_bare) {
             (Source::Mixed, "mixed")
         } else {
@@ -109,6 +113,7 @@ impl Plan {
     pub(super) fn scenario(&self, seed: u64) -> Result<Scenario, Failure> {
         match &self.source {
             Source::Crontabs => Ok(mixed::crontabs(seed)),
+            Source::Replicas => Ok(mixed::replicas(seed)),
             Source::Mixed => Ok(mixed::scenario(seed)),
             Source::Published(name) => Ok(find(name, seed).scenario),
             Source::Flags(flags) => {
@@ -128,7 +133,7 @@ impl Plan {
         match &self.source {
             Source::Published(name) => find(name, seed).checks,
             Source::Flags(flags) if flags.base.start == Start::Together => vec![published::CAME_IN],
-            Source::Mixed | Source::Crontabs | Source::Flags(_) => Vec::new(),
+            Source::Mixed | Source::Crontabs | Source::Replicas | Source::Flags(_) => Vec::new(),
         }
     }
 }

@@ -10,7 +10,6 @@ use crate::client::job::MEMOS_SINCE;
 use crate::coverage::Exemption;
 use crate::network::Host;
 use crate::observe::Look;
-use crate::process::seed_host;
 use crate::scenario::Fault;
 
 /// The voters that had durable schedules on their disks at some moment.
@@ -22,7 +21,7 @@ pub(super) struct Backups {
 
 impl Backups {
     pub(super) fn now(look: Look<'_>) -> Self {
-        let seeds = look.truth.seeds.names().iter().map(seed_host);
+        let seeds = look.hosts_of(&look.truth.seeds);
         Self { at: look.now, hosts: seeds.filter(|host| look.truth.disks.has_schedules(*host)).collect() }
     }
 

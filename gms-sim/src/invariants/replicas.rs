@@ -1,0 +1,70 @@
+//! What the other invariants demand of *replicas*, whose cluster chooses its own voters.
+//!
+//! Replicas keep all promises of fixed seeds, and two more: a cluster that has recovered has its
+//! wanted number of voters, and shutdowns alone end no survivor's lease. In return, they need DNS
+//! and their disks to find each other, and a change of the list can delay a removal.
+
+use std::time::Duration;
+
+use gms_core::internal::is_personal;
+use gms_core::{Member, Timestamp, View};
+
+use crate::coverage::Exemption;
+use crate::observe::Look;
+use crate::process::Process;
+
+/// How many writes in a row a start can take: the stored list, a newer one, and each with a memo.
+const WRITES: u32 = 4;
+
+/// Returns how much longer than fixed seeds the replicas may take to come together, or why they
+/// need not.
+pub(super) fn time_to_meet(look: Look<'_>) -> Result<Duration, Exemption> {
+    let Some(replicas) = &look.truth.replicas else { return Ok(Duration::ZERO) };
+    Exemption::BadNetwork.when(!replicas.dns.works())?;
+    let existing = || look.processes.iter().filter(|it| it.exists());
+    if !existing().any(|it| it.may_act(look.now)) {
+        // A bootstrap needs a stored list (rp-3). With trusted DNS, it needs each replica (rp-11).
+        Exemption::AwaitsMemos.when(!look.truth.disks.full.is_empty())?;
+        if replicas.trust_dns.is_some() {
+            look.truth.conditions.were_fair_since(look.now)?;
+            Exemption::BadNetwork.when(existing().any(|it| !look.is_reachable(it)))?;
+            Exemption::Rejoining.when(existing().any(|it| !it.is_up()))?;
+        }
+    }
+    Ok(replicas.dns_delay() + look.truth.disks.slowest * WRITES)
+}
+
+/// Describes a view that has more or fewer voters than it wants and could have (rp-5).
+pub(super) fn wrong_voters(look: Look<'_>, view: &View) -> Option<String> {
+    // The list stays during a conversion (rp-13), while schedules wait (rp-12), and without disks.
+    let is_automatic = view.seeds().names().iter().all(is_personal);
+    if !is_automatic || view.is_restoring_schedules() || !look.truth.disks.full.is_empty() {
+        return None;
+    }
+    let process = |member: &Member| look.process_of(&member.id).map(|index| &look.processes[index]);
+    let setting = |process: &Process| process.replica().map_or(0, |it| usize::from(it.voters));
+    let wanted = view.records().filter_map(process).map(setting).max()?;
+    let is_eligible = |it: &&Process| {
+        setting(it) > 0 && (it.engine.setup().durable_schedules || !view.has_durable_schedules())
+    };
+    let least = view.records().filter_map(process).filter(is_eligible).count().min(wanted);
+    let (voters, seats) = (view.office().count(), view.seeds().len());
+    (voters < least || seats > wanted).then(|| {
+        format!("view {} has {voters} voters in {seats} seats, and could have {least} of {wanted}", view.id())
+    })
+}
+
+/// Whether a replica must keep its lease, because others have only started and shut down (rp-8).
+pub(super) fn must_keep_lease(look: Look<'_>, process: &Process) -> bool {
+    look.truth.replicas.as_ref().is_some_and(|it| !it.has_had_trouble)
+        && look.network.is_calm()
+        && !process.is_leaving
+        && !process.engine.setup().drains
+}
+
+/// Returns the last change of the list that may delay the removal of a member, which has been silent
+/// since `since`. Once it has a verdict, the changes must wait for its removal (rp-6).
+pub(super) fn last_list_change(look: Look<'_>, since: Timestamp, verdict_by: Timestamp) -> Option<Timestamp> {
+    let changes = &look.truth.replicas.as_ref()?.list_changes;
+    changes.iter().copied().rfind(|at| (since..=verdict_by).contains(at))
+}

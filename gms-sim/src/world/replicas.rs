@@ -1,0 +1,194 @@
+//! Plays the resolver and the operator of *replicas*, whose cluster chooses its own voters.
+//!
+//! `gms bootstrap` vouches that all replicas which its member can't reach are permanently off, with
+//! their directories. A false command may give two clusters, and would show no bug. So the operator
+//! waits until that member reaches each running replica, and empties the directories of the others.
+//!
+//! The hard case is a fault while the command runs. If it puts a running replica out of reach, the
+//! operator restarts the founder, which ends the command.
+
+use gms_core::engine::Engine;
+use gms_core::internal::{BootstrapProgress, Listing, is_personal};
+use gms_core::{Timestamp, View};
+
+use crate::invariants::lacks_majority;
+use crate::network::Host;
+use crate::process::Process;
+use crate::replicas::LOOKUP_INTERVAL;
+use crate::scenario::Fault;
+
+use super::{Item, World};
+
+/// How many member timeouts pass between two looks of the operator in the healing phase.
+const RESCUE_EACH: u32 = 4;
+
+impl World {
+    /// Calls the engine on a host with its own time, in a way that no scenario can name.
+    #[doc(hidden)]
+    pub fn with_engine<R>(&mut self, host: Host, call: impl FnOnce(&mut Engine, Timestamp) -> R) -> R {
+        let index = self.resident(host).expect("a member runs there");
+        let process = &mut self.processes[index];
+        (self.enter)(host);
+        let result = call(&mut process.engine, process.clock.local(self.now));
+        self.drain(index);
+        result
+    }
+
+    pub(super) fn has_fixed_seeds(&self) -> bool {
+        self.truth.replicas.is_none()
+            || self.truth.newest.is_some() && !self.truth.seeds.names().iter().any(is_personal)
+    }
+
+    pub(super) fn is_free_replica(&self, host: Host) -> bool {
+        let process = self.resident(host).map(|index| &self.processes[index]);
+        process.is_some_and(|it| it.replica().is_some() && it.view().is_none())
+    }
+
+    /// Gives DNS the present addresses. Call it whenever a process starts or ends.
+    pub(super) fn publish_addresses(&mut self) {
+        if let Some(replicas) = &mut self.truth.replicas {
+            let existing = self.processes.iter().filter(|process| process.exists());
+            replicas.dns.publish(self.now, existing.map(|process| process.member.endpoint.addr).collect());
+        }
+    }
+
+    /// Resolves the replicas' name for a process, if its engine wants that by now.
+    pub(super) fn look_up(&mut self, process: usize, mut last: Timestamp) {
+        let (Some(index), Some(replicas)) = (self.owner_of(process), &self.truth.replicas) else { return };
+        let asker = &self.processes[index];
+        if !asker.is_held(self.now) && self.now >= last + asker.engine.listing_interval() {
+            last = self.now;
+            if replicas.trust_dns.is_some_and(|lag| replicas.dns.lag > lag || replicas.dns.is_partial()) {
+                self.truth.conditions.note_broken_assumption("trusted DNS was late or incomplete");
+            }
+            let answer = replicas.dns.resolve(self.now, &mut self.rng);
+            let (is_complete, addresses) = (answer.is_some(), answer.unwrap_or_default());
+            self.with_engine(asker.host, |engine, now| {
+                engine.handle_listing(now, Listing { addresses, started_at: now, is_complete });
+            });
+        }
+        self.queue.push(self.now + LOOKUP_INTERVAL, Item::Lookup { process, last });
+    }
+
+    /// Notes the list of the newest view.
+    pub(super) fn follow_voters(&mut self, view: &View) {
+        let Some(replicas) = &mut self.truth.replicas else { return };
+        if !view.seeds().has_names_of(&self.truth.seeds) {
+            replicas.list_changes.push(self.now);
+        }
+        // Recovery counts from a founding. Any other change of the list gets no extra time.
+        if view.number() == 1 && view.seeds().len() == 1 {
+            self.truth.note_change(self.now);
+        }
+        self.truth.seeds.clone_from(view.seeds());
+    }
+
+    /// Notes a fault after which replicas may lose their leases.
+    pub(super) fn note_trouble(&mut self, fault: &Fault) {
+        let Some(replicas) = &mut self.truth.replicas else { return };
+        let is_heir = |it: &Process| {
+            it.may_act(self.now) && !it.engine.setup().drains && it.replica().is_some_and(|it| it.voters > 0)
+        };
+        replicas.has_had_trouble |= match *fault {
+            Fault::ShutDown { host } | Fault::Leave { host } => {
+                !self.processes.iter().any(|it| it.host != host && is_heir(it))
+            }
+            // A handover takes several writes for each seat, and the leavers don't wait for ever.
+            Fault::StateDir { sync, .. } => sync > self.scenario.member_timeout / 50,
+            Fault::Start { .. }
+            | Fault::Replicas { .. }
+            | Fault::Dns { .. }
+            | Fault::LoseStateDir { .. }
+            | Fault::DurableSchedules { .. }
+            | Fault::Client { .. }
+            | Fault::Job(_)
+            | Fault::StartWorker { .. } => false,
+            _ => true,
+        };
+    }
+
+    /// Gives or renews `gms bootstrap`. The operator waits until `until` for a safe moment.
+    pub(super) fn bootstrap(&mut self, host: Host, until: Timestamp) {
+        let command = Fault::Bootstrap { host };
+        let Some(index) = self.resident(host) else {
+            return self.note_refusal(&command, "no member runs there");
+        };
+        // A replica that waits to rejoin answers nothing.
+        let all_answer = self.processes.iter().all(|it| it.is_up() || !it.exists());
+        let is_listed = self.truth.replicas.as_ref().is_none_or(|it| it.dns.is_current(self.now));
+        if self.now <= until && all_answer && is_listed && self.reaches_all(host) {
+            self.operator.founders.insert(host, index);
+            self.keep_orders_true();
+        }
+        if self.operator.founders.contains_key(&host) {
+            let progress = self.with_engine(host, Engine::bootstrap);
+            if !matches!(progress, Ok(BootstrapProgress::Waiting(_))) {
+                self.operator.founders.remove(&host);
+                if let Err(error) = progress {
+                    self.note_refusal(&command, &error.to_string());
+                }
+                return;
+            }
+        } else if self.now > until {
+            return self.note_refusal(&command, "a running replica was out of reach");
+        }
+        let pause = (self.scenario.member_timeout / 4).min(LOOKUP_INTERVAL);
+        self.queue.push(self.now + pause, Item::Bootstrap { host, until });
+    }
+
+    /// Whether the replica on `host` can find and reach all that run.
+    fn reaches_all(&self, host: Host) -> bool {
+        let look = self.look();
+        let is_reached = |it: &Process| {
+            look.is_reachable(it) && self.truth.conditions.were_fair_among(&[host, it.host], self.now).is_ok()
+        };
+        self.truth.replicas.as_ref().is_none_or(|it| !it.dns.is_partial())
+            && self.processes.iter().filter(|it| it.exists()).all(is_reached)
+    }
+
+    /// Makes true what each running `gms bootstrap` vouches for, or ends that command.
+    pub(super) fn keep_orders_true(&mut self) {
+        for (host, founder) in std::mem::take(&mut self.operator.founders) {
+            if self.owner_of(founder).is_none() {
+                continue;
+            }
+            if self.reaches_all(host) {
+                self.operator.founders.insert(host, founder);
+                let is_off =
+                    |host: &Host| self.installations[host].seat.is_some() && self.resident(*host).is_none();
+                for host in Vec::from_iter(self.installations.keys().copied().filter(is_off)) {
+                    self.install(&Fault::LoseStateDir { host });
+                }
+            } else {
+                self.apply(Fault::Restart { host, elsewhere: false });
+            }
+        }
+    }
+
+    /// Gives replicas what they need to heal: disks, their least number, and a command if no majority
+    /// of the voters is left.
+    pub(super) fn rescue(&mut self) {
+        let Some(replicas) = &self.truth.replicas else { return };
+        let (needed, needs_command) =
+            (usize::from(replicas.voters).div_ceil(2), replicas.trust_dns.is_none());
+        for host in self.truth.disks.full.clone() {
+            self.apply(Fault::FullDisk { host, on: false });
+        }
+        let may_vote = |it: &&Process| it.exists() && it.replica().is_some_and(|it| it.voters > 0);
+        let hosts: Vec<Host> = self.processes.iter().filter(may_vote).map(Process::host).collect();
+        let unused = (0..).filter(|host| self.resident(*host).is_none());
+        for host in Vec::from_iter(unused.take(needed.saturating_sub(hosts.len()))) {
+            self.apply(Fault::Start { host });
+        }
+        let pause = self.scenario.member_timeout * RESCUE_EACH;
+        let has_waited = self.now >= self.truth.changed_at + pause && self.operator.founders.is_empty();
+        if let Some(&host) = hosts.first()
+            && needs_command
+            && has_waited
+            && lacks_majority(self.look())
+        {
+            self.bootstrap(host, self.now);
+        }
+        self.queue.push(self.now + pause, Item::Rescue);
+    }
+}
