@@ -91,6 +91,8 @@ pub(crate) struct Cluster {
     pub(crate) hit_at: u64,
     /// Below each of these, [`Self::start`] puts its command in the cgroup `PLACE/NAME`.
     pub(crate) cgroups: Vec<PathBuf>,
+    /// Whether the members choose their own voters, and use `--join` only to find each other.
+    pub(crate) has_replicas: bool,
     pub(crate) interrupt: Interrupt,
     setup: Setup,
 }
@@ -111,6 +113,7 @@ impl Cluster {
             turns: Turns::default(),
             hit_at: 0,
             cgroups: Vec::new(),
+            has_replicas: false,
             setup,
             interrupt,
         })
@@ -197,16 +200,19 @@ impl Cluster {
     /// Returns the flags for a member's name, address and seeds. If there are more members than
     /// hosts, the extra ones share the last host.
     pub(crate) fn member_flags(&self, member: usize, seeds: usize) -> Vec<String> {
+        let join_flag = if self.has_replicas { "--join=any:" } else { "--join=" };
         if let Net::Lab(lab) = &self.net
             && lab.network() != gms_lab::Network::Plain
         {
-            return [vec![format!("--name={}", name(member))], lab.address_flags(member + 1, seeds)].concat();
+            let flags =
+                lab.address_flags(member + 1, seeds).into_iter().map(|it| it.replace("--join=", join_flag));
+            return [format!("--name={}", name(member))].into_iter().chain(flags).collect();
         }
         let place = member.min(self.hosts.len() - 1);
         let port = usize::from(self.net.address(place).port()) + member - place;
         let join: Vec<String> = (0..seeds).map(|seed| self.net.address(seed).to_string()).collect();
         let (name, ip, join) = (name(member), self.ip(place), join.join(","));
-        vec![format!("--name={name}"), format!("--bind={ip}:{port}"), format!("--join={join}")]
+        vec![format!("--name={name}"), format!("--bind={ip}:{port}"), format!("{join_flag}{join}")]
     }
 
     fn common_flags(&self, place: usize, seeds: usize) -> Vec<String> {

@@ -4,8 +4,7 @@
 //! and a majority of the *seeds* (voters) are running and can all reach each other. If a separate
 //! *client* process does the work, that must also reach such a member. A *place* is a host's index.
 
-use std::ops::RangeInclusive;
-
+use super::replicas::Holders;
 use super::{Fault, Workload};
 use crate::harness::Hit;
 
@@ -16,9 +15,8 @@ pub(super) const MILD_LOSS: u8 = 2;
 #[derive(Debug)]
 pub(super) struct Conditions<'a> {
     pub(super) faults: Vec<&'a Fault>,
-    /// The possible numbers of seeds. While the seed list changes, the old or the new one may
-    /// apply.
-    pub(super) seeds: RangeInclusive<usize>,
+    /// Each list of seeds that may have applied, and how many of `faults` had begun by its end.
+    pub(super) lists: Vec<(Holders, usize)>,
     /// The round's clients. `None` if the members run the job themselves.
     pub(super) workload: Option<Workload>,
 }
@@ -64,7 +62,11 @@ impl Conditions<'_> {
     /// other.
     fn can_own(&self, place: usize) -> bool {
         !self.has(|fault| *fault == Fault::Drain(place))
-            && self.seeds.clone().all(|seeds| self.is_with_majority(place, seeds))
+            && self.lists.iter().all(|(list, faults)| {
+                let then =
+                    Conditions { faults: self.faults[..*faults].into(), lists: Vec::new(), workload: None };
+                then.is_with_majority(place, list)
+            })
     }
 
     /// Whether a fault has signalled this host's processes, or told its member to give up the job.
@@ -77,11 +79,18 @@ impl Conditions<'_> {
         })
     }
 
-    fn is_with_majority(&self, place: usize, seeds: usize) -> bool {
+    fn is_with_majority(&self, place: usize, list: &Holders) -> bool {
+        let seeds = Vec::from_iter(list.iter().flatten().copied());
         // Try each majority of the voters, as a bit mask.
-        let mut majorities = (0_usize..1 << seeds).filter(|bits| bits.count_ones() as usize > seeds / 2);
+        let mut majorities =
+            (0_usize..1 << seeds.len()).filter(|bits| bits.count_ones() as usize > list.len() / 2);
         majorities.any(|bits| {
-            let group = || (0..seeds).filter(move |seed| bits >> seed & 1 == 1).chain([place]);
+            let group = || {
+                (0..seeds.len())
+                    .filter(move |seat| bits >> seat & 1 == 1)
+                    .map(|seat| seeds[seat])
+                    .chain([place])
+            };
             group().all(|from| self.runs(from) && group().all(|to| from == to || self.reaches(from, to)))
         })
     }

@@ -16,6 +16,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::clients::Client;
 use super::journal::Journal;
+use super::replicas::Replicas;
 use super::report::{Check, Report, Verdict};
 use super::secrets::Secrets;
 use super::usage::Usage;
@@ -41,6 +42,8 @@ pub(super) struct Hosts {
     pub(super) secrets: Secrets,
     /// How many seeds (voters) the cluster had when it was last whole.
     pub(super) seeds: usize,
+    /// `None` with fixed seeds.
+    pub(super) replicas: Option<Replicas>,
     /// The active faults, each with the index of its step in the round.
     pub(super) faults: Vec<(usize, Fault)>,
     pub(super) t: Duration,
@@ -70,8 +73,18 @@ pub(super) struct Life {
 pub(super) struct Proxy(Running);
 
 impl Hosts {
-    pub(super) fn new(options: &Options, has_followers: bool, interrupt: Interrupt) -> Result<Self, Failure> {
-        let (cluster, secrets, journal) = options.set_up(HOSTS, interrupt)?;
+    pub(super) fn new(
+        options: &Options,
+        has_followers: bool,
+        replicas: Option<Replicas>,
+        interrupt: Interrupt,
+    ) -> Result<Self, Failure> {
+        let (mut cluster, secrets, journal) = options.set_up(HOSTS, interrupt)?;
+        if replicas.is_some() {
+            // Fail early if this build is too old.
+            cluster.gms(0, &["bootstrap", "--help"])?;
+            cluster.has_replicas = true;
+        }
         if let Some(python) = &options.clients {
             // Fail early if this build does not support clients, rather than in every round.
             cluster.gms(0, &["lock", "--help"])?;
@@ -92,6 +105,7 @@ impl Hosts {
             cluster,
             lives: Default::default(),
             seeds: SEEDS,
+            replicas,
             faults: Vec::new(),
             t: options.member_timeout,
             launches: 0,
@@ -122,6 +136,10 @@ impl Hosts {
                 && let Some(life) = self.lives[place].take()
             {
                 life.usage.judge(&name(place), report);
+                if self.replicas.as_mut().is_some_and(|replicas| replicas.handle_exit(place)) {
+                    self.journal.note(&format!("  {} is gone for good, with its directory", name(place)));
+                    report.count("replacement");
+                }
                 if !life.is_ending {
                     let ended = format!("{} ended by itself ({status})", name(place));
                     self.journal.note(&format!("  {ended}"));
@@ -175,6 +193,10 @@ impl Hosts {
             flags,
             program_flags: vec!["--period=10ms".into(), format!("--linger={linger}ms")],
         };
+        if let Some(replicas) = &self.replicas {
+            launch.seeds = HOSTS;
+            launch.flags.extend(replicas.flags(place));
+        }
         if self.has_schedule && !self.has_clients {
             launch.variables.extend(workload::VARIABLES.map(Into::into));
             launch.program_flags.push(workload::run_length(&mut self.rng));

@@ -16,16 +16,21 @@
 use std::ops::Range;
 
 use super::conditions::Conditions;
-use super::report::{CLIENTS, Check, INTACT, RECOVERING, Report, Verdict};
+use super::replicas::{Holders, LAG, is_lost};
+use super::report::{CLIENTS, Check, DEATHS, INTACT, RECOVERING, Report, Verdict};
 use super::stalls::STALLED;
 use super::{Claim, Fault, HOSTS, PathFault, SEEDS, Workload};
-use crate::harness::{Hit, Stint, name};
+use crate::harness::{Hit, Stint, name, nanos};
 
 /// The longest network cut that must not disturb the owner, in percent of T.
 const BRIEF: u64 = 55;
 /// The time allowed from getting the job to the program's first line. Three processes have to
 /// start.
 const PROGRAM_START: u64 = 100_000_000;
+/// The longest wait before replicas that trust DNS found a cluster, in T.
+const FOUNDING: u64 = 4;
+/// How often a replica without a cluster resolves its names.
+const LOOKUP_INTERVAL: u64 = 1_000_000_000;
 
 const TOO_SHORT: &str = "the faults changed before an owner was due";
 
@@ -43,6 +48,9 @@ pub(super) struct Record {
     pub(super) t: u64,
     /// How many seeds there were at the start.
     pub(super) seeds: usize,
+    /// Each list of voters that replicas have had, and when it was first seen. Empty with fixed seeds.
+    pub(super) voters: Vec<(u64, Holders)>,
+    pub(super) trusts_dns: bool,
     pub(super) workload: Option<Workload>,
     pub(super) phases: Vec<Phase>,
     /// The fencing tokens of the owners that an operator asked to hand the job over.
@@ -54,7 +62,16 @@ pub(super) struct Record {
 impl Record {
     pub(super) fn new(t: u64, seeds: usize, start: u64) -> Self {
         let phases = vec![Phase { change: start..start, faults: Vec::new() }];
-        Self { t, seeds, workload: None, phases, moved: Vec::new(), pause: 0 }
+        Self {
+            t,
+            seeds,
+            voters: Vec::new(),
+            trusts_dns: false,
+            workload: None,
+            phases,
+            moved: Vec::new(),
+            pause: 0,
+        }
     }
 
     /// Returns the check that applies in a phase, with its time limit or the reason why there is
@@ -62,7 +79,10 @@ impl Record {
     pub(super) fn promise(&self, phase: usize) -> (Check, Result<u64, &'static str>) {
         let (now, so_far) = (self.conditions(phase..phase + 1), self.conditions(0..phase + 1));
         // Lost packets cost retransmissions, and a new seed list delays removals for 1.25 T.
-        let is_slowed = so_far.has(|fault| matches!(fault, Fault::Loss(..) | Fault::ChangeSeeds));
+        let is_slowed = so_far.has(|fault| matches!(fault, Fault::Loss(..) | Fault::ChangeSeeds))
+            // Replicas change their list after a fault, so that can delay only a second fault's removal.
+            || (so_far.lists.iter().any(|(list, _)| !list.iter().flatten().eq(so_far.lists[0].0.iter().flatten()))
+                && so_far.has(|fault| fault != so_far.faults[0]));
         let is_intact = (0..HOSTS).any(|place| so_far.can_work(place));
         let (check, limit) = match (now.has(|fault| !fault.is_instant()), is_intact && !is_slowed) {
             (true, true) => (Check::OwnerUnderFault, INTACT),
@@ -73,10 +93,22 @@ impl Record {
         // The array is [member, outer watchdog, inner watchdog, program]. A watchdog is a
         // *guardian*.
         let hangs = |fault: &Fault| matches!(fault, Fault::Signal(_, [Hit::Nothing, below @ ..]) if below.contains(&Hit::Stop));
+        let needs_founding = now.lists.iter().any(|(list, _)| is_lost(list));
+        let mut voters =
+            now.lists[0].0.iter().flatten().filter(|place| !self.voters.is_empty() || **place < SEEDS);
+        let time = (limit + self.workload.map_or(0, |_| CLIENTS)) * self.t + PROGRAM_START + self.pause;
         let limit = if now.has(hangs) {
             Err("a running member's program or guardian was frozen")
-        } else if is_intact || (0..SEEDS).any(|place| now.can_work(place)) {
-            Ok((limit + self.workload.map_or(0, |_| CLIENTS)) * self.t + PROGRAM_START + self.pause)
+        } else if is_intact {
+            Ok(time)
+        } else if self.trusts_dns && check == Check::RecoveryUnderFault {
+            Err("after a broken majority, --trust-dns may wait for every listed host")
+        } else if self.trusts_dns {
+            Ok(time + nanos(LAG) + LOOKUP_INTERVAL + if needs_founding { FOUNDING * self.t } else { 0 })
+        } else if needs_founding {
+            Err("the majority was gone for good, and the operator had yet to act")
+        } else if voters.any(|place| now.can_work(*place)) {
+            Ok(time)
         } else if (0..HOSTS).any(|place| now.can_work(place)) {
             Err("the only candidates may have been out of the view")
         } else {
@@ -90,8 +122,30 @@ impl Record {
         let is_changing =
             self.phases[..phases.end].iter().any(|phase| phase.faults.contains(&Fault::ChangeSeeds));
         let seeds = if is_changing { SEEDS..=SEEDS + 1 } else { self.seeds..=self.seeds };
-        let faults = self.phases[phases].iter().flat_map(|phase| &phase.faults).collect();
-        Conditions { faults, seeds, workload: self.workload }
+        let (mut faults, mut lists) = (Vec::new(), Vec::new());
+        for phase in phases {
+            faults.extend(&self.phases[phase].faults);
+            lists.extend(self.voters_in(phase).map(|list| (list.clone(), faults.len())));
+        }
+        if self.voters.is_empty() {
+            lists.extend(seeds.map(|seeds| ((0..seeds).map(Some).collect(), faults.len())));
+        }
+        Conditions { faults, lists, workload: self.workload }
+    }
+
+    /// The lists that replicas had during a phase.
+    fn voters_in(&self, phase: usize) -> impl Iterator<Item = &Holders> {
+        let start = self.phases[phase].change.start;
+        let end = self.phases.get(phase + 1).map_or(u64::MAX, |next| next.change.start);
+        // The first replica stores a list a moment before the others can vote with it.
+        let first = self.voters.iter().rposition(|(since, _)| since + self.t / 10 <= start).unwrap_or(0);
+        self.voters[first..].iter().take_while(move |(since, _)| *since <= end).map(|(_, list)| list)
+    }
+
+    /// Whether a phase begins with the death of one replica, or of several at once.
+    fn begins_with_death(&self, phase: usize) -> bool {
+        let is_down = |phase: usize, place| self.phases[phase].faults.iter().any(|fault| fault.ends(place));
+        !self.voters.is_empty() && (0..HOSTS).any(|place| is_down(phase, place) && !is_down(phase - 1, place))
     }
 
     fn claim(&self) -> Option<Claim> {
@@ -112,13 +166,21 @@ pub(super) struct Judge<'a> {
 
 impl Judge<'_> {
     pub(super) fn judge(&self, report: &mut Report) {
+        let mut deaths = 0;
         for (index, phase) in self.record.phases.iter().enumerate() {
             let end = self.record.phases.get(index + 1).map_or(self.end, |next| next.change.start);
             // Before the first fault, the job already has an owner.
             if index > 0 {
                 let (check, limit) = self.record.promise(index);
                 let verdict = |limit| self.owner_in_time(index, phase.change.end..end, limit);
-                report.add(check, limit.map_or_else(Verdict::Exempt, verdict));
+                let verdict = limit.map_or_else(Verdict::Exempt, verdict);
+                deaths += usize::from(self.record.begins_with_death(index));
+                // After a phase that was too short, the next one shows whether the job survived.
+                if verdict != Verdict::Exempt(TOO_SHORT) || end == self.end {
+                    (0..std::mem::take(&mut deaths))
+                        .for_each(|_| report.add_replica(DEATHS, verdict.clone()));
+                }
+                report.add(check, verdict);
             }
             for stint in
                 self.stints.iter().filter(|it| it.first < end && stopped_at(it) >= phase.change.start)

@@ -12,7 +12,8 @@
 //!
 //! With `--clients`, the hosts run plain members (`gms run`), and the client processes of each
 //! round's [`Workload`] compete for the job. With `--durable-schedules`, `--status` or
-//! `--crontabs`, the module `outages` tests cron jobs on three hosts instead.
+//! `--crontabs`, the module `outages` tests cron jobs on three hosts instead. With `--replicas`,
+//! the five hosts choose their own voters, and some are replaced when they die.
 
 mod clients;
 mod conditions;
@@ -26,6 +27,7 @@ mod outages;
 mod plan;
 mod play;
 pub(crate) mod relay;
+mod replicas;
 mod report;
 mod secrets;
 mod stalls;
@@ -49,6 +51,7 @@ pub use workload::{Claim, Route, Worker, Workload};
 
 use self::journal::Journal;
 use self::outages::{Mode, Outages};
+use self::replicas::Replicas;
 use self::secrets::Secrets;
 use crate::harness::args::{check_timeout, duration, program};
 use crate::harness::{
@@ -131,6 +134,7 @@ const EXAMPLES: &str = "Examples:
   gms-bench nemesis --for 1h --clients
   gms-bench nemesis --for 1h --schedule
   gms-bench nemesis --for 1h --durable-schedules 100 --member-timeout 5s
+  gms-bench nemesis --for 20m --replicas
   gms-bench nemesis --for 20m --status
   gms-bench nemesis --for 20m --crontabs
   gms-bench nemesis --gms old/gms --seed 7 --first-round 12 --for 1s
@@ -172,6 +176,10 @@ pub(crate) struct NemesisArgs {
     /// --at
     #[arg(long)]
     schedule: bool,
+    /// Run identical replicas with --join any:, and replace some that die. The seed decides between
+    /// gms bootstrap and --trust-dns
+    #[arg(long, conflicts_with_all = ["clients", "schedule", "site"])]
+    replicas: bool,
     /// Run this many durable schedules on three hosts. Faults include restarts, power cuts, full
     /// and lost disks, wrong clocks, and failing and hung runs. An operator also gives commands and
     /// edits the crontab. Also needs e2fsprogs and loop devices
@@ -279,11 +287,12 @@ fn play_rounds(options: &Options, args: &NemesisArgs, interrupt: Interrupt) -> R
     workers.left_out.lines().for_each(tell);
     // Locks and schedules make many views a second, and each would run the hooks.
     let has_followers = !args.clients && !args.schedule;
-    let mut nemesis = Nemesis::start_with(options, has_followers, interrupt)?;
+    let replicas = args.replicas.then(|| Replicas::new(options.seed));
+    let mut nemesis = Nemesis::start_with(options, has_followers, replicas, interrupt)?;
     nemesis.admit(&workers)?;
     let (seed, draw) = (options.seed, if args.clients { plan::draw_with_clients } else { plan::draw });
     let ended = each_round(args, |number, progress| {
-        let mut round = draw(seed, number);
+        let mut round = nemesis.draw_for_replicas(seed, number).unwrap_or_else(|| draw(seed, number));
         round.workload = round.workload.map(|drawn| if args.schedule { drawn.scheduled() } else { drawn });
         let mut rng = dice(seed, number);
         round.workload = round.workload.map(|drawn| drawn.in_languages(&workers.languages, &mut rng));

@@ -60,11 +60,37 @@ pub(super) fn draw_with_clients(seed: u64, number: u64) -> Round {
     Round { number, owner, workload: Some(workload), steps }
 }
 
+/// Generates a round for identical replicas, of which `voters` vote. Also returns which replicas
+/// lose their directories if they end.
+pub(super) fn draw_with_replicas(seed: u64, number: u64, voters: Vec<usize>) -> (Round, [bool; HOSTS]) {
+    let mut dice = Dice { voters, ..Dice::new(seed, number) };
+    let mut steps = dice.steps();
+    // Replicas change their list themselves.
+    steps.retain(|step| step.fault != Fault::ChangeSeeds);
+    let mut disposable = [(); HOSTS].map(|()| dice.rng.bool());
+    // Most rounds also replace voters. A second one may die before the first has its successor.
+    let (mut victims, mut from) = (dice.voters.clone(), 0.0);
+    victims.retain(|place| Some(*place) != dice.spared);
+    dice.rng.shuffle(&mut victims);
+    victims.truncate(dice.pick(&[usize::from(steps.is_empty()), 1, 1, 2]));
+    for place in victims {
+        let fault =
+            if dice.rng.u8(..3) == 0 { Fault::Leave(place) } else { Fault::Signal(place, [Hit::Kill; 4]) };
+        from += dice.time(-0.5, 2.0).max(0.0);
+        if !steps.iter().any(|step| conflict(&step.fault, &fault)) {
+            disposable[place] = true;
+            steps.push(dice.step(fault, from));
+        }
+    }
+    (Round { number, owner: dice.owner, workload: None, steps }, disposable)
+}
+
 /// The random choices of one round. `spared` is the member that must not be killed.
 struct Dice {
     rng: Rng,
     owner: usize,
     spared: Option<usize>,
+    voters: Vec<usize>,
 }
 
 impl Dice {
@@ -72,7 +98,7 @@ impl Dice {
         let mut rng = Rng::with_seed(Rng::with_seed(seed).u64(..) ^ Rng::with_seed(!number).u64(..));
         let owner = rng.usize(..HOSTS);
         let spared = (number % ERA >= UNSPARED).then_some((number / ERA) as usize % SEEDS);
-        Self { rng, owner, spared }
+        Self { rng, owner, spared, voters: (0..SEEDS).collect() }
     }
 
     fn steps(&mut self) -> Vec<Step> {
@@ -144,7 +170,7 @@ impl Dice {
         if PROXIED.contains(&self.owner) {
             Fault::KillProxy(self.owner)
         } else {
-            Fault::Cut(to_seeds(self.owner), Packets::All)
+            Fault::Cut(self.links_to_voters(self.owner), Packets::All)
         }
     }
 
@@ -180,7 +206,7 @@ impl Dice {
     fn links(&mut self, place: usize) -> Links {
         let Links { from, to, .. } = match self.rng.u8(..5) {
             0 => Links::around(&[place]),
-            1 => to_seeds(place),
+            1 => self.links_to_voters(place),
             2 => Links::around(&self.some_but(place)),
             _ => Links::between(&[place], &self.some_but(place)),
         };
@@ -189,6 +215,10 @@ impl Dice {
             1 => Links { from: to, to: from, both_ways: false },
             _ => Links { from, to, both_ways: true },
         }
+    }
+
+    fn links_to_voters(&self, place: usize) -> Links {
+        Links::between(&[place], &Vec::from_iter(self.voters.iter().copied().filter(|it| *it != place)))
     }
 
     /// One to three of the other places.
@@ -207,10 +237,6 @@ impl Dice {
     fn time(&mut self, least: f64, most: f64) -> f64 {
         least + self.rng.f64() * (most - least)
     }
-}
-
-fn to_seeds(place: usize) -> Links {
-    Links::between(&[place], &(0..SEEDS).filter(|seed| *seed != place).collect::<Vec<_>>())
 }
 
 /// Whether two faults must not share a round, because the result could not be judged.

@@ -10,6 +10,7 @@
 
 mod clients;
 mod followers;
+mod replicas;
 
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ use super::followers::Follower;
 use super::hosts::{Hosts, Life};
 use super::judge::{Judge, Phase, Record};
 use super::outages::Calendar;
+use super::replicas::Replicas;
 use super::report::{Check, Report, Verdict};
 use super::stalls::Stalls;
 use super::workload::PERIOD;
@@ -61,15 +63,16 @@ impl Nemesis {
     /// The hosts can't be set up ([`super::obstacle`]), the cluster does not form, or the user
     /// interrupts.
     pub fn start(options: &Options, interrupt: Interrupt) -> Result<Self, Failure> {
-        Self::start_with(options, false, interrupt)
+        Self::start_with(options, false, None, interrupt)
     }
 
     pub(super) fn start_with(
         options: &Options,
         has_followers: bool,
+        replicas: Option<Replicas>,
         interrupt: Interrupt,
     ) -> Result<Self, Failure> {
-        let (hosts, t) = (Hosts::new(options, has_followers, interrupt)?, options.member_timeout);
+        let (hosts, t) = (Hosts::new(options, has_followers, replicas, interrupt)?, options.member_timeout);
         let mut report = Report::default();
         (report.has_clients, report.has_schedule) = (hosts.has_clients, hosts.has_schedule);
         report.drawable = Fault::KINDS.into();
@@ -78,6 +81,11 @@ impl Nemesis {
         }
         let clients = if hosts.has_clients { ", with clients" } else { "" };
         report.title = options.title() + clients;
+        if let Some(replicas) = &hosts.replicas {
+            report.title += if replicas.trusts_dns { ", replicas that trust DNS" } else { ", replicas" };
+            report.drawable.retain(|kind| *kind != Fault::ChangeSeeds.kind());
+            report.drawable.push("replacement");
+        }
         hosts.journal.note(&format!("{}, in {}", report.title, hosts.cluster.folder.path().display()));
         let (record, stalls) = (Record::new(nanos(t), SEEDS, now()), Stalls::watch()?);
         let mut nemesis =
@@ -130,6 +138,7 @@ impl Nemesis {
         if self.hosts.has_schedule {
             Calendar::judge_in_memory(self.hosts.cluster.folder.path(), &mut self.report);
         }
+        self.report.require_judged_deaths();
         self.note_news();
         self.report.writes = self.hosts.cluster.turns.writes;
         self.report.stalled = self.stalls.since(0);
@@ -181,6 +190,7 @@ impl Nemesis {
             return Ok(());
         }
         self.wait_until(self.after(LASTING))?;
+        self.bootstrap_if_needed()?;
         // Healing too early would hide an owner that never comes.
         let (_, limit) = self.record.promise(self.record.phases.len() - 1);
         let deadline = now() + limit.unwrap_or(0);
@@ -193,6 +203,7 @@ impl Nemesis {
 
     /// Changes the faults, which begins a phase.
     fn change(&mut self, act: impl FnOnce(&mut Self) -> Result<(), Failure>) -> Result<(), Failure> {
+        self.track_voters();
         let start = now();
         // Wait for one more line. It shows that the program was still working before this change.
         self.hosts.cluster.is_at_work()?;
@@ -208,6 +219,7 @@ impl Nemesis {
         let stuck = Verdict::Broken(format!("the cluster was not whole {STUCK} T after healing"));
         self.report.add(Check::Whole, if is_whole { Verdict::Held(0.0) } else { stuck });
         if is_whole {
+            self.judge_voters()?;
             self.judge_followers(true)?;
         }
         self.report.count("round");
@@ -217,11 +229,14 @@ impl Nemesis {
 
     fn start_over(&mut self) -> Result<(), Failure> {
         self.hosts.clients.clear();
+        // What the directories hold may be what keeps the cluster stuck.
+        self.hosts.replicas.iter_mut().for_each(|replicas| replicas.disposable = [true; HOSTS]);
         (0..HOSTS).for_each(|place| self.hosts.kill(place));
         if !self.until_whole()? {
             let last_words = self.hosts.cluster.last_words();
             return Err(Failure::fault(format!("the cluster does not form:{last_words}")));
         }
+        self.judge_voters()?;
         self.record = Record::new(self.record.t, self.hosts.seeds, now());
         Ok(())
     }
@@ -246,6 +261,7 @@ impl Nemesis {
         let (deadline, mut patience) = (self.after(STUCK) + self.record.pause, self.after(STRAGGLING));
         while now() < deadline {
             self.wait_until(self.after(0.25))?;
+            self.bootstrap_if_needed()?;
             let Some(owner) = self.working_owner()? else {
                 patience = self.after(STRAGGLING);
                 continue;
@@ -308,7 +324,8 @@ impl Nemesis {
     fn restart_stragglers(&mut self, owner: usize) {
         let view = self.hosts.cluster.json(owner, "view");
         let Some(members) = view["members"].as_array() else { return };
-        for place in self.count_seeds(owner)..HOSTS {
+        let fixed_seeds = if self.hosts.replicas.is_some() { 0 } else { self.count_seeds(owner) };
+        for place in fixed_seeds..HOSTS {
             if members.iter().all(|member| member["name"] != name(place))
                 && self.hosts.lives[place].as_ref().is_some_and(Life::may_stay_out)
             {
@@ -344,6 +361,7 @@ impl Nemesis {
     fn wait_until(&mut self, deadline: u64) -> Result<(), Failure> {
         while let Some(left) = deadline.checked_sub(now()) {
             self.hosts.revive(&mut self.report)?;
+            self.track_voters();
             self.hosts.cluster.until(TICK.min(Duration::from_nanos(left)), |_| false)?;
             self.followers.iter_mut().try_for_each(|follower| follower.read(&mut self.report))?;
             self.note_news();

@@ -29,6 +29,11 @@ pub(super) const RECOVERING: u64 = 8;
 /// (1.25 T), and so may an offer of the job to a lost client (T/2).
 pub(super) const CLIENTS: u64 = 2;
 
+/// The check that counts the deaths of replicas.
+pub(super) const DEATHS: &str = "The job has an owner in time after a death";
+/// With fewer deaths, chance alone may leave most of them unjudged.
+const DEATHS_MIN: u64 = 20;
+
 /// The guarantees that are checked, besides the check of every write for a second owner.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, strum::EnumIter)]
 pub enum Check {
@@ -128,6 +133,8 @@ pub struct Report {
     probes: BTreeMap<&'static str, Tally>,
     /// The checks of the member list's followers, by title.
     followers: BTreeMap<&'static str, Tally>,
+    /// The checks of `--replicas`, by title.
+    replicas: BTreeMap<&'static str, Tally>,
     findings: Vec<String>,
 }
 
@@ -188,6 +195,29 @@ impl Report {
 
     pub(super) fn add_follower(&mut self, title: &'static str, verdict: Verdict) {
         self.findings.extend(self.followers.entry(title).or_default().add(verdict, self.round));
+    }
+
+    pub(super) fn add_replica(&mut self, title: &'static str, verdict: Verdict) {
+        let finding = self.replicas.entry(title).or_default().add(verdict, self.round);
+        // A death only repeats the verdict of another check.
+        if title != DEATHS {
+            self.findings.extend(finding);
+        }
+    }
+
+    /// Returns how many deaths of replicas were judged, and how many there were.
+    fn deaths(&self) -> Option<(u64, u64)> {
+        let Tally { held, broken, exempt, .. } = self.replicas.get(DEATHS)?;
+        Some((held + broken, held + broken + exempt.values().sum::<u64>()))
+    }
+
+    /// Fails a run that has excused most deaths, because it proves little.
+    pub(super) fn require_judged_deaths(&mut self) {
+        if let Some((judged, all)) =
+            self.deaths().filter(|(judged, all)| *all >= DEATHS_MIN && judged * 2 <= *all)
+        {
+            self.add_finding(&format!("only {judged} of {all} deaths were judged"));
+        }
     }
 
     fn write_writes(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -270,6 +300,10 @@ impl fmt::Display for Report {
             let tally = self.tallies.get(&check).cloned().unwrap_or_default();
             let (title, worst) = check.describe(tally.worst, if self.has_clients { CLIENTS } else { 0 });
             tally.write(f, &title, &worst)?;
+        }
+        self.replicas.iter().try_for_each(|(title, tally)| tally.write(f, title, ""))?;
+        if let Some((judged, all)) = self.deaths() {
+            writeln!(f, "Deaths judged: {judged} of {all}")?;
         }
         if self.has_calendar {
             let worst = format!("; longest wait {:.1} s", self.notices.worst);

@@ -165,6 +165,38 @@ fn a_busy_lock_must_keep_moving() {
     assert_eq!(found(&record, &[(0, 0, 1000), (1, 1501, END)]), LATE);
 }
 
+#[test]
+fn the_voters_of_the_moment_count() {
+    let deaths = [Fault::Leave(1), Fault::Leave(2)];
+    for (replaced_at, finding) in [(200, DISTURBED), (600, "")] {
+        let voters = vec![(0, [0, 1, 2].map(Some).into()), (replaced_at * S, [0, 2, 3].map(Some).into())];
+        let record = Record { voters, ..record(&[(100, &deaths[..1]), (500, &deaths)]) };
+        assert_eq!(found(&record, &[(0, 0, 580), (3, 700, END)]), finding);
+    }
+}
+
+#[test]
+fn only_trusted_dns_replaces_a_lost_majority() {
+    assert_eq!(found(&lost_majority(false), &[(0, 0, 180)]), "");
+    assert_eq!(found(&lost_majority(true), &[(0, 0, 180), (1, 1702, END)]), "");
+    assert_eq!(found(&lost_majority(true), &[(0, 0, 180), (1, 1703, END)]), LATE);
+}
+
+#[test]
+fn most_deaths_must_be_judged() {
+    let (record, stints, mut report) = (&lost_majority(false), &stints(&[(0, 0, 180)]), Report::default());
+    for _ in 0..20 {
+        Judge { record, end: END * S, stints, stalls: &[] }.judge(&mut report);
+        report.require_judged_deaths();
+    }
+    assert_eq!(report.findings(), ["round 0: only 0 of 20 deaths were judged"]);
+}
+
+fn lost_majority(trusts_dns: bool) -> Record {
+    let voters = vec![(0, [0, 1, 2].map(Some).into()), (101 * S, vec![Some(0), None, None])];
+    Record { voters, trusts_dns, ..record(&[(100, &[Fault::Restart(vec![1, 2])]), (500, &[])]) }
+}
+
 fn with_clients(claim: Claim, route: Route, faults: &[Fault]) -> Record {
     let workload = Some(Workload { claim, clients: [(Worker::Blocking, route); HOSTS] });
     Record { workload, ..record(&[(100, faults)]) }

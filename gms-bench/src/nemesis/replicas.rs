@@ -1,0 +1,91 @@
+//! Tracks who votes in `gms-bench nemesis --replicas`, where the cluster chooses its own voters.
+//!
+//! The judge needs the voters of each moment, but a frozen or dead member can't be asked. So this
+//! module reads the state directories. Each has its replica's *seat* (the name of its vote) and the
+//! list of all seats. The newest list counts.
+//!
+//! A *disposable* replica loses its directory when it ends, and a fresh one gets its address. Its
+//! seat may stay in the list, but nobody holds it again. A *place* is a host's index.
+
+use std::time::Duration;
+
+use super::{HOSTS, NETWORKS};
+use crate::harness::{Cluster, name, now};
+
+/// The value of `--trust-dns`. Any value is true, because `--join` always lists all five hosts.
+pub(super) const LAG: Duration = Duration::from_secs(1);
+
+/// The place that holds each seat of a list. `None` marks a seat whose replica is gone for good.
+pub(super) type Holders = Vec<Option<usize>>;
+
+/// Whether a list can never have a majority again.
+pub(super) fn is_lost(list: &Holders) -> bool {
+    list.iter().flatten().count() <= list.len() / 2
+}
+
+/// The replicas' directories, and what they have shown.
+#[derive(Debug, Default)]
+pub(super) struct Replicas {
+    pub(super) trusts_dns: bool,
+    pub(super) disposable: [bool; HOSTS],
+    /// How often each place has had its replica replaced.
+    generations: [u32; HOSTS],
+    seats: Vec<String>,
+    pub(super) holders: Holders,
+    /// When `holders` last changed.
+    pub(super) since: u64,
+}
+
+impl Replicas {
+    pub(super) fn new(seed: u64) -> Self {
+        // The remainder chooses the network, and each network needs both kinds of run.
+        Self { trusts_dns: seed / NETWORKS.len() as u64 % 2 == 1, since: now(), ..Self::default() }
+    }
+
+    pub(super) fn flags(&self, place: usize) -> impl Iterator<Item = String> {
+        let trust = self.trusts_dns.then(|| format!("--trust-dns={LAG:?}"));
+        trust.into_iter().chain([format!("--state-dir={}", self.directory(place))])
+    }
+
+    fn directory(&self, place: usize) -> String {
+        format!("{}-state-{}", name(place), self.generations[place])
+    }
+
+    pub(super) fn has_directory(&self, cluster: &Cluster, place: usize) -> bool {
+        cluster.folder.path().join(self.directory(place)).exists()
+    }
+
+    /// Notes that a replica has ended. Returns whether a fresh one will follow it.
+    pub(super) fn handle_exit(&mut self, place: usize) -> bool {
+        let is_replaced = std::mem::take(&mut self.disposable[place]);
+        self.generations[place] += u32::from(is_replaced);
+        is_replaced
+    }
+
+    /// Reads the directories. Returns whether the voters have changed.
+    pub(super) fn read(&mut self, cluster: &Cluster) -> bool {
+        let files = |file: &str| -> [String; HOSTS] {
+            std::array::from_fn(|place| cluster.text_of(&format!("{}/{file}", self.directory(place))))
+        };
+        let (lists, own_seats) = (files("seeds"), files("seat"));
+        let holder = |seat: &String| own_seats.iter().position(|text| text.contains(seat));
+        let (_, newest) = lists.iter().filter_map(|text| parse(text)).max().unwrap_or_default();
+        // A founder first spreads a list in which nobody sits. If that counted, a needless founding
+        // would excuse its own outage.
+        if newest.iter().any(|seat| holder(seat).is_some()) {
+            self.seats = newest;
+        }
+        let holders: Holders = self.seats.iter().map(holder).collect();
+        let has_changed = holders != self.holders;
+        if has_changed {
+            (self.holders, self.since) = (holders, now());
+        }
+        has_changed
+    }
+}
+
+/// Returns the stamp and the seats of a stored list.
+fn parse(text: &str) -> Option<(u64, Vec<String>)> {
+    let field = |key: &str| text.lines().find_map(|line| line.strip_prefix(key));
+    Some((field("stamp ")?.parse().ok()?, gms_text::list(field("seeds ")?).map(String::from).collect()))
+}
