@@ -20,8 +20,8 @@ use clap::{Parser, Subcommand};
 
 use crate::harness::{GMS, lend, member, tell};
 use crate::measurements::{
-    clients, compare, cron, floating_ip, flood, followers, headline, kills, late_writes, limits, scale,
-    takeover,
+    clients, compare, cron, floating_ip, flood, followers, headline, kills, late_writes, limits, replicas,
+    scale, takeover,
 };
 
 /// Measurements of GMS.
@@ -81,6 +81,8 @@ enum Command {
     CrowdMember(scale::member::CrowdMemberArgs),
     /// Measure how fast a cluster of ten detects one killed member, and three at once
     Kills(kills::KillsArgs),
+    /// Measure how soon identical replicas notice and replace a killed voter, beside fixed seeds
+    Replicas(replicas::ReplicasArgs),
     /// Check whether a flood of junk traffic hides a member's death or harms its target
     #[command(after_help = flood::EXAMPLES)]
     Flood(flood::FloodArgs),
@@ -135,6 +137,7 @@ pub fn main() -> ExitCode {
         Command::Scale(args) => scale::command(&args),
         Command::CrowdMember(args) => scale::member::run(&args),
         Command::Kills(args) => kills::command(&args),
+        Command::Replicas(args) => replicas::command(&args),
         Command::Flood(args) => flood::command(&args),
         Command::Followers(args) => followers::command(&args),
         Command::Limits(args) => limits::command(&args),

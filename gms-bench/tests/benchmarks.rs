@@ -195,6 +195,17 @@ fn a_follower_hears_of_a_kill_soonest() {
 
 #[test]
 #[ignore = "a benchmark, left to scripts/long.sh; add --ignored to run it"]
+fn a_voter_is_replaced_after_its_removal() {
+    let dir = Folder::new();
+    dir.run("replicas --members=4 --pairs=1 --out .", 0);
+    let run = &dir.json("replicas.json")[0];
+    let seconds = |side: &str, what: &str| run[side][what][0].as_f64().unwrap();
+    assert!(seconds("seeds", "noticed_s") > 0.0, "{run}");
+    assert!(seconds("replicas", "noticed_s") < seconds("replicas", "restored_s"), "{run}");
+}
+
+#[test]
+#[ignore = "a benchmark, left to scripts/long.sh; add --ignored to run it"]
 fn kills_are_measured_in_pairs() {
     let said = measure("kills --repeats=1 --baseline gms");
     for row in ["| 1 of 10 | baseline | 1 |", "| 3 of 10 | this build | 1 |"] {
@@ -318,6 +329,8 @@ fn bad_usage_ends_with_2_and_says_what_to_do() {
         ("nemesis --older-gms /bin/true", "--durable-schedules"),
         ("nemesis --status --crontabs", "cannot be used with"),
         ("nemesis --durable-schedules 8 --clients", "cannot be used with"),
+        ("nemesis --replicas --status", "cannot be used with"),
+        ("replicas --members 3", "3 is not in 4..=1000"),
         ("headline --only all", "heartbeats, takeover, detection"),
         ("accuracy --conditions fire", "loss0, loss5, loss20, pauses, one-way"),
         ("cron --runners cron", "add --only due"),

@@ -17,6 +17,8 @@ const PORT: u16 = 7946;
 /// Clusters on loopback rotate through this many ports, so that late packets for one cluster do not
 /// reach the next.
 const PORTS: u16 = 1000;
+/// How many addresses a cluster has on loopback.
+const ADDRESSES: usize = 254;
 
 /// Returns why namespaces can't be used, or `None` if they can. `loopback` is the flag
 /// `--loopback`.
@@ -60,8 +62,10 @@ impl Net {
                 // The subnet 127.x.y.0/24 comes from the process id, so concurrent runs rarely
                 // collide.
                 let [high, low] = u16::try_from(std::process::id() % (1 << 15)).unwrap_or(0).to_be_bytes();
-                let host = u8::try_from(place + 1).unwrap_or(u8::MAX);
-                SocketAddr::from((Ipv4Addr::new(127, 64 + high, low, host), *port))
+                let host = (place % ADDRESSES + 1) as u8;
+                // Further hosts reuse the addresses, above the ports of all members and their HTTP.
+                let port = port + (place / ADDRESSES) as u16 * 3 * PORTS;
+                SocketAddr::from((Ipv4Addr::new(127, 64 + high, low, host), port))
             }
         }
     }

@@ -46,7 +46,7 @@ const QUICK_COMPARE: &str =
 const QUICK_SCALE: &str = "--members 10 --kills 1 --member-timeout 2s --idle-for 1s";
 
 /// The largest clusters come last, because the kernel stays busy for a while after them.
-const PARTS: [Part; 12] = [
+const PARTS: [Part; 13] = [
     Part {
         name: "criterion",
         title: "Criterion: UDP beside QUIC",
@@ -116,6 +116,13 @@ const PARTS: [Part; 12] = [
         command: "scale --peers none --systems bare,program --idle-baseline",
         full: "--members 10,100",
         quick: QUICK_SCALE,
+    },
+    Part {
+        name: "replicas",
+        title: "Replacing a voter",
+        command: "replicas",
+        full: "--pairs 6",
+        quick: "--members 10 --pairs 1",
     },
     Part {
         name: "quic",

@@ -11,6 +11,7 @@
 //! - `floating-ip`: the outage of a floating IP address, compared with keepalived.
 //! - [`scale`]: clusters of up to a thousand processes.
 //! - `kills`: how fast a cluster of ten detects killed members, in two builds.
+//! - `replicas`: how soon identical replicas notice and replace a killed voter.
 //! - `flood`: whether a flood of junk traffic hides a member's death.
 //! - `followers`: whether subscribers to a member's events delay its heartbeats.
 //! - [`limits`]: heartbeat throughput, compared with a plain socket loop and with quinn alone.
@@ -28,6 +29,7 @@ pub(crate) mod headline;
 pub(crate) mod kills;
 pub(crate) mod late_writes;
 pub mod limits;
+pub(crate) mod replicas;
 pub mod scale;
 pub mod stage;
 pub mod takeover;
