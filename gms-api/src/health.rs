@@ -137,6 +137,8 @@ impl Health {
             // The replacement of a lone replica is its standby for a moment.
             let is_alone = voters.wanted == 1 && view.members.len() == 1;
             problems.retain(|it| !(is_alone && it.kind == "standby_lost"));
+            // Without a majority no check ends, and the suspects would bury the advice.
+            problems.retain(|it| !(is_stuck && it.kind == "member_suspected"));
             notes.extend(replicas::failed_members(view, history, now_ms));
         }
         let passes = |problem: &Warning| match problem.kind.as_str() {

@@ -18,9 +18,8 @@ use crate::{Voters, Warning};
 pub(super) fn voters(status: &Status) -> Option<Voters> {
     let Some(view) = status.view.as_deref() else {
         let wanted = ReplicaSetup::voters_of(&status.me)?.into();
-        // A replica that is between two incarnations lists no seeds.
-        let is_personal =
-            status.seeds.is_empty() || status.seeds.iter().any(|it| internal::is_personal(&it.name));
+        // Outside a view, a replica's `seeds` are the addresses that it asks. Only the quorum has its list.
+        let is_personal = status.quorum.unreachable.iter().any(internal::is_personal);
         return is_personal.then_some(Voters { wanted, members: Vec::new(), vacant: 0, spares: 0 });
     };
     let electorate = internal::electorate(view)?;
@@ -31,11 +30,8 @@ pub(super) fn voters(status: &Status) -> Option<Voters> {
 }
 
 /// Rewords a problem that clusters with fixed seeds have too.
-pub(super) fn reword(status: &Status, problem: &mut Warning) {
+pub(super) fn reword(problem: &mut Warning) {
     for text in [&mut problem.what, &mut problem.next] {
-        for seat in status.seeds.iter().filter(|it| internal::is_personal(&it.name)) {
-            *text = text.replace(seat.name.as_str(), seat.member.as_deref().unwrap_or("a lost voter"));
-        }
         // Whole phrases, because commands, files and members' names may have the word too.
         for phrase in ["the seeds", "the other seeds", "those seeds", "most seeds", "this seed "] {
             *text = text.replace(phrase, &phrase.replace("seed", "voter"));

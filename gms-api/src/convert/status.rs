@@ -29,7 +29,7 @@ pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View
         warnings.iter().filter(|it| !blames_tcp_for_silence(status, it)).map(warning).collect();
     let voters = replicas::voters(status);
     if voters.is_some() {
-        problems.iter_mut().for_each(|problem| replicas::reword(status, problem));
+        problems.iter_mut().for_each(replicas::reword);
         problems.extend(view.and_then(replicas::trust_differs));
     }
     View {

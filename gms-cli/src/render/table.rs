@@ -148,9 +148,6 @@ fn connected(view: &View) -> String {
 
 /// The seeds as a table, and the members that have another list.
 pub(crate) fn seeds_table(seeds: &Seeds, paint: Paint) -> String {
-    if seeds.state == State::Joining && seeds.seeds.iter().any(|seed| is_personal_seat(&seed.name)) {
-        return "This replica is in no cluster yet. gms status says what it waits for.".into();
-    }
     let rows = seeds.seeds.iter().map(|seed| {
         let is_personal = is_personal_seat(&seed.name);
         let status = match seed.member {
