@@ -19,6 +19,12 @@ pub struct Config {
     pub addr: String,
     /// `--join`
     pub join: Vec<String>,
+    /// `--voters`
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub voters: Option<u8>,
+    /// `--trust-dns`
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trust_dns_ms: Option<Millis>,
     /// `--transport`
     pub transport: String,
     /// `--key`

@@ -90,7 +90,9 @@ pub use openapi::openapi;
 pub use problem::Problem;
 pub use roles::{MoveAccepted, MoveRequest, Role, RoleState, Roles, RolesQuery};
 pub use runs::{MissedTimes, OutputRequest, PastRun, RunOutput, Runs, StopRequest};
-pub use seeds::{AnswerKind, RecoverRequest, Seed, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest};
+pub use seeds::{
+    AnswerKind, Bootstrapped, RecoverRequest, Seed, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest,
+};
 pub use values::{Millis, Tags};
 pub use view::{Member, MemberStatus, Office, Quorum, Seat, State, View, Voters, Warning, WireVersions};
 pub use writes::{

@@ -106,7 +106,7 @@ pub struct SeedsRequest {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct SeedsStepRequest {
-    /// Every seed, as `HOST:PORT`.
+    /// Every seed, as `HOST:PORT`. A replica also takes `["auto"]`.
     pub seeds: Vec<String>,
     /// Seeds that are not running, but are off for good or have a state directory.
     #[serde(default)]
@@ -130,4 +130,14 @@ pub struct SeedsStep {
 pub struct RecoverRequest {
     /// Every seed that is off for good, as `HOST:PORT`.
     pub lost: Vec<String>,
+}
+
+/// What a bootstrap did.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Bootstrapped {
+    /// False if a cluster works already.
+    pub founded: bool,
+    /// The addresses at which no replica answered.
+    pub silent: Vec<String>,
 }

@@ -1,5 +1,6 @@
 //! The commands that ask a member or write a file.
 
+pub(crate) mod bootstrap;
 pub(crate) mod certs;
 pub(crate) mod config;
 pub(crate) mod drain;

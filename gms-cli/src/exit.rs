@@ -127,7 +127,10 @@ pub(crate) fn no_thread(error: std::io::Error) -> Failure {
 /// What is out of bounds, with the name of its flag.
 pub(crate) fn config_sentence(error: &ConfigError) -> String {
     match error {
-        ConfigError::ClusterName(_) => error.to_string(),
+        ConfigError::ClusterName(_)
+        | ConfigError::Voters(_)
+        | ConfigError::OnlyForReplicas(_)
+        | ConfigError::SeatOfReplica => error.to_string(),
         _ => format!("--{error}"),
     }
 }

@@ -58,6 +58,7 @@ pub fn main() -> ExitCode {
         Command::View(args) => commands::view::command(&args),
         Command::Seeds(args) => commands::seeds::command(&args),
         Command::Recover(args) => commands::recover::command(&args),
+        Command::Bootstrap(args) => commands::bootstrap::command(&args),
         Command::Lead(args) => match &args.at {
             Some(at) => jobs::client::lead(&args, at),
             None => run::lead(*args),

@@ -11,7 +11,7 @@ use gms_core::internal::{Delays, ReplicaReport};
 use gms_core::member::MemberId;
 use gms_core::metrics::Metrics;
 use gms_core::roles::{AnyOrder, Progress};
-use gms_core::seeds::{SeedChange, SeedList, SeedName, SeedProgress};
+use gms_core::seeds::{BootstrapError, Bootstrapped, SeedChange, SeedList, SeedName, SeedProgress};
 use gms_core::transport::CertificateStatus;
 use gms_core::view::View;
 use gms_core::wire::WireVersion;
@@ -77,6 +77,10 @@ pub(crate) trait Control: Send + Sync + 'static {
     async fn step_seeds(&self, seeds: &SeedList, confirmed: &[SeedName]) -> Result<SeedProgress, SeedsError>;
     /// Goes on without seeds that are off for good.
     async fn recover(&self, lost: Vec<SeedName>) -> Result<(), SeedsError>;
+    /// Starts a cluster of replicas, unless one works.
+    async fn bootstrap(&self) -> Result<Bootstrapped, BootstrapError> {
+        Err(BootstrapError::FixedSeeds)
+    }
     /// Changes some tags, and returns all.
     async fn change_tags(
         &self,
@@ -181,6 +185,10 @@ impl Control for Gms {
 
     async fn recover(&self, lost: Vec<SeedName>) -> Result<(), SeedsError> {
         Self::recover(self, lost).await
+    }
+
+    async fn bootstrap(&self) -> Result<Bootstrapped, BootstrapError> {
+        Self::bootstrap(self).await
     }
 
     async fn change_tags(

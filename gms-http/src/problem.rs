@@ -4,6 +4,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use gms_api::convert;
 use gms_core::roles::MoveRefusal;
+use gms_core::seeds::{BootstrapError, RecoveryRefusal, SeedChangeRefusal};
 use gms_core::{ClaimError, CommandError, ForgetError, MoveError, OrderError, SeedsError};
 
 /// An error as the client sees it.
@@ -71,9 +72,23 @@ impl From<CommandError> for Problem {
 
 impl From<SeedsError> for Problem {
     fn from(error: SeedsError) -> Self {
+        let code = match error {
+            SeedsError::Command(error) => return error.into(),
+            SeedsError::Change(SeedChangeRefusal::Automatic)
+            | SeedsError::Recovery(RecoveryRefusal::Automatic) => Some("automatic_voters"),
+            SeedsError::Change(SeedChangeRefusal::NotReplicas(_)) => Some("not_replicas"),
+            _ => None,
+        };
+        Self { code, ..Self::conflict(error.to_string()) }
+    }
+}
+
+impl From<BootstrapError> for Problem {
+    fn from(error: BootstrapError) -> Self {
         match error {
-            SeedsError::Command(error) => error.into(),
-            error => Self::conflict(error.to_string()),
+            BootstrapError::Stopped => Self::unavailable(format!("{error}: ask another replica")),
+            BootstrapError::FixedSeeds => Self::conflict(error.to_string()).with_code("not_replicas"),
+            _ => Self::conflict(error.to_string()),
         }
     }
 }

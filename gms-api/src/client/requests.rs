@@ -1,13 +1,15 @@
 //! One method for each route.
 
+use std::time::Duration;
+
 use super::{Client, Error, ErrorKind};
 use crate::certificates::Certificates;
 use crate::runs::{OutputRequest, PastRun, RunOutput, Runs, StopRequest};
 use crate::{
-    Accepted, Checked, Config, Forgotten, Health, Healthy, History, HistoryQuery, Inbound, JobStory, Keys,
-    Left, LimitAccepted, LimitRequest, Member, MemberAccepted, MoveAccepted, MoveRequest, Ordered, Outage,
-    Ready, ReasonRequest, RecoverRequest, Role, Roles, RolesQuery, Seeds, SeedsRequest, SeedsStep,
-    SeedsStepRequest, Story, TagsAccepted, TagsRequest, Target, Timeline, View, routes,
+    Accepted, Bootstrapped, Checked, Config, Forgotten, Health, Healthy, History, HistoryQuery, Inbound,
+    JobStory, Keys, Left, LimitAccepted, LimitRequest, Member, MemberAccepted, MoveAccepted, MoveRequest,
+    Ordered, Outage, Ready, ReasonRequest, RecoverRequest, Role, Roles, RolesQuery, Seeds, SeedsRequest,
+    SeedsStep, SeedsStepRequest, Story, TagsAccepted, TagsRequest, Target, Timeline, View, routes,
 };
 
 impl Client {
@@ -219,6 +221,19 @@ impl Client {
     /// Continues without these seeds. If they still run, two clusters result.
     pub async fn recover(&self, lost: &[String]) -> Result<Accepted, Error> {
         self.call(routes::RECOVER, "", RecoverRequest { lost: lost.into() }).await
+    }
+
+    /// Starts a cluster of replicas, unless one works. If replicas still run out of this member's
+    /// reach, two clusters result.
+    ///
+    /// It allows 12 member timeouts and 3 s on top of the client's timeout. If you drop the future,
+    /// the member gives up within 3 s.
+    pub async fn bootstrap(&self) -> Result<Bootstrapped, Error> {
+        // The operator vouches for what one member reaches, so no other may stand in.
+        let first = self.split().swap_remove(0);
+        let member_timeout = first.view().await?.timing.member_timeout_ms.to_duration();
+        let takes = member_timeout.saturating_mul(12).saturating_add(Duration::from_secs(3));
+        first.with_timeout(self.timeout.saturating_add(takes)).call(routes::BOOTSTRAP, "", ()).await
     }
 
     /// Has a member checked, and removed if it does not answer.

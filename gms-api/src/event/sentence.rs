@@ -1,5 +1,6 @@
 //! One sentence for each event.
 
+use gms_core::internal::{Join, parse_join};
 use gms_core::roles::label;
 
 use super::kind::EventKind;
@@ -92,6 +93,11 @@ pub fn doubt(cause: &str, reason: &str) -> String {
 }
 
 fn waiting(seeds: &[SeedReply], why: &str) -> String {
+    // A replica's first row stands for its `any:` as a whole.
+    let first = seeds.first().and_then(|it| it.seed.split(',').next());
+    if matches!(parse_join(first.as_slice()), Ok(Join::Any(_))) {
+        return format!("waiting for a cluster: {why}");
+    }
     let parts: Vec<String> = seeds.iter().map(|it| format!("{} {}", it.seed, it.answer)).collect();
     format!("waiting for a majority of the seeds: {} ({why})", parts.join("; "))
 }

@@ -44,7 +44,7 @@ pub(crate) use roles::{
     DrainArgs, DrainWaitArgs, LogsArgs, OrderArgs, PauseArgs, RolesArgs, RolesCommand, TagArgs, TagCommand,
 };
 pub(crate) use run::{DoctorArgs, LogFormat, OutsideArgs, ProfileName, RunArgs, SentinelArgs};
-pub(crate) use seeds::{RecoverArgs, SeedsArgs, SeedsCommand, SetSeedsArgs};
+pub(crate) use seeds::{BootstrapArgs, RecoverArgs, SeedsArgs, SeedsCommand, SetSeedsArgs};
 pub(crate) use simulate::{FaultArgs, SimulateArgs, WorldArgs};
 pub(crate) use status::{HistoryArgs, StatusArgs, TopArgs, WaitArgs, WhyArgs};
 pub(crate) use transport::{CertsArgs, CertsCommand, TransportName};
@@ -209,6 +209,8 @@ pub(crate) enum Command {
     Seeds(SeedsArgs),
     /// Continue after most seeds are lost for good
     Recover(RecoverArgs),
+    /// Start a cluster of identical replicas, unless one works
+    Bootstrap(BootstrapArgs),
     /// Run a program on exactly one of several hosts
     ///
     /// If its host or its process fails, another one starts the program.
@@ -313,7 +315,7 @@ const TASKS: [(&str, &[&str]); 7] = [
     ("Run jobs on one host", &["lead", "cron", "lock", "jobs", "roles", "drain", "undrain"]),
     ("Set up", &["keygen", "certs", "config", "doctor", "completions", "man"]),
     ("Manage members", &["tag", "leave", "suspect", "remove"]),
-    ("Manage the cluster", &["seeds", "key", "versions", "recover"]),
+    ("Manage the cluster", &["bootstrap", "seeds", "key", "versions", "recover"]),
 ];
 
 /// Makes the help of `root` list its commands under the headings of [`TASKS`]. clap itself has only one heading for all.

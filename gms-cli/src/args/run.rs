@@ -12,6 +12,7 @@ use clap::builder::{BoolishValueParser, PathBufValueParser, TypedValueParser as 
 use clap::{Arg, Args, ValueEnum};
 use gms_core::Advertise;
 use gms_core::config::{CrashDetection, HeartbeatRecipients};
+use gms_core::internal::{Join, parse_join};
 
 use super::job::MemberHealthArgs;
 use super::transport::{QuicArgs, TransportName};
@@ -65,7 +66,10 @@ pub(crate) struct RunArgs {
     ///
     /// Give every member the same list of three or five seeds. A majority of them starts the cluster and
     /// keeps it running. Separate seeds by commas, or repeat the flag.
-    #[arg(long, env = "GMS_JOIN", value_name = "HOST:PORT,…", value_parser = values::seeds)]
+    ///
+    /// With `any:HOST[:PORT]`, the members are identical replicas, which listen on that port and choose their own
+    /// voters. Run `gms bootstrap` once.
+    #[arg(long, env = "GMS_JOIN", value_name = "HOST:PORT,…", value_parser = values::join)]
     pub(crate) join: Vec<String>,
     /// Name of this member, unique in the cluster [default: host name]
     #[arg(long, env = "GMS_NAME", value_name = "NAME")]
@@ -148,6 +152,19 @@ pub(crate) struct RunArgs {
 }
 
 impl RunArgs {
+    /// Whether `--join` begins with `any:`.
+    pub(crate) fn is_replica(&self) -> bool {
+        matches!(parse_join(&self.join), Ok(Join::Any(_)))
+    }
+
+    /// Each `HOST:PORT` of `--join`, without `any:`.
+    pub(crate) fn join_hosts(&self) -> Vec<String> {
+        match parse_join(&self.join) {
+            Ok(Join::Any(hosts)) => hosts.iter().map(ToString::to_string).collect(),
+            _ => self.join.clone(),
+        }
+    }
+
     /// Whether the member asks for real-time priority and locked memory.
     pub(crate) fn wants_realtime(&self) -> bool {
         self.realtime.unwrap_or_else(|| self.timing.profile == Some(ProfileName::Fast))
@@ -202,6 +219,17 @@ pub(crate) struct TimingArgs {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Joining and leaving")]
 pub(crate) struct MemberArgs {
+    /// Number of replicas that vote: 1, 3, 5 or 7 [default: 3]
+    ///
+    /// The largest value among the members holds. With 0, this one never votes.
+    #[arg(long, env = "GMS_VOTERS", value_name = "N", value_parser = values::voters, allow_negative_numbers = true, hide_short_help = true)]
+    pub(crate) voters: Option<u8>,
+    /// Let replicas start a cluster without `gms bootstrap`
+    ///
+    /// You vouch that each DNS answer lists all running replicas, and is at most this old. Otherwise two
+    /// clusters may act.
+    #[arg(long, env = "GMS_TRUST_DNS", value_name = "LAG", value_parser = values::plain_duration, hide_short_help = true)]
+    pub(crate) trust_dns: Option<Duration>,
     /// Name of this seed in the list, for a seed that can't reach itself
     ///
     /// Use it behind NAT, where the name in `--join` does not lead back to this machine. With `--state-dir`, a member
@@ -212,6 +240,8 @@ pub(crate) struct MemberArgs {
     #[arg(long, env = "GMS_JOIN_TIMEOUT", value_name = "TIME", value_parser = values::duration, hide_short_help = true)]
     pub(crate) join_timeout: Option<Duration>,
     /// How long leaving may take [default: member timeout]
+    ///
+    /// By default, a replica gets up to three timeouts within 8s, to hand over its vote.
     #[arg(long, env = "GMS_LEAVE_TIMEOUT", value_name = "TIME", value_parser = values::duration, hide_short_help = true)]
     pub(crate) leave_timeout: Option<Duration>,
     /// After a removal, exit with code 4 instead of joining again

@@ -27,8 +27,9 @@ pub(crate) struct SeedsArgs {
 }
 
 const SET_EXAMPLES: &str = "\
-Example:
+Examples:
   gms seeds set 10.0.0.1,10.0.0.2,10.0.0.3
+  gms seeds set auto
 
 --timeout applies to each step. If the command is interrupted, run it again.";
 
@@ -65,8 +66,8 @@ pub(crate) enum SeedsCommand {
 /// Arguments of `gms seeds set`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct SetSeedsArgs {
-    /// The whole new list
-    #[arg(value_name = "HOST:PORT,…", required = true, value_parser = values::seeds)]
+    /// The whole new list, or `auto` once all members have `--join any:HOST`
+    #[arg(value_name = "HOST:PORT,…", required = true, value_parser = values::seeds_or_auto)]
     pub(crate) seeds: Vec<String>,
     /// Seeds that are not running, but are off for good or have a state directory
     #[arg(long, value_name = "HOST:PORT,…", value_parser = values::seeds)]
@@ -111,6 +112,28 @@ pub(crate) struct RecoverArgs {
     /// Never name a seed that may still run behind a broken network: there would be two clusters.
     #[arg(long, value_name = "HOST:PORT,…", value_parser = values::seeds)]
     pub(crate) lost: Vec<String>,
+    #[command(flatten)]
+    pub(crate) at: At,
+    #[command(flatten)]
+    pub(crate) secret: Secret,
+}
+
+const BOOTSTRAP_END: &str = "\
+Example:
+  gms bootstrap && gms wait --ready
+
+Run it at one replica: at the first start, or after most voters are lost.
+You vouch that all replicas which it can't reach are off for good, with their
+state directories. Otherwise two clusters act, so keep it out of start scripts.";
+
+/// Arguments of `gms bootstrap`.
+#[derive(Args, Clone, Debug)]
+#[command(after_help = BOOTSTRAP_END)]
+#[command(mut_arg("timeout", |arg| arg.help("How long to wait, beyond the 12 member timeouts that it may take")))]
+pub(crate) struct BootstrapArgs {
+    /// Print JSON
+    #[arg(long, env = "GMS_JSON", value_parser = BoolishValueParser::new())]
+    pub(crate) json: bool,
     #[command(flatten)]
     pub(crate) at: At,
     #[command(flatten)]

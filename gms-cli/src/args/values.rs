@@ -5,6 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use gms_core::config::{CrashDetection, HeartbeatRecipients};
+use gms_core::internal::{Join, VOTERS_MAX, parse_join};
 use gms_core::member::is_name;
 use gms_core::roles::ADDRESS_BYTES_MAX;
 use gms_core::seeds::{DEFAULT_PORT, SeedError, SeedName};
@@ -302,6 +303,33 @@ pub(super) fn switch(text: &str) -> Result<bool, String> {
 
 /// Parses a list of seeds.
 pub(super) fn seeds(text: &str) -> Result<String, String> {
+    hosts(text, seed)
+}
+
+/// The same, but keeps `auto`. Only the member knows whether that is a host.
+pub(super) fn seeds_or_auto(text: &str) -> Result<String, String> {
+    if text == "auto" { Ok(text.into()) } else { seeds(text) }
+}
+
+/// Parses `--join`: seeds, or hosts behind `any:`.
+pub(super) fn join(text: &str) -> Result<String, String> {
+    hosts(text, |item| match parse_join(&[item]) {
+        Ok(Join::Any(hosts)) => Ok(format!("any:{}", hosts[0])),
+        Err(SeedError::NoHost) => Err("names no host: write any:HOST, without a space".into()),
+        Err(SeedError::Malformed { why, .. }) if item.starts_with("any:") => {
+            Err(format!("{why}: write any:HOST or any:HOST:PORT"))
+        }
+        _ => seed(item),
+    })
+}
+
+/// Parses how many voters the replicas keep.
+pub(super) fn voters(text: &str) -> Result<u8, String> {
+    let count = text.parse::<u8>().ok().filter(|count| *count == 0 || count % 2 == 1 && *count <= VOTERS_MAX);
+    count.ok_or_else(|| "choose 1, 3, 5 or 7, or 0 for a member that never votes".into())
+}
+
+fn hosts(text: &str, host: fn(&str) -> Result<String, String>) -> Result<String, String> {
     // Skipping the gaps in "$A,$B,$C" could make a member the only seed of a second cluster.
     let trimmed = text.trim();
     if trimmed.is_empty() || trimmed.split_terminator([',', ';']).any(|part| part.trim().is_empty()) {
@@ -311,7 +339,7 @@ pub(super) fn seeds(text: &str) -> Result<String, String> {
         if item != trimmed && item.parse::<u16>().is_ok() {
             return Err(format!("the port {item} has no host: write HOST:PORT"));
         }
-        seed(item).map_err(|why| format!("{:?} {why}", excerpt(item)))
+        host(item).map_err(|why| format!("{:?} {why}", excerpt(item)))
     };
     Ok(list(text).map(parse).collect::<Result<Vec<_>, _>>()?.join(","))
 }

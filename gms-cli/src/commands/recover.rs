@@ -2,6 +2,7 @@
 
 use gms_api::client::Client;
 use gms_api::{AnswerKind, Seed, Seeds};
+use gms_core::seeds::RecoveryRefusal;
 
 use super::seeds::names;
 use crate::args::RecoverArgs;
@@ -12,6 +13,9 @@ use crate::{output, printable, remote};
 pub(crate) fn command(args: &RecoverArgs) -> Result<Code, Failure> {
     let member = remote::writer(&args.at, &args.secret)?;
     let before = member.ask(Client::seeds)?;
+    if member.ask(Client::view)?.voters.is_some() {
+        return Err(Failure::fault(RecoveryRefusal::Automatic.to_string()));
+    }
     let before = printable::copy(&before).unwrap_or(before);
     if args.lost.is_empty() {
         output::line(&seeds_table(&before, Paint(output::colour())))?;

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use gms_api::client::{Client, Error, ErrorKind};
-use gms_api::{Seeds, SeedsRequest, State};
+use gms_api::{Seed, Seeds, SeedsRequest, State};
 use gms_core::clock;
-use gms_core::seeds::{SEEDS_MAX, SeedError};
+use gms_core::seeds::{DEFAULT_PORT, SEEDS_MAX, SeedError, SeedName};
 
 use crate::args::{SeedsArgs, SeedsCommand, SetSeedsArgs};
 use crate::exit::{Code, Failure};
@@ -15,6 +15,8 @@ use crate::{output, remote};
 
 /// How often a change that is under way is looked at.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// Has replicas choose their own voters. To any other member, it is a host.
+const AUTO: &str = "auto";
 
 pub(crate) fn command(args: &SeedsArgs) -> Result<Code, Failure> {
     let change = match &args.command {
@@ -36,12 +38,13 @@ pub(crate) fn command(args: &SeedsArgs) -> Result<Code, Failure> {
     let is_listed = |seeds: &Seeds| names(seeds).contains(&change.seed);
     let seeds = until(&member, change.at.timeout, |seeds| is_listed(seeds) == adds)?;
     output::line(&show(&seeds, false, seeds_table))?;
-    output::line(&show(&seeds, false, |seeds, _| what_next(seeds)))?;
+    output::line(&show(&seeds, false, |seeds, _| what_next(seeds, false)))?;
     Ok(Code::Success)
 }
 
 fn set(args: &SetSeedsArgs) -> Result<Code, Failure> {
-    let wanted: BTreeSet<String> = args.seeds.iter().cloned().collect();
+    let as_host = |seed: &String| if seed == AUTO { format!("{AUTO}:{DEFAULT_PORT}") } else { seed.clone() };
+    let wanted: BTreeSet<String> = args.seeds.iter().map(as_host).collect();
     if wanted.len() > SEEDS_MAX {
         return Err(Failure::usage(SeedError::TooMany(wanted.len()).to_string()));
     }
@@ -51,7 +54,8 @@ fn set(args: &SetSeedsArgs) -> Result<Code, Failure> {
         matches!(seeds.state, State::Member | State::Resting)
             .then(|| &wanted ^ &BTreeSet::from_iter(names(seeds)))
     };
-    let mut open = to_change(&member.ask(Client::seeds)?);
+    let first = member.ask(Client::seeds)?;
+    let (mut open, mut votes) = (to_change(&first), votes_of_replicas(&first));
     let mut deadline = clock::now() + args.at.timeout;
     loop {
         let step = member
@@ -62,7 +66,11 @@ fn set(args: &SetSeedsArgs) -> Result<Code, Failure> {
         }
         let seeds = member.ask(Client::seeds)?;
         let stop = |why: &str| {
-            let list = names(&seeds).join(",");
+            let list = match (names(&seeds).join(","), votes_of_replicas(&seeds)) {
+                (list, 0) => list,
+                (list, _) if list.is_empty() => String::from("chosen by the replicas"),
+                (list, _) => format!("{list}, and replicas vote too"),
+            };
             Failure::fault(format!(
                 "{why}\n  The seeds are {list}. To go on from there, run this command again."
             ))
@@ -84,9 +92,13 @@ fn set(args: &SetSeedsArgs) -> Result<Code, Failure> {
             output::line(&format!("{} {seed}", if wanted.contains(seed) { "added" } else { "removed" }))?;
             deadline = clock::now() + args.at.timeout;
         }
+        // A replica's vote has no name to print, but each one is a step with its own time.
+        if std::mem::replace(&mut votes, votes_of_replicas(&seeds)) != votes {
+            deadline = clock::now() + args.at.timeout;
+        }
         if step.done {
             output::line(&show(&seeds, false, seeds_table))?;
-            output::line(&show(&seeds, false, |seeds, _| what_next(seeds)))?;
+            output::line(&show(&seeds, false, |seeds, _| what_next(seeds, votes_of_replicas(&first) > 0)))?;
             return Ok(Code::Success);
         }
         if clock::now() > deadline {
@@ -106,9 +118,15 @@ fn explain(error: Error) -> Failure {
     }
 }
 
-fn what_next(seeds: &Seeds) -> String {
+fn what_next(seeds: &Seeds, was_automatic: bool) -> String {
     let list = names(seeds).join(",");
-    if seeds.outdated.is_empty() {
+    if list.is_empty() {
+        String::from("\nThe replicas now choose their own voters. No restart is needed.")
+    } else if was_automatic {
+        format!(
+            "\nNow restart the members, one by one, with --join {list} and without --voters or --trust-dns"
+        )
+    } else if seeds.outdated.is_empty() {
         format!(
             "\nNo restart is needed. In case a host loses its state directory, give all of them --join {list}"
         )
@@ -117,8 +135,18 @@ fn what_next(seeds: &Seeds) -> String {
     }
 }
 
+/// Whether the seed's name is a replica's random one, which means nothing to people.
+fn is_vote_of_replica(seed: &Seed) -> bool {
+    SeedName::parse(&seed.name).is_ok_and(|name| gms_core::internal::is_personal(&name))
+}
+
+fn votes_of_replicas(seeds: &Seeds) -> usize {
+    seeds.seeds.iter().filter(|seed| is_vote_of_replica(seed)).count()
+}
+
+/// The fixed seeds.
 pub(super) fn names(seeds: &Seeds) -> Vec<String> {
-    seeds.seeds.iter().map(|seed| seed.name.clone()).collect()
+    seeds.seeds.iter().filter(|seed| !is_vote_of_replica(seed)).map(|seed| seed.name.clone()).collect()
 }
 
 fn until(

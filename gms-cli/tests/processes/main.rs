@@ -35,6 +35,7 @@ mod quic;
 mod quiet;
 mod released;
 mod reload;
+mod replicas;
 mod roles;
 mod seeds;
 #[cfg(target_os = "linux")]

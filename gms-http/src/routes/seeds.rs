@@ -1,11 +1,17 @@
 //! The requests about seeds.
 
-use gms_api::{Accepted, RecoverRequest, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest, convert};
+use gms_api::{
+    Accepted, Bootstrapped, RecoverRequest, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest, convert,
+};
+use gms_core::internal::{automatic_seeds, is_personal};
 use gms_core::seeds::{SeedChange, SeedList, SeedName, SeedProgress};
 use gms_core::{CommandError, SeedsError};
 
 use super::call::Call;
 use crate::problem::Problem;
+
+const AUTO_IS_A_HOST: &str = ". This member takes `auto` for a host: for voters that replace themselves, first \
+                              restart all members with --join any:HOST";
 
 pub(super) async fn list(call: Call) -> Result<Seeds, Problem> {
     Ok(convert::seeds(&call.app.status().await?))
@@ -26,12 +32,21 @@ pub(super) async fn change(call: Call<SeedsRequest>) -> Result<Accepted, Problem
 pub(super) async fn step(call: Call<SeedsStepRequest>) -> Result<SeedsStep, Problem> {
     const SHAPE: &str = r#"send {"seeds": ["HOST:PORT", …]} with the whole list"#;
     let body = call.body(SHAPE)?;
-    let seeds = SeedList::new(names(&body.seeds)?).map_err(|error| Problem::invalid(error.to_string()))?;
+    let (says_auto, is_replica) = (body.seeds == ["auto"], call.app.control.replica_report().is_some());
+    // A cluster with fixed seeds may have a host of that name.
+    let hint = if says_auto && !is_replica { AUTO_IS_A_HOST } else { "" };
+    let seeds = if says_auto && is_replica {
+        automatic_seeds()
+    } else {
+        SeedList::new(names(&body.seeds)?).map_err(|error| Problem::invalid(error.to_string()))?
+    };
     if seeds.is_empty() {
         return Err(Problem::invalid(format!("no seed is named: {SHAPE}")));
     }
     let step = call.app.control.step_seeds(&seeds, &names(&body.confirm)?).await;
     match step {
+        Ok(SeedProgress::Waiting(why)) => Ok(convert::seeds_step(false, format!("{why}{hint}"))),
+        Err(SeedsError::Change(why)) if !hint.is_empty() => Err(Problem::conflict(format!("{why}{hint}"))),
         Ok(progress) => Ok(convert::seeds_step(progress == SeedProgress::Done, progress.to_string())),
         // Callers repeat the request anyway, and a member that rejoins is soon back.
         Err(SeedsError::Command(CommandError::NotNow)) => {
@@ -51,10 +66,24 @@ pub(super) async fn recover(call: Call<RecoverRequest>) -> Result<Accepted, Prob
     Ok(convert::accepted())
 }
 
+/// A client that hangs up drops this future, which lets the order lapse. So it must not be a task.
+pub(super) async fn bootstrap(call: Call) -> Result<Bootstrapped, Problem> {
+    let result = call.app.control.bootstrap().await?;
+    let mut answer = Bootstrapped::default();
+    answer.founded = result.is_new;
+    answer.silent = result.silent.iter().map(ToString::to_string).collect();
+    Ok(answer)
+}
+
 fn names(seeds: &[String]) -> Result<Vec<SeedName>, Problem> {
     seeds.iter().map(|seed| name(seed)).collect()
 }
 
 fn name(seed: &str) -> Result<SeedName, Problem> {
-    SeedName::parse(seed).map_err(|error| Problem::invalid(error.to_string()))
+    match SeedName::parse(seed) {
+        Ok(name) if is_personal(&name) => Err(Problem::invalid(
+            "only the cluster moves a replica's vote: name a host, or stop that replica",
+        )),
+        parsed => parsed.map_err(|error| Problem::invalid(error.to_string())),
+    }
 }

@@ -57,7 +57,7 @@ pub(crate) fn validate(args: &RunArgs) -> Result<(), Failure> {
         Some(Place::At(addr)) => Err(exposed(addr)),
         // Even `lo` may have an address that other hosts reach.
         Some(Place::On(network)) => Err(exposed(network)),
-        None => match args.join.iter().find(|seed| !is_here(seed)) {
+        None => match args.join_hosts().iter().find(|seed| !is_here(seed)) {
             Some(seed) => Err(Failure::usage(format!(
                 "without a key or a certificate, this member listens on this host only, and --join names another one ({seed}): {remedy}"
             ))),

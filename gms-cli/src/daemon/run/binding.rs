@@ -24,7 +24,7 @@ pub(super) async fn choose(args: &RunArgs) -> Result<SocketAddr, Failure> {
     Ok(network::supported(match &args.bind {
         Some(Place::At(addr)) => *addr,
         Some(Place::On(network)) => address_on("--bind", network, &look_up_seeds(args).await.concat())?,
-        None => SocketAddr::new(default_ip(args, advertised).await, DEFAULT_PORT),
+        None => SocketAddr::new(default_ip(args, advertised).await, default_port(args)),
     }))
 }
 
@@ -90,12 +90,23 @@ fn check_local(flag: &str, addr: SocketAddr) -> Result<(), Failure> {
 }
 
 async fn look_up_seeds(args: &RunArgs) -> Vec<Vec<SocketAddr>> {
-    join_all(args.join.iter().map(|seed| network::look_up(seed, LOOKUP))).await
+    join_all(args.join_hosts().iter().map(|seed| network::look_up(seed, LOOKUP))).await
+}
+
+/// Identical replicas look for each other at the port in `--join`, so they must listen there.
+fn default_port(args: &RunArgs) -> u16 {
+    let port = |host: &String| host.rsplit(':').next()?.parse().ok();
+    let mut ports: Vec<u16> = args.join_hosts().iter().filter_map(port).collect();
+    ports.dedup();
+    match ports[..] {
+        [common] if args.is_replica() => common,
+        _ => DEFAULT_PORT,
+    }
 }
 
 async fn default_ip(args: &RunArgs, advertised: Option<Advertise>) -> IpAddr {
     if access::is_open(args) && !args.insecure {
-        let is_ipv6 = args.join.iter().any(|seed| seed.starts_with('['));
+        let is_ipv6 = args.join_hosts().iter().any(|seed| seed.starts_with('['));
         return if is_ipv6 { Ipv6Addr::LOCALHOST.into() } else { network::loopback() };
     }
     let seeds = look_up_seeds(args).await;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use gms_api::Config;
 use gms_api::client::Client;
 use gms_api::convert::variant_name;
+use gms_core::internal::{Join, parse_join};
 use gms_core::member::Member;
 use gms_http::daemon::{Extras, KeySource, Recorder, Remarks, Serving, serve_recorded};
 use gms_http::{Error, Options};
@@ -78,7 +79,8 @@ pub(super) async fn blame_neighbour(args: &OutsideArgs, has_job: bool) -> Option
     if at.ip().is_unspecified() {
         at.set_ip(if at.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
     }
-    let view = Client::new(&at.to_string()).with_timeout(NEIGHBOUR_ANSWERS_IN).view().await.ok()?;
+    let client = Client::new(&at.to_string()).with_timeout(NEIGHBOUR_ANSWERS_IN);
+    let view = client.view().await.ok()?;
     let name = &view.me;
     let advice = if has_job {
         format!(
@@ -87,9 +89,14 @@ pub(super) async fn blame_neighbour(args: &OutsideArgs, has_job: bool) -> Option
              A second member needs its own --name, --bind and --http."
         )
     } else {
-        let seeds = view.seeds.iter().map(|seed| seed.name.as_str()).collect::<Vec<_>>().join(",");
-        let own = view.members.iter().find(|it| it.name == *name).and_then(|it| it.addr.rsplit_once(':'));
-        let ip = own.map_or("0.0.0.0", |(ip, _)| ip);
+        let config = client.config().await.unwrap_or_default();
+        let (seeds, own) = if matches!(parse_join(&config.join), Ok(Join::Any(_))) {
+            (format!("any:{}", config.addr), Some(&config.addr))
+        } else {
+            let seeds = view.seeds.iter().map(|seed| seed.name.as_str()).collect::<Vec<_>>().join(",");
+            (seeds, view.members.iter().find(|it| it.name == *name).map(|it| &it.addr))
+        };
+        let ip = own.and_then(|addr| addr.rsplit_once(':')).map_or("0.0.0.0", |(ip, _)| ip);
         format!(
             "\n  A second member on this host needs its own name and ports. To join the first, add:\n    \
              --name NAME --bind {ip}:0 --http off --join {seeds}"
@@ -129,6 +136,8 @@ pub(super) fn config(args: &RunArgs, bind: SocketAddr, me: &Member) -> Config {
     config.bind = bind.to_string();
     config.addr = me.endpoint.addr.to_string();
     config.join = args.join.clone();
+    config.voters = args.member.voters;
+    config.trust_dns_ms = args.member.trust_dns.map(Into::into);
     config.transport = variant_name(args.transport).into();
     config.insecure = args.insecure;
     config.seat = args.member.seat.clone();

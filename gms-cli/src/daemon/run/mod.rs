@@ -10,6 +10,7 @@ mod open_files;
 mod private_files;
 mod pump;
 mod reload;
+mod replica_log;
 mod service;
 mod settings;
 mod socket;
@@ -338,7 +339,7 @@ async fn follow(
                         let (gms, lead) = (gms.clone(), lead.cloned());
                         tokio::spawn(async move {
                             if let Some(lead) = lead {
-                                lead.lock().await.stop().await;
+                                stop_job(&gms, &mut *lead.lock().await).await;
                             }
                             leave(&gms).await;
                         });
@@ -353,6 +354,21 @@ async fn follow(
             }
         }
     }
+}
+
+/// Waits for the job's end. A replica hands over its vote meanwhile, because SIGKILL may come first.
+//= docs/protocol.md#rp-8
+async fn stop_job(gms: &Gms, lead: &mut Lead) {
+    let mut stop = pin!(lead.stop());
+    if gms_core::internal::replica_report(gms).is_some() {
+        tokio::select! {
+            // The job must learn first that this is a stop, and no mere handover.
+            biased;
+            _ = &mut stop => return,
+            () = gms.drain_and_wait() => {}
+        }
+    }
+    stop.await;
 }
 
 /// Asks clients to hand over first. Otherwise their roles would wait until their time has run out.

@@ -10,6 +10,7 @@ use tokio::sync::watch;
 
 use super::access::OwnKey;
 use super::on_event::OnEvent;
+use super::replica_log::{self, ReplicaLog};
 use super::service;
 use crate::args::OutsideArgs;
 use crate::daemon::logging;
@@ -30,6 +31,7 @@ pub(super) struct Pump {
     recorder: Recorder,
     on_event: Option<OnEvent>,
     own_key: OwnKey,
+    replica_log: ReplicaLog,
 }
 
 impl Pump {
@@ -63,6 +65,7 @@ impl Pump {
             recorder,
             on_event,
             own_key,
+            replica_log: ReplicaLog::default(),
         };
         pump.print(started, &json(started));
         Ok(pump)
@@ -77,9 +80,12 @@ impl Pump {
         if self.with_quiet
             || !matches!(event.kind, EventKind::MemberQuiet { .. } | EventKind::MemberHeard { .. })
         {
-            self.print(&event, &json);
+            if self.json || !replica_log::is_logged_already(&stamped.event, &event.kind) {
+                self.print(&event, &json);
+            }
             service::tell(&event);
         }
+        self.replica_log.follow(&stamped.event);
     }
 
     fn print(&self, event: &Event, json: &str) {
@@ -88,6 +94,7 @@ impl Pump {
             return self.stdout.push(gms_text::escape(&json).into_owned().into_bytes());
         }
         let Some(sentence) = sentence(event, self.has_program) else { return };
+        let sentence = self.replica_log.reword(&event.kind, sentence);
         let tone = event_tone(event);
         // A lease also ends at a planned stop.
         let is_trouble =

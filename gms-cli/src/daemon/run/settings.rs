@@ -65,6 +65,12 @@ pub(super) fn builder(args: &RunArgs) -> Result<Builder, Failure> {
     if let Some(timeout) = args.member.join_timeout {
         builder = builder.join_timeout(timeout);
     }
+    if let Some(voters) = args.member.voters {
+        builder = builder.voters(voters);
+    }
+    if let Some(lag) = args.member.trust_dns {
+        builder = builder.trust_dns(lag);
+    }
     if let Some(seat) = &args.member.seat {
         builder = builder.seat(seat.clone());
     }
@@ -92,7 +98,10 @@ pub(super) fn builder(args: &RunArgs) -> Result<Builder, Failure> {
 /// The flags with the seeds that a member would use: those in its state directory, if there are any.
 pub(super) fn with_stored_seeds(args: &RunArgs) -> Result<RunArgs, Failure> {
     let mut args = args.clone();
-    if let Some(seeds) = stored_seeds(&args)? {
+    // A replica's stored list may name no host, and it always looks where --join says.
+    if let Some(seeds) = stored_seeds(&args)?
+        && !args.is_replica()
+    {
         args.join = seeds.names().iter().map(ToString::to_string).collect();
     }
     Ok(args)

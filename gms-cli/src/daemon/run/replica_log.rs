@@ -1,0 +1,75 @@
+//! What the log says differently for a *replica*, a member whose cluster chooses its own voters.
+//!
+//! Events speak of seeds, and don't show who votes. So this module follows the views, and names the
+//! voters when they change. One replacement takes several views, and gets one line at its end.
+
+use gms_api::{EventKind, ExclusionCause};
+use gms_core::event::{self, Event, SeedAnswer};
+use gms_core::internal::{Join, electorate, is_personal, parse_join};
+
+/// Follows the voters.
+#[derive(Default)]
+pub(super) struct ReplicaLog {
+    /// Whether the last view has no fixed seed.
+    is_automatic: bool,
+    /// Who had each vote in the last line.
+    logged: Vec<Option<String>>,
+}
+
+impl ReplicaLog {
+    /// Logs the voters, if the event completes a change of them.
+    pub(super) fn follow(&mut self, event: &Event) {
+        let Event::ViewInstalled(change) = event else { return };
+        let view = &change.view;
+        self.is_automatic = view.seeds().names().iter().all(is_personal);
+        if !self.is_automatic {
+            return self.logged.clear();
+        }
+        let mut votes: Vec<_> = view.holders().map(|holder| Some(holder?.name.clone())).collect();
+        votes.sort_unstable();
+        // This check comes first, because the electorate reads every member of the view.
+        if votes == self.logged {
+            return;
+        }
+        let Some(electorate) = electorate(view) else { return };
+        let names: Vec<&str> = votes.iter().flatten().map(String::as_str).collect();
+        let wanted = electorate.wanted;
+        if votes.len() > wanted || names.len() < wanted && !electorate.spares.is_empty() {
+            return;
+        }
+        tracing::info!(target: "gms::replica", "voters: {} ({} of {wanted})", names.join(", "), names.len());
+        self.logged = votes;
+    }
+
+    /// Returns an event's sentence as it applies to this cluster.
+    pub(super) fn reword(&self, kind: &EventKind, sentence: String) -> String {
+        match kind {
+            _ if !self.is_automatic => sentence,
+            // With --trust-dns, no operator has given anything up.
+            EventKind::Excluded { cause: ExclusionCause::Recovered, .. } => {
+                String::from("excluded: the replicas start a new cluster, without the lost voters")
+            }
+            EventKind::Isolated { .. }
+            | EventKind::Connected(_)
+            | EventKind::QuorumLost(_)
+            | EventKind::QuorumRegained(_)
+            | EventKind::Excluded { evidence: None, reason: None, .. } => {
+                sentence.replacen(" seeds", " voters", 1)
+            }
+            _ => sentence,
+        }
+    }
+}
+
+/// Whether the event only says that a replica waits. The member itself logs what for.
+pub(super) fn is_logged_already(event: &Event, kind: &EventKind) -> bool {
+    let (Event::Waiting { seeds, refusal: None }, EventKind::Waiting { advice, .. }) = (event, kind) else {
+        return false;
+    };
+    // A replica's first row stands for its `any:` as a whole.
+    let Some((hosts, answer)) = seeds.first() else { return false };
+    let is_replica = matches!(parse_join(hosts.as_str().split(',').next().as_slice()), Ok(Join::Any(_)));
+    let has_cause =
+        answer.is_misfit() || matches!(answer, SeedAnswer::Coordinator(_)) || *advice != event::advice(seeds);
+    is_replica && !has_cause
+}

@@ -1,0 +1,172 @@
+//! Identical replicas: `--join any:`, `gms bootstrap` and `gms seeds set auto`.
+
+use std::net::TcpStream;
+
+use crate::support::*;
+
+/// Starts the replica of host `n`, which knows only host 0.
+fn replica(hosts: &Hosts, n: usize, flags: &str) -> Member {
+    start(hosts, n, &format!("--join any:{} {flags}", hosts.addrs[0]))
+}
+
+fn start(hosts: &Hosts, n: usize, flags: &str) -> Member {
+    let mut command = hosts.member(gms(&["run"]), n, flags);
+    Member::spawn(&format!("m{n}"), command.env("GMS_MEMBER_TIMEOUT", MEMBER_TIMEOUT))
+}
+
+fn ask(member: &Member, line: &str) -> Command {
+    gms(&words(&format!("{line} --at {}", member.http)))
+}
+
+/// Waits until exactly these members vote, and no vote is vacant.
+#[track_caller]
+fn wait_voters(member: &Member, voters: &[&str]) {
+    member.wait_answer("GET /v1/seeds", |answer| {
+        let seeds = answer["seeds"].as_array().unwrap();
+        let votes = |name: &&str| seeds.iter().any(|it| it["member"] == *name && it["reachable"] == true);
+        answer["state"] == "member" && seeds.len() == voters.len() && voters.iter().all(votes)
+    });
+}
+
+//= docs/protocol.md#rp-10
+fn outlives_its_founder(transport: &str) {
+    let (hosts, flags) = (Hosts::new(4), format!("--transport {transport}"));
+    let mut first = replica(&hosts, 0, &flags);
+    first.wait_log("gms bootstrap");
+    assert_eq!(["GET /healthz", "GET /readyz"].map(|it| first.http(it, "").0), [200, 503]);
+    assert_has(&first.http_text("GET /readyz"), &["gms bootstrap"]);
+    says(&mut ask(&first, "recover"), 1, "gms bootstrap");
+    says(&mut ask(&first, "bootstrap"), 0, "Started a new cluster");
+    let [second, _third] = [1, 2].map(|n| replica(&hosts, n, &flags));
+    wait_voters(&second, &["m0", "m1", "m2"]);
+    let mut spare = replica(&hosts, 3, &flags);
+    spare.wait_lease();
+    says(&mut ask(&spare, "bootstrap"), 0, "nothing was changed");
+    first.end_by(Signal::KILL);
+    wait_voters(&spare, &["m1", "m2", "m3"]);
+    let log = spare.wait_log_until("voters: m1, m2, m3").concat();
+    let said = log + &says(&mut ask(&spare, "seeds"), 0, "m3");
+    assert!(!said.contains(".invalid") && !said.contains("--join"), "{said}");
+    says(&mut ask(&spare, "recover"), 1, "gms bootstrap");
+    for (route, body) in [
+        ("seeds", json!({ "add": spare.addr })),
+        ("seeds", json!({ "remove": spare.addr })),
+        ("recover", json!({ "lost": [first.addr] })),
+    ] {
+        let (status, problem) = spare.http(&format!("POST /v1/{route}"), &body.to_string());
+        assert_eq!((status, &problem["code"]), (409, &json!("automatic_voters")), "{problem}");
+    }
+}
+
+#[test]
+fn a_cluster_outlives_its_founder_over_udp() {
+    outlives_its_founder("udp");
+}
+
+#[test]
+fn a_cluster_outlives_its_founder_over_quic() {
+    outlives_its_founder("quic");
+}
+
+//= docs/protocol.md#rp-8
+#[test]
+fn the_vote_moves_while_the_job_stops() {
+    let hosts = Hosts::new(2);
+    let flags = format!("--join any:{} --voters 1 --member-timeout 2s --stop-timeout 5m", hosts.addrs[0]);
+    let mut lead = hosts.member(gms(&["lead", "job"]), 0, &flags);
+    lead.args(["--", "sh", "-c", "trap '' TERM; echo $$ $GMS_TOKEN >>starts; exec sleep 600"]);
+    let mut owner = Member::spawn("m0", lead);
+    stdout(&mut ask(&owner, "bootstrap"));
+    let mut spare = replica(&hosts, 1, "--voters 1 --member-timeout 2s");
+    spare.wait_lease();
+    let (program, _) = hosts.dir.program(0);
+    owner.signal(Signal::TERM);
+    wait_voters(&spare, &["m1"]);
+    send_signal(program, Signal::KILL).expect("the job is still stopping");
+    assert_eq!(owner.ended(), Some(0));
+    assert_eq!(spare.end_by(Signal::TERM), Some(0));
+}
+
+#[test]
+fn only_an_operator_may_bootstrap() {
+    let hosts = Hosts::new(2);
+    let socket = hosts.dir.file("sock");
+    let member = replica(&hosts, 1, &format!("--operators 64999 --socket {socket}"));
+    assert_eq!(member.http("POST /v1/bootstrap", "").0, 403);
+    // The roll call alone takes longer than this timeout.
+    let said = printed(&["bootstrap", "--json", "--timeout", "1s", "--at", &format!("unix:{socket}")]);
+    let result: Value = serde_json::from_str(&said).unwrap();
+    assert_eq!(result, json!({ "founded": true, "silent": [hosts.addrs[0]] }));
+}
+
+#[test]
+fn a_dropped_bootstrap_starts_no_cluster() {
+    let hosts = Hosts::new(1);
+    let mut member = replica(&hosts, 0, "--member-timeout 6s --join-timeout 10s");
+    let mut stream = TcpStream::connect(&member.http).unwrap();
+    let head = "host: localhost\r\ncontent-type: application/json\r\ncontent-length: 0";
+    write!(stream, "POST /v1/bootstrap HTTP/1.1\r\n{head}\r\n\r\n").unwrap();
+    member.wait_log("about to start a cluster");
+    drop(stream);
+    assert_eq!(member.ended(), Some(3));
+}
+
+#[test]
+fn a_file_sets_up_an_unattended_replica() {
+    let (dir, addr) = (TempDir::new().unwrap(), free_addr());
+    let rest = "voters = 1\ntrust_dns = '100ms'\nprofile = 'local'\nstate_dir = 'state'";
+    dir.write("gms.toml", format!("join = ['any:{addr}']\n{rest}"));
+    // The second start finds a stored list.
+    for _ in 0..2 {
+        says(&mut dir.command("config check"), 0, "is correct");
+        let mut member = Member::spawn("a", dir.command("run --json --http 127.0.0.1:0"));
+        assert_eq!(member.addr, addr);
+        says(&mut gms(&["run", "--http", &member.http]), 1, &format!("--join any:{addr}"));
+        member.wait_lease();
+        assert_eq!(member.get("/v1/config")["trust_dns_ms"], 100);
+        assert_eq!(member.end_by(Signal::TERM), Some(0));
+    }
+    says(dir.command("config show").env("GMS_VOTERS", "5"), 0, "GMS_VOTERS");
+}
+
+//= docs/protocol.md#rp-13
+#[test]
+fn seeds_become_automatic_and_fixed_again() {
+    let hosts = Hosts::new(2);
+    let fixed = format!("--join {} --state-dir 0", hosts.addrs[0]);
+    let mut seed = start(&hosts, 0, &fixed);
+    let mut other = replica(&hosts, 1, "--state-dir 1");
+    other.wait_lease();
+    says(&mut ask(&seed, "bootstrap"), 1, "Fixed seeds start by themselves");
+    says(&mut ask(&other, "seeds set auto"), 1, "`--join any:HOST`: m0");
+    seed.end_by(Signal::TERM);
+    let mut seed = replica(&hosts, 0, "--state-dir 0");
+    seed.wait_view(&["m0", "m1"]);
+    says(&mut ask(&seed, "seeds set auto"), 0, "choose their own voters");
+    wait_voters(&seed, &["m0", "m1"]);
+    let said = says(&mut ask(&other, &format!("seeds set {}", seed.addr)), 0, "Now restart the members");
+    assert!(!said.contains(".invalid"), "{said}");
+    seed.end_by(Signal::TERM);
+    start(&hosts, 0, &fixed).wait_view(&["m0", "m1"]);
+}
+
+#[test]
+fn bad_settings_of_replicas_are_explained() {
+    let dir = TempDir::new().unwrap();
+    for (settings, hint) in [
+        ("join=any:", "write any:HOST"),
+        ("join=any:localhost:0", "any:HOST:PORT"),
+        ("join=127.0.0.1:1,any:127.0.0.1:2", "first"),
+        ("voters=2", "1, 3, 5 or 7"),
+        ("voters=-1", "1, 3, 5 or 7"),
+        ("voters=3", " --voters is only for replicas"),
+        ("trust-dns=true", "like 5s"),
+        ("trust-dns=5s", " --trust-dns is only for replicas"),
+        ("join=any:127.0.0.1:1 trust-dns=2h", " --trust-dns is "),
+        ("join=any:127.0.0.1:1 seat=127.0.0.1:1", " replicas choose their own voters"),
+    ] {
+        says(&mut dir.command(&format!("run --{}", settings.replace(' ', " --"))), 2, hint);
+        dir.write("bad.toml", settings.replace('=', "='").replace(' ', "'\n") + "'");
+        says(&mut dir.command("config check --skip-files bad.toml"), 2, hint);
+    }
+}
