@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use gms_core::Gms;
 use gms_core::transport::{Destination, Incoming, ProbeReply, SendFailure, Transport, WatchEnd};
 use tokio::task::JoinHandle;
 
@@ -103,4 +104,17 @@ pub fn raise_descriptors() {
         let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
         setrlimit(Resource::RLIMIT_NOFILE, hard, hard).unwrap();
     }
+}
+
+/// One replica starts a cluster and another joins it. The second keeps its turn when the first goes.
+pub async fn replaces_the_founder(one: impl Transport, two: impl Transport) {
+    let join = format!("any:localhost:{}", addr(&one).port());
+    let replica = || Gms::builder("orders").join([&join]).member_timeout(Duration::from_secs(2));
+    let (founder, heir) = (replica().start(one).await.unwrap().0, replica().start(two).await.unwrap().0);
+    assert!(in_time(founder.bootstrap()).await.unwrap().is_new);
+    let mut role = heir.role("job").unwrap();
+    let turn = in_time(role.next()).await.unwrap();
+    in_time(founder.shut_down(LONG)).await;
+    eventually(|| heir.view().is_some_and(|view| view.len() == 1 && view.seats() == 1)).await;
+    assert!(turn.is_valid());
 }

@@ -230,7 +230,8 @@ impl<'a> Failover<'a> {
     fn fails(&self, majority: Majority, seed: &SeedName, holder: &Member) -> bool {
         let is_named = |warning: &Warning| match (majority, warning) {
             (Majority::Disks, Warning::SeedsLag(seeds) | Warning::SchedulesNotStored(seeds)) => {
-                seeds.contains(seed)
+                // The runtime names a replica's seat by its holder.
+                seeds.contains(seed) || seeds.contains(&seed.shown(Some(&holder.name)))
             }
             (Majority::Certificates, Warning::CertificateExpired { member }) => *member == holder.name,
             _ => false,

@@ -9,6 +9,7 @@ mod kill_if_late;
 mod locks;
 mod members;
 mod questions;
+mod replicas;
 mod roles;
 mod start;
 

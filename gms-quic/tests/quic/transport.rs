@@ -175,3 +175,8 @@ async fn a_transport_at_the_address_of_another_that_is_gone_is_reached_at_once()
         works_with(&again, &one).await;
     }
 }
+
+#[gms_lab::test]
+async fn a_replica_replaces_the_founder() {
+    replaces_the_founder(open().await, open().await).await;
+}

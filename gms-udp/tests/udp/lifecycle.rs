@@ -108,3 +108,8 @@ async fn an_address_that_becomes_free_within_a_moment_is_taken() {
     let (second, ()) = tokio::join!(UdpTransport::bind(&addr), first.close());
     assert_eq!(second.unwrap().endpoint().addr.to_string(), addr);
 }
+
+#[gms_lab::test]
+async fn a_replica_replaces_the_founder() {
+    replaces_the_founder(open().await, open().await).await;
+}

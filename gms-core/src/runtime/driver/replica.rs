@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::event::{Event, JoinRefusal, SeedAnswer};
+use crate::event::{Event, JoinRefusal, SeedAnswer, Warning};
 use crate::io::{Input, Update};
 use crate::membership::replicas::report::{ReplicaReport, Wait};
 use crate::runtime::advertise;
@@ -203,6 +203,15 @@ impl Driver {
             _ => {}
         }
         self.announce(now, event);
+    }
+
+    pub(super) fn name_holders_in(&self, warnings: &mut [Warning]) {
+        use Warning::{SchedulesNotStored, SchedulesWait, SeedsLag};
+        for warning in warnings {
+            if let SchedulesWait(seats) | SchedulesNotStored(seats) | SeedsLag(seats) = warning {
+                seats.iter_mut().for_each(|seat| self.name_holder(seat));
+            }
+        }
     }
 
     fn name_holder(&self, seat: &mut SeedName) {

@@ -37,6 +37,7 @@ impl Driver {
             Request::Warnings(reply) => {
                 let mut warnings = self.warnings.list(now, &self.engine.node().status(now));
                 warnings.extend(self.engine.warnings(now));
+                self.name_holders_in(&mut warnings);
                 reply.send(warnings);
             }
             Request::Command { member, command, reply } => {

@@ -8,6 +8,7 @@ use super::{Kind, Metric, Metrics, Value};
 ///
 /// Durations are published with the upper bound of their bucket, those without a bound with the largest bound.
 /// A recorder can't drop a gauge, so that of a job or member that is gone becomes NaN.
+/// If members keep getting new names, as replicas do, set the recorder to expire idle metrics.
 #[derive(Debug, Default)]
 pub struct Publisher {
     /// What each bucket held the last time, by metric and label.

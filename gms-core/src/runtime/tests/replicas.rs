@@ -1,0 +1,141 @@
+//! Replicas: their settings, their start, their files and what they tell their user.
+
+use std::fs;
+use std::path::PathBuf;
+
+use super::*;
+use crate::Builder;
+use crate::internal::{self, Wait};
+use crate::runtime::state_dir::StateDir;
+use crate::seeds::BootstrapError;
+
+fn replica(n: u8, hosts: &[u8]) -> Builder {
+    let hosts = hosts.iter().map(|host| format!("any:{}", addr(*host)));
+    Gms::builder("test").name(format!("m{n}")).member_timeout(Duration::from_secs(1)).join(hosts)
+}
+
+async fn start(network: &MemoryNetwork, n: u8, builder: Builder) -> Gms {
+    builder.start(network.bind(addr(n))).await.unwrap().0
+}
+
+async fn until_voters(gms: &Gms, names: &[&str]) {
+    let has_them = |view: &View| {
+        view.seats() == names.len()
+            && view.holders().all(|it| it.is_some_and(|it| names.contains(&&*it.name)))
+    };
+    soon(gms.watch_view().wait_for(|view| view.as_deref().is_some_and(has_them))).await.unwrap();
+}
+
+struct Folder(PathBuf);
+
+impl Folder {
+    fn new(name: &str) -> Self {
+        Self(std::env::temp_dir().join(format!("gms-{name}-{}", clock::unix_us())))
+    }
+}
+
+impl Drop for Folder {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+#[test]
+fn wrong_settings_of_replicas_are_named() {
+    let join = |entries: &[&str]| Gms::builder("c").join(entries.iter().copied());
+    for (builder, expected) in [
+        (join(&["any:a"]).voters(2), "--voters is 2"),
+        (join(&["any:a"]).voters(9), "--voters is 9"),
+        (join(&["any:7790"]).voters(3), "--voters is only for replicas"),
+        (join(&[]).trust_dns(Duration::ZERO), "--trust-dns is only for replicas"),
+        (join(&["any:a"]).trust_dns(Duration::MAX), "not between 0s and 3600s"),
+        (join(&["any:a"]).seat("a"), "leave --seat out"),
+        (join(&["any:"]), "names no host"),
+        (join(&["a", "any:b"]), "follows a fixed seed"),
+        (join(&["00000000000000ab.invalid:1"]), "a replica's vote"),
+    ] {
+        let error = builder.check().unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[gms_lab::test]
+//= docs/protocol.md#rp-10
+async fn a_replica_waits_for_its_bootstrap() {
+    let network = MemoryNetwork::new();
+    let gms = start(&network, 0, replica(0, &[0, 9])).await;
+    let impatient = start(&network, 1, replica(1, &[8]).join_timeout(Duration::from_secs(1))).await;
+    let error = soon(impatient.joined()).await.unwrap_err().to_string();
+    assert!(error.contains("no working cluster at any:10.0.0.9:7790") && !error.contains("seed"), "{error}");
+    assert_eq!(impatient.bootstrap().await, Err(BootstrapError::Stopped));
+    assert_eq!(internal::replica_report(&gms).unwrap().waits_for, Some(Wait::Operator { up: 0, seats: 0 }));
+
+    let first = soon(gms.bootstrap()).await.unwrap();
+    assert_eq!((first.is_new, first.silent), (true, vec![addr(9)]));
+    assert!(!soon(gms.bootstrap()).await.unwrap().is_new);
+    assert_eq!(internal::replica_report(&gms).unwrap().waits_for, None);
+
+    let seed = start(&network, 2, Gms::builder("test")).await;
+    assert_eq!(seed.bootstrap().await, Err(BootstrapError::FixedSeeds));
+    assert_eq!(internal::replica_report(&seed), None);
+}
+
+#[gms_lab::test]
+//= docs/protocol.md#rp-8
+async fn a_vote_moves_while_jobs_still_stop() {
+    let network = MemoryNetwork::new();
+    let trusting = |n| replica(n, &[0]).voters(1).trust_dns(Duration::ZERO);
+    let (leaver, heir) = (start(&network, 0, trusting(0)).await, start(&network, 1, trusting(1)).await);
+    let mut role = leaver.role("job").unwrap();
+    let turn = soon(role.next()).await.unwrap();
+    until_voters(&heir, &["m0"]).await;
+    let finishes = async move {
+        // A member that only drains would keep its vote for twelve timeouts.
+        timeout(Duration::from_secs(6), until_voters(&heir, &["m1"])).await.unwrap();
+        assert!(turn.is_valid());
+        drop(turn);
+        heir
+    };
+    assert_eq!(tokio::join!(leaver.shut_down(LONG), finishes).0, StopReason::Left);
+}
+
+#[gms_lab::test]
+//= docs/protocol.md#rp-1
+async fn a_seat_lasts_as_long_as_its_list() {
+    let (network, dir) = (MemoryNetwork::new(), Folder::new("seat"));
+    let one = start(&network, 0, replica(0, &[0])).await;
+    let two = start(&network, 1, replica(1, &[0]).state_dir(&dir.0)).await;
+    let three = start(&network, 2, replica(2, &[0])).await;
+    soon(one.bootstrap()).await.unwrap();
+    until_voters(&two, &["m0", "m1", "m2"]).await;
+    let seat = two.me().seat.clone().unwrap();
+    two.abort();
+    two.stopped().await;
+
+    // Only its stored addresses lead to the cluster now.
+    let (two, mut events) = replica(1, &[9]).state_dir(&dir.0).start(network.bind(addr(5))).await.unwrap();
+    until_voters(&two, &["m0", "m1", "m2"]).await;
+    assert_eq!(two.me().seat.as_ref(), Some(&seat));
+    one.abort();
+    three.abort();
+    let lost = loop {
+        if let Event::QuorumLost(report) = soon(events.next()).await.unwrap() {
+            break report.unreachable;
+        }
+    };
+    assert!(lost.len() == 2 && !lost.iter().any(SeedName::is_personal), "{lost:?}");
+    two.abort();
+    two.stopped().await;
+
+    let error = Gms::builder("test").state_dir(&dir.0).stored_seeds().unwrap_err().to_string();
+    assert!(error.contains("it belongs to a replica"), "{error}");
+    let seat_or =
+        |new| StateDir::open(&dir.0, "test", true).unwrap().seat_or(SeedName::personal(new)).unwrap();
+    assert_eq!(seat_or(1), seat);
+    for damaged in [&b""[..], b"\xff\0\0", b"host:1", SeedName::nobody().as_str().as_bytes()] {
+        fs::write(dir.0.join("seat"), damaged).unwrap();
+        assert_eq!([seat_or(2), seat_or(3)], [2, 2].map(SeedName::personal));
+    }
+    fs::remove_file(dir.0.join("seeds")).unwrap();
+    assert_eq!(seat_or(4), SeedName::personal(4));
+}
