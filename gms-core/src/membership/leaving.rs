@@ -24,7 +24,7 @@ use crate::message::{Decided, FrameBody, Installation};
 use crate::time::Timestamp;
 use crate::view::{View, ViewId};
 
-use super::replicas::voters::awaits_handover;
+use super::replicas::voters::{awaits_handover, is_left_behind};
 
 /// Docker kills a container 10 s after it asks it to stop.
 const HANDOVER_MAX: Duration = Duration::from_secs(8);
@@ -116,7 +116,7 @@ impl Leaving {
         let is_needed =
             facts.leaving && !facts.view.is_majority(|id| !facts.is_me(id)) && !awaits_handover(facts);
         self.awaits_seat = is_needed && facts.now < self.seat_due;
-        let must_stop = is_needed && !self.awaits_seat;
+        let must_stop = is_needed && !self.awaits_seat || facts.leaving && is_left_behind(facts);
         if must_stop {
             self.release_others(out);
         }

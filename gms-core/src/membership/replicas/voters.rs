@@ -82,6 +82,14 @@ pub(crate) fn awaits_handover(facts: &Facts) -> bool {
     !facts.isolated && are_automatic(&facts.view) && Electorate::of(&facts.view).has_heir()
 }
 
+/// Whether all replicas that could vote are shutting down, and this member has no seat. The last
+/// voters stop without a view, so it would wait in vain for the one that lets it go.
+//= docs/protocol.md#rp-8
+pub(crate) fn is_left_behind(facts: &Facts) -> bool {
+    let view = &facts.view;
+    !view.is_holder(&facts.me.id) && are_automatic(view) && !Electorate::of(view).has_heir()
+}
+
 impl Voters {
     /// Whether voters that ask to leave must stay for now.
     pub(crate) fn holds_leavers(&self, facts: &Facts) -> bool {
