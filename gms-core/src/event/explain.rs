@@ -11,6 +11,15 @@ use crate::seeds::{SeedList, SeedName, quorum};
 
 use super::{JoinFailure, Misfit, SeedAnswer, SharedSeedName, StopReason};
 
+impl SeedAnswer {
+    /// Returns the answer of a process that best explains a wait.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn most_telling(rows: &[(SeedName, Self)]) -> Option<&Self> {
+        let answers = rows.iter().map(|(_, answer)| answer).filter(|answer| answer.is_from_process());
+        answers.min_by_key(|it| (!it.is_misfit(), !matches!(it, Self::Coordinator(_))))
+    }
+}
+
 impl fmt::Display for SeedAnswer {
     /// Writes the text that follows the seed's name, as in `10.0.0.1:7790 refused the connection`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

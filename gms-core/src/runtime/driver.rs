@@ -143,8 +143,7 @@ impl Driver {
         event_capacity: usize,
         trace: Tracer,
     ) -> Result<(Self, Gms, EventStream), StartError> {
-        let now = clock::now();
-        let cluster = setup.config.cluster_name.clone();
+        let (now, cluster) = (clock::now(), setup.config.cluster_name.clone());
         let mut rng = fastrand::Rng::with_seed(u64::from_le_bytes(random()?));
         let id = MemberId::from_bytes(random()?);
         setup.turn_key.0 = random()?;
@@ -447,6 +446,10 @@ impl Driver {
                     self.trace.record(now, &self.me, StepKind::FrameFailed { to, name, failure });
                     self.note_other_family(now, to);
                     self.handle_input(now, Input::FrameFailed { token, failure });
+                    if self.replica.is_some() {
+                        // A replica's discovery keeps only the last cause that it is told.
+                        self.note_other_family(now, to);
+                    }
                 }
                 Completion::WatchEnded { watch, address, report } => {
                     self.trace.record(now, &self.me, StepKind::WatchEnded { address, end: report.end });

@@ -171,8 +171,7 @@ impl Driver {
         let (Some(replica), true) = (&self.replica, self.engine.node().seeds().has_personal_seat()) else {
             return false;
         };
-        let answers = rows.iter().map(|(_, answer)| answer).filter(|answer| answer.is_from_process());
-        let best = answers.min_by_key(|it| (!it.is_misfit(), !matches!(it, SeedAnswer::Coordinator(_))));
+        let best = SeedAnswer::most_telling(rows);
         let summary = best.cloned().unwrap_or_else(|| match replica.lister.addresses() {
             listed if listed.is_empty() => SeedAnswer::Unresolved,
             listed if listed.contains(&self.me.endpoint.addr) => SeedAnswer::ThisProcess,
