@@ -47,6 +47,15 @@ def docker(*args: object) -> str:
     return run("docker", *args)
 
 
+def compose_program() -> list[str]:
+    """Skips the test if Compose is not installed."""
+    if attempt("docker", "compose", "version").returncode == 0:
+        return ["docker", "compose"]
+    if not shutil.which("docker-compose"):
+        raise unittest.SkipTest("needs Docker Compose")
+    return ["docker-compose"]
+
+
 def obstacle() -> str:
     """Says why no test can run here, or nothing."""
     if os.environ.get("GMS_DOCKER") == "skip":
@@ -107,6 +116,17 @@ class Container:
 
     def has_cluster_of(self, members: int) -> bool:
         return self.can(f"gms wait --ready --members {members} --timeout 10s")
+
+    def has_replicas(self, count: int) -> bool:
+        """Whether this replica may act in a cluster of this size, with all votes in use and no alarm."""
+        status = attempt("docker", "exec", self.id, "gms", "status", "--json")
+        found = json.loads(status.stdout or "{}").get("voters")
+        # Status may object to fewer replicas than wanted voters.
+        if not found or (status.returncode and count >= found["wanted"]):
+            return False
+        voters = min(count, found["wanted"])
+        is_full = (len(found["members"]), found["vacant"], found["spares"]) == (voters, 0, count - voters)
+        return is_full and self.has_cluster_of(count)
 
 
 def work(containers: Sequence[Container]) -> list[tuple[int, Container]]:

@@ -178,9 +178,9 @@ def prometheus() -> None:
 
 
 def readme() -> None:
-    """Host 1 gets every block after the build, in order."""
+    """Host 1 gets every block for fixed seeds after the build, in order."""
     make_hosts(3, with_key=False)
-    *local, member, cron = [it for it in blocks("README.md") if "cargo " not in it]
+    *local, member, cron = [it for it in blocks("README.md") if "cargo " not in it and "any:" not in it]
     assert start(1, "".join(local)).wait(DEADLINE) == 0
     sh("cp h1/gms.key h2; cp h1/gms.key h3")
     for n in 1, 2, 3:
@@ -196,7 +196,30 @@ def readme() -> None:
     assert start(2, "gms jobs run backup --wait").wait(DEADLINE) == 0
 
 
-CHECKS = {check.__name__: check for check in (readme, prometheus, haproxy)}
+def replicas() -> None:
+    """Five hosts run the README's replicas, and then a majority of the first voters dies in turn."""
+    make_hosts(5)
+    Path("hosts").write_text("".join(f"10.0.0.{n} web\n" for n in range(1, 6)))
+    sh("mount --bind hosts /etc/hosts")
+    [(member, bootstrap)] = [it.splitlines() for it in blocks("README.md") if "any:" in it]
+    members = {n: start(n, f"exec {member}") for n in range(1, 6)}
+
+    def status() -> str:
+        return sh(f"ip netns exec h{min(members)} gms status --json 2>/dev/null || true")
+
+    def voters() -> set[int]:
+        names = json.loads(status()).get("voters", {}).get("members", [])
+        return {n for n in members if f"h{n}" in names}
+
+    until("the advice to bootstrap", lambda: "needs_bootstrap" in status())
+    assert start(1, f"{bootstrap}\ngms wait --members 5 --ready").wait(DEADLINE) == 0
+    until("three voters", lambda: len(voters()) == 3)
+    for n in sorted(voters())[:2]:
+        members.pop(n).kill()
+        until(f"a successor of h{n}", lambda: len(voters()) == 3)
+
+
+CHECKS = {check.__name__: check for check in (readme, replicas, prometheus, haproxy)}
 
 
 def run_inside(gms: str, name: str) -> None:

@@ -1,9 +1,8 @@
 """The Compose file, under the faults that Docker can cause."""
 
 import json
-import shutil
 
-from engine import IMAGE, MEMBER_TIMEOUT, ROOT, Case, Container, attempt, docker, run, unique
+from engine import IMAGE, MEMBER_TIMEOUT, ROOT, Case, Container, compose_program, docker, run, unique
 
 
 class Compose(Case):
@@ -40,18 +39,11 @@ class Compose(Case):
         self.assertEqual(owner.exit_code(), 0)
 
     def up(self, project: str) -> list[Container]:
-        has_plugin = attempt("docker", "compose", "version").returncode == 0
-        if not has_plugin and not shutil.which("docker-compose"):
-            self.skipTest("needs Docker Compose")
         # Docker would ask the host's DNS server for the name of a stopped container.
         member = {"environment": {"GMS_MEMBER_TIMEOUT": MEMBER_TIMEOUT}, "dns": ["127.0.0.1"]}
         override = self.folder / "override.yaml"
         override.write_text(json.dumps({"services": dict.fromkeys("abc", member)}))
-        compose = [
-            "env",
-            f"GMS_IMAGE={IMAGE}",
-            *(["docker", "compose"] if has_plugin else ["docker-compose"]),
-        ]
+        compose = ["env", f"GMS_IMAGE={IMAGE}", *compose_program()]
         compose += ["-p", project, "-f", f"{ROOT}/deploy/container/compose.yaml", "-f", str(override)]
         self.addCleanup(run, *compose, "down", "--volumes", "--timeout=0")
         run(*compose, "up", "--detach")

@@ -63,6 +63,34 @@ class Manifests(Case):
         for pod in pods.values():
             self.until(self.passes, pod, spec, "readinessProbe")
 
+    def test_an_update_replaces_all_identical_replicas(self) -> None:
+        self.ip_version = 4
+        spec = self.pod_spec("../replicas/kubernetes.yaml")
+        self.prepare()
+        pods = [self.pod(f"web-{number}", spec) for number in range(3)]
+
+        def publish() -> None:
+            (self.folder / "hosts").write_text("".join(f"{it.address} web-members\n" for it in pods[-3:]))
+
+        publish()
+        for pod in pods:
+            self.until(self.passes, pod, spec, "livenessProbe")
+            self.assertFalse(self.passes(pod, spec, "readinessProbe"))
+        pods[0].container.sh("gms bootstrap")
+        token, _ = self.next_owner([it.container for it in pods])
+        # This skips the probe's delay, and DNS learns of each new pod only after an old one has gone.
+        for old in pods[:3]:
+            pods.append(self.pod(f"web-{len(pods)}", spec))
+            self.until(self.passes, pods[-1], spec, "readinessProbe")
+            docker("stop", old.container.id)
+            self.assertEqual(old.container.exit_code(), 0)
+            for pod in pods[-3:]:
+                self.assertTrue(self.passes(pod, spec, "readinessProbe"), pod.container.log())
+            publish()
+        self.until(pods[-1].container.has_replicas, 3)
+        self.next_owner([it.container for it in pods[-3:]], token)
+        self.expect_no_overlap([it.container for it in pods])
+
     def prepare(self) -> None:
         """Makes the network, the secrets and the kubelet."""
         self.link = self.network("--internal")
@@ -133,10 +161,10 @@ class Manifests(Case):
 
     def pod(self, name: str, spec: Any) -> Pod:
         address, sandbox = self.sandbox()
-        [container], [volume] = spec["containers"], spec["volumes"]
+        [container], [volume, *_] = spec["containers"], spec["volumes"]
         env: dict[str, str] = {}
         for variable in container["env"]:
-            # The only field that the manifests refer to is the pod's name.
+            # The manifests refer only to the names of the pod and its node, and each pod is a node here.
             value = variable.get("value", name)
             env[variable["name"]] = re.sub(r"\$\((\w+)\)", lambda found: env[found[1]], value)
         secrets = [item["key"] for item in volume["secret"].get("items", [])] or ["key", "http-secret"]
