@@ -211,7 +211,7 @@ def replicas() -> None:
         names = json.loads(status()).get("voters", {}).get("members", [])
         return {n for n in members if f"h{n}" in names}
 
-    until("the advice to bootstrap", lambda: "needs_bootstrap" in status())
+    until("the advice to bootstrap", lambda: "gms bootstrap" in log(1))
     assert start(1, f"{bootstrap}\ngms wait --members 5 --ready").wait(DEADLINE) == 0
     until("three voters", lambda: len(voters()) == 3)
     for n in sorted(voters())[:2]:
