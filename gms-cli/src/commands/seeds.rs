@@ -23,8 +23,14 @@ pub(crate) fn command(args: &SeedsArgs) -> Result<Code, Failure> {
         Some(SeedsCommand::Add(change) | SeedsCommand::Remove(change)) => change,
         Some(SeedsCommand::Set(wanted)) => return set(wanted),
         None => {
-            let seeds = remote::reader(&args.at)?.ask(Client::seeds)?;
-            output::line(&show(&seeds, args.json, seeds_table))?;
+            let member = remote::reader(&args.at)?;
+            let seeds = member.ask(Client::seeds)?;
+            // A replica outside a view lists the addresses that it asks, which are no seeds.
+            if !args.json && seeds.state == State::Joining && member.ask(Client::view)?.voters.is_some() {
+                output::line("This replica is in no cluster. `gms status` says what it waits for.")?;
+            } else {
+                output::line(&show(&seeds, args.json, seeds_table))?;
+            }
             return Ok(Code::Success);
         }
     };

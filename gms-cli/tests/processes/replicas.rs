@@ -35,6 +35,7 @@ fn outlives_its_founder(transport: &str) {
     first.wait_log("gms bootstrap");
     assert_eq!(["GET /healthz", "GET /readyz"].map(|it| first.http(it, "").0), [200, 503]);
     assert_has(&first.http_text("GET /readyz"), &["gms bootstrap"]);
+    says(&mut ask(&first, "seeds"), 0, "in no cluster");
     says(&mut ask(&first, "recover"), 1, "gms bootstrap");
     says(&mut ask(&first, "bootstrap"), 0, "Started a new cluster");
     let [second, _third] = [1, 2].map(|n| replica(&hosts, n, &flags));
@@ -48,6 +49,7 @@ fn outlives_its_founder(transport: &str) {
     let said = log + &says(&mut ask(&spare, "seeds"), 0, "m3");
     assert!(!said.contains(".invalid") && !said.contains("--join"), "{said}");
     says(&mut ask(&spare, "recover"), 1, "gms bootstrap");
+    says(&mut ask(&spare, &format!("seeds set {}", spare.addr)), 1, "with it, one at a time");
     for (route, body) in [
         ("seeds", json!({ "add": spare.addr })),
         ("seeds", json!({ "remove": spare.addr })),

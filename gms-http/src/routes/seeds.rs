@@ -4,7 +4,7 @@ use gms_api::{
     Accepted, Bootstrapped, RecoverRequest, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest, convert,
 };
 use gms_core::internal::{automatic_seeds, is_personal};
-use gms_core::seeds::{SeedChange, SeedList, SeedName, SeedProgress};
+use gms_core::seeds::{SeedChange, SeedChangeRefusal, SeedList, SeedName, SeedProgress};
 use gms_core::{CommandError, SeedsError};
 
 use super::call::Call;
@@ -48,6 +48,11 @@ pub(super) async fn step(call: Call<SeedsStepRequest>) -> Result<SeedsStep, Prob
         Ok(SeedProgress::Waiting(why)) => Ok(convert::seeds_step(false, format!("{why}{hint}"))),
         Err(SeedsError::Change(why)) if !hint.is_empty() => Err(Problem::conflict(format!("{why}{hint}"))),
         Ok(progress) => Ok(convert::seeds_step(progress == SeedProgress::Done, progress.to_string())),
+        // The usual advice includes `gms seeds add`, which replicas refuse.
+        Err(SeedsError::Change(SeedChangeRefusal::NoStateDir(members))) if is_replica => {
+            let members = members.join(", ");
+            Err(Problem::conflict(format!("no --state-dir: {members}; restart them with it, one at a time")))
+        }
         // Callers repeat the request anyway, and a member that rejoins is soon back.
         Err(SeedsError::Command(CommandError::NotNow)) => {
             Ok(convert::seeds_step(false, "this member is joining, isolated or leaving".into()))
