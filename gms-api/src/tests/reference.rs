@@ -8,8 +8,14 @@ const UPDATE: &str = "GMS_UPDATE_SNAPSHOTS=1 cargo test -p gms-api --lib referen
 const INTRODUCTION: &str = "\
 This page lists the [requests](#requests), [errors](#errors), [events](#events) and [types](#types) of
 the [HTTP API](api.md#http). Members serve the same as OpenAPI at `/v1/openapi.json`. A field marked
-with `?` may be missing.
+with `?` may be missing, and also null unless its type says otherwise. Success is status 200, unless
+another is given.
 ";
+/// Shared rows that are shorter than this, in bytes, are quicker to read again than to look up.
+const WORTH_A_LINK: usize = 150;
+
+/// Table rows, with the name of their event or type.
+type Shown = Vec<(String, Vec<String>)>;
 
 #[test]
 fn the_reference_page_is_current() {
@@ -26,22 +32,23 @@ fn page() -> String {
     page += &requests();
     let schemas = &document()["components"]["schemas"];
     page += "\n## Events\n\nEach [event](#event) has `at` and `me`, its name in `event`, and these fields.\n";
-    let mut earlier: Vec<(String, String)> = Vec::new();
+    let (mut earlier, mut shown) = (Shown::new(), Shown::new());
     for event in items(&schemas["EventKind"]["oneOf"]) {
         let (name, rows) = (event_name(event).unwrap().to_owned(), fields(event));
         page += &match earlier.iter().find(|(_, same)| *same == rows && !rows.is_empty()) {
             Some((first, _)) => {
                 format!("\n### `{name}`\n\n{} It has the fields of {}.\n", description(event), link(first))
             }
-            None => section(&format!("`{name}`"), event),
+            None => section(&format!("`{name}`"), event, &mut shown),
         };
         earlier.push((name, rows));
     }
     page += "\n## Types\n";
-    let sections: Vec<_> = entries(schemas).map(|(name, schema)| (name, section(name, schema))).collect();
     // Types that only lend their fields to others need no section.
-    let links = sections.iter().fold(page.clone(), |all, (_, section)| all + section);
-    page.extend(sections.into_iter().filter(|(name, _)| links.contains(&link(name))).map(|it| it.1));
+    let links = entries(schemas).fold(page.clone(), |all, (_, schema)| all + &fields(schema).concat());
+    for (name, schema) in entries(schemas).filter(|(name, _)| links.contains(&link(name))) {
+        page += &section(name, schema, &mut shown);
+    }
     page
 }
 
@@ -54,18 +61,19 @@ fn requests() -> String {
             let body = &operation["requestBody"]["content"]["application/json"]["schema"];
             let parameters = items(&operation["parameters"]).filter(|it| it["in"] != "path");
             let takes: Vec<_> =
-                parameters.map(parameter).chain(body.get("$ref").map(|_| type_of(body))).collect();
+                parameters.map(parameter).chain(body.get("$ref").map(|_| body_of(body))).collect();
             let mut responses = entries(&operation["responses"]);
             let (status, success) = responses.next().unwrap();
             let (media, content) = entries(&success["content"]).next().unwrap();
             let returns = if content["schema"]["type"] == "string" {
                 format!("`{media}`")
             } else {
-                type_of(&content["schema"])
+                body_of(&content["schema"])
             };
             let (method, takes, meaning) =
                 (method.to_uppercase(), takes.join(" "), text(&operation["summary"]));
-            out += &format!("| `{method} {path}` | {takes} | {status}, {returns} | {meaning} |\n");
+            let status = if status == "200" { String::new() } else { format!("{status}, ") };
+            out += &format!("| `{method} {path}` | {takes} | {status}{returns} | {meaning} |\n");
             errors.extend(responses.map(|(status, error)| (status, description(error))));
         }
     }
@@ -74,30 +82,64 @@ fn requests() -> String {
     out
 }
 
+/// Describes a body in place if it has one field and one use. Its section would only repeat the request.
+fn body_of(body: &'static Value) -> String {
+    let schema = resolve(body);
+    let is_used_once = document().to_string().matches(&body["$ref"].to_string()).count() == 1;
+    match entries(&schema["properties"]).collect::<Vec<_>>()[..] {
+        [(name, field)] if is_used_once => {
+            let (name, kind) = name_and_type(schema, name, field);
+            format!("{name} (JSON field, {kind}): {}", description(field))
+        }
+        _ => type_of(body),
+    }
+}
+
 fn parameter(parameter: &Value) -> String {
     let meaning = description(parameter) + &description(&parameter["schema"]);
     format!("`{}` ({}): {meaning}", text(&parameter["name"]), text(&parameter["in"]))
 }
 
-fn section(title: &str, schema: &'static Value) -> String {
+fn section(title: &str, schema: &'static Value, shown: &mut Shown) -> String {
     let mut out = format!("\n### {title}\n\n{}\n", description(schema));
     let words: Vec<_> = items(&schema["examples"]).map(|word| format!("`{}`", text(word))).collect();
     if !words.is_empty() {
         out += &format!("Known values: {}.\n", words.join(", "));
     }
-    let rows = fields(schema);
-    if rows.is_empty() { out } else { out + "\n| field | type | meaning |\n| --- | --- | --- |\n" + &rows }
+    let mut rows = fields(schema);
+    for (other, theirs) in shown.iter() {
+        if rows.iter().filter(|row| theirs.contains(row)).map(String::len).sum::<usize>() >= WORTH_A_LINK {
+            let shared: Vec<_> = rows.extract_if(.., |row| theirs.contains(row)).collect();
+            let names: Vec<_> = shared.iter().filter_map(|row| row.split(' ').nth(1)).collect();
+            out += &format!("Fields as in {}: {}.\n", link(other), names.join(", "));
+        }
+    }
+    if !rows.is_empty() {
+        out += &format!("\n| field | type | meaning |\n| --- | --- | --- |\n{}", rows.concat());
+    }
+    shown.push((title.replace('`', ""), rows));
+    out
 }
 
-fn fields(schema: &'static Value) -> String {
+fn fields(schema: &'static Value) -> Vec<String> {
     let schema = resolve(schema);
-    let mut rows: String = items(&schema["allOf"]).map(fields).collect();
+    let mut rows: Vec<String> = items(&schema["allOf"]).flat_map(fields).collect();
     // An event's name is its heading.
     for (name, field) in entries(&schema["properties"]).filter(|(_, field)| field.get("enum").is_none()) {
-        let mark = if items(&schema["required"]).any(|it| it == name) { "" } else { "?" };
-        rows += &format!("| `{name}`{mark} | {} | {} |\n", type_of(field), description(field));
+        let (name, kind) = name_and_type(schema, name, field);
+        rows.push(format!("| {name} | {kind} | {} |\n", description(field)));
     }
     rows
+}
+
+fn name_and_type(parent: &'static Value, name: &str, field: &Value) -> (String, String) {
+    let kind = type_of(field);
+    if items(&parent["required"]).any(|it| it == name) {
+        return (format!("`{name}`"), kind);
+    }
+    // Most optional fields may be null, which the introduction says once.
+    let kind = kind.strip_suffix(" or null").map_or_else(|| format!("non-null {kind}"), String::from);
+    (format!("`{name}`?"), kind)
 }
 
 fn type_of(schema: &Value) -> String {

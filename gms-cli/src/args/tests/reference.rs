@@ -36,6 +36,8 @@ struct Shared {
     client: Vec<String>,
     /// The flags of `gms lead`, many of which `gms cron` has too.
     job: Vec<String>,
+    /// The flags of `gms members`, which include those of `gms view`.
+    list: Vec<String>,
     /// The signals and exit codes of `gms run`.
     member_ending: String,
 }
@@ -49,6 +51,7 @@ fn page() -> String {
         member: rows("run"),
         client: rows("leave"),
         job: rows("lead"),
+        list: rows("members"),
         member_ending: ending(command("run")),
     };
     shared.client.extend(arguments(command("status")).filter(|arg| arg.get_id() == "json").map(row));
@@ -79,11 +82,17 @@ fn section(parent: &str, command: &Command, shared: &Shared) -> String {
     if ["lead", "cron", "doctor"].contains(&command.get_name()) {
         own.retain(|arg| !shared.member.contains(&row(arg)));
         text += "It also takes all flags of [gms run](#gms-run).\n";
+        let alias = regex::Regex::new(r" Alias: `[^`]+`\.").unwrap();
+        let plain: Vec<_> = shared.member.iter().map(|row| alias.replace_all(row, "").into_owned()).collect();
+        text += &name_shared("These have no alias here", &mut own, &plain);
     } else {
         text += &name_shared("[Client flags](#client-flags)", &mut own, &shared.client);
     }
     if command.get_name() == "cron" {
         text += &name_shared("As in [gms lead](#gms-lead)", &mut own, &shared.job);
+    }
+    if command.get_name() == "view" {
+        text += &name_shared("As in [gms members](#gms-members)", &mut own, &shared.list);
     }
     if !own.is_empty() {
         text += TABLE;
