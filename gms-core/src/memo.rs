@@ -125,8 +125,8 @@ impl Memo {
         (schedules.seeds, schedules.is_durable) = (Some(SeedsTag::default()), false);
     }
 
-    /// Keeps the schedules from counting as intact. A replica that founds a cluster may have been
-    /// the only voter before, but other clusters may have run jobs since.
+    /// Keeps the schedules from counting as intact. A newly founded cluster of replicas may get
+    /// the voters of an old one, although other clusters have run jobs in between.
     //= docs/protocol.md#rp-12
     pub(crate) fn forget_list(&mut self) {
         for schedules in self.schedules.iter_mut().filter(|it| !it.is_distrusted()) {

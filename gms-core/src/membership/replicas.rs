@@ -49,7 +49,7 @@ impl ReplicaSetup {
         Some(member.replica()?.voters)
     }
 
-    /// Marks a record as a replica that never votes. A cluster of replicas tests no other joiner.
+    /// Marks a record as a replica that never votes. Replicas reject joiners without the mark.
     pub fn mark_non_voter(member: &mut Member) {
         member.set_replica(ReplicaField {
             voters: 0,

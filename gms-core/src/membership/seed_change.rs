@@ -78,7 +78,7 @@ fn check_majority(facts: &Facts, next: &SeedList) -> Result<(), SeedChangeRefusa
 }
 
 /// Among replicas, it is enough that most voters have stored the list. A replica that loses its
-/// disk loses its seat too, so the previous list can never find a majority again.
+/// disk starts without any list, so the previous one can never find a majority again.
 //= docs/protocol.md#rp-6
 fn check_voters_stored(view: &View) -> Result<(), SeedChangeRefusal> {
     if view.is_majority(|id| view.member(id).is_some_and(|voter| has_stored_list(view, voter))) {

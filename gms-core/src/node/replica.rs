@@ -25,6 +25,7 @@ use crate::membership::replicas::discovery::{Discovery, Listing};
 use crate::membership::replicas::founding::{Founding, Permission, Situation};
 use crate::membership::replicas::report::{BootstrapError, BootstrapProgress, ReplicaReport, Wait};
 use crate::membership::seed_table::{Channel, SeedTable};
+use crate::memo::Memo;
 use crate::memo::durable::Storage;
 use crate::message::{Asked, ClusterInfo, DatagramBody, FrameBody};
 use crate::model::token::Token;
@@ -78,7 +79,7 @@ impl Replica {
         let hurries = self.founding.is_in_a_hurry(now);
         self.next_round_at = now + if hurries { timing.request_interval() } else { interval };
         self.discovery.refresh(now, timing.member_timeout);
-        self.discovery.ask_round(now, hurries, table, out);
+        self.discovery.search(now, hurries, table, out);
     }
 
     /// Takes over the list in a response, if it is newer than `own`.
@@ -88,21 +89,17 @@ impl Replica {
         // A first view that never had a majority gives an old list a new stamp.
         let is_real = info.membership.as_ref().is_none_or(|it| !it.isolated || it.view.0 > 1);
         // New replicas may have the addresses of former seeds, and must not revive their list.
-        let is_safe =
+        let mut is_safe =
             own.is_decided() || info.is_working() || info.seeds.names().iter().all(|it| it.is_personal());
+        // A host that was started alone by mistake has a new list too, perhaps with 127.0.0.1.
+        is_safe &= info.seeds.has_personal_seat() || info.seeds.len() > 1;
         if is_real && is_safe && info.seeds.is_newer_than(own) {
             self.pending = Some(info.seeds.clone());
         }
     }
 
-    /// Looks for a cluster to join, or starts one. Returns whether it has founded one.
-    fn advance_free(
-        &mut self,
-        now: Timestamp,
-        joining: &mut Joining,
-        rng: &mut Rng,
-        out: &mut Outbox,
-    ) -> bool {
+    /// Looks for a cluster to join, or starts one.
+    fn advance_free(&mut self, now: Timestamp, joining: &mut Joining, rng: &mut Rng, out: &mut Outbox) {
         let joiner = &mut joining.joiner;
         if now >= self.next_round_at {
             let interval = (joiner.timing.member_timeout / 5).min(ROUND_MAX);
@@ -125,13 +122,13 @@ impl Replica {
                 self.founding.waits_for = Wait::Disk;
                 Permission::Nothing
             }
-            None if !list.has_personal_seat() => Permission::Resume,
+            None if !list.has_personal_seat() && self.setup.trust_dns.is_none() => Permission::Resume,
             _ => self.founding.advance(at, rng),
         };
         joiner.seeds.is_calling = self.founding.calls_with(list);
         joining.may_bootstrap = permission == Permission::Resume;
         if matches!(permission, Permission::Nothing | Permission::Resume) {
-            return false;
+            return;
         }
         let infos = || discovery.responses().map(|(_, response)| &response.info);
         let known = joiner.past.token.max(joiner.seeds.list().stamp());
@@ -139,15 +136,13 @@ impl Replica {
         if permission == Permission::Call {
             let stamp = Token(Token::epoch(joiner.clock.unix_us(now), joiner.past.token));
             self.pending = Some(self.founding.make_call(&self.setup, stamp, rng));
-            return false;
+            return;
         }
         joiner.past.leases_end =
             infos().map(|info| now + info.lease_left).fold(joiner.past.leases_end, Timestamp::max);
-        let has_founded = joining.found(now, &self.setup.seat, out);
-        if has_founded {
+        if joining.found(now, &self.setup.seat, out) {
             self.founding.handle_founded(discovery);
         }
-        has_founded
     }
 
     /// Looks for a way back into a working cluster, and abandons the view if that takes a new id.
@@ -302,12 +297,7 @@ impl Node {
     fn advance_replica(&mut self) {
         let Some(replica) = &mut self.replica else { return };
         match &mut self.phase {
-            Phase::Joining(joining) => {
-                let has_founded = replica.advance_free(self.now, joining, &mut self.rng, &mut self.out);
-                if has_founded && let Some(snapshot) = &mut self.last_snapshot {
-                    snapshot.forget_list();
-                }
-            }
+            Phase::Joining(joining) => replica.advance_free(self.now, joining, &mut self.rng, &mut self.out),
             Phase::InView(member) if member.facts.isolated => {
                 replica.advance_isolated(member, &mut self.rng, &mut self.out)
             }
@@ -343,6 +333,9 @@ impl Node {
     pub(crate) fn use_pending_list(&mut self, now: Timestamp) {
         let (Some(replica), Phase::Joining(joining)) = (&mut self.replica, &mut self.phase) else { return };
         let Some(list) = replica.pending.take() else { return };
+        if list.is_recovered() && list.has_personal_seat() {
+            self.last_snapshot.iter_mut().for_each(Memo::forget_list);
+        }
         joining.adopt(now, &list);
         joining.joiner.past.token = joining.joiner.past.token.max(list.stamp());
         let found =

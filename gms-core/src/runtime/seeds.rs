@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
+use crate::clock;
 use crate::engine::SeedsError;
+use crate::membership::replicas::founding::ORDER_LASTS;
 use crate::membership::replicas::report::{BootstrapProgress, ReplicaReport};
 use crate::membership::seed_plan::Target;
 use crate::runtime::alarm;
@@ -51,7 +53,13 @@ impl Gms {
     /// If you drop the future, the member may still start a cluster within 3 s.
     //= docs/protocol.md#rp-10
     pub async fn bootstrap(&self) -> Result<Bootstrapped, BootstrapError> {
+        let mut asked_at = clock::now();
         loop {
+            // The next request would start a new order, for a moment that the caller never vouched for.
+            if clock::now().since(asked_at) >= ORDER_LASTS {
+                return Err(BootstrapError::Blocked("this process was paused, so repeat the command".into()));
+            }
+            asked_at = clock::now();
             match self.parts().1.request(Request::Bootstrap).await.map_err(|_| BootstrapError::Stopped)?? {
                 BootstrapProgress::Waiting(_) => alarm::sleep(BOOTSTRAP_POLL).await,
                 BootstrapProgress::Works => return Ok(Bootstrapped { is_new: false, silent: Vec::new() }),

@@ -154,19 +154,26 @@ impl Discovery {
         }
     }
 
+    /// Asks a round of addresses, or only a working cluster once one is known. Over QUIC, each
+    /// further address would cost a handshake.
+    pub(crate) fn search(&mut self, now: Timestamp, hurries: bool, table: &SeedTable, out: &mut Outbox) {
+        let working: Vec<SocketAddr> = self.working().map(|(addr, _)| addr).take(2).collect();
+        if working.is_empty() {
+            self.ask_round(now, hurries, table, out);
+        }
+        for addr in working {
+            self.ask(now, addr, table, out);
+        }
+    }
+
     /// Asks the next few addresses. `hurries` makes that all of them within eight rounds.
     //= docs/protocol.md#rp-2
     pub(crate) fn ask_round(&mut self, now: Timestamp, hurries: bool, table: &SeedTable, out: &mut Outbox) {
-        // One working cluster is all that we look for. Over QUIC, each further address would cost a
-        // handshake.
-        let mut due: Vec<SocketAddr> = self.working().map(|(addr, _)| addr).take(2).collect();
-        if due.is_empty() {
-            // Start behind our own address, so that a crowd does not all ask the same replicas.
-            let order = self.peers.range(self.own..).chain(self.peers.range(..self.own));
-            due = order.map(|(addr, _)| *addr).collect();
-            due.sort_by_key(|addr| self.peers[addr].asked_at);
-            due.truncate(if hurries { due.len().div_ceil(8).max(SEEDS_MAX) } else { SEEDS_MAX });
-        }
+        // Start behind our own address, so that a crowd does not all ask the same replicas.
+        let order = self.peers.range(self.own..).chain(self.peers.range(..self.own));
+        let mut due: Vec<SocketAddr> = order.map(|(addr, _)| *addr).collect();
+        due.sort_by_key(|addr| self.peers[addr].asked_at);
+        due.truncate(if hurries { due.len().div_ceil(8).max(SEEDS_MAX) } else { SEEDS_MAX });
         for addr in due {
             self.ask(now, addr, table, out);
         }

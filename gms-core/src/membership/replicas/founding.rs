@@ -28,7 +28,7 @@ use super::report::{BootstrapError, BootstrapProgress, Wait};
 use super::roll_call::{self, RollCall};
 
 /// An order lapses this long after the operator last asked about it. It vouches only for now.
-const ORDER_LASTS: Duration = Duration::from_secs(3);
+pub(crate) const ORDER_LASTS: Duration = Duration::from_secs(3);
 /// After this many T, an order that has started no cluster fails.
 const ORDER_TIMEOUTS: u32 = 12;
 /// How many T an order leaves to voters that could go on by themselves, or to another founder.
@@ -105,6 +105,8 @@ impl Founding {
             None if order.has_seen_cluster
                 && !matches!(self.waits_for, Wait::Looking | Wait::Joining(_) | Wait::Disk) =>
             {
+                // Another operator may share this order, and must not start a new one unawares.
+                self.order = Some(order);
                 Err(BootstrapError::JustLost)
             }
             None if waited
@@ -191,7 +193,7 @@ impl Founding {
             let may_found = dns_vouches || is_ordered && self.roll_call.as_ref().is_some_and(is_complete);
             return if may_found { Permission::Found } else { Permission::Nothing };
         }
-        if self.is_call_due(at, rng) {
+        if at.list.has_personal_seat() && self.is_call_due(at, rng) {
             return Permission::Call;
         }
         planted!(StoredListSkipsRollCall => if has_looked { return Permission::Resume });

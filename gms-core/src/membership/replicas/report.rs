@@ -1,7 +1,6 @@
 //! What a replica tells its operator: why it is in no working cluster, and how a bootstrap went.
 //!
-//! A *replica* is a member whose cluster chooses its own voters. The rules only produce these
-//! values, and never read them.
+//! A *replica* is a member whose cluster chooses its own voters.
 
 use std::fmt;
 use std::net::SocketAddr;

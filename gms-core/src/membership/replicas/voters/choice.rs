@@ -100,6 +100,10 @@ impl<'a> Electorate<'a> {
         ready: Option<&SeedName>,
         must_shrink: bool,
     ) -> Option<SeedChange> {
+        // A cluster that stops as a whole keeps its list, so that any majority can start it again.
+        if chosen.is_empty() {
+            return None;
+        }
         let view = self.view;
         let seats = || view.seeds().names().iter().zip(view.holders());
         let vacant = seats().find(|(_, holder)| holder.is_none()).map(|(name, _)| name);
