@@ -114,7 +114,21 @@ impl Record {
         } else {
             Err("no majority of the seeds could talk to a candidate")
         };
-        (check, limit)
+        // GMS may replace a voter even where it need not. An owner is then due all the same.
+        let delay = if now.has(hangs) { None } else { self.time_to_working_list(phase) };
+        (check, limit.or_else(|why| delay.map(|delay| delay + time).ok_or(why)))
+    }
+
+    /// Returns how far into a phase replicas agreed on their last list, if it can work there.
+    fn time_to_working_list(&self, phase: usize) -> Option<u64> {
+        let end = self.phases.get(phase + 1).map_or(u64::MAX, |next| next.change.start);
+        let (since, list) = self.voters.iter().rfind(|(since, _)| *since <= end)?;
+        let delay = since.checked_sub(self.phases[phase].change.end)?;
+        let mut then = self.conditions(phase..phase + 1);
+        then.lists = vec![(list.clone(), then.faults.len())];
+        // A list that appears at once may be older than the fault, and a lost seat is no agreement.
+        let is_agreed = delay > self.t / 10 && !list.contains(&None);
+        (is_agreed && list.iter().flatten().any(|place| then.can_work(*place))).then_some(delay)
     }
 
     /// The conditions if all faults of these phases came together.
@@ -176,7 +190,8 @@ impl Judge<'_> {
                 let verdict = limit.map_or_else(Verdict::Exempt, verdict);
                 deaths += usize::from(self.record.begins_with_death(index));
                 // After a phase that was too short, the next one shows whether the job survived.
-                if verdict != Verdict::Exempt(TOO_SHORT) || end == self.end {
+                let is_short = end < phase.change.end + INTACT * self.record.t;
+                if !(is_short && matches!(verdict, Verdict::Exempt(_))) || end == self.end {
                     (0..std::mem::take(&mut deaths))
                         .for_each(|_| report.add_replica(DEATHS, verdict.clone()));
                 }

@@ -64,7 +64,8 @@ pub(super) fn draw_with_clients(seed: u64, number: u64) -> Round {
 /// lose their directories if they end.
 pub(super) fn draw_with_replicas(seed: u64, number: u64, voters: Vec<usize>) -> (Round, [bool; HOSTS]) {
     let mut dice = Dice { voters, ..Dice::new(seed, number) };
-    let mut steps = dice.steps();
+    // Other faults often break the majority, so some rounds have only deaths.
+    let mut steps = if dice.rng.u8(..4) == 0 { Vec::new() } else { dice.steps() };
     // Replicas change their list themselves.
     steps.retain(|step| step.fault != Fault::ChangeSeeds);
     let mut disposable = [(); HOSTS].map(|()| dice.rng.bool());

@@ -183,6 +183,14 @@ fn only_trusted_dns_replaces_a_lost_majority() {
 }
 
 #[test]
+fn an_owner_is_due_after_a_replacement() {
+    let voters = vec![(0, [0, 1, 2].map(Some).into()), (300 * S, [0, 2, 3].map(Some).into())];
+    let record = Record { voters, ..record(&[(100, &[Fault::Leave(1), cut(0, &[2])])]) };
+    assert_eq!(found(&record, &[(0, 0, 180), (3, 1100, END)]), "");
+    assert_eq!(found(&record, &[(0, 0, 180), (3, 1101, END)]), LATE);
+}
+
+#[test]
 fn most_deaths_must_be_judged() {
     let (record, stints, mut report) = (&lost_majority(false), &stints(&[(0, 0, 180)]), Report::default());
     for _ in 0..20 {
