@@ -39,7 +39,7 @@ nft 'table bridge lab {{
 }}'
 """
 # All owners append to one file, so its order shows an overlap. `read` sleeps without a new process.
-SERVICE = 'while :; do echo "$GMS_TOKEN $0 $$ $EPOCHREALTIME" >>work; read -t 0.02 <>never; done'
+SERVICE = 'while :; do echo "$GMS_TOKEN $0 $$ $EPOCHREALTIME" >>work; read -t 0.05 <>never; done'
 
 
 @dataclass(eq=False)
@@ -119,7 +119,9 @@ class Dns:
 
 def spawn(log: str, command: str, *arguments: str) -> subprocess.Popen[bytes]:
     with open(f"{log}.log", "ab") as output:
-        return subprocess.Popen([*command.split(), *arguments], stdout=output, stderr=output)
+        # Linux may share the CPU by session, and a whole cluster would starve on one share.
+        words = [*command.split(), *arguments]
+        return subprocess.Popen(words, stdout=output, stderr=output, start_new_session=True)
 
 
 def names(replicas: Iterable[Replica]) -> list[str]:

@@ -7,7 +7,7 @@ A service runs throughout. It must have one owner at a time and rising tokens, a
 with a healthy status. A failed scenario keeps its logs. Variables:
 
   GMS_RELEASED_0_1_5   that release's program, for old_release and convert_and_back
-  REPLACEMENTS, JOINS  the lengths of many_replaced (default 100) and many_joins (default 600)
+  REPLACEMENTS, JOINS  the lengths of many_replaced (default 100) and many_joins (default 1600)
   AT_ONCE              how many scenarios run side by side (default 4)
   GMS_PLANTED          a fault for a test build, such as NoHandover or RollCallSkipsSilent
 """
@@ -107,24 +107,28 @@ def usage(replica: Replica) -> tuple[int, int, int]:
 
 @scenario
 def many_joins(lab: Lab) -> None:
-    """Three replicas stay. The others come five at a time with new names and ports, and two of them vote."""
+    """Three replicas stay. The others come ten at a time with new names and ports, and two of them vote."""
     lab.flags = f"{DISK} --voters 5"
-    veterans, rounds = lab.found(3), max(int(os.environ.get("JOINS", 600)) // 5, 4)
+    veterans, rounds = lab.found(3), max(int(os.environ.get("JOINS", 1600)) // 10, 8)
     samples = []
     for step in range(rounds):
         with one_turn(lab):
-            guests = lab.add(5, f"--bind 0.0.0.0:{10000 + step % 20000}")
+            guests = lab.add(10, f"--bind 0.0.0.0:{10000 + step % 20000}")
             lab.settle(5)
             samples.append([usage(it) for it in veterans])
             (lab.stop, lab.kill)[step % 2](*guests)
         sh("rm -r " + " ".join(f"{it}.*" for it in guests))
     lab.add(2)
     lab.settle(5)
+    # A member remembers 1024 views and 1024 departures, so it grows until it has seen that many.
+    full = 120
+    if rounds <= full + 3:
+        print("too few joins to judge memory")
     for replica, series in zip(veterans, zip(*samples)):
-        print(f"{replica} (kB, stored bytes, files):", *series[:: rounds // 4], series[-1])
-        # The first half fills the history of views and events.
-        for values, slack in zip(zip(*series), (1024, 512, 8)):
-            assert min(values[-3:]) <= max(values[: rounds // 2]) + slack, f"{replica} keeps growing"
+        memory, stored, files = zip(*series)
+        print(f"{replica}: {stored[-1]} bytes stored; kB of memory:", *memory[:: rounds // 8], memory[-1])
+        for values, since, slack in (memory, full, 1024), (stored, 4, 512), (files, 4, 8):
+            assert min(values[-3:]) <= max(values[:since]) + slack, f"{replica} keeps growing: {values}"
 
 
 @scenario
@@ -261,7 +265,8 @@ def convert_and_back(lab: Lab) -> None:
 
 @scenario
 def to_zero_and_back(lab: Lab) -> None:
-    lab.stop(*lab.found(3))
+    lab.found(6)
+    lab.stop(*lab.live)
     lab.wait_outside(lab.add(3))
     lab.stop(*lab.found(0))
     lab.flags = TRUST
@@ -463,18 +468,9 @@ def passes(name: str) -> bool:
     if RELEASE in os.environ:
         variables[RELEASE] = os.path.realpath(os.environ[RELEASE])
     # Nothing outlives the shell, which is process 1. It also reaps the children of killed members.
-    command = [
-        "unshare",
-        "--net",
-        "--pid",
-        "--mount-proc",
-        "--kill-child",
-        "bash",
-        "-c",
-        '"$@" 2>&1; exit',
-        "-",
-    ]
-    command += [sys.executable, "-B", __file__, os.path.realpath(sys.argv[1]), name]
+    command = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", "bash", "-c", '"$@" 2>&1; exit']
+    # As under the nemesis, a compiler on the same machine must not starve the members.
+    command += ["bash", "nice", "-n-10", sys.executable, "-B", __file__, os.path.realpath(sys.argv[1]), name]
     result = subprocess.run(command, env=variables, cwd=folder, stdout=subprocess.PIPE, text=True)
     verdict = f"FAIL {name} (logs in {folder})" if result.returncode else f"ok {name}"
     print(f"{verdict} {time.monotonic() - began:.0f} s\n{result.stdout}", end="", flush=True)
