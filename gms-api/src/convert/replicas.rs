@@ -78,6 +78,7 @@ pub(super) fn local_problems(status: &Status, report: &ReplicaReport) -> Vec<War
 /// Returns a note on voters that are not spread as they should be, unless that is a problem.
 pub(super) fn note(view: &View, voters: &Voters) -> Option<Warning> {
     let ips = || view.holders().flatten().map(|voter| voter.endpoint.addr.ip());
+    let zones = || view.holders().flatten().filter_map(|voter| voter.tag("zone"));
     let (kind, what, next) = match &voters.members[..] {
         all if all.len() < voters.wanted && voters.spares > 0 => (
             "voters_changing",
@@ -91,6 +92,12 @@ pub(super) fn note(view: &View, voters: &Voters) -> Option<Warning> {
             format!("{only} is the only voter, so the cluster stops when it fails."),
             "run three replicas or more with --voters 3",
         ),
+        all if let Some(zone) =
+            zones().find(|zone| zones().filter(|it| it == zone).count() * 2 >= all.len()) =>
+        {
+            let what = format!("Most voters run in zone {zone}, so the cluster stops when that zone fails.");
+            ("seeds_share_host", what, "run replicas in three zones or more")
+        }
         all => {
             // A cluster on loopback is only a trial.
             let ip =

@@ -166,7 +166,7 @@ const fn excluded(cause: &ExclusionCause) -> &'static str {
         ExclusionCause::MajorityElsewhere => "most seeds are up, but not in this cluster",
         ExclusionCause::OtherCluster => "the seeds have another cluster",
         ExclusionCause::SeatTaken => "another process answers at this seed's name",
-        ExclusionCause::Recovered => "an operator gave up the lost seeds",
+        ExclusionCause::Recovered => "a new cluster starts without the lost voters",
         _ => "it missed the view that removed it, or its address changed",
     }
 }

@@ -273,7 +273,8 @@ impl Node {
         let Some(addr) = replica.discovery.handle_response(self.now, &self.config.cluster_name, info) else {
             return;
         };
-        if let Phase::Joining(joining) = &self.phase {
+        if let Phase::Joining(joining) = &mut self.phase {
+            joining.found_replicas = Some(replica.discovery.summary());
             replica.consider_list(joining.joiner.seeds.list(), info);
         }
         // This comes first, because the response may take back the permission to bootstrap.
@@ -315,7 +316,8 @@ impl Node {
         if replica.discovery.handle_listing(now, listing) && is_searching {
             replica.next_round_at = now;
         }
-        let is_unlisted = !is_complete || !replica.discovery.listed().contains(&replica.discovery.own);
+        // A failed lookup founds no cluster, so it is no danger.
+        let is_unlisted = is_complete && !replica.discovery.listed().contains(&replica.discovery.own);
         replica.unlisted_since = is_unlisted.then(|| replica.unlisted_since.unwrap_or(now));
         self.advance_replica();
         self.settle();

@@ -36,10 +36,12 @@ impl Gms {
     /// # use gms_core::{Gms, Transport};
     /// # async fn run(transport: impl Transport) -> Result<(), Box<dyn std::error::Error>> {
     /// let (gms, _events) = Gms::builder("shop").join(["any:web"]).start(transport).await?;
-    /// if std::env::args().any(|arg| arg == "--bootstrap") {
-    ///     gms.bootstrap().await?;
+    /// # let (_, mut operator) = tokio::sync::mpsc::channel::<String>(1);
+    /// while let Some(command) = operator.recv().await {
+    ///     if command == "bootstrap" {
+    ///         gms.bootstrap().await?;
+    ///     }
     /// }
-    /// gms.joined().await?;
     /// # Ok(())
     /// # }
     /// ```

@@ -70,7 +70,11 @@ impl fmt::Display for Wait {
             Self::Operator { seats: 0, .. } => f.write_str("no replica that answers is in a cluster"),
             Self::Operator { up, seats } => write!(f, "this replica reaches {up} of {seats} voters"),
             Self::Mismatch(at) => {
-                write!(f, "another key, transport, cluster name or kind of --join is in use at {}", named(at))
+                write!(
+                    f,
+                    "another key, transport, IP version, cluster name or kind of --join is in use at {}",
+                    named(at)
+                )
             }
             Self::Silent(at) => write!(f, "--join leads to {}, where no replica answers", named(at)),
             Self::Unlisted => f.write_str("--join does not lead to the address that this replica advertises"),

@@ -65,8 +65,11 @@ pub(super) fn judge(
     });
     let mut findings: Vec<_> = each.collect();
     // A known fault may hide a working cluster, and then a bootstrap is bad advice.
-    if findings.iter().all(|it| it.grade != Grade::Problem) {
-        findings.push(clusters(trusts_dns, heard, running));
+    let verdict = clusters(trusts_dns, heard, running);
+    let has_answers = heard.iter().any(|it| it.info.is_some());
+    if has_answers && verdict.grade == Grade::Problem || findings.iter().all(|it| it.grade != Grade::Problem)
+    {
+        findings.push(verdict);
     }
     if heard.len() == ASKED_MAX {
         let what = format!("only the first {ASKED_MAX} addresses were asked");
