@@ -51,6 +51,8 @@ pub(crate) struct Leaving {
     seat_due: Timestamp,
     /// Whether this member delays its stop until that seed has become a voter.
     awaits_seat: bool,
+    /// Set if all replicas leave: until when a view may still let this member go.
+    last_view_due: Option<Timestamp>,
 }
 
 impl Leaving {
@@ -116,7 +118,10 @@ impl Leaving {
         let is_needed =
             facts.leaving && !facts.view.is_majority(|id| !facts.is_me(id)) && !awaits_handover(facts);
         self.awaits_seat = is_needed && facts.now < self.seat_due;
-        let must_stop = is_needed && !self.awaits_seat || facts.leaving && is_left_behind(facts);
+        // If it stopped at once, members that still wait for a job would report a crash.
+        let due = self.last_view_due.unwrap_or_else(|| facts.now + facts.timing().check_timeout);
+        self.last_view_due = (facts.leaving && is_left_behind(facts)).then_some(due);
+        let must_stop = is_needed && !self.awaits_seat;
         if must_stop {
             self.release_others(out);
         }
@@ -127,12 +132,14 @@ impl Leaving {
     pub(crate) fn handle_timeout(&mut self, now: Timestamp, out: &mut Outbox) -> Option<StopReason> {
         self.poll_timeout().filter(|deadline| *deadline <= now)?;
         self.release_others(out);
-        Some(if self.is_decided || self.awaits_seat { StopReason::Left } else { StopReason::LeaveTimedOut })
+        let has_left = self.is_decided || self.awaits_seat || self.last_view_due.is_some();
+        Some(if has_left { StopReason::Left } else { StopReason::LeaveTimedOut })
     }
 
     /// When to call [`Leaving::handle_timeout`].
     pub(crate) fn poll_timeout(&self) -> Option<Timestamp> {
-        self.deadline.map(|deadline| if self.awaits_seat { deadline.min(self.seat_due) } else { deadline })
+        let early = if self.awaits_seat { Some(self.seat_due) } else { self.last_view_due };
+        self.deadline.map(|deadline| early.map_or(deadline, |at| deadline.min(at)))
     }
 
     /// Releases the leavers that are still waiting.

@@ -20,7 +20,7 @@ use crate::member::{Member, MemberId};
 use crate::membership::seed_change;
 use crate::message::FrameBody;
 use crate::model::small_map::SmallMap;
-use crate::seeds::{SeedChange, SeedName};
+use crate::seeds::{SeedChange, SeedName, quorum};
 use crate::time::Timestamp;
 use crate::view::{Having, View, ViewId, reach};
 
@@ -82,12 +82,11 @@ pub(crate) fn awaits_handover(facts: &Facts) -> bool {
     !facts.isolated && are_automatic(&facts.view) && Electorate::of(&facts.view).has_heir()
 }
 
-/// Whether all replicas that could vote are shutting down, and this member has no seat. The last
-/// voters stop without a view, so it would wait in vain for the one that lets it go.
+/// Whether all replicas that could vote are shutting down. The last voters stop at once, and repeat
+/// no lost message, so a leaver could wait in vain for the view that lets it go.
 //= docs/protocol.md#rp-8
 pub(crate) fn is_left_behind(facts: &Facts) -> bool {
-    let view = &facts.view;
-    !view.is_holder(&facts.me.id) && are_automatic(view) && !Electorate::of(view).has_heir()
+    are_automatic(&facts.view) && !Electorate::of(&facts.view).has_heir()
 }
 
 impl Voters {
@@ -175,7 +174,10 @@ impl Voters {
         let lacks_successor = has_leavers && incoming.is_empty();
         let can_do_without = view.is_majority(|id| view.member(id).is_some_and(|m| !leaves(m) && is_up(m)));
         let must_shrink = lacks_successor && !can_do_without && !chosen.is_empty();
-        let ready = incoming.iter().find(|m| self.is_ready(facts, findings, m)).and_then(|m| m.seat.as_ref());
+        let ready = incoming
+            .iter()
+            .find(|m| self.is_ready(facts, findings, electorate.wanted, m))
+            .and_then(|m| m.seat.as_ref());
         let step = electorate.next_step(&chosen, ready, must_shrink);
         self.releases_leavers = lacks_successor && can_do_without && step.is_none();
 
@@ -183,7 +185,9 @@ impl Voters {
         // otherwise keep a lost host in the view, with its jobs, until the update ends.
         self.removing_since = findings.is_removing.then(|| self.removing_since.unwrap_or(now));
         let pause = timing.removal_silence() + timing.request_interval() * 2;
-        let yields = self.removing_since.is_some_and(|since| now < since + pause);
+        // Leavers can't wait that long, and must not take the majority with them.
+        let is_urgent = has_leavers && !can_do_without;
+        let yields = !is_urgent && self.removing_since.is_some_and(|since| now < since + pause);
         if step.is_some() || !incoming.is_empty() || has_leavers {
             self.due = Some(now + timing.request_interval());
         }
@@ -219,13 +223,19 @@ impl Voters {
     }
 
     /// Whether a spare has taken its offer, and all members have had time to get acks from it.
-    fn is_ready(&self, facts: &Facts, findings: Findings<'_>, spare: &Member) -> bool {
+    fn is_ready(&self, facts: &Facts, findings: Findings<'_>, wanted: usize, spare: &Member) -> bool {
         let view = &facts.view;
         let was_heard_by_all = findings.is_close_knit && reach::predecessors(view).is_none();
         let heard_since =
             if was_heard_by_all { self.arrival(view, spare) } else { self.named.get(&spare.id).copied() };
         let waited = heard_since.map_or(Duration::MAX, |since| facts.now.since(since));
-        has_accepted(view, spare) && waited >= facts.timing().short_silence()
+        // No lease needs the acks of a spare that only fills a vacancy, and one more death would end
+        // the cluster while it waits.
+        let staying = view.office().filter(|voter| !leaves(voter)).count();
+        let is_extra =
+            view.office().count() < wanted && quorum::is_majority(staying, wanted.min(view.seats() + 1));
+        has_accepted(view, spare)
+            && (was_heard_by_all && is_extra || waited >= facts.timing().short_silence())
     }
 }
 
