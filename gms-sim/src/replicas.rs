@@ -21,8 +21,8 @@ pub(crate) struct Replicas {
     pub(crate) voters: u8,
     pub(crate) trust_dns: Option<Duration>,
     pub(crate) dns: Dns,
-    /// When a view brought another list of voters.
-    pub(crate) list_changes: Vec<Timestamp>,
+    /// When a view brought another list of voters, and whether a member was shutting down then.
+    pub(crate) list_changes: Vec<(Timestamp, bool)>,
     /// Whether anything worse than a start or a shutdown has happened, or all replicas have left.
     pub(crate) has_had_trouble: bool,
 }

@@ -63,8 +63,10 @@ pub(super) fn must_keep_lease(look: Look<'_>, process: &Process) -> bool {
 }
 
 /// Returns the last change of the list that may delay the removal of a member, which has been silent
-/// since `since`. Once it has a verdict, the changes must wait for its removal (rp-6).
+/// since `since`. Once it has a verdict, only changes for a leaver may come first (rp-6).
 pub(super) fn last_list_change(look: Look<'_>, since: Timestamp, verdict_by: Timestamp) -> Option<Timestamp> {
     let changes = &look.truth.replicas.as_ref()?.list_changes;
-    changes.iter().copied().rfind(|at| (since..=verdict_by).contains(at))
+    let (at, _) =
+        changes.iter().rfind(|(at, for_leaver)| *at >= since && (*at <= verdict_by || *for_leaver))?;
+    Some(*at)
 }

@@ -107,7 +107,17 @@ impl SchedulesSurvive {
         let seeds: BTreeSet<Host> = look.hosts_of(&new.seeds).collect();
         let was_turned_off = look.has_had(|fault| matches!(fault, Fault::DurableSchedules { on: false, .. }));
         let is_durable = old.is_durable && !was_turned_off;
-        let is_intact = |host: &Host| runs_on(host) || is_durable && look.truth.disks.has_schedules(*host);
+        // Replicas change their list at any time, and a memo from before that does not count (rp-12).
+        let is_current = |host: Host| {
+            let restarted = look.processes.iter().rfind(|it| it.host == host && it.exists());
+            // The new cluster has written to the disk of a process that runs.
+            let memo = restarted
+                .map_or_else(|| look.truth.disks.stored(host), |it| it.engine.setup().stored_memo.as_ref());
+            look.truth.replicas.is_none() || memo.is_some_and(|memo| memo.token() >= old.seeds.stamp())
+        };
+        let is_intact = |host: &Host| {
+            runs_on(host) || is_durable && look.truth.disks.has_schedules(*host) && is_current(*host)
+        };
         let host_of = |member: &Member| look.process_of(&member.id).map(|index| look.processes[index].host);
         let intact = seeds.iter().filter(|host| is_intact(host)).count();
         // A joiner's memo comes too late for the view that lets it in.

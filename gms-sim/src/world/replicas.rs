@@ -74,7 +74,8 @@ impl World {
     pub(super) fn follow_voters(&mut self, view: &View) {
         let Some(replicas) = &mut self.truth.replicas else { return };
         if !view.seeds().has_names_of(&self.truth.seeds) {
-            replicas.list_changes.push(self.now);
+            let leaves = |it: &Process| it.is_up() && (it.is_leaving || it.engine.setup().drains);
+            replicas.list_changes.push((self.now, self.processes.iter().any(leaves)));
         }
         // Recovery counts from a founding. Any other change of the list gets no extra time.
         if view.number() == 1 && view.seeds().len() == 1 {

@@ -31,6 +31,7 @@ mod planted;
 mod published;
 mod quiet;
 mod released;
+mod replicas;
 mod schedules;
 mod seeds;
 mod sick;

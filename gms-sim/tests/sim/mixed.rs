@@ -70,6 +70,15 @@ fn days_of_crontabs_break_no_invariant() {
 }
 
 #[test]
+fn days_of_replicas_break_no_invariant() {
+    let days = Sweep { fixed: 0..short_or_full(2, 200), percent: 9 }
+        .run(|seed| assert_holds(&mixed::replicas(seed), |_| false));
+    let mut total = Coverage::default();
+    days.iter().for_each(|coverage| total.add(coverage));
+    assert!(!total.judges_too_few_deaths(), "{total}");
+}
+
+#[test]
 fn a_seed_does_the_same_every_time() {
     Sweep { fixed: short_or_full(2..3, 0..8), percent: 2 }.run(|seed| {
         let day = if seed % 7 == 2 { mixed::maintenance(seed) } else { mixed::scenario(seed) };

@@ -14,6 +14,7 @@ use gms_sim::{Scenario, World, mixed};
 use super::clients::*;
 use super::restarts::*;
 use super::scripts::*;
+use crate::files::load;
 use crate::hosts::*;
 use crate::jobs::*;
 
@@ -45,6 +46,16 @@ pub(crate) struct Case {
 macro_rules! of {
     ($scenario:expr) => {
         Workload { name: stringify!($scenario), scenario: $scenario, aim: None }
+    };
+}
+
+/// Builds a workload from a file in `tests/replicas`.
+macro_rules! replicas {
+    ($file:literal) => {
+        Workload {
+            name: $file,
+            ..of!(|seed| Scenario { seed, ..load(concat!("replicas/", $file, ".toml")).0 })
+        }
     };
 }
 
@@ -202,6 +213,19 @@ pub(crate) static CASES: &[Case] = &[
     case(&[ChangesDropDueSlots], CRONTABS, 100, "neither run nor counted"),
     case(&[RetryKeepsAttempt], of!(job_moves), 16, "began after"),
     case(&[TurnsForgetProgress], of!(job_moves), 8, "the counts don't add up"),
+    // Replicas, whose cluster chooses its own voters.
+    case(&[AddressesAreSeats], replicas!("addresses-are-reused"), 4, ONE_ACTS),
+    case(&[AnswersBeforeSync], replicas!("voters-cannot-store-the-call"), 4, ONE_ACTS),
+    case(&[AnyListAgrees], replicas!("voters-cannot-store-the-call"), 4, ONE_ACTS),
+    case(&[CallNamesFounder], replicas!("voters-cannot-store-the-call"), 4, ONE_ACTS),
+    case(&[ListKeepsItsStamp], replicas!("a-list-is-left-behind"), 4, ONE_ACTS),
+    case(&[ChangesBeforeSync], replicas!("leavers-keep-the-old-list"), 4, ONE_ACTS),
+    case(&[NoHandover], replicas!("most-voters-leave"), 4, "replicas only came and left"),
+    case(&[RollCallSkipsLag], replicas!("dns-shows-the-past"), 4, ONE_ACTS),
+    case(&[RollCallSkipsSilent], replicas!("newcomers-are-cut-off"), 4, ONE_ACTS),
+    case(&[StoredListSkipsRollCall], replicas!("old-directories-return"), 4, ONE_ACTS),
+    case(&[NewcomersFence], replicas!("new-voters-never-heard-it"), 4, ISOLATED),
+    case(&[NewerEchoesCount], replicas!("former-voters-still-echo"), 12, ISOLATED),
 ];
 
 /// A fault that the simulated clusters survive, because another rule covers for the broken one.
@@ -225,11 +249,6 @@ pub(crate) static MASKED: &[Masked] = &[
     // Seeds with different lists don't bootstrap a cluster together, so a stale list only delays
     // it.
     Masked { fault: ListsWithoutStamps, by_rule: "st-5", workload: of!(a_majority_restarts) },
-    // A new process counts silence from its first view, so it waits anyway before it votes for a
-    // removal. The model of removal votes finds the remaining case.
-    Masked { fault: NewcomersFence, by_rule: "vw-20", workload: of!(a_majority_restarts) },
-    // A member that sees a newer view number fetches that view long before its lease runs out.
-    Masked { fault: NewerEchoesCount, by_rule: "vw-4", workload: of!(expelled_among_laggards) },
     // A member's timer ends the lease before a late ack can extend it. The unit tests of leases
     // find this fault.
     Masked { fault: LeaseResumes, by_rule: "st-3", workload: of!(echoes_come_late) },
