@@ -57,6 +57,14 @@ impl Restorer {
         self.since.is_some()
     }
 
+    /// Whether a snapshot has a scheduled job, or has not arrived yet. Many have only services.
+    pub(crate) fn may_bring_schedules(&self, view: &View) -> bool {
+        let mut rows = self.snapshots.values().flatten().flat_map(|snapshot| &snapshot.rows);
+        self.is_restoring()
+            && (self.missing(view).next().is_some()
+                || rows.any(|row| JobChange::read_schedule(row).is_some()))
+    }
+
     /// Whether scheduled jobs must stay without owners, because snapshots may still arrive.
     ///
     /// Once such a job has an owner, this cluster has schedules of its own and restores nothing.

@@ -29,7 +29,7 @@ use choice::{Electorate, leaves};
 /// How many T a spare must have been a member before it displaces a sound voter.
 const PROBATION: u32 = 12;
 
-/// What the failure detector knows, for one plan.
+/// What the member's other parts know, for one plan.
 #[derive(Clone, Copy)]
 pub(crate) struct Findings<'a> {
     /// Whether this member is the coordinator, or stands in for it.
@@ -38,6 +38,8 @@ pub(crate) struct Findings<'a> {
     pub(crate) is_removing: bool,
     /// Whether all members have been exchanging heartbeats with each other at the full rate.
     pub(crate) is_close_knit: bool,
+    /// Whether this new cluster still collects snapshots that may have scheduled jobs.
+    pub(crate) restores_schedules: bool,
     /// Whether a member is suspected, or one of its two channels seems broken.
     pub(crate) is_doubtful: &'a dyn Fn(&MemberId) -> bool,
 }
@@ -153,7 +155,10 @@ impl Voters {
         let undone_since = self.undone_since.take();
         (self.step, self.releases_leavers, self.due) = (None, false, None);
         self.expire(facts);
-        if facts.isolated || !view.is_holder(&facts.me.id) || !are_automatic(view) || awaits_old_voters(facts)
+        if facts.isolated
+            || !view.is_holder(&facts.me.id)
+            || !are_automatic(view)
+            || findings.restores_schedules && awaits_old_voters(facts)
         {
             return self.offered.clear();
         }
@@ -244,10 +249,10 @@ fn has_accepted(view: &View, spare: &Member) -> bool {
     spare.seat.is_some() && seed_change::has_stored_list(view, spare)
 }
 
-/// Whether a new cluster must keep its list, because it still collects the last one's schedules.
+/// Whether a new cluster must keep its list while it collects the last one's schedules.
 /// They go on without a gap only if most voters of the same list bring them.
 //= docs/protocol.md#rp-12
 fn awaits_old_voters(facts: &Facts) -> bool {
     let view = &facts.view;
-    view.is_restoring_schedules() && view.seeds().stamp().0 == view.epoch + 1 && !view.office().any(leaves)
+    view.seeds().stamp().0 == view.epoch + 1 && !view.office().any(leaves)
 }

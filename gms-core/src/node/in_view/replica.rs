@@ -33,6 +33,7 @@ impl InView {
             is_removing: health.verdicts().any(|(_, it)| it.evidence.verdict != Verdict::Gone),
             is_close_knit: !reach::has_distant_members(&facts.view)
                 && !self.heartbeats.phases_in(&facts.view),
+            restores_schedules: self.roles.restorer.may_bring_schedules(&facts.view),
             is_doubtful: &|id: &MemberId| health.is_suspect(id) || channels.doubts(id),
         };
         self.voters.plan(facts, findings, out);
