@@ -57,7 +57,8 @@ impl Nemesis {
             !replicas.trusts_dns && is_lost(&replicas.holders) && now() > replicas.since + 2 * self.record.t;
         let hides_nobody = |fault: &Fault| fault.is_instant() || (0..HOSTS).any(|place| fault.ends(place));
         let is_up_or_gone = |place: usize| match &self.hosts.lives[place] {
-            Some(life) => !life.is_ending && self.hosts.ask(place, &["view", "--json"]).is_ok(),
+            // Unlike `gms view`, this succeeds at a member without a majority.
+            Some(life) => !life.is_ending && self.hosts.ask(place, &["seeds", "--json"]).is_ok(),
             None => !replicas.has_directory(&self.hosts.cluster, place),
         };
         if !is_needed
