@@ -303,6 +303,20 @@ def majority_killed_trusting(lab: Lab) -> None:
 
 
 @scenario
+def majority_restarts(lab: Lab) -> None:
+    """No schedule needs the third voter's memory, so the new cluster does not wait 12 T for it."""
+    lab.flags = DISK
+    _, restarted, dead = lab.found(4)
+    lab.lose(restarted, dead)
+    lab.start(name=restarted.name)
+    first = lab.live[-1]
+    until("a new cluster", lambda: first.get("view").get("state") == "member")
+    began = time.monotonic()
+    lab.settle()
+    assert time.monotonic() - began < 6 * T
+
+
+@scenario
 def gone_from_dns(lab: Lab) -> None:
     """Newcomers have the addresses of all first voters. DNS never lists the cluster again."""
     first, second = lab.found(3), lab.add(3)

@@ -137,7 +137,7 @@ impl Hosts {
             {
                 life.usage.judge(&name(place), report);
                 if self.replicas.as_mut().is_some_and(|replicas| replicas.handle_exit(place)) {
-                    self.journal.note(&format!("  {} is gone for good, with its directory", name(place)));
+                    self.journal.note(&format!("  {} is permanently gone, with its directory", name(place)));
                     report.count("replacement");
                 }
                 if !life.is_ending {

@@ -15,7 +15,7 @@ use crate::harness::{Cluster, name, now};
 /// The value of `--trust-dns`. Any value is true, because `--join` always lists all five hosts.
 pub(super) const LAG: Duration = Duration::from_secs(1);
 
-/// The place that holds each seat of a list. `None` marks a seat whose replica is gone for good.
+/// The place that holds each seat of a list. `None` marks a seat whose replica is permanently gone.
 pub(super) type Holders = Vec<Option<usize>>;
 
 /// Whether a list can never have a majority again.

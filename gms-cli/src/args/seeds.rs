@@ -123,7 +123,7 @@ Example:
   gms bootstrap && gms wait --ready
 
 Run it at one replica: at the first start, or after most voters are lost.
-You vouch that all replicas which it can't reach are off for good, with their
+You vouch that all replicas which it can't reach are permanently off, with their
 state directories. Otherwise two clusters act, so keep it out of start scripts.";
 
 /// Arguments of `gms bootstrap`.

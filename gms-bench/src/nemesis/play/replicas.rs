@@ -1,6 +1,6 @@
 //! Plays the operator in `gms-bench nemesis --replicas`, and checks that lost voters are replaced.
 //!
-//! `gms bootstrap` vouches that every replica out of reach is off for good, with its directory. A
+//! `gms bootstrap` vouches that every replica out of reach is permanently off, with its directory. A
 //! false promise may give the job two owners. So the operator acts only after a round's last fault
 //! has begun, and only if no standing fault hides a replica or a directory.
 //!
