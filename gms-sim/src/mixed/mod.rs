@@ -239,6 +239,6 @@ mod tests {
             .flatten();
         let kinds: BTreeSet<&str> = steps.map(|step| (&step.fault).into()).collect();
         // All but `HangOutgoing`: the list grows with the enum.
-        assert_eq!(kinds.len(), 59, "{kinds:?}");
+        assert_eq!(kinds.len(), 60, "{kinds:?}");
     }
 }
