@@ -20,7 +20,7 @@ use crate::facts::Facts;
 use crate::facts::contacts::{Contact, Record};
 use crate::io::outbox::Outbox;
 use crate::member::MemberId;
-use crate::message::{DatagramBody, RequestId};
+use crate::message::{DatagramBody, Head, RequestId};
 use crate::time::Timestamp;
 use crate::view::reach;
 
@@ -95,6 +95,12 @@ impl EarlyWarning {
         if self.deadlines.last().is_some_and(|(_, id)| *id == contact.from) {
             self.drop_met_deadlines(facts);
         }
+    }
+
+    /// Ends the warning of a message's sender. A member that has decided its own leave keeps no
+    /// contacts any more, but its readers still see the warnings.
+    pub(crate) fn handle_while_departing(&mut self, facts: &Facts, header: &Head, out: &mut Outbox) {
+        self.end_warnings(facts, |id| id.short() == header.sender && !header.flags.sick, out);
     }
 
     /// Forgets the peers that were removed, or that no longer send us heartbeats.

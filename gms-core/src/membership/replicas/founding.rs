@@ -129,7 +129,7 @@ impl Founding {
             .map(|order| order.since)
     }
 
-    /// Whether somebody waits for the responses of all replicas.
+    /// Whether an order or a call waits for the responses of all replicas.
     pub(crate) fn is_in_a_hurry(&self, now: Timestamp) -> bool {
         self.call.is_some() || self.ordered_at(now).is_some()
     }

@@ -33,7 +33,7 @@ impl InView {
             return out.drop_message(cause);
         }
         if self.leaving.is_decided() {
-            return;
+            return self.early_warning.handle_while_departing(&self.facts, head, out);
         }
         let Some(index) = self.facts.contacts.index_of(head.sender) else {
             return self.handle_non_member(from, head, body, out);
@@ -53,9 +53,11 @@ impl InView {
         if let Some(cause) = self.reason_to_drop(&datagram.head) {
             return out.drop_message(cause);
         }
+        if self.leaving.is_decided() {
+            return self.early_warning.handle_while_departing(&self.facts, &datagram.head, out);
+        }
         if let Some(index) = self.facts.contacts.index_of(datagram.head.sender)
             && datagram.head.wire.has(Feature::Notes)
-            && !self.leaving.is_decided()
         {
             let contact = self.handle_member_datagram(index, received_at, datagram, out);
             if contact.fresh {

@@ -238,6 +238,7 @@ impl InView {
 
     /// Collects confirmations of the view in which this member has decided its own leave.
     pub(super) fn handle_while_departing(&mut self, header: &Head, body: &FrameBody, out: &mut Outbox) {
+        self.early_warning.handle_while_departing(&self.facts, header, out);
         if let (FrameBody::Installed { view }, Some(index)) =
             (body, self.facts.contacts.index_of(header.sender))
         {
