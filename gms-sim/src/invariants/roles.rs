@@ -11,6 +11,7 @@
 
 use std::collections::BTreeMap;
 
+use gms_core::member::ClusterId;
 use gms_core::{Timestamp, Token};
 
 use crate::client::job::JOB;
@@ -88,6 +89,8 @@ pub(crate) struct RolesAreOwned {
     together_at: Timestamp,
     /// While there are bad links or starved hosts: when each role was last seen with an owner.
     owned_at: BTreeMap<String, Timestamp>,
+    /// The last cluster that one replica has founded alone.
+    founded: Option<ClusterId>,
     tally: Tally,
 }
 
@@ -122,7 +125,14 @@ impl RolesAreOwned {
 impl Observer for RolesAreOwned {
     reported_as!("each role has an owner where all is well");
 
-    fn handled(&mut self, look: Look<'_>, _: usize, _: usize) -> Result<(), String> {
+    fn handled(&mut self, look: Look<'_>, by: usize, _: usize) -> Result<(), String> {
+        // A founder is no majority before it founds, so the wait for an owner starts then (rp-9).
+        if look.truth.replicas.is_some()
+            && let Some(view) = look.processes[by].view().filter(|view| view.len() == 1)
+            && self.founded.replace(view.cluster()) != Some(view.cluster())
+        {
+            self.owned_at.clear();
+        }
         if look.scenario.roles + look.scenario.shards == 0 && look.truth.clients.is_empty()
             || look.now < self.next_look
         {
