@@ -54,6 +54,7 @@ api() {
 # GMS with other programs. The steps run one at a time, because each needs the whole machine.
 programs() {
     compile
+    install_serf
     test_step 10m "programs: benchmarks run" gms-bench/benchmarks -- --ignored --test-threads 2
     is_root || { not_here "programs: followers, cron and containers" "needs root" && return; }
     install_promtool

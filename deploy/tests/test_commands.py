@@ -30,6 +30,7 @@ soon sh -c 'gms status | grep "On b: --join"'
 gms doctor; gms config check; gms config show; gms config init
 gms members; gms view; gms history; gms why b; gms events --last 5
 gms key status; gms seeds; gms versions; gms recover
+{{ gms bootstrap 2>&1 || :; }} | grep 'Fixed seeds start by themselves'
 {{ gms certs status 2>&1 || :; }} | grep 'needs --transport quic'
 shows first gms members --watch; shows 'On b: --join' gms status --watch
 shows first env TERM=xterm script -qfc 'stty rows 40 cols 120; gms top' /dev/null
