@@ -40,6 +40,7 @@ mod options;
 mod peer;
 mod problem;
 mod recorder;
+mod replicas;
 mod routes;
 mod runs;
 mod seat;

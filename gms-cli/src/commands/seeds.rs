@@ -104,7 +104,8 @@ fn set(args: &SetSeedsArgs) -> Result<Code, Failure> {
         }
         if step.done {
             output::line(&show(&seeds, false, seeds_table))?;
-            output::line(&show(&seeds, false, |seeds, _| what_next(seeds, votes_of_replicas(&first) > 0)))?;
+            let has_replicas = votes_of_replicas(&first) > 0 || has_unconverted_replicas(&member);
+            output::line(&show(&seeds, false, |seeds, _| what_next(seeds, has_replicas)))?;
             return Ok(Code::Success);
         }
         if clock::now() > deadline {
@@ -124,11 +125,17 @@ fn explain(error: Error) -> Failure {
     }
 }
 
-fn what_next(seeds: &Seeds, was_automatic: bool) -> String {
+/// Whether some member still runs with `--join any:`, although the seeds are fixed.
+fn has_unconverted_replicas(member: &remote::Writer) -> bool {
+    // The change is complete, so a failed request must not fail the command.
+    member.ask(Client::view).is_ok_and(|view| view.notes.iter().any(|note| note.kind == "fixed_seeds"))
+}
+
+fn what_next(seeds: &Seeds, has_replicas: bool) -> String {
     let list = names(seeds).join(",");
     if list.is_empty() {
         String::from("\nThe replicas now choose their own voters. No restart is needed.")
-    } else if was_automatic {
+    } else if has_replicas {
         format!(
             "\nNow restart the members, one by one, with --join {list} and without --voters or --trust-dns"
         )

@@ -22,6 +22,9 @@ pub(crate) fn health_text(health: &Health, paint: Paint) -> String {
     };
     let Health { draining, quorum, builds, .. } = health;
     let spare = match quorum.may_lose {
+        _ if health.voters.is_some() && health.health == Grade::NoMajority => {
+            String::from("waiting for a majority")
+        }
         0 => String::from("none may fail"),
         n => format!("{n} may fail"),
     };

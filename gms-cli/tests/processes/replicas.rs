@@ -153,6 +153,50 @@ fn seeds_become_automatic_and_fixed_again() {
 }
 
 #[test]
+fn repeating_the_way_back_still_needs_restarts() {
+    let hosts = Hosts::new(3);
+    let all = [0, 1, 2].map(|n| replica(&hosts, n, &format!("--state-dir {n}")));
+    stdout(&mut ask(&all[0], "bootstrap"));
+    wait_voters(&all[0], &["m0", "m1", "m2"]);
+    let back = format!("seeds set {}", hosts.addrs.join(","));
+    for _ in 0..2 {
+        eventually(&mut ask(&all[0], &back), 0, "Now restart the members");
+    }
+}
+
+/// Starts three voters, kills two, and returns the other.
+fn survivor(hosts: &Hosts) -> Member {
+    let [first, second, third] = [0, 1, 2].map(|n| replica(hosts, n, ""));
+    stdout(&mut ask(&first, "bootstrap"));
+    wait_voters(&first, &["m0", "m1", "m2"]);
+    for mut voter in [second, third] {
+        voter.end_by(Signal::KILL);
+    }
+    first
+}
+
+#[test]
+fn a_survivor_says_what_it_waits_for() {
+    let hosts = Hosts::new(3);
+    let member = survivor(&hosts);
+    for (command, code) in [("status", 2), ("why m0", 0), ("why m1", 0), ("why m2", 0)] {
+        let said = eventually(&mut ask(&member, command), code, "reaches 1 of 3 voters");
+        assert_has(&said, &["gms bootstrap", "permanently off"]);
+        assert!(["being checked", "may fail", "seed"].iter().all(|it| !said.contains(it)), "{said}");
+    }
+}
+
+#[test]
+fn events_of_replicas_speak_of_voters() {
+    let hosts = Hosts::new(3);
+    let member = survivor(&hosts);
+    for text in ["no contact with a majority of the voters", "1 of 3 voters reachable"] {
+        eventually(&mut ask(&member, "events --last 100"), 0, text);
+    }
+    says(&mut ask(&member, "events --last 100 --json"), 0, "seeds_reachable");
+}
+
+#[test]
 fn bad_settings_of_replicas_are_explained() {
     let dir = TempDir::new().unwrap();
     for (settings, hint) in [

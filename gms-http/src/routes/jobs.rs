@@ -16,6 +16,7 @@ pub(super) async fn timeline(call: Call) -> Result<Timeline, Problem> {
 
 pub(super) async fn why(Call { app, name, .. }: Call) -> Result<JobStory, Problem> {
     let status = app.status().await?;
+    let waits_for = app.majority_advice().await?;
     let (me, view) = (&status.me.name, status.view.as_deref());
     let group_of = |role: &str| view?.group_of(role).map(String::from);
     let mut roles = convert::roles(&status, now_ms()).roles;
@@ -32,7 +33,7 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<JobStory, Proble
             return Err(Problem::not_found(detail).with_code("unknown_role"));
         }
         _ if status.is_stale() => {
-            story.advice.push("Ask another member with --at.".into());
+            story.advice = waits_for.unwrap_or_else(|| vec!["Ask another member with --at.".into()]);
             format!("{me} is not in contact with the cluster, so it can't know who has {shown}.")
         }
         [] => format!("Nobody asks for {shown} any more."),

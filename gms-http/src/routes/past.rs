@@ -3,13 +3,17 @@
 use gms_api::convert::whole_millis;
 use gms_api::{History, HistoryQuery, Story};
 use gms_core::event::{MemberStatus, State};
+use gms_core::internal::is_personal;
 
 use super::call::Call;
 use crate::archive::{Now, explain};
 use crate::problem::Problem;
+use crate::replicas::say_voters;
 
 pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> {
     let status = app.status().await?;
+    let waits_for = app.majority_advice().await?;
+    let has_voters = waits_for.is_some() || status.seeds.iter().any(|seed| is_personal(&seed.name));
     let mut rows = status.members.iter();
     let row = rows.find(|row| row.member.name == name || row.member.id.to_string() == name);
     let name = row.map_or(name, |row| row.member.name.clone());
@@ -18,10 +22,20 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
         me: &status.me.name,
         joined_in: row.map(|row| row.joined_in.0),
         doubted_after_ms: doubted.map(|row| whole_millis(row.silent_for)),
-        is_cut_off: status.state == State::Isolated,
+        // A lease outlasts the majority for a moment, but no check can remove a member then.
+        is_cut_off: status.state == State::Isolated || waits_for.is_some(),
     };
     match explain(&app.archive, &name, now) {
         Some(mut story) => {
+            if has_voters {
+                say_voters(&mut story.summary);
+                story.story.iter_mut().for_each(|line| say_voters(&mut line.text));
+            }
+            match waits_for {
+                Some(advice) if story.is_member => story.advice = advice,
+                Some(advice) => story.advice.extend(advice),
+                None => {}
+            }
             super::commands::tell(&app.archive, &mut story.story, |it| it.member.as_ref() == Some(&name));
             if status.view.as_ref().is_some_and(|view| view.is_job(&name)) {
                 story.advice.push("A job has this name too: add --role to see it.".into());
