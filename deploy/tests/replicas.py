@@ -121,7 +121,6 @@ def many_joins(lab: Lab) -> None:
     lab.add(2)
     lab.settle(5)
     # A member remembers 1024 views and 1024 departures, so it grows until it has seen that many.
-    # The tables of the UDP cipher grow too, until 4096 senders. They next double after 1792 joins.
     full = 120
     if rounds <= full + 3:
         print("too few joins to judge memory")

@@ -43,8 +43,6 @@ impl Event {
         match (&self.kind, &self.text) {
             (EventKind::Unknown, Some(text)) => sentence::printable(text),
             (EventKind::Unknown, None) => sentence::printable(&self.name().replace('_', " ")),
-            // Only the member knows whether its cluster has seeds or voters.
-            (known, Some(text)) if *text == known.sentence().replacen("seed", "voter", 1) => text.clone(),
             (known, _) => known.sentence(),
         }
     }

@@ -11,7 +11,6 @@ use std::time::{Duration, SystemTime};
 use gms_api::convert::{self, Names, Removals};
 use gms_api::{Event, EventKind, Vitals};
 use gms_core::event::{Event as Core, ViewChange};
-use gms_core::internal::{is_personal, replica_report};
 use gms_core::view::View;
 use gms_core::{EventStream, Gms, StampedEvent, clock};
 use tokio::sync::oneshot;
@@ -20,7 +19,6 @@ use crate::archive::Archive;
 use crate::backlog::{self, Backlog, EventReader};
 use crate::member_list::MemberList;
 use crate::options::Options;
-use crate::replicas;
 use crate::runs::RunKeeper;
 
 /// Events that a reader can catch up with.
@@ -119,9 +117,8 @@ impl Recorder {
             }
             EventKind::Waiting { advice, refusal, .. } if self.hears_only_streams() => {
                 let port = self.gms.me().endpoint.addr.port();
-                let others = if self.has_voters() { "replicas" } else { "seeds" };
                 *advice = format!(
-                    "the {others} answer over TCP, but not over UDP: open port {port} for UDP, both ways"
+                    "the seeds answer over TCP, but not over UDP: open port {port} for UDP, both ways"
                 );
                 // The sentence shows a refusal in place of the advice.
                 refusal.iter_mut().for_each(|why| why.push_str(&format!("; {advice}")));
@@ -132,17 +129,7 @@ impl Recorder {
             | EventKind::Excluded { vitals, .. } => *vitals = Some(self.load.read(&self.gms)),
             _ => {}
         }
-        let mut event = convert::event(stamped.at, &stamped.me, kind);
-        event.text = replicas::sentence(&event.kind).filter(|_| self.has_voters());
-        event
-    }
-
-    /// Whether the cluster chooses its own voters.
-    fn has_voters(&self) -> bool {
-        match &self.view {
-            Some(view) => view.seeds().names().iter().any(is_personal),
-            None => replica_report(&self.gms).is_some_and(|report| report.waits_for.is_some()),
-        }
+        convert::event(stamped.at, &stamped.me, kind)
     }
 
     fn describe_view(&mut self, change: &ViewChange) -> EventKind {
@@ -164,15 +151,10 @@ impl Recorder {
 
     /// Keeps the event that was described last, and sends it to the readers. Returns its JSON.
     pub fn record(&self, event: &Event) -> String {
-        // Only the backlog's readers get the field `text`.
-        let mut bare = Cow::Borrowed(event);
-        if event.text.is_some() {
-            bare.to_mut().text = None;
-        }
         let json = self.members.as_ref().and_then(|members| members.complete(event));
-        let json = json.unwrap_or_else(|| backlog::json(&*bare));
+        let json = json.unwrap_or_else(|| backlog::json(event));
         if !matches!(event.kind, EventKind::MemberQuiet { .. } | EventKind::MemberHeard { .. }) {
-            self.archive.remember_with(&bare, &self.removals);
+            self.archive.remember_with(event, &self.removals);
         }
         self.backlog.push_json(event, &json, self.removals.clone());
         json

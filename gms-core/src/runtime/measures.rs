@@ -19,7 +19,7 @@ use crate::time::Timestamp;
 const OPEN_MAX: usize = 256;
 /// How many heartbeat senders are tracked. Non-members can send heartbeats too, so the table is
 /// cleared at this size.
-const SENDERS_MAX: usize = 16_384;
+const SENDERS_MAX: usize = 2048;
 
 /// Durations since the start of the member.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

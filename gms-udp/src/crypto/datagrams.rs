@@ -45,10 +45,14 @@ pub(crate) const WIRE_BYTES_MAX: usize = DATAGRAM_BYTES_MAX + SEAL_BYTES;
 const CHALLENGE_BYTES: usize = 1 + 8 + 4 + TAG_BYTES;
 const _: () = assert!(CHALLENGE_BYTES <= SEAL_BYTES, "no answer is longer than what it answers");
 
-/// Maximum number of tracked addresses, and of senders. It is ample for a thousand members.
-const PEERS_MAX: usize = 4096;
+/// Maximum number of addresses, and of senders, whose derived keys stay in memory. Each takes most
+/// of a kilobyte, and replaced replicas never return. A hash table would double beyond this number.
+const PEERS_MAX: usize = 1792;
+/// Maximum number of senders under one salt. A new salt makes this member a new sender everywhere,
+/// so with less than twice the largest cluster, members could force each other to change for ever.
+const SENDERS_MAX: usize = 4096;
 
-/// A map with a fast, seeded hash that is not cryptographic. [`PEERS_MAX`] bounds the cost of
+/// A map with a fast, seeded hash that is not cryptographic. [`SENDERS_MAX`] bounds the cost of
 /// collisions.
 type Table<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
 
@@ -123,9 +127,11 @@ pub(crate) struct DatagramCrypto {
     /// The counter of the last datagram that was sealed with this salt.
     sealed: u32,
     peers: Table<SocketAddr, Peer>,
-    /// Keyed by fingerprint and salt, as in the header. Entries stay until our salt changes,
-    /// because removing one would allow replays.
+    /// Keyed by fingerprint and salt, as in the header.
     senders: Table<[u8; 10], Sender>,
+    /// The highest counter of each sender that was evicted from `senders`. It stays until our salt
+    /// changes, because forgetting it would allow replays.
+    evicted: Table<[u8; 10], u32>,
     challenges_per_second: u32,
     /// The rate limiter that all unknown addresses share.
     challenges_to_unknown: Answers,
@@ -141,6 +147,7 @@ impl DatagramCrypto {
             sealed: 0,
             peers: Table::default(),
             senders: Table::default(),
+            evicted: Table::default(),
             challenges_per_second,
             challenges_to_unknown: Answers::new(challenges_per_second),
         }
@@ -274,20 +281,34 @@ impl DatagramCrypto {
                 return Opened::Dropped(DropCause::Replayed);
             }
         } else if let Some(opener) = fresh {
-            if self.senders.len() >= PEERS_MAX {
-                // The table is full, but evicting a sender would allow replays of its datagrams.
-                // Change our salt instead, which invalidates those and empties the table.
+            let highest = self.evicted.remove(&sender);
+            if self.senders.len() + self.evicted.len() >= SENDERS_MAX {
+                // The tables are full, but forgetting a sender would allow replays of its datagrams.
+                // Change our salt instead, which invalidates those and empties the tables.
                 self.change_salt();
                 return self.challenge(now, from, (fingerprint, theirs, count));
             }
-            let mut window = Window::default();
-            window.take(count);
-            self.senders.insert(sender, Sender { opener, window });
+            let mut window = highest.map_or_else(Window::default, Window::above);
+            let is_new = window.take(count);
+            self.add_sender(sender, Sender { opener, window });
+            if !is_new {
+                return Opened::Dropped(DropCause::Replayed);
+            }
         }
         if !is_own {
             self.learn(from, theirs, Protection::Key(fingerprint));
         }
         Opened::Message(message)
+    }
+
+    /// Adds a sender. If the table is full, first evicts all others: those that still run only need
+    /// their keys derived again, which takes no message.
+    fn add_sender(&mut self, id: [u8; 10], sender: Sender) {
+        if self.senders.len() >= PEERS_MAX {
+            #[expect(clippy::disallowed_methods, reason = "the order does not matter")]
+            self.evicted.extend(self.senders.drain().map(|(id, sender)| (id, sender.window.highest())));
+        }
+        self.senders.insert(id, sender);
     }
 
     /// Whether a member sealed these bytes before it knew this transport's salt.
@@ -382,6 +403,7 @@ impl DatagramCrypto {
     fn change_salt(&mut self) {
         (self.salt, self.sealed) = ((self.new_salt)(), 0);
         self.senders.clear();
+        self.evicted.clear();
         // Keep the addresses, so that each still gets its own rate limit in `challenge`.
         #[expect(clippy::disallowed_methods, reason = "the order does not matter")]
         self.peers.values_mut().for_each(|peer| *peer = Peer::UNKNOWN);

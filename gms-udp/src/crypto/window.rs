@@ -19,6 +19,16 @@ impl Default for Window {
 }
 
 impl Window {
+    /// Returns a window that accepts only counters above `highest`.
+    pub(crate) fn above(highest: u32) -> Self {
+        Self([highest; WIDTH])
+    }
+
+    /// Returns the highest counter that it has accepted.
+    pub(crate) fn highest(&self) -> u32 {
+        self.0[WIDTH - 1]
+    }
+
     /// Accepts a counter. Returns `false` if it is a duplicate, or too old to be sure.
     pub(crate) fn take(&mut self, number: u32) -> bool {
         // Nearly all come in order.

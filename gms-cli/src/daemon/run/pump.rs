@@ -128,5 +128,5 @@ fn sentence(event: &Event, has_program: bool) -> Option<String> {
         EventKind::RoleAcquired(_) | EventKind::RoleLost(_) | EventKind::HandoverAsked(_) => return None,
         _ => {}
     }
-    keep_news(&mut kind).then(|| if event.text.is_some() { event.sentence() } else { kind.sentence() })
+    keep_news(&mut kind).then(|| kind.sentence())
 }

@@ -1,6 +1,6 @@
 //! What the log says differently for a *replica*, a member whose cluster chooses its own voters.
 //!
-//! Events don't show who votes. So this module follows the views, and names the
+//! Events speak of seeds, and don't show who votes. So this module follows the views, and names the
 //! voters when they change. One replacement takes several views, and gets one line at its end.
 
 use gms_api::{EventKind, ExclusionCause};
@@ -48,6 +48,13 @@ impl ReplicaLog {
             // With --trust-dns, no operator has given anything up.
             EventKind::Excluded { cause: ExclusionCause::Recovered, .. } => {
                 String::from("excluded: the replicas start a new cluster, without the lost voters")
+            }
+            EventKind::Isolated { .. }
+            | EventKind::Connected(_)
+            | EventKind::QuorumLost(_)
+            | EventKind::QuorumRegained(_)
+            | EventKind::Excluded { evidence: None, reason: None, .. } => {
+                sentence.replacen(" seeds", " voters", 1)
             }
             _ => sentence,
         }

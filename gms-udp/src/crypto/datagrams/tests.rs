@@ -198,7 +198,7 @@ fn a_full_table_changes_the_salt_and_lets_nothing_old_in() {
     deliver(&mut first, &mut b, "one");
     let recorded = seal(&mut first, B, "two");
     assert_eq!(open(&mut b, A, &recorded), Ok("two".into()));
-    for _ in 1..PEERS_MAX {
+    for _ in 1..SENDERS_MAX {
         // A sender that learnt B's salt before.
         let mut another = with_keys(&[1]);
         another.learn(addr(B), b.salt, Protection::Insecure);
@@ -209,6 +209,23 @@ fn a_full_table_changes_the_salt_and_lets_nothing_old_in() {
     assert_eq!(deliver(&mut last, &mut b, "three"), ("three".into(), 1));
     assert!(open(&mut b, A, &recorded).is_err());
     assert_eq!(b.senders.len(), 1);
+}
+
+//= docs/protocol.md#wr-3
+#[test]
+fn an_evicted_sender_goes_on_without_replays() {
+    let (mut first, mut b) = (with_keys(&[1]), with_keys(&[1]));
+    deliver(&mut first, &mut b, "one");
+    let recorded = ["two", "three"].map(|message| seal(&mut first, B, message));
+    assert!(recorded.iter().all(|bytes| open(&mut b, A, bytes).is_ok()));
+    for port in 1000..4000 {
+        let mut another = with_keys(&[1]);
+        another.learn(addr(B), b.salt, Protection::Insecure);
+        assert_eq!(open(&mut b, port, &seal(&mut another, B, "x")), Ok("x".into()));
+    }
+    assert!(b.senders.capacity() <= PEERS_MAX && b.peers.capacity() <= PEERS_MAX);
+    assert_eq!(recorded.map(|bytes| open(&mut b, A, &bytes)), [Err(None), Err(None)]);
+    assert_eq!(deliver(&mut first, &mut b, "four"), ("four".into(), 0));
 }
 
 #[test]
