@@ -26,6 +26,11 @@ released() {
 
 # What the gate does not compile.
 builds() {
+    local crate
+    # Within the workspace, one crate can hide that another forgot to ask for a dependency's feature.
+    for crate in gms-{core,net,udp,quic,sentinel,sim,conformance,api,http}; do
+        step 10m "builds: $crate alone" cargo check -p "$crate" --locked
+    done
     step 20m "builds: tests of the core alone" \
         cargo clippy -p gms-core --no-default-features --profile test --lib --tests --locked -- -D warnings
     step 20m "builds: benchmarks" cargo test --workspace --bench '*' --no-run --locked
