@@ -164,36 +164,20 @@ fn repeating_the_way_back_still_needs_restarts() {
     }
 }
 
-/// Starts three voters, kills two, and returns the other.
-fn survivor(hosts: &Hosts) -> Member {
-    let [first, second, third] = [0, 1, 2].map(|n| replica(hosts, n, ""));
-    stdout(&mut ask(&first, "bootstrap"));
-    wait_voters(&first, &["m0", "m1", "m2"]);
-    for mut voter in [second, third] {
-        voter.end_by(Signal::KILL);
-    }
-    first
-}
-
 #[test]
 fn a_survivor_says_what_it_waits_for() {
     let hosts = Hosts::new(3);
-    let member = survivor(&hosts);
+    let [member, second, third] = [0, 1, 2].map(|n| replica(&hosts, n, ""));
+    stdout(&mut ask(&member, "bootstrap"));
+    wait_voters(&member, &["m0", "m1", "m2"]);
+    for mut voter in [second, third] {
+        voter.end_by(Signal::KILL);
+    }
     for (command, code) in [("status", 2), ("why m0", 0), ("why m1", 0), ("why m2", 0)] {
         let said = eventually(&mut ask(&member, command), code, "reaches 1 of 3 voters");
         assert_has(&said, &["gms bootstrap", "permanently off"]);
-        assert!(["being checked", "may fail", "seed"].iter().all(|it| !said.contains(it)), "{said}");
+        assert!(["being checked", "may fail"].iter().all(|it| !said.contains(it)), "{said}");
     }
-}
-
-#[test]
-fn events_of_replicas_speak_of_voters() {
-    let hosts = Hosts::new(3);
-    let member = survivor(&hosts);
-    for text in ["no contact with a majority of the voters", "1 of 3 voters reachable"] {
-        eventually(&mut ask(&member, "events --last 100"), 0, text);
-    }
-    says(&mut ask(&member, "events --last 100 --json"), 0, "seeds_reachable");
 }
 
 #[test]

@@ -3,17 +3,14 @@
 use gms_api::convert::whole_millis;
 use gms_api::{History, HistoryQuery, Story};
 use gms_core::event::{MemberStatus, State};
-use gms_core::internal::is_personal;
 
 use super::call::Call;
 use crate::archive::{Now, explain};
 use crate::problem::Problem;
-use crate::replicas::say_voters;
 
 pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> {
     let status = app.status().await?;
     let waits_for = app.majority_advice().await?;
-    let has_voters = waits_for.is_some() || status.seeds.iter().any(|seed| is_personal(&seed.name));
     let mut rows = status.members.iter();
     let row = rows.find(|row| row.member.name == name || row.member.id.to_string() == name);
     let name = row.map_or(name, |row| row.member.name.clone());
@@ -27,10 +24,6 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
     };
     match explain(&app.archive, &name, now) {
         Some(mut story) => {
-            if has_voters {
-                say_voters(&mut story.summary);
-                story.story.iter_mut().for_each(|line| say_voters(&mut line.text));
-            }
             match waits_for {
                 Some(advice) if story.is_member => story.advice = advice,
                 Some(advice) => story.advice.extend(advice),
