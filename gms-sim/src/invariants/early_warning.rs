@@ -190,9 +190,7 @@ impl WarningsAreRight {
                 && lists(look, (other, observer))
                 && conditions.were_steady_among(&hosts(look, (observer, other)), since).is_ok()
         };
-        Exemption::OtherLosses.when(!(0..look.processes.len()).any(is_heard))?;
-        // A process that resumes takes its first steps before `conditions` has its return.
-        Exemption::Paused.when(look.processes[observer].runs_since == look.now)
+        Exemption::OtherLosses.when(!(0..look.processes.len()).any(is_heard))
     }
 
     fn judge_warning(&mut self, look: Look<'_>, pair @ (observer, peer): Pair) -> Result<(), String> {

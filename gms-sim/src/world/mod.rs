@@ -376,6 +376,8 @@ impl World {
         }
         if running != Running::Stopped {
             process.start_clock(self.now);
+            // The invariants judge its first steps, so they must already know that it is back.
+            self.truth.conditions.update(self.now, self.scenario.member_timeout, &self.net, &self.processes);
             self.catch_up(index);
         }
     }
