@@ -45,13 +45,27 @@ pub(super) fn may_propose(
         return MayPropose::AsCoordinator;
     }
     let is_isolated = |id: &MemberId| facts.contacts.get(id).is_some_and(|record| record.flags().isolated);
-    let able = facts.view.office().take(rank).filter(|m| !has_verdict(&m.id) && !is_isolated(&m.id)).count();
+    let predecessors =
+        || facts.view.office().take(rank).map(|m| m.id).filter(|id| !has_verdict(id) && !is_isolated(id));
+    let able = predecessors().count();
     let stagger = facts.timing().member_timeout / 20 * u32::try_from(able).expect("seats are few");
     // If datagrams or streams to the coordinator seem broken, wait only half as long. Such a
     // coordinator is not removed, but it is slow, because each of its views may need a retry.
     let timeout = facts.timing().reaction_time() / if facts.doubts_coordinator { 2 } else { 1 };
-    let steps_in = waiting_since.is_some_and(|since| facts.now >= since + timeout + stagger);
+    let steps_in = waiting_since.is_some_and(|since| facts.now >= since + timeout + stagger)
+        && !is_succession_under_way(facts, predecessors());
     if able <= facts.passed_over || steps_in { MayPropose::AsSuccessor } else { MayPropose::No }
+}
+
+/// Whether the first of these voters is in its final check, which another of them runs.
+///
+/// A later voter that took over now would start that check again, and so delay the removal. It may
+/// well have seen a role wait first, for example because its wall clock is ahead.
+fn is_succession_under_way(facts: &Facts, voters: impl Iterator<Item = MemberId>) -> bool {
+    let t = facts.timing().member_timeout;
+    let mut silences = voters.filter_map(|id| Some(facts.contacts.get(&id)?.silence(facts.now)));
+    // The check takes a quarter of `t`, and the checker may have heard one more heartbeat than we.
+    silences.next().is_some_and(|first| (t..t * 3 / 2).contains(&first)) && silences.any(|other| other < t)
 }
 
 /// Returns how many live predecessors to skip: one per two member timeouts since `undone_since`.

@@ -67,6 +67,8 @@ pub(crate) struct Voters {
     /// The spares that get no offer, and until when.
     skipped: SmallMap<MemberId, Timestamp>,
     removing_since: Option<Timestamp>,
+    /// Since when a step has been ready, and has waited only for joiners.
+    ready_since: Option<Timestamp>,
 }
 
 /// Whether the cluster chooses its voters: no seat, and no offer of one, names an address.
@@ -124,7 +126,7 @@ impl Voters {
         let due = if is_busy { now } else { now + facts.timing().request_interval() };
         self.due = view.is_holder(&facts.me.id).then(|| self.due.map_or(due, |known| known.min(due)));
         if changed.is_some() || self.due.is_none() {
-            self.undone_since = None;
+            (self.undone_since, self.ready_since) = (None, None);
         }
         // Busy locks make a stream of views, which must not keep a leaver waiting.
         let leavers =
@@ -203,6 +205,23 @@ impl Voters {
             self.undone_since = Some(if is_excused { now } else { undone_since.unwrap_or(now) });
         }
         self.step = if is_possible && !yields { step } else { None };
+        self.wait_for_joiner(facts);
+    }
+
+    /// Postpones the step until the newest member has had time to get acks from all others.
+    ///
+    /// Its lease begins with the acks of a bare majority, which may be too few under the next list.
+    fn wait_for_joiner(&mut self, facts: &Facts) {
+        let (view, now, t) = (&facts.view, facts.now, facts.timing().member_timeout);
+        self.ready_since = self.step.as_ref().map(|_| self.ready_since.unwrap_or(now));
+        let (Some(since), Some((_, joined_at))) = (self.ready_since, self.arrivals.back()) else { return };
+        // Any majority of an even list is still one after a step, and a vacant seat gave no ack.
+        let is_harmless = view.seats() % 2 == 0 || view.office().count() < view.seats();
+        // A stream of joins must not hold up a handover.
+        let until = (*joined_at + t / 100).min(since + t / 10);
+        if now < until && !is_harmless {
+            (self.step, self.due) = (None, Some(until));
+        }
     }
 
     /// Offers the `incoming` spares a seat, and gives up on those that don't take it.
