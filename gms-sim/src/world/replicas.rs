@@ -7,7 +7,7 @@
 //! The hard case is a fault while the command runs. If it puts a running replica out of reach, the
 //! operator restarts the founder, which ends the command.
 
-use gms_core::engine::Engine;
+use gms_core::engine::{Engine, Input, Update};
 use gms_core::internal::{BootstrapProgress, Listing, is_personal};
 use gms_core::{Timestamp, View};
 
@@ -50,6 +50,19 @@ impl World {
             let existing = self.processes.iter().filter(|process| process.exists());
             replicas.dns.publish(self.now, existing.map(|process| process.member.endpoint.addr).collect());
         }
+    }
+
+    /// Tells a new replica where the voters of its last view were, as its state directory does.
+    pub(super) fn load_addresses(&mut self, index: usize) {
+        let Some(own) = self.processes[index].replica().map(|it| &it.seat) else { return };
+        // Only a state directory gives two processes the same seat.
+        let mut earlier = self.processes[..index].iter().rev().filter(|it| it.has_seat(own));
+        let Some(view) = earlier.find_map(Process::view) else { return };
+        let seats = view.office().filter_map(|voter| Some((voter.seat.clone()?, voter.endpoint.addr)));
+        let others = seats.filter(|(seat, _)| is_personal(seat) && seat != own).collect();
+        self.with_engine(self.processes[index].host, |engine, now| {
+            engine.handle(now, Input::Update(Update::LastSeedAddresses(others)));
+        });
     }
 
     /// Resolves the replicas' name for a process, if its engine wants that by now.

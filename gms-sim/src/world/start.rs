@@ -214,6 +214,7 @@ impl World {
         self.take_roles(index);
         self.start_unit(host);
         if self.processes[index].replica().is_some() {
+            self.load_addresses(index);
             self.queue.push(self.now, Item::Lookup { process: index, last: Timestamp::ZERO });
         }
     }
