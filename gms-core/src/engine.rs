@@ -209,6 +209,8 @@ pub struct Engine {
     /// The last cluster's timing, or the configured one before the first join.
     timing: Timing,
     has_joined: bool,
+    /// What has happened to the process since its node stopped. The next incarnation reports it.
+    late_events: Vec<Event>,
     /// Whether the tags changed before this incarnation had a view. It joins with the old ones.
     has_unsent_tags: bool,
 }
@@ -290,6 +292,7 @@ impl Engine {
             rejoin_at: None,
             leave_by: None,
             has_joined: false,
+            late_events: Vec::new(),
             has_unsent_tags: false,
         })
     }
@@ -307,6 +310,7 @@ impl Engine {
         }
         let kept = (past, self.node.last_snapshot.clone(), self.node.replica.take());
         let first = Self::with_past(now, self.setup.clone(), kept, id, seed)?;
+        self.outputs.extend(self.late_events.drain(..).map(Output::Event));
         Ok(Self {
             clients: std::mem::take(&mut self.clients),
             store: self.store.clone(),
@@ -339,8 +343,13 @@ impl Engine {
                 self.clients.release_lent(&mut self.node, turns)
             }
             Input::AddressChanged(endpoint) => {
-                let (from, to) = (self.setup.endpoint.addr, endpoint.addr);
-                self.outputs.push_back(Output::Event(Event::AddressChanged { from, to }));
+                let event = Event::AddressChanged { from: self.setup.endpoint.addr, to: endpoint.addr };
+                //= docs/protocol.md#vw-18
+                if self.node.is_stopped() {
+                    self.late_events.push(event);
+                } else {
+                    self.outputs.push_back(Output::Event(event));
+                }
                 self.note_move();
                 self.setup.endpoint = *endpoint;
             }
