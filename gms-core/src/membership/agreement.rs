@@ -83,7 +83,9 @@ impl Agreement {
         out: &mut Outbox,
     ) -> Option<Arc<Change>> {
         let has_verdict = |id: &MemberId| agenda.verdicts.iter().any(|(member, _)| *member == id);
-        let may_propose = succession::may_propose(facts, agenda.roles.waiting_since(), has_verdict);
+        let has_voted = self.acceptor.accepted().is_some();
+        let may_propose =
+            succession::may_propose(facts, agenda.roles.waiting_since(), has_voted, has_verdict);
         let removal_targets =
             if may_propose == MayPropose::No { Vec::new() } else { self.removal_targets(facts, agenda) };
         self.removal_vote_requests.sync(facts, &removal_targets, out);

@@ -38,6 +38,7 @@ pub(crate) enum MayPropose {
 pub(super) fn may_propose(
     facts: &Facts,
     waiting_since: Option<Timestamp>,
+    has_voted: bool,
     has_verdict: impl Fn(&MemberId) -> bool,
 ) -> MayPropose {
     let Some(rank) = facts.view.office_place(&facts.me.id) else { return MayPropose::No };
@@ -53,7 +54,8 @@ pub(super) fn may_propose(
     // coordinator is not removed, but it is slow, because each of its views may need a retry.
     let timeout = facts.timing().reaction_time() / if facts.doubts_coordinator { 2 } else { 1 };
     let steps_in = waiting_since.is_some_and(|since| facts.now >= since + timeout + stagger)
-        && !is_succession_under_way(facts, predecessors());
+        // Owners may lose their leases while a change stays half decided, so that can't wait.
+        && (has_voted || !is_succession_under_way(facts, predecessors()));
     if able <= facts.passed_over || steps_in { MayPropose::AsSuccessor } else { MayPropose::No }
 }
 
@@ -61,11 +63,11 @@ pub(super) fn may_propose(
 ///
 /// A later voter that took over now would start that check again, and so delay the removal. It may
 /// well have seen a role wait first, for example because its wall clock is ahead.
-fn is_succession_under_way(facts: &Facts, voters: impl Iterator<Item = MemberId>) -> bool {
+fn is_succession_under_way(facts: &Facts, mut voters: impl Iterator<Item = MemberId>) -> bool {
     let t = facts.timing().member_timeout;
-    let mut silences = voters.filter_map(|id| Some(facts.contacts.get(&id)?.silence(facts.now)));
+    let Some(first) = voters.next().and_then(|id| facts.contacts.get(&id)) else { return false };
     // The check takes a quarter of `t`, and the checker may have heard one more heartbeat than we.
-    silences.next().is_some_and(|first| (t..t * 3 / 2).contains(&first)) && silences.any(|other| other < t)
+    (t..t * 3 / 2).contains(&first.silence(facts.now)) && voters.any(|id| facts.is_heard_lately(&id))
 }
 
 /// Returns how many live predecessors to skip: one per two member timeouts since `undone_since`.

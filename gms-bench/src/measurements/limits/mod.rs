@@ -54,6 +54,8 @@ pub(crate) struct LimitsArgs {
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..=1000))]
     repeats: u16,
     /// Number of peers. A member needs at least two: one to watch, and one that watches it
+    ///
+    /// A member keeps derived keys for 1792 peers, so more peers also measure key derivation.
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u16).range(2..=5000))]
     peers: u16,
     /// Measure only this path. Default: all
