@@ -144,7 +144,8 @@ def until(what: str, condition: Callable[[], bool]) -> None:
     end = time.monotonic() + DEADLINE_S
     while not condition():
         if time.monotonic() > end:
-            sys.exit(f"waited in vain until {what}")
+            processes = subprocess.check_output(["ps", "-eHo", "state,wchan:20,args"], text=True)
+            sys.exit(f"waited in vain until {what}:\n{processes}")
         time.sleep(0.2)
 
 
