@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use gms_core::Timestamp;
 use gms_core::engine::Memo;
 
 use crate::network::Host;
@@ -19,6 +20,7 @@ struct Disk {
     waiting: Option<Memo>,
     /// Whether the last write failed.
     fails: bool,
+    emptied_at: Option<Timestamp>,
 }
 
 /// The disks of all hosts.
@@ -76,7 +78,12 @@ impl Disks {
         self.by_host.entry(host).and_modify(|disk| (disk.writing, disk.waiting) = (None, None));
     }
 
-    pub(crate) fn empty(&mut self, host: Host) {
-        self.by_host.entry(host).and_modify(|disk| disk.stored = None);
+    pub(crate) fn empty(&mut self, now: Timestamp, host: Host) {
+        self.by_host.entry(host).and_modify(|disk| (disk.stored, disk.emptied_at) = (None, Some(now)));
+    }
+
+    /// Whether a fault has emptied this disk since then, or the operator before `gms bootstrap`.
+    pub(crate) fn was_emptied_since(&self, host: Host, since: Timestamp) -> bool {
+        self.by_host.get(&host).is_some_and(|disk| disk.emptied_at >= Some(since))
     }
 }

@@ -66,7 +66,7 @@ impl World {
                 if self.resident(host).is_none() {
                     self.truth.disks.drop_writes(host);
                 }
-                self.truth.disks.empty(host);
+                self.truth.disks.empty(self.now, host);
             }
             Fault::DurableSchedules { host, on } => self.installation(host).wants_durable = on,
             Fault::LimitWire { host, version } => {

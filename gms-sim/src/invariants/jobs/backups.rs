@@ -31,7 +31,7 @@ impl Backups {
         let is_intact = |host: Host| {
             // A new cluster does not wait for ever for a voter that stays away.
             look.processes.iter().any(|it| it.host == host && it.exists() && look.is_reachable(it))
-                && !look.faults_since(self.at).any(|fault| *fault == Fault::LoseStateDir { host })
+                && !look.truth.disks.was_emptied_since(host, self.at)
         };
         let intact = self.hosts.iter().filter(|host| is_intact(**host)).count();
         let was_turned_off = look.has_had(|it| matches!(it, Fault::DurableSchedules { on: false, .. }));
