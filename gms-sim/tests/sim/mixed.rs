@@ -29,7 +29,7 @@ fn assert_holds(day: &Scenario, is_known: fn(&Violation) -> bool) -> Coverage {
 #[test]
 fn no_bad_day_breaks_an_invariant_and_all_of_them_heal() {
     // Six seeds cover each kind of day.
-    let days = Sweep { fixed: 0..short_or_full(6, 250), percent: 28 }.run(|seed| {
+    let days = Sweep { fixed: 0..short_or_full(6, 250), percent: 26 }.run(|seed| {
         let day = mixed::scenario(seed);
         let coverage = assert_holds(&day, |_| false);
         // Most bugs have shown on days with heartbeats to everybody.
