@@ -51,6 +51,9 @@ const PEERS_MAX: usize = 1792;
 /// Maximum number of senders under one salt. A new salt makes this member a new sender everywhere,
 /// so with less than twice the largest cluster, members could force each other to change for ever.
 const SENDERS_MAX: usize = 4096;
+/// For at least how many later datagrams a message is kept for its resend. A challenge takes one
+/// round trip, and even the largest cluster needs eight rounds of heartbeats for this many.
+const RESEND_WITHIN: u32 = 8192;
 
 /// A map with a fast, seeded hash that is not cryptographic. [`SENDERS_MAX`] bounds the cost of
 /// collisions.
@@ -190,6 +193,9 @@ impl DatagramCrypto {
         if self.sealed == u32::MAX {
             self.change_salt();
         }
+        if self.sealed.is_multiple_of(RESEND_WITHIN) {
+            self.drop_old_messages();
+        }
         self.make_room(to);
         let Some(key) = self.keys.first() else { return };
         self.sealed += 1;
@@ -208,6 +214,13 @@ impl DatagramCrypto {
             sealer.seal_in_place_separate_tag(nonce(self.sealed.into()), Aad::empty(), &mut buffer[body..]);
         buffer.extend_from_slice(tag.expect("datagrams are short").as_ref());
         peer.last = may_repeat.then(|| (self.sealed, message.clone()));
+    }
+
+    /// Frees the last messages to peers that have gone. Each holds the buffer of its whole batch.
+    fn drop_old_messages(&mut self) {
+        let oldest = self.sealed.saturating_sub(RESEND_WITHIN);
+        #[expect(clippy::disallowed_methods, reason = "the order does not matter")]
+        self.peers.values_mut().for_each(|peer| drop(peer.last.take_if(|(count, _)| *count < oldest)));
     }
 
     /// Processes a received datagram, and decrypts it in place if it is sealed.

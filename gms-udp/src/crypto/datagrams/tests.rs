@@ -229,6 +229,18 @@ fn an_evicted_sender_goes_on_without_replays() {
 }
 
 #[test]
+fn an_old_message_is_freed() {
+    let (mut a, message) = (with_keys(&[1]), Bytes::from(vec![7; 8]));
+    a.seal(addr(C), &message, &mut Vec::new());
+    for is_freed in [false, true] {
+        for _ in 0..RESEND_WITHIN {
+            seal(&mut a, B, "x");
+        }
+        assert_eq!(message.is_unique(), is_freed);
+    }
+}
+
+#[test]
 fn the_salt_changes_before_the_numbers_end() {
     let (mut a, mut b) = (with_keys(&[1]), with_keys(&[1]));
     deliver(&mut a, &mut b, "one");
