@@ -192,13 +192,15 @@ impl EarlyWarning {
     fn deadline(&self, facts: &Facts, record: &Record) -> Timestamp {
         let interval = facts.timing().heartbeat_interval;
         // A new peer may first need the view that has us both, and a connection.
-        let heard = record.last_heard().unwrap_or_else(|| record.expected_since() + interval);
-        let mut period = record.period(facts.timing());
-        if reach::is_large(&facts.view) {
-            period *= MISSED_WITHOUT_REQUESTS;
-        }
-        planted!(QuietIsLate => period += interval);
-        heard.max(record.expected_since()).max(self.counts_from) + period + step(facts)
+        let heard = record.last_heard().unwrap_or_else(|| record.last_contact() + interval);
+        let silent_since = heard.max(record.last_contact()).max(self.counts_from);
+        let missed = if reach::is_large(&facts.view) { MISSED_WITHOUT_REQUESTS } else { 1 };
+        let mut due = silent_since.max(record.expected_since()) + record.period(facts.timing()) * missed;
+        // A view that raises the peer's rate restarts the count. The heartbeat that the peer owed
+        // at the lower rate is still due.
+        due = due.min(silent_since + interval * reach::DISTANT_ROUNDS * missed);
+        planted!(QuietIsLate => due = due + interval);
+        due + step(facts)
     }
 
     fn is_on_time(&self, id: &MemberId) -> bool {
