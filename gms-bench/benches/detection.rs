@@ -26,12 +26,13 @@ use gms_sim::{Fault, Scenario, World};
 const SIZES: [usize; 3] = [3, 10, 50];
 /// The pause between a join and the next leave.
 const REST: Duration = Duration::from_millis(100);
+/// The time for a warm-up or a measurement, which one iteration exceeds.
+const SHORT: Duration = Duration::from_millis(1);
 
 /// As few samples as criterion allows, with one iteration in each.
 fn few<'a>(criterion: &'a mut Criterion, name: &str) -> BenchmarkGroup<'a, WallTime> {
     let mut group = criterion.benchmark_group(name);
-    let short = Duration::from_millis(1);
-    group.sample_size(10).sampling_mode(SamplingMode::Flat).warm_up_time(short).measurement_time(short);
+    group.sample_size(10).sampling_mode(SamplingMode::Flat).warm_up_time(SHORT).measurement_time(SHORT);
     group
 }
 
@@ -47,7 +48,11 @@ fn each<S: Default>(
         for carrier in Carrier::ALL {
             let mut state = S::default();
             group.bench_function(BenchmarkId::new(carrier.name(), size), |bencher| {
-                bencher.iter_custom(|count| (0..count).map(|_| sample(&mut state, carrier, size)).sum());
+                bencher.iter_custom(|count| {
+                    // The warm-up ends by the wall clock. Stored samples take no time, so it would use them all.
+                    std::thread::sleep(SHORT);
+                    (0..count).map(|_| sample(&mut state, carrier, size)).sum()
+                });
             });
         }
     }
