@@ -3,7 +3,6 @@
 //! `-h` shows the flags without `hide_short_help`: about ten, all under the heading `Options`.
 
 use std::ffi::OsStr;
-use std::net::SocketAddr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -16,7 +15,7 @@ use gms_core::internal::{Join, parse_join};
 
 use super::job::MemberHealthArgs;
 use super::transport::{QuicArgs, TransportName};
-use super::values::{self, HttpAddr, Place};
+use super::values::{self, BindAddr, HttpAddr, Place};
 
 const SHORT_END: &str = "\
 Example:
@@ -85,7 +84,7 @@ pub(crate) struct RunArgs {
     /// is `[::]:7790`, which serves IPv4 too. In place of the IP address you can name an interface or a subnet,
     /// such as `eth1`, `eth1:7946` or `10.0.0.0/24`.
     #[arg(long, env = "GMS_BIND", value_name = "IP:PORT", value_parser = values::bind)]
-    pub(crate) bind: Option<Place<SocketAddr>>,
+    pub(crate) bind: Option<Place<BindAddr>>,
     /// File with the key of the cluster (`gms keygen` makes one)
     ///
     /// Only members with this key can join, and nobody else can read or change what they send. If the file holds several keys, one on

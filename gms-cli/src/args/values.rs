@@ -209,12 +209,21 @@ fn ip(text: &str) -> Option<IpAddr> {
     text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text).parse().ok()
 }
 
+/// The address in `--bind`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct BindAddr {
+    pub(crate) addr: SocketAddr,
+    /// Whether the user wrote the port. If not, a replica takes the one in `--join`.
+    pub(crate) has_port: bool,
+}
+
 /// Parses `IP`, `IP:PORT`, an interface or a subnet.
-pub(crate) fn bind(text: &str) -> Result<Place<SocketAddr>, String> {
+pub(crate) fn bind(text: &str) -> Result<Place<BindAddr>, String> {
     if let Some(ip) = ip(text) {
-        return Ok(Place::At(SocketAddr::new(ip, DEFAULT_PORT)));
+        return Ok(Place::At(BindAddr { addr: SocketAddr::new(ip, DEFAULT_PORT), has_port: false }));
     }
-    text.parse().map(Place::At).or_else(|_| text.parse().map(Place::On)).map_err(|_| {
+    let address = text.parse().map(|addr| Place::At(BindAddr { addr, has_port: true }));
+    address.or_else(|_| text.parse().map(Place::On)).map_err(|_| {
         String::from("not an address: write IP:PORT, an interface or a subnet, such as 0.0.0.0:7790, eth1 or 10.0.0.0/24; a port is at most 65535, and port 0 picks one")
     })
 }

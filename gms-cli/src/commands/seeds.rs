@@ -44,7 +44,8 @@ pub(crate) fn command(args: &SeedsArgs) -> Result<Code, Failure> {
     let is_listed = |seeds: &Seeds| names(seeds).contains(&change.seed);
     let seeds = until(&member, change.at.timeout, |seeds| is_listed(seeds) == adds)?;
     output::line(&show(&seeds, false, seeds_table))?;
-    output::line(&show(&seeds, false, |seeds, _| what_next(seeds, false)))?;
+    let has_replicas = has_unconverted_replicas(&member);
+    output::line(&show(&seeds, false, |seeds, _| what_next(seeds, has_replicas)))?;
     Ok(Code::Success)
 }
 

@@ -131,6 +131,20 @@ fn a_file_sets_up_an_unattended_replica() {
     says(dir.command("config show").env("GMS_VOTERS", "5"), 0, "GMS_VOTERS");
 }
 
+#[test]
+fn a_bind_without_a_port_takes_that_of_the_join() {
+    let (dir, joined, other) = (TempDir::new().unwrap(), free_addr(), free_addr());
+    let subnet = other.replace(':', "/32:");
+    for (bind, addr) in
+        [("127.0.0.1", &joined), ("127.0.0.1/32", &joined), (&other, &other), (&subnet, &other)]
+    {
+        let line = format!("run --json --http 127.0.0.1:0 --insecure --join any:{joined} --bind {bind}");
+        let mut member = Member::spawn("a", dir.command(&line));
+        assert_eq!(member.addr, *addr, "--bind {bind}");
+        member.end_by(Signal::TERM);
+    }
+}
+
 //= docs/protocol.md#rp-13
 #[test]
 fn seeds_become_automatic_and_fixed_again() {
@@ -162,6 +176,22 @@ fn repeating_the_way_back_still_needs_restarts() {
     for _ in 0..2 {
         eventually(&mut ask(&all[0], &back), 0, "Now restart the members");
     }
+}
+
+#[test]
+fn the_only_voter_becomes_a_seed_beside_a_second_replica() {
+    let hosts = Hosts::new(2);
+    let first = replica(&hosts, 0, "--state-dir 0");
+    stdout(&mut ask(&first, "bootstrap"));
+    let said =
+        eventually(&mut ask(&first, &format!("seeds set {}", first.addr)), 1, "a second running replica");
+    assert!(!said.contains(".invalid"), "{said}");
+    let second = replica(&hosts, 1, "--state-dir 1");
+    wait_voters(&first, &["m0", "m1"]);
+    for change in [format!("set {}", hosts.addrs.join(",")), format!("remove {}", second.addr)] {
+        eventually(&mut ask(&first, &format!("seeds {change}")), 0, "Now restart the members");
+    }
+    wait_voters(&first, &["m0"]);
 }
 
 #[test]

@@ -97,9 +97,7 @@ pub enum SeedChangeRefusal {
     )]
     Absent(Vec<SeedName>),
     /// One member would hold both of these seats.
-    #[error(
-        "{0} and {1} are the same member: keep one of the two names; to rename the only seed, add another seed too"
-    )]
+    #[error("{}", same_member(.0, .1))]
     SameMember(SeedName, SeedName),
     /// These members were started with fixed seeds, so the voters can't replace themselves yet.
     #[error("not started with `--join any:HOST`: {}; restart them with it, one at a time", .0.join(", "))]
@@ -112,6 +110,21 @@ pub enum SeedChangeRefusal {
         "this cluster chooses its own voters: see --voters, or go back to fixed seeds with `gms seeds set A,B,C`"
     )]
     Automatic,
+}
+
+fn same_member(first: &SeedName, second: &SeedName) -> String {
+    // A replica's seat has a random name, which the operator has never seen.
+    if first.is_personal() {
+        format!(
+            "{second} is the only voter, and another must vote while it becomes a seed: list a second \
+             running replica too, which you can remove afterwards"
+        )
+    } else {
+        format!(
+            "{first} and {second} are the same member: keep one of the two names; to rename the only seed, \
+             add another seed too"
+        )
+    }
 }
 
 /// Why a request to continue without lost seeds was rejected.

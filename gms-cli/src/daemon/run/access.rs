@@ -53,8 +53,9 @@ pub(crate) fn validate(args: &RunArgs) -> Result<(), Failure> {
         Failure::usage(format!("anyone who reaches --bind {bind} could join: {remedy}"))
     };
     match &args.bind {
-        Some(Place::At(addr)) if addr.ip().to_canonical().is_loopback() => Ok(()),
-        Some(Place::At(addr)) => Err(exposed(addr)),
+        Some(Place::At(bind)) if bind.addr.ip().to_canonical().is_loopback() => Ok(()),
+        Some(Place::At(bind)) if args.is_replica() && !bind.has_port => Err(exposed(&bind.addr.ip())),
+        Some(Place::At(bind)) => Err(exposed(&bind.addr)),
         // Even `lo` may have an address that other hosts reach.
         Some(Place::On(network)) => Err(exposed(network)),
         None => match args.join_hosts().iter().find(|seed| !is_here(seed)) {

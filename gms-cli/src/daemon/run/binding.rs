@@ -21,11 +21,15 @@ const ANYWHERE: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 /// Where the member listens.
 pub(super) async fn choose(args: &RunArgs) -> Result<SocketAddr, Failure> {
     let advertised = advertised(args).await?;
-    Ok(network::supported(match &args.bind {
-        Some(Place::At(addr)) => *addr,
-        Some(Place::On(network)) => address_on("--bind", network, &look_up_seeds(args).await.concat())?,
-        None => SocketAddr::new(default_ip(args, advertised).await, default_port(args)),
-    }))
+    let (ip, port) = match &args.bind {
+        Some(Place::At(bind)) if bind.has_port => return Ok(network::supported(bind.addr)),
+        Some(Place::At(bind)) => (bind.addr.ip(), None),
+        Some(Place::On(network)) => {
+            (address_on("--bind", network, &look_up_seeds(args).await.concat())?.ip(), network.port())
+        }
+        None => (default_ip(args, advertised).await, None),
+    };
+    Ok(network::supported(SocketAddr::new(ip, port.unwrap_or_else(|| default_port(args)))))
 }
 
 /// The address that `--advertise` stands for on this host.
