@@ -41,22 +41,19 @@ install_promtool() {
     fi
 }
 
-# install_serf: puts it into PATH. Installing its package would start an agent, so that is only unpacked.
-install_serf() {
-    local unpacked
-    unpacked=$cache/serf-$(. /etc/os-release && echo "$ID-${VERSION_ID:-}")
-    PATH=$PATH:$unpacked/usr/bin
-    if ! command -v serf >/dev/null && is_root && command -v apt-get >/dev/null; then
-        step 5m "install serf" sh -ec 'mkdir -p "$0" && cd "$0"
-            apt-get download serf || { apt-get update && apt-get download serf; }
-            dpkg -x ./*.deb . && rm ./*.deb' "$unpacked"
-    fi
+# unpack PACKAGE PROGRAM: sets $unpacked to a folder with Debian's package. Installing it would start a service.
+unpack() {
+    unpacked=$cache/$1-$(. /etc/os-release && echo "$ID-${VERSION_ID:-}")
+    [ -x "$unpacked/$2" ] || step 5m "install $1, unpacked" sh -ec 'mkdir -p "$0" && cd "$0"
+        apt-get download "$1" || { apt-get update && apt-get download "$1"; }
+        dpkg -x ./*.deb . && rm ./*.deb' "$unpacked" "$1"
 }
 
-# unpack_cron: sets $cron to a folder with Debian's package. Installing it would start a service.
-unpack_cron() {
-    cron=$cache/cron-$(. /etc/os-release && echo "$ID-${VERSION_ID:-}")
-    [ -x "$cron/usr/sbin/cron" ] || step 5m "install cron, unpacked" sh -ec 'mkdir -p "$0" && cd "$0"
-        apt-get download cron || { apt-get update && apt-get download cron; }
-        dpkg -x ./*.deb . && rm ./*.deb' "$cron"
+# install_serf: puts it into PATH.
+install_serf() {
+    local unpacked
+    if ! command -v serf >/dev/null && is_root && command -v apt-get >/dev/null; then
+        unpack serf usr/bin/serf
+        PATH=$PATH:$unpacked/usr/bin
+    fi
 }

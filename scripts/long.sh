@@ -64,8 +64,8 @@ programs() {
     is_root || { not_here "programs: followers, cron and containers" "needs root" && return; }
     install_promtool
     python_step 10m "programs: HAProxy, Prometheus and the README" deploy/tests/followers.py "$gms"
-    unpack_cron
-    python_step 10m "programs: beside Debian's cron" deploy/tests/cron_compare.py "$gms" "$cron"
+    unpack cron usr/sbin/cron
+    python_step 10m "programs: beside Debian's cron" deploy/tests/cron_compare.py "$gms" "$unpacked"
     has_docker || { not_here "programs: containers" "needs a Docker engine" && return; }
     # This also makes the image for the next step.
     python_step 10m "programs: containers, image" \
