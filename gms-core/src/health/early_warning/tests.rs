@@ -161,6 +161,20 @@ fn a_distant_peer_that_becomes_close_keeps_the_earlier_deadline() {
 }
 
 #[test]
+fn an_unheard_peer_gets_one_more_interval() {
+    for (view_at, warning) in [(100, "500 m1 is quiet"), (500, "800 m1 is quiet"), (810, "900 m1 is quiet")] {
+        let mut m0 = Observer::new(view_of(3));
+        m0.facts = Facts::of(view_of(3), 0);
+        m0.facts.contacts.at_mut(1).set_distant(true, at(0));
+        assert_eq!(m0.run(view_at, &[2]), "");
+        m0.facts.contacts.at_mut(1).set_distant(false, at(view_at));
+        m0.warning.handle_view_installed(&m0.facts, &mut m0.out);
+        let log = m0.run(1_200, &[2]);
+        assert!(log.ends_with(warning), "after a view at {view_at} ms: {log}");
+    }
+}
+
+#[test]
 fn a_large_view_waits_instead_of_asking() {
     let mut m0 = Observer::new(large_view(129, 3, 3));
     assert_eq!(m0.run(1_000, &Vec::from_iter(2..129)), "700 m1 is quiet");
