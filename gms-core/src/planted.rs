@@ -235,6 +235,10 @@ faults! {
     ListKeepsItsStamp,
     /// rp-6: the list changes again before most voters have stored it.
     ChangesBeforeSync,
+    /// st-12: one view both adds a spare's seat and removes that of a draining voter.
+    SeatsAreSwapped,
+    /// vw-2: a voter accepts a change of a view that it has not installed.
+    VotesAhead,
     /// rp-8: a voter leaves without waiting for its seat to pass on.
     NoHandover,
     /// rp-9: a founder's call has the founder's own seat.

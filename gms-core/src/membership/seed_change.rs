@@ -36,6 +36,10 @@ pub(crate) fn next_list(
     let members = || view.records();
     if view.seeds().has_personal_seat() {
         check_majority(facts, &next)?;
+        // `planted!` lets a test inject a bug here.
+        planted!(SeatsAreSwapped => if let Some(seat) = view.office().find(|m| m.drains).and_then(|m| m.seat.clone()) {
+            return Ok(next.changed(&SeedChange::Remove(seat)).unwrap_or(next));
+        });
         return check_voters_stored(view).map(|()| next);
     }
     let others: Vec<String> = members().filter(|m| !fits_list(&next, m)).map(|m| m.name.clone()).collect();
@@ -90,7 +94,6 @@ fn check_voters_stored(view: &View) -> Result<(), SeedChangeRefusal> {
 
 /// Whether a replica says that it has stored the list of `view`.
 pub(super) fn has_stored_list(view: &View, replica: &Member) -> bool {
-    // `planted!` lets a test inject a bug here.
     planted!(ChangesBeforeSync => return true);
     replica.replica().is_some_and(|it| it.stored == view.seeds().stamp())
 }

@@ -191,6 +191,10 @@ impl InView {
                 self.agreement.proposer.handle_promise(from, ballot, accepted);
             }
             FrameBody::Prepare { ballot, change } => {
+                // `planted!` lets a test inject a bug here.
+                planted!(VotesAhead => if change.base > installed {
+                    return send_vote(from, reply, Some(FrameBody::Accepted { ballot, base: change.base }), out);
+                });
                 if !self.check_base(from, change.base, change.base_digest, out) {
                     return;
                 }

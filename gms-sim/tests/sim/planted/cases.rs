@@ -226,6 +226,8 @@ pub(crate) static CASES: &[Case] = &[
     case(&[StoredListSkipsRollCall], replicas!("old-directories-return"), 4, ONE_ACTS),
     case(&[NewcomersFence], replicas!("new-voters-never-heard-it"), 4, ISOLATED),
     case(&[NewerEchoesCount], replicas!("former-voters-still-echo"), 12, ISOLATED),
+    case(&[SeatsAreSwapped], replicas!("old-voters-miss-the-result"), 4, ISOLATED),
+    case(&[VotesAhead], replicas!("a-voter-lags-behind"), 4, ONE_VIEW),
 ];
 
 /// A fault that the simulated clusters survive, because another rule covers for the broken one.
