@@ -10,7 +10,7 @@ use gms_core::event::{State, Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
 use gms_core::member::MemberId;
 use gms_core::roles::{AnyOrder, MoveRefusal, Progress};
-use gms_core::seeds::{RecoveryRefusal, SeedChange, SeedList, SeedName, SeedProgress};
+use gms_core::seeds::{RecoveryRefusal, SeedChange, SeedChangeRefusal, SeedList, SeedName, SeedProgress};
 use gms_core::wire::WireVersion;
 use gms_core::{
     AskError, ClaimError, ClientClaim, CommandError, ForgetError, MoveError, OrderError, SeedsError, Stats,
@@ -95,7 +95,7 @@ impl Control for Fake {
 
     async fn step_seeds(&self, seeds: &SeedList, confirmed: &[SeedName]) -> Result<SeedProgress, SeedsError> {
         self.note(format!("towards {seeds} {confirmed:?}"));
-        Ok(SeedProgress::Done)
+        Ok(SeedProgress::Waiting(SeedChangeRefusal::Absent(seeds.names().to_vec())))
     }
 
     async fn recover(&self, lost: Vec<SeedName>) -> Result<(), SeedsError> {

@@ -208,6 +208,16 @@ fn a_page_that_has_its_name_point_here_learns_nothing() {
 }
 
 #[test]
+fn auto_at_a_fixed_seed_explains_the_conversion() {
+    let running = serve(State::Member, Writes::Anyone);
+    let step =
+        |seed: &str| running.ask("POST /v1/seeds/step", JSON, &json!({ "seeds": [seed] }).to_string()).1;
+    let (auto, host) = (step("auto"), step("b"));
+    assert!(auto.contains("--join any:HOST") && !auto.contains("start one there"), "{auto}");
+    assert!(host.contains("start one there") && !host.contains("any:"), "{host}");
+}
+
+#[test]
 fn seeds_are_read_changed_and_given_up() {
     let running = serve(State::Member, Writes::Anyone);
     assert!(running.ask("GET /v1/seeds", "", "").1.contains(r#""name":"127.0.0.1:7790""#));

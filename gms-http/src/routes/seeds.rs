@@ -10,8 +10,8 @@ use gms_core::{CommandError, SeedsError};
 use super::call::Call;
 use crate::problem::Problem;
 
-const AUTO_IS_A_HOST: &str = ". This member takes `auto` for a host: for voters that replace themselves, first \
-                              restart all members with --join any:HOST";
+const AUTO_IS_A_HOST: &str = "for voters that replace themselves, first restart all members with --state-dir \
+                              and --join any:HOST. Until then, `auto` is the name of a host";
 
 pub(super) async fn list(call: Call) -> Result<Seeds, Problem> {
     Ok(convert::seeds(&call.app.status().await?))
@@ -34,7 +34,7 @@ pub(super) async fn step(call: Call<SeedsStepRequest>) -> Result<SeedsStep, Prob
     let body = call.body(SHAPE)?;
     let (says_auto, is_replica) = (body.seeds == ["auto"], call.app.control.replica_report().is_some());
     // A cluster with fixed seeds may have a host of that name.
-    let hint = if says_auto && !is_replica { AUTO_IS_A_HOST } else { "" };
+    let auto_is_a_host = says_auto && !is_replica;
     let seeds = if says_auto && is_replica {
         automatic_seeds()
     } else {
@@ -45,8 +45,14 @@ pub(super) async fn step(call: Call<SeedsStepRequest>) -> Result<SeedsStep, Prob
     }
     let step = call.app.control.step_seeds(&seeds, &names(&body.confirm)?).await;
     match step {
-        Ok(SeedProgress::Waiting(why)) => Ok(convert::seeds_step(false, format!("{why}{hint}"))),
-        Err(SeedsError::Change(why)) if !hint.is_empty() => Err(Problem::conflict(format!("{why}{hint}"))),
+        // The usual advice would be to start a member at that host.
+        Ok(SeedProgress::Waiting(SeedChangeRefusal::Absent(_))) if auto_is_a_host => {
+            Ok(convert::seeds_step(false, format!("{AUTO_IS_A_HOST}, and no member has its address")))
+        }
+        Ok(SeedProgress::Waiting(why)) => Ok(convert::seeds_step(false, why.to_string())),
+        Err(SeedsError::Change(why)) if auto_is_a_host => {
+            Err(Problem::conflict(format!("{AUTO_IS_A_HOST}: {why}")))
+        }
         Ok(progress) => Ok(convert::seeds_step(progress == SeedProgress::Done, progress.to_string())),
         // The usual advice includes `gms seeds add`, which replicas refuse.
         Err(SeedsError::Change(SeedChangeRefusal::NoStateDir(members))) if is_replica => {
