@@ -2,5 +2,5 @@
 
 #[cfg(feature = "client")]
 pub use crate::client::changes::ChangeSignal;
-pub use crate::health::replicas::{BOOTSTRAP, is_personal_seat};
+pub use crate::health::replicas::{bootstrap_advice, is_personal_seat};
 pub use crate::members::{FORMING, current_list, without_measurements};

@@ -7,6 +7,7 @@ pub use crate::engine::seat_guard::wait_for_seed_name;
 pub use crate::engine::shutdown::Shutdown;
 pub use crate::event::status::Delays;
 pub use crate::membership::replicas::discovery::Listing;
+pub use crate::membership::replicas::founding::has_voters;
 pub use crate::membership::replicas::report::{BootstrapError, BootstrapProgress, ReplicaReport, Wait};
 pub use crate::membership::replicas::voters::choice::Electorate;
 pub use crate::membership::replicas::{ReplicaSetup, VOTERS_DEFAULT, VOTERS_MAX};

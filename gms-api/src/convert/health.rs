@@ -1,10 +1,10 @@
 //! The verdict on a cluster, and what the loss of a host would stop.
 
 use gms_core::event::{self, Status};
-use gms_core::internal::{ReplicaReport, Wait};
+use gms_core::internal::ReplicaReport;
 use gms_core::roles::{Failover, Majority};
 
-use super::jobs::owners_by;
+use super::jobs::{owners_by, some};
 use super::status::{seeds, view};
 use super::survey::{Findings, Report, Survey};
 use super::{replicas, variant_name};
@@ -47,7 +47,7 @@ pub struct LocalState {
     pub keys: Vec<String>,
     /// Its worst delays of the last day.
     pub delays: Option<gms_core::internal::Delays>,
-    waits_for: Option<Wait>,
+    replica: ReplicaReport,
     now_ms: u64,
 }
 
@@ -63,7 +63,7 @@ impl LocalState {
             lost: Vec::new(),
             keys: Vec::new(),
             delays: None,
-            waits_for: None,
+            replica: ReplicaReport::default(),
             now_ms,
         }
     }
@@ -75,7 +75,7 @@ impl LocalState {
             .warnings
             .get_or_insert_default()
             .splice(..0, replicas::local_problems(&self.status, &report));
-        self.waits_for = report.waits_for;
+        self.replica = report;
     }
 
     /// The reply to another member's survey.
@@ -98,8 +98,10 @@ impl LocalState {
         let timeout_advice = TimeoutAdvice::of(&found.delays).filter(|_| !self.status.is_stale());
         view.notes.extend(timeout_advice.as_ref().and_then(|it| it.note(self.status.timing.member_timeout)));
         let mut health = Health::of(&view, &seeds(&self.status), &roles, &self.history, self.now_ms);
-        if let (Grade::NoMajority, Some(wait), Some(_)) = (&health.health, &self.waits_for, &view.voters) {
-            explain_wait(&view.me, wait, &mut health.problems);
+        let ReplicaReport { waits_for, silent, .. } = &self.replica;
+        if let (Grade::NoMajority, Some(wait), Some(_)) = (&health.health, waits_for, &view.voters) {
+            let silent = some(silent.iter().map(ToString::to_string));
+            explain_wait(&self.status.me, wait, &silent, &mut health.problems);
         }
         // Two owners are worse than none.
         health.problems.sort_by_key(|it| it.kind != "second_cluster");

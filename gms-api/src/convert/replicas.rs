@@ -113,12 +113,15 @@ pub(super) fn note(view: &View, voters: &Voters) -> Option<Warning> {
 pub(super) fn unconverted(view: &View) -> Option<Warning> {
     let replicas = view.records().filter(|it| ReplicaSetup::voters_of(it).is_some());
     let names = some(replicas.map(|it| it.name.clone()));
-    let (kind, next) = (
-        "fixed_seeds",
-        "run gms seeds set auto once all members have it, or restart these with the fixed seeds in --join",
-    );
+    let kind = "fixed_seeds";
     (!names.is_empty()).then(|| {
         let what = format!("The seeds are fixed and never replaced, despite --join any: on {names}.");
+        // The view looks the same in both directions of a conversion, so each step names its goal.
+        let seeds = Vec::from_iter(view.seeds().names().iter().map(ToString::to_string)).join(",");
+        let next = format!(
+            "to keep fixed seeds, restart these with --join {seeds}; to have voters replaced, run gms seeds set \
+             auto once all members have --join any:"
+        );
         Warning::new(kind, what, next)
     })
 }

@@ -6,21 +6,28 @@
 //! The hard case is a lost majority. `gms bootstrap` cures that, but starts a second cluster if the
 //! voters are merely cut off. So the advice never names the command without its condition.
 
-use gms_core::internal::{self, Wait};
+use gms_core::internal::{self, ReplicaSetup, Wait};
+use gms_core::member::Member;
 use gms_core::seeds::SeedName;
 
 use super::{NAMED_MAX, cluster};
 use crate::{History, MemberStatus, Seeds, State, View, Voters, Warning};
 
-/// How to start a cluster, and when not to.
-pub const BOOTSTRAP: &str = "run gms bootstrap once, but only if all replicas that don't answer are permanently \
-                             off: if they are merely cut off, jobs run twice";
 /// How to finish a conversion, in either direction.
 const CONVERT: &str = "finish with gms seeds set auto, or with gms seeds set and all fixed seeds";
 
 /// Whether a seed's name stands for a replica's vote. People never need to see such a name.
 pub fn is_personal_seat(name: &str) -> bool {
     SeedName::parse(name).is_ok_and(|name| internal::is_personal(&name))
+}
+
+/// Says how to start a cluster, and when not to. A replica that never votes refuses the command.
+pub fn bootstrap_advice(may_vote: bool) -> String {
+    let place = if may_vote { "" } else { " at a replica without --voters 0" };
+    format!(
+        "run gms bootstrap once{place}, but only if all replicas that don't answer are permanently off: if they \
+         are merely cut off, jobs run twice"
+    )
 }
 
 /// Replaces the words for fixed seeds in the problem of a member that can't act.
@@ -43,15 +50,17 @@ pub(super) fn reword_standing(view: &View, seeds: &Seeds, problems: &mut [Warnin
     };
 }
 
-/// Adds what a replica waits for. The first of the `problems` says that it can't act.
-pub(crate) fn explain_wait(me: &str, wait: &Wait, problems: &mut Vec<Warning>) {
+/// Adds what a replica waits for. `silent` names the addresses without an answer, and the first of
+/// the `problems` says that the replica can't act.
+pub(crate) fn explain_wait(me: &Member, wait: &Wait, silent: &str, problems: &mut Vec<Warning>) {
+    let (me, bootstrap) = (&me.name, bootstrap_advice(ReplicaSetup::voters_of(me) != Some(0)));
     let (needs_bootstrap, next) = match wait {
-        Wait::Operator { seats: 0, .. } => (true, BOOTSTRAP.into()),
-        Wait::Operator { .. } => (true, format!("bring the voters back; or {BOOTSTRAP}")),
+        Wait::Operator { seats: 0, .. } => (true, bootstrap),
+        Wait::Operator { .. } => (true, format!("bring the voters back; or {bootstrap}")),
         Wait::Silent(_) => {
-            (true, format!("start a replica there, or take it out of DNS and --join; or {BOOTSTRAP}"))
+            (true, format!("start a replica there, or take it out of DNS and --join; or {bootstrap}"))
         }
-        Wait::TooFew { .. } => (true, format!("start more replicas; or {BOOTSTRAP}")),
+        Wait::TooFew { .. } => (true, format!("start more replicas; or {bootstrap}")),
         Wait::Unlisted => (true, "add this replica to DNS, or correct --join or --advertise".into()),
         Wait::Unresolved => (false, "correct --join, or repair DNS".into()),
         Wait::Mismatch(_) => {
@@ -64,7 +73,11 @@ pub(crate) fn explain_wait(me: &str, wait: &Wait, problems: &mut Vec<Warning>) {
     };
     if needs_bootstrap {
         problems.retain(|it| it.kind != "not_joined");
-        let what = format!("{me} waits for a cluster to start: {wait}.");
+        let mut what = format!("{me} waits for a cluster to start: {wait}.");
+        // A bootstrap vouches that these replicas are off, so the operator must see them first.
+        if !silent.is_empty() && matches!(wait, Wait::Operator { .. } | Wait::TooFew { .. }) {
+            what += &format!(" No replica answers at {silent}.");
+        }
         // A member that had a majority should first try to get it back.
         let place = usize::from(problems.first().is_some_and(|it| it.kind == "no_majority"));
         problems.insert(place, Warning::new("needs_bootstrap", what, next));

@@ -152,10 +152,12 @@ pub(crate) fn outage_text(outage: &Outage, paint: Paint) -> String {
             "clocks" => "have right clocks",
             _ => "are in contact with each other",
         };
-        let next = if outage.voters.is_some() {
-            "repair what gms status names; or stop that replica with SIGTERM, so that it hands over its vote"
-        } else {
-            "repair what gms status names, or add seeds on other hosts"
+        let next = match &outage.voters {
+            Some(voters) if voters.members.len() + voters.spares == 1 => "start more replicas that may vote",
+            Some(_) => {
+                "repair what gms status names; or stop that replica with SIGTERM, so that it hands over its vote"
+            }
+            None => "repair what gms status names, or add seeds on other hosts",
         };
         out.push_str(&advice(&format!("Too few of the other {voters} {lack}."), next, paint));
     } else if !outage.stops.is_empty() {

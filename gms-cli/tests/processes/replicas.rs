@@ -176,6 +176,8 @@ fn repeating_the_way_back_still_needs_restarts() {
     for _ in 0..2 {
         eventually(&mut ask(&all[0], &back), 0, "Now restart the members");
     }
+    let said = eventually(&mut ask(&all[0], "status"), 0, "to keep fixed seeds, restart these with --join");
+    assert!(hosts.addrs.iter().all(|addr| said.contains(addr)), "{said}");
 }
 
 #[test]
@@ -208,6 +210,39 @@ fn a_survivor_says_what_it_waits_for() {
         assert_has(&said, &["gms bootstrap", "permanently off"]);
         assert!(["being checked", "may fail"].iter().all(|it| !said.contains(it)), "{said}");
     }
+}
+
+#[test]
+fn status_names_the_silent_replicas() {
+    let hosts = Hosts::new(3);
+    let join = format!("--join any:{}", hosts.addrs[..2].join(","));
+    let member = start(&hosts, 0, &join);
+    let silent = |n: usize| format!("No replica answers at {}.", hosts.addrs[n]);
+    eventually(&mut ask(&member, "status"), 2, &silent(1));
+    let second = start(&hosts, 1, &join);
+    let mut unlisted = start(&hosts, 2, &join);
+    stdout(&mut ask(&member, "bootstrap"));
+    wait_voters(&member, &["m0", "m1", "m2"]);
+    // Frozen first, so that it can't help to remove the other.
+    second.signal(Signal::STOP);
+    unlisted.end_by(Signal::KILL);
+    until(
+        "both lost voters are named",
+        || member.get("/v1/status")["problems"].to_string(),
+        |said| hosts.addrs[1..].iter().all(|addr| said.contains(addr)),
+    );
+}
+
+#[test]
+fn a_non_voter_advises_a_bootstrap_elsewhere() {
+    let hosts = Hosts::new(2);
+    let member = replica(&hosts, 0, "--voters 0");
+    member.wait_log("at a replica that may vote");
+    let elsewhere = "run gms bootstrap once at a replica without --voters 0";
+    eventually(&mut ask(&member, "status"), 2, elsewhere);
+    let (bind, join) = (&hosts.addrs[1], &hosts.addrs[0]);
+    let doctor = format!("doctor --name m1 --http off --voters 0 --bind {bind} --join any:{join}");
+    eventually(&mut gms(&words(&doctor)), 0, elsewhere);
 }
 
 #[test]

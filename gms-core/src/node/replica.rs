@@ -382,7 +382,8 @@ impl Node {
             }
             _ => {
                 let waits_for = self.seeds().has_personal_seat().then(|| replica.founding.waits_for.clone());
-                return Some(ReplicaReport { waits_for, ..ReplicaReport::default() });
+                let silent = replica.discovery.silent();
+                return Some(ReplicaReport { waits_for, silent, ..ReplicaReport::default() });
             }
         };
         let is_overdue = |(since, lag): (Timestamp, Duration)| {
@@ -390,6 +391,7 @@ impl Node {
         };
         Some(ReplicaReport {
             waits_for: None,
+            silent: Vec::new(),
             is_unlisted: replica.unlisted_since.zip(replica.setup.trust_dns).is_some_and(is_overdue),
             second_cluster: replica.other_cluster(member),
         })

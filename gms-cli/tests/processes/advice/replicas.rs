@@ -55,6 +55,7 @@ fn only_unreplaced_voters_raise_an_alarm() {
     follow(&at, "needs_bootstrap", "jobs run twice", || {
         let said = expect(&at, "status", 2, "reaches 1 of 3 voters");
         assert!(["recover", "seed", ".invalid"].iter().all(|word| !said.contains(word)), "{said}");
+        eventually(&mut doctor(&join), 0, "bring back the voters");
         expect(&at, "bootstrap", 0, "");
     });
 }
@@ -137,4 +138,5 @@ fn a_lone_replica_needs_no_standby() {
     expect(at, "status", 1, "lost its last standby");
     drop(second);
     expect(at, "status", 0, "members      1");
+    expect(at, "status --without r0", 2, "start more replicas");
 }

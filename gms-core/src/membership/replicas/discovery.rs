@@ -285,6 +285,11 @@ impl Discovery {
         self.responses().filter(|(addr, response)| response.info.is_working() && self.peers[addr].misses <= 2)
     }
 
+    /// Returns the addresses that have left our requests unanswered for a member timeout.
+    pub(crate) fn silent(&self) -> Vec<SocketAddr> {
+        self.peers.iter().filter(|(_, peer)| peer.is_silent).map(|(addr, _)| *addr).collect()
+    }
+
     /// Returns the listed addresses of processes that can't be in one cluster with this one.
     pub(super) fn mismatches(&self) -> Vec<SocketAddr> {
         let differs = |peer: &Peer| match &peer.response {

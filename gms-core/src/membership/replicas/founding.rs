@@ -165,8 +165,7 @@ impl Founding {
 
     pub(crate) fn handle_founded(&mut self, discovery: &Discovery) {
         if let Some(order) = &mut self.order {
-            let silent = discovery.peers.iter().filter(|(_, peer)| peer.is_silent);
-            order.founded_without = Some(silent.map(|(addr, _)| *addr).collect());
+            order.founded_without = Some(discovery.silent());
         }
     }
 
@@ -251,7 +250,7 @@ impl Founding {
 }
 
 /// Whether a cluster had this list, as opposed to a call or the list of a new process.
-fn has_voters(list: &SeedList) -> bool {
+pub fn has_voters(list: &SeedList) -> bool {
     list.is_decided() && !list.is_recovered()
 }
 

@@ -15,6 +15,8 @@ const NAMED_MAX: usize = 8;
 pub struct ReplicaReport {
     /// What it waits for, unless it is in contact with a majority of the voters.
     pub waits_for: Option<Wait>,
+    /// While it waits: the addresses in DNS or in its last view at which no replica answers.
+    pub silent: Vec<SocketAddr>,
     /// Whether it trusts DNS, and DNS has left it out for longer than it may lag.
     pub is_unlisted: bool,
     /// A listed replica that works in another cluster of this name. Only the coordinator looks.

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use crate::event::{Event, JoinRefusal, SeedAnswer, Warning};
 use crate::io::{Input, Update};
+use crate::membership::replicas::ReplicaSetup;
 use crate::membership::replicas::report::{ReplicaReport, Wait};
 use crate::runtime::advertise;
 use crate::runtime::interfaces::host_addresses;
@@ -57,7 +58,7 @@ impl Replica {
         self.report = report;
     }
 
-    fn log_wait(&mut self, now: Timestamp) {
+    fn log_wait(&mut self, now: Timestamp, may_vote: bool) {
         let Some(wait) = &self.report.waits_for else { return };
         if *wait == Wait::Looking
             || is_same(Some(wait), self.logged.as_ref())
@@ -65,7 +66,13 @@ impl Replica {
         {
             return;
         }
-        match advice(wait) {
+        let advice = match wait {
+            Wait::Operator { .. } | Wait::Silent(_) | Wait::TooFew { .. } if !may_vote => Some(
+                "with --voters 0 it can't start a cluster, so see `gms status` at a replica that may vote",
+            ),
+            _ => advice(wait),
+        };
+        match advice {
             Some(advice) => tracing::warn!(target: "gms::replica", "{wait}: {advice}"),
             None => tracing::info!(target: "gms::replica", "{wait}"),
         }
@@ -142,7 +149,7 @@ impl Driver {
             replica.follow(self.last_now, report);
         }
         if !self.engine.is_leaving() {
-            replica.log_wait(self.last_now);
+            replica.log_wait(self.last_now, ReplicaSetup::voters_of(&self.me) != Some(0));
         }
     }
 

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use gms_api::internal::BOOTSTRAP;
+use gms_api::internal::bootstrap_advice;
 use gms_core::internal::{self, Join, ReplicaSetup};
 use gms_core::protocol::message::ClusterInfo;
 use gms_core::view::View;
@@ -65,7 +65,7 @@ pub(super) fn judge(
     });
     let mut findings: Vec<_> = each.collect();
     // A known fault may hide a working cluster, and then a bootstrap is bad advice.
-    let verdict = clusters(trusts_dns, heard, running);
+    let verdict = clusters(args, heard, running);
     let has_answers = heard.iter().any(|it| it.info.is_some());
     if has_answers && verdict.grade == Grade::Problem || findings.iter().all(|it| it.grade != Grade::Problem)
     {
@@ -92,7 +92,7 @@ pub(super) fn judge(
 }
 
 /// Says whether exactly one cluster works, and if none does, how it starts.
-fn clusters(trusts_dns: bool, heard: &[Heard], running: Option<&ClusterInfo>) -> Finding {
+fn clusters(args: &RunArgs, heard: &[Heard], running: Option<&ClusterInfo>) -> Finding {
     let infos = || heard.iter().flat_map(|it| &it.info).chain(running);
     let working = infos().flat_map(|info| &info.membership).filter(|it| !it.isolated);
     let clusters: BTreeMap<_, _> =
@@ -111,10 +111,16 @@ fn clusters(trusts_dns: bool, heard: &[Heard], running: Option<&ClusterInfo>) ->
     } else if !heard.is_empty() && heard.iter().all(Heard::is_silent) {
         let next = "start their machines, or repair the network or the firewall between them";
         Finding::new(Grade::Problem, ABOUT, "all others are down or cut off from this host", next)
-    } else if trusts_dns {
+    } else if args.member.trust_dns.is_some() {
         let next = "start a replica at every listed address; they must be more than half of --voters";
         Finding::new(Grade::Note, ABOUT, none, next)
     } else {
-        Finding::new(Grade::Note, ABOUT, none, format!("when the replicas are up, {BOOTSTRAP}"))
+        let bootstrap = bootstrap_advice(args.member.voters != Some(0));
+        let first = if infos().any(|info| internal::has_voters(&info.seeds)) {
+            "bring back the voters that gms status misses; or"
+        } else {
+            "when the replicas are up,"
+        };
+        Finding::new(Grade::Note, ABOUT, none, format!("{first} {bootstrap}"))
     }
 }
