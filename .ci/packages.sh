@@ -52,7 +52,8 @@ unpack() {
 # install_serf: puts it into PATH.
 install_serf() {
     local unpacked
-    if ! command -v serf >/dev/null && is_root && command -v apt-get >/dev/null; then
+    # Downloading a package needs no root.
+    if ! command -v serf >/dev/null && command -v apt-get >/dev/null; then
         unpack serf usr/bin/serf
         PATH=$PATH:$unpacked/usr/bin
     fi

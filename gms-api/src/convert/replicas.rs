@@ -119,8 +119,8 @@ pub(super) fn unconverted(view: &View) -> Option<Warning> {
         // The view looks the same in both directions of a conversion, so each step names its goal.
         let seeds = Vec::from_iter(view.seeds().names().iter().map(ToString::to_string)).join(",");
         let next = format!(
-            "to keep fixed seeds, restart these with --join {seeds}; to have voters replaced, run gms seeds set \
-             auto once all members have --join any:"
+            "to keep fixed seeds, restart these with --join {seeds} and without --voters or --trust-dns; to \
+             have voters replaced, run gms seeds set auto once all members have --join any:HOST"
         );
         Warning::new(kind, what, next)
     })

@@ -23,7 +23,7 @@ pub fn is_personal_seat(name: &str) -> bool {
 
 /// Says how to start a cluster, and when not to. A replica that never votes refuses the command.
 pub fn bootstrap_advice(may_vote: bool) -> String {
-    let place = if may_vote { "" } else { " at a replica without --voters 0" };
+    let place = if may_vote { "" } else { " at a replica that may vote" };
     format!(
         "run gms bootstrap once{place}, but only if all replicas that don't answer are permanently off: if they \
          are merely cut off, jobs run twice"
@@ -74,8 +74,8 @@ pub(crate) fn explain_wait(me: &Member, wait: &Wait, silent: &str, problems: &mu
     if needs_bootstrap {
         problems.retain(|it| it.kind != "not_joined");
         let mut what = format!("{me} waits for a cluster to start: {wait}.");
-        // A bootstrap vouches that these replicas are off, so the operator must see them first.
-        if !silent.is_empty() && matches!(wait, Wait::Operator { .. } | Wait::TooFew { .. }) {
+        // A bootstrap vouches that these replicas are off, so the operator should check them first.
+        if !silent.is_empty() {
             what += &format!(" No replica answers at {silent}.");
         }
         // A member that had a majority should first try to get it back.

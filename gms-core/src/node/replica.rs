@@ -382,7 +382,8 @@ impl Node {
             }
             _ => {
                 let waits_for = self.seeds().has_personal_seat().then(|| replica.founding.waits_for.clone());
-                let silent = replica.discovery.silent();
+                let needs_operator = matches!(waits_for, Some(Wait::Operator { .. } | Wait::TooFew { .. }));
+                let silent = if needs_operator { replica.discovery.silent() } else { Vec::new() };
                 return Some(ReplicaReport { waits_for, silent, ..ReplicaReport::default() });
             }
         };

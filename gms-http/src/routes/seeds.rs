@@ -51,7 +51,7 @@ pub(super) async fn step(call: Call<SeedsStepRequest>) -> Result<SeedsStep, Prob
         }
         Ok(SeedProgress::Waiting(why)) => Ok(convert::seeds_step(false, why.to_string())),
         Err(SeedsError::Change(why)) if auto_is_a_host => {
-            Err(Problem::conflict(format!("{AUTO_IS_A_HOST}: {why}")))
+            Err(Problem::conflict(format!("{AUTO_IS_A_HOST}, and that change is refused: {why}")))
         }
         Ok(progress) => Ok(convert::seeds_step(progress == SeedProgress::Done, progress.to_string())),
         // The usual advice includes `gms seeds add`, which replicas refuse.

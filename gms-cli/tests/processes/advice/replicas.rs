@@ -55,7 +55,7 @@ fn only_unreplaced_voters_raise_an_alarm() {
     follow(&at, "needs_bootstrap", "jobs run twice", || {
         let said = expect(&at, "status", 2, "reaches 1 of 3 voters");
         assert!(["recover", "seed", ".invalid"].iter().all(|word| !said.contains(word)), "{said}");
-        eventually(&mut doctor(&join), 0, "bring back the voters");
+        eventually(&mut doctor(&join), 0, "bring back the missing voters");
         expect(&at, "bootstrap", 0, "");
     });
 }

@@ -15,7 +15,7 @@ const NAMED_MAX: usize = 8;
 pub struct ReplicaReport {
     /// What it waits for, unless it is in contact with a majority of the voters.
     pub waits_for: Option<Wait>,
-    /// While it waits: the addresses in DNS or in its last view at which no replica answers.
+    /// The addresses at which no replica answers, if it needs a bootstrap and `waits_for` names none.
     pub silent: Vec<SocketAddr>,
     /// Whether it trusts DNS, and DNS has left it out for longer than it may lag.
     pub is_unlisted: bool,

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use crate::event::{Event, JoinRefusal, SeedAnswer, Warning};
 use crate::io::{Input, Update};
+use crate::member::Member;
 use crate::membership::replicas::ReplicaSetup;
 use crate::membership::replicas::report::{ReplicaReport, Wait};
 use crate::runtime::advertise;
@@ -58,7 +59,7 @@ impl Replica {
         self.report = report;
     }
 
-    fn log_wait(&mut self, now: Timestamp, may_vote: bool) {
+    fn log_wait(&mut self, now: Timestamp, me: &Member) {
         let Some(wait) = &self.report.waits_for else { return };
         if *wait == Wait::Looking
             || is_same(Some(wait), self.logged.as_ref())
@@ -66,6 +67,7 @@ impl Replica {
         {
             return;
         }
+        let may_vote = ReplicaSetup::voters_of(me) != Some(0);
         let advice = match wait {
             Wait::Operator { .. } | Wait::Silent(_) | Wait::TooFew { .. } if !may_vote => Some(
                 "with --voters 0 it can't start a cluster, so see `gms status` at a replica that may vote",
@@ -149,7 +151,7 @@ impl Driver {
             replica.follow(self.last_now, report);
         }
         if !self.engine.is_leaving() {
-            replica.log_wait(self.last_now, ReplicaSetup::voters_of(&self.me) != Some(0));
+            replica.log_wait(self.last_now, &self.me);
         }
     }
 

@@ -117,7 +117,7 @@ fn clusters(args: &RunArgs, heard: &[Heard], running: Option<&ClusterInfo>) -> F
     } else {
         let bootstrap = bootstrap_advice(args.member.voters != Some(0));
         let first = if infos().any(|info| internal::has_voters(&info.seeds)) {
-            "bring back the voters that gms status misses; or"
+            "bring back the missing voters (see gms status); or"
         } else {
             "when the replicas are up,"
         };
