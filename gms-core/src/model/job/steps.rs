@@ -270,6 +270,14 @@ impl Progress {
         if self.next_ms.is_some_and(|next_ms| next_ms <= now_ms) {
             self.give_up_run();
         }
+        // A manual run has started since that slot was due, so the new schedule begins after it.
+        //= docs/protocol.md#sc-15
+        if let Some(due_ms) = self.overdue_ms(now_ms).filter(|due_ms| *due_ms <= reached_ms) {
+            self.pass_over(
+                due_ms,
+                self.paused_ms.map_or(reached_ms, |paused_ms| reached_ms.min(paused_ms - 1)),
+            );
+        }
         self.from_ms = reached_ms.max(clear_until_ms);
         // Keep an overdue slot of the old schedule. If the new schedule lacks it, it counts as
         // missed when the owner announces a later one.
