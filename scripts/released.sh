@@ -23,6 +23,7 @@ declare -A commits=(
     [0.1.3]=b40744bd99e698cc4656cb3fe04cad556e7606ce
     [0.1.4]=b3ec37bc421688b3dee150018da574b00d5d5bc5
     [0.1.5]=7a35d0bfa414e4c510acf20c2ce640fbe171ed57
+    [0.1.6]=1b17bb2bfa760b57a8f78a3c48a310f196fb8f1a
 )
 mapfile -t versions < <(printf '%s\n' "${!commits[@]}" | sort -V)
 libraries=(gms-core gms-net gms-udp gms-quic gms-sentinel gms-sim gms-conformance gms-api gms-http)

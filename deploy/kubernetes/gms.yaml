@@ -52,7 +52,7 @@ spec:
             matchLabels: { app: gms }
       containers:
         - name: gms
-          image: gms:0.1.6
+          image: gms:0.1.7
           args: [run]
           env:
             - name: GMS_NAME

@@ -50,7 +50,7 @@ spec:
           matchLabelKeys: [pod-template-hash]
       containers:
         - name: web
-          image: gms:0.1.6
+          image: gms:0.1.7
           args:
             - lead
             - job
