@@ -1,21 +1,54 @@
-//! Runs a program so that it has ended before its turn passes on.
+//! Runs a job's program, and ends it before another host may start the same job.
+//!
+//! A host owns a job for a *turn*, which runs out unless the cluster renews it. The program knows
+//! nothing of turns, so the *supervisor* (`gms lead`, `gms lock` or `gms cron`) must stop it in time.
+//! But the supervisor may be killed or frozen, and that is just when another host takes over. So two
+//! more processes, the *guardians*, stand between it and the program:
 //!
 //! ```text
-//!   gms lead ──► outer guardian ──► inner guardian ──► program
-//!       └────────────────┴──(until when the program may run)
+//!   supervisor ──────────────────────────────┐
+//!    └─ outer guardian   ◀── permissions ────┤
+//!        └─ inner guardian   ◀── permissions ┤
+//!            └─ program          ◀── start ──┘
+//!                └─ whatever the program starts
 //! ```
 //!
-//! Each of the first three may be killed or frozen at any moment, and others then take the role over. Each ends the program and all
-//! that this has started when the time is over, so two of the three may fail. The guardians also keep the member's port and its
-//! watch connections open until the program has ended: only their end proves to the others that the role is free.
+//! Each process is a child of the one above it, and each arrow is a Unix socket. The supervisor and
+//! each guardian can kill the program and its descendants alone, so two of the three may fail. If all
+//! three fail, the kernel kills the program: see [`backstop`].
 //!
-//! If all three fail, the kernel kills the program: see [`backstop`].
+//! The supervisor is a member of the cluster, or a client of one, as in `gms lead --at`. The
+//! guardians' code calls it "the member" in both cases.
 //!
-//! All of these processes start before the turn does. The last one waits at a gate, and then becomes the program.
+//! # One run
 //!
-//! In `gms lead --at` and `gms lock`, a client takes the member's place, and the guardians keep its proof open.
+//! 1. `standby` starts three `gms guard` processes in advance, to make a takeover fast. Two are the
+//!    guardians. The third blocks on its socket, the *gate*. For a crontab's job, they start shortly
+//!    before each run.
+//! 2. `run` sends each guardian a *permission*: the times at which to stop the program. When both
+//!    have confirmed it, `run` opens the gate, and the third process becomes the program by `exec`.
+//! 3. `run` keeps sending permissions, whose times move on as the cluster renews the turn. So a
+//!    guardian needs no message to stop the program: it acts on the last times that it got.
+//! 4. The program exits or is stopped. The inner guardian kills what is left, waits until that has
+//!    ended, and reports the exit code.
 //!
-//! `gms cron` guards all its jobs in the same way. Their guardians start shortly before each run.
+//! If the renewals cease, this happens. T is the member timeout.
+//!
+//! | before the turn ends | who | does what |
+//! | --- | --- | --- |
+//! | T/5 | the inner guardian | sends the program SIGTERM |
+//! | T/10 | both guardians | send it SIGKILL |
+//! | T/20 | the kernel | kills guardians that have not acted, and with them the program |
+//!
+//! # Proof of death
+//!
+//! After a crash, the cluster need not wait for the turn to run out. Other members hold connections to
+//! this one, the *watches*, and take their orderly close as proof that its programs have ended. A
+//! client has such a connection to its member.
+//!
+//! A killed supervisor would close them while the program still runs. So the guardians keep the watches
+//! and the member's port open until the program has ended. If a process might outlive both guardians,
+//! `watches` marks the connections so that their close proves nothing.
 
 mod backstop;
 mod caller;

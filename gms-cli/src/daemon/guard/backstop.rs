@@ -1,4 +1,4 @@
-//! The kernel's part in stopping the program, for the day when no process of `gms` can run.
+//! The kernel's part in stopping the program, for when no process of `gms` can run.
 //!
 //! ```text
 //!   timers ──kill──► guardians ──hold──► shelf ──holds──► tripwires ──hold──► port, watches

@@ -1,4 +1,12 @@
-//! One run of the program, as the member sees it: it opens the gate and renews the guardians' permission.
+//! The supervisor's side of one run: starts a job's program, and lets it run while this host owns the job.
+//!
+//! That ownership, the *turn*, runs out unless the cluster renews it. The program must end first, even
+//! if this process freezes. So two other processes, the *guardians*, send the signals. This module keeps
+//! sending them a *permission*: the times for SIGTERM and SIGKILL, just before the turn's current end.
+//! To stop the program sooner, it sends earlier times. It kills the program itself only if the
+//! guardians fail to.
+//!
+//! The parent module has a drawing of the processes. T, or `t`, is the member timeout.
 
 use std::io;
 use std::os::unix::process::ExitStatusExt as _;
@@ -22,14 +30,16 @@ use super::{guardian, reach};
 
 /// Shortest pause between two permissions.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
-/// Guardians get at least so long to answer their first permission: new ones would be no faster on a busy host.
+/// The shortest wait for guardians to confirm a run's first permission, before new ones replace them.
+/// On a busy host, new ones would be no faster.
 const READY_MIN: Duration = Duration::from_millis(100);
 
-/// Each warning is the same in every run.
+/// These two warnings would repeat in every run, so this process logs each only once.
 static NO_BACKSTOP: Once = Once::new();
 static OUT_OF_REACH: Once = Once::new();
 
-/// Runs the program once: until it ends, the lease runs short, or it is `told` to stop. No process of it is left then.
+/// Runs the program until it exits, the turn runs out, `--run-timeout` passes, or `told` completes to
+/// request a stop. Returns when the program and all its descendants have ended.
 pub(crate) async fn once(
     job: &Program,
     standby: &mut Standby,
@@ -43,7 +53,7 @@ pub(crate) async fn once(
             () = &mut told => return Ok(Ended::NotStarted),
             prepared = standby.prepare(job) => prepared?,
         };
-        // With less, the program would get SIGTERM as soon as it has started.
+        // SIGTERM is due when T/5 is left. Wait for a renewal, or the program would get it as it starts.
         while (turn.remaining)() <= t / 4 {
             tokio::select! {
                 () = &mut told => return Ok(Ended::NotStarted),
@@ -52,7 +62,8 @@ pub(crate) async fn once(
         }
         let mut run = Run::new(job, turn, waiting);
         let (_, permission) = run.permission();
-        // The permission of the standby never runs out, so both guardians must have this one first.
+        // Idle guardians have no deadline, so both must confirm this one before the program starts.
+        // If they are too slow, `permit` ends them, and the next round starts new ones.
         if let Some(notices) = standby.permit(permission, (t / 10).max(READY_MIN)).await? {
             notices.into_iter().for_each(|notice| run.note(notice));
             break (run, permission);
@@ -60,14 +71,17 @@ pub(crate) async fn once(
     };
     let (guardians, mut gate) = standby.take(job, &turn.output)?;
     if job.caller.group.is_some() {
-        // In the caller's group, the kernel knows only the processes that a guardian has seen.
+        // To use the terminal, the program joins our own process group, which must not be killed whole.
+        // A child that no guardian has seen could thus outlive us all. So the cluster must not take the
+        // close of our connections as proof that the program has ended.
         job.watches.mean(Meaning::NoProof);
     }
     job.watches.begin_run();
     gate.launch = turn.launch.clone();
     job.caller.set_program(Some(run.started));
     let own = [("GMS_TOKEN", turn.token.to_string()), ("GMS_MEMBER_TIMEOUT_MS", t.as_millis().to_string())];
-    // After an error the program may or may not run. The guardians report its end in both cases.
+    // Opening the gate tells the waiting process to `exec` the program. After an error the program may
+    // or may not run. The guardians report its end in both cases.
     let gate = gate
         .open(permission, run.has_tripwire, &[&own[..], &turn.variables].concat())
         .await
@@ -88,26 +102,34 @@ pub(crate) async fn once(
             "the program left processes in the background, which gms killed: keep it in the foreground"
         );
     }
+    // The waiting process refuses to start the program if SIGTERM is already due when it wakes.
     if gate.is_some_and(|gate| gate.was_missed()) { Ok(Ended::NotStarted) } else { ended }
 }
 
+/// What the supervisor tracks during a run, to compute permissions and to say why the run ended.
 struct Run<'a> {
     job: &'a Program,
     turn: &'a Terms,
     t: Duration,
+    /// The pids of the program and the inner guardian.
     started: Waiting,
+    /// Whether the kernel will kill the program's process group once both guardians are dead.
     has_tripwire: bool,
-    /// The deadline in the last permission.
+    /// When the guardians' kernel timers will kill them, according to the last permission.
     deadline: Timestamp,
+    /// Whether we ever made a permission after the previous one's deadline had passed.
     has_missed_deadline: bool,
-    /// Since when the program is to end, however long the turn lasts.
+    /// When we began to stop the program. A later renewal of the turn does not undo that.
     stop_began: Option<Timestamp>,
     /// Why the program was stopped, if its turn ran out of time.
     lapse: Option<&'static str>,
+    /// When `wake_up` last ran.
     woke_at: Timestamp,
     /// When this thread last woke up far too late.
     stalled_at: Option<Timestamp>,
+    /// Whether `--run-timeout` caused the stop.
     timed_out: bool,
+    /// Whether a guardian had to end processes that outlived the program's main process.
     had_leftovers: bool,
 }
 
@@ -131,7 +153,8 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Renews the `first` permission until the program has ended.
+    /// Sends the guardians new permissions until the program has ended, and returns why it ended.
+    /// They already have the `first`.
     async fn follow(
         &mut self,
         guardians: &mut Guardians,
@@ -149,7 +172,7 @@ impl<'a> Run<'a> {
                 overdue_at.get_or_insert(now + t / 20);
             }
             if overdue_at.is_some_and(|at| now >= at) {
-                // The guardians had their time: both are frozen.
+                // SIGKILL was due T/20 ago, and no guardian has reported the end. Both may be frozen.
                 guardians.tree.kill();
             }
             tokio::select! {
@@ -159,7 +182,7 @@ impl<'a> Run<'a> {
                     (outer_status, outer_was_frozen) = (Some(status), guardians.missed_renewals()[1]);
                 }
                 () = &mut told, if self.stop_began.is_none() => {
-                    // The worker may hear of the turn's end before a guardian reports it.
+                    // If the turn is running out, record that as the cause: a guardian's report may come later.
                     if (self.turn.remaining)() <= t / 5 {
                         self.stop_for_lapse();
                     }
@@ -172,16 +195,17 @@ impl<'a> Run<'a> {
                 never = &mut check => match never {},
                 () = guardians.links[0].news() => {}
                 () = guardians.links[1].news() => {}
-                // Only after a whole pause has a guardian had the time to read.
+                // A guardian that has left a permission unread for a whole pause may need SIGCONT.
                 () = sleep(pause(permission, now, t)) => guardians.resume(inner),
             }
-            // If its timer has killed a frozen outer guardian, the inner one goes on alone.
+            // The run ends with the outer guardian, unless that was frozen and its timer killed it.
+            // In that case a living inner guardian goes on alone.
             if let Some(status) = outer_status.take_if(|_| !(outer_was_frozen && Guardians::is_left(inner))) {
                 break self.end_without_guardians(guardians, status).await?;
             }
             self.take_notices(&guardians.links);
             sent = self.permission();
-            // After an error, the last one runs out.
+            // A failed send is safe: the guardian stops the program at the times that it already has.
             guardians.links.iter().for_each(|link| drop(link.permit(sent.1)));
         };
         self.take_notices(&guardians.links);
@@ -193,7 +217,8 @@ impl<'a> Run<'a> {
         })
     }
 
-    /// Kills what the guardians have left. Returns the exit code, and whether it is the program's own.
+    /// Kills any process that remains after the outer guardian has exited with `status`. Returns an exit
+    /// code, and whether that is the program's rather than the guardian's.
     async fn end_without_guardians(
         &mut self,
         guardians: &mut Guardians,
@@ -209,7 +234,7 @@ impl<'a> Run<'a> {
                 role = self.job.role,
                 "gms was frozen or starved until the program's time ran out, so the kernel killed the program"
             );
-            // That is not the program's failure.
+            // Report a stop by gms, so that the program is not blamed for a crash.
             self.stop_for_lapse();
         }
         Ok((own_code.unwrap_or_else(|| guardian::code_of(status)), own_code.is_some()))
@@ -218,7 +243,7 @@ impl<'a> Run<'a> {
     /// Makes a permission: SIGTERM T/5 before the turn ends, SIGKILL T/10 before, and the kernel's deadline T/20 before.
     /// Returns it, and when it was made.
     fn permission(&mut self) -> (Timestamp, Permission) {
-        // The clock comes first: a member that is frozen between these two lines must not add that time to the lease.
+        // Read the clock first. In the other order, a freeze between these lines would postpone the signals.
         let now = self.wake_up();
         let remaining = (self.turn.remaining)();
         let [term_at, kill_at] = [5, 10].map(|part| now + remaining.saturating_sub(self.t / part));
@@ -234,7 +259,7 @@ impl<'a> Run<'a> {
             ..whole
         });
         if now >= kill_at {
-            // Frozen guardians report nothing.
+            // A guardian normally reports that it stops the program, but a frozen one can't.
             self.stop_for_lapse();
         }
         (now, permission)
@@ -250,7 +275,8 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Returns the time, and notes a stall. A run never sleeps for longer than T/20.
+    /// Returns the time. `follow` sleeps for at most T/20, so a gap of over T/5 since the last call is
+    /// recorded as a stall.
     fn wake_up(&mut self) -> Timestamp {
         let now = clock::now();
         if now.since(std::mem::replace(&mut self.woke_at, now)) > self.t / 5 {
@@ -265,8 +291,10 @@ impl<'a> Run<'a> {
         }
     }
 
+    /// Acts on one report from a guardian.
     fn note(&mut self, notice: Notice) {
         if matches!(notice, Notice::NoTripwire | Notice::Stray | Notice::OutOfReach) {
+            // A process might now outlive both guardians, so our death no longer proves the program's end.
             self.job.watches.mean(Meaning::NoProof);
         }
         self.has_tripwire &= notice != Notice::NoTripwire;
@@ -281,7 +309,7 @@ impl<'a> Run<'a> {
                      run gms as that process's user, and start at most {STRAYS_MAX} process groups"
                 );
             }),
-            // A stop that a guardian has begun is finished, even if the lease comes back.
+            // A guardian is already stopping the program. Finish that, even if the turn is renewed now.
             Notice::Stop if self.stop_began.is_none() => {
                 tracing::warn!(role = self.job.role, "the lease was not renewed in time: gms stops the program");
                 self.stop_for_lapse();
@@ -291,8 +319,8 @@ impl<'a> Run<'a> {
     }
 }
 
-/// How long the member waits until the next permission. The closer a signal is, the sooner the guardians must learn of
-/// a renewed lease.
+/// How long to wait before sending the next permission. The pause shrinks as a signal comes closer, so that
+/// a late renewal of the turn still reaches the guardians before they send it.
 fn pause(permission: Permission, now: Timestamp, t: Duration) -> Duration {
     let next_signal = [permission.term_at, permission.kill_at].into_iter().find(|at| *at > now);
     next_signal.map_or(Duration::MAX, |at| at.since(now) / 4).min(t / 20).max(PAUSE_MIN)
