@@ -13,7 +13,8 @@
 //! [`Engine::poll_timeout`].
 //!
 //! The runtime, the simulator and the fuzzer all drive the engine, so the tested protocol is the
-//! one that ships. It is public for those crates only, and may change in any release.
+//! one that ships. It is meant for those crates, so the documentation hides it. Its released items
+//! must still stay compatible: only those in `internal` may change.
 
 mod job_commands;
 pub(crate) mod rejoin;

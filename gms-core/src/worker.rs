@@ -7,8 +7,9 @@
 //! request.
 //!
 //! The worker is a state machine without I/O. `gms lead`, `gms lock`, `gms cron` and the simulator
-//! drive it, so the tested code is the code that ships. It is public for those crates only, and may
-//! change in any release.
+//! drive it, so the tested code is the code that ships. It is meant for those crates, so the
+//! documentation hides it. Its released items must still stay compatible: only those in `internal`
+//! may change.
 //!
 //! The *driver* is the caller that does the I/O. It calls [`Worker::handle`] for each input, and
 //! then drains [`Worker::poll_output`]. It sends [`Input::Timeout`] at [`Worker::poll_timeout`]. An
