@@ -11,7 +11,7 @@
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 
-PARTS="builds peers api programs clients networks owners replicas fuzz nemesis sweeps artifacts releases models"
+PARTS="manual builds peers api programs clients networks owners replicas fuzz nemesis sweeps artifacts releases models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -22,6 +22,15 @@ seed=$((SRANDOM % 1000000000 + 1))
 released() {
     step 40m "compile release $1" scripts/released.sh build "$1"
     export "$2=$(tail -n 1 "$log")"
+}
+
+manual() {
+    local version=0.5.2
+    PATH=$cache/mdbook-$version/bin:$PATH
+    [[ $(mdbook --version 2>/dev/null) == "mdbook v${version%.*}."* ]] ||
+        step 30m "install mdbook" env CARGO_PROFILE_DEV_DEBUG=0 \
+            cargo install mdbook --version "$version" --locked --debug --root "$cache/mdbook-$version"
+    python_step 10m "manual: the site and its links" scripts/manual.sh "$(python_tools manual)"
 }
 
 # What the gate does not compile.
