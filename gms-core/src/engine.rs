@@ -40,6 +40,7 @@ use crate::member::{Endpoint, Member, MemberId, RecordFault};
 use crate::membership::leaving;
 use crate::membership::past::Past;
 use crate::membership::replicas::ReplicaSetup;
+use crate::membership::replicas::lookups::Lookups;
 use crate::memo::TOKEN_HEADROOM;
 use crate::memo::durable::Storage;
 use crate::message::{Note, NoteBody};
@@ -198,6 +199,7 @@ pub struct Engine {
     store: SeedStore,
     snapshot_store: SnapshotStore,
     lags: warnings::Lags,
+    lookups: Lookups,
     job_commands: JobCommands,
     /// The engine's own outputs. They come before the node's.
     outputs: VecDeque<Output>,
@@ -279,6 +281,7 @@ impl Engine {
         };
         Ok(Self {
             timing: setup.config.timing.resolve().map_err(SetupError::Config)?,
+            lookups: Lookups::new(setup.replica_hosts()),
             setup,
             record,
             node,
@@ -314,6 +317,7 @@ impl Engine {
         self.outputs.extend(self.late_events.drain(..).map(Output::Event));
         Ok(Self {
             clients: std::mem::take(&mut self.clients),
+            lookups: std::mem::take(&mut self.lookups),
             store: self.store.clone(),
             outputs: std::mem::take(&mut self.outputs),
             job_commands: std::mem::take(&mut self.job_commands),

@@ -21,6 +21,7 @@ use crate::view::{Change, View, ViewId};
 
 mod display;
 mod explain;
+pub(crate) mod search;
 pub(crate) mod status;
 mod view_change;
 mod warning;
@@ -355,7 +356,8 @@ pub enum Event {
     },
     /// The member is in no cluster yet: what each seed last answered.
     Waiting {
-        /// Each seed, with its last answer.
+        /// Each seed, with its last answer. A replica has a row for its `any:` as a whole, and then
+        /// a few of the addresses that it asks.
         seeds: Vec<(SeedName, SeedAnswer)>,
         /// The last rejection, if any.
         refusal: Option<JoinRefusal>,

@@ -5,9 +5,10 @@
 
 pub use crate::engine::seat_guard::wait_for_seed_name;
 pub use crate::engine::shutdown::Shutdown;
+pub use crate::event::search::Search;
 pub use crate::event::status::Delays;
 pub use crate::membership::replicas::discovery::Listing;
-pub use crate::membership::replicas::founding::has_voters;
+pub use crate::membership::replicas::lookups::{LOOKUP_TIMEOUT, LookupWork};
 pub use crate::membership::replicas::report::{BootstrapError, BootstrapProgress, ReplicaReport, Wait};
 pub use crate::membership::replicas::voters::choice::Electorate;
 pub use crate::membership::replicas::{ReplicaSetup, VOTERS_DEFAULT, VOTERS_MAX};
@@ -15,6 +16,7 @@ pub use crate::model::candidacy::Findings;
 #[cfg(feature = "runtime")]
 pub use crate::runtime::sources::TwoSources;
 pub use crate::seeds::join::{Join, parse_join};
+pub use crate::seeds::personal::{Mode, Origin};
 pub use crate::wire::words::{Mistake, RUNS_AS};
 pub use crate::worker::crontab::{Reload, must_forget};
 
@@ -43,6 +45,16 @@ pub fn personal_seat(random: u64) -> SeedName {
 /// Whether a seat belongs to a replica, and not to an address. Users need never see such a name.
 pub fn is_personal(seat: &SeedName) -> bool {
     seat.is_personal()
+}
+
+/// Returns who chooses the voters of a list.
+pub fn mode(list: &SeedList) -> Mode {
+    list.mode()
+}
+
+/// Returns where a list comes from.
+pub fn origin(list: &SeedList) -> Origin {
+    list.origin()
 }
 
 /// Returns the target for `step_seeds` that makes all seats personal.

@@ -247,6 +247,8 @@ faults! {
     AnyListAgrees,
     /// rp-11: a roll call does not wait for the lag of DNS.
     RollCallSkipsLag,
+    /// rp-11: an answer of DNS counts from its arrival, and not from the start of its lookup.
+    SlowLookupsSeemFresh,
     /// rp-11: a roll call leaves out the listed addresses that don't answer.
     RollCallSkipsSilent,
     /// rp-11: voters with a stored list bootstrap without a roll call.

@@ -9,7 +9,8 @@
 
 mod answers;
 pub(crate) mod join;
-mod personal;
+pub(crate) mod label;
+pub(crate) mod personal;
 pub(crate) mod quorum;
 
 use std::fmt;
@@ -162,8 +163,8 @@ pub struct SeedList {
     names: Vec<SeedName>,
     /// The token of the view that decided the list; [`Token::NONE`] for one from a command line.
     stamp: Token,
-    /// Whether an operator forced this list after a majority was permanently lost. It then
-    /// supersedes older lists, however different they are.
+    /// Whether this list supersedes older ones, however different they are. [`Self::origin`] tells
+    /// the two kinds of such lists apart.
     is_recovered: bool,
 }
 

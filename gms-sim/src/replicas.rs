@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use gms_core::Timestamp;
+use gms_core::internal::LOOKUP_TIMEOUT;
+use gms_core::seeds::SeedName;
 
 use crate::network::{Host, host_of};
 
@@ -30,7 +32,9 @@ pub(crate) struct Replicas {
 impl Replicas {
     /// Returns how long DNS can keep replicas from finding each other, and from a roll call.
     pub(crate) fn dns_delay(&self) -> Duration {
-        self.dns.lag + LOOKUP_INTERVAL + self.trust_dns.map_or(Duration::ZERO, |lag| lag + LOOKUP_INTERVAL)
+        // A lookup that has just begun must end before the next can start.
+        let lookup = LOOKUP_INTERVAL + self.dns.slowest * 2;
+        self.dns.lag + lookup + self.trust_dns.map_or(Duration::ZERO, |lag| lag + lookup)
     }
 }
 
@@ -41,11 +45,23 @@ pub(crate) struct Dns {
     pub(crate) fails: f64,
     pub(crate) lacks: f64,
     pub(crate) omits: Vec<Host>,
+    /// How long a lookup takes that starts now.
+    pub(crate) takes: Duration,
+    /// The longest that any lookup has taken, or still takes.
+    slowest: Duration,
     /// The sorted addresses of all processes, from each time on.
     history: Vec<(Timestamp, Vec<SocketAddr>)>,
 }
 
 impl Dns {
+    pub(crate) fn name() -> SeedName {
+        SeedName::parse("replicas.test").expect("a valid host name")
+    }
+
+    pub(crate) fn slow_down(&mut self, takes: Duration) {
+        (self.takes, self.slowest) = (takes, self.slowest.max(takes));
+    }
+
     pub(crate) fn publish(&mut self, now: Timestamp, mut addresses: Vec<SocketAddr>) {
         addresses.sort_unstable();
         self.history.pop_if(|(at, _)| *at == now);
@@ -72,7 +88,7 @@ impl Dns {
     }
 
     pub(crate) fn works(&self) -> bool {
-        !self.is_partial() && self.fails <= 0.0
+        !self.is_partial() && self.fails <= 0.0 && self.takes < LOOKUP_TIMEOUT
     }
 
     /// Whether even the oldest answers show the present processes.
@@ -82,5 +98,6 @@ impl Dns {
 
     pub(crate) fn heal(&mut self) {
         (self.fails, self.lacks, self.omits) = (0.0, 0.0, Vec::new());
+        self.takes = Duration::ZERO;
     }
 }

@@ -55,8 +55,8 @@ pub(super) fn reword_standing(view: &View, seeds: &Seeds, problems: &mut [Warnin
 pub(crate) fn explain_wait(me: &Member, wait: &Wait, silent: &str, problems: &mut Vec<Warning>) {
     let (me, bootstrap) = (&me.name, bootstrap_advice(ReplicaSetup::voters_of(me) != Some(0)));
     let (needs_bootstrap, next) = match wait {
-        Wait::Operator { seats: 0, .. } => (true, bootstrap),
-        Wait::Operator { .. } => (true, format!("bring the voters back; or {bootstrap}")),
+        Wait::NoCluster => (true, bootstrap),
+        Wait::LostMajority { .. } => (true, format!("bring the voters back; or {bootstrap}")),
         Wait::Silent(_) => {
             (true, format!("start a replica there, or take it out of DNS and --join; or {bootstrap}"))
         }

@@ -1,6 +1,6 @@
 //! The engine's part of a *replica*, a member whose cluster chooses its own voters.
 //!
-//! The driver resolves the names of `--join any:` and passes on the addresses. The engine stores
+//! The engine has the driver resolve the names of `--join any:`, and dates the answers. It stores
 //! each list of voters before the node relies on it, in a view or outside one. Without a state
 //! directory, memory counts as storage, because the replica's seat (its vote) dies with it.
 
@@ -10,9 +10,11 @@ use crate::event::State;
 use crate::io::{Input, Output, Update};
 use crate::membership::past::Past;
 use crate::membership::replicas::discovery::Listing;
+use crate::membership::replicas::lookups::{Answer, LookupWork};
 use crate::membership::replicas::report::{BootstrapError, BootstrapProgress, ReplicaReport};
 use crate::model::token::Token;
-use crate::seeds::SeedList;
+use crate::seeds::personal::Origin;
+use crate::seeds::{SeedList, SeedName};
 use crate::time::Timestamp;
 use crate::wire::container::ReplicaField;
 
@@ -22,6 +24,11 @@ use super::{Engine, Setup};
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Setup {
+    /// Returns the hosts of `--join any:`. A member that is no replica has none.
+    pub(crate) fn replica_hosts(&self) -> &[SeedName] {
+        self.replica.as_ref().map_or(&[], |replica| &replica.hosts)
+    }
+
     /// Returns what a replica's first record says.
     pub(super) fn replica_field(&self) -> Option<ReplicaField> {
         let replica = self.replica.as_ref()?;
@@ -36,13 +43,38 @@ impl Setup {
 }
 
 impl Engine {
-    /// Takes the result of resolving the names of `--join any:`. Pass every result, even an
-    /// unchanged or empty one.
+    /// Acts on the answers of DNS, and returns which names of `--join any:` to resolve next. Call it
+    /// after each answer and at [`Engine::lookups_due`], even between two incarnations.
+    pub fn poll_lookups(&mut self, now: Timestamp) -> LookupWork {
+        let mut work = LookupWork::default();
+        if let Some(listing) = self.lookups.poll(now, self.listing_interval(), &mut work) {
+            self.handle_listing(now, listing);
+        }
+        work
+    }
+
+    /// Takes the result of a lookup that [`Engine::poll_lookups`] has asked for.
+    pub fn handle_lookup(&mut self, name: &SeedName, answer: Answer) {
+        self.lookups.handle_answer(name, answer);
+    }
+
+    /// Returns when to call [`Engine::poll_lookups`], unless an answer comes first.
+    pub fn lookups_due(&self) -> Timestamp {
+        self.lookups.deadline(self.listing_interval())
+    }
+
+    /// Returns every address to which `--join any:` leads, of both IP families.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn listed(&self) -> Vec<std::net::SocketAddr> {
+        self.lookups.addresses()
+    }
+
+    /// Takes the dated answers for all names. [`Engine::poll_lookups`] does this for its driver.
     pub fn handle_listing(&mut self, now: Timestamp, listing: Listing) {
         self.node.handle_listing(now, listing);
     }
 
-    /// Returns how long after its last lookup the driver should resolve those names again.
+    /// Returns the time between two rounds of lookups.
     pub fn listing_interval(&self) -> Duration {
         match self.state() {
             State::Member | State::Resting | State::Leaving => {
@@ -114,7 +146,7 @@ impl Engine {
         let stored = self.store.wanted.as_ref().or(self.setup.stored_seeds.as_ref());
         // `gms recover` works until the first seat is personal.
         let is_forced = |list: &&SeedList| {
-            list.is_recovered() && !list.has_personal_seat() && stored.is_none_or(|it| list.is_newer_than(it))
+            list.origin() == Origin::Recovery && stored.is_none_or(|it| list.is_newer_than(it))
         };
         past.seeds.as_ref().filter(is_forced).or(stored).cloned()
     }

@@ -5,20 +5,13 @@
 //! admits joiners. A *misfit* is a peer whose configuration is incompatible with ours.
 
 use std::fmt;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::seeds::{SeedList, SeedName, quorum};
 
+use super::search::Search;
 use super::{JoinFailure, Misfit, SeedAnswer, SharedSeedName, StopReason};
-
-impl SeedAnswer {
-    /// Returns the answer of a process that best explains a wait.
-    #[cfg(feature = "runtime")]
-    pub(crate) fn most_telling(rows: &[(SeedName, Self)]) -> Option<&Self> {
-        let answers = rows.iter().map(|(_, answer)| answer).filter(|answer| answer.is_from_process());
-        answers.min_by_key(|it| (!it.is_misfit(), !matches!(it, Self::Coordinator(_))))
-    }
-}
 
 impl fmt::Display for SeedAnswer {
     /// Writes the text that follows the seed's name, as in `10.0.0.1:7790 refused the connection`.
@@ -49,32 +42,37 @@ impl fmt::Display for JoinFailure {
             Some(rejection) => write!(f, "could not join the cluster: {rejection}")?,
             None => write!(f, "could not join a cluster in {tried:?}: {}", advice(&self.seeds))?,
         }
-        let (kind, rows) = replica_rows(&self.seeds).map_or(("seed ", &self.seeds[..]), |rows| ("", rows));
+        let search = Search::from_seeds(&self.seeds);
+        let (kind, rows) = search.as_ref().map_or(("seed ", &self.seeds), |it| ("", &it.answers));
         rows.iter().try_for_each(|(seed, response)| write!(f, "\n  {kind}{seed} {response}"))
-    }
-}
-
-/// Returns the addresses that a replica has asked. They follow a row for its `any:` as a whole.
-fn replica_rows(seeds: &[(SeedName, SeedAnswer)]) -> Option<&[(SeedName, SeedAnswer)]> {
-    let ((first, _), rows) = seeds.split_first()?;
-    first.is_any().then_some(rows)
-}
-
-fn advice_to_replica((hosts, response): &(SeedName, SeedAnswer)) -> String {
-    match response {
-        SeedAnswer::Unresolved => format!("{hosts} {response}: check DNS, or correct --join"),
-        _ => format!("this replica has found no working cluster at {hosts}: its log says what it waits for"),
     }
 }
 
 /// Explains why a process has not joined although it was not rejected, and what to do.
 pub fn advice(seeds: &[(SeedName, SeedAnswer)]) -> String {
-    let replicas = replica_rows(seeds);
-    if let Some((seed, response)) =
-        replicas.unwrap_or(seeds).iter().find(|(_, response)| response.is_misfit())
-    {
-        let kind = if replicas.is_some() { "the process at" } else { "seed" };
-        return format!("{kind} {}", advice_on_mismatch(seed, response));
+    Search::from_seeds(seeds).map_or_else(|| advice_on_seeds(seeds), |search| advice_to_replica(&search))
+}
+
+fn advice_to_replica(Search { hosts, gist, answers }: &Search) -> String {
+    if let Some((at, response)) = answers.iter().find(|(_, response)| response.is_misfit()) {
+        return format!("the process at {}", advice_on_mismatch(at, response));
+    }
+    match gist {
+        SeedAnswer::Coordinator(coordinator) => advice_on_coordinator(*coordinator),
+        SeedAnswer::Unresolved => format!("{hosts} {gist}: check DNS, or correct --join"),
+        _ => format!("this replica has found no working cluster at {hosts}: its log says what it waits for"),
+    }
+}
+
+fn advice_on_coordinator(at: SocketAddr) -> String {
+    format!(
+        "the coordinator at {at} did not let this member in: check that it runs and that the two reach each other"
+    )
+}
+
+fn advice_on_seeds(seeds: &[(SeedName, SeedAnswer)]) -> String {
+    if let Some((seed, response)) = seeds.iter().find(|(_, response)| response.is_misfit()) {
+        return format!("seed {}", advice_on_mismatch(seed, response));
     }
     if let Some((seed, response)) = seeds.iter().find(|(_, response)| *response == SeedAnswer::TwoProcesses) {
         return format!(
@@ -83,7 +81,7 @@ pub fn advice(seeds: &[(SeedName, SeedAnswer)]) -> String {
     }
     let is_mine = |(_, response): &&(SeedName, SeedAnswer)| *response == SeedAnswer::ThisProcess;
     let mine: Vec<&str> = seeds.iter().filter(is_mine).map(|(seed, _)| seed.as_str()).collect();
-    if mine.len() > 1 && replicas.is_none() {
+    if mine.len() > 1 {
         return format!(
             "these seeds are all this member: {}; name each process once in --join",
             mine.join(", ")
@@ -94,12 +92,7 @@ pub fn advice(seeds: &[(SeedName, SeedAnswer)]) -> String {
         _ => None,
     });
     if let Some(coordinator) = coordinator {
-        return format!(
-            "the coordinator at {coordinator} did not let this member in: check that it runs and that the two reach each other"
-        );
-    }
-    if replicas.is_some() {
-        return advice_to_replica(&seeds[0]);
+        return advice_on_coordinator(*coordinator);
     }
     let up = seeds.iter().filter(|(_, response)| response.is_from_process()).count();
     let needed = quorum::needed(seeds.len());

@@ -6,7 +6,7 @@
 //!
 //! A wall clock may jump (a "step"), as when an operator sets it. Periodic rounds would notice that
 //! too late. So a member whose clock has stepped polls at once, and tags its requests with
-//! `AFTER_STEP`. If it is a voter, the recipients then poll it back.
+//! `Tag::ClockAfterStep`. If it is a voter, the recipients then poll it back.
 
 use std::collections::VecDeque;
 
@@ -16,11 +16,10 @@ use crate::io::outbox::Outbox;
 use crate::member::{Member, MemberId, ShortId};
 use crate::message::{Asked, ClusterInfo, FrameBody};
 use crate::model::small_map::SmallMap;
-use crate::seeds::SEEDS_MAX;
 use crate::time::{Timestamp, WallClock};
 use crate::view::Having;
 
-use super::seed_table::{SeedTable, asked, seat_of, time_of};
+use super::seed_table::{SeedTable, Tag, time_of};
 
 /// The polling period, in member timeouts. It can be long, because it only has to catch drift, and
 /// steps at voters whose older release does not announce them.
@@ -30,13 +29,6 @@ const ROUND_EVERY: u32 = 12;
 const ROUND_EVERY_IF_WRONG: u32 = 2;
 /// Outstanding requests remembered per voter. By default they span more than a member timeout.
 const OPEN_MAX: usize = 8;
-
-/// Request tags. A request's id (`Asked`) packs its send time and a seed's index, which `time_of`
-/// and `seat_of` extract. A clock poll puts a tag in place of the index. No seed has such an index,
-/// so discovery ignores the responses.
-const PLAIN: usize = 14;
-const AFTER_STEP: usize = 15;
-const _: () = assert!(SEEDS_MAX <= PLAIN);
 
 /// A voter whose response is outstanding.
 #[derive(Debug, Default)]
@@ -118,13 +110,13 @@ impl ClockPoll {
         (requester, request): (MemberId, Asked),
         out: &mut Outbox,
     ) {
-        let is_new = seat_of(request) == AFTER_STEP && self.is_on();
+        let is_new = Tag::ClockAfterStep.is_on(request) && self.is_on();
         let Some(voter) = other_voters(facts).find(|voter| is_new && voter.id == requester) else { return };
         let next_at = facts.now + facts.timing().retry_interval();
         let awaited =
             self.awaited.entry(requester).or_insert_with(|| Awaited { next_at, ..Awaited::default() });
-        // Never `AFTER_STEP`, or two voters with stepped clocks would poll each other forever.
-        let asked = asked(facts.now, PLAIN);
+        // Never `Tag::ClockAfterStep`, or two voters with stepped clocks would poll each other forever.
+        let asked = Tag::Clock.at(facts.now);
         awaited.since = time_of(asked);
         awaited.send_request(voter, asked, seeds, out);
     }
@@ -136,7 +128,7 @@ impl ClockPoll {
         let Some((awaited, seat)) = awaited.zip(seat) else { return false };
         let requested_at = time_of(info.asked);
         facts.seat_clocks.record(seat, Reading::new(info.sender, info.unix_us, requested_at, facts.now));
-        awaited.stepped_at.take_if(|at| seat_of(info.asked) == AFTER_STEP && requested_at >= *at);
+        awaited.stepped_at.take_if(|at| Tag::ClockAfterStep.is_on(info.asked) && requested_at >= *at);
         if requested_at >= awaited.since && awaited.stepped_at.is_none() {
             self.awaited.remove(&info.sender);
         }
@@ -159,7 +151,7 @@ impl ClockPoll {
             *round_at = now + timing.member_timeout * ROUND_EVERY;
             for voter in other_voters(facts) {
                 let awaited = self.awaited.entry(voter.id).or_default();
-                (awaited.since, awaited.next_at) = (time_of(asked(now, PLAIN)), now);
+                (awaited.since, awaited.next_at) = (time_of(Tag::Clock.at(now)), now);
                 awaited.stepped_at = has_stepped.then_some(awaited.since).or(awaited.stepped_at);
             }
         }
@@ -169,8 +161,8 @@ impl ClockPoll {
         for (id, awaited) in self.awaited.iter_mut().filter(|(_, awaited)| awaited.next_at <= now) {
             awaited.next_at = now + timing.retry_interval();
             let Some(voter) = facts.view.member(id) else { continue };
-            let tag = if awaited.stepped_at.is_some() { AFTER_STEP } else { PLAIN };
-            let frame = awaited.send_request(voter, asked(now, tag), seeds, out);
+            let tag = if awaited.stepped_at.is_some() { Tag::ClockAfterStep } else { Tag::Clock };
+            let frame = awaited.send_request(voter, tag.at(now), seeds, out);
             awaited.tries = awaited.tries.wrapping_add(1);
             // Datagrams to this voter may be blocked, so sometimes try a stream too.
             if awaited.tries % 4 == 2 {

@@ -5,6 +5,7 @@
 //! state directory, or with the process if it has none. The coordinator changes the list of seats
 //! by itself, one entry at a time. Paxos, leases and fencing tokens work as with fixed seeds.
 //!
+//! - [`lookups`] resolves the names of `--join any:`, and dates the answers.
 //! - [`discovery`] finds other replicas, because a seat's name says nothing about where it is.
 //! - [`voters`] moves the seats of dead and leaving voters to other replicas.
 //! - [`founding`] decides when a new cluster may start, after a [`roll_call`].
@@ -16,6 +17,7 @@
 pub(crate) mod conversion;
 pub(crate) mod discovery;
 pub(crate) mod founding;
+pub(crate) mod lookups;
 pub(crate) mod report;
 mod roll_call;
 pub(crate) mod voters;
@@ -37,6 +39,8 @@ pub const VOTERS_MAX: u8 = 7;
 pub struct ReplicaSetup {
     /// The replica's personal seat. With a state directory, it must be synced there already.
     pub seat: SeedName,
+    /// The hosts of `--join any:`. There is at least one.
+    pub hosts: Vec<SeedName>,
     /// How many voters the cluster should keep: an odd number, or 0 if this member never votes.
     pub voters: u8,
     /// If set, each DNS answer lists all replicas, as they were at most this long ago.

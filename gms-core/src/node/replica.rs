@@ -30,6 +30,7 @@ use crate::memo::durable::Storage;
 use crate::message::{Asked, ClusterInfo, DatagramBody, FrameBody};
 use crate::model::token::Token;
 use crate::seeds::SeedList;
+use crate::seeds::personal::{Mode, Origin};
 use crate::time::Timestamp;
 use crate::wire::container::ReplicaField;
 
@@ -89,8 +90,7 @@ impl Replica {
         // A first view that never had a majority gives an old list a new stamp.
         let is_real = info.membership.as_ref().is_none_or(|it| !it.isolated || it.view.0 > 1);
         // New replicas may have the addresses of former seeds, and must not revive their list.
-        let mut is_safe =
-            own.is_decided() || info.is_working() || info.seeds.names().iter().all(|it| it.is_personal());
+        let mut is_safe = own.is_decided() || info.is_working() || info.seeds.mode() == Mode::Automatic;
         // A host that was started alone by mistake has a new list too, perhaps with 127.0.0.1.
         is_safe &= info.seeds.has_personal_seat() || info.seeds.len() > 1;
         if is_real && is_safe && info.seeds.is_newer_than(own) {
@@ -177,7 +177,9 @@ impl Replica {
             member.abandon(ExclusionCause::OtherCluster);
         } else if discovery.working().next().is_some() {
             // Our own cluster works, and we are fetching its view.
-        } else if wants_to_call || newer.is_some_and(|info| info.seeds.is_recovered()) {
+        } else if wants_to_call
+            || newer.is_some_and(|info| matches!(info.seeds.origin(), Origin::Call | Origin::Recovery))
+        {
             member.abandon(ExclusionCause::Recovered);
         } else if newer.is_some() {
             member.abandon(ExclusionCause::MajorityElsewhere);
@@ -335,7 +337,7 @@ impl Node {
     pub(crate) fn use_pending_list(&mut self, now: Timestamp) {
         let (Some(replica), Phase::Joining(joining)) = (&mut self.replica, &mut self.phase) else { return };
         let Some(list) = replica.pending.take() else { return };
-        if list.is_recovered() && list.has_personal_seat() {
+        if list.origin() == Origin::Call {
             self.last_snapshot.iter_mut().for_each(Memo::forget_list);
         }
         joining.adopt(now, &list);
@@ -382,7 +384,10 @@ impl Node {
             }
             _ => {
                 let waits_for = self.seeds().has_personal_seat().then(|| replica.founding.waits_for.clone());
-                let needs_operator = matches!(waits_for, Some(Wait::Operator { .. } | Wait::TooFew { .. }));
+                let needs_operator = matches!(
+                    waits_for,
+                    Some(Wait::NoCluster | Wait::LostMajority { .. } | Wait::TooFew { .. })
+                );
                 let silent = if needs_operator { replica.discovery.silent() } else { Vec::new() };
                 return Some(ReplicaReport { waits_for, silent, ..ReplicaReport::default() });
             }

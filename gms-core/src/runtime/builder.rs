@@ -442,7 +442,7 @@ impl Builder {
         let (configured, queue) = (hosts.is_empty().then_some(&configured), gms.parts().1);
         driver.state_writer = state_dir.map(|dir| dir.start(configured, queue.clone())).transpose()?;
         if !hosts.is_empty() {
-            driver.look_for_replicas(hosts, self.prefers_ipv4, queue.clone());
+            driver.look_for_replicas(self.prefers_ipv4, queue.clone());
         }
         Ok((driver, gms, events))
     }
@@ -468,7 +468,7 @@ impl Builder {
             }
             Join::Any(hosts) => {
                 Config { seat: None, ..config.clone() }.validate()?;
-                setup.replica = Some(self.replica_setup()?);
+                setup.replica = Some(self.replica_setup(hosts.clone())?);
                 hosts
             }
         };
@@ -479,7 +479,7 @@ impl Builder {
     }
 
     /// Validates the settings of a replica, and draws a seat.
-    fn replica_setup(&self) -> Result<ReplicaSetup, StartError> {
+    fn replica_setup(&self, hosts: Vec<SeedName>) -> Result<ReplicaSetup, StartError> {
         let voters = self.voters.unwrap_or(VOTERS_DEFAULT);
         if voters > VOTERS_MAX || voters != 0 && voters % 2 != 1 {
             return Err(ConfigError::Voters(voters).into());
@@ -497,6 +497,7 @@ impl Builder {
         )?;
         Ok(ReplicaSetup {
             seat: SeedName::personal(u64::from_le_bytes(random()?)),
+            hosts,
             voters,
             trust_dns: self.trust_dns,
         })

@@ -264,7 +264,7 @@ impl Driver {
             return Timestamp::ZERO;
         }
         let engine = self.engine.poll_timeout().unwrap_or(Timestamp::FAR_FUTURE);
-        engine.min(self.watchdogs.deadline()).min(self.addresses.deadline()).min(self.listing_deadline())
+        engine.min(self.watchdogs.deadline()).min(self.addresses.deadline()).min(self.engine.lookups_due())
     }
 
     /// Waits for work, at most until `until`. Returns `true` if it slept and the transport woke it.
@@ -661,8 +661,10 @@ impl Driver {
             return;
         }
         let mut reason = self.retry_if_moved(now, reason);
-        if let StopReason::JoinFailed(failure) = &mut reason {
-            self.add_summary(&mut failure.seeds);
+        if let StopReason::JoinFailed(failure) = &mut reason
+            && let Some(search) = self.search(&failure.seeds)
+        {
+            failure.seeds = search.into_seeds();
         }
         let failure = match &reason {
             StopReason::JoinFailed(failure) => Some(failure.to_string().replace("\n ", ";")),

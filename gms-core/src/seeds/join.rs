@@ -5,7 +5,7 @@
 
 use super::{SeedError, SeedList, SeedName};
 
-const PREFIX: &str = "any:";
+pub(super) const PREFIX: &str = "any:";
 /// One for each member of the largest cluster.
 const HOSTS_MAX: usize = 1024;
 
@@ -45,7 +45,7 @@ pub fn parse_join(entries: &[impl AsRef<str>]) -> Result<Join, SeedError> {
     }
 }
 
-fn after_prefix(entry: &str) -> Option<&str> {
+pub(super) fn after_prefix(entry: &str) -> Option<&str> {
     let (prefix, rest) = entry.trim().split_at_checked(PREFIX.len())?;
     let is_port = rest.parse::<u64>().is_ok();
     (prefix.eq_ignore_ascii_case(PREFIX) && !is_port).then_some(rest)
@@ -57,16 +57,6 @@ impl SeedName {
         let name = Self::parse(text)?;
         let why = "is the internal name of a replica's vote, and leads to no host";
         if name.is_personal() { Err(SeedError::Malformed { seed: text.into(), why }) } else { Ok(name) }
-    }
-
-    /// Returns what stands for all of `any:` in a report. No seed can have such a name.
-    #[cfg(feature = "runtime")]
-    pub(crate) fn any_of(hosts: &[Self]) -> Self {
-        Self(format!("{PREFIX}{}{}", hosts[0], if hosts.len() > 1 { ",…" } else { "" }))
-    }
-
-    pub(crate) fn is_any(&self) -> bool {
-        after_prefix(&self.0).is_some()
     }
 }
 

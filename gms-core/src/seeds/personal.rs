@@ -2,6 +2,9 @@
 //!
 //! A personal seat travels and is stored as an ordinary seed name, such as
 //! `9f3c0a17b2d4e856.invalid:1`. RFC 6761 reserves that domain, so the name leads to no host.
+//!
+//! Names and lists have no field for their kind, because their bytes are the same in all releases.
+//! Only this module decodes them: into a [`Seat`], a [`Mode`] and an [`Origin`].
 
 use crate::model::token::Token;
 
@@ -10,6 +13,42 @@ use super::{SeedList, SeedName};
 const SUFFIX: &str = ".invalid:1";
 const DIGITS: usize = 16;
 
+/// Whose vote an entry of a list is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Seat {
+    /// That of whichever process runs at the named address.
+    Fixed,
+    /// That of the one replica which drew the name.
+    Personal,
+    /// Nobody's. It stands in for a personal seat whose name is unknown: in the list of a replica
+    /// that knows no cluster, and in an offer, which the spare answers with its own seat.
+    Placeholder,
+}
+
+/// Who chooses the voters of a list.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Mode {
+    /// The operator: every seat names an address.
+    Fixed,
+    /// The operator, who has begun a conversion: the list has seats of both kinds.
+    Converting,
+    /// The coordinator: no seat names an address.
+    Automatic,
+}
+
+/// Where a list comes from.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Origin {
+    /// The process started with it, and knows no cluster.
+    Settings,
+    /// A cluster decided it, so its seats have had voters.
+    Cluster,
+    /// An operator dropped lost fixed seeds with `gms recover`.
+    Recovery,
+    /// A replica spreads it before it founds a cluster. No process has its one seat.
+    Call,
+}
+
 impl SeedName {
     /// Returns the personal seat with this random number.
     //= docs/protocol.md#rp-1
@@ -17,20 +56,22 @@ impl SeedName {
         Self(format!("{:016x}{SUFFIX}", random.max(1)))
     }
 
-    /// Returns the personal seat that no replica has.
+    /// Returns the name of [`Seat::Placeholder`].
     pub(crate) fn nobody() -> Self {
         Self(format!("{:016x}{SUFFIX}", 0))
     }
 
-    /// Returns how a report names this seat: a personal one by the member that holds it.
-    pub(crate) fn shown(&self, holder: Option<&str>) -> Self {
-        if self.is_personal() { Self(holder.unwrap_or("a lost voter").to_owned()) } else { self.clone() }
+    pub(crate) fn kind(&self) -> Seat {
+        match self.0.strip_suffix(SUFFIX).filter(|id| id.len() == DIGITS) {
+            Some(id) if id.bytes().all(|b| b == b'0') => Seat::Placeholder,
+            Some(id) if id.bytes().all(|b| b.is_ascii_hexdigit()) => Seat::Personal,
+            _ => Seat::Fixed,
+        }
     }
 
+    /// Whether this is a personal seat or its placeholder, and so leads to no host.
     pub(crate) fn is_personal(&self) -> bool {
-        self.0
-            .strip_suffix(SUFFIX)
-            .is_some_and(|id| id.len() == DIGITS && id.bytes().all(|b| b.is_ascii_hexdigit()))
+        self.kind() != Seat::Fixed
     }
 }
 
@@ -49,8 +90,26 @@ impl SeedList {
         Self { stamp, is_recovered: true, ..Self::only(seat) }
     }
 
+    pub(crate) fn mode(&self) -> Mode {
+        match self.names.iter().filter(|name| name.is_personal()).count() {
+            0 => Mode::Fixed,
+            personal if personal < self.len() => Mode::Converting,
+            _ => Mode::Automatic,
+        }
+    }
+
+    /// Whether the rules for replicas apply, as they do from the first step of a conversion.
     pub(crate) fn has_personal_seat(&self) -> bool {
-        self.names.iter().any(SeedName::is_personal)
+        self.mode() != Mode::Fixed
+    }
+
+    pub(crate) fn origin(&self) -> Origin {
+        match (self.is_recovered, self.mode()) {
+            (true, Mode::Fixed) => Origin::Recovery,
+            (true, Mode::Converting | Mode::Automatic) => Origin::Call,
+            (false, _) if self.is_decided() => Origin::Cluster,
+            (false, _) => Origin::Settings,
+        }
     }
 
     /// Whether a replica replaces `other` with this list. Two founders may pick the same stamp.
@@ -63,5 +122,39 @@ impl SeedList {
     /// Describes the list to a process with another `--join`.
     pub(crate) fn as_join(&self) -> String {
         if self.has_personal_seat() { "replicas (any:HOST)".to_owned() } else { self.to_string() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{name, seed, seeds_of};
+
+    #[test]
+    fn a_name_says_whose_vote_it_is() {
+        for (text, kind) in [
+            ("9f3c0a17b2d4e856.invalid:1", Seat::Personal),
+            ("0000000000000000.invalid:1", Seat::Placeholder),
+            ("9f3c0a17b2d4e856.invalid:2", Seat::Fixed),
+            ("9f3c0a17b2d4e85x.invalid:1", Seat::Fixed),
+            ("0.invalid:1", Seat::Fixed),
+        ] {
+            assert_eq!(name(text).kind(), kind, "{text}");
+        }
+        assert_eq!(SeedName::personal(0).kind(), Seat::Personal, "no replica draws the placeholder");
+    }
+
+    #[test]
+    fn a_list_says_its_mode_and_origin() {
+        let mixed = SeedList::new([seed(0), SeedName::personal(1)]).unwrap();
+        for (list, mode, origin) in [
+            (seeds_of(0), Mode::Fixed, Origin::Settings),
+            (seeds_of(3).recovered(&[seed(0)], Token(5)), Mode::Fixed, Origin::Recovery),
+            (mixed.decided_by(Token(5)), Mode::Converting, Origin::Cluster),
+            (SeedList::placeholder(), Mode::Automatic, Origin::Settings),
+            (SeedList::call(SeedName::personal(1), Token(5)), Mode::Automatic, Origin::Call),
+        ] {
+            assert_eq!((list.mode(), list.origin()), (mode, origin), "{list}");
+        }
     }
 }

@@ -62,7 +62,7 @@ impl Roster {
     pub(super) fn follow(&mut self, change: &ViewChange, me: &str, now: u64) -> Vec<(String, String)> {
         let view = &change.view;
         // The names of replicas never return, so none is missed, and no join costs a sync.
-        if view.seeds().names().iter().any(gms_core::internal::is_personal) {
+        if gms_core::internal::mode(view.seeds()) != gms_core::internal::Mode::Fixed {
             let had_names = self.workers.len() + self.seats.len() + self.lost.len() > 0;
             *self = Self { file: self.file.take(), ..Self::default() };
             if had_names {

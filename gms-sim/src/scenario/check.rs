@@ -208,7 +208,7 @@ pub(super) fn fault_of(fault: &Fault) -> Option<String> {
         {
             Some(format!("fallback is {other}: name another host, and only for a worker that is a client"))
         }
-        Fault::Replicas { .. } | Fault::Dns { .. } => fault_of_replicas(fault),
+        Fault::Replicas { .. } | Fault::Dns { .. } | Fault::SlowLookups { .. } => fault_of_replicas(fault),
         Fault::Partition { groups } => fault_of_groups(groups),
         Fault::Link { link, .. } | Fault::Links { link } => link.fault(),
         _ => None,
@@ -227,6 +227,7 @@ fn fault_of_replicas(fault: &Fault) -> Option<String> {
         Fault::Replicas { trust_dns: Some(lag), .. } | Fault::Dns { lag, .. } if lag > SPAN_MAX => {
             Some(format!("the lag of DNS is {lag:?}: at most 1000h"))
         }
+        Fault::SlowLookups { take } if take > SPAN_MAX => Some(format!("take is {take:?}: at most 1000h")),
         Fault::Dns { fails, lacks, .. } => share("fails", fails).or_else(|| share("lacks", lacks)),
         _ => None,
     }
@@ -302,6 +303,10 @@ fn hosts_of(fault: &Fault) -> Vec<Host> {
         Fault::Cut { from, to } | Fault::Link { from, to, .. } => vec![*from, *to],
         Fault::Partition { groups } => groups.concat(),
         Fault::Dns { omits, .. } => omits.clone(),
-        Fault::Loss { .. } | Fault::Links { .. } | Fault::Replicas { .. } | Fault::Heal => Vec::new(),
+        Fault::Loss { .. }
+        | Fault::Links { .. }
+        | Fault::Replicas { .. }
+        | Fault::SlowLookups { .. }
+        | Fault::Heal => Vec::new(),
     }
 }

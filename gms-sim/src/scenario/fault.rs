@@ -469,4 +469,10 @@ pub enum Fault {
         /// The host on which the operator runs the command.
         by: Host,
     },
+    /// The replicas' lookups take time, until `Heal`. Each answer shows what DNS held when it was asked.
+    SlowLookups {
+        /// How long each lookup takes that starts from now on.
+        #[serde(with = "humantime_serde")]
+        take: Duration,
+    },
 }

@@ -76,6 +76,9 @@ impl World {
                     (dns.lag, dns.fails, dns.lacks, dns.omits) = (lag, fails, lacks, omits);
                 }
             }
+            Fault::SlowLookups { take } => {
+                self.truth.replicas.iter_mut().for_each(|it| it.dns.slow_down(take))
+            }
             // A replica outside a view has nothing to hand over, and just exits.
             Fault::ShutDown { host } if self.is_free_replica(host) => self.crash(host),
             _ if self.apply_to_process(&fault).is_some()

@@ -115,8 +115,10 @@ enum Item {
     MemoSynced { process: usize },
     /// A member that shuts down checks whether it may leave.
     Leaves { process: usize, shutdown: gms_core::internal::Shutdown },
-    /// A replica may resolve its name again. It last did so at `last`.
-    Lookup { process: usize, last: Timestamp },
+    /// A replica may resolve its name again.
+    Lookup { process: usize },
+    /// A slow lookup ends, with the addresses unless it has failed.
+    Resolved { process: usize, found: Option<Vec<SocketAddr>> },
     /// An operator gives or renews `gms bootstrap`, and waits for a safe moment until `until`.
     Bootstrap { host: Host, until: Timestamp },
     /// In the healing phase, an operator looks whether the replicas need help.

@@ -7,14 +7,16 @@
 //! The hard case is a fault while the command runs. If it puts a running replica out of reach, the
 //! operator restarts the founder, which ends the command.
 
+use std::net::SocketAddr;
+
 use gms_core::engine::{Engine, Input, Update};
-use gms_core::internal::{BootstrapProgress, Listing, is_personal};
+use gms_core::internal::{BootstrapProgress, Mode, is_personal, mode};
 use gms_core::{Timestamp, View};
 
 use crate::invariants::lacks_majority;
 use crate::network::Host;
 use crate::process::Process;
-use crate::replicas::LOOKUP_INTERVAL;
+use crate::replicas::{Dns, LOOKUP_INTERVAL};
 use crate::scenario::Fault;
 
 use super::{Item, World};
@@ -35,8 +37,7 @@ impl World {
     }
 
     pub(super) fn has_fixed_seeds(&self) -> bool {
-        self.truth.replicas.is_none()
-            || self.truth.newest.is_some() && !self.truth.seeds.names().iter().any(is_personal)
+        self.truth.replicas.is_none() || self.truth.newest.is_some() && mode(&self.truth.seeds) == Mode::Fixed
     }
 
     pub(super) fn is_free_replica(&self, host: Host) -> bool {
@@ -66,21 +67,39 @@ impl World {
     }
 
     /// Resolves the replicas' name for a process, if its engine wants that by now.
-    pub(super) fn look_up(&mut self, process: usize, mut last: Timestamp) {
-        let (Some(index), Some(replicas)) = (self.owner_of(process), &self.truth.replicas) else { return };
-        let asker = &self.processes[index];
-        if !asker.is_held(self.now) && self.now >= last + asker.engine.listing_interval() {
-            last = self.now;
-            if replicas.trust_dns.is_some_and(|lag| replicas.dns.lag > lag || replicas.dns.is_partial()) {
-                self.truth.conditions.note_broken_assumption("trusted DNS was late or incomplete");
-            }
-            let answer = replicas.dns.resolve(self.now, &mut self.rng);
-            let (is_complete, addresses) = (answer.is_some(), answer.unwrap_or_default());
-            self.with_engine(asker.host, |engine, now| {
-                engine.handle_listing(now, Listing { addresses, started_at: now, is_complete });
-            });
+    pub(super) fn look_up(&mut self, process: usize) {
+        let Some(index) = self.owner_of(process) else { return };
+        let due = |it: &Process| it.clock.world(it.engine.lookups_due());
+        while !self.processes[index].is_held(self.now) && due(&self.processes[index]) <= self.now {
+            self.poll_lookups(index);
         }
-        self.queue.push(self.now + LOOKUP_INTERVAL, Item::Lookup { process, last });
+        // The engine wants its next lookup sooner once it loses its cluster.
+        let (due, latest) = (due(&self.processes[index]), self.now + LOOKUP_INTERVAL);
+        self.queue.push(if due > self.now { due.min(latest) } else { latest }, Item::Lookup { process });
+    }
+
+    fn poll_lookups(&mut self, process: usize) {
+        let work = self.with_engine(self.processes[process].host, Engine::poll_lookups);
+        let (Some(replicas), false) = (&self.truth.replicas, work.start.is_empty()) else { return };
+        if replicas.trust_dns.is_some_and(|lag| replicas.dns.lag > lag || replicas.dns.is_partial()) {
+            self.truth.conditions.note_broken_assumption("trusted DNS was late or incomplete");
+        }
+        let found = replicas.dns.resolve(self.now, &mut self.rng);
+        if replicas.dns.takes.is_zero() {
+            self.finish_lookup(process, found);
+        } else {
+            self.queue.push(self.now + replicas.dns.takes, Item::Resolved { process, found });
+        }
+    }
+
+    /// Gives a process the answer to its lookup. A frozen one acts on it when it runs again.
+    pub(super) fn finish_lookup(&mut self, process: usize, found: Option<Vec<SocketAddr>>) {
+        let Some(index) = self.owner_of(process) else { return };
+        let asker = &mut self.processes[index];
+        asker.engine.handle_lookup(&Dns::name(), found.ok_or_else(|| "DNS fails".into()));
+        if !asker.is_held(self.now) {
+            self.poll_lookups(index);
+        }
     }
 
     /// Notes the list of the newest view.
@@ -112,6 +131,7 @@ impl World {
             Fault::Start { .. }
             | Fault::Replicas { .. }
             | Fault::Dns { .. }
+            | Fault::SlowLookups { .. }
             | Fault::LoseStateDir { .. }
             | Fault::DurableSchedules { .. }
             | Fault::Client { .. }

@@ -9,7 +9,6 @@
 
 use std::time::Duration;
 
-use gms_core::Timestamp;
 use gms_core::config::TimingOverrides;
 use gms_core::engine::{Input, Memo, Setup, Update};
 use gms_core::internal::{ReplicaSetup, personal_seat, wait_for_seed_name};
@@ -215,7 +214,7 @@ impl World {
         self.start_unit(host);
         if self.processes[index].replica().is_some() {
             self.load_addresses(index);
-            self.queue.push(self.now, Item::Lookup { process: index, last: Timestamp::ZERO });
+            self.queue.push(self.now, Item::Lookup { process: index });
         }
     }
 
@@ -226,7 +225,12 @@ impl World {
         if let Some(installation) = self.installations.get_mut(&host).filter(|it| it.sync.is_some()) {
             seat = installation.seat.get_or_insert(seat).clone();
         }
-        Some(ReplicaSetup { seat, voters: replicas.voters, trust_dns: replicas.trust_dns })
+        Some(ReplicaSetup {
+            seat,
+            hosts: vec![crate::replicas::Dns::name()],
+            voters: replicas.voters,
+            trust_dns: replicas.trust_dns,
+        })
     }
 
     /// Adds an incarnation to the world, and returns its index.

@@ -361,7 +361,11 @@ fn days_are_saved_and_bad_values_named() {
     for day in (0..20).map(gms_sim::mixed::replicas) {
         assert_eq!(Scenario::from_toml(&day.to_toml()), Ok(day));
     }
-    for (keys, said) in [("'replicas', voters = 2", "voters is 2"), ("'dns', lag = '1y'", "at most 1000h")] {
+    for (keys, said) in [
+        ("'replicas', voters = 2", "voters is 2"),
+        ("'dns', lag = '1y'", "at most 1000h"),
+        ("'slow-lookups', take = '1y'", "take is"),
+    ] {
         let error = Scenario::from_toml(&format!("fault = [{{ at = '0s', do = {keys} }}]")).unwrap_err();
         assert!(error.to_string().contains(said), "{error}");
     }

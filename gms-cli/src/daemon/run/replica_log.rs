@@ -5,7 +5,7 @@
 
 use gms_api::{EventKind, ExclusionCause};
 use gms_core::event::{self, Event, SeedAnswer};
-use gms_core::internal::{Join, electorate, is_personal, parse_join};
+use gms_core::internal::{Mode, Search, electorate, mode};
 
 /// Follows the voters.
 #[derive(Default)]
@@ -21,7 +21,7 @@ impl ReplicaLog {
     pub(super) fn follow(&mut self, event: &Event) {
         let Event::ViewInstalled(change) = event else { return };
         let view = &change.view;
-        self.is_automatic = view.seeds().names().iter().all(is_personal);
+        self.is_automatic = mode(view.seeds()) == Mode::Automatic;
         if !self.is_automatic {
             return self.logged.clear();
         }
@@ -66,10 +66,8 @@ pub(super) fn is_logged_already(event: &Event, kind: &EventKind) -> bool {
     let (Event::Waiting { seeds, refusal: None }, EventKind::Waiting { advice, .. }) = (event, kind) else {
         return false;
     };
-    // A replica's first row stands for its `any:` as a whole.
-    let Some((hosts, answer)) = seeds.first() else { return false };
-    let is_replica = matches!(parse_join(hosts.as_str().split(',').next().as_slice()), Ok(Join::Any(_)));
+    let Some(Search { gist, .. }) = Search::from_seeds(seeds) else { return false };
     let has_cause =
-        answer.is_misfit() || matches!(answer, SeedAnswer::Coordinator(_)) || *advice != event::advice(seeds);
-    is_replica && !has_cause
+        gist.is_misfit() || matches!(gist, SeedAnswer::Coordinator(_)) || *advice != event::advice(seeds);
+    !has_cause
 }

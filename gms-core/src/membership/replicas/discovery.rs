@@ -18,7 +18,7 @@ use crate::event::SeedAnswer;
 use crate::io::outbox::Outbox;
 use crate::io::{FrameToken, Misfit, SendFailure};
 use crate::member::canonical;
-use crate::membership::seed_table::{self, SeedTable};
+use crate::membership::seed_table::{self, SeedTable, Tag};
 use crate::message::{Asked, ClusterInfo};
 use crate::seeds::{SEEDS_MAX, SeedName};
 use crate::time::Timestamp;
@@ -29,8 +29,6 @@ const PEERS_MAX: usize = 2 * MEMBERS_MAX;
 const REQUESTS_MAX: usize = 1024;
 /// An address is silent after this many unanswered requests, if they span a member timeout.
 const MISSES_FOR_SILENCE: u32 = 4;
-/// Marks our requests, in place of a seed's index. No list is that long.
-const TAG: usize = 13;
 
 /// The result of resolving all names of `--join any:` once.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -198,7 +196,7 @@ impl Discovery {
 
     fn ask(&mut self, now: Timestamp, to: SocketAddr, table: &SeedTable, out: &mut Outbox) {
         let after_last = self.requests.back().map(|last| seed_table::next_nonce(last.nonce));
-        let nonce = seed_table::asked(now, TAG).max(after_last.unwrap_or_default());
+        let nonce = Tag::Replicas.at(now).max(after_last.unwrap_or_default());
         table.ask(to, nonce, out);
         let mut on_stream = None;
         if let Some(peer) = self.peers.get_mut(&to) {

@@ -19,6 +19,7 @@ use fastrand::Rng;
 
 use crate::config::Timing;
 use crate::model::token::Token;
+use crate::seeds::personal::Origin;
 use crate::seeds::{SeedList, SeedName, quorum};
 use crate::time::Timestamp;
 
@@ -243,15 +244,17 @@ impl Founding {
             Wait::RollCall(dissenters())
         } else if is_ordered || by_dns && !(at.wants_durable && has_voters(at.list)) {
             Wait::RollCall(Vec::new())
+        } else if has_voters(at.list) {
+            Wait::LostMajority { up, seats: at.list.len() }
         } else {
-            Wait::Operator { up, seats: if has_voters(at.list) { at.list.len() } else { 0 } }
+            Wait::NoCluster
         }
     }
 }
 
 /// Whether a cluster had this list, as opposed to a call or the list of a new process.
-pub fn has_voters(list: &SeedList) -> bool {
-    list.is_decided() && !list.is_recovered()
+fn has_voters(list: &SeedList) -> bool {
+    list.origin() == Origin::Cluster
 }
 
 /// Counts the seats of the list for which a process responds. A founder responds for its call's.

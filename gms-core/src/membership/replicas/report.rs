@@ -37,11 +37,13 @@ pub enum Wait {
     Disk,
     /// Enough voters answer, so they can go on without help.
     Voters,
+    /// It knows no voters that could return, so only an operator can start a cluster.
+    NoCluster,
     /// Only an operator can start a cluster, unless more of the last one's voters return.
-    Operator {
+    LostMajority {
         /// The voters that answer.
         up: usize,
-        /// The last cluster's votes, or 0 if no cluster is known.
+        /// The last cluster's votes.
         seats: usize,
     },
     /// The processes at these addresses have another key, transport or cluster name, or fixed seeds.
@@ -69,8 +71,8 @@ impl fmt::Display for Wait {
             Self::Joining(at) => write!(f, "a cluster works at {at}, but this replica is not part of it yet"),
             Self::Disk => f.write_str("the state directory has not stored the list of voters"),
             Self::Voters => f.write_str("most voters answer, but they have not formed a majority yet"),
-            Self::Operator { seats: 0, .. } => f.write_str("no replica that answers is in a cluster"),
-            Self::Operator { up, seats } => write!(f, "this replica reaches {up} of {seats} voters"),
+            Self::NoCluster => f.write_str("no replica that answers is in a cluster"),
+            Self::LostMajority { up, seats } => write!(f, "this replica reaches {up} of {seats} voters"),
             Self::Mismatch(at) => {
                 write!(
                     f,

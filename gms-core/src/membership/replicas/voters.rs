@@ -20,6 +20,7 @@ use crate::member::{Member, MemberId};
 use crate::membership::seed_change;
 use crate::message::FrameBody;
 use crate::model::small_map::SmallMap;
+use crate::seeds::personal::Mode;
 use crate::seeds::{SeedChange, SeedName, quorum};
 use crate::time::Timestamp;
 use crate::view::{Having, View, ViewId, reach};
@@ -74,8 +75,8 @@ pub(crate) struct Voters {
 /// Whether the cluster chooses its voters: no seat, and no offer of one, names an address.
 //= docs/protocol.md#rp-13
 pub(crate) fn are_automatic(view: &View) -> bool {
-    let named = view.records_having(Having::Seat).filter_map(|m| m.seat.as_ref());
-    view.seeds().names().iter().chain(named).all(SeedName::is_personal)
+    let mut named = view.records_having(Having::Seat).filter_map(|m| m.seat.as_ref());
+    view.seeds().mode() == Mode::Automatic && named.all(SeedName::is_personal)
 }
 
 /// Whether a voter that leaves must wait until its seat has a successor, or is gone.

@@ -27,7 +27,7 @@ impl SeedTable {
         // A request names its seed by one of 16 indexes. Two are reserved for polling clocks, and
         // the list in use takes at most nine. So we poll at least five outsiders, if there are that
         // many. That is enough: any five of at most nine seeds overlap every majority.
-        names.take(SEATS_POLLED_MAX - 2 - self.list.len()).map(|name| Seed::among(known, name)).collect()
+        names.take(SEATS_POLLED_MAX - self.list.len()).map(|name| Seed::among(known, name)).collect()
     }
 
     /// Returns the outsiders' names.

@@ -312,8 +312,33 @@ impl SeedTable {
 
 /// The low bits of a request's timestamp, which hold the seed's index instead.
 const SEAT_BITS: u64 = 0xf;
-/// How many seats those bits can name.
-pub(super) const SEATS_POLLED_MAX: usize = SEAT_BITS as usize + 1;
+/// How many seeds those bits can name. The last index is also [`Tag::Replicas`], but a replica polls
+/// no seeds beyond its list.
+pub(super) const SEATS_POLLED_MAX: usize = Tag::Clock as usize;
+
+/// What a request carries in place of a seed's index, if it asks no seed of the table.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Tag {
+    /// A replica looks for others.
+    Replicas = 13,
+    /// A member asks for a voter's wall clock.
+    Clock = 14,
+    /// The same, after the member's own wall clock has stepped.
+    ClockAfterStep = 15,
+}
+
+const _: () = assert!(SEEDS_MAX <= Tag::Replicas as usize && Tag::ClockAfterStep as u64 <= SEAT_BITS);
+
+impl Tag {
+    /// Packs a send time and this tag.
+    pub(crate) fn at(self, now: Timestamp) -> Asked {
+        asked(now, self as usize)
+    }
+
+    pub(crate) const fn is_on(self, asked: Asked) -> bool {
+        seat_of(asked) == self as usize
+    }
+}
 
 /// Packs a send time and a seed's index.
 pub(crate) fn asked(now: Timestamp, seat: usize) -> Asked {

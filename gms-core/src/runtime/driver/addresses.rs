@@ -19,6 +19,7 @@ use crate::runtime::advertise;
 use crate::runtime::seat_watch::SeatClaim;
 use crate::runtime::state_dir::Write;
 use crate::seeds::SeedName;
+use crate::seeds::label::Label;
 use crate::time::Timestamp;
 
 use super::Driver;
@@ -126,7 +127,7 @@ impl Driver {
             return None;
         }
         let names = if self.engine.makes_own_list() { 0 } else { self.engine.node().seeds().len() };
-        let names = self.replica.as_ref().map_or(names, |it| it.lister.names().len());
+        let names = self.engine.setup().replica.as_ref().map_or(names, |it| it.hosts.len());
         advertise::guess(self.transport.endpoint(), names, &self.seed_addresses()?)
     }
 
@@ -323,7 +324,8 @@ impl Driver {
         let fits = |addr: &SocketAddr| addr.ip().is_loopback() || advertise::speaks(bound.ip(), addr.ip());
         let seeds =
             self.engine.node().seeds().names().iter().map(|name| ("seed", name, self.resolver.all_of(name)));
-        let listed = self.replica.iter().map(|it| ("--join", &it.hosts, it.lister.addresses()));
+        let hosts = self.engine.setup().replica.as_ref().map(|it| Label::AnyOf(&it.hosts).into_name());
+        let listed = hosts.iter().map(|hosts| ("--join", hosts, self.engine.listed()));
         let out_of_reach = seeds.chain(listed).find(|(.., all)| !all.is_empty() && !all.iter().any(fits));
         if let Some((kind, name, _)) = out_of_reach {
             let (family, port) = (if bound.is_ipv4() { "IPv6" } else { "IPv4" }, bound.port());

@@ -21,7 +21,7 @@ impl Driver {
         }
         let names = self.engine.node().seeds().names();
         let seeds = names.iter().flat_map(|name| self.resolver.all_of(name).to_vec());
-        let seeds = seeds.chain(self.replica.iter().flat_map(|it| it.lister.addresses()));
+        let seeds = seeds.chain(self.engine.listed());
         let has_route = |addr: SocketAddr| route_to(addr).is_some();
         // Without a route of either version, the network is simply down.
         let has_only_other = || {

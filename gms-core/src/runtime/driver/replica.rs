@@ -11,6 +11,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::event::search::Search;
 use crate::event::{Event, JoinRefusal, SeedAnswer, Warning};
 use crate::io::{Input, Update};
 use crate::member::Member;
@@ -31,9 +32,7 @@ const LOG_AFTER: Duration = Duration::from_millis(750);
 
 /// What the driver keeps for a replica.
 pub(super) struct Replica {
-    pub(super) lister: Lister,
-    /// Stands for all hosts in messages.
-    pub(super) hosts: SeedName,
+    lister: Lister,
     prefers_ipv4: bool,
     report: ReplicaReport,
     waits_since: Timestamp,
@@ -69,9 +68,13 @@ impl Replica {
         }
         let may_vote = ReplicaSetup::voters_of(me) != Some(0);
         let advice = match wait {
-            Wait::Operator { .. } | Wait::Silent(_) | Wait::TooFew { .. } if !may_vote => Some(
-                "with --voters 0 it can't start a cluster, so see `gms status` at a replica that may vote",
-            ),
+            Wait::NoCluster | Wait::LostMajority { .. } | Wait::Silent(_) | Wait::TooFew { .. }
+                if !may_vote =>
+            {
+                Some(
+                    "with --voters 0 it can't start a cluster, so see `gms status` at a replica that may vote",
+                )
+            }
             _ => advice(wait),
         };
         match advice {
@@ -90,8 +93,10 @@ fn is_same(one: Option<&Wait>, other: Option<&Wait>) -> bool {
 /// Returns what an operator can do, unless the wait should end by itself.
 const fn advice(wait: &Wait) -> Option<&'static str> {
     Some(match wait {
-        Wait::Operator { seats: 0, .. } => "to start one, run `gms bootstrap` once",
-        Wait::Operator { .. } => "bring the others back, or run `gms bootstrap` if they are permanently gone",
+        Wait::NoCluster => "to start one, run `gms bootstrap` once",
+        Wait::LostMajority { .. } => {
+            "bring the others back, or run `gms bootstrap` if they are permanently gone"
+        }
         Wait::Silent(_) => "wait until DNS drops them, or run `gms bootstrap` if they are permanently gone",
         Wait::TooFew { .. } => "start more replicas, or run `gms bootstrap`",
         Wait::Unresolved => "check DNS, or correct --join",
@@ -103,17 +108,11 @@ const fn advice(wait: &Wait) -> Option<&'static str> {
 }
 
 impl Driver {
-    /// Starts to look for replicas at `hosts`, and where the voters were before a restart.
+    /// Starts to look for replicas at `--join any:`, and where the voters were before a restart.
     //= docs/protocol.md#rp-2
-    pub(in crate::runtime) fn look_for_replicas(
-        &mut self,
-        hosts: Vec<SeedName>,
-        prefers_ipv4: bool,
-        queue: RequestQueue,
-    ) {
+    pub(in crate::runtime) fn look_for_replicas(&mut self, prefers_ipv4: bool, queue: RequestQueue) {
         self.replica = Some(Replica {
-            hosts: SeedName::any_of(&hosts),
-            lister: Lister::new(hosts, resolve::system_lookup(), queue),
+            lister: Lister::new(resolve::system_lookup(), queue),
             prefers_ipv4,
             report: ReplicaReport::default(),
             waits_since: self.last_now,
@@ -128,16 +127,9 @@ impl Driver {
         self.publish_report();
     }
 
-    pub(super) fn listing_deadline(&self) -> Timestamp {
-        self.replica
-            .as_ref()
-            .map_or(Timestamp::FAR_FUTURE, |it| it.lister.deadline(self.engine.listing_interval()))
-    }
-
     pub(super) fn follow_listing(&mut self, now: Timestamp) {
-        let Some(replica) = &mut self.replica else { return };
-        if let Some(listing) = replica.lister.poll(now, self.engine.listing_interval()) {
-            self.engine.handle_listing(now, listing);
+        if let Some(replica) = &mut self.replica {
+            replica.lister.serve(now, &mut self.engine);
         }
     }
 
@@ -159,7 +151,7 @@ impl Driver {
     /// several system calls, and a name may have hundreds.
     pub(super) fn listed_sample(&self) -> Vec<SocketAddr> {
         let Some(replica) = &self.replica else { return Vec::new() };
-        let listed = replica.lister.addresses();
+        let listed = self.engine.listed();
         let mut listed = if replica.prefers_ipv4 { advertise::prefer_ipv4(listed) } else { listed };
         if listed.len() > SEEDS_MAX {
             let (own, bound) = (self.engine.setup().endpoint.addr, self.transport.endpoint().addr);
@@ -173,21 +165,13 @@ impl Driver {
         listed
     }
 
-    /// Puts a row for `any:` as a whole before the answers that a replica got. It sums them up, and
-    /// keeps the advice from counting them as seeds. Returns whether it did.
-    pub(super) fn add_summary(&self, rows: &mut Vec<(SeedName, SeedAnswer)>) -> bool {
+    /// Sums up the answers that a replica got. Returns `None` if they are those of fixed seeds.
+    pub(super) fn search(&self, answers: &[(SeedName, SeedAnswer)]) -> Option<Search> {
+        let hosts = &self.engine.setup().replica.as_ref()?.hosts;
         // Before a conversion, a replica waits for fixed seeds as any member does.
-        let (Some(replica), true) = (&self.replica, self.engine.node().seeds().has_personal_seat()) else {
-            return false;
-        };
-        let best = SeedAnswer::most_telling(rows);
-        let summary = best.cloned().unwrap_or_else(|| match replica.lister.addresses() {
-            listed if listed.is_empty() => SeedAnswer::Unresolved,
-            listed if listed.contains(&self.me.endpoint.addr) => SeedAnswer::ThisProcess,
-            _ => SeedAnswer::NoAnswer,
-        });
-        rows.insert(0, (replica.hosts.clone(), summary));
-        true
+        let is_searching = self.engine.node().seeds().has_personal_seat();
+        is_searching
+            .then(|| Search::new(hosts, &self.engine.listed(), self.me.endpoint.addr, answers.to_vec()))
     }
 
     /// Announces an event of a replica in its user's terms.
@@ -198,14 +182,15 @@ impl Driver {
             }
             Event::ClockDiffers { seed, .. } | Event::SeedMisfit { seed, .. } => self.name_holder(seed),
             Event::Waiting { seeds, refusal } => {
-                if self.add_summary(seeds)
+                if let Some(search) = self.search(seeds)
                     && let Some(replica) = &mut self.replica
                 {
                     // The rows change with each replica that comes or goes.
-                    let gist = (seeds[0].1.clone(), refusal.clone());
+                    let gist = (search.gist.clone(), refusal.clone());
                     if replica.announced.replace(gist.clone()) == Some(gist) && refusal.is_none() {
                         return;
                     }
+                    *seeds = search.into_seeds();
                 }
             }
             _ => {}

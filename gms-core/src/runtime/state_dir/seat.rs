@@ -10,6 +10,7 @@ use std::path::Path;
 
 use crate::runtime::durable;
 use crate::seeds::SeedName;
+use crate::seeds::personal::Seat;
 
 pub(super) const FILE: &str = "seat";
 
@@ -51,7 +52,7 @@ fn parse(text: &str) -> Option<SeedName> {
     let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
     let seat = SeedName::parse(lines.next()?).ok()?;
     // With the placeholder's seat, a replica would be a majority of every new replica's list.
-    (seat.is_personal() && seat != SeedName::nobody() && lines.next().is_none()).then_some(seat)
+    (seat.kind() == Seat::Personal && lines.next().is_none()).then_some(seat)
 }
 
 fn failed(how: &str, error: &io::Error) -> io::Error {

@@ -68,7 +68,7 @@ async fn a_replica_waits_for_its_bootstrap() {
     let error = soon(impatient.joined()).await.unwrap_err().to_string();
     assert!(error.contains("no working cluster at any:10.0.0.9:7790") && !error.contains("seed"), "{error}");
     assert_eq!(impatient.bootstrap().await, Err(BootstrapError::Stopped));
-    assert_eq!(internal::replica_report(&gms).unwrap().waits_for, Some(Wait::Operator { up: 0, seats: 0 }));
+    assert_eq!(internal::replica_report(&gms).unwrap().waits_for, Some(Wait::NoCluster));
 
     let first = soon(gms.bootstrap()).await.unwrap();
     assert_eq!((first.is_new, first.silent), (true, vec![addr(9)]));

@@ -222,6 +222,7 @@ pub(crate) static CASES: &[Case] = &[
     case(&[ChangesBeforeSync], replicas!("leavers-keep-the-old-list"), 4, ONE_ACTS),
     case(&[NoHandover], replicas!("most-voters-leave"), 4, "replicas only came and left"),
     case(&[RollCallSkipsLag], replicas!("dns-shows-the-past"), 4, ONE_ACTS),
+    case(&[SlowLookupsSeemFresh], replicas!("a-lookup-takes-long"), 4, ONE_ACTS),
     case(&[RollCallSkipsSilent], replicas!("newcomers-are-cut-off"), 4, ONE_ACTS),
     case(&[StoredListSkipsRollCall], replicas!("old-directories-return"), 4, ONE_ACTS),
     case(&[NewcomersFence], replicas!("new-voters-never-heard-it"), 4, ISOLATED),

@@ -147,7 +147,7 @@ impl Question {
 
 /// Whether this is a list of replicas, which choose their own voters.
 pub(super) fn is_automatic(list: &SeedList) -> bool {
-    list.names().iter().any(internal::is_personal)
+    internal::mode(list) != internal::Mode::Fixed
 }
 
 fn asked(way: Way, number: usize) -> Asked {

@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use gms_api::internal::bootstrap_advice;
-use gms_core::internal::{self, Join, ReplicaSetup};
+use gms_core::internal::{self, Join, Origin, ReplicaSetup};
 use gms_core::protocol::message::ClusterInfo;
 use gms_core::view::View;
 
@@ -116,7 +116,7 @@ fn clusters(args: &RunArgs, heard: &[Heard], running: Option<&ClusterInfo>) -> F
         Finding::new(Grade::Note, ABOUT, none, next)
     } else {
         let bootstrap = bootstrap_advice(args.member.voters != Some(0));
-        let first = if infos().any(|info| internal::has_voters(&info.seeds)) {
+        let first = if infos().any(|info| internal::origin(&info.seeds) == Origin::Cluster) {
             "bring back the missing voters (see gms status); or"
         } else {
             "when the replicas are up,"

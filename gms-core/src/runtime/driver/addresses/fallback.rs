@@ -96,7 +96,7 @@ impl Driver {
         }
         // An IP address in the seed list means the same to all hosts, but a name may not.
         let own = self.engine.setup().endpoint.addr;
-        let hosts = self.replica.iter().flat_map(|it| it.lister.names());
+        let hosts = self.engine.setup().replica_hosts();
         let is_literal =
             self.engine.node().seeds().names().iter().chain(hosts).any(|name| name.address() == Some(own));
         let is_first = self.addresses.choice == Choice::Listed;
