@@ -20,6 +20,8 @@ pub(crate) mod founding;
 pub(crate) mod lookups;
 pub(crate) mod report;
 mod roll_call;
+#[cfg(test)]
+mod tests;
 pub(crate) mod voters;
 
 use std::time::Duration;

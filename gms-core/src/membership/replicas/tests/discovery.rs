@@ -1,0 +1,92 @@
+//! Whom a replica asks, and what it makes of responses and of silence.
+
+use crate::io::Misfit;
+
+use super::*;
+
+fn with_listed(hosts: &[u8]) -> Discovery {
+    let mut discovery = Discovery::new(addr(0));
+    discovery.handle_listing(at(0), listing(0, hosts));
+    discovery
+}
+
+//= docs/protocol.md#rp-2
+#[test]
+fn rounds_take_turns_until_a_cluster_answers() {
+    let mut discovery = with_listed(&Vec::from_iter(0..19));
+    assert!(round(&mut discovery, 1).into_keys().eq((1..10).map(addr)));
+    let second = round(&mut discovery, 200);
+    assert!(second.keys().copied().eq((10..19).map(addr)));
+    respond(&mut discovery, 201, second[&addr(12)], working(12));
+    let asked = [400, 600, 800, 1000].map(|ms| round(&mut discovery, ms).len());
+    assert_eq!(asked, [1, 1, 1, 9], "it looks further once that member has stopped answering");
+}
+
+//= docs/protocol.md#rp-2
+#[test]
+fn silence_takes_four_requests_and_a_timeout() {
+    for (times, is_silent) in
+        [(&[1, 2, 3, 4, 1000][..], false), (&[1, 2000, 4000, 6000], false), (&[1, 2, 3, 4, 1001], true)]
+    {
+        let mut discovery = with_listed(&[0, 1]);
+        times.iter().for_each(|ms| drop(round(&mut discovery, *ms)));
+        assert_eq!(discovery.silent() == [addr(1)], is_silent, "{times:?}");
+    }
+}
+
+#[test]
+fn a_silent_address_stays_while_it_is_listed_or_remembered() {
+    let mut discovery = with_listed(&[1, 2, 3]);
+    discovery.remember([addr(2)].into_iter());
+    round(&mut discovery, 1);
+    discovery.handle_listing(at(2), listing(2, &[1]));
+    (1..6).for_each(|n| drop(round(&mut discovery, n * 300)));
+    assert_eq!(discovery.silent(), [addr(1), addr(2)]);
+}
+
+#[test]
+fn unasked_absurd_and_overtaken_responses_do_not_count() {
+    let mut discovery = with_listed(&[1]);
+    let [first, second] = [1, 200].map(|ms| round(&mut discovery, ms)[&addr(1)]);
+    assert_eq!(respond(&mut discovery, 201, Asked(7), working(1)), None);
+    assert_eq!(
+        respond(&mut discovery, 201, second, ClusterInfo { token: Token(u64::MAX), ..working(1) }),
+        None
+    );
+    assert_eq!(respond(&mut discovery, 201, second, working(1)), Some(addr(1)));
+    assert_eq!(respond(&mut discovery, 202, first, free(1, &list_of(3))), None);
+    assert_eq!(discovery.working().count(), 1);
+}
+
+#[test]
+fn an_asker_is_kept_only_once_it_responds() {
+    let (mut discovery, mut out) = (with_listed(&[0]), Outbox::default());
+    let [first, second] = [1, 2].map(|ms| {
+        discovery.ask_back(at(ms), T, addr(5), &table(), &mut out);
+        requests(&mut out)
+    });
+    assert!(second.is_empty() && round(&mut discovery, 3).is_empty());
+    respond(&mut discovery, 4, first[&addr(5)], working(5));
+    assert!(round(&mut discovery, 5).into_keys().eq([addr(5)]));
+}
+
+#[test]
+fn only_listed_strangers_are_mismatches() {
+    let mut discovery = with_listed(&[1, 2, 3, 4]);
+    discovery.remember([addr(5)].into_iter());
+    let asked = round(&mut discovery, 1);
+    respond(&mut discovery, 2, asked[&addr(1)], ClusterInfo { cluster_name: "other".into(), ..working(1) });
+    respond(&mut discovery, 2, asked[&addr(2)], stranger(2));
+    respond(&mut discovery, 2, asked[&addr(4)], working(4));
+    (3..6).for_each(|n| discovery.note_mismatch(addr(n), Misfit::Key));
+    assert_eq!(discovery.mismatches(), [1, 2, 3].map(addr));
+}
+
+#[test]
+fn a_name_with_both_families_lists_each_replica_once() {
+    let mut discovery = with_listed(&[1]);
+    let addresses =
+        ["[fd00::2]:7790", "[::ffff:10.0.0.2]:7790", "10.0.0.2:7790"].map(|it| it.parse().unwrap());
+    discovery.handle_listing(at(1), Listing { addresses: addresses.into(), ..listing(1, &[1]) });
+    assert_eq!(discovery.listed(), [addr(1)]);
+}
