@@ -7,7 +7,7 @@
 #   scripts/fuzz.sh FILE TARGET                 runs one input, say one that a run has left behind
 #   scripts/fuzz.sh coverage [TARGET...]        replays the corpora, and says how much of each parser they reach
 #
-# The targets are datagram, frame, node, sealed, connection and socket. `http` runs only if it is named: it needs the whole program.
+# The targets are datagram, frame, node, replicas, sealed, connection and socket. `http` runs only if it is named: it needs the whole program.
 #
 # Needs a C++ compiler for libFuzzer. What a run finds new lies in target/fuzz/found/TARGET; an input that fails is written
 # to target/fuzz/failed/ and named, and the exit code is not 0.
@@ -16,7 +16,7 @@ cd "$(dirname "$0")/.."
 what=${1:?seconds, minimise, coverage, or a file}
 shift
 targets=("$@")
-[ "${#targets[@]}" -gt 0 ] || targets=(datagram frame node sealed connection socket)
+[ "${#targets[@]}" -gt 0 ] || targets=(datagram frame node replicas sealed connection socket)
 folder=${CARGO_TARGET_DIR:-$PWD/target}/fuzz
 corpora=fuzz/corpus
 triple=$(rustc -vV | sed -n 's/^host: //p')

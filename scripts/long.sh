@@ -127,8 +127,8 @@ replicas() {
 fuzz() {
     local fuzz=(env CARGO_PROFILE_RELEASE_OPT_LEVEL=1 CARGO_PROFILE_RELEASE_DEBUG=0 "FUZZ_SEED=$seed" scripts/fuzz.sh)
     step 5m "fuzz: format" cargo fmt --manifest-path fuzz/Cargo.toml --check
-    ! wanted "fuzz: six targets" || step 40m "compile the fuzz targets" "${fuzz[@]}" build
-    step 20m "fuzz: six targets" "${fuzz[@]}" $((budget / 6))
+    ! wanted "fuzz: seven targets" || step 40m "compile the fuzz targets" "${fuzz[@]}" build
+    step 20m "fuzz: seven targets" "${fuzz[@]}" $((budget / 7))
     wanted "fuzz: schemathesis" || return 0
     unshare --map-root-user --net ip link >/dev/null 2>&1 ||
         { not_here "fuzz: schemathesis" "needs a network namespace" && return; }

@@ -8,10 +8,12 @@
 mod draw;
 mod memory;
 mod node;
+mod replicas;
 pub mod seeds;
 mod wire;
 
 #[allow(unused_imports, reason = "the targets only call the functions")]
 pub use node::Account;
 pub use node::{node, replay};
+pub use replicas::{replay_replicas, replicas};
 pub use wire::{datagram, frame};

@@ -21,6 +21,7 @@ pub fn of(target: &str) -> Vec<(String, Vec<u8>)> {
             .map(|(name, bytes)| (name, framed(&bytes)))
             .collect(),
         "node" => lives(),
+        "replicas" => super::replicas::stories::all(),
         other => panic!("there is no target {other:?}"),
     };
     seeds.sort();

@@ -22,8 +22,12 @@ const INPUT_BYTES_MAX: usize = 4_096;
 
 type Target = fn(&[u8]);
 
-const TARGETS: [(&str, Target); 3] =
-    [("datagram", fuzz::datagram), ("frame", fuzz::frame), ("node", fuzz::node)];
+const TARGETS: [(&str, Target); 4] = [
+    ("datagram", fuzz::datagram),
+    ("frame", fuzz::frame),
+    ("node", fuzz::node),
+    ("replicas", fuzz::replicas),
+];
 
 fn folder(target: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/corpus").join(target)
@@ -111,6 +115,11 @@ fn mutated_lives_of_a_node_pass() {
     mutate("node", fuzz::node, MUTATED_LIVES);
 }
 
+#[test]
+fn mutated_lives_of_replicas_pass() {
+    mutate("replicas", fuzz::replicas, MUTATED_LIVES);
+}
+
 fn mutate(name: &str, target: Target, inputs: usize) {
     let corpus = corpus(name);
     let mut rng = fastrand::Rng::with_seed(0x6d73_6731);
@@ -185,4 +194,38 @@ fn stories_come_to_their_end() {
     assert_eq!(stories.map(views_of), [2, 2, 2, 3, 5, 2, 1]);
     assert_eq!(["jobs", "stored-seeds"].map(views_of), [8, 4]);
     assert_eq!(views_of("deltas"), 2);
+}
+
+fn story_of_replicas(name: &str) -> Vec<u8> {
+    let mut seeds = fuzz::seeds::of("replicas").into_iter();
+    seeds.find(|(seed, _)| *seed == format!("seed-story-{name}")).expect("a seed of that name").1
+}
+
+#[test]
+fn stories_reach_the_rules_of_replicas() {
+    for (story, states) in [
+        ("replaces", "waits:Looking waits:NoCluster calls waits:RollCall founds adds-voter drops-voter"),
+        ("resumes", "resumes"),
+        ("splits", "waits:LostMajority second-cluster"),
+        ("converts", "becomes:Converting becomes:Fixed becomes:Automatic"),
+        ("disks", "waits:Disk founds"),
+        ("dns", "waits:Unresolved waits:Unlisted waits:TooFew waits:Silent waits:Mismatch founds"),
+        ("forged", "reads-forgery waits:Joining calls"),
+    ] {
+        let reached = fuzz::replay_replicas(&story_of_replicas(story));
+        assert!(states.split(' ').all(|state| reached.contains(state)), "{story}: {reached:?}");
+    }
+}
+
+#[cfg(feature = "planted")]
+#[test]
+fn the_judge_of_replicas_finds_planted_faults() {
+    use gms_core::protocol::planted::{Planted, plant};
+    for (fault, said) in
+        [(Planted::AnswersBeforeSync, "unstored list"), (Planted::CallNamesFounder, "its own call")]
+    {
+        let _planted = plant(&[fault]);
+        let panic = catch_unwind(|| fuzz::replicas(&story_of_replicas("disks"))).expect_err(said);
+        assert!(panic.downcast_ref::<&str>().is_some_and(|it| it.contains(said)), "{fault:?}");
+    }
 }
