@@ -44,6 +44,8 @@ pub(crate) struct Facts {
     pub(crate) leaving: bool,
     /// The end of the startup grace period, in which a new cluster gives no leases.
     pub(crate) startup_grace_ends: Timestamp,
+    /// Whether any installed view has shown that the cluster [is established](View::is_established).
+    pub(crate) is_established: bool,
     /// How many live voters ahead of us in the coordinator succession we may skip. It grows by one
     /// for every two member timeouts in which they leave work undone.
     pub(crate) passed_over: usize,
@@ -61,6 +63,7 @@ impl Facts {
             clock: WallClock::default(),
             seat_clocks: SeatClocks::default(),
             me,
+            is_established: view.is_established(),
             view,
             contacts,
             isolated: true,
@@ -86,6 +89,11 @@ impl Facts {
         // `planted!` lets a test inject a bug here.
         planted!(JoinersDontRest => if self.view.number() > 1 { return; });
         self.startup_grace_ends = self.now + rest;
+    }
+
+    /// Whether this member gets a lease once a majority of the voters acks it.
+    pub(crate) fn may_get_lease(&self) -> bool {
+        self.now >= self.startup_grace_ends && self.is_established && !self.leaving
     }
 
     /// Returns cluster time, if known: the latest time that a majority of the voters' clocks has

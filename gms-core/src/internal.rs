@@ -57,6 +57,11 @@ pub fn origin(list: &SeedList) -> Origin {
     list.origin()
 }
 
+/// Whether a full disk can store this list, if it has stored one before.
+pub fn reuses_disk_space(list: &SeedList) -> bool {
+    list.reuses_disk_space()
+}
+
 /// Returns the target for `step_seeds` that makes all seats personal.
 pub fn automatic_seeds() -> SeedList {
     SeedList::placeholder()

@@ -106,9 +106,12 @@ impl Memo {
         }
     }
 
-    /// Returns the form to store on disk. A non-voting member stores no schedules.
-    pub(crate) fn for_disk(mut self) -> Self {
-        self.schedules.take_if(|schedules| schedules.seat.is_none());
+    /// Returns the form that `me` stores on disk. Among fixed seeds, only voters store schedules.
+    /// Any replica may get a vote, or be the last one left.
+    //= docs/protocol.md#rp-12
+    pub(crate) fn for_disk(mut self, me: &Member) -> Self {
+        planted!(FormerVotersForget => self.schedules.take_if(|schedules| schedules.seat.is_none()););
+        self.schedules.take_if(|schedules| schedules.seat.is_none() && me.replica().is_none());
         self.schedules.iter_mut().for_each(|schedules| schedules.is_from_disk = true);
         self
     }
@@ -125,8 +128,8 @@ impl Memo {
         (schedules.seeds, schedules.is_durable) = (Some(SeedsTag::default()), false);
     }
 
-    /// Keeps the schedules from counting as intact. A newly founded cluster of replicas may get
-    /// the voters of an old one, although other clusters have run jobs in between.
+    /// Keeps the schedules from counting as intact, because the voters have changed without passing
+    /// them on. A majority of the new list need not include anybody who knows the last run.
     //= docs/protocol.md#rp-12
     pub(crate) fn forget_list(&mut self) {
         for schedules in self.schedules.iter_mut().filter(|it| !it.is_distrusted()) {
@@ -209,10 +212,22 @@ impl Schedules {
     /// what that seat reported as synced.
     //= docs/protocol.md#sc-8
     pub(crate) fn is_intact(&self, holder: &Member, view: &View, trusts_disks: bool) -> bool {
-        self.seat.is_some()
+        self.speaks_for(holder, view) && (trusts_disks || !self.is_from_disk)
+    }
+
+    fn speaks_for(&self, holder: &Member, view: &View) -> bool {
+        let has_same_seat = self.seat.is_some()
             && self.seeds == seeds_of(view)
-            && (self.seeds.is_none() || self.seat == holder.seat)
-            && (trusts_disks || !self.is_from_disk)
+            && (self.seeds.is_none() || self.seat == holder.seat);
+        planted!(MemosOfOneListOnly => return has_same_seat);
+        if !holder.seat.as_ref().is_some_and(SeedName::is_personal) {
+            return has_same_seat;
+        }
+        // Nobody else has ever voted for a personal seat, so it does not matter under which list its
+        // replica made the snapshot. Most voters of each list had the schedules before the next
+        // change. Some voter in any majority of the list that resumes therefore knows the last run.
+        //= docs/protocol.md#rp-12
+        view.has_first_list() && !self.is_distrusted() && self.seeds != Some(SeedList::placeholder().tag())
     }
 }
 
@@ -267,7 +282,7 @@ impl InheritedSnapshot {
         let still_binding = if self.has_acted { None } else { inherited };
         let older_grace = still_binding.map_or(Duration::ZERO, |snapshot| snapshot.rest);
         let own = is_own.then(|| Schedules::of(newest, me, view, vote.map(|(_, ballot)| ballot)));
-        Some(Memo {
+        let mut snapshot = Memo {
             token: view.token(),
             timing: view.timing().clone(),
             rest: view.timing().removal_silence().max(older_grace),
@@ -276,7 +291,11 @@ impl InheritedSnapshot {
                 .map_or_else(|| view.wire_version(), |snapshot| snapshot.wire.min(view.wire_version())),
             schedules: own.or_else(|| inherited?.schedules.clone()),
             results: Vec::new(),
-        })
+        };
+        if !is_own && view.seeds().has_personal_seat() && !view.has_first_list() {
+            snapshot.forget_list();
+        }
+        Some(snapshot)
     }
 }
 

@@ -233,6 +233,16 @@ faults! {
     AnswersBeforeSync,
     /// rp-3: a bootstrap gives a stored list no new stamp.
     ListKeepsItsStamp,
+    /// rp-15: a new cluster's stamp counts before most voters have synced its token.
+    StampBeforeToken,
+    /// rp-16: a full disk can't store a replica's list.
+    FullDiskBlocksList,
+    /// rp-12: a replica without a vote drops the schedules from its disk.
+    FormerVotersForget,
+    /// rp-17: with trusted DNS, an operator's order founds anew, though most voters are back.
+    IntactMajorityStartsOver,
+    /// rp-12: a replica's memo is intact only under the list with which it was made.
+    MemosOfOneListOnly,
     /// rp-6: the list changes again before most voters have stored it.
     ChangesBeforeSync,
     /// st-12: one view both adds a spare's seat and removes that of a draining voter.

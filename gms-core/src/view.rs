@@ -12,6 +12,7 @@
 mod change;
 pub(crate) mod decoded;
 mod deltas;
+mod established;
 mod index;
 pub(crate) mod inherited;
 mod members;

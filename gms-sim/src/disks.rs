@@ -27,8 +27,10 @@ struct Disk {
 #[derive(Debug, Default)]
 pub(crate) struct Disks {
     by_host: BTreeMap<Host, Disk>,
-    /// The hosts whose disks have no room for a list of voters.
+    /// The hosts whose disks have no room for a new file.
     pub(crate) full: BTreeSet<Host>,
+    /// Those of them on which even a write to reserved space fails.
+    pub(crate) broken: BTreeSet<Host>,
     /// The longest time that a write has taken.
     pub(crate) slowest: Duration,
 }
@@ -60,7 +62,7 @@ impl Disks {
     pub(crate) fn finish(&mut self, host: Host, is_full: bool) -> Option<&Memo> {
         let disk = self.by_host.entry(host).or_default();
         // The first write reserves space for all later ones, so only it can find the disk full.
-        disk.fails = is_full && disk.stored.is_none();
+        disk.fails = is_full && disk.stored.is_none() || self.broken.contains(&host);
         if disk.fails {
             disk.writing = disk.waiting.take().or_else(|| disk.writing.take());
             return None;

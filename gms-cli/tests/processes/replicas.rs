@@ -1,5 +1,7 @@
 //! Identical replicas: `--join any:`, `gms bootstrap` and `gms seeds set auto`.
 
+mod disks;
+
 use std::net::TcpStream;
 
 use crate::support::*;

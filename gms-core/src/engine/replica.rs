@@ -120,13 +120,20 @@ impl Engine {
             }
         }
         field.has_broken_disk = matches!(store.outcome, Some(Err(_))) || store.snapshot_error.is_some();
+        // A member has no list to store until most voters have synced the cluster's first token.
+        //= docs/protocol.md#rp-15
+        if let (Some(view), None) = (self.node.view(), self.node.list_to_store())
+            && self.snapshot_store.has_stored(view.seeds().stamp())
+        {
+            field.stored = Token(view.epoch);
+        }
         // `planted!` lets a test inject a bug here.
         planted!(AnswersBeforeSync => self.node.use_pending_list(now));
         if let Some(Ok(list)) = &store.outcome
             && !store.is_writing
             && self.node.list_to_store() == Some(list)
         {
-            // Schedules count as intact after a power cut if most voters have them under one list.
+            // The next change of the list may remove the last other voter that has a run on disk.
             if self.snapshot_store.has_stored(list.stamp()) {
                 field.stored = list.stamp();
             }

@@ -11,7 +11,7 @@
 
 use std::sync::Arc;
 
-use crate::memo::{Memo, TOKEN_HEADROOM};
+use crate::memo::{Memo, Schedules, TOKEN_HEADROOM};
 use crate::model::job::Entry;
 use crate::model::token::Token;
 use crate::node::Node;
@@ -48,7 +48,7 @@ impl SnapshotStore {
             Some(snapshot) => snapshot,
             None if results.is_empty() || results == self.results => return None,
             None if view.is_some() => self.wanted.clone()?,
-            None => node.current_snapshot().or_else(|| node.last_snapshot.clone())?.for_disk(),
+            None => node.current_snapshot().or_else(|| node.last_snapshot.clone())?.for_disk(node.me()),
         };
         self.results.clone_from(&results);
         Some(Memo { results, ..snapshot })
@@ -73,8 +73,9 @@ impl SnapshotStore {
         if old_stage == Some(stage) && old.as_ref().is_some_and(is_same) {
             return None;
         }
-        let snapshot = node.current_snapshot()?.for_disk();
-        let has_schedules = stage.1 && snapshot.schedules.is_some();
+        let snapshot = node.current_snapshot()?.for_disk(node.me());
+        // A spare replica stores them too, but no run waits for its disk.
+        let has_schedules = stage.1 && snapshot.schedules.as_ref().is_some_and(Schedules::is_from_seat);
         // Scheduled runs may wait for the first write with this cluster's schedules, and for each
         // later change to them.
         let is_awaited = has_schedules
@@ -98,7 +99,10 @@ impl SnapshotStore {
 
     /// Records a finished write, unless it is outside the range that held this cluster's schedules.
     pub(super) fn handle_stored(&mut self, token: Token) {
-        self.stored = token;
+        // A larger token comes from an earlier incarnation, whose bootstrap has failed.
+        if self.wanted.as_ref().is_some_and(|wanted| token <= wanted.token) {
+            self.stored = token;
+        }
         let requested = self.schedules_since.zip(self.wanted.as_ref());
         if requested.is_some_and(|(first, last)| (first..=last.token).contains(&token)) {
             self.synced = Some(token);

@@ -73,7 +73,7 @@ impl QuorumState {
 
     /// Whether acks are urgent: contact is lost or about to lapse, or a lease only lacks acks.
     pub(crate) fn needs_acks(&self, facts: &Facts) -> bool {
-        let may_act = facts.now >= facts.startup_grace_ends && !facts.leaving;
+        let may_act = facts.may_get_lease();
         self.isolation.runs_out(facts.now, facts.timing()) || may_act && self.lease(facts.now).is_none()
     }
 
@@ -125,7 +125,7 @@ impl QuorumState {
         if facts.is_cut_off() {
             facts.cut_off_at = Some(facts.now);
         }
-        let may_act = facts.now >= facts.startup_grace_ends && !facts.leaving && !facts.isolated;
+        let may_act = facts.may_get_lease() && !facts.isolated;
         if let Some(change) = change {
             out.event(event_of(facts, change));
             if change == IsolationChange::Connected {

@@ -8,6 +8,7 @@
 
 use crate::facts::Facts;
 use crate::member::Member;
+use crate::model::token::Token;
 use crate::seeds::quorum;
 use crate::seeds::{SeedChange, SeedChangeRefusal, SeedList, SeedName};
 use crate::view::View;
@@ -85,10 +86,14 @@ fn check_majority(facts: &Facts, next: &SeedList) -> Result<(), SeedChangeRefusa
 /// disk starts without any list, so the previous one can never find a majority again.
 //= docs/protocol.md#rp-6
 fn check_voters_stored(view: &View) -> Result<(), SeedChangeRefusal> {
-    if view.is_majority(|id| view.member(id).is_some_and(|voter| has_stored_list(view, voter))) {
+    // The snapshot that went with a cluster's first list may be older than the restored schedules.
+    //= docs/protocol.md#rp-12
+    let restored_in = view.terms().filter(|_| view.has_first_list()).map_or(Token::NONE, |it| it.since);
+    let has_stored = |voter: &Member| has_stored_list(view, voter) && !view.awaits_sync(voter, restored_in);
+    if view.is_majority(|id| view.member(id).is_some_and(has_stored)) {
         return Ok(());
     }
-    let behind = view.office().filter(|voter| !has_stored_list(view, voter));
+    let behind = view.office().filter(|voter| !has_stored(voter));
     Err(SeedChangeRefusal::Unstored(behind.map(|voter| voter.name.clone()).collect()))
 }
 

@@ -154,7 +154,7 @@ impl InView {
             end: None,
         };
         member.facts.set_startup_grace(first.rest);
-        member.seeds.adopt(now, member.facts.view.seeds());
+        member.adopt_list();
         member.seeds.note_holders(now, &member.facts.view);
         member.seeds.restart_polling(now);
         member.roles.handle_view_installed(&member.facts, None);

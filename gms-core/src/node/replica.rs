@@ -87,7 +87,7 @@ impl Replica {
     //= docs/protocol.md#rp-3
     fn consider_list(&mut self, own: &SeedList, info: &ClusterInfo) {
         let own = self.pending.as_ref().unwrap_or(own);
-        // A first view that never had a majority gives an old list a new stamp.
+        // Release 0.1.6 shows the stamp even of a first view that never had a majority.
         let is_real = info.membership.as_ref().is_none_or(|it| !it.isolated || it.view.0 > 1);
         // New replicas may have the addresses of former seeds, and must not revive their list.
         let mut is_safe = own.is_decided() || info.is_working() || info.seeds.mode() == Mode::Automatic;
@@ -104,6 +104,7 @@ impl Replica {
         if now >= self.next_round_at {
             let interval = (joiner.timing.member_timeout / 5).min(ROUND_MAX);
             self.ask_round(now, (&joiner.timing, interval), &joiner.seeds, out);
+            self.founding.share_roll_call(joiner, &self.discovery, out);
             joining.found_replicas = Some(self.discovery.summary());
         }
         let (list, discovery) = (joiner.seeds.list(), &self.discovery);
@@ -172,7 +173,8 @@ impl Replica {
         let mut infos = discovery.responses().map(|(_, response)| &response.info);
         // Our seat outlives this incarnation, so a newer list can still count on our vote.
         //= docs/protocol.md#rp-3
-        let newer = infos.find(|info| info.membership.is_none() && info.seeds.is_newer_than(list));
+        let newer =
+            infos.find(|info| info.membership.is_none() && info.seeds.is_newer_than(member.seeds.list()));
         if self.other_cluster(member).is_some() {
             member.abandon(ExclusionCause::OtherCluster);
         } else if discovery.working().next().is_some() {
@@ -258,6 +260,9 @@ impl Node {
             },
             Input::Frame { frame, .. } => match &frame.body {
                 FrameBody::Coordinator(info) => self.handle_replica_response(info),
+                FrameBody::Join { seeds, .. } if frame.head.recipient == self.me.id.short() => {
+                    replica.founding.handle_join(seeds)
+                }
                 FrameBody::FindCoordinator { asker, asked, .. } if *asker == self.me.id => {
                     discovery.handle_own_request(*asked)
                 }
@@ -329,7 +334,8 @@ impl Node {
     pub(crate) fn list_to_store(&self) -> Option<&SeedList> {
         match &self.phase {
             Phase::Joining(_) => self.replica.as_ref()?.pending.as_ref(),
-            _ => Some(self.view()?.seeds()),
+            Phase::InView(member) if member.facts.is_established => Some(self.view()?.seeds()),
+            Phase::InView(_) | Phase::Stopped(..) => None,
         }
     }
 

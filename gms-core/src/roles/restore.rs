@@ -75,7 +75,7 @@ impl Restorer {
             facts.now < facts.startup_grace_ends && view.has(Feature::Memos) && !view.has_own_schedules();
         // A replica founds a cluster alone, and the others bring their snapshots afterwards.
         let expects_more = view.holders().any(|holder| holder.is_none()) || view.seeds().has_personal_seat();
-        self.is_restoring() || is_new && expects_more
+        self.is_restoring() || is_new && expects_more || !facts.is_established
     }
 
     /// Requests the missing snapshots. `own` is this member's.
@@ -127,11 +127,15 @@ impl Restorer {
         let intact = view.office().filter(is_intact).count();
         // `planted!` lets a test inject a bug here.
         planted!(OneMemoIsEnough => if intact > 0 { return Some(true) });
+        let (waited, is_urgent) = (facts.now.since(self.since?), holds_up_handover(view));
         if quorum::is_majority(intact, view.seats()) {
             // Every run is known. Wait only if a late member may bring the result of one.
-            let has_waited = facts.now.since(self.since?) >= timing.member_timeout * WAIT;
+            let has_waited = is_urgent || waited >= timing.member_timeout * WAIT;
             return (has_waited || !newest.is_some_and(|newest| self.awaits_result(view, newest)))
                 .then_some(true);
+        }
+        if is_urgent {
+            return (self.missing(view).next().is_none() || waited >= timing.member_timeout).then_some(false);
         }
         // Too few snapshots are intact. Wait long if the missing voters could complete a majority.
         // Otherwise wait briefly for outstanding responses, or not at all if there are none.
@@ -143,7 +147,7 @@ impl Restorer {
             timing.removal_silence() * u32::from(self.missing(view).next().is_some())
         };
         // During the grace period, non-voting members may still return with their snapshots.
-        (facts.now >= facts.startup_grace_ends && facts.now.since(self.since?) >= timeout).then_some(false)
+        (facts.now >= facts.startup_grace_ends && waited >= timeout).then_some(false)
     }
 
     /// Whether `newest` comes from disk and shows a run in progress on a member that is still
@@ -207,7 +211,9 @@ impl Restorer {
         token: Token,
         from_ms: Option<u64>,
     ) -> Option<(Vec<JobChange>, Terms)> {
-        self.since?;
+        // Until then, snapshots with this cluster's tokens could outrank those of the next.
+        //= docs/protocol.md#rp-15
+        self.since.filter(|_| facts.is_established)?;
         let mut snapshots: Vec<&Schedules> = self.snapshots.values().flatten().collect();
         snapshots.sort_by_key(|snapshot| std::cmp::Reverse(snapshot.rank()));
         let gap_until = if self.is_intact(facts, snapshots.first().copied())? {
@@ -255,6 +261,15 @@ impl Restorer {
         let since = if snapshots.iter().any(|snapshot| snapshot.was_durable) { token } else { Token::NONE };
         Some((jobs.filter(JobChange::fits).take(SCHEDULES_MAX).collect(), Terms { is_durable, since }))
     }
+}
+
+/// Whether a replica that shuts down must pass its vote on, which it can't before the restore.
+//= docs/protocol.md#rp-12
+fn holds_up_handover(view: &View) -> bool {
+    view.seeds().has_personal_seat()
+        && view.has_first_list()
+        && view.office().filter_map(Member::replica).any(|it| it.leaves)
+        && view.records().filter_map(Member::replica).any(|it| it.voters > 0 && !it.leaves)
 }
 
 /// Returns the jobs of the newest snapshot, which must come first. Each job gets the furthest

@@ -2,7 +2,33 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
+
+/// How many bytes a disk writes either whole or not at all. Postgres's control file relies on it too.
+pub(super) const SECTOR: usize = 512;
+
+/// Whether a write has failed for lack of space or inodes.
+pub(super) fn is_full(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
+/// Like [`replace`], but within the sector that the file already has, so it needs no free space.
+/// Blanks fill the sector. Fails unless both the old text and the new one fit.
+pub(super) fn overwrite_sector(path: &Path, text: &str) -> io::Result<()> {
+    let file = File::options().read(true).write(true).open(path)?;
+    let (had, mut sector) = (file.metadata()?.len(), [b' '; SECTOR]);
+    let padding = usize::try_from(had).ok().and_then(|had| sector.get(had..));
+    let padding = padding.filter(|_| text.len() <= SECTOR).ok_or(io::ErrorKind::FileTooLarge)?;
+    // The length reaches the disk apart from the data, and the old one could cut the new text short.
+    file.write_all_at(padding, had)?;
+    file.sync_all()?;
+    sector[..text.len()].copy_from_slice(text.as_bytes());
+    file.write_all_at(&sector, 0)?;
+    file.sync_all()?;
+    // The last process may have died between its rename and this sync.
+    sync_folder_of(path)
+}
 
 /// Replaces the file as a whole: after a crash it holds the old text or the new one.
 pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {

@@ -91,12 +91,7 @@ impl StateDir {
         let old = old_lock.exists().then(|| lock(&old_lock)).transpose()?;
         let locks = match lock(&dir.join(LOCK_FILE)) {
             // An upgrade on a full disk can't create the new lock file. The old lock is enough.
-            Err(error)
-                if old.is_some()
-                    && matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) =>
-            {
-                (None, old)
-            }
+            Err(error) if old.is_some() && durable::is_full(&error) => (None, old),
             own => (Some(own?), old),
         };
         let stored = read(&dir, cluster, is_replica)?;
@@ -172,7 +167,7 @@ impl StateDir {
             // that this wait covers the schedules too. A failed write keeps its value for a retry.
             snapshot.take_if(|snapshot| self.write_snapshot(snapshot, driver));
             list.take_if(|list| {
-                let written = durable::replace(&self.file, &format::write(&self.cluster, list));
+                let written = self.write_list(list);
                 let is_written = written.is_ok();
                 let outcome = written
                     .map(|()| list.clone())
@@ -185,6 +180,19 @@ impl StateDir {
                 let _ = durable::replace(&self.file.with_file_name(ADDRESSES_FILE), &addresses.to_string());
             }
             drop(flushes);
+        }
+    }
+
+    //= docs/protocol.md#rp-16
+    fn write_list(&self, list: &SeedList) -> io::Result<()> {
+        let text = format::write(&self.cluster, list);
+        match durable::replace(&self.file, &text) {
+            written if !list.reuses_disk_space() => written,
+            Err(full) if durable::is_full(&full) => {
+                durable::overwrite_sector(&self.file, &text).or(Err(full))
+            }
+            // A replica with a list may found a cluster, which gives no lease before its snapshot.
+            written => written.inspect(|()| self.snapshot_files.reserve()),
         }
     }
 

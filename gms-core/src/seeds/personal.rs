@@ -90,6 +90,20 @@ impl SeedList {
         Self { stamp, is_recovered: true, ..Self::only(seat) }
     }
 
+    /// Returns the list that a join request names to say: an operator lets these voters resume.
+    pub(crate) fn vouched_for(&self) -> Self {
+        Self { is_recovered: true, ..self.clone() }
+    }
+
+    /// Whether a full disk stores this list in the space of the previous one. Replicas change their
+    /// lists without an operator, who could make room first.
+    //= docs/protocol.md#rp-16
+    pub(crate) fn reuses_disk_space(&self) -> bool {
+        // `planted!` lets a test inject a bug here.
+        planted!(FullDiskBlocksList => return false);
+        self.has_personal_seat()
+    }
+
     pub(crate) fn mode(&self) -> Mode {
         match self.names.iter().filter(|name| name.is_personal()).count() {
             0 => Mode::Fixed,

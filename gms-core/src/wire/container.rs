@@ -26,7 +26,8 @@ pub(crate) struct ReplicaField {
     /// Whether it is shutting down.
     pub(crate) leaves: bool,
     pub(crate) has_broken_disk: bool,
-    /// The stamp of the newest list of voters that it has stored, with that list's snapshot.
+    /// The stamp of the newest list of voters that it has stored, with that list's snapshot. The
+    /// cluster's epoch, which is below all its stamps, says that it has stored only a snapshot.
     pub(crate) stored: Token,
 }
 

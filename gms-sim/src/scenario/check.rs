@@ -271,6 +271,7 @@ fn hosts_of(fault: &Fault) -> Vec<Host> {
         | Fault::Squat { host, .. }
         | Fault::StateDir { host, .. }
         | Fault::FullDisk { host, .. }
+        | Fault::BrokenDisk { host, .. }
         | Fault::LoseStateDir { host }
         | Fault::DurableSchedules { host, .. }
         | Fault::ChangeAddress { host }

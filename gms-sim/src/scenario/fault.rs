@@ -301,7 +301,7 @@ pub enum Fault {
         #[serde(default, with = "humantime_serde")]
         sync: Duration,
     },
-    /// Writes to the host's state directory fail.
+    /// Writes to the host's state directory fail, unless their space is reserved.
     FullDisk {
         /// The state directory's host.
         host: Host,
@@ -474,5 +474,12 @@ pub enum Fault {
         /// How long each lookup takes that starts from now on.
         #[serde(with = "humantime_serde")]
         take: Duration,
+    },
+    /// All writes to the host's state directory fail, even to reserved space.
+    BrokenDisk {
+        /// The state directory's host.
+        host: Host,
+        /// `true` starts the fault, and `false` ends it.
+        on: bool,
     },
 }

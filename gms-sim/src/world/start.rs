@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use gms_core::config::TimingOverrides;
 use gms_core::engine::{Input, Memo, Setup, Update};
-use gms_core::internal::{ReplicaSetup, personal_seat, wait_for_seed_name};
+use gms_core::internal::{ReplicaSetup, personal_seat, reuses_disk_space, wait_for_seed_name};
 use gms_core::protocol::Command;
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::wire::WireVersion;
@@ -53,7 +53,14 @@ impl World {
         match *fault {
             Fault::StateDir { host, sync } => self.installation(host).sync = Some(sync),
             Fault::FullDisk { host, on: true } => _ = self.truth.disks.full.insert(host),
-            Fault::FullDisk { host, on: false } => _ = self.truth.disks.full.remove(&host),
+            Fault::BrokenDisk { host, on: true } => {
+                self.truth.disks.full.insert(host);
+                self.truth.disks.broken.insert(host);
+            }
+            Fault::FullDisk { host, on: false } | Fault::BrokenDisk { host, on: false } => {
+                self.truth.disks.full.remove(&host);
+                self.truth.disks.broken.remove(&host);
+            }
             Fault::Replicas { voters, trust_dns } => {
                 let replicas = self.truth.replicas.get_or_insert_default();
                 (replicas.voters, replicas.trust_dns) = (voters, trust_dns);
@@ -115,11 +122,19 @@ impl World {
         self.queue.push(self.now + pause + sync, Item::MemoSynced { process });
     }
 
+    /// Whether a host's disk is broken, or has filled before a replica's first list reserved space.
+    fn lacks_room(&self, host: Host) -> bool {
+        let is_reserved = self.installations.get(&host).is_some_and(|it| {
+            it.stored.as_ref().is_some_and(|stored| reuses_disk_space(it.writing.as_ref().unwrap_or(stored)))
+        });
+        self.truth.disks.full.contains(&host) && !is_reserved || self.truth.disks.broken.contains(&host)
+    }
+
     /// Completes the write of a memo, unless its process has died.
     pub(super) fn finish_memo(&mut self, process: usize) {
         let Some(index) = self.owner_of(process) else { return };
         let host = self.processes[index].host;
-        let is_full = self.truth.disks.full.contains(&host);
+        let is_full = self.lacks_room(host);
         let synced = self.truth.disks.finish(host, is_full).map(Memo::token);
         if self.truth.disks.is_writing(host) {
             self.plan_sync(process, if synced.is_some() { Duration::ZERO } else { WRITE_AGAIN });
@@ -129,7 +144,7 @@ impl World {
 
     /// A member that stops waits a while for its disk, as the runtime does.
     pub(super) fn flush_memos(&mut self, host: Host) {
-        let is_in_time = !self.truth.disks.full.contains(&host)
+        let is_in_time = !self.lacks_room(host)
             && self.installation(host).sync.is_some_and(|sync| sync * 2 <= LAST_WRITES);
         while is_in_time && self.truth.disks.is_writing(host) {
             self.truth.disks.finish(host, false);
@@ -139,7 +154,7 @@ impl World {
     /// The host's last process is gone. The memo that it had not synced may have reached the disk.
     fn end_writes(&mut self, host: Host) {
         if self.truth.disks.is_writing(host) && self.rng.bool() {
-            let is_full = self.truth.disks.full.contains(&host);
+            let is_full = self.lacks_room(host);
             self.truth.disks.finish(host, is_full);
         }
         self.truth.disks.drop_writes(host);
@@ -148,7 +163,7 @@ impl World {
     /// The write of a list ends, unless its process has died.
     pub(super) fn finish_write(&mut self, process: usize) {
         let Some(index) = self.owner_of(process) else { return };
-        let is_full = self.truth.disks.full.contains(&self.processes[index].host);
+        let is_full = self.lacks_room(self.processes[index].host);
         let installation = self.installation(self.processes[index].host);
         let Some(list) = installation.writing.clone() else { return };
         let outcome = if is_full {

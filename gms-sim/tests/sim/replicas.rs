@@ -5,6 +5,8 @@
 //! while the invariants check safety. The hard cases, in which a bug gives two clusters, are the
 //! files in `tests/replicas`, which `planted` runs. T is the member timeout.
 
+pub(crate) mod disks;
+
 use gms_core::engine::Engine;
 use gms_core::internal::{BootstrapError, BootstrapProgress, is_personal};
 use gms_core::roles::Progress;
@@ -131,8 +133,7 @@ fn directories_resume_after_power_cuts_in_handovers() {
         world.wait(T * 8, |world| world.is_whole(5));
         world.wait(T * 4, |world| progress(world).is_some());
         let after = progress(&world).unwrap();
-        // Within a step, the disks may have the schedules under different lists.
-        assert!(if after.gap.is_some() { !is_over } else { after.from_ms == before.from_ms }, "{after:?}");
+        assert_eq!((after.gap, after.from_ms), (None, before.from_ms));
         world.wait(T * 4, |world| is_sound(world, 5));
     });
 }

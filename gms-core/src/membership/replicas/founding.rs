@@ -18,6 +18,9 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use crate::config::Timing;
+use crate::io::outbox::Outbox;
+use crate::membership::joiner::Joiner;
+use crate::message::ClusterInfo;
 use crate::model::token::Token;
 use crate::seeds::personal::Origin;
 use crate::seeds::{SeedList, SeedName, quorum};
@@ -186,12 +189,15 @@ impl Founding {
         self.waits_for = if has_looked { self.obstacle(at) } else { Wait::Looking };
         let roll_call = self.roll_call.as_mut().zip(at.setup.trust_dns);
         let dns_vouches = roll_call.is_some_and(|(it, lag)| it.is_complete_by_dns(lag, at.discovery));
+        let is_complete =
+            |it: &RollCall| it.is_complete_for_operator(at.now, at.timing.member_timeout, at.discovery);
+        let operator_vouches = ordered_at.is_some_and(|since| has_surveyed(at, since))
+            && self.roll_call.as_ref().is_some_and(is_complete);
         if self.call.is_some() {
-            let is_complete =
-                |it: &RollCall| it.is_complete_for_operator(at.now, at.timing.member_timeout, at.discovery);
-            let is_ordered = ordered_at.is_some_and(|since| has_surveyed(at, since));
-            let may_found = dns_vouches || is_ordered && self.roll_call.as_ref().is_some_and(is_complete);
-            return if may_found { Permission::Found } else { Permission::Nothing };
+            return if dns_vouches || operator_vouches { Permission::Found } else { Permission::Nothing };
+        }
+        if operator_vouches && at.setup.trust_dns.is_some() {
+            self.let_voters_resume(at);
         }
         if at.list.has_personal_seat() && self.is_call_due(at, rng) {
             return Permission::Call;
@@ -199,8 +205,40 @@ impl Founding {
         planted!(StoredListSkipsRollCall => if has_looked { return Permission::Resume });
         // Trusted DNS may have founded a cluster while our voters were off, with their directories.
         //= docs/protocol.md#rp-11
-        let may_resume = if at.setup.trust_dns.is_some() { dns_vouches } else { has_looked };
+        let is_vouched = |it: &RollCall| dns_vouches || it.vouched_at.is_some() || it.is_vouched_elsewhere;
+        let may_resume = if at.setup.trust_dns.is_some() {
+            self.roll_call.as_ref().is_some_and(is_vouched)
+        } else {
+            has_looked
+        };
         if may_resume { Permission::Resume } else { Permission::Nothing }
+    }
+
+    /// Takes the operator's word in place of DNS, which may list a dead replica. A call would make
+    /// the voters' schedules start over.
+    //= docs/protocol.md#rp-17
+    fn let_voters_resume(&mut self, at: Situation<'_>) {
+        planted!(IntactMajorityStartsOver => return);
+        if let Some(roll_call) = &mut self.roll_call
+            && has_voters(at.list)
+            && quorum::is_majority(voters_up(at), at.list.len())
+        {
+            roll_call.vouched_at.get_or_insert(at.now);
+        }
+    }
+
+    /// Tells the voters that they may resume, because the operator has asked only this replica.
+    pub(crate) fn share_roll_call(&self, joiner: &Joiner, discovery: &Discovery, out: &mut Outbox) {
+        for (addr, voter) in self.roll_call.iter().flat_map(|it| it.vouched_voters(discovery)) {
+            joiner.send_join(addr, voter.sender, voter.seeds.vouched_for(), out);
+        }
+    }
+
+    /// Handles the list in a join request to this incarnation, which may share a roll call.
+    pub(crate) fn handle_join(&mut self, named: &SeedList) {
+        if let Some(roll_call) = self.roll_call.as_mut().filter(|it| has_voters(&it.list)) {
+            roll_call.is_vouched_elsewhere |= *named == roll_call.list.vouched_for();
+        }
     }
 
     /// Whether other replicas have had time to respond. Without this wait, the only voter of an old
@@ -214,8 +252,12 @@ impl Founding {
     fn is_call_due(&mut self, at: Situation<'_>, rng: &mut Rng) -> bool {
         let t = at.timing.member_timeout;
         let has_majority = quorum::is_majority(voters_up(at), at.list.len());
+        // A voter names no seat while its disk is still writing the list.
+        let is_writing = |info: &ClusterInfo| info.membership.is_none() && info.seeds != *at.list;
+        let may_resume = has_majority || at.discovery.responses().any(|(_, it)| is_writing(&it.info));
+        let vouched_at = self.roll_call.as_ref().and_then(|it| it.vouched_at).unwrap_or(Timestamp::ZERO);
         let is_ordered = self.ordered_at(at.now).is_some_and(|since| {
-            has_surveyed(at, since) && (!has_majority || at.now >= since + t * DEFERENCE)
+            has_surveyed(at, since) && (!may_resume || at.now >= since.max(vouched_at) + t * DEFERENCE)
         });
         //= docs/protocol.md#rp-11
         let is_due_by_dns = at.setup.trust_dns.is_some() && !has_majority && dns_obstacle(at).is_none();

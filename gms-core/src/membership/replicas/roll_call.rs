@@ -12,6 +12,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::message::ClusterInfo;
 use crate::seeds::SeedList;
 use crate::time::Timestamp;
 
@@ -22,6 +23,10 @@ use super::report::Wait;
 #[derive(Debug)]
 pub(super) struct RollCall {
     pub(super) list: SeedList,
+    /// When this process completed it on an operator's word.
+    pub(super) vouched_at: Option<Timestamp>,
+    /// Whether another replica has done so.
+    pub(super) is_vouched_elsewhere: bool,
     /// Since when this process itself agrees.
     since: Timestamp,
     /// The addresses that DNS listed after the lag, and when that listing arrived.
@@ -30,7 +35,7 @@ pub(super) struct RollCall {
 
 impl RollCall {
     pub(super) const fn new(list: SeedList, since: Timestamp) -> Self {
-        Self { list, since, roll: None }
+        Self { list, vouched_at: None, is_vouched_elsewhere: false, since, roll: None }
     }
 
     fn agrees(&self, response: &Response) -> bool {
@@ -42,6 +47,17 @@ impl RollCall {
     /// Returns the replicas that respond, but don't agree.
     pub(super) fn dissenters(&self, discovery: &Discovery) -> Vec<SocketAddr> {
         discovery.responses().filter(|(_, response)| !self.agrees(response)).map(|(addr, _)| addr).collect()
+    }
+
+    /// Returns the voters that agree, once the operator has vouched.
+    pub(super) fn vouched_voters<'a>(
+        &'a self,
+        discovery: &'a Discovery,
+    ) -> impl Iterator<Item = (SocketAddr, &'a ClusterInfo)> {
+        // That includes one which has restarted since: no founding passes this process unnoticed.
+        let may_resume = move |it: &Response| self.vouched_at.is_some() && self.agrees(it);
+        let voters = discovery.responses().filter(move |(_, it)| it.info.seat.is_some() && may_resume(it));
+        voters.map(|(addr, it)| (addr, &it.info))
     }
 
     /// Whether each known address is silent, or has agreed twice, `span` apart.

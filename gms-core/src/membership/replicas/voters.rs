@@ -270,9 +270,11 @@ fn has_accepted(view: &View, spare: &Member) -> bool {
 }
 
 /// Whether a new cluster must keep its list while it collects the last one's schedules.
-/// They go on without a gap only if most voters of the same list bring them.
+/// They go on without a gap only if most voters of the list that has resumed bring them.
 //= docs/protocol.md#rp-12
 fn awaits_old_voters(facts: &Facts) -> bool {
     let view = &facts.view;
-    view.seeds().stamp().0 == view.epoch + 1 && !view.office().any(leaves)
+    // A leaver speeds the restore up. But a gap needs clocks that agree, which may never happen.
+    let is_stuck = facts.now >= facts.startup_grace_ends && facts.schedules_start_ms().is_none();
+    view.has_first_list() && !(is_stuck && view.office().any(leaves))
 }

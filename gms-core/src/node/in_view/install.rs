@@ -16,6 +16,7 @@ use crate::member::{Member, MemberId};
 use crate::membership::leaving::Departures;
 use crate::membership::plan::Agenda;
 use crate::message::{Asked, Decided, FrameBody, Head, Installation};
+use crate::model::token::Token;
 use crate::roles;
 use crate::view::reach;
 use crate::view::{Change, Having, View, ViewId};
@@ -181,8 +182,11 @@ impl InView {
             self.offer = None;
         }
         let is_new_list = self.facts.view.seeds() != old.seeds();
+        if is_new_list || !self.facts.is_established {
+            self.facts.is_established = self.facts.view.is_established();
+            self.adopt_list();
+        }
         if is_new_list {
-            self.seeds.adopt(self.facts.now, self.facts.view.seeds());
             // A new seed may be our own address. We normally request its seat after the DNS lookup,
             // but a seed that is given as an IP address has no lookup.
             self.request_seat();
@@ -207,6 +211,18 @@ impl InView {
         // vote to remove any member until such leases have expired.
         if is_new_seat || is_new_list {
             self.agreement.delay_removal_votes(&self.facts);
+        }
+    }
+
+    /// Has discovery use the view's seed list. Free replicas store the stamps that it shows them,
+    /// so a cluster's first stamp stays hidden until the cluster is established.
+    //= docs/protocol.md#rp-15
+    pub(super) fn adopt_list(&mut self) {
+        let list = self.facts.view.seeds();
+        if self.facts.is_established {
+            self.seeds.adopt(self.facts.now, list);
+        } else if !self.seeds.list().has_names_of(list) {
+            self.seeds.adopt(self.facts.now, &list.decided_by(Token::NONE));
         }
     }
 

@@ -89,9 +89,8 @@ impl InView {
         let published = record.replica();
         field.leaves |= self.facts.leaving && seat.is_some();
         // Only the voters' stamps matter. Hundreds of spares need not publish each new one.
-        if seat.is_none() || field.stored != self.facts.view.seeds().stamp() {
-            field.stored = published.map_or(Token::NONE, |it| it.stored);
-        }
+        let stored = published.map_or(Token::NONE, |it| it.stored);
+        field.stored = if seat.is_some() { field.stored.max(stored) } else { stored };
         (record.seat.as_ref() != seat || published != Some(field)).then(|| (seat.cloned(), field))
     }
 

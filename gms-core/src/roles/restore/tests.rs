@@ -90,7 +90,7 @@ fn a_majority_goes_on_from_the_newest_vote() {
 #[test]
 #[cfg(feature = "runtime")]
 fn a_memo_from_before_a_downgrade_locks_no_older_member_out() {
-    let mut stored = memo(&running(true), 0, None).for_disk();
+    let mut stored = memo(&running(true), 0, None).for_disk(&member(0));
     assert!(heir(&[(0, stored.clone())]).facts.view.wire_floor() > WireVersion::COMMON);
     stored.distrust();
     assert_eq!(heir(&[(0, stored)]).facts.view.wire_floor(), WireVersion::COMMON);
@@ -118,7 +118,7 @@ fn no_order_returns_after_a_rollback() {
     let job = JobChange { role: "job".into(), state: Some((Class::Schedule, mark)) };
     old.install(Change { roles: old.facts.view.job_rows(&[job]), ..old.empty() });
     for rolled_back in 1..=3 {
-        let mut snapshots = [0, 1, 2].map(|n| (n, memo(&old, n, None).for_disk()));
+        let mut snapshots = [0, 1, 2].map(|n| (n, memo(&old, n, None).for_disk(&member(0))));
         snapshots[..rolled_back].iter_mut().for_each(|(_, memo)| memo.distrust());
         let it = restored(&heir(&snapshots)).unwrap();
         // One seed alone can't have run the job.
@@ -164,7 +164,7 @@ fn schedules_wait_a_while_for_a_seed_that_may_make_a_majority() {
 #[test]
 //= docs/protocol.md#sc-9
 fn disks_count_only_while_the_newest_memo_is_durable() {
-    let on_disk = |test: &Fixture, n| (n, memo(test, n, None).for_disk());
+    let on_disk = |test: &Fixture, n| (n, memo(test, n, None).for_disk(&member(0)));
     let mut old = running(true);
     let durable = [on_disk(&old, 0), on_disk(&old, 1)];
     assert_eq!(open_slot(&durable), Some(10));

@@ -79,6 +79,9 @@ fn field<'a, T>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::member::NAME_BYTES_MAX;
+    use crate::runtime::durable::{SECTOR, overwrite_sector};
+    use crate::seeds::SEEDS_MAX;
     use crate::testing::seeds_of;
 
     const FORMAT_1: &str = "format 1\ncluster test\nseeds 10.0.0.1:7790,10.0.0.2:7790\nstamp 1234\nrecovered true\nchecksum 52490ce64ab40e02";
@@ -91,6 +94,26 @@ mod tests {
         assert_eq!(parse(&written.replace('\n', " \n\n\t"), "test"), Ok(list));
         assert_eq!(parse(FORMAT_1, "other"), Err(FormatError::Cluster("test".into())));
         assert_eq!(parse("format 2\nanything", "test"), Err(FormatError::Version(2)));
+    }
+
+    #[test]
+    //= docs/protocol.md#rp-16
+    fn the_longest_list_of_replicas_fits_a_sector() {
+        let list = SeedList::new((1..=SEEDS_MAX as u64).map(SeedName::personal)).unwrap();
+        let text = write(&"x".repeat(NAME_BYTES_MAX), &list.restored(Token::MAX, false));
+        assert!(text.len() <= SECTOR, "{text}");
+    }
+
+    #[test]
+    fn a_list_overwritten_in_place_stays_readable() {
+        let file = std::env::temp_dir().join(format!("gms-in-place-{}", std::process::id()));
+        std::fs::write(&file, write("test", &seeds_of(3))).unwrap();
+        for list in [seeds_of(5), seeds_of(1)] {
+            overwrite_sector(&file, &write("test", &list)).unwrap();
+            overwrite_sector(&file, &"x".repeat(SECTOR + 1)).unwrap_err();
+            assert_eq!(parse(&std::fs::read_to_string(&file).unwrap(), "test"), Ok(list));
+        }
+        std::fs::remove_file(file).unwrap();
     }
 
     #[test]

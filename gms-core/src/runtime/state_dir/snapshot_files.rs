@@ -69,6 +69,13 @@ impl SnapshotFiles {
         (Self { paths: [older, newer], cluster: cluster.into(), serial: serial.unwrap_or(0) }, snapshot)
     }
 
+    /// Preallocates the files that are missing. The first snapshot reports a failure.
+    pub(super) fn reserve(&self) {
+        for path in self.paths.iter().filter(|path| !path.exists()) {
+            let _ = overwrite(path, &[]);
+        }
+    }
+
     /// Writes both copies, and calls `synced` after the first.
     pub(super) fn write(&mut self, snapshot: &Memo, synced: impl FnOnce()) -> Result<(), String> {
         self.serial = self.serial.saturating_add(1);
@@ -110,6 +117,10 @@ fn encode(cluster: &str, serial: u64, snapshot: &[u8]) -> Vec<u8> {
 
 fn read(path: &Path, cluster: &str) -> Result<(u64, Memo), ReadError> {
     match gms_text::open_plain(path).and_then(|file| gms_text::bytes_from(file, gms_text::limits::TEXT)) {
+        // The file only reserves space.
+        Ok(bytes) if bytes.len() == RESERVED && bytes.iter().all(|byte| *byte == 0) => {
+            Err(ReadError::Missing)
+        }
         Ok(bytes) => parse(&bytes, cluster),
         Err(error) if error.kind() == ErrorKind::NotFound => Err(ReadError::Missing),
         Err(error) => Err(ReadError::Unreadable(error.to_string())),

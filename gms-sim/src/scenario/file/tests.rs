@@ -102,6 +102,7 @@ fn everything() -> Vec<Fault> {
         Fault::DelayClients { host: 1, by: Duration::from_secs(1) },
         Fault::StateDir { host: 1, sync: Duration::from_secs(1) },
         Fault::FullDisk { host: 1, on: true },
+        Fault::BrokenDisk { host: 1, on: true },
         Fault::LoseStateDir { host: 1 },
         Fault::DurableSchedules { host: 1, on: true },
         Fault::SetSeeds { seeds: vec![1, 2], by: 0 },

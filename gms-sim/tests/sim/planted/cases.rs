@@ -51,6 +51,9 @@ macro_rules! of {
 
 /// Builds a workload from a file in `tests/replicas`.
 macro_rules! replicas {
+    ($file:literal, $is_wrong:ident) => {
+        Workload { aim: Some((stringify!($is_wrong), crate::replicas::disks::$is_wrong)), ..replicas!($file) }
+    };
     ($file:literal) => {
         Workload {
             name: $file,
@@ -220,6 +223,11 @@ pub(crate) static CASES: &[Case] = &[
     case(&[CallNamesFounder], replicas!("voters-cannot-store-the-call"), 4, ONE_ACTS),
     case(&[ListKeepsItsStamp], replicas!("a-list-is-left-behind"), 4, ONE_ACTS),
     case(&[ChangesBeforeSync], replicas!("leavers-keep-the-old-list"), 4, ONE_ACTS),
+    case(&[StampBeforeToken], replicas!("one-voter-stores-a-stamp"), 16, ONE_ACTS),
+    case(&[FullDiskBlocksList], replicas!("a-full-voter-leaves", ends_without_voters), 2, "voters"),
+    case(&[FormerVotersForget], replicas!("the-last-voter-is-lost", ends_without_the_pause), 2, "pause"),
+    case(&[IntactMajorityStartsOver], replicas!("an-operator-overtakes-dns", leaves_a_gap), 2, "gap"),
+    case(&[MemosOfOneListOnly], replicas!("power-fails-in-a-step", leaves_a_gap), 2, "gap"),
     case(&[NoHandover], replicas!("most-voters-leave"), 4, "replicas only came and left"),
     case(&[RollCallSkipsLag], replicas!("dns-shows-the-past"), 4, ONE_ACTS),
     case(&[SlowLookupsSeemFresh], replicas!("a-lookup-takes-long"), 4, ONE_ACTS),

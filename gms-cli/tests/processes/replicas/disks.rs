@@ -1,0 +1,52 @@
+//! What the state directories of replicas keep when a disk fills, or the last voter is lost.
+
+use super::*;
+
+//= docs/protocol.md#rp-16
+#[test]
+#[ignore = "needs user namespaces"]
+fn a_voter_with_a_full_disk_hands_over() {
+    gms_lab::require(&["unshare", "-rm", "true"]);
+    let hosts = Hosts::new(4);
+    let first = replica(&hosts, 0, "");
+    stdout(&mut ask(&first, "bootstrap"));
+    let script = r#"mkdir disk; mount -t tmpfs -o size=1m none disk; echo $$ >pid; exec "$0" run "$@""#;
+    let mut command = build("unshare", &["-rm", "sh", "-ec", script]);
+    command.arg(gms(&[]).get_program());
+    let flags = format!("--join any:{} --state-dir disk", hosts.addrs[0]);
+    let mut full = Member::spawn("m1", hosts.member(command, 1, &flags));
+    let mut killed = replica(&hosts, 2, "");
+    wait_voters(&first, &["m0", "m1", "m2"]);
+
+    // Only the member's own namespace has that file system.
+    let disk = format!("/proc/{}/cwd/disk", hosts.lines("pid")[0]);
+    std::fs::write(format!("{disk}/filler"), vec![1; 1 << 20]).expect_err("the disk is too small");
+    killed.end_by(Signal::KILL);
+    let _spare = replica(&hosts, 3, "");
+    wait_voters(&first, &["m0", "m1", "m3"]);
+    let _successor = replica(&hosts, 2, "");
+    assert_eq!(full.end_by(Signal::TERM), Some(0));
+    wait_voters(&first, &["m0", "m2", "m3"]);
+}
+
+//= docs/protocol.md#rp-12
+#[test]
+fn a_former_voter_keeps_a_pause() {
+    let hosts = Hosts::new(2);
+    let start = |n| {
+        let (join, disk) = (hosts.addrs.join(","), format!("--state-dir {n} --durable-schedules"));
+        let flags = format!("--join any:{join} {disk} --member-timeout {MEMBER_TIMEOUT} -- true");
+        Member::spawn(&format!("m{n}"), hosts.member(gms(&["lead", "x", "--schedule", "@yearly"]), n, &flags))
+    };
+    let [mut former, mut last] = [0, 1].map(start);
+    stdout(&mut ask(&former, "bootstrap"));
+    wait_voters(&last, &["m0", "m1"]);
+    eventually(&mut ask(&last, "jobs pause x"), 0, "paused");
+    former.end_by(Signal::TERM);
+    wait_voters(&last, &["m1"]);
+    last.end_by(Signal::KILL);
+
+    let former = start(0);
+    says(&mut ask(&former, "bootstrap"), 0, "Started a new cluster");
+    eventually(&mut ask(&former, "jobs"), 0, "paused");
+}
