@@ -212,6 +212,12 @@ releases() {
 
 # One model at a time, because each keeps all its states in memory.
 models() {
+    local unpacked
+    if ! command -v spin >/dev/null; then
+        unpack spin usr/bin/spin
+        PATH=$PATH:$unpacked/usr/bin
+    fi
+    step 10m "models: founding among replicas" scripts/models/founding.sh
     # Unlike gms-tests, the core's own package optimises them.
     compile -p gms-core --features planted --lib
     test_step 20m "models: in full" gms-core/gms_core GMS_MODEL=full -- \
