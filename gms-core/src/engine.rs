@@ -154,7 +154,11 @@ impl Setup {
         me.tags.clone_from(&self.tags);
         me.drains = self.drains;
         me.extensions.push(container::of_this_build());
-        self.replica_field().into_iter().for_each(|field| me.set_replica(field));
+        if let (Some(replica), Some(field)) = (&self.replica, self.replica_field()) {
+            // Only a directory can be copied, and a copy that never votes does no harm.
+            let seat = replica.seat.number().filter(|_| self.stores_seeds && replica.voters > 0);
+            container::write_replica(&mut me.extensions, field, seat);
+        }
         me.set_extension(self.access.as_ref());
         if self.stores_seeds {
             // A stamp is the version of a seed list. `NONE` says: has a disk, but no list yet.

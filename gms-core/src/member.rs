@@ -172,7 +172,13 @@ impl Member {
     }
 
     pub(crate) fn set_replica(&mut self, field: ReplicaField) {
-        container::write_replica(&mut self.extensions, field);
+        let seat = container::read_stored_seat(&self.extensions);
+        container::write_replica(&mut self.extensions, field, seat);
+    }
+
+    /// Returns the number of a replica's personal seat, if its record shows one.
+    pub(crate) fn seat_number(&self) -> Option<u64> {
+        container::read_stored_seat(&self.extensions).or_else(|| self.seat.as_ref()?.number())
     }
 
     /// Returns the stamp (the version) of the seed list that the member has synced to disk, or

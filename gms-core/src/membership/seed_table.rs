@@ -64,6 +64,8 @@ pub(crate) struct SeedTable {
     /// Whether this replica is about to found a cluster with `list`. It then responds for the list's
     /// seat, so that no other replica starts a roll call too.
     pub(crate) is_calling: bool,
+    /// The working clusters that this replica must not join now.
+    pub(crate) passed_over: Vec<ClusterId>,
     /// Whether the list can change without a restart, so that `claimed` may be out of date.
     may_be_renamed: bool,
     list: SeedList,
@@ -90,6 +92,7 @@ impl SeedTable {
             claimed,
             personal: None,
             is_calling: false,
+            passed_over: Vec::new(),
             may_be_renamed: me.stores_seeds(),
             list: list.clone(),
             seeds: Vec::new(),
@@ -349,7 +352,7 @@ impl SeedTable {
         let heard = self.seeds.iter().filter_map(|seed| seed.heard.as_ref()).chain(&self.others);
         let known = heard.filter(|h| now.since(h.at) <= span);
         let clusters = known.filter_map(|h| Some((h.at, &h.info, h.info.membership.as_ref()?)));
-        let living = clusters.filter(|(_, _, membership)| !membership.isolated);
+        let living = clusters.filter(|(_, _, m)| !m.isolated && !self.passed_over.contains(&m.cluster));
         let (_, _, newest) = living.clone().max_by_key(|(at, info, m)| (info.token, m.view, *at))?;
         // The largest fencing token identifies the newest cluster. To find that cluster's newest
         // response, compare view numbers instead: a member may report a larger token from its disk.

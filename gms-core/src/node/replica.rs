@@ -21,7 +21,7 @@ use crate::io::outbox::Outbox;
 use crate::member::canonical;
 use crate::membership::joining::Joining;
 use crate::membership::replicas::ReplicaSetup;
-use crate::membership::replicas::discovery::{Discovery, Listing};
+use crate::membership::replicas::discovery::{Discovery, Listing, Response};
 use crate::membership::replicas::founding::{Founding, Permission, Situation};
 use crate::membership::replicas::report::{BootstrapError, BootstrapProgress, ReplicaReport, Wait};
 use crate::membership::seed_table::{Channel, SeedTable};
@@ -83,6 +83,12 @@ impl Replica {
         self.discovery.search(now, hurries, table, out);
     }
 
+    /// Tells the joiner which of the working clusters to leave alone.
+    fn choose_cluster(&mut self, now: Timestamp, Joining { joiner, .. }: &mut Joining) {
+        let own = self.pending.as_ref().unwrap_or_else(|| joiner.seeds.list());
+        joiner.seeds.passed_over = self.discovery.choose(now, joiner.timing.member_timeout / 4, own);
+    }
+
     /// Takes over the list in a response, if it is newer than `own`.
     //= docs/protocol.md#rp-3
     fn consider_list(&mut self, own: &SeedList, info: &ClusterInfo) {
@@ -93,13 +99,14 @@ impl Replica {
         let mut is_safe = own.is_decided() || info.is_working() || info.seeds.mode() == Mode::Automatic;
         // A host that was started alone by mistake has a new list too, perhaps with 127.0.0.1.
         is_safe &= info.seeds.has_personal_seat() || info.seeds.len() > 1;
-        if is_real && is_safe && info.seeds.is_newer_than(own) {
+        if is_real && is_safe && !self.discovery.passes_over(info) && info.seeds.is_newer_than(own) {
             self.pending = Some(info.seeds.clone());
         }
     }
 
     /// Looks for a cluster to join, or starts one.
     fn advance_free(&mut self, now: Timestamp, joining: &mut Joining, rng: &mut Rng, out: &mut Outbox) {
+        self.choose_cluster(now, joining);
         let joiner = &mut joining.joiner;
         if now >= self.next_round_at {
             let interval = (joiner.timing.member_timeout / 5).min(ROUND_MAX);
@@ -123,7 +130,11 @@ impl Replica {
                 self.founding.waits_for = Wait::Disk;
                 Permission::Nothing
             }
-            None if !list.has_personal_seat() && self.setup.trust_dns.is_none() => Permission::Resume,
+            None if !list.has_personal_seat() && self.setup.trust_dns.is_none() => {
+                // A cluster that has to wait for its turn may be ours, converted meanwhile.
+                let is_choosing = discovery.working().any(|(_, it)| discovery.passes_over(&it.info));
+                if is_choosing { Permission::Nothing } else { Permission::Resume }
+            }
             _ => self.founding.advance(at, rng),
         };
         joiner.seeds.is_calling = self.founding.calls_with(list);
@@ -175,7 +186,7 @@ impl Replica {
         //= docs/protocol.md#rp-3
         let newer =
             infos.find(|info| info.membership.is_none() && info.seeds.is_newer_than(member.seeds.list()));
-        if self.other_cluster(member).is_some() {
+        if other_cluster(member, discovery.working()).is_some() {
             member.abandon(ExclusionCause::OtherCluster);
         } else if discovery.working().next().is_some() {
             // Our own cluster works, and we are fetching its view.
@@ -206,17 +217,21 @@ impl Replica {
             self.discovery.ask_round(facts.now, false, &member.seeds, out);
         }
         // No member of ours has acted yet, so give way.
-        if is_new && self.other_cluster(member).is_some() {
+        if is_new && other_cluster(member, self.discovery.working()).is_some() {
             member.abandon(ExclusionCause::OtherCluster);
         }
     }
+}
 
-    fn other_cluster(&self, member: &InView) -> Option<SocketAddr> {
-        let is_other = |info: &ClusterInfo| {
-            info.membership.as_ref().is_some_and(|it| it.cluster != member.facts.view.cluster())
-        };
-        self.discovery.working().find(|(_, response)| is_other(&response.info)).map(|(addr, _)| addr)
-    }
+/// Returns where one of the `working` members is in another cluster than ours.
+fn other_cluster<'a>(
+    member: &InView,
+    mut working: impl Iterator<Item = (SocketAddr, &'a Response)>,
+) -> Option<SocketAddr> {
+    let is_other = |info: &ClusterInfo| {
+        info.membership.as_ref().is_some_and(|it| it.cluster != member.facts.view.cluster())
+    };
+    working.find(|(_, response)| is_other(&response.info)).map(|(addr, _)| addr)
 }
 
 impl Node {
@@ -282,6 +297,7 @@ impl Node {
         };
         if let Phase::Joining(joining) = &mut self.phase {
             joining.found_replicas = Some(replica.discovery.summary());
+            replica.choose_cluster(self.now, joining);
             replica.consider_list(joining.joiner.seeds.list(), info);
         }
         // This comes first, because the response may take back the permission to bootstrap.
@@ -304,6 +320,9 @@ impl Node {
 
     fn advance_replica(&mut self) {
         let Some(replica) = &mut self.replica else { return };
+        if let Phase::InView(member) = &self.phase {
+            replica.discovery.mark_strays(member.facts.view.seeds());
+        }
         match &mut self.phase {
             Phase::Joining(joining) => replica.advance_free(self.now, joining, &mut self.rng, &mut self.out),
             Phase::InView(member) if member.facts.isolated => {
@@ -405,7 +424,7 @@ impl Node {
             waits_for: None,
             silent: Vec::new(),
             is_unlisted: replica.unlisted_since.zip(replica.setup.trust_dns).is_some_and(is_overdue),
-            second_cluster: replica.other_cluster(member),
+            second_cluster: other_cluster(member, replica.discovery.working_or_stray()),
         })
     }
 }

@@ -50,6 +50,11 @@ pub enum Origin {
 }
 
 impl SeedName {
+    /// Returns the random number of a personal seat.
+    pub(crate) fn number(&self) -> Option<u64> {
+        u64::from_str_radix(self.0.strip_suffix(SUFFIX).filter(|_| self.is_personal())?, 16).ok()
+    }
+
     /// Returns the personal seat with this random number.
     //= docs/protocol.md#rp-1
     pub(crate) fn personal(random: u64) -> Self {

@@ -4,7 +4,8 @@
 //! extensions (numbered byte strings), and seven have a meaning. So the eighth is a container of
 //! *fields*, each with a tag, a length and a value. Readers skip the tags that they don't know.
 //!
-//! Its first field has a bit for each [`Capability`]. The second is a [`ReplicaField`].
+//! Its first field has a bit for each [`Capability`]. The second is a [`ReplicaField`], and the
+//! third the personal seat in a replica's state directory.
 
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +17,7 @@ use super::v3::{fields, value_of, write_field};
 const CONTAINER: u8 = 8;
 const CAPABILITIES: u8 = 1;
 const REPLICA: u8 = 2;
+const STORED_SEAT: u8 = 3;
 
 /// What a member with `--join any:` publishes, so that the cluster can choose its voters.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -36,10 +38,16 @@ pub(crate) fn read_replica(extensions: &[(u8, Vec<u8>)]) -> Option<ReplicaField>
     value_of(fields(find(extensions, CONTAINER)?).find(|(tag, _)| *tag == REPLICA)?.1)
 }
 
-/// Writes the field into a record of this build.
-pub(crate) fn write_replica(extensions: &mut Vec<(u8, Vec<u8>)>, field: ReplicaField) {
+/// Returns the number of the seat in a replica's state directory, even while it has no vote.
+pub(crate) fn read_stored_seat(extensions: &[(u8, Vec<u8>)]) -> Option<u64> {
+    value_of(fields(find(extensions, CONTAINER)?).find(|(tag, _)| *tag == STORED_SEAT)?.1)
+}
+
+/// Writes both fields into a record of this build.
+pub(crate) fn write_replica(extensions: &mut Vec<(u8, Vec<u8>)>, field: ReplicaField, seat: Option<u64>) {
     let mut container = of_this_build();
     write_field(&mut container.1, REPLICA, Some(field));
+    write_field(&mut container.1, STORED_SEAT, seat);
     match extensions.iter_mut().find(|(number, _)| *number == CONTAINER) {
         Some(old) => *old = container,
         None => extensions.push(container),

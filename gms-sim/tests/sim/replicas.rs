@@ -6,6 +6,7 @@
 //! files in `tests/replicas`, which `planted` runs. T is the member timeout.
 
 pub(crate) mod disks;
+mod mistakes;
 
 use gms_core::engine::Engine;
 use gms_core::internal::{BootstrapError, BootstrapProgress, is_personal};

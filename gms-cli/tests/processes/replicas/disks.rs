@@ -20,7 +20,7 @@ fn a_voter_with_a_full_disk_hands_over() {
 
     // Only the member's own namespace has that file system.
     let disk = format!("/proc/{}/cwd/disk", hosts.lines("pid")[0]);
-    std::fs::write(format!("{disk}/filler"), vec![1; 1 << 20]).expect_err("the disk is too small");
+    fs::write(format!("{disk}/filler"), vec![1; 1 << 20]).expect_err("the disk is too small");
     killed.end_by(Signal::KILL);
     let _spare = replica(&hosts, 3, "");
     wait_voters(&first, &["m0", "m1", "m3"]);

@@ -13,7 +13,7 @@
 use crate::facts::Facts;
 use crate::member::{Member, canonical};
 use crate::message::JoinRefusal;
-use crate::seeds::SeedList;
+use crate::seeds::{SeedList, SeedName};
 use crate::time::Timestamp;
 use crate::wire::Feature;
 
@@ -91,8 +91,13 @@ fn may_lower_version(facts: &Facts, joiner: &Member) -> bool {
 
 /// Returns the member that has the joiner's name or seat at a different address.
 pub(super) fn namesake<'a>(facts: &'a Facts, joiner: &Member) -> Option<&'a Member> {
-    let mut members = facts.view.records();
-    members.find(|m| (m.name == joiner.name || share_seat(m, joiner)) && !share_address(m, joiner))
+    let (mut members, number) = (facts.view.records(), joiner.seat_number());
+    // A spare names no seat yet, but a copy of its directory would later vote beside it.
+    //= docs/protocol.md#rp-1
+    let is_clone = |m: &Member| number.is_some() && m.seat_number() == number;
+    members.find(|m| {
+        (m.name == joiner.name || share_seat(m, joiner) || is_clone(m)) && !share_address(m, joiner)
+    })
 }
 
 fn share_seat(a: &Member, b: &Member) -> bool {
@@ -109,7 +114,8 @@ pub(super) fn of_name(facts: &Facts, joiner: &Member, since: Timestamp) -> Optio
     // A process that has just died and restarted was also heard a moment ago.
     let before = since - Duration::from_nanos(1);
     if facts.is_me(&namesake.id) || record.is_some_and(|r| r.is_proved_after(before)) {
-        let seat = if namesake.name == joiner.name { None } else { joiner.seat.as_ref() };
+        let seat = joiner.seat.clone().or_else(|| joiner.seat_number().map(SeedName::personal));
+        let seat = seat.filter(|_| namesake.name != joiner.name);
         return Some(
             seat.map_or_else(|| JoinRefusal::NameInUse(name()), |s| JoinRefusal::SeatTaken(s.to_string())),
         );

@@ -14,11 +14,13 @@ enum Key<'a> {
     Id(ShortId),
     Name(&'a str),
     Seat(&'a str),
+    SeatNumber(u64),
     Addr(SocketAddr),
     CheckAddr(SocketAddr),
 }
 
-/// A set of compatible members. It rejects the same joiners as [`clashes`](super::clashes).
+/// A set of compatible members. It rejects the same joiners as [`clashes`](super::clashes), and
+/// copies of a spare replica.
 #[derive(Debug, Default)]
 pub(crate) struct Roster<'a> {
     taken: BTreeSet<Key<'a>>,
@@ -52,5 +54,6 @@ fn keys(member: &Member) -> impl Iterator<Item = Key<'_>> {
         Key::Addr(canonical(member.endpoint.addr)),
         Key::CheckAddr(canonical(member.endpoint.check_addr)),
     ];
-    keys.into_iter().chain(member.seat.as_ref().map(|seat| Key::Seat(seat.as_str())))
+    let seat = member.seat.as_ref().map(|seat| Key::Seat(seat.as_str()));
+    keys.into_iter().chain(seat).chain(member.seat_number().map(Key::SeatNumber))
 }

@@ -9,6 +9,8 @@
 //! response may be several timeouts old before its turn comes again. It therefore expires by
 //! unanswered requests, and not by age alone.
 
+mod preference;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -17,7 +19,7 @@ use crate::config::MEMBERS_MAX;
 use crate::event::SeedAnswer;
 use crate::io::outbox::Outbox;
 use crate::io::{FrameToken, Misfit, SendFailure};
-use crate::member::canonical;
+use crate::member::{ClusterId, canonical};
 use crate::membership::seed_table::{self, SeedTable, Tag};
 use crate::message::{Asked, ClusterInfo};
 use crate::seeds::{SEEDS_MAX, SeedName};
@@ -62,6 +64,8 @@ pub(super) struct Peer {
     failure: Option<SeedAnswer>,
     /// Whether a member of our last cluster was there.
     is_remembered: bool,
+    /// Whether a lone fixed seed responds there, which this replica must not join.
+    is_stray: bool,
     asked_at: Option<Timestamp>,
     /// The requests since the last response, and when the first of them went out.
     misses: u32,
@@ -85,11 +89,22 @@ pub(crate) struct Discovery {
     pub(super) listing: Option<(Listing, Timestamp)>,
     pub(super) peers: BTreeMap<SocketAddr, Peer>,
     requests: VecDeque<Request>,
+    /// Since when any working cluster has been known.
+    found_at: Option<Timestamp>,
+    /// The working clusters that this process does not join for now.
+    passed_over: Vec<ClusterId>,
 }
 
 impl Discovery {
     pub(crate) const fn new(own: SocketAddr) -> Self {
-        Self { own, listing: None, peers: BTreeMap::new(), requests: VecDeque::new() }
+        Self {
+            own,
+            listing: None,
+            peers: BTreeMap::new(),
+            requests: VecDeque::new(),
+            found_at: None,
+            passed_over: Vec::new(),
+        }
     }
 
     /// Takes a new listing. Returns whether its addresses differ from the last one's.
@@ -155,7 +170,8 @@ impl Discovery {
     /// Asks a round of addresses, or only a working cluster once one is known. Over QUIC, each
     /// further address would cost a handshake.
     pub(crate) fn search(&mut self, now: Timestamp, hurries: bool, table: &SeedTable, out: &mut Outbox) {
-        let working: Vec<SocketAddr> = self.working().map(|(addr, _)| addr).take(2).collect();
+        let chosen = self.working().filter(|(_, response)| !self.passes_over(&response.info));
+        let working: Vec<SocketAddr> = chosen.map(|(addr, _)| addr).take(2).collect();
         if working.is_empty() {
             self.ask_round(now, hurries, table, out);
         }
@@ -278,8 +294,13 @@ impl Discovery {
         self.peers.iter().filter_map(|(addr, peer)| Some((*addr, peer.response.as_ref()?)))
     }
 
-    /// Returns the members that still respond, and say that their cluster has a majority.
+    /// Returns the members of the working clusters that this replica could join.
     pub(crate) fn working(&self) -> impl Iterator<Item = (SocketAddr, &Response)> {
+        self.working_or_stray().filter(|(addr, _)| !self.peers[addr].is_stray)
+    }
+
+    /// Returns the members that still respond, and say that their cluster has a majority.
+    pub(crate) fn working_or_stray(&self) -> impl Iterator<Item = (SocketAddr, &Response)> {
         self.responses().filter(|(addr, response)| response.info.is_working() && self.peers[addr].misses <= 2)
     }
 

@@ -1,0 +1,80 @@
+//! Tests replicas beside a host that was set up wrongly: without `--join`, or with a copied directory.
+
+use super::*;
+
+/// Returns three replicas without invariants, which would object to the second cluster itself.
+fn unjudged(seed: u64, settings: Vec<Fault>) -> World {
+    World::new(site(seed, 3, settings), Vec::new()).expect("a valid scenario")
+}
+
+fn start_without_join(world: &mut World, host: Host) {
+    world.start_changed(host, |setup| (setup.replica, setup.config.seeds) = (None, seed_list(&[])));
+}
+
+/// Restarts the voters in turn, and checks that each returns, though host 3 responds sooner.
+fn restart_beside_another_cluster(world: &mut World) {
+    world.wait(T * 3, |world| world.has_lease(3));
+    for (from, to) in pairs(0..3, 0..3).filter(|(from, to)| from != to) {
+        world.inflict(Fault::Link { from, to, link: delayed(millis(10)) });
+    }
+    for host in 0..3 {
+        world.inflict(restart(host));
+        world.pass(T * 3);
+        assert!(world.see(0..3, 3) && world.see([3], 1), "host {host}");
+    }
+}
+
+//= docs/protocol.md#rp-18
+#[test]
+fn restarted_replicas_shun_a_lone_fixed_seed() {
+    for settings in [vec![BY_COMMAND], with_disks(vec![BY_COMMAND])] {
+        let mut world = unjudged(0, settings);
+        start_without_join(&mut world, 3);
+        restart_beside_another_cluster(&mut world);
+    }
+}
+
+//= docs/protocol.md#rp-18
+#[test]
+fn voters_resume_beside_a_lone_fixed_seed() {
+    let mut world = unjudged(0, with_disks(vec![BY_COMMAND]));
+    start_without_join(&mut world, 3);
+    world.each(1..3, |host| Fault::Crash { host });
+    world.pass(T * 5);
+    world.each(1..3, |host| Fault::Start { host });
+    world.wait(T * 8, |world| world.see(0..3, 3) && world.see([3], 1) && world.has_lease(0));
+    let mut reports = (0..3).filter_map(|host| world.with_engine(host, |it, now| it.replica_report(now)));
+    assert!(reports.any(|it| it.second_cluster.is_some()));
+}
+
+//= docs/protocol.md#rp-18
+#[test]
+fn restarted_voters_prefer_their_own_cluster() {
+    let mut world = unjudged(0, with_disks(vec![BY_COMMAND]));
+    world.cut(3, 0..3);
+    world.inflict(Fault::Start { host: 3 });
+    assert!(matches!(bootstrap(&mut world, 3), Ok(BootstrapProgress::Founded { .. })));
+    world.wait(T * 3, |world| world.has_lease(3));
+    world.inflict(Fault::Heal);
+    restart_beside_another_cluster(&mut world);
+}
+
+//= docs/protocol.md#rp-1
+#[test]
+fn a_copy_of_a_spare_stays_out() {
+    // The copy starts with the original, or after it.
+    for delay in [Duration::ZERO, T] {
+        let mut world = cluster(0, 3, with_disks(vec![BY_COMMAND]));
+        world.inflict(Fault::Start { host: 3 });
+        world.pass(delay);
+        let original = world.with_engine(3, |it, _| it.setup().replica.clone());
+        world.start_changed(4, |setup| setup.replica = original);
+        world.pass(T * 3);
+        assert!(world.see(0..3, 4));
+        let (member, copy) = if world.has_lease(3) { (3, 4) } else { (4, 3) };
+        assert!(format!("{:?}", cluster::events(copy)).contains("SeatTaken"));
+        // Now it is a directory that has moved.
+        world.inflict(Fault::Crash { host: member });
+        world.wait(T * 3, |world| world.is_whole(4));
+    }
+}
