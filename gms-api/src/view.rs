@@ -54,6 +54,9 @@ pub struct View {
     pub voters: Option<Voters>,
     /// Time until the members of a new cluster may act.
     pub rest_left_ms: u64,
+    /// Time until a removed member tries to join again. Absent unless it waits for that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rejoin_in_ms: Option<u64>,
     /// Time left of the lease. Null if the member is a majority by itself.
     #[serde(deserialize_with = "Option::deserialize")]
     #[schema(required)]

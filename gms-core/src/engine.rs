@@ -519,6 +519,12 @@ impl Engine {
         self.rejoin_at.is_some_and(|at| now >= at) && !self.is_leaving()
     }
 
+    /// When the next incarnation starts, if the member is between two.
+    #[cfg(feature = "runtime")]
+    pub(crate) const fn rejoin_at(&self) -> Option<Timestamp> {
+        self.rejoin_at
+    }
+
     /// Postpones a rejoin that is due.
     pub fn postpone_rejoin(&mut self, until: Timestamp) {
         assert!(!self.is_running(), "only a member between two incarnations rejoins");

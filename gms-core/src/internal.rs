@@ -93,6 +93,12 @@ pub fn delays(gms: &crate::Gms) -> Option<Delays> {
     gms.delays()
 }
 
+/// Returns how much longer a removed member waits before it rejoins.
+#[cfg(feature = "runtime")]
+pub fn rejoin_wait(gms: &crate::Gms) -> Option<std::time::Duration> {
+    gms.rejoin_wait()
+}
+
 /// Returns the name of a member's transport.
 #[cfg(feature = "runtime")]
 pub fn transport_name(gms: &crate::Gms) -> &'static str {

@@ -65,6 +65,10 @@ pub(crate) trait Control: Send + Sync + 'static {
     fn transport_name(&self) -> Option<&'static str> {
         None
     }
+    /// How much longer it waits before it rejoins.
+    fn rejoin_wait(&self) -> Option<Duration> {
+        None
+    }
     /// Accuses a member.
     async fn suspect(&self, member: MemberId, reason: String) -> Result<(), CommandError>;
     /// Checks a member.
@@ -149,6 +153,10 @@ impl Control for Gms {
 
     fn transport_name(&self) -> Option<&'static str> {
         Some(gms_core::internal::transport_name(self))
+    }
+
+    fn rejoin_wait(&self) -> Option<Duration> {
+        gms_core::internal::rejoin_wait(self)
     }
 
     fn quiet_members(&self) -> Vec<MemberId> {

@@ -26,6 +26,7 @@ impl App {
         }
         let view = &mut local.view;
         view.transport = self.control.transport_name().map(String::from);
+        view.rejoin_in_ms = self.control.rejoin_wait().and_then(|wait| wait.as_millis().try_into().ok());
         mark_quiet(&mut view.members, &self.control.quiet_members());
         if let Some(remarks) = self.extras.remarks.as_ref().map(|it| it.borrow().clone()) {
             view.warnings.get_or_insert_default().extend(remarks.warnings);

@@ -39,13 +39,17 @@ pub(super) fn standing(view: &View, problems: &mut Vec<Warning>) -> bool {
             format!("{me} is in no cluster yet: it waits for a majority of the seeds."),
             "start the seeds below; if they run, this member's log says what keeps it out",
         ),
-        State::Excluded => problem(
-            "excluded",
-            format!(
-                "{me} was removed from the cluster. It joins again by itself, unless it runs with --no-rejoin."
-            ),
-            &format!("gms why {me}; then wait, or restart it"),
-        ),
+        State::Excluded => {
+            let when = view.rejoin_in_ms.map_or_else(
+                || "by itself, unless it runs with --no-rejoin".into(),
+                |left| format!("in {} s", left.div_ceil(1000)),
+            );
+            problem(
+                "excluded",
+                format!("{me} was removed from the cluster. It joins again {when}."),
+                &format!("gms why {me}; then wait, or restart it"),
+            );
+        }
         State::Resting => {
             let left = view.rest_left_ms.div_ceil(1000);
             problem(

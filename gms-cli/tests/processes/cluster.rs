@@ -202,3 +202,23 @@ fn a_member_that_rejoins_learns_who_died_meanwhile() {
     let own_story = frozen.get("/v1/explain/m2");
     assert!(!own_story.to_string().contains("was gone"), "{own_story}");
 }
+
+//= docs/protocol.md#vw-24
+#[test]
+fn only_a_second_removal_makes_a_long_wait() {
+    let seed = free_addr();
+    let mut a = Member::start_at("a", &seed, &[&seed], &[]);
+    let mut b = Member::start("b", &[&seed]);
+    b.wait_lease();
+    a.end_by(Signal::KILL);
+    let a = Member::start_at("a", &seed, &[&seed], &[]);
+    let [first, second] = [(); 2].map(|()| {
+        b.wait_event("rejoined");
+        let remove = || a.http("POST /v1/members/b/remove", r#"{"reason": "test"}"#);
+        until("a removal", remove, |answer| answer.0 == 202);
+        let line = b.wait_log("joins again in ");
+        words(line.split_once("joins again in ").unwrap().1)[0].parse::<f64>().unwrap()
+    });
+    assert!(first <= 1.0 && second >= 6.0, "it waited {first} s, and then {second} s");
+    says(&mut gms(&["status", "--at", &b.http]), 2, "It joins again in ");
+}

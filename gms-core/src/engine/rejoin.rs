@@ -5,6 +5,9 @@
 //! at first, and waits longer each time that it is soon excluded again. A seed (a voter) waits only
 //! briefly, because the majority may need it.
 //!
+//! Only the member's own removals count. It also rejoins after all seeds have restarted or its address
+//! has changed, which says nothing about its links.
+//!
 //! The event loop asks for the delay before it creates the next [`Node`](crate::protocol::Node).
 //! T is the member timeout.
 
@@ -17,7 +20,7 @@ use crate::event::StopReason;
 use crate::message::JoinRefusal;
 use crate::time::Timestamp;
 
-/// A member that is excluded within this many T of rejoining is flapping.
+/// A member that is excluded within this many T of its return from a removal is flapping.
 const LASTING: u32 = 24;
 /// Longest wait after the first flap, in T. It doubles with each further flap.
 const FIRST_LONG_WAIT: u32 = 12;
@@ -38,13 +41,17 @@ const ID_RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
 pub struct RejoinBackoff {
     /// Incarnations in a row that were in no view.
     tries: u32,
-    /// Consecutive flaps, and rejoins that failed because the name or address was taken.
-    short: u32,
+    /// Consecutive flaps.
+    flaps: u32,
+    /// Consecutive rejoins that failed because the name or address was taken.
+    clashes: u32,
     /// Whether the process is in a view.
     is_in: bool,
     /// Whether it has lost its membership and not yet rejoined.
     is_out: bool,
-    /// When it last rejoined.
+    /// Whether it is out because the cluster removed it.
+    is_removed: bool,
+    /// When it last returned from a removal.
     back_since: Option<Timestamp>,
     /// Consecutive id collisions.
     draws: u32,
@@ -53,7 +60,16 @@ pub struct RejoinBackoff {
 impl RejoinBackoff {
     /// A process that was never excluded.
     pub const fn new() -> Self {
-        Self { tries: 0, short: 0, is_in: false, is_out: false, back_since: None, draws: 0 }
+        Self {
+            tries: 0,
+            flaps: 0,
+            clashes: 0,
+            is_in: false,
+            is_out: false,
+            is_removed: false,
+            back_since: None,
+            draws: 0,
+        }
     }
 
     /// Whether the process was excluded and has not rejoined yet.
@@ -65,8 +81,9 @@ impl RejoinBackoff {
     pub const fn joined(&mut self, now: Timestamp) -> bool {
         self.tries = 0;
         self.draws = 0;
+        self.clashes = 0;
         self.is_in = true;
-        if self.is_out {
+        if std::mem::replace(&mut self.is_removed, false) {
             self.back_since = Some(now);
         }
         std::mem::replace(&mut self.is_out, false)
@@ -109,12 +126,13 @@ impl RejoinBackoff {
             // because the others may need it to bootstrap a new cluster.
             StopReason::LetGo if rejoin || !self.is_in => {
                 self.is_out |= std::mem::take(&mut self.is_in);
-                self.back_since = None;
                 Some(Duration::ZERO)
             }
             StopReason::JoinFailed(failure) if self.is_out => Some(match failure.refusal {
                 // Another process has our name or address, and must end before we can rejoin.
-                Some(JoinRefusal::NameInUse(_) | JoinRefusal::AddressInUse(_)) => self.long_wait(timing, rng),
+                Some(JoinRefusal::NameInUse(_) | JoinRefusal::AddressInUse(_)) => {
+                    Self::long_wait(&mut self.clashes, timing, rng)
+                }
                 _ => self.next_try(timing, rng),
             }),
             _ => None,
@@ -141,18 +159,19 @@ impl RejoinBackoff {
         let lasting = timing.member_timeout * LASTING;
         let is_short = self.back_since.take().is_some_and(|since| now.since(since) < lasting);
         self.is_out = true;
+        self.is_removed = true;
         self.is_in = false;
         if is_short {
-            return self.long_wait(timing, rng);
+            return Self::long_wait(&mut self.flaps, timing, rng);
         }
-        self.short = 0;
+        self.flaps = 0;
         self.next_try(timing, rng)
     }
 
-    /// Counts a flap, and returns an exponential backoff with jitter.
-    fn long_wait(&mut self, timing: &Timing, rng: &mut Rng) -> Duration {
-        self.short = (self.short + 1).min(FLAPS_MAX);
-        let doubled = FIRST_LONG_WAIT << (self.short - 1);
+    /// Counts a flap or a clash, and returns an exponential backoff with jitter.
+    fn long_wait(count: &mut u32, timing: &Timing, rng: &mut Rng) -> Duration {
+        *count = (*count + 1).min(FLAPS_MAX);
+        let doubled = FIRST_LONG_WAIT << (*count - 1);
         let most = timing.member_timeout * doubled.min(LONG_WAIT_MAX);
         most / 2 + (most / 2).mul_f64(rng.f64())
     }

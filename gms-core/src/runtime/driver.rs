@@ -484,13 +484,14 @@ impl Driver {
         let (me, view, lease) = (Arc::clone(&self.me), view.cloned(), self.engine.node().lease());
         let cluster_time =
             self.engine.node().cluster_time_us(self.last_now).map(|us| WallClock::new(us, self.last_now));
-        self.show(Published { me, view, state, lease, cluster_time, stopped: None });
+        let rejoin_at = self.engine.rejoin_at();
+        self.show(Published { me, view, state, lease, cluster_time, rejoin_at, stopped: None });
     }
 
     /// Tells handles that the member is in no view.
     fn publish_out(&self, state: State, stopped: Option<StopReason>) {
-        let me = Arc::clone(&self.me);
-        self.show(Published { me, view: None, state, lease: None, cluster_time: None, stopped });
+        let (me, rejoin_at) = (Arc::clone(&self.me), self.engine.rejoin_at());
+        self.show(Published { me, view: None, state, lease: None, cluster_time: None, rejoin_at, stopped });
     }
 
     fn show(&self, published: Published) {
@@ -670,14 +671,19 @@ impl Driver {
             StopReason::JoinFailed(failure) => Some(failure.to_string().replace("\n ", ";")),
             _ => None,
         };
-        self.ended = self.engine.plan_rejoin(now, &reason, &mut self.rng).is_none().then_some(reason);
-        if self.ended.is_none() {
-            if let Some(why) = failure {
-                tracing::warn!(target: "gms::join_tried_again", name = %self.me.name, why = %gms_text::escape(&why));
-            }
-            self.effects.reset();
-            self.awaiting.clear();
+        let Some(wait) = self.engine.plan_rejoin(now, &reason, &mut self.rng) else {
+            self.ended = Some(reason);
+            return;
+        };
+        let seconds = wait.as_secs_f64();
+        if let Some(why) = failure {
+            tracing::warn!(target: "gms::join_tried_again", name = %self.me.name, why = %gms_text::escape(&why), wait = %format_args!("{seconds:.1}s"));
+        } else if reason == StopReason::Excluded {
+            tracing::warn!(target: "gms::rejoin", "this member joins again in {seconds:.1} s; removals in quick succession lengthen that wait");
         }
+        self.effects.reset();
+        self.awaiting.clear();
+        self.publish_out(self.engine.state(), None);
     }
 
     /// Sends the last frames, closes the transport, and notifies the handles that the member has

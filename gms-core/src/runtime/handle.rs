@@ -418,6 +418,10 @@ impl Gms {
         self.inner.shared.transport.name()
     }
 
+    pub(crate) fn rejoin_wait(&self) -> Option<Duration> {
+        self.inner.shared.published().rejoin_at.map(|at| at.since(crate::clock::now()))
+    }
+
     /// Returns the certificates of this member and its peers, or `None` if its transport checks
     /// none.
     pub fn certificate_status(&self) -> Option<CertificateStatus> {

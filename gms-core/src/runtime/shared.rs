@@ -27,7 +27,7 @@ use crate::runtime::events::Subscriptions;
 use crate::runtime::kill_timer::{KillTimer, LeaseWindow};
 use crate::runtime::members::MemberList;
 use crate::runtime::stats::Counters;
-use crate::time::WallClock;
+use crate::time::{Timestamp, WallClock};
 use crate::transport::Transport;
 use crate::view::View;
 
@@ -40,6 +40,8 @@ pub(super) struct Published {
     pub(super) state: State,
     pub(super) lease: Option<Lease>,
     pub(super) cluster_time: Option<WallClock>,
+    /// Set while the member waits to rejoin.
+    pub(super) rejoin_at: Option<Timestamp>,
     /// Set once, at the end.
     pub(super) stopped: Option<StopReason>,
 }
@@ -108,6 +110,7 @@ impl Shared {
             me,
             view: None,
             state: State::Joining,
+            rejoin_at: None,
             lease: None,
             cluster_time: None,
             stopped: None,

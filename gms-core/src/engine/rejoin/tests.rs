@@ -95,3 +95,21 @@ fn a_seed_is_back_soon_however_often_it_left() {
         assert!(wait.is_some_and(|wait| wait <= T * 2), "the majority may need it: {wait:?}");
     }
 }
+
+//= docs/protocol.md#vw-24
+#[test]
+fn only_removals_count_as_flaps() {
+    use StopReason::{Excluded, LetGo};
+    let last_wait = |ends: &[StopReason]| {
+        let (mut backoff, mut rng, mut wait) = (RejoinBackoff::new(), Rng::with_seed(7), None);
+        for end in ends {
+            backoff.joined(Timestamp::ZERO);
+            wait = backoff.after(Timestamp::ZERO, end, (true, false), &Timing::default(), &mut rng);
+        }
+        wait.unwrap()
+    };
+    assert!(last_wait(&[LetGo, Excluded]) < T);
+    assert!(last_wait(&[LetGo, LetGo, Excluded]) < T);
+    assert!((T * 6..=T * 12).contains(&last_wait(&[LetGo, Excluded, Excluded])));
+    assert!((T * 6..=T * 12).contains(&last_wait(&[Excluded, LetGo, Excluded])));
+}
