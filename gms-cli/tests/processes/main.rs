@@ -42,6 +42,7 @@ mod seeds;
 mod sentinel;
 mod service;
 mod set_seeds;
+mod shared_folder;
 mod simulate;
 mod status;
 mod support;

@@ -17,6 +17,7 @@ mod addresses;
 mod format;
 mod seat;
 mod snapshot_files;
+mod strangers;
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind};
@@ -88,7 +89,7 @@ impl StateDir {
         fs::create_dir_all(&dir)?;
         missing.into_iter().try_for_each(durable::sync_folder_of)?;
         let old_lock = dir.join(OLD_LOCK_FILE);
-        let old = old_lock.exists().then(|| lock(&old_lock)).transpose()?;
+        let old = is_old_lock(&old_lock).then(|| lock(&old_lock)).transpose()?;
         let locks = match lock(&dir.join(LOCK_FILE)) {
             // An upgrade on a full disk can't create the new lock file. The old lock is enough.
             Err(error) if old.is_some() && durable::is_full(&error) => (None, old),
@@ -176,8 +177,7 @@ impl StateDir {
                 is_written
             });
             if let Some(addresses) = addresses {
-                // They are only hints, and the other writes report a failing disk.
-                let _ = durable::replace(&self.file.with_file_name(ADDRESSES_FILE), &addresses.to_string());
+                addresses.store(&self.file.with_file_name(ADDRESSES_FILE));
             }
             drop(flushes);
         }
@@ -202,10 +202,14 @@ impl StateDir {
         let report = |outcome| driver.send(Request::Update(Update::MemoStored(outcome)));
         let written = self.snapshot_files.write(snapshot, || report(Ok(snapshot.token())));
         if written.is_ok() && self.is_foreign && self.locks.0.is_some() {
-            // If this fails, the next start distrusts a good snapshot, which is safe.
-            let _ = fs::remove_file(self.file.with_file_name(OLD_LOCK_FILE));
-            self.is_foreign =
-                durable::replace(&self.file.with_file_name(FORMAT_FILE), &format!("{FORMAT}\n")).is_err();
+            let [old_lock, format] = [OLD_LOCK_FILE, FORMAT_FILE].map(|name| self.file.with_file_name(name));
+            if self.locks.1.is_some() {
+                // If this fails, the next start distrusts a good snapshot, which is safe.
+                let _ = fs::remove_file(old_lock);
+            }
+            self.is_foreign = strangers::set_aside(&format, |text| text.trim().parse::<u32>().is_ok())
+                .and_then(|()| durable::replace(&format, &format!("{FORMAT}\n")))
+                .is_err();
         }
         written.map_err(|why| report(Err(why))).is_ok()
     }
@@ -226,6 +230,11 @@ fn read_format(file: &Path) -> Option<u32> {
         Some(_) => {}
     }
     format
+}
+
+/// Release 0.1.2 left its lock file empty. Anything else of that name is another program's.
+fn is_old_lock(path: &Path) -> bool {
+    path.metadata().is_ok_and(|it| !it.is_dir() && it.len() == 0)
 }
 
 fn lock(path: &Path) -> io::Result<File> {

@@ -40,8 +40,12 @@ pub(super) struct Roster {
 }
 
 impl Roster {
-    /// Continues the roster in `path`. A file that can't be used only causes a warning.
-    pub(super) fn open(path: &Path) -> Self {
+    /// Continues the roster in `STEM.gms`. A file that can't be used only causes a warning.
+    pub(super) fn open(stem: &Path) -> Self {
+        let own = stem.with_added_extension("gms");
+        // Release 0.1.6 wrote to the stem itself, which is also a likely name for a hook's own list.
+        // A copy left there would be outdated after a downgrade, and cause false alarms.
+        let path = if Self::is_in(stem) && fs::rename(stem, &own).is_err() { stem } else { &own };
         let read = || -> io::Result<Self> {
             Ok(serde_json::from_str(&gms_text::read_plain(path, gms_text::limits::TEXT)?)?)
         };
@@ -56,6 +60,13 @@ impl Roster {
             .inspect_err(|error| warn(path, error))
             .ok();
         roster
+    }
+
+    /// Whether the file is exactly as GMS would write it. Any JSON object would parse.
+    fn is_in(path: &Path) -> bool {
+        let text = gms_text::read_plain(path, gms_text::limits::TEXT).unwrap_or_default();
+        let rewritten = serde_json::from_str::<Self>(&text).and_then(|it| serde_json::to_string(&it));
+        rewritten.is_ok_and(|it| it == text.trim_end())
     }
 
     /// Takes the next view of the member `me`. Returns each replaced seed with its successor.

@@ -1,7 +1,7 @@
 //! The kept runs on disk: one file for each, written by a thread of its own.
 
 use std::fs::{self, DirBuilder, OpenOptions};
-use std::io::{self, Write as _};
+use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,6 +13,8 @@ use serde::{Deserialize, Serialize};
 
 /// JSON makes the longest output at most twice as long.
 const FILE_BYTES_MAX: u64 = 256 << 10;
+/// How each run's file begins.
+const FILE_START: &[u8] = br#"{"role":"#;
 
 /// One run, and what its file holds.
 #[derive(PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -50,8 +52,9 @@ impl Folder {
         Self { path: path.into(), tasks: None }
     }
 
-    /// Reads the runs, oldest first. A damaged file is deleted, and costs only its own run.
-    pub(super) fn read(&self) -> impl Iterator<Item = Kept> + use<> {
+    /// Returns the highest number that a file has, and the runs, oldest first. A damaged file is
+    /// deleted, and costs only its own run.
+    pub(super) fn read(&self) -> (u64, impl Iterator<Item = Kept> + use<>) {
         let entries = fs::read_dir(&self.path).inspect_err(|error| {
             if error.kind() != io::ErrorKind::NotFound {
                 tracing::warn!(target: "gms::http", %error, "earlier runs can't be read from {}", self.path.display());
@@ -61,15 +64,18 @@ impl Folder {
         let mut numbers: Vec<u64> = entries.into_iter().flatten().flatten().filter_map(number).collect();
         numbers.sort_unstable();
         let folder = self.path.clone();
-        numbers.into_iter().filter_map(move |number| {
+        // Another program's number must leave room to count on.
+        let highest = numbers.iter().copied().rfind(|number| *number < u64::MAX / 2).unwrap_or(0);
+        let runs = numbers.into_iter().filter_map(move |number| {
             let path = file(&folder, number);
             let text = gms_text::read_plain(&path, FILE_BYTES_MAX);
             let kept = text.and_then(|text| Ok(serde_json::from_str::<Kept>(&text)?)).inspect_err(|error| {
-                tracing::warn!(target: "gms::http", %error, "the run in {} can't be read, and is dropped", path.display());
-                let _ = fs::remove_file(&path);
+                let fate = if delete(&path) { "dropped" } else { "left alone" };
+                tracing::warn!(target: "gms::http", %error, "the run in {} can't be read, and is {fate}", path.display());
             });
             Some(Kept { number, ..kept.ok()? })
-        })
+        });
+        (highest, runs)
     }
 
     pub(super) fn write(&mut self, kept: &Arc<Kept>) {
@@ -108,14 +114,14 @@ fn work(folder: &Path, queue: Receiver<Task>) {
                 let Some(kept) = kept.upgrade() else { continue };
                 let written = write(folder, &kept);
                 if let Err(error) = &written {
-                    let _ = fs::remove_file(file(folder, kept.number));
+                    delete(&file(folder, kept.number));
                     if !has_failed {
                         tracing::warn!(target: "gms::http", %error, "{} can't be written: runs stay in memory", folder.display());
                     }
                 }
                 has_failed = written.is_err();
             }
-            Task::Delete(number) => _ = fs::remove_file(file(folder, number)),
+            Task::Delete(number) => _ = delete(&file(folder, number)),
             Task::Flush(done) => drop(done),
         }
     }
@@ -127,6 +133,16 @@ fn write(folder: &Path, kept: &Kept) -> io::Result<()> {
     let mut file =
         OpenOptions::new().write(true).create_new(true).mode(0o600).open(file(folder, kept.number))?;
     file.write_all(&serde_json::to_vec(kept)?)
+}
+
+/// Deletes a file unless another program wrote it. Returns whether it is gone.
+fn delete(path: &Path) -> bool {
+    let mut start = Vec::new();
+    let read =
+        gms_text::open_plain(path).and_then(|it| it.take(FILE_START.len() as u64).read_to_end(&mut start));
+    // A power cut can leave a file short, or full of zeros.
+    let is_own = FILE_START.starts_with(&start) || start.iter().all(|byte| *byte == 0);
+    read.is_ok() && is_own && fs::remove_file(path).is_ok()
 }
 
 fn file(folder: &Path, number: u64) -> PathBuf {

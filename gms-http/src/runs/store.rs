@@ -35,8 +35,8 @@ impl Store {
     /// Continues with the runs in this folder. Trouble with it only causes warnings.
     pub(crate) fn open(path: &Path) -> Self {
         let folder = Folder::new(path);
-        let earlier = folder.read();
-        let mut jobs = Jobs { folder: Some(folder), ..Jobs::default() };
+        let (last_number, earlier) = folder.read();
+        let mut jobs = Jobs { folder: Some(folder), last_number, ..Jobs::default() };
         earlier.for_each(|kept| jobs.add(Arc::new(kept)));
         Self(Arc::new(Mutex::new(jobs)))
     }

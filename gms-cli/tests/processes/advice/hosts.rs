@@ -203,7 +203,7 @@ fn a_death_during_an_outage_is_reported() {
     let seed = start();
     let [mut survivor, dead] = ["w1", "w2"].map(|name| Member::start(name, &[&addr]));
     survivor.wait_view(&["seed", "w1", "w2"]);
-    ["w1", "w2"].iter().for_each(|name| dir.wait_for("state/members", name));
+    ["w1", "w2"].iter().for_each(|name| dir.wait_for("state/members.gms", name));
     drop((seed, dead));
     let mut seed = start();
     // The seed knows it from its disk, and the survivor from memory.

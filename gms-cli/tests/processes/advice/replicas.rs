@@ -37,7 +37,7 @@ fn only_unreplaced_voters_raise_an_alarm() {
     let said = expect(&at, "status", 0, "1 may fail\nspares       0");
     assert_has(&said, &[&format!("Note: {dead} failed within the last hour.")]);
     assert_has(&all[0].http_text("GET /metrics"), &["\ngms_voters 3\n", "\ngms_replicas_spare 0\n"]);
-    assert_eq!(dir.read("0/members"), "", "the names of replicas are not stored");
+    assert_eq!(dir.read("0/members.gms"), "", "the names of replicas are not stored");
 
     kill_voter(&mut all);
     follow(&at, "too_few_voters", "start 1 more", || {

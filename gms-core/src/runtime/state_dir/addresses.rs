@@ -6,8 +6,11 @@
 
 use std::fmt;
 use std::net::SocketAddr;
+use std::path::Path;
 
+use super::strangers;
 use crate::model::small_map::SmallMap;
+use crate::runtime::durable;
 use crate::seeds::SeedName;
 use crate::view::View;
 
@@ -23,6 +26,17 @@ impl LastAddresses {
             Some((name, (addr, words.next() == Some("self"))))
         };
         Self(text.lines().filter_map(entry).collect())
+    }
+
+    /// Replaces `file`, unless none of its lines is as GMS writes them.
+    pub(super) fn store(&self, file: &Path) {
+        let is_own_line = |line: &str| Self::parse(line).to_string().strip_suffix('\n') == Some(line);
+        if strangers::is_strange(file, |text| text.lines().any(is_own_line)) {
+            tracing::warn!(target: "gms::stored_seeds", "{} is damaged or another program's: move it away, or this member can't restart while DNS is silent", file.display());
+        } else {
+            // They are only hints, and the other writes report a failing disk.
+            let _ = durable::replace(file, &self.to_string());
+        }
     }
 
     /// Records the addresses that a member at `own` has `found`, and forgets all but these `names`.

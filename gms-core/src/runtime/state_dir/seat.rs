@@ -8,6 +8,7 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
+use super::strangers;
 use crate::runtime::durable;
 use crate::seeds::SeedName;
 use crate::seeds::personal::Seat;
@@ -20,9 +21,13 @@ pub(super) fn forget(dir: &Path) -> io::Result<()> {
     if !file.is_file() {
         return Ok(());
     }
-    fs::remove_file(&file)
-        .and_then(|()| durable::sync_folder_of(&file))
-        .map_err(|error| failed("deleted", &error))
+    let removed = match gms_text::read_plain(&file, gms_text::limits::STATE) {
+        Ok(text) if parse(&text).is_some() => fs::remove_file(&file),
+        // It may be a seat, and become readable later.
+        Err(error) if error.raw_os_error().is_some() => strangers::set_aside(&file, |_| false),
+        _ => return Ok(()),
+    };
+    removed.and_then(|()| durable::sync_folder_of(&file)).map_err(|error| failed("deleted", &error))
 }
 
 /// Returns the seat in `file`, or else stores `new` there. Either is synced.
@@ -45,7 +50,10 @@ pub(super) fn read_or_store(file: &Path, new: SeedName, is_expected: bool) -> io
         tracing::warn!(target: "gms::replica", "{file} is missing or damaged, so this replica has lost any vote that it had");
     }
     let text = format!("# Written by GMS. Never copy this directory to another replica.\n{new}\n");
-    durable::replace(file, &text).map(|()| new).map_err(|error| failed("written", &error))
+    strangers::set_aside(file, |_| false)
+        .and_then(|()| durable::replace(file, &text))
+        .map(|()| new)
+        .map_err(|error| failed("written", &error))
 }
 
 fn parse(text: &str) -> Option<SeedName> {
