@@ -7,7 +7,7 @@ use std::cell::RefCell;
 use std::io::IsTerminal as _;
 
 use gms_api::client::{Client, Error, ErrorKind};
-use gms_api::internal::{FORMING, current_list};
+use gms_api::internal::{ChangeSignal, FORMING, current_list};
 use gms_api::{Member, MemberList, View};
 
 use super::watch::watch;
@@ -34,7 +34,7 @@ pub(crate) fn command(args: &MembersArgs) -> Result<Code, Failure> {
         });
     }
     if !args.list.watch {
-        let view = member.ask(best_view)?;
+        let view = member.ask(async |client| settled_view(client, args).await)?;
         output::line(&text(args, &view)?)?;
         // Exit code 6 tells scripts not to rely on what was printed.
         return Ok(if current_list(&view).is_ok() { Code::Success } else { Code::Isolated });
@@ -56,6 +56,22 @@ pub(crate) fn command(args: &MembersArgs) -> Result<Code, Failure> {
     }
     let print = |members: &[Member]| output::line(&show(members, json, members_table));
     member.ask(async |client| follow(client, args, &print).await)
+}
+
+/// Like [`best_view`], but waits for a match or for the end of a new cluster's grace period.
+async fn settled_view(client: &Client, args: &MembersArgs) -> Result<View, Error> {
+    let (mut changes, mut must_explain) = (ChangeSignal::default(), std::io::stderr().is_terminal());
+    loop {
+        let view = best_view(client).await?;
+        let selected = select(args, &view.members, &[]);
+        if !current_list(&view).is_ok_and(|list| is_too_early(args, &list, &selected)) {
+            return Ok(view);
+        }
+        if std::mem::take(&mut must_explain) {
+            output::complain(&format!("waiting up to {} s: {FORMING}", view.rest_left_ms.div_ceil(1000)));
+        }
+        changes.wait(client).await;
+    }
 }
 
 /// Returns the first view with a current list, or else the first answer.

@@ -106,3 +106,16 @@ fn a_failover_brings_no_old_news() {
     let events = until("events go on", retag, goes_on);
     assert!(!events.contains("joined"), "{events}");
 }
+
+#[test]
+fn a_single_call_waits_for_a_new_cluster() {
+    let hosts = Hosts::new(2);
+    let start = |n| Member::spawn("seed", hosts.member(gms(&["run"]), n, "--member-timeout 3s"));
+    let [mut a, _b] = [0, 1].map(start);
+    a.wait_event("joined");
+    let filters = ["--name=db", "--tag=service=db"];
+    let calls = filters.map(|it| follower(&hosts.dir, it, &format!("members --json {it} --at {}", a.http)));
+    let status = a.http("GET /v1/members", "").0;
+    assert_eq!((status, calls.map(|mut call| call.ended().code())), (200, [Some(0); 2]));
+    assert_eq!(filters.map(|file| hosts.dir.read(file)), ["[]\n"; 2]);
+}
