@@ -3,11 +3,12 @@
 //! A reader is only a position, so it can resume after a broken connection, and it learns of each
 //! gap. The high bits of an id stand for the member's name. That tells a reader that returns after
 //! a restart, to which all events are new, from one that has heard the past from another member.
+//! Up to 0.1.5 all bits were random, so only the name of a member that this one has seen counts.
 
 mod warnings;
 
 use std::borrow::Cow;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use gms_api::Event;
@@ -21,9 +22,12 @@ const COUNTER_BITS: u32 = 37;
 
 /// Returns the id before a run's first event. `random` keeps the runs of one member apart.
 pub(crate) fn origin(me: &str, random: u64) -> u64 {
-    let name = me.bytes().fold(0, |hash, byte| (hash * 257 + u64::from(byte)) % 65_521) + 1;
     // The upper half of the counter's range is room to count in.
-    (name << COUNTER_BITS) | (random % (1 << (COUNTER_BITS - 1)))
+    (name_bits(me) << COUNTER_BITS) | (random % (1 << (COUNTER_BITS - 1)))
+}
+
+fn name_bits(name: &str) -> u64 {
+    name.bytes().fold(0, |hash, byte| (hash * 257 + u64::from(byte)) % 65_521) + 1
 }
 
 /// A bounded queue of events that any number of readers follow.
@@ -34,6 +38,8 @@ pub(crate) struct Backlog(watch::Sender<Ring>);
 struct Ring {
     /// The member's name, for the notice of a gap.
     me: String,
+    /// The [`name_bits`] of all other members so far. Their range bounds the set.
+    others: BTreeSet<u64>,
     entries: VecDeque<Entry>,
     warnings: Warnings,
     capacity: usize,
@@ -60,6 +66,7 @@ impl Backlog {
     pub(crate) fn new(me: &str, capacity: usize, origin: u64) -> Self {
         Self(watch::Sender::new(Ring {
             me: me.into(),
+            others: BTreeSet::new(),
             entries: VecDeque::new(),
             warnings: Warnings::default(),
             capacity,
@@ -86,6 +93,15 @@ impl Backlog {
             }
             ring.newest += 1;
             ring.entries.push_back(Entry { id: ring.newest, removals, ..entry });
+        });
+    }
+
+    /// Notes members from which readers may come.
+    pub(crate) fn learn_names<'a>(&self, names: impl IntoIterator<Item = &'a str>) {
+        self.0.send_if_modified(|ring| {
+            let own = name_bits(&ring.me);
+            ring.others.extend(names.into_iter().map(name_bits).filter(|bits| *bits != own));
+            false
         });
     }
 
@@ -179,7 +195,7 @@ impl Ring {
     fn after(&self, last: u64) -> Option<Entry> {
         let forgotten = self.newest - self.entries.len() as u64;
         let is_of_this_run = (self.origin..=self.newest).contains(&last);
-        let (resume, gap) = if !is_of_this_run && last >> COUNTER_BITS != self.origin >> COUNTER_BITS {
+        let (resume, gap) = if !is_of_this_run && self.others.contains(&(last >> COUNTER_BITS)) {
             // The reader comes from another member, and would take our past for news.
             (self.newest, convert::lagged(1, true))
         } else if !is_of_this_run {
@@ -227,6 +243,7 @@ mod tests {
     /// What a reader gets from a backlog of two, which began after id 100.
     async fn read(pushed: u64, mut last: u64) -> Vec<(u64, gms_api::EventKind)> {
         let backlog = Backlog::new("m1", 2, 100);
+        backlog.learn_names(["m1", "m2"]);
         (1..=pushed).for_each(|n| backlog.push(&paused(n)));
         backlog.close();
         let mut seen = Vec::new();
@@ -251,9 +268,7 @@ mod tests {
 
     #[tokio::test]
     async fn another_members_id_replays_nothing() {
-        for last in [origin("m2", 100), u64::MAX] {
-            assert_eq!(read(2, last).await, [(102, convert::lagged(1, true))]);
-        }
+        assert_eq!(read(2, origin("m2", 100)).await, [(102, convert::lagged(1, true))]);
     }
 
     #[test]
@@ -281,7 +296,7 @@ mod tests {
     #[tokio::test]
     async fn an_id_of_another_run_is_a_gap() {
         // The clock may have gone back between the runs.
-        for last in [1, 99, 102] {
+        for last in [1, 99, 102, origin("m1", 7), origin("former name", 7), u64::MAX] {
             assert_eq!(read(1, last).await, [(100, convert::lagged(1, true)), (101, paused(1).kind)]);
         }
         assert_eq!(read(0, 1).await, [(100, convert::lagged(1, true))]);

@@ -54,6 +54,7 @@ impl Recorder {
         gms.view().inspect(|view| names.learn_view(view));
         let origin = backlog::origin(&gms.me().name, getrandom::u64().unwrap_or_else(|_| clock::unix_us()));
         let backlog = Backlog::new(&gms.me().name, BACKLOG_EVENTS, origin);
+        gms.view().inspect(|view| backlog.learn_names(view.records().map(|it| it.name.as_str())));
         Self {
             gms: gms.clone(),
             backlog,
@@ -97,6 +98,7 @@ impl Recorder {
         self.removals = Removals::default();
         if let Core::ViewInstalled(change) = &stamped.event {
             self.archive.follow_members(change, &stamped.me);
+            self.backlog.learn_names(change.joined.iter().map(|it| it.name.as_str()));
         }
         let mut kind = match &stamped.event {
             Core::ViewInstalled(change) => self.describe_view(change),

@@ -119,3 +119,28 @@ fn a_single_call_waits_for_a_new_cluster() {
     assert_eq!((status, calls.map(|mut call| call.ended().code())), (200, [Some(0); 2]));
     assert_eq!(filters.map(|file| hosts.dir.read(file)), ["[]\n"; 2]);
 }
+
+/// Opens `/v1/events` with these headers, and returns the lines of the answer.
+fn event_stream(member: &Member, query: &str, headers: &str) -> impl Iterator<Item = String> + use<> {
+    let mut stream = std::net::TcpStream::connect(&member.http).unwrap();
+    stream.set_read_timeout(Some(DEADLINE)).unwrap();
+    write!(stream, "GET /v1/events{query} HTTP/1.1\r\nhost: localhost\r\n{headers}\r\n").unwrap();
+    BufReader::new(stream).lines().map_while(Result::ok)
+}
+
+#[test]
+fn only_another_members_reader_skips_the_past() {
+    let mut a = Member::start("a", &[]);
+    let mut b = Member::start("b", &[&a.addr]);
+    b.wait_view(&["a", "b"]);
+    a.wait_view(&["a", "b"]);
+    let of_a = event_stream(&a, "", "").find_map(|line| line.strip_prefix("id: ").map(String::from)).unwrap();
+    // Up to 0.1.5, an id was any number below 2^52.
+    let streams = ["3141592653589793", &of_a].map(|id| {
+        let mut lines = event_stream(&b, "", &format!("last-event-id: {id}\r\n"));
+        assert!(lines.any(|line| line == "event: lagged"));
+        lines
+    });
+    b.end_by(Signal::TERM);
+    assert_eq!(streams.map(|mut lines| lines.any(|line| line == "event: joined")), [true, false]);
+}

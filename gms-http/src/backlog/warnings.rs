@@ -92,6 +92,8 @@ mod tests {
         push("member_heard", "b");
         backlog.push(&paused(2));
         backlog.close();
+        backlog.learn_names(["m2"]);
+        let (of_m2, unknown) = (crate::backlog::origin("m2", 0), 1 << 50);
         for (mut last, mut cursor, expected) in [
             (100, None, "101 paused, 102 paused"),
             (
@@ -101,7 +103,12 @@ mod tests {
             ),
             (102, Some(backlog.cursor(Some(102))), "102 member_quiet"),
             (102, Some(backlog.cursor(None)), "102 member_quiet"),
-            (1 << 50, Some(backlog.cursor(Some(1 << 50))), "102 lagged, 102 member_quiet"),
+            (of_m2, Some(backlog.cursor(Some(of_m2))), "102 lagged, 102 member_quiet"),
+            (
+                unknown,
+                Some(backlog.cursor(Some(unknown))),
+                "100 lagged, 100 member_quiet, 101 paused, 102 paused",
+            ),
         ] {
             let mut seen = Vec::new();
             while let Some(entry) = backlog.next(last, cursor.as_mut()).await {
