@@ -154,7 +154,7 @@ impl Limits {
     /// rest of the process a quarter of its files.
     pub(crate) fn of(access: &Access) -> Self {
         let usual = Self::default();
-        let wanted = if access.writes == Writes::Nobody { usual.connections } else { CLAIMS_MAX };
+        let wanted = if access.writes == Writes::Nobody { usual.strangers } else { CLAIMS_MAX };
         let is_public = !access.is_local && access.writes != Writes::Anyone;
         let strangers = if is_public { usual.strangers } else { wanted };
         Self { strangers, connections: (open_files_max() / 4).clamp(usual.connections, wanted), ..usual }

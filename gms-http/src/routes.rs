@@ -25,7 +25,6 @@ use axum::Router;
 use axum::http::{StatusCode, Uri};
 use gms_api::routes;
 use gms_core::roles::AnyOrder;
-use tokio::sync::Semaphore;
 
 use crate::app::{Access, App, Limits};
 use crate::problem::Problem;
@@ -33,7 +32,7 @@ use table::Table;
 
 /// The routes alone. Other paths are left to the application.
 pub(crate) fn mountable(app: Arc<App>, access: Access, limits: &Limits) -> Router {
-    let readers = Arc::new(Semaphore::new(limits.event_readers));
+    let places = Arc::new(events::Places::new(limits));
     Table::new(app, access, limits)
         .json(routes::READY, monitoring::ready)
         .json(routes::HEALTHY, monitoring::healthy)
@@ -49,7 +48,7 @@ pub(crate) fn mountable(app: Arc<App>, access: Access, limits: &Limits) -> Route
         .json(routes::MEMBER, members::one)
         .json(routes::EXPLAIN, past::why)
         .json(routes::HISTORY, past::history)
-        .raw(routes::EVENTS.spec, move |call| events::follow(call, Arc::clone(&readers)))
+        .raw(routes::EVENTS.spec, move |call| events::follow(call, Arc::clone(&places)))
         .json(routes::SEEDS, seeds::list)
         .json(routes::ROLES, roles::list)
         .json(routes::ROLE, roles::one)

@@ -42,7 +42,7 @@ impl ChangeSignal {
                 };
                 end = end.min(Instant::now() + if is_minor(&event.kind) { pause } else { Duration::ZERO });
             }
-        } else if let Ok(Ok(events)) = timeout_at(end, client.events_with_quiet(None)).await {
+        } else if let Ok(Ok(events)) = timeout_at(end, client.wake_ups()).await {
             // Return at once: something may have changed before the stream began.
             self.events = Some(events);
         } else {

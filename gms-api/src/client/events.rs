@@ -39,6 +39,11 @@ impl Client {
         self.events_at_any(after, "?quiet=true").await
     }
 
+    /// Follows the events for a watcher, which can poll instead, and so must not take a reader's place.
+    pub(super) async fn wake_ups(&self) -> Result<Events, Error> {
+        self.events_at_any(None, "?quiet=true&watcher=true").await
+    }
+
     async fn events_at_any(&self, after: Option<&str>, query: &str) -> Result<Events, Error> {
         let mut round = Round::new(self, EVENTS.spec);
         loop {

@@ -144,3 +144,27 @@ fn only_another_members_reader_skips_the_past() {
     b.end_by(Signal::TERM);
     assert_eq!(streams.map(|mut lines| lines.any(|line| line == "event: joined")), [true, false]);
 }
+
+#[test]
+fn watchers_and_readers_have_their_own_limits() {
+    let (dir, mut a) = (tempfile::tempdir().unwrap(), Member::start("a", &[]));
+    a.wait_lease();
+    let _first = follower(&dir, "first", &format!("members --watch --json --at {}", a.http));
+    lists_until(&dir, "first", "a");
+    // A watcher opens its stream before it reads a second list.
+    let _b = Member::start("b", &[&a.addr]);
+    lists_until(&dir, "first", "ab");
+    let fill = |query| {
+        let open = |_| {
+            let mut lines = event_stream(&a, query, "");
+            lines.next().unwrap().contains("200").then_some(lines)
+        };
+        (0..100).map_while(open).collect::<Vec<_>>()
+    };
+    let (watchers, readers) = (fill("?watcher=true"), fill(""));
+    assert_eq!((watchers.len(), readers.len()), (63, 64));
+    let _late = follower(&dir, "late", &format!("members --watch --json --at {}", a.http));
+    lists_until(&dir, "late", "ab");
+    let _c = Member::start("c", &[&a.addr]);
+    lists_until(&dir, "late", "abc");
+}

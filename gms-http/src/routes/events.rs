@@ -11,6 +11,7 @@ use futures_util::stream::{self, StreamExt as _};
 use tokio::sync::Semaphore;
 
 use super::call::Call;
+use crate::app::Limits;
 use crate::problem::Problem;
 use crate::seat::Seat;
 
@@ -22,13 +23,35 @@ const KEEP_ALIVE: Duration = Duration::from_secs(5);
 struct Query {
     #[serde(default)]
     quiet: bool,
+    /// Whether events only wake the caller, which polls if it is refused.
+    #[serde(default)]
+    watcher: bool,
+}
+
+/// The free places for streams. Watchers have their own, so that neither use keeps the other out.
+pub(super) struct Places {
+    readers: Arc<Semaphore>,
+    watchers: Arc<Semaphore>,
+}
+
+impl Places {
+    pub(super) fn new(limits: &Limits) -> Self {
+        // Streams never give way, so both kinds together must leave connections for requests.
+        let watchers = limits.event_readers.min(limits.connections / 4);
+        Self {
+            readers: Semaphore::new(limits.event_readers).into(),
+            watchers: Semaphore::new(watchers).into(),
+        }
+    }
 }
 
 /// Streams the events after `Last-Event-ID`, or else from now on.
-pub(super) async fn follow(call: Call, readers: Arc<Semaphore>) -> Result<impl IntoResponse, Problem> {
+pub(super) async fn follow(call: Call, places: Arc<Places>) -> Result<impl IntoResponse, Problem> {
     let call = call.taking::<Query>();
-    let query = call.query("send quiet=true for early warnings, or leave it out")?;
-    let room = readers.try_acquire_owned().map_err(|_| {
+    let query =
+        call.query("send quiet=true for early warnings and watcher=true for wake-ups, or leave them out")?;
+    let places = if query.watcher { &places.watchers } else { &places.readers };
+    let room = Arc::clone(places).try_acquire_owned().map_err(|_| {
         Problem::unavailable(
             "too many follow this member's events already: end some of them, or ask another member",
         )
