@@ -39,6 +39,21 @@ class Retries(OneHost):
         self.run_now("backup", "--wait")
         self.expect_no_failed_unit()
 
+    def test_a_member_that_cannot_start_pages_once(self) -> None:
+        host, units = self.install(), "/etc/systemd/system"
+        self.write("/etc/gms/gms.toml", 'bind = "127.0.0.1:7790"\nkey = "/etc/gms/key"')
+        self.write(f"{units}/page@.service", "[Service]\nExecStart=sh -c 'echo %I >>/run/pages'")
+        pagers = r"page@%n.service page@on\x2dcall.service"
+        self.write(f"{units}/gms.service.d/page.conf", f"[Unit]\nOnFailure={pagers}")
+        host.can("touch /run/pages; systemctl daemon-reload; systemctl start gms")
+        self.expect_restarts("gms", MANY + 1)
+        self.assertEqual(host.sh("sort /run/pages").split(), ["gms.service", "on-call"])
+        host.sh("gms keygen --out /root/key; install -o gms -m 600 /root/key /etc/gms")
+        self.until(host.has_cluster_of, 1)
+        # The next outage pages again. Fresh slots only make its tries quick.
+        host.can("rm /etc/gms/key /run/gms/start-slot; systemctl restart gms")
+        self.until(lambda: len(host.sh("cat /run/pages").split()) == 4)
+
     def test_jobs_wait_for_files_on_late_mounts(self) -> None:
         self.install_without_the_address()
         host, units = self.host, ["gms-job@task", "web", "gms-cron"]
