@@ -29,6 +29,9 @@ firewall() {
     printf "add rule ip row $1 %s\n" "${@:2}" | nft -f -
 }
 
+# bootstrap_once: starts a cluster of replicas. Later starts must need no operator.
+bootstrap_once() { [ -e bootstrapped ] || { on 1 eventually gms bootstrap && touch bootstrapped; }; }
+
 copy_secrets() { install -o "$1" -m 600 /mnt/{gms.key,ca.pem,m.pem,m.key} .; }
 
 if $PACKAGE; then
@@ -77,6 +80,10 @@ else
         kill -s "${2:-TERM}" "$pid"
         while [ -e "/proc/$pid" ]; do sleep 0.2; done
     }
+    # follow FLAG…: keeps the selected members in a file.
+    follow() { spawn follower gms members --watch "$@" -- sh -c 'cat >followed'; }
+    # follows COUNT: checks the number of members in that file.
+    follows() { [ "$(jq length followed)" = "$1" ]; }
     start_member() { spawn member gms run $FLAGS; }
     start_jobs() {
         spawn cron gms cron crontab --at $AT
