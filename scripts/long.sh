@@ -87,6 +87,7 @@ clients() {
     released 0.1.2 GMS_RELEASED
     released 0.1.4 GMS_RELEASED_0_1_4
     released 0.1.5 GMS_RELEASED_0_1_5
+    released 0.1.6 GMS_RELEASED_0_1_6
     GMS_TEST_MOVES=50 clients_step "clients: all languages"
 }
 
@@ -138,7 +139,7 @@ fuzz() {
 }
 
 # Each run has its own namespaces. Seeds that follow each other draw different networks.
-# All twelve at once would starve two slow cores for seconds, so they run in two groups, which must fit the part's time.
+# All thirteen at once would starve two slow cores for seconds, so they run in two groups, which must fit the part's time.
 nemesis() {
     local seconds=$((budget < 480 ? budget : 480))
     local service=('An owner within .* under faults' --for "${seconds}s")
@@ -152,12 +153,14 @@ nemesis() {
     released 0.1.3 GMS_RELEASED_0_1_3
     released 0.1.4 GMS_RELEASED_0_1_4
     released 0.1.5 GMS_RELEASED_0_1_5
+    released 0.1.6 GMS_RELEASED_0_1_6
     beside nemesis_step "nemesis: a service over udp" "${service[@]}" --seed "$seed"
     beside nemesis_step "nemesis: a service over quic" "${service[@]}" --seed $((seed + 1)) --transport quic
     beside nemesis_step "nemesis: a crontab over udp" "${crontab[@]}" --seed $((seed + 2))
     beside nemesis_step "nemesis: with 0.1.3" "${crontab[@]}" --seed $((seed + 4)) --older-gms "$GMS_RELEASED_0_1_3"
     beside nemesis_step "nemesis: replicas over udp" "${replicas[@]}" --seed $((seed + 10))
     beside nemesis_step "nemesis: status over udp" "${status[@]}" --seed $((seed + 6))
+    beside nemesis_step "nemesis: with 0.1.6" "${crontab[@]}" --seed $((seed + 11)) --older-gms "$GMS_RELEASED_0_1_6"
     together
     beside nemesis_step "nemesis: a crontab over quic" "${crontab[@]}" --seed $((seed + 3)) --transport quic
     beside nemesis_step "nemesis: with 0.1.4" "${crontab[@]}" --seed $((seed + 5)) --older-gms "$GMS_RELEASED_0_1_4"
@@ -184,6 +187,7 @@ artifacts() {
     released 0.1.3 GMS_RELEASED_0_1_3
     released 0.1.4 GMS_RELEASED_0_1_4
     released 0.1.5 GMS_RELEASED_0_1_5
+    released 0.1.6 GMS_RELEASED_0_1_6
     rm -rf "$target/long/dist"
     step 60m "compile the release files" scripts/release.sh "$target/long/dist"
     python_step 20m "artifacts: in containers" env GMS_DOCKER=required "GMS_RELEASE=$target/long/dist" \
@@ -197,6 +201,7 @@ releases() {
     released 0.1.3 GMS_RELEASED_0_1_3
     released 0.1.4 GMS_RELEASED_0_1_4
     released 0.1.5 GMS_RELEASED_0_1_5
+    released 0.1.6 GMS_RELEASED_0_1_6
     test_step 15m "releases: upgrade and downgrade" gms-cli/processes -- --ignored with_release
     python_step 20m "releases: their programs" scripts/released.sh clients "$gms"
     wanted "releases: ordinary deployments" || return 0
@@ -205,7 +210,7 @@ releases() {
     python_step 10m "install the image with systemd" \
         env GMS_DOCKER=required scripts/deploy.sh "$(python_tools deploy)" "$gms" a_first_installation
     python_step 15m "releases: ordinary deployments" env "GMS_TEST_BENCH=$gms-bench" \
-        deploy/tests/ordinary.py "$GMS_RELEASED_0_1_5@7a35d0bf" "$gms"
+        deploy/tests/ordinary.py "$GMS_RELEASED_0_1_6@1b17bb2b" "$gms"
     # These rows failed on the release, so they had nothing to compare with.
     sed -n -E '/^(fixed| )/s/^/     /p' "$log"
 }

@@ -5,7 +5,7 @@ import shlex
 from engine import ROOT, attempt, docker, run
 from test_systemd import Host, Systemd, build_package
 
-RELEASES = {"0.1.3": "b40744b", "0.1.4": "b3ec37b", "0.1.5": "7a35d0b"}
+RELEASES = {"0.1.3": "b40744b", "0.1.4": "b3ec37b", "0.1.5": "7a35d0b", "0.1.6": "1b17bb2"}
 UNITS = ["gms", "gms-cron", "gms-job@task"]
 # Only `gms roles run` starts such a job.
 RARELY = "0 0 29 2 *"
@@ -126,6 +126,9 @@ class Defaults(OneHost):
 
     def test_an_upgrade_from_0_1_5_keeps_access_and_units(self) -> None:
         self.check_an_upgrade("0.1.5", operator="root")
+
+    def test_an_upgrade_from_0_1_6_keeps_access_and_units(self) -> None:
+        self.check_an_upgrade("0.1.6", operator="root")
 
     def check_an_upgrade(self, version: str, operator: str) -> None:
         self.offer_release(version)

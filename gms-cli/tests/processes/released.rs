@@ -11,6 +11,7 @@ mod interface;
 mod library;
 mod openapi;
 mod record;
+mod replicas;
 mod rolling;
 mod schedules;
 
@@ -23,10 +24,11 @@ const V0_1_2: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/88f92a
 const V0_1_3: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/b40744b");
 const V0_1_4: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/b3ec37b");
 const V0_1_5: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/7a35d0b");
+const V0_1_6: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/1b17bb2");
 /// The releases that have records, oldest first.
-const RELEASES: [&str; 5] = [V0_1_1, V0_1_2, V0_1_3, V0_1_4, V0_1_5];
+const RELEASES: [&str; 6] = [V0_1_1, V0_1_2, V0_1_3, V0_1_4, V0_1_5, V0_1_6];
 /// The version of the last one. Only a program that has it may write records.
-const NEWEST: &str = "0.1.5";
+const NEWEST: &str = "0.1.6";
 
 /// The releases from `first` on.
 fn since(first: &str) -> impl Iterator<Item = &'static str> {
@@ -77,4 +79,8 @@ fn wait_wire_version(members: &[Member], version: u64) {
     for member in members {
         member.wait_answer("GET /v1/view", |view| view["wire_version"] == version);
     }
+}
+
+fn wait_three_voters(member: &Member) {
+    member.wait_answer("GET /v1/view", |view| view["quorum"]["reachable"] == 3);
 }

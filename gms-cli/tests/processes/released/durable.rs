@@ -11,29 +11,44 @@ const JOBS: &str = "MAILTO=\"\"
 # gms: name=held
 @yearly echo output of $GMS_SCHEDULED_AT
 ";
+/// The prefixes of `--join`.
+const SEEDS: &str = "";
+const REPLICAS: &str = "any:";
 
 #[test]
 #[ignore = "needs a released gms"]
 fn schedules_a_pause_and_kept_runs_survive_with_release_0_1_3() {
-    there_and_back("GMS_RELEASED_0_1_3", 3);
+    there_and_back("GMS_RELEASED_0_1_3", 3, SEEDS);
 }
 
 #[test]
 #[ignore = "needs a released gms"]
 fn schedules_a_pause_and_kept_runs_survive_with_release_0_1_4() {
-    there_and_back("GMS_RELEASED_0_1_4", 4);
+    there_and_back("GMS_RELEASED_0_1_4", 4, SEEDS);
 }
 
 #[test]
 #[ignore = "needs a released gms"]
 fn durable_schedules_survive_with_release_0_1_5() {
-    there_and_back("GMS_RELEASED_0_1_5", 4);
+    there_and_back("GMS_RELEASED_0_1_5", 4, SEEDS);
+}
+
+#[test]
+#[ignore = "needs a released gms"]
+fn durable_schedules_survive_with_release_0_1_6() {
+    there_and_back("GMS_RELEASED_0_1_6", 4, SEEDS);
+}
+
+#[test]
+#[ignore = "needs a released gms"]
+fn replicas_keep_their_schedules_with_release_0_1_6() {
+    there_and_back("GMS_RELEASED_0_1_6", 4, REPLICAS);
 }
 
 /// `version` is the newest wire version of the release that `variable` names.
-fn there_and_back(variable: &str, version: u64) {
+fn there_and_back(variable: &str, version: u64, prefix: &'static str) {
     let old = &released(variable);
-    let mut site = Site::start(old);
+    let mut site = Site::start(old, prefix);
     (0..3).for_each(|n| site.replace(n, CURRENT));
     wait_wire_version(&site.members, 4);
     // Nobody remembers anything now, so each build must trust the memos of the other.
@@ -52,6 +67,7 @@ fn there_and_back(variable: &str, version: u64) {
 struct Site {
     members: Vec<Member>,
     hosts: Hosts,
+    prefix: &'static str,
     crontab: tempfile::NamedTempFile,
     /// The derived name.
     ticker: String,
@@ -62,10 +78,11 @@ struct Site {
 }
 
 impl Site {
-    fn start(program: &str) -> Self {
+    fn start(program: &str, prefix: &'static str) -> Self {
         let mut site = Self {
             members: Vec::new(),
             hosts: Hosts::new(3),
+            prefix,
             crontab: tempfile::NamedTempFile::new().unwrap(),
             ticker: String::new(),
             progress: [Value::Null, Value::Null],
@@ -73,6 +90,9 @@ impl Site {
         };
         fs::write(&site.crontab, format!("HOME={}\n{JOBS}", site.hosts.dir.path().display())).unwrap();
         site.members = (0..3).map(|n| site.spawn(n, program)).collect();
+        if prefix == REPLICAS {
+            stdout(build(program, &["bootstrap", "--at"]).arg(&site.members[0].http));
+        }
         site.members.iter().for_each(|member| wait_ready(member, 3));
         let ticks = until("a run", || site.hosts.lines("ticks"), |ticks| !ticks.is_empty());
         site.ticker = ticks[0].rsplit(' ').next().unwrap().into();
@@ -85,6 +105,7 @@ impl Site {
 
     fn spawn(&self, n: usize, program: &str) -> Member {
         let flags = "--durable-schedules --member-timeout 3s --time-zone UTC --crontab-name all --log error";
+        let flags = &format!("{flags} --join {}{}", self.prefix, self.hosts.addrs.join(","));
         let (name, mut cron) = (format!("m{n}"), self.hosts.member(build(program, &["cron"]), n, flags));
         Member::spawn(&name, cron.arg(self.crontab.path()).arg("--state-dir").arg(self.hosts.path(&name)))
     }
@@ -106,6 +127,7 @@ impl Site {
     /// Checks that nothing is lost, and leaves one more run with member `n`.
     fn check(&mut self, n: usize) {
         self.members.iter().for_each(|member| wait_ready(member, 3));
+        self.members.iter().for_each(wait_three_voters);
         self.run_by_hand(n);
         let finished = |progress: &Value| progress["finished"].as_u64();
         let ticked = finished(&self.progress[0]).max(finished(&self.progress()[0]));

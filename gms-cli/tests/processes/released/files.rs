@@ -82,6 +82,14 @@ fn state_opens(release: &str) {
 }
 
 #[test]
+fn a_stored_roster_still_misses_its_worker() {
+    let dir = tempfile::tempdir().unwrap();
+    dir.write("members", recorded(V0_1_6, "members"));
+    let member = Member::spawn("a", alone("--state-dir .").current_dir(&dir));
+    eventually(command("status --at").arg(&member.http), 1, "worker1");
+}
+
+#[test]
 fn a_kept_result_closes_its_run() {
     for release in since(V0_1_4) {
         // The memo has this run as open. Its result is only among those appended to the memo.
@@ -142,10 +150,10 @@ fn old_traces_give_the_same_diagram() {
 
 #[test]
 fn an_old_scenario_keeps_every_value() {
-    for release in RELEASES {
-        let printed =
-            stdout(command("simulate --scenario scenario.toml --print-scenario").current_dir(release));
-        let stored = recorded(release, "scenario.toml");
+    let of_replicas = since(V0_1_6).map(|release| (release, "replicas.toml"));
+    for (release, file) in RELEASES.map(|release| (release, "scenario.toml")).into_iter().chain(of_replicas) {
+        let printed = stdout(command("simulate --print-scenario --scenario").arg(file).current_dir(release));
+        let stored = recorded(release, file);
         assert_kept(release, &toml::from_str(&stored).unwrap(), &toml::from_str(&printed).unwrap());
     }
 }

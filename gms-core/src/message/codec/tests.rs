@@ -17,10 +17,11 @@ const FRAME_KINDS: u8 = FrameBody::COUNT as u8;
 const REQUEST_KINDS: u8 = ChangeRequest::COUNT as u8;
 const GOLDEN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../gms-core/src/message/codec/golden.txt");
 /// The golden bytes as each release had them. No test writes these files.
-const RELEASED: [&str; 3] = [
+const RELEASED: [&str; 4] = [
     concat!(env!("CARGO_MANIFEST_DIR"), "/../gms-cli/tests/released/b40744b/wire.txt"),
     concat!(env!("CARGO_MANIFEST_DIR"), "/../gms-cli/tests/released/b3ec37b/wire.txt"),
     concat!(env!("CARGO_MANIFEST_DIR"), "/../gms-cli/tests/released/7a35d0b/wire.txt"),
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../gms-cli/tests/released/1b17bb2/wire.txt"),
 ];
 
 /// After an addition to the format, run this with `GMS_UPDATE_SNAPSHOTS=1`.

@@ -116,6 +116,15 @@ mod tests {
     }
 
     #[test]
+    fn a_released_replica_keeps_its_voters() {
+        let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/../gms-cli/tests/released/1b17bb2/replicas/m0");
+        let last = LastAddresses::parse(&std::fs::read_to_string(format!("{dir}/{ADDRESSES_FILE}")).unwrap());
+        let mut ports: Vec<_> = last.other_voters().iter().map(|(_, addr)| addr.port()).collect();
+        ports.sort_unstable();
+        assert_eq!(ports, [11002, 11003]);
+    }
+
+    #[test]
     //= docs/protocol.md#st-18
     fn an_inherited_address_gives_no_seat() {
         let text = "a:1 10.0.0.1:1 self\nb:1 [fd00::2]:1\n";
