@@ -19,6 +19,15 @@ use crate::time::Timestamp;
 /// Limits the timeout to 8 T.
 const DOUBLINGS_MAX: u32 = 3;
 
+impl Clearing {
+    /// Takes back the last doubling, because the member has answered directly. It stays doubtful.
+    pub(super) const fn undo_doubling(&mut self) {
+        if self.times > 1 {
+            self.times -= 1;
+        }
+    }
+}
+
 impl Peers {
     /// Returns when the member's silence starts: at its last contact or its last clearing.
     //= docs/protocol.md#fd-12
@@ -67,6 +76,11 @@ impl Peers {
         let clearing = entry.as_mut()?;
         let timing = facts.timing();
         let gap_max = facts.contacts.get(&contact.from)?.short_silence(timing);
+        // When a host returns, another member's word can overtake the host's own answer. That clearing
+        // says nothing about our link, so its doubling is taken back.
+        if clearing.contact.is_none() && contact.at.since(clearing.at) <= gap_max {
+            clearing.undo_doubling();
+        }
         let start = match clearing.contact {
             Some((start, end)) if contact.at.since(end) <= gap_max => start,
             _ => contact.at,

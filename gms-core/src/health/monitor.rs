@@ -554,6 +554,10 @@ impl Health {
         out.event(Event::FinalCheckPassed { member: facts.subject(&id), evidence });
         let is_heard = facts.is_heard_lately(&id);
         self.peers.clear(id, facts.now, is_heard);
+        // An answer to our own probe is no contact, but it shows that the link works.
+        if !is_heard && (by == id || ended.evidence.probe == Some(ProbeOutcome::Ok)) {
+            self.peers.of_mut(id).clearing.iter_mut().for_each(|clearing| clearing.undo_doubling());
+        }
         let found = |report: &VerifierReport| report.finding == Some(Finding::Alive);
         if !is_heard && ended.evidence.verifiers.iter().any(found) {
             self.report_link(facts, &id, out);
