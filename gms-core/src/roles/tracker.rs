@@ -156,7 +156,20 @@ impl RoleTracker {
         let latest = facts.now + facts.timing().request_interval();
         let planned = self.recheck_at.filter(|at| *at > facts.now);
         let soon = (!is_calm).then(|| planned.map_or(latest, |at| at.min(latest)));
-        self.recheck_at = soon.into_iter().chain(next_slot_due(facts)).min();
+        self.recheck_at =
+            soon.into_iter().chain(next_slot_due(facts)).chain(self.next_unblocking(facts)).min();
+    }
+
+    /// Returns when the next blocked role has waited R. The periodic recheck alone would be late.
+    fn next_unblocking(&self, facts: &Facts) -> Option<Timestamp> {
+        let since = facts
+            .view
+            .blocked_roles()
+            .map(|role| role.since)
+            .filter(|it| !self.is_settled(facts, *it))
+            .min()?;
+        let (_, installed_at) = self.recent.iter().find(|(view, _)| *view >= since)?;
+        Some(*installed_at + facts.timing().removal_silence())
     }
 
     /// Schedules an immediate recheck, if this member is a voter and the view has roles.
