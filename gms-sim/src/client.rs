@@ -22,6 +22,8 @@ use job::{JOB, Job};
 
 /// The prefix of every role name that a client asks for.
 pub(crate) const PREFIX: &str = "client-";
+/// The role of `Takes::Role`.
+pub(crate) const ROLE: &str = "client-role";
 /// The number of *shards*: a group of locks that the cluster spreads evenly over the clients.
 const SHARDS: u16 = 12;
 
@@ -111,7 +113,7 @@ impl Client {
     /// The role name that the client asks for, or the prefix if it uses several.
     pub(crate) const fn name(&self) -> &'static str {
         match self.takes {
-            Takes::Role => "client-role",
+            Takes::Role => ROLE,
             Takes::Lock | Takes::TryLock => "client-lock",
             Takes::NewLocks => "client-new",
             Takes::Shards => "client-shard",

@@ -73,25 +73,16 @@ impl Conditions {
         self.down.extend(self.absent.iter().filter(|host| network.is_down(**host)));
     }
 
-    /// The bad links and starved hosts at any time after `since`.
-    pub(crate) fn troubles_since(&self, since: Timestamp) -> impl Iterator<Item = &(Exemption, Place)> {
-        self.troubles.iter().filter(move |(_, until)| **until > since).map(|(trouble, _)| trouble)
-    }
-
     /// Whether time limits have applied everywhere, without a break since `since`.
     pub(crate) fn were_fair_since(&self, since: Timestamp) -> Result<(), Exemption> {
-        self.troubles_since(since).next().map_or(Ok(()), |(reason, _)| Err(*reason))
+        self.troubles.iter().try_for_each(|((reason, _), until)| reason.when(*until > since))
     }
 
     /// Like `were_fair_since`, but only for `hosts` and the links between them.
     pub(crate) fn were_fair_among(&self, hosts: &[Host], since: Timestamp) -> Result<(), Exemption> {
-        self.troubles_since(since).try_for_each(|(reason, place)| reason.when(place.affects(hosts)))
-    }
-
-    /// Like `were_fair_among`, and none of `hosts` has come or gone either.
-    pub(crate) fn were_steady_among(&self, hosts: &[Host], since: Timestamp) -> Result<(), Exemption> {
-        self.were_fair_among(hosts, since)?;
-        Exemption::Churn.when(hosts.iter().any(|host| self.has_churned(*host, since)))
+        self.troubles
+            .iter()
+            .try_for_each(|((reason, at), until)| reason.when(*until > since && at.affects(hosts)))
     }
 
     /// Whether links that count as fair have lost packets after `since`.
@@ -115,11 +106,6 @@ impl Conditions {
 
     pub(crate) fn has_churned(&self, host: Host, since: Timestamp) -> bool {
         self.churn.get(&host).is_some_and(|at| *at >= since)
-    }
-
-    /// The hosts whose members came or went since `since`. Plain starts and failures don't count.
-    pub(crate) fn churn_since(&self, since: Timestamp) -> BTreeSet<Host> {
-        self.churn.iter().filter(|(_, at)| **at >= since).map(|(host, _)| *host).collect()
     }
 
     pub(crate) fn note_false_refusal(&mut self, now: Timestamp, host: Host) {

@@ -13,10 +13,18 @@ use serde::Serialize;
 
 pub use exemption::Exemption;
 
-/// The name, as reports print it, of the invariant that a dead member is removed by its deadline.
+// The names, as reports print them, under which a day's last two phases count their checks.
+pub(crate) const RECOVERY: &str = "a healed majority makes progress";
+pub(crate) const DEADLINES: &str = "a single fault takes its promised time";
+pub(crate) const CRASH_DEADLINE: &str = "a crashed process is out within milliseconds";
 pub(crate) const REMOVAL_DEADLINE: &str = "who dies is out in time";
-/// A batch of random runs must check that deadline for half of its deaths, if it has at least this
-/// many. A smaller batch could fall short by chance. About 150 runs produce this number.
+pub(crate) const WARNINGS: &str = "early warnings are timely and true";
+pub(crate) const OWNERS: &str = "each role has an owner where all is well";
+pub(crate) const EVEN_SHARES: &str = "shards are spread evenly where all is well";
+pub(crate) const SCHEDULES: &str = "each scheduled time is accounted for";
+pub(crate) const STAYS_WELL: &str = "what is well stays well";
+
+/// A sweep with fewer deaths could judge under half of them by chance.
 const DEATHS_MIN: u64 = 3_000;
 
 /// The counts of one invariant. A *case* is whatever it checks: a membership change, a failed
@@ -75,14 +83,18 @@ impl Coverage {
         }
     }
 
+    /// Returns how many recoveries and how many exact deadlines the days have judged.
+    pub fn recoveries_and_deadlines(&self) -> (u64, u64) {
+        [RECOVERY, DEADLINES].map(|name| self.of(name).map_or(0, |tally| tally.checked)).into()
+    }
+
     /// Returns the number of deaths whose removal deadline was checked, and the number of all
     /// deaths.
     ///
-    /// Members that fail at one instant count once. One that is back by its deadline has not died.
+    /// Members that fail at one instant count once. Those of a day's chaos don't count.
     pub fn judged_deaths(&self) -> (u64, u64) {
         let Some(tally) = self.of(REMOVAL_DEADLINE) else { return (0, 0) };
-        let skipped = tally.exempt.iter().filter(|(reason, _)| **reason != Exemption::Returned);
-        (tally.checked, tally.checked + skipped.map(|(_, count)| count).sum::<u64>())
+        (tally.checked, tally.checked + tally.exempt.values().sum::<u64>())
     }
 
     /// Whether a sweep has judged under half of its deaths, and is too large for that to be chance.
@@ -131,7 +143,7 @@ mod tests {
     #[test]
     fn only_large_sweeps_must_judge_half() {
         for (checked, skipped, fails) in [(1_499, 1_501, true), (1_500, 1_500, false), (0, 2_999, false)] {
-            let exempt = [(Exemption::NoMajority, skipped), (Exemption::Returned, 70)].into();
+            let exempt = [(Exemption::NoMajority, skipped)].into();
             let coverage = Coverage([(REMOVAL_DEADLINE, Tally { checked, exempt })].into());
             assert_eq!(coverage.judged_deaths(), (checked, checked + skipped));
             assert_eq!(coverage.judges_too_few_deaths(), fails);

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use gms_core::Timestamp;
 use gms_core::engine::Memo;
+use gms_core::{Timestamp, Token};
 
 use crate::network::Host;
 
@@ -21,6 +21,8 @@ struct Disk {
     /// Whether the last write failed.
     fails: bool,
     emptied_at: Option<Timestamp>,
+    /// Whether it has stored durable schedules since it was last emptied.
+    had_schedules: bool,
 }
 
 /// The disks of all hosts.
@@ -31,6 +33,8 @@ pub(crate) struct Disks {
     pub(crate) full: BTreeSet<Host>,
     /// Those of them on which even a write to reserved space fails.
     pub(crate) broken: BTreeSet<Host>,
+    /// When each replica last stored a cluster's list of voters, and the stamp by which lists rank.
+    pub(crate) stamps: BTreeMap<Host, (Timestamp, Token)>,
     /// The longest time that a write has taken.
     pub(crate) slowest: Duration,
 }
@@ -42,6 +46,10 @@ impl Disks {
 
     pub(crate) fn has_schedules(&self, host: Host) -> bool {
         self.stored(host).is_some_and(Memo::has_durable_schedules)
+    }
+
+    pub(crate) fn had_schedules(&self, host: Host) -> bool {
+        self.by_host.get(&host).is_some_and(|disk| disk.had_schedules)
     }
 
     /// Whether the last write on this host failed.
@@ -68,6 +76,7 @@ impl Disks {
             return None;
         }
         let written = std::mem::replace(&mut disk.writing, disk.waiting.take())?;
+        disk.had_schedules |= written.has_durable_schedules();
         Some(disk.stored.insert(written))
     }
 
@@ -81,7 +90,10 @@ impl Disks {
     }
 
     pub(crate) fn empty(&mut self, now: Timestamp, host: Host) {
-        self.by_host.entry(host).and_modify(|disk| (disk.stored, disk.emptied_at) = (None, Some(now)));
+        self.stamps.remove(&host);
+        self.by_host
+            .entry(host)
+            .and_modify(|disk| (disk.stored, disk.emptied_at, disk.had_schedules) = (None, Some(now), false));
     }
 
     /// Whether a fault has emptied this disk since then, or the operator before `gms bootstrap`.

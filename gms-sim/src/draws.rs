@@ -70,7 +70,7 @@ impl Draws {
             [Fault::VARIANTS, &options, Via::VARIANTS, JobCommand::VARIANTS, Situation::VARIANTS].concat();
         all.retain(|name| !self.0.contains(name));
         // These mean nothing to a cluster with fixed seeds.
-        let of_replicas = ["replicas", "dns", "slow-lookups", "bootstrap", "auto-seeds"];
+        let of_replicas = ["replicas", "dns", "slow-lookups", "bootstrap", "auto-seeds", "crash-on"];
         all.retain(|name| self.0.contains("replicas") || !of_replicas.contains(name));
         all
     }

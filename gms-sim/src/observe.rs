@@ -63,6 +63,16 @@ impl<'a> Look<'a> {
         process.running != Running::Stopped && !self.network.is_down(process.host())
     }
 
+    /// Whether a process runs at least part of the time, is on the network, and means to stay.
+    pub(crate) fn carries_on(&self, process: &Process) -> bool {
+        process.is_up() && self.is_reachable(process) && !process.is_sick && !process.is_leaving
+    }
+
+    /// Whether the newest view has this process.
+    pub(crate) fn is_listed(&self, process: &Process) -> bool {
+        self.truth.newest.as_ref().is_some_and(|view| view.contains(&process.member.id))
+    }
+
     /// The hosts of a list's voters. A personal seat has none once another replica has its host.
     pub(crate) fn hosts_of(self, list: &'a SeedList) -> impl Iterator<Item = Host> {
         list.names().iter().filter_map(move |name: &SeedName| {

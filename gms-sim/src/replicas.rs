@@ -23,8 +23,6 @@ pub(crate) struct Replicas {
     pub(crate) voters: u8,
     pub(crate) trust_dns: Option<Duration>,
     pub(crate) dns: Dns,
-    /// When a view brought another list of voters, and whether a member was shutting down then.
-    pub(crate) list_changes: Vec<(Timestamp, bool)>,
     /// Whether anything worse than a start or a shutdown has happened, or all replicas have left.
     pub(crate) has_had_trouble: bool,
 }
@@ -91,9 +89,11 @@ impl Dns {
         !self.is_partial() && self.fails <= 0.0 && self.takes < LOOKUP_TIMEOUT
     }
 
-    /// Whether even the oldest answers show the present processes.
+    /// Whether even the oldest answers have all present processes. They may have dead ones too.
     pub(crate) fn is_current(&self, now: Timestamp) -> bool {
-        self.history.last().is_some_and(|(at, _)| *at + self.lag <= now)
+        let oldest = self.history.partition_point(|(at, _)| *at + self.lag <= now).saturating_sub(1);
+        let mut present = self.history.last().into_iter().flat_map(|(_, addresses)| addresses);
+        present.all(|address| self.history[oldest..].iter().all(|(_, listed)| listed.contains(address)))
     }
 
     pub(crate) fn heal(&mut self) {

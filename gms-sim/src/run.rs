@@ -1,12 +1,21 @@
 //! Runs a scenario from start to end, with all invariants.
 //!
-//! A run has two phases. The first injects the scenario's faults, under which safety must hold. The
-//! second, *healing*, is optional: it repairs the network, resumes frozen processes and restarts
-//! missing voters. All live members must then form one cluster within the scenario's `heal_for`.
+//! A run first injects the scenario's faults, under which safety must hold. What follows depends on
+//! the scenario:
+//!
+//! - A *day* has a stopwatch among its faults. A healed majority must make progress (`recovery`),
+//!   and then single faults must take their promised times (`stopwatch`, `rows`).
+//! - Any other scenario may end with *healing*, which repairs everything. All live members must
+//!   then form one cluster within the scenario's `heal_for`.
+
+mod recovery;
+mod rows;
+mod stopwatch;
 
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+use fastrand::Rng;
 use gms_core::Timestamp;
 
 use crate::invariants;
@@ -90,12 +99,12 @@ pub fn run_watched(scenario: Scenario, spectator: &mut dyn Spectator) -> Result<
     let mut healed_after = None;
     if flow.is_continue() {
         spectator.begins(&mut world);
-        let end = world.now() + world.scenario().run_for;
-        flow = stretch(&mut world, end, spectator, |_| false).map_continue(|_| ());
-    }
-    let heal_for = world.scenario().heal_for;
-    if flow.is_continue() && !heal_for.is_zero() && world.violation().is_none() {
-        healed_after = heal(&mut world, heal_for, spectator);
+        let mut run = Run { world: &mut world, spectator };
+        healed_after = run.pass(run.world.scenario().run_for).and_then(|()| run.heal());
+        if healed_after.is_some() {
+            let (rows, mut rng) = (run.world.scenario().rows(), Rng::with_seed(run.world.scenario().seed));
+            let _ = rows.into_iter().try_for_each(|row| rows::play(&mut run, row, rng.fork()));
+        }
     }
     Ok(Outcome {
         metrics: world.metrics().clone(),
@@ -107,56 +116,74 @@ pub fn run_watched(scenario: Scenario, spectator: &mut dyn Spectator) -> Result<
     })
 }
 
-/// Runs the healing phase for up to `span`. Returns how long the cluster took to recover.
-fn heal(world: &mut World, span: Duration, spectator: &mut dyn Spectator) -> Option<Duration> {
-    world.restore();
-    let begun = world.now();
-    let is_settled = |world: &World| invariants::unsettled(world.look()).is_none();
-    match stretch(world, begun + span, spectator, is_settled) {
-        ControlFlow::Continue(true) => {
-            let healed = world.now().since(begun);
-            let end = world.now() + world.scenario().member_timeout * WATCHED_FOR;
-            return stretch(world, end, spectator, |_| false).is_continue().then_some(healed);
-        }
-        ControlFlow::Break(()) => return None,
-        ControlFlow::Continue(false) => {}
-    }
-    if world.violation().is_none()
-        && let Some(text) = invariants::unsettled(world.look())
-    {
-        world.break_with(invariants::PROGRESS, format!("{span:?} after healing {text}"));
-    }
-    None
+/// A run in progress. Its methods return `None` once an invariant has broken, or the spectator has
+/// ended it.
+struct Run<'a> {
+    world: &'a mut World,
+    spectator: &'a mut dyn Spectator,
 }
 
-/// Runs second by second until `end`, or until `holds` is true. `Continue` says whether it became
-/// true.
-fn stretch(
-    world: &mut World,
-    end: Timestamp,
-    spectator: &mut dyn Spectator,
-    holds: impl Fn(&World) -> bool,
-) -> ControlFlow<(), bool> {
-    let mut next = world.now();
-    while world.violation().is_none() {
-        next = (next + Duration::from_secs(1)).min(end);
-        while run_some(world, next) {
-            spectator.passes(world)?;
+impl Run<'_> {
+    /// Runs the healing phase, if there is one. Returns how long the cluster took to recover.
+    fn heal(&mut self) -> Option<Duration> {
+        let (began, scenario) = (self.world.now(), self.world.scenario());
+        if scenario.heal_for.is_zero() {
+            return None;
+        } else if scenario.is_day() {
+            return recovery::judge(self);
         }
-        spectator.passes(world)?;
-        if holds(world) {
-            return ControlFlow::Continue(true);
-        }
-        if world.now() >= end {
-            break;
+        self.world.restore();
+        self.demand(invariants::PROGRESS, began, |world| invariants::unsettled(world.look()))?;
+        let healed = self.world.now().since(began);
+        let has_passed = self.pass(self.world.scenario().member_timeout * WATCHED_FOR).is_some();
+        (has_passed || self.world.violation().is_some()).then_some(healed)
+    }
+
+    /// Runs until `end`, or until the first event after which `holds` is true. Returns whether it is.
+    fn until(&mut self, end: Timestamp, holds: impl Fn(&World) -> bool) -> Option<bool> {
+        let mut second = self.world.now();
+        loop {
+            second = (second + Duration::from_secs(1)).min(end);
+            loop {
+                let limit = self.world.events() + EVENTS_PER_LOOK;
+                let has_more = self.world.run_until(second, |world| world.events() >= limit || holds(world));
+                if self.spectator.passes(self.world).is_break() || self.world.violation().is_some() {
+                    return None;
+                } else if holds(self.world) || !has_more && second == end {
+                    return Some(holds(self.world));
+                } else if !has_more {
+                    break;
+                }
+            }
         }
     }
-    ControlFlow::Continue(false)
-}
 
-/// Runs until `end`, but not for more than [`EVENTS_PER_LOOK`] events. Returns whether more is to
-/// be done before `end`.
-fn run_some(world: &mut World, end: Timestamp) -> bool {
-    let limit = world.events() + EVENTS_PER_LOOK;
-    world.run_until(end, |world| world.events() >= limit)
+    fn pass(&mut self, span: Duration) -> Option<()> {
+        self.until(self.world.now() + span, |_| false).map(drop)
+    }
+
+    /// Demands that `lacks` finds nothing at some time within the scenario's `heal_for` after `began`.
+    fn demand(
+        &mut self,
+        invariant: &'static str,
+        began: Timestamp,
+        mut lacks: impl FnMut(&mut World) -> Option<String>,
+    ) -> Option<()> {
+        let Scenario { heal_for, member_timeout, .. } = *self.world.scenario();
+        loop {
+            self.pass((member_timeout / 4).min((began + heal_for).since(self.world.now())))?;
+            let lack = lacks(self.world);
+            if lack.is_none() || self.world.now() >= began + heal_for {
+                return self.judge(invariant, lack.map(|text| format!("{heal_for:?} after healing {text}")));
+            }
+        }
+    }
+
+    /// Counts a checked case, and ends the run if it has failed.
+    fn judge(&mut self, invariant: &'static str, failure: Option<String>) -> Option<()> {
+        self.world.count(invariant);
+        let Some(text) = failure else { return Some(()) };
+        self.world.break_with(invariant, text);
+        None
+    }
 }

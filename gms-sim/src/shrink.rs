@@ -66,7 +66,13 @@ impl Search<'_> {
 
     /// Runs `candidate`, and keeps it if it breaks the same invariant. Returns whether it did.
     fn try_one(&mut self, candidate: Scenario) -> bool {
-        if self.is_over() || candidate == self.best.scenario {
+        // A file omits hosts without a process, and must still break the invariant.
+        let candidate = candidate.without_strays();
+        // A day without its stopwatch would be judged by other rules.
+        if self.is_over()
+            || candidate == self.best.scenario
+            || candidate.is_day() != self.best.scenario.is_day()
+        {
             return false;
         }
         self.best.runs += 1;

@@ -19,7 +19,7 @@ use gms_core::seeds::SeedList;
 use gms_core::trace::StepKind;
 use gms_core::view::ViewId;
 use gms_core::wire::WireVersion;
-use gms_core::{Event, Timestamp, View};
+use gms_core::{Timestamp, View};
 
 use crate::client::{Client, Work};
 use crate::conditions::Conditions;
@@ -33,6 +33,17 @@ use crate::scenario::Scenario;
 /// The largest cluster in which earlier releases tracked contacts between pairs of members.
 #[deprecated(note = "pairs are followed in clusters of every size")]
 pub const PAIRS_MEMBERS_MAX: usize = 128;
+
+/// Which promises of progress a run must keep at present. Safety must hold in every phase.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Phase {
+    /// A written scenario. The invariants demand progress whenever they find no fault in effect.
+    Script,
+    /// The first phase of a day, which demands none.
+    Chaos,
+    /// The rest of a day, in which the run creates the conditions and makes the demands.
+    Healed,
+}
 
 /// How a member was lost.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -94,8 +105,9 @@ pub struct Truth {
     /// When the last fault happened, or when the frames that it held up arrived.
     pub(crate) changed_at: Timestamp,
     losses: Vec<Loss>,
-    /// How often each member was suspected, and passed its final check.
-    pub(crate) checks_passed: BTreeMap<MemberId, u32>,
+    pub(crate) phase: Phase,
+    /// The lists of voters that were proposed since the newest view.
+    pub(crate) proposed_lists: Vec<SeedList>,
     /// Indexed by the receiving process, and then by the sender.
     heard: Vec<BTreeMap<usize, Heard>>,
     /// The list of seeds (voting members) with which the operator starts processes. Among replicas,
@@ -127,7 +139,8 @@ impl Truth {
             calm_since: Some(now),
             changed_at: now,
             losses: Vec::new(),
-            checks_passed: BTreeMap::new(),
+            phase: if scenario.is_day() { Phase::Chaos } else { Phase::Script },
+            proposed_lists: Vec::new(),
             heard: Vec::new(),
             seeds: seed_list(0..scenario.seed_count()),
             replicas: None,
@@ -259,6 +272,7 @@ impl Truth {
         if self.newest.as_ref().is_some_and(|newest| newest.token() >= view.token()) {
             return;
         }
+        self.proposed_lists.clear();
         let Some(before) = self.newest.replace(Arc::clone(view)) else { return };
         self.wire_used_at.insert(before.wire_version(), now);
         let process = |id: &MemberId| self.process_of(id).map(|index| &processes[index]);
@@ -295,15 +309,17 @@ impl Truth {
         Exemption::ForgottenTiming.when(now < self.timing_forgotten_until)
     }
 
-    /// Records a message that process `by` has read, if it counts as a contact, or a passed check.
+    /// Records a message that process `by` has read, if it counts as a contact, or a proposed list.
     pub(crate) fn note(&mut self, now: Timestamp, processes: &[Process], by: usize, kind: &StepKind<'_>) {
         let (head, channel) = match kind {
             StepKind::ReceivedDatagram { datagram, .. } if !is_discovery(&datagram.body) => {
                 (&datagram.head, 0)
             }
             StepKind::ReceivedFrame { frame, .. } if !is_joining(&frame.body) => (&frame.head, 1),
-            StepKind::Event(Event::FinalCheckPassed { member, .. }) => {
-                *self.checks_passed.entry(member.id).or_default() += 1;
+            StepKind::SentFrame { frame, .. } => {
+                if let FrameBody::Prepare { change, .. } = &frame.body {
+                    self.proposed_lists.extend(change.seeds.clone());
+                }
                 return;
             }
             _ => return,

@@ -6,7 +6,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use clap::builder::PossibleValuesParser;
 use gms_core::config::{CrashDetection, HeartbeatRecipients};
+use gms_sim::mixed::KINDS;
 
 use super::{TransportName, values};
 
@@ -136,6 +138,9 @@ pub(crate) struct ReadyArgs {
     /// Run random replicas that come and go, with faults of DNS and disks
     #[arg(long, conflicts_with_all = ["WorldArgs", "FaultArgs", "scenario", "mixed", "crontabs", "published"], hide_short_help = true)]
     pub(crate) replicas: bool,
+    /// Run random days of this kind; --mixed, --crontabs and --replicas are short for three of them
+    #[arg(long, value_name = "KIND", value_parser = PossibleValuesParser::new(KINDS.iter().map(|(name, _)| *name)), conflicts_with_all = ["WorldArgs", "FaultArgs", "scenario", "mixed", "crontabs", "replicas", "published"], hide_short_help = true)]
+    pub(crate) days: Option<String>,
     /// Run a published scenario with its checks, such as r2-crashes-1000; `list` lists them
     #[arg(long, value_name = "NAME", conflicts_with_all = ["WorldArgs", "FaultArgs"], hide_short_help = true)]
     pub(crate) published: Option<String>,

@@ -46,14 +46,13 @@ impl ClientWork {
     }
 }
 
-/// The roles that healthy clients want, each with whether any client has worked on it since
-/// `since`.
-pub(super) fn wanted(look: Look<'_>, since: Timestamp) -> Vec<(String, bool)> {
+/// The roles that healthy clients want, and on which no client has worked since `since`.
+pub(super) fn unserved(look: Look<'_>, since: Timestamp) -> Vec<String> {
     let is_served = |name| {
         look.truth.client_work().iter().rev().any(|work| work.ends >= since && work.role.starts_with(name))
     };
     let waiting = look.truth.clients.iter().filter(|client| is_waiting(look, client));
-    waiting.map(|client| (client.name().to_owned(), is_served(client.name()))).collect()
+    waiting.map(Client::name).filter(|name| !is_served(*name)).map(str::to_owned).collect()
 }
 
 /// Whether a client is healthy, and waits at a member that could serve it.
@@ -68,7 +67,7 @@ pub(super) fn is_waiting(look: Look<'_>, client: &Client) -> bool {
 
 /// Whether the cluster has to run this client's job. A job waits for wire version 2 (sc-5), and may
 /// wait while another candidate has another schedule (sc-7).
-fn can_be_scheduled(look: Look<'_>, job: &Job) -> bool {
+pub(super) fn can_be_scheduled(look: Look<'_>, job: &Job) -> bool {
     let mut others =
         look.truth.clients.iter().filter(|client| client.is_alive).flat_map(|client| &client.job);
     others.all(|other| other.every == job.every)

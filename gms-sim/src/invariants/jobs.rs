@@ -36,6 +36,21 @@ pub(super) use notices::FailuresAreReported;
 pub(super) use orders::OrdersHold;
 pub(super) use runs::RunsFollowOptions;
 
+/// Describes a scheduled job that has neither started nor ended a run since `since`, though it is not
+/// paused and its hosts agree on its line.
+pub(crate) fn stalled_job(look: Look<'_>, since: Timestamp) -> Option<String> {
+    let (view, jobs) = (look.truth.newest.as_ref()?, &look.truth.jobs);
+    let is_stalled = |job: &u8| {
+        let mut recent = jobs.log.iter().rev().take_while(|(at, ..)| *at >= since);
+        history::common_line(look, *job).is_ok_and(|line| line.every.is_some())
+            && view.job_state(&role_of(*job)).and_then(|it| it.progress?.paused_ms).is_none()
+            && !recent
+                .any(|(_, of, record)| of == job && matches!(record, Record::Started(..) | Record::Ended(_)))
+    };
+    let job = jobs.hosts.values().flat_map(|host| host.crontab.keys().copied()).find(is_stalled)?;
+    Some(format!("{} stands still", role_of(job)))
+}
+
 /// The context of one check. `history` does not yet include the record or progress under test.
 pub(super) struct Case<'a> {
     look: Look<'a>,

@@ -11,13 +11,12 @@
 //!
 //! | promise | kept by |
 //! | --- | --- |
-//! | p-1 | `crashed_leave_at_once` |
-//! | p-2 | `dead_leave_in_time`, `lost_together` |
+//! | p-1, p-2 | `losses` |
 //! | p-3 | `healthy_stay`, `gone_is_gone` |
 //! | p-4 | `one_view_per_number`, `views_go_on`, `majority_decides`, `coordinator_proposes`, `no_ghosts` |
 //! | p-5 | `fences_are_honest`, `fences_of_this_base`, `isolated_first`, `isolated_soon`, `voters_know` |
 //! | p-6 | `removals_explained` |
-//! | leases, tokens and roles | `one_cluster_acts`, `tokens_grow`, `leases_end`, `roles`, `clients`, `shares`, `priorities`, `schedules`, `schedules_survive`, `jobs` |
+//! | leases, tokens and roles | `one_cluster_acts`, `tokens_grow`, `leases_end`, `roles`, `clients`, `owners`, `priorities`, `schedules`, `schedules_survive`, `jobs` |
 //! | rules of the health monitor | `contact_is_first_hand`, `accusers_can_judge`, `one_check_at_a_time`, `pauses_are_noticed`, `verdicts_follow`, `early_warning` |
 //! | rules of the views | `leavers_leave_last` |
 //! | recovery | `progress`, `stays_well` |
@@ -40,11 +39,8 @@ macro_rules! reported_as {
 mod accusers_can_judge;
 mod bounded;
 mod clients;
-mod connected;
 mod contact_is_first_hand;
 mod coordinator_proposes;
-mod crashed_leave_at_once;
-mod dead_leave_in_time;
 mod early_warning;
 mod fences_are_honest;
 mod fences_of_this_base;
@@ -57,12 +53,12 @@ mod last_word;
 mod leases_end;
 mod leavers_leave_last;
 mod losses;
-mod lost_together;
 mod majority_decides;
 mod no_ghosts;
 mod one_check_at_a_time;
 mod one_cluster_acts;
 mod one_view_per_number;
+mod owners;
 mod pauses_are_noticed;
 mod priorities;
 mod progress;
@@ -73,7 +69,6 @@ mod roles;
 mod schedules;
 mod schedules_survive;
 mod seats;
-mod shares;
 mod stays_well;
 #[cfg(test)]
 mod testing;
@@ -86,8 +81,15 @@ mod voters_know;
 
 use crate::observe::Observer;
 
-pub(crate) use progress::lacks_majority;
+use losses::{Losses, Promise};
+
+pub(crate) use jobs::stalled_job;
+pub(crate) use losses::{at_once, few_trips};
+pub(crate) use owners::{ownerless, uneven};
 pub use progress::{PROGRESS, unsettled};
+pub(crate) use progress::{apart, lacks_majority};
+pub(crate) use schedules::stalled_schedule;
+pub(crate) use schedules_survive::WAITS;
 
 /// All invariants, for one run.
 pub fn all() -> Vec<Box<dyn Observer>> {
@@ -102,8 +104,8 @@ pub fn all() -> Vec<Box<dyn Observer>> {
         Box::<one_cluster_acts::OneClusterActs>::default(),
         Box::<tokens_grow::TokensGrow>::default(),
         Box::<roles::OneOwner>::default(),
-        Box::<roles::RolesAreOwned>::default(),
-        Box::<shares::SharesAreEven>::default(),
+        Box::new(owners::Lasting::owners()),
+        Box::new(owners::Lasting::shares()),
         Box::<priorities::BestCandidateOwns>::default(),
         Box::<schedules::SlotsAreCounted>::default(),
         Box::<schedules_survive::SchedulesSurvive>::default(),
@@ -116,9 +118,9 @@ pub fn all() -> Vec<Box<dyn Observer>> {
         Box::<healthy_stay::HealthyStay>::default(),
         Box::<gone_is_gone::GoneIsGone>::default(),
         Box::<removals_explained::RemovalsExplained>::default(),
-        Box::<dead_leave_in_time::DeadLeaveInTime>::default(),
-        Box::<crashed_leave_at_once::CrashedLeaveAtOnce>::default(),
-        Box::<lost_together::LostTogether>::default(),
+        Box::new(Losses::new(Promise::InTime)),
+        Box::new(Losses::new(Promise::AtOnce)),
+        Box::new(Losses::new(Promise::OneView)),
         Box::<early_warning::WarningsAreRight>::default(),
         Box::<last_word::LastWord>::default(),
         Box::<isolated_soon::IsolatedSoon>::default(),

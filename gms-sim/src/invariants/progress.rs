@@ -2,9 +2,9 @@
 //!
 //! Recovery means that all live members are *together*. They have the same *view* (member list), it
 //! lists no dead member, and each has a lease to act for the cluster (st-5 to st-8). That needs a
-//! running majority of the *seeds* (voting members), and good links between all seeds. A member
-//! that is starved, or has a bad link to a seed, excuses only itself. A removed member may back off
-//! before it rejoins (vw-24), and its 5 T start after that.
+//! running majority of the *seeds* (voting members), and a good network. A removed member may back
+//! off before it rejoins (vw-24), and its 5 T start after that. The observer watches only written
+//! scenarios, because a day creates these conditions itself.
 //!
 //! Other invariants use the helpers here to decide whether their deadlines apply. Rule numbers
 //! refer to `docs/protocol.md`.
@@ -16,8 +16,10 @@ use gms_core::seeds::SeedName;
 use gms_core::{MemberId, Timestamp, Token, View};
 
 use crate::coverage::{Exemption, Tally};
+use crate::network::Host;
 use crate::observe::{Look, Observer};
 use crate::process::Process;
+use crate::truth::Phase;
 
 use super::replicas;
 
@@ -42,7 +44,7 @@ impl Observer for Progress {
     reported_as!(PROGRESS);
 
     fn handled(&mut self, look: Look<'_>, _: usize, _: usize) -> Result<(), String> {
-        if look.now < self.next_look {
+        if look.truth.phase != Phase::Script || look.now < self.next_look {
             return Ok(());
         }
         self.next_look = look.now + look.scenario.member_timeout / LOOKS_PER_TIMEOUT;
@@ -50,27 +52,14 @@ impl Observer for Progress {
         if newest != self.newest.0 {
             self.newest = (newest, look.now);
         }
-        let conditions = &look.truth.conditions;
-        let seeds = Vec::from_iter(look.hosts_of(&look.truth.seeds));
-        // The deadline counts from the last fault (`quiet`). *Fair* means good links and enough CPU
-        // time.
-        let case = conditions
-            .were_fair_among(&seeds, look.now)
-            .and_then(|()| has_majority_since(look))
-            .and_then(|quiet| {
-                let bound = time_limit(look, quiet, BOUND);
-                Exemption::Settling.when(look.now < quiet + bound).map(|()| (quiet, bound))
-            });
+        let case = quiet_since(look).and_then(|quiet| {
+            let bound = time_limit(look, quiet, BOUND);
+            Exemption::Settling.when(look.now < quiet + bound).map(|()| (quiet, bound))
+        });
         let Some((quiet, bound)) = self.tally.admit(case) else { return Ok(()) };
-        let has_fair_links = |process: &Process| {
-            conditions.were_fair_among(&[seeds.as_slice(), &[process.host]].concat(), look.now)
-        };
-        let is_due =
-            |process: &Process| look.now >= process.wanted_since + bound && has_fair_links(process).is_ok();
+        let is_due = |process: &Process| look.now >= process.wanted_since + bound;
         for process in look.processes.iter().filter(|process| process.exists()) {
-            if let Err(reason) = has_fair_links(process) {
-                self.tally.exempt(reason);
-            } else if !process.is_up() || !is_due(process) {
+            if !process.is_up() || !is_due(process) {
                 self.tally.exempt(Exemption::Rejoining);
             } else if !process.fits(&look.truth.seeds) {
                 self.tally.exempt(Exemption::WrongList);
@@ -78,9 +67,7 @@ impl Observer for Progress {
                 self.tally.exempt(reason);
             }
         }
-        // A member in trouble may give up its view at any moment, and is then listed for a while.
-        let is_view_due = look.now >= self.newest.1 + bound && conditions.were_fair_since(look.now).is_ok();
-        let missing = missing(look, is_due, is_view_due);
+        let missing = missing(look, is_due, look.now >= self.newest.1 + bound);
         missing.map_or(Ok(()), |text| Err(format!("{:?} after all was well {text}", look.now.since(quiet))))
     }
 }
@@ -88,11 +75,6 @@ impl Observer for Progress {
 /// Returns the time of the last fault, or the reason why deadlines don't apply now.
 pub(super) fn quiet_since(look: Look<'_>) -> Result<Timestamp, Exemption> {
     look.truth.conditions.were_fair_since(look.now)?;
-    has_majority_since(look)
-}
-
-/// Like `quiet_since`, but ignores bad links and starved hosts.
-fn has_majority_since(look: Look<'_>) -> Result<Timestamp, Exemption> {
     Exemption::Sick.when(up(look).any(|process| process.is_sick))?;
     Exemption::NoMajority.when(lacks_majority(look))?;
     Ok(look.truth.changed_at + replicas::time_to_meet(look)?)
@@ -134,6 +116,14 @@ pub fn unsettled(look: Look<'_>) -> Option<String> {
     waiting.map(waits).or_else(|| missing(look, |_| true, true))
 }
 
+/// Like `unsettled`, but demands a member on each of `hosts`, and nothing of other hosts.
+pub(crate) fn apart(look: Look<'_>, hosts: &[Host]) -> Option<String> {
+    let is_member =
+        |host: Host| up(look).any(|it| it.host == host && look.is_listed(it) && it.may_act(look.now));
+    missing(look, |it| hosts.contains(&it.host), true)
+        .or_else(|| hosts.iter().find(|host| !is_member(**host)).map(|host| format!("m{host} is no member")))
+}
+
 /// Succeeds if deadlines apply and all members are together, apart from those that wait to rejoin.
 pub(super) fn are_together(look: Look<'_>) -> Result<(), Exemption> {
     quiet_since(look)?;
@@ -167,7 +157,7 @@ fn missing(look: Look<'_>, is_due: impl Fn(&Process) -> bool, is_view_due: bool)
     }
     let dead = newest.members().iter().find(|m| is_view_due && !is_alive(look, newest, &m.member.id));
     dead.map(|dead| format!("{} is in view {} and gone", dead.member.name, newest.id()))
-        .or_else(|| if is_view_due { replicas::wrong_voters(look, newest) } else { None })
+        .or_else(|| if is_view_due { replicas::wrong_voters(look, newest, &is_due) } else { None })
 }
 
 fn up(look: Look<'_>) -> impl Iterator<Item = &Process> {

@@ -2,16 +2,17 @@
 //!
 //! Replicas keep all promises of fixed seeds, and two more: a cluster that has recovered has its
 //! wanted number of voters, and shutdowns alone end no survivor's lease. In return, they need DNS
-//! and their disks to find each other, and a change of the list can delay a removal.
+//! and their disks to find each other.
 
 use std::time::Duration;
 
 use gms_core::internal::is_personal;
-use gms_core::{Member, Timestamp, View};
+use gms_core::{Member, View};
 
 use crate::coverage::Exemption;
 use crate::observe::Look;
 use crate::process::Process;
+use crate::truth::Phase;
 
 /// How many writes in a row a start can take: the stored list, a newer one, and each with a memo.
 const WRITES: u32 = 4;
@@ -35,17 +36,23 @@ pub(super) fn time_to_meet(look: Look<'_>) -> Result<Duration, Exemption> {
 }
 
 /// Describes a view that has more or fewer voters than it wants and could have (rp-5).
-pub(super) fn wrong_voters(look: Look<'_>, view: &View) -> Option<String> {
+pub(super) fn wrong_voters(look: Look<'_>, view: &View, is_due: impl Fn(&Process) -> bool) -> Option<String> {
     // The list stays during a conversion (rp-13), while schedules wait (rp-12), and without disks.
     let is_automatic = view.seeds().names().iter().all(is_personal);
-    if !is_automatic || view.is_restoring_schedules() || !look.truth.disks.full.is_empty() {
+    if !is_automatic
+        || view.is_restoring_schedules()
+        || look.truth.phase == Phase::Script && !look.truth.disks.broken.is_empty()
+    {
         return None;
     }
     let process = |member: &Member| look.process_of(&member.id).map(|index| &look.processes[index]);
     let setting = |process: &Process| process.replica().map_or(0, |it| usize::from(it.voters));
     let wanted = view.records().filter_map(process).map(setting).max()?;
     let is_eligible = |it: &&Process| {
-        setting(it) > 0 && (it.engine.setup().durable_schedules || !view.has_durable_schedules())
+        setting(it) > 0
+            && is_due(it)
+            && (look.truth.phase == Phase::Healed || !look.truth.disks.full.contains(&it.host))
+            && (it.engine.setup().durable_schedules || !view.has_durable_schedules())
     };
     let least = view.records().filter_map(process).filter(is_eligible).count().min(wanted);
     let (voters, seats) = (view.office().count(), view.seeds().len());
@@ -60,13 +67,4 @@ pub(super) fn must_keep_lease(look: Look<'_>, process: &Process) -> bool {
         && look.network.is_calm()
         && !process.is_leaving
         && !process.engine.setup().drains
-}
-
-/// Returns the last change of the list that may delay the removal of a member, which has been silent
-/// since `since`. Once it has a verdict, only changes for a leaver may come first (rp-6).
-pub(super) fn last_list_change(look: Look<'_>, since: Timestamp, verdict_by: Timestamp) -> Option<Timestamp> {
-    let changes = &look.truth.replicas.as_ref()?.list_changes;
-    let (at, _) =
-        changes.iter().rfind(|(at, for_leaver)| *at >= since && (*at <= verdict_by || *for_leaver))?;
-    Some(*at)
 }

@@ -15,11 +15,12 @@ use gms_core::roles::{Outcome, Progress};
 use gms_core::{Timestamp, View};
 
 use crate::client::job::{ATTEMPTS, JOB, SCHEDULES_SINCE, period_ms, through_ms};
-use crate::coverage::{Exemption, Tally};
+use crate::coverage::{Exemption, SCHEDULES, Tally};
 use crate::observe::{Look, Observer};
 use crate::process::Process;
+use crate::truth::Phase;
 
-use super::clients::is_waiting;
+use super::clients::{can_be_scheduled, is_waiting};
 use super::progress::{are_together, time_limit};
 use super::schedules_survive::WAITS;
 
@@ -102,6 +103,17 @@ pub(super) fn fault_of_gap(
         .then_some("a gap has a time that no older cluster can have run")
 }
 
+/// Describes schedules that still wait for memos, or a job of clients that has run nothing that was
+/// due after `since`.
+pub(crate) fn stalled_schedule(look: Look<'_>, since: Timestamp) -> Option<String> {
+    let is_wanted = look.truth.clients.iter().any(|it| {
+        it.job.as_ref().is_some_and(|job| can_be_scheduled(look, job)) && it.is_alive && look.serves(it.host)
+    });
+    let has_run = look.truth.runs.last().is_some_and(|run| Timestamp::from_millis(run.slot_ms) > since);
+    (look.truth.newest.as_ref()?.is_restoring_schedules() || is_wanted && !has_run)
+        .then(|| String::from("the schedule stands still"))
+}
+
 /// Compares what views say about the job with what its clients really ran.
 #[derive(Debug, Default)]
 pub(crate) struct SlotsAreCounted {
@@ -126,7 +138,7 @@ pub(crate) struct SlotsAreCounted {
 }
 
 impl Observer for SlotsAreCounted {
-    reported_as!("each scheduled time is accounted for");
+    reported_as!(SCHEDULES);
 
     fn handled(&mut self, look: Look<'_>, by: usize, _: usize) -> Result<(), String> {
         if look.truth.clients.iter().all(|client| client.job.is_none()) {
@@ -256,7 +268,7 @@ impl SlotsAreCounted {
     }
 
     fn check_pace(&mut self, look: Look<'_>) -> Result<(), String> {
-        if look.now < self.next_look {
+        if look.truth.phase == Phase::Chaos || look.now < self.next_look {
             return Ok(());
         }
         self.next_look = look.now + look.scenario.member_timeout / 4;

@@ -24,7 +24,7 @@ use crate::scenario::Fault;
 use super::progress::quiet_since;
 
 /// For how many member timeouts a schedule waits for missing memos: without and with durability.
-pub(super) const WAITS: [u32; 2] = [12, 60];
+pub(crate) const WAITS: [u32; 2] = [12, 60];
 
 /// The newest progress that any member has installed.
 #[derive(Debug)]
@@ -65,7 +65,9 @@ impl Observer for SchedulesSurvive {
         // The mark is the job's entry in the replicated state (the view).
         let mark = view.role_mark(JOB).unwrap_or_default();
         let Some((schedule, progress)) = mark.schedule.zip(mark.progress) else { return Ok(()) };
-        if self.newest.as_ref().is_none_or(|old| old.progress.version <= progress.version) {
+        if self.newest.as_ref().is_none_or(|old| {
+            (old.progress.version, old.seeds.stamp()) <= (progress.version, view.seeds().stamp())
+        }) {
             let (cluster, seeds) = (view.cluster(), view.seeds().clone());
             let new = Newest { cluster, schedule, progress, is_durable: view.has_durable_schedules(), seeds };
             let old = self.newest.take();
@@ -94,9 +96,11 @@ impl SchedulesSurvive {
     fn judge(&mut self, look: Look<'_>, view: &View, old: &Newest, new: &Newest) -> Result<(), String> {
         let period = period_ms(&new.schedule);
         let lost = (new.progress.from_ms / period).saturating_sub(through_ms(&old.progress) / period);
-        let case = Exemption::OldWire.when(self.lacked_memos).and_then(|_| {
-            Exemption::Churn.when(old.schedule != new.schedule || !old.seeds.has_names_of(&new.seeds))
-        });
+        let (are_replicas, is_same_list) =
+            (look.truth.replicas.is_some(), old.seeds.has_names_of(&new.seeds));
+        let has_changed = old.schedule != new.schedule || !is_same_list && !are_replicas;
+        let case =
+            Exemption::OldWire.when(self.lacked_memos).and_then(|()| Exemption::Churn.when(has_changed));
         if self.tally.admit(case).is_none() || lost == 0 {
             return Ok(());
         }
@@ -104,38 +108,42 @@ impl SchedulesSurvive {
             let born_at = self.witnesses.get(host).copied();
             look.processes.iter().any(|it| it.host == *host && it.exists() && Some(it.born_at) == born_at)
         };
-        let seeds: BTreeSet<Host> = look.hosts_of(&new.seeds).collect();
+
         let was_turned_off = look.has_had(|fault| matches!(fault, Fault::DurableSchedules { on: false, .. }));
         let is_durable = old.is_durable && !was_turned_off;
-        // Replicas change their list at any time, and a memo from before that does not count (rp-12).
-        let is_current = |host: Host| {
-            let restarted = look.processes.iter().rfind(|it| it.host == host && it.exists());
-            // The new cluster has written to the disk of a process that runs.
-            let memo = restarted
-                .map_or_else(|| look.truth.disks.stored(host), |it| it.engine.setup().stored_memo.as_ref());
-            look.truth.replicas.is_none() || memo.is_some_and(|memo| memo.token() >= old.seeds.stamp())
-        };
-        let is_intact = |host: &Host| {
-            runs_on(host) || is_durable && look.truth.disks.has_schedules(*host) && is_current(*host)
-        };
+        let is_intact = |host: &Host| runs_on(host) || is_durable && look.truth.disks.has_schedules(*host);
         let host_of = |member: &Member| look.process_of(&member.id).map(|index| look.processes[index].host);
-        let intact = seeds.iter().filter(|host| is_intact(host)).count();
+        // A replica founds a cluster alone. `gms bootstrap` must not do that beside an intact majority.
+        let is_founded = !is_same_list && new.seeds.len() == 1;
+        let seeds = if is_founded { &old.seeds } else { &new.seeds };
+        let saw_command = |host: &Host| {
+            let process = look.processes.iter().rfind(|it| it.host == *host && it.exists());
+            process.is_some_and(|it| {
+                look.faults_since(it.born_at).any(|it| matches!(it, Fault::Bootstrap { .. }))
+            })
+        };
+        let intact =
+            look.hosts_of(seeds).filter(|host| is_intact(host) && (!is_founded || saw_command(host))).count();
         // A joiner's memo comes too late for the view that lets it in.
-        let earlier =
-            view.members().iter().filter(|m| m.joined_in < view.id() && view.is_holder(&m.member.id));
-        let present = earlier.filter_map(|m| host_of(&m.member)).filter(is_intact).count();
+        let earlier = || view.members().iter().filter(|m| m.joined_in < view.id()).map(|m| &*m.member);
+        let present =
+            earlier().filter(|it| view.is_holder(&it.id)).filter_map(host_of).filter(is_intact).count();
         let t = look.scenario.member_timeout;
         // Subtract an eighth for clocks that drift.
         let wait = t * WAITS[usize::from(is_durable)] * 7 / 8;
         let has_waited = self.foundings.first().is_some_and(|first| look.now >= *first + wait);
         let could_fetch =
-            2 * present > new.seeds.len() && quiet_since(look).is_ok_and(|since| look.now > since + t * 6);
-        if 2 * intact > new.seeds.len() && (!has_waited || could_fetch) {
-            let all = new.seeds.len();
+            2 * present > seeds.len() && quiet_since(look).is_ok_and(|since| look.now > since + t * 6);
+        if 2 * intact > seeds.len() && (!has_waited || could_fetch) {
+            let all = seeds.len();
             return Err(format!("{lost} slots are lost, though {intact} of {all} seeds remember them"));
         }
+        // A replica keeps its copy when it loses its vote.
+        let has_copy = are_replicas
+            && is_durable
+            && earlier().filter_map(host_of).any(|host| look.truth.disks.had_schedules(host));
         // A cluster in between may have known nothing, and its memos say so.
-        let is_known = present > 0 && self.foundings.len() == 1;
+        let is_known = (present > 0 || has_copy) && self.foundings.len() == 1;
         if new.progress.gap.is_some_and(|gap| gap.until_ms >= new.progress.from_ms) {
             Ok(())
         } else if is_known {

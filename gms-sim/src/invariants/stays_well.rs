@@ -9,13 +9,15 @@ use std::time::Duration;
 
 use gms_core::event::ViewChange;
 use gms_core::trace::StepKind;
-use gms_core::{Event, Timestamp};
+use gms_core::{Event, Timestamp, View};
 
-use crate::coverage::{Exemption, Tally};
+use crate::coverage::{Exemption, STAYS_WELL, Tally};
 use crate::observe::{Look, Observer};
+use crate::truth::Phase;
 
 use super::progress::{are_together, quiet_since};
 use super::replicas::must_keep_lease;
+use super::views::Views;
 
 /// The number of samples per T.
 const LOOKS_PER_TIMEOUT: u32 = 4;
@@ -31,10 +33,19 @@ pub(crate) struct StaysWell {
     next_look: Timestamp,
     /// Since when all live members have had the same view and a lease.
     well_since: Option<Timestamp>,
+    views: Views,
     tally: Tally,
 }
 
 impl StaysWell {
+    /// Whether a view restores the schedules, or helps to fill the seats that waited for that (rp-12).
+    fn ends_restore(&self, view: &View) -> bool {
+        let Some(base) = self.views.base_of(view) else { return false };
+        // A spare offers its seat in its record, and members confirm each list there.
+        let is_step = base.seeds() != view.seeds() || base.records().ne(view.records());
+        base.is_restoring_schedules() && !view.is_restoring_schedules() || is_step && self.ends_restore(base)
+    }
+
     fn is_settled(&self, look: Look<'_>) -> Result<(), Exemption> {
         let (quiet, settles) = (quiet_since(look)?, look.scenario.member_timeout * SETTLES);
         Exemption::Settling.when(self.well_since.is_none_or(|well| look.now < quiet.max(well) + settles))
@@ -51,7 +62,7 @@ fn may_follow_from_loss(look: Look<'_>, event: &Event) -> bool {
 }
 
 impl Observer for StaysWell {
-    reported_as!("what is well stays well");
+    reported_as!(STAYS_WELL);
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let StepKind::Event(event) = kind else { return Ok(()) };
@@ -68,10 +79,15 @@ impl Observer for StaysWell {
             // `docs/protocol.md`).
             self.well_since = None;
         }
+        if let Event::ViewInstalled(change) = event {
+            self.views.note(&change.view);
+        }
         let is_bad = match event {
             // Each request of a client may need a new view, so only departures count.
             Event::ViewInstalled(change) if !look.truth.clients.is_empty() => !keeps_all(change),
-            Event::ViewInstalled(change) => !only_lets_in(change),
+            Event::ViewInstalled(change) => {
+                !(only_lets_in(change) || keeps_all(change) && self.ends_restore(&change.view))
+            }
             Event::Isolated(_)
             | Event::Excluded { .. }
             | Event::LeaseEnded { .. }
@@ -93,14 +109,12 @@ impl Observer for StaysWell {
     }
 
     fn handled(&mut self, look: Look<'_>, _: usize, _: usize) -> Result<(), String> {
-        if look.now >= self.next_look {
+        if look.truth.phase != Phase::Chaos && look.now >= self.next_look {
             self.next_look = look.now + look.scenario.member_timeout / LOOKS_PER_TIMEOUT;
             self.well_since = are_together(look).ok().map(|()| self.well_since.unwrap_or(look.now));
-            // Replicas fill their vacant seats once the wait for the schedules has ended (rp-12).
-            if look.truth.replicas.is_some() && look.views().any(|view| view.is_restoring_schedules()) {
-                self.well_since = None;
+            if look.truth.phase == Phase::Script {
+                self.tally.admit(self.is_settled(look));
             }
-            self.tally.admit(self.is_settled(look));
         }
         Ok(())
     }

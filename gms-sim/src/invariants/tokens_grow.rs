@@ -32,6 +32,17 @@ impl Observer for TokensGrow {
         if !process.claims_lease(look.now) {
             return Ok(());
         }
+        // A list from before this cluster's grace period must not outrank its lists (rp-15).
+        let began = look.now - view.timing().removal_silence();
+        if !self.largest.contains_key(&view.cluster())
+            && let Some((host, _)) =
+                look.truth.disks.stamps.iter().find(|(_, (at, stamp))| *at < began && *stamp > view.token())
+        {
+            return Err(look
+                .truth
+                .conditions
+                .explain(format!("a new cluster acts below the stamp that m{host} has stored")));
+        }
         let known = self.largest.entry(view.cluster()).or_insert_with(|| (view.seeds().clone(), Token::NONE));
         // An application may use the token of its lease, or that of its current view (member list).
         known.1 = known.1.max(view.token());

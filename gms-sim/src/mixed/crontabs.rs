@@ -77,8 +77,7 @@ pub fn crontabs(seed: u64) -> Scenario {
             _ => day.trouble(at),
         };
     }
-    scenario.faults.sort_by_key(|step| step.at);
-    scenario
+    super::finish(scenario)
 }
 
 /// How a host switches to another file.

@@ -4,8 +4,6 @@
 //! weight, and `Day::draw` picks among them until the day is over. Times are drawn in thousandths
 //! of the member timeout T, so that the faults scale with it.
 
-mod deaths;
-
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -16,8 +14,8 @@ use crate::network::{Host, Link, Squatter, StreamMode};
 use crate::scenario::{Fault, Scenario, Step};
 
 /// The largest jump of a wall clock, in T. Together with their initial errors, two clocks then
-/// differ by less than 1.25 T.
-const JUMP_MAX: f64 = 0.25;
+/// differ by less than T.
+const JUMP_MAX: f64 = 0.18;
 
 /// Draws faults one after the other.
 pub(super) struct Day {
@@ -106,56 +104,6 @@ impl Day {
             draw(self);
             self.wait(1, 900);
         }
-    }
-
-    /// Fills the day with groups of simultaneous failures, and quiet times between them.
-    pub(super) fn calm(&mut self) {
-        self.wait(2_600, 3_500);
-        while self.now < self.end {
-            let most = (self.hosts - 1) / 2;
-            let count = self.rng.usize(1..=most.min(5));
-            let mut hosts: Vec<Host> = (0..self.hosts).collect();
-            self.rng.shuffle(&mut hosts);
-            if self.rng.bool() {
-                // Pick neighbours in the monitoring ring, which may include the coordinator and its
-                // successors.
-                hosts.sort_unstable();
-                let by = self.rng.usize(0..hosts.len());
-                hosts.rotate_left(by);
-            }
-            hosts.truncate(count);
-            let (way, elsewhere, mixes) = (self.rng.u32(0..5), self.rng.bool(), self.rng.bool());
-            for host in hosts {
-                self.push(match way {
-                    0 if mixes && elsewhere => Fault::Stop { host },
-                    0 => Fault::Down { host },
-                    1 if mixes && host % 2 == 0 => Fault::Down { host },
-                    // A voter must keep its port, because the others find it only at its listed
-                    // address.
-                    2 => Fault::Restart { host, elsewhere: elsewhere && host >= self.seeds },
-                    _ => Fault::Crash { host },
-                });
-            }
-            let shortest = if self.rng.u32(0..4) == 0 { 100 } else { 2_000 };
-            self.wait(shortest, 4_500);
-            match self.rng.u32(0..3) {
-                0 => {
-                    for host in 0..self.hosts {
-                        self.push(Fault::Up { host });
-                        self.push(Fault::Continue { host });
-                        self.push(Fault::Start { host });
-                    }
-                    self.wait(3_500, 6_000);
-                }
-                1 => {
-                    let host = self.newcomer();
-                    self.push(Fault::Start { host });
-                    self.wait(300, 3_000);
-                }
-                _ => {}
-            }
-        }
-        self.faults.retain(|step| step.at <= self.end);
     }
 
     /// Kills a random set of processes at one instant, and restarts them at once, after T or after

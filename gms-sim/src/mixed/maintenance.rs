@@ -13,7 +13,7 @@ use fastrand::Rng;
 
 use crate::client::Takes;
 use crate::network::Host;
-use crate::scenario::{Fault, Scenario};
+use crate::scenario::{Fault, Scenario, Step};
 
 use super::day::Day;
 use super::site::Site;
@@ -55,8 +55,18 @@ pub fn maintenance(seed: u64) -> Scenario {
     let site = &mut Site { scenario: &mut scenario, rng };
     work(site);
     change_addresses(site);
-    scenario.faults.sort_by_key(|step| step.at);
-    scenario
+    super::finish(scenario)
+}
+
+/// A day of unequal settings without disks, on which all voters may forget the member timeout.
+pub(super) fn forgotten_timeout(seed: u64) -> Scenario {
+    let mut day = Scenario { seed, roles: 0, ..maintenance(seed / 6 * 5 + 3) };
+    day.faults.retain(|step| !matches!(step.fault, Fault::StateDir { .. }));
+    // The last phases need the right timeout again.
+    let restart = |host| Step { at: day.run_for, fault: Fault::Restart { host, elsewhere: false } };
+    let restarts = Vec::from_iter((0..day.hosts()).map(restart));
+    day.faults.extend(restarts);
+    day
 }
 
 /// Plans a rolling change: returns all hosts in a random order, at increasing times from `at` on.
@@ -145,14 +155,11 @@ fn change_schedule(site: &mut Site<'_>) {
 /// has the same value, a conflicting one or none.
 fn vary_settings(site: &mut Site<'_>) {
     add_disks(site);
-    // A third of these days have no disks, which would remember the timeout.
-    if (site.scenario.seed / 5).is_multiple_of(3) {
-        site.scenario.faults.retain(|step| !matches!(step.fault, Fault::StateDir { .. }));
-    }
     for host in 1..site.scenario.members {
         let own = [None, Some(LONG_TIMEOUT), Some(LONG_TIMEOUT / 2)][site.rng.usize(0..3)];
         let timeout = own.filter(|_| host >= site.scenario.seeds);
         site.push(Duration::ZERO, Fault::MemberTimeout { host, timeout });
+        site.push(site.scenario.run_for, Fault::MemberTimeout { host, timeout: Some(LONG_TIMEOUT) });
     }
 }
 

@@ -1,11 +1,10 @@
-//! Generates random scenarios, called *days*: faults of all kinds, and then a healing phase.
+//! Generates random scenarios, called *days*: chaos, then a healed majority, then a stopwatch.
 //!
-//! Under constant chaos, no deadline would ever apply. So consecutive random seeds rotate through
-//! [`Profile`]s, which test each promise under the conditions in which it holds. The settings are
-//! drawn independently of the faults: the member timeout T, the number of *seeds* (voting members),
-//! the heartbeat recipients, the transport, and wrong seed lists.
+//! A generator draws only the chaos, and `run` plays the other two phases. Consecutive random seeds
+//! rotate through [`Profile`]s. The settings are drawn independently of the faults: the member
+//! timeout T, the number of *seeds* (voting members), the heartbeat recipients and the transport.
 //!
-//! `scenario` is the general generator. Four more have a narrower subject:
+//! [`KINDS`] lists all generators. `scenario` is the general one, and these have a narrower subject:
 //!
 //! - [`maintenance()`]: operators reconfigure and upgrade a cluster.
 //! - [`restarts()`]: a schedule has to outlive its cluster.
@@ -26,8 +25,8 @@ use std::time::Duration;
 use fastrand::Rng;
 use gms_core::config::HeartbeatRecipients;
 
-use crate::network::Host;
-use crate::scenario::{Fault, Scenario, Step, Transport};
+use crate::network::{Host, StreamMode};
+use crate::scenario::{Fault, Row, Scenario, Step, Transport};
 
 use day::Day;
 
@@ -36,9 +35,22 @@ pub use maintenance::maintenance;
 pub use replicas::replicas;
 pub use restarts::restarts;
 
-/// The longest time that healing may take, in T. A member that was removed repeatedly waits up to
-/// 60 T before it rejoins.
-const HEAL_FOR: u32 = 120;
+/// The longest time that a recovery may take, in T. The waits to rejoin, for a roll call and for
+/// durable schedules can take 60 each.
+const HEAL_FOR: u32 = 200;
+
+type Generator = fn(u64) -> Scenario;
+
+/// Each kind of day: its name, and the function that generates one from a random seed.
+pub const KINDS: &[(&str, Generator)] = &[
+    ("mixed", scenario),
+    ("large", large),
+    ("maintenance", maintenance),
+    ("restarts", restarts),
+    ("crontabs", crontabs),
+    ("replicas", replicas),
+    ("assumptions", assumptions),
+];
 
 /// The family of faults that a generated scenario concentrates on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -70,6 +82,42 @@ impl Profile {
 
 /// Generates the scenario for a random seed.
 pub fn scenario(seed: u64) -> Scenario {
+    let mut day = chaos(seed);
+    // Leave out all that needs a pardon: distant lists, false refusals and stopped clocks.
+    day.lists.retain(|_, list| list.len() <= day.seeds + 1);
+    day.faults.retain(|step| match &step.fault {
+        Fault::Reject { .. } | Fault::KillProxy { .. } | Fault::Suspend { clock_stops: true, .. } => false,
+        Fault::Streams { mode, .. } => *mode != StreamMode::Refuse,
+        Fault::Link { link, .. } | Fault::Links { link } => link.streams != StreamMode::Refuse,
+        _ => true,
+    });
+    finish(day)
+}
+
+/// The same around the size above which some members exchange only every third heartbeat.
+fn large(seed: u64) -> Scenario {
+    Scenario {
+        members: 33 + seed as usize % 5,
+        heartbeat_recipients: None,
+        transport: Transport::Udp,
+        ..scenario(seed)
+    }
+}
+
+/// A day that breaks assumptions on purpose, but only where a role still can't get two owners.
+fn assumptions(seed: u64) -> Scenario {
+    if seed.is_multiple_of(6) { maintenance::forgotten_timeout(seed) } else { finish(chaos(seed)) }
+}
+
+/// Makes a day of the chaos. Some rows have no deadline, so the first one is always a lost host.
+fn finish(mut day: Scenario) -> Scenario {
+    day.faults.sort_by_key(|step| step.at);
+    let rows = [Some(Row::LostHost), None].map(|row| Fault::Stopwatch { row });
+    day.faults.splice(..0, rows.map(|fault| Step { at: Duration::ZERO, fault }));
+    day.without_strays()
+}
+
+fn chaos(seed: u64) -> Scenario {
     let mut rng = Rng::with_seed(seed ^ 0x6d69_7865_6421_0000);
     let members = rng.usize(5..=15);
     let member_timeout = member_timeout(seed);
@@ -86,7 +134,7 @@ pub fn scenario(seed: u64) -> Scenario {
     scenario.lists = lists(&scenario);
     let mut day = Day::new(&scenario, rng);
     match Profile::of(seed) {
-        Profile::Calm => day.calm(),
+        Profile::Calm => day.draw(&[(4, Day::process), (1, Day::restarts), (1, Day::outage)]),
         Profile::Partitions => day.draw(&[(1, Day::process), (2, Day::restarts), (6, Day::cuts)]),
         Profile::Lossy => day.draw(&[(1, Day::process), (6, Day::links)]),
         Profile::Slow => day.draw(&[(1, Day::process), (6, Day::machines)]),
@@ -105,24 +153,8 @@ pub fn scenario(seed: u64) -> Scenario {
     scenario.faults.extend(forgets(&scenario));
     site::add(&mut scenario);
     scenario.faults.extend(clients::steps(&scenario));
-    open_with_deaths(&mut scenario);
-    scenario.faults.sort_by_key(|step| step.at);
-    scenario
-}
 
-/// Puts a series of deaths before the day's other faults, while deadlines still apply.
-fn open_with_deaths(scenario: &mut Scenario) {
-    let mut opening = Day::new(scenario, Rng::with_seed(scenario.seed ^ 0x6465_6174_6873_0000));
-    let length = opening.deaths();
-    // Faults at time 0 describe the site, such as its proxies, and stay where they are.
-    scenario.faults.iter_mut().filter(|step| !step.at.is_zero()).for_each(|step| step.at += length);
-    // TCP repeats a lost packet after seconds. With a short T, deadlines that allow for that would
-    // outlast the opening. So the site's packet loss pauses until then.
-    if scenario.network.loss > 0.0 && scenario.member_timeout <= Duration::from_secs(1) {
-        scenario.faults.push(Step { at: Duration::ZERO, fault: Fault::Loss { share: 0.0 } });
-    }
-    scenario.faults.extend(opening.faults);
-    scenario.run_for += length;
+    scenario
 }
 
 /// A scenario without faults, with the settings that the generators share.
@@ -211,7 +243,7 @@ mod tests {
     #[test]
     fn every_seed_gives_a_valid_scenario_and_the_same_one_again() {
         for seed in 0..300 {
-            for draw in [scenario, maintenance, restarts, crontabs, replicas] {
+            for (_, draw) in KINDS {
                 assert_eq!(draw(seed).validate(), Ok(()), "seed {seed}");
                 assert_eq!(draw(seed), draw(seed));
             }
@@ -232,13 +264,9 @@ mod tests {
 
     #[test]
     fn all_kinds_of_faults_are_drawn() {
-        let steps = (0..100)
-            .flat_map(|seed| {
-                [scenario, maintenance, restarts, crontabs, replicas].map(|draw| draw(seed).faults)
-            })
-            .flatten();
+        let steps = (0..100).flat_map(|seed| KINDS.iter().flat_map(move |(_, draw)| draw(seed).faults));
         let kinds: BTreeSet<&str> = steps.map(|step| (&step.fault).into()).collect();
         // All but `HangOutgoing`: the list grows with the enum.
-        assert_eq!(kinds.len(), 60, "{kinds:?}");
+        assert_eq!(kinds.len(), 64, "{kinds:?}");
     }
 }

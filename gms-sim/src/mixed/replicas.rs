@@ -1,9 +1,9 @@
 //! Generates random scenarios, called *days*, in which identical replicas come and go.
 //!
-//! Under constant chaos no deadline would apply, so a day has three parts. First the replicas only
-//! start and shut down, which must end no survivor's lease. Then they die one by one, which tests
-//! the deadlines. Last come overlapping faults of the network, DNS and disks, and the loss of most
-//! voters. Some days start with fixed seeds, and convert them.
+//! On half of the days, the replicas first only start and shut down, which must end no survivor's
+//! lease. Then come overlapping faults of the network, DNS and disks, the loss of most voters, and
+//! crashes aimed at writes, foundings and changes of voters. Each day draws from a few of these, so
+//! that rare sequences repeat. Some days start with fixed seeds, and convert them.
 //!
 //! The replicas share a few hosts, so new ones soon have the addresses of former voters. T is the
 //! member timeout.
@@ -14,14 +14,10 @@ use fastrand::Rng;
 
 use crate::client::Takes;
 use crate::network::{Host, StreamMode};
-use crate::scenario::{Fault, JobLine, Scenario, Via};
+use crate::scenario::{Fault, JobCommand, JobLine, Moment, Scenario, Via};
 
 use super::site::Site;
 use super::{empty_day, recipients};
-
-/// The longest time that healing may take, in T. A wait to rejoin, and then one for voters with
-/// durable schedules, can take 60 each.
-const HEAL_FOR: u32 = 160;
 
 /// Generates the scenario of replicas for a random seed. Those with an odd seed trust DNS.
 pub fn replicas(seed: u64) -> Scenario {
@@ -34,11 +30,11 @@ pub fn replicas(seed: u64) -> Scenario {
         roles: rng.u16(0..=1),
         heartbeat_recipients: recipients(seed),
         run_for: Duration::MAX,
-        heal_for: t * HEAL_FOR,
+
         ..empty_day(seed, t)
     };
     let mut day = Day {
-        lag: t * rng.u32(0..=4) / 2,
+        lag: t * [0, 0, 1, 2, 4, 30][rng.usize(0..6)] / 2,
         site: Site { scenario: &mut scenario, rng },
         now: Duration::ZERO,
         trusts_dns: seed % 2 == 1,
@@ -46,29 +42,38 @@ pub fn replicas(seed: u64) -> Scenario {
         off: (members..members + 3).collect(),
     };
     day.install(voters);
-    for _ in 0..2 {
+    for _ in 0..2 * day.site.rng.u32(0..=1) {
         day.scale();
         day.now += t * 3;
     }
-    day.start_up_to(usize::from(voters) + 1);
-    day.now += t + day.lag;
-    for _ in 0..if voters > 1 { 6 } else { 0 } {
-        day.replace_one();
+    day.start_up_to(members);
+    day.now += t * 4 + day.lag;
+    let episodes = [
+        Day::lose_most,
+        Day::cut_power,
+        Day::scale,
+        Day::replace_one,
+        Day::bootstrap,
+        Day::trouble,
+        Day::trouble,
+        Day::ambush,
+        Day::wind_down,
+        Day::fill_disk,
+        Day::ambush,
+    ];
+    let mut todays = day.site.rng.choose_multiple(episodes, 4);
+    if day.lag > t * 2 {
+        todays[..2].fill(Day::outrun_dns);
     }
-    for _ in 0..8 {
+    for _ in 0..day.site.rng.u32(3..=8) {
         day.wait(2);
-        match day.site.rng.u32(0..12) {
-            0 => day.lose_most(),
-            1 => day.cut_power(),
-            2..=3 => day.scale(),
-            4 => day.replace_one(),
-            5 => day.bootstrap(),
-            _ => day.trouble(),
-        }
+        todays[day.site.rng.usize(0..todays.len())](&mut day);
     }
-    scenario.faults.sort_by_key(|step| step.at);
-    scenario.run_for = scenario.faults.last().map_or(t, |step| step.at + t * 2);
-    scenario.without_strays()
+    day.wait(2);
+    // Faults that would end later stay for the next phase.
+    scenario.run_for = day.now;
+    scenario.faults.retain(|step| step.at <= scenario.run_for);
+    super::finish(scenario)
 }
 
 struct Day<'a> {
@@ -113,10 +118,14 @@ impl Day<'_> {
     fn install(&mut self, voters: u8) {
         let Scenario { members, member_timeout: t, .. } = *self.site.scenario;
         // No host has a directory, or some, or all, or all with durable schedules.
-        let (disks, are_slow, has_job) = (self.site.rng.u32(0..4), self.one_in(3), self.one_in(2));
+        let (disks, are_slow, has_job) = (self.site.rng.u32(0..6).min(3), self.one_in(2), !self.one_in(3));
         for host in 0..members + self.off.len() {
             if disks > 1 || disks == 1 && self.one_in(2) {
-                let sync = if are_slow { self.site.up_to(1) / 4 } else { Duration::from_millis(5) };
+                let sync = if are_slow {
+                    self.site.up_to(1) / [4, 20][self.site.rng.usize(0..2)]
+                } else {
+                    Duration::from_millis(5)
+                };
                 self.push(Fault::StateDir { host, sync });
             }
             if disks == 3 {
@@ -236,6 +245,79 @@ impl Day<'_> {
         self.now += self.site.scenario.member_timeout * 2 + self.site.up_to(10);
     }
 
+    /// A replica dies at a moment that matters, alone or with all others. It returns much later, perhaps
+    /// on one side of a partition.
+    fn ambush(&mut self) {
+        let (t, mut restarts) = (self.site.scenario.member_timeout, self.running.clone());
+        let moment =
+            [Moment::ListWrite, Moment::ListWrite, Moment::MemoWrite, Moment::Founding, Moment::Step]
+                [self.site.rng.usize(0..5)];
+        if moment == Moment::Step || moment != Moment::Founding && self.one_in(4) {
+            let host = self.any_running();
+            self.push(Fault::ShutDown { host });
+        } else {
+            restarts.iter().for_each(|&host| self.push(Fault::Crash { host }));
+            self.now += t * 2;
+            let late = self.any_running();
+            restarts.iter().filter(|it| **it != late).for_each(|&host| self.push(Fault::Start { host }));
+        }
+        if self.one_in(4) {
+            restarts.clear();
+        }
+        let after = if self.one_in(2) { Duration::ZERO } else { self.site.up_to(1) / 20 };
+        self.push(Fault::CrashOn { moment, after, restarts });
+        self.now += t * 2;
+        if !self.one_in(3) {
+            self.start_up_to(self.running.len() + 1);
+            self.now += t * 6;
+            let side = self.site.rng.choose_multiple(self.running.clone(), self.running.len() / 2);
+            self.push(Fault::Partition { groups: vec![Vec::new(), side] });
+            self.site.push(self.now + t * 6, Fault::Heal);
+        }
+        self.running.clone().into_iter().for_each(|host| self.push(Fault::Start { host }));
+        self.now += t * 6;
+    }
+
+    /// All replicas shut down, perhaps with a paused job. All but the last one return.
+    fn wind_down(&mut self) {
+        let (t, host) = (self.site.scenario.member_timeout, self.any_running());
+        if self.one_in(2) {
+            self.push(Fault::Roles { host, job: 0, command: JobCommand::Pause });
+        }
+        self.site.rng.shuffle(&mut self.running);
+        for host in self.running.clone() {
+            if Some(&host) == self.running.last() || self.one_in(4) {
+                self.now += t + self.site.up_to(1);
+            }
+            self.push(Fault::ShutDown { host });
+        }
+        self.now += t * 4;
+        self.off.extend(self.running.drain(self.running.len().max(2) - 1..));
+        self.running.clone().into_iter().for_each(|host| self.push(Fault::Start { host }));
+        self.bootstrap();
+        self.now += t * 10;
+    }
+
+    /// All replicas but one restart, and the operator does not wait until DNS drops that one.
+    fn outrun_dns(&mut self) {
+        let host = self.take_running();
+        self.push(Fault::Crash { host });
+        self.off.push(host);
+        self.running
+            .clone()
+            .into_iter()
+            .for_each(|host| self.push(Fault::Restart { host, elsewhere: false }));
+        self.start_up_to(2);
+        self.bootstrap();
+        self.now += self.site.up_to(20);
+        self.start_up_to(3);
+    }
+
+    fn fill_disk(&mut self) {
+        let host = self.any_running();
+        self.push(Fault::FullDisk { host, on: true });
+    }
+
     /// Adds one temporary fault, during which the day goes on.
     fn trouble(&mut self) {
         let (host, other, share) = (self.any_running(), self.any_running(), self.site.rng.f64());
@@ -244,7 +326,11 @@ impl Day<'_> {
             0 => (Fault::Down { host }, Fault::Up { host }),
             1 => (Fault::Stop { host }, Fault::Continue { host }),
             2 => (Fault::Loss { share: 0.4 * share }, Fault::Loss { share: 0.0 }),
-            3 => (Fault::FullDisk { host, on: true }, Fault::FullDisk { host, on: false }),
+            3 => (Fault::BrokenDisk { host, on: true }, Fault::BrokenDisk { host, on: false }),
+            11 => (
+                Fault::SlowLookups { take: self.site.up_to(12) },
+                Fault::SlowLookups { take: Duration::ZERO },
+            ),
             4 => (Fault::Streams { host, mode: StreamMode::Hang }, Fault::Heal),
             5 => (Fault::Restart { host, elsewhere: true }, Fault::ChangeAddress { host: other }),
             6 => (self.dns(share, 0.0, Vec::new()), sound_dns),

@@ -49,8 +49,7 @@ pub fn restarts(seed: u64) -> Scenario {
             _ => lose_hosts(site, at),
         };
     }
-    scenario.faults.sort_by_key(|step| step.at);
-    scenario
+    super::finish(scenario)
 }
 
 /// Most or all hosts lose their power or their process, at slightly different times.

@@ -103,6 +103,11 @@ pub(crate) struct HostState {
 }
 
 impl HostState {
+    fn heal(&mut self, group: u32) {
+        let proxy = self.proxy.map(|proxy| Proxy { is_alive: true, ..proxy });
+        *self = Self { proxy, group, egress_free_at: self.egress_free_at, ..Self::default() };
+    }
+
     /// Whether the port refuses even while the member lives.
     pub(crate) fn refuses(&self) -> bool {
         self.rejects || self.proxy.is_some_and(|proxy| !proxy.is_alive)
@@ -183,10 +188,19 @@ impl Network {
         self.links.clear();
         self.cuts.clear();
         self.is_partitioned = false;
-        for host in &mut self.hosts {
-            let proxy = host.proxy.map(|proxy| Proxy { is_alive: true, ..proxy });
-            *host = HostState { proxy, egress_free_at: host.egress_free_at, ..HostState::default() };
-        }
+        self.hosts.iter_mut().for_each(|host| host.heal(0));
+    }
+
+    /// Makes the network flawless among `core`. Elsewhere, a link that is slow or lossy becomes a cut.
+    pub(crate) fn heal_among(&mut self, core: &[Host]) {
+        self.default = Link::default();
+        self.cuts.extend(std::mem::take(&mut self.links).into_keys());
+        self.cuts.retain(|(from, to)| !core.contains(from) || !core.contains(to));
+        self.hosts
+            .iter_mut()
+            .for_each(|it| (it.loss_in, it.loss_out) = (it.loss_in.ceil(), it.loss_out.ceil()));
+        let group = self.host_mut(core[0]).group;
+        core.iter().for_each(|host| self.host_mut(*host).heal(group));
     }
 
     /// Whether packets pass from `from` to `to`, loss by chance aside.
@@ -202,35 +216,16 @@ impl Network {
         !is_cut && !is_apart && self.hosts[from].loss_out < 1.0 && self.hosts[to].loss_in < 1.0
     }
 
-    /// How many ICMP errors a host may send now.
+    /// Takes one ICMP error from the host's rate limit. Returns `false` if none is left.
     ///
     /// Linux allows about one a second, in bursts of six (`icmp_ratelimit`), for each destination.
     /// Other systems have one limit for all destinations, and so does this model.
-    fn errors_left(state: &HostState, now: Timestamp) -> f64 {
-        const BURST: f64 = 6.0;
-        match state.errors_at {
-            Timestamp::ZERO => BURST,
-            at => (state.errors_left + now.since(at).as_secs_f64()).min(BURST),
-        }
-    }
-
-    /// Whether a host may still send the ICMP errors that prove a crash: one to each of two
-    /// members, and one for the final confirmation.
-    pub(crate) fn has_errors_left(&self, now: Timestamp, host: Host) -> bool {
-        const PROOF: f64 = 3.0;
-        self.host(host).is_none_or(|state| Self::errors_left(state, now) >= PROOF)
-    }
-
-    /// Takes one ICMP error from the host's rate limit. Returns `false` if none is left.
     pub(crate) fn takes_error(&mut self, now: Timestamp, host: Host) -> bool {
+        const BURST: f64 = 6.0;
         let state = self.host_mut(host);
-        state.errors_left = Self::errors_left(state, now);
-        state.errors_at = now;
-        let may = state.errors_left >= 1.0;
-        if may {
-            state.errors_left -= 1.0;
-        }
-        may
+        let left = (state.errors_left + now.since(state.errors_at).as_secs_f64()).min(BURST);
+        (state.errors_left, state.errors_at) = (if left >= 1.0 { left - 1.0 } else { left }, now);
+        left >= 1.0
     }
 
     /// Whether packets pass both ways.

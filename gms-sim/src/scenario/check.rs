@@ -70,6 +70,10 @@ impl Scenario {
                 Fault::KillProxy { host } if !self.has_proxy(host, *at) => {
                     Some(format!("host {host} has no proxy, start one with do = \"proxy\""))
                 }
+                Fault::Stopwatch { .. } => self.fault_of_day(),
+                Fault::CrashOn { after, .. } if after > SPAN_MAX => {
+                    Some(format!("after is {after:?}: at most 1000h"))
+                }
                 _ => (*at > self.run_for).then(|| format!("the run ends at {:?}, {EARLIER}", self.run_for)),
             });
             problem.map_or(Ok(()), |problem| wrong(format!("fault at {at:?}: {problem}")))?;
@@ -93,6 +97,17 @@ impl Scenario {
         let started = self.started();
         let stray = self.lists.keys().find(|host| !started.contains(host));
         stray.map_or(Ok(()), |host| wrong(format!("lists: {}", self.no_process(*host))))
+    }
+
+    fn fault_of_day(&self) -> Option<String> {
+        // The recovery adds a role, and so does each row.
+        let (roles, least) = (usize::from(self.roles) + self.rows().len() + 1, self.member_timeout * 10);
+        if self.heal_for < least || !self.rejoin {
+            return Some(format!("a stopwatch needs members that rejoin, and `heal` of at least {least:?}"));
+        }
+        (roles >= WISHES_MAX || roles + usize::from(self.shards) > ROLES_MAX).then(|| {
+            String::from("each stopwatch adds a role, and there is no room: use fewer rows, roles or shards")
+        })
     }
 
     fn has_proxy(&self, on: Host, at: Duration) -> bool {
@@ -303,11 +318,8 @@ fn hosts_of(fault: &Fault) -> Vec<Host> {
         Fault::StartWorker { host, fallback, .. } => [*host].into_iter().chain(*fallback).collect(),
         Fault::Cut { from, to } | Fault::Link { from, to, .. } => vec![*from, *to],
         Fault::Partition { groups } => groups.concat(),
-        Fault::Dns { omits, .. } => omits.clone(),
-        Fault::Loss { .. }
-        | Fault::Links { .. }
-        | Fault::Replicas { .. }
-        | Fault::SlowLookups { .. }
-        | Fault::Heal => Vec::new(),
+        Fault::Dns { omits: hosts, .. } | Fault::CrashOn { restarts: hosts, .. } => hosts.clone(),
+        Fault::Stopwatch { .. } | Fault::SlowLookups { .. } => Vec::new(),
+        Fault::Loss { .. } | Fault::Links { .. } | Fault::Replicas { .. } | Fault::Heal => Vec::new(),
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::day::{Moment, Row};
 use super::job::{JobCommand, JobLine, Via};
 use super::values;
 use crate::client::Takes;
@@ -481,5 +482,23 @@ pub enum Fault {
         host: Host,
         /// `true` starts the fault, and `false` ends it.
         on: bool,
+    },
+    /// The next process that reaches a certain moment is killed, and stays off.
+    CrashOn {
+        /// The moment.
+        moment: Moment,
+        /// How long the process outlives it.
+        #[serde(default, with = "humantime_serde")]
+        after: Duration,
+        /// The other hosts whose processes restart, or start, at the same instant.
+        #[serde(default, deserialize_with = "values::hosts")]
+        restarts: Vec<Host>,
+    },
+    /// Makes the scenario a *day*, whatever this step's time. After the other faults, a healed majority
+    /// must make progress. Then each such step times one fault in the repaired cluster.
+    Stopwatch {
+        /// The fault to time. With `None`, it is any that fits the cluster.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        row: Option<Row>,
     },
 }

@@ -4,6 +4,7 @@
 //! read it from TOML, or generate it with the `mixed` module.
 
 mod check;
+mod day;
 mod fault;
 mod file;
 mod job;
@@ -19,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use crate::network::{Host, Link};
 
 pub use crate::network::link::parse_share;
+pub use day::{Moment, Row};
 pub use fault::Fault;
 pub use job::{JobCommand, JobLine, Via};
 
@@ -149,6 +151,17 @@ impl Scenario {
             crash_detection: self.crash_detection,
             ..TimingOverrides::default()
         }
+    }
+
+    /// The rows that the stopwatch plays, in their order. `None` stands for any that fits.
+    pub(crate) fn rows(&self) -> Vec<Option<Row>> {
+        let row = |step: &Step| if let Fault::Stopwatch { row } = step.fault { Some(row) } else { None };
+        self.faults.iter().filter_map(row).collect()
+    }
+
+    /// Whether this is a *day*, a run in three phases.
+    pub(crate) fn is_day(&self) -> bool {
+        !self.rows().is_empty()
     }
 
     /// The roles that everybody wants, shards among them.

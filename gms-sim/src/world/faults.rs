@@ -18,7 +18,7 @@ use crate::clock::DRIFT_PPM_MAX;
 use crate::network::{Host, Proxy, address};
 use crate::process::Running;
 use crate::replicas::Replicas;
-use crate::scenario::Fault;
+use crate::scenario::{Fault, Moment};
 use crate::truth::LossKind;
 
 use super::operator::PATIENCE;
@@ -45,6 +45,7 @@ impl World {
         match fault {
             Fault::Start { host } if self.resident(host).is_none() => self.start(host, 0),
             Fault::Crash { host } => self.crash(host),
+            Fault::CrashOn { .. } => self.ambush = Some(fault),
             Fault::Restart { host, elsewhere } => {
                 // The slot is the offset of the process's port from the default port.
                 let slot = self.resident(host).map_or(0, |index| self.processes[index].slot);
@@ -69,7 +70,10 @@ impl World {
             | Fault::AutoSeeds { .. }
             | Fault::SetSeeds { .. } => self.operate(fault),
             Fault::Bootstrap { host } => {
-                self.bootstrap(host, self.now + self.scenario.member_timeout * PATIENCE)
+                let until = self.now + self.scenario.member_timeout * PATIENCE;
+                // A command from a day's chaos must not help its recovery.
+                let end = if self.scenario.is_day() { self.began + self.scenario.run_for } else { until };
+                self.bootstrap(host, until.min(end));
             }
             Fault::Dns { lag, fails, lacks, omits } => {
                 if let Some(Replicas { dns, .. }) = &mut self.truth.replicas {
@@ -114,12 +118,7 @@ impl World {
                     self.processes[index].stop_clock(self.now);
                 }
             }
-            Fault::Drift { host, ppm } => {
-                let index = self.process_on(host)?;
-                self.processes[index].clock.set_drift(self.now, ppm);
-                self.processes[index].wake = None;
-                self.plan_wake(index);
-            }
+            Fault::Drift { host, ppm } => self.set_drift(self.process_on(host)?, ppm),
             Fault::Leave { host } => {
                 let index = self.process_on(host)?;
                 self.processes[index].is_leaving = true;
@@ -257,6 +256,28 @@ impl World {
         self.command(self.process_on(host).expect("a member runs there"), command);
     }
 
+    pub(super) fn set_drift(&mut self, index: usize, ppm: i32) {
+        self.processes[index].clock.set_drift(self.now, ppm);
+        self.processes[index].wake = None;
+        self.plan_wake(index);
+    }
+
+    /// Notes that a process has reached a moment, and plans the crash that waits for it.
+    pub(super) fn reach(&mut self, index: usize, reached: Moment) {
+        let ambush =
+            self.ambush.take_if(|it| matches!(it, Fault::CrashOn { moment, .. } if *moment == reached));
+        let Some(Fault::CrashOn { after, restarts, .. }) = ambush else { return };
+        let (host, at) =
+            (self.processes[index].host, (self.now + after).min(self.began + self.scenario.run_for));
+        let others = restarts
+            .into_iter()
+            .filter(|it| *it != host)
+            .map(|host| Fault::Restart { host, elsewhere: false });
+        for fault in others.chain([Fault::Crash { host }]) {
+            self.queue.push(at, Item::Fault(Box::new(fault)));
+        }
+    }
+
     fn set_sick(&mut self, index: usize, sick: bool) {
         self.processes[index].is_sick = sick;
         self.command(index, Command::SetSick(sick));
@@ -313,25 +334,33 @@ impl World {
 
     fn heal(&mut self) {
         self.net.heal(self.scenario.network.clone());
+        self.heal_services();
+        (0..self.processes.len()).for_each(|index| self.heal_process(index));
+    }
+
+    /// Ends the faults of DNS and of the clients' connections.
+    pub(super) fn heal_services(&mut self) {
         self.truth.replicas.iter_mut().for_each(|replicas| replicas.dns.heal());
         self.truth.clients.iter_mut().for_each(|client| client.delay = Duration::ZERO);
         self.truth.jobs.hosts.values_mut().for_each(|host| host.entry_loss = 0.0);
-        for index in 0..self.processes.len() {
-            let process = &self.processes[index];
-            if process.is_up() && process.running != Running::Yes {
-                self.set_running(index, Running::Yes);
-            }
-            if self.processes[index].is_sick {
-                self.set_sick(index, false);
-            }
-            // This also covers a process that waits to rejoin, whose next incarnation would stay
-            // starved.
-            self.processes[index].running = Running::Yes;
+    }
+
+    pub(super) fn heal_process(&mut self, index: usize) {
+        let process = &self.processes[index];
+        if process.is_up() && process.running != Running::Yes {
+            self.set_running(index, Running::Yes);
         }
+        if self.processes[index].is_sick {
+            self.set_sick(index, false);
+        }
+        // This also covers a process that waits to rejoin, whose next incarnation would stay
+        // starved.
+        self.processes[index].running = Running::Yes;
     }
 
     /// Starts the healing phase: ends all faults, and makes each voter run at its listed address.
     pub(crate) fn restore(&mut self) {
+        self.ambush = None;
         self.apply(Fault::Heal);
         if self.has_fixed_seeds() { self.restore_seeds() } else { self.rescue() }
     }

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
+use crate::coverage::Coverage;
 use crate::draws::Draws;
 use crate::invariants;
 use crate::metrics::Metrics;
@@ -69,6 +70,10 @@ impl World {
             metrics: Metrics::new(GENESIS),
             draws: Draws::default(),
             observers,
+            judged: Coverage::default(),
+            log: Vec::new(),
+            added_roles: 0,
+            ambush: None,
             sink: None,
             enter: |_| {},
             violation: None,

@@ -13,6 +13,7 @@ mod clients;
 mod faults;
 mod form;
 mod operator;
+mod repair;
 mod replicas;
 mod roles;
 mod send;
@@ -33,8 +34,9 @@ use gms_core::engine::{Input, Output};
 use gms_core::member::MemberId;
 use gms_core::protocol::output::{FrameToken, WatchId};
 use gms_core::trace::TraceSink;
-use gms_core::{ClaimError, Timestamp, Token, View};
+use gms_core::{ClaimError, Event, Timestamp, Token, View};
 
+use crate::coverage::Coverage;
 use crate::draws::Draws;
 use crate::metrics::Metrics;
 use crate::network::streams::Streams;
@@ -154,6 +156,14 @@ pub struct World {
     metrics: Metrics,
     draws: Draws,
     observers: Vec<Box<dyn Observer>>,
+    /// The checks that the run has made itself, beside the observers.
+    judged: Coverage,
+    /// The members' events after a day's chaos, since the run last cleared them.
+    pub(crate) log: Vec<(Host, Event)>,
+    /// The number of roles that the run has added to the scenario's.
+    added_roles: u16,
+    /// A `Fault::CrashOn` that waits for its moment.
+    ambush: Option<Fault>,
     sink: Option<Sink>,
     /// See [`World::before_steps`].
     enter: fn(Host),
@@ -315,8 +325,8 @@ impl World {
 
     fn drain(&mut self, index: usize) {
         let process = &mut self.processes[index];
-        let has_claims =
-            !self.truth.clients.is_empty() || self.scenario.roles > 0 || self.scenario.shards > 0;
+        let has_claims = !self.truth.clients.is_empty()
+            || self.scenario.roles + self.scenario.shards + self.added_roles > 0;
         if has_claims || process.replica().is_some() {
             process.engine.advance(process.clock.local(self.now));
             self.answer_orders(index);

@@ -26,7 +26,7 @@ pub(super) const PATIENCE: u32 = 5;
 #[derive(Debug, Default)]
 pub(super) struct Operator {
     /// Whether the scenario has tried to change the seed list.
-    has_acted: bool,
+    pub(super) has_acted: bool,
     /// The fencing token of the newest view (member list) that any member installed.
     newest: Token,
     refused: Vec<String>,
@@ -80,7 +80,7 @@ impl World {
         }
     }
 
-    pub(super) fn note_refusal(&mut self, command: &Fault, reason: &str) {
+    pub(crate) fn note_refusal(&mut self, command: &Fault, reason: &str) {
         self.operator.refused.push(format!("{command}: {reason}"));
     }
 

@@ -104,11 +104,6 @@ impl World {
 
     /// Notes the list of the newest view.
     pub(super) fn follow_voters(&mut self, view: &View) {
-        let Some(replicas) = &mut self.truth.replicas else { return };
-        if !view.seeds().has_names_of(&self.truth.seeds) {
-            let leaves = |it: &Process| it.is_up() && (it.is_leaving || it.engine.setup().drains);
-            replicas.list_changes.push((self.now, self.processes.iter().any(leaves)));
-        }
         // Recovery counts from a founding. Any other change of the list gets no extra time.
         if view.number() == 1 && view.seeds().len() == 1 {
             self.truth.note_change(self.now);
@@ -136,6 +131,7 @@ impl World {
             | Fault::DurableSchedules { .. }
             | Fault::Client { .. }
             | Fault::Job(_)
+            | Fault::Stopwatch { .. }
             | Fault::StartWorker { .. } => false,
             _ => true,
         };

@@ -11,7 +11,10 @@ use gms_core::clients::ClaimId;
 use gms_core::engine::{ClaimCall, ClaimRelease, Input};
 use gms_core::protocol::Command;
 
+use crate::client::PREFIX;
+use crate::network::Host;
 use crate::scenario::SHARDS;
+use crate::truth::Phase;
 
 use super::{Item, News, World};
 
@@ -34,13 +37,39 @@ impl World {
     pub(super) fn take_roles(&mut self, index: usize) {
         let roles = (0..self.scenario.roles).map(|role| (format!("r{role}"), None));
         let shards = (self.scenario.shards > 0).then(|| (SHARDS.to_owned(), Some(self.scenario.shards)));
-        for (name, shards) in roles.chain(shards) {
-            let process = &mut self.processes[index];
-            let opened =
-                process.engine.open_own_role(process.clock.local(self.now), claim_for(&name), name, shards);
-            opened.expect("a new process has no other claim");
-            self.drain(index);
+        roles.chain(shards).for_each(|(name, shards)| self.claim(index, name, shards));
+    }
+
+    fn claim(&mut self, index: usize, name: String, shards: Option<u16>) {
+        let process = &mut self.processes[index];
+        let opened =
+            process.engine.open_own_role(process.clock.local(self.now), claim_for(&name), name, shards);
+        opened.expect("the process has no such claim yet");
+        self.drain(index);
+    }
+
+    /// Names a role that no member wants yet.
+    pub(crate) fn new_role(&mut self) -> String {
+        self.added_roles += 1;
+        format!("r{}", self.scenario.roles + self.added_roles - 1)
+    }
+
+    pub(crate) fn want_role(&mut self, host: Host, role: &str) {
+        self.truth.note_change(self.now);
+        if let Some(index) = self.resident(host) {
+            self.claim(index, role.to_owned(), None);
         }
+    }
+
+    /// Whether the application on `host` works on `role`, or for a role of clients, one of those.
+    pub(crate) fn owns(&self, host: Host, role: &str) -> bool {
+        if role.starts_with(PREFIX) {
+            let last = self.truth.work.iter().rfind(|work| work.role == role);
+            return last
+                .is_some_and(|work| work.ends > self.now && self.truth.clients[work.client].host == host);
+        }
+        let process = self.process_on(host).map(|index| &self.processes[index]);
+        process.is_some_and(|it| it.may_act(self.now) && it.node().turn(role).is_some())
     }
 
     /// The application takes each turn that it is offered, as the runtime does. Events tell it when
@@ -54,7 +83,7 @@ impl World {
 
     /// Starts a turn's work, and draws whether the application or an operator ends it early.
     pub(super) fn begin_work(&mut self, index: usize, role: &str, token: Token) {
-        if self.rng.u32(0..DONE_EACH) == 0 {
+        if self.truth.phase != Phase::Healed && self.rng.u32(0..DONE_EACH) == 0 {
             let t = self.scenario.member_timeout;
             let lasts = t.mul_f64(0.1 + 3.0 * self.rng.f64());
             self.end_work_in(lasts, index, role, token);

@@ -9,6 +9,8 @@ use gms_core::protocol::output::Destination;
 use gms_core::trace::{StepKind, TraceStep};
 
 use crate::coverage::Coverage;
+use crate::scenario::Moment;
+use crate::truth::Phase;
 
 use super::{Look, Observer, World};
 
@@ -16,7 +18,13 @@ impl World {
     /// What each observer has checked and exempted so far, including the time in which the members
     /// formed.
     pub fn coverage(&self) -> Coverage {
-        Coverage(self.observers.iter().map(|observer| (observer.name(), observer.tally())).collect())
+        let mut all = Coverage(self.observers.iter().map(|it| (it.name(), it.tally())).collect());
+        all.add(&self.judged);
+        all
+    }
+
+    pub(crate) fn count(&mut self, invariant: &'static str) {
+        self.judged.0.entry(invariant).or_default().check();
     }
 
     /// Shows an engine's output, if it is a kind of step that observers know.
@@ -51,6 +59,18 @@ impl World {
     /// Shows a step of process `index`. The ground truth comes first, because the others read it.
     pub(super) fn show(&mut self, index: usize, kind: &StepKind<'_>) {
         self.truth.note(self.now, &self.processes, index, kind);
+        match kind {
+            StepKind::Event(event) if self.truth.phase == Phase::Healed => {
+                self.log.push((self.processes[index].host, (*event).clone()))
+            }
+            StepKind::Event(Event::ViewInstalled(it)) if it.view.number() == 1 => {
+                self.reach(index, Moment::Founding)
+            }
+            StepKind::SentFrame { .. } if !self.truth.proposed_lists.is_empty() => {
+                self.reach(index, Moment::Step)
+            }
+            _ => {}
+        }
         let queued = self.queue.len();
         let Self { now, began, processes, net, truth, scenario, metrics, sink, .. } = self;
         let look = Look { now: *now, began: *began, processes, network: net, truth, scenario, queued };

@@ -19,7 +19,8 @@ use gms_core::wire::WireVersion;
 use crate::clock::Clock;
 use crate::network::{Host, address};
 use crate::process::{Process, Running, seed_list, setup};
-use crate::scenario::Fault;
+use crate::scenario::{Fault, Moment};
+use crate::truth::Phase;
 
 use super::{Item, World};
 
@@ -35,13 +36,13 @@ pub(super) struct Installation {
     /// Its own timing, in place of the scenario's.
     timing: Option<TimingOverrides>,
     /// How long a write takes. `None` without a state directory.
-    sync: Option<Duration>,
+    pub(super) sync: Option<Duration>,
     /// A replica's personal seat, which is in its state directory.
     pub(super) seat: Option<SeedName>,
     /// The seed list that is being written. `stored` is the one on disk.
     writing: Option<SeedList>,
-    stored: Option<SeedList>,
-    wants_durable: bool,
+    pub(super) stored: Option<SeedList>,
+    pub(super) wants_durable: bool,
     /// The `--join` flag of a host with a state directory. It stays as it was at the first start,
     /// until the run's healing phase updates it.
     join: Option<SeedList>,
@@ -123,7 +124,7 @@ impl World {
     }
 
     /// Whether a host's disk is broken, or has filled before a replica's first list reserved space.
-    fn lacks_room(&self, host: Host) -> bool {
+    pub(super) fn lacks_room(&self, host: Host) -> bool {
         let is_reserved = self.installations.get(&host).is_some_and(|it| {
             it.stored.as_ref().is_some_and(|stored| reuses_disk_space(it.writing.as_ref().unwrap_or(stored)))
         });
@@ -171,12 +172,22 @@ impl World {
             Err(String::from("the disk is full"))
         } else {
             installation.stored = installation.writing.take();
+            if self.truth.replicas.is_some()
+                && self.processes[index].view().is_some_and(|it| *it.seeds() == list)
+            {
+                self.truth.disks.stamps.insert(self.processes[index].host, (self.now, list.stamp()));
+            }
             Ok(list)
         };
         self.report_write(index, Update::SeedsStored(outcome));
     }
 
     fn report_write(&mut self, index: usize, update: Update) {
+        // Each replica writes when it starts, but what matters are the writes for a cluster.
+        if self.processes[index].view().is_some() {
+            let is_list = matches!(update, Update::SeedsStored(_));
+            self.reach(index, if is_list { Moment::ListWrite } else { Moment::MemoWrite });
+        }
         // An update only changes the engine's state. A frozen process acts on it when it runs
         // again.
         let process = &mut self.processes[index];
@@ -189,7 +200,10 @@ impl World {
     /// Starts a process with the seed list that is configured for its host.
     pub(super) fn start(&mut self, host: Host, slot: u16) {
         let own = self.scenario.lists.get(&host).map(|hosts| seed_list(hosts.iter().copied()));
-        let mut join = own.unwrap_or_else(|| self.truth.seeds.clone());
+        let mut join = match own {
+            Some(own) if self.truth.phase != Phase::Healed => own,
+            _ => self.truth.seeds.clone(),
+        };
         let installation = self.installation(host);
         if installation.sync.is_some() {
             join = installation.join.get_or_insert(join).clone();
@@ -306,6 +320,11 @@ impl World {
         }
         let quarter = self.scenario.member_timeout * 5 / 16;
         let most = i64::try_from(quarter.as_millis()).expect("timeouts are short");
-        self.rng.i64(-most..=most)
+        let jumps = self.scenario.faults.iter().any(|it| matches!(it.fault, Fault::JumpWallClock { .. }));
+        if self.truth.phase == Phase::Script || jumps {
+            return self.rng.i64(-most..=most);
+        }
+        // A day goes to the edge of the assumption, with clocks that are 0.97 T apart.
+        self.rng.i64(-most * 4..=most * 4).clamp(-most * 31 / 20, most * 31 / 20)
     }
 }

@@ -68,47 +68,12 @@ fn heavy_loss_is_reported_as_an_exemption() {
 #[test]
 fn large_clusters_are_checked_like_small_ones() {
     let outcome =
-        run(scenario(132, 28, vec![at(0, Fault::Crash { host: 7 }), at(1, Fault::Down { host: 70 })]));
+        run(scenario(132, 20, vec![at(0, Fault::Crash { host: 7 }), at(13, Fault::Down { host: 70 })]));
     // These invariants track each pair of members. A *fence* is a vote to remove a silent member.
     let by_pairs = ["no healthy member is removed", "fences are honest", "contact is first-hand and new"];
     assert_checked(&outcome, &by_pairs);
-    assert_checked(&outcome, &[AT_ONCE, IN_TIME, PROGRESS]);
+    assert_checked(&outcome, &[AT_ONCE, IN_TIME]);
     assert!(outcome.world.look().truth.last_heard(0, 131).is_some());
-}
-
-#[test]
-fn staggered_losses_are_both_checked() {
-    let outcome = run(load("regressions/staggered-losses.toml").0);
-    assert_eq!(tally(&outcome, IN_TIME).checked, 2);
-    assert!(outcome.metrics.detections.iter().any(|detection| detection.after > T * 2));
-}
-
-#[test]
-fn only_churn_in_the_majority_exempts_a_loss() {
-    for (paused, checked) in [(1..2, 1), (1..3, 0)] {
-        let pauses = paused.flat_map(|host| [at(1, Fault::Stop { host }), at(2, Fault::Continue { host })]);
-        let outcome = run(scenario(5, 30, pauses.chain([at(3, Fault::Down { host: 3 })]).collect()));
-        let tally = tally(&outcome, IN_TIME);
-        assert_eq!((tally.checked, tally.exempt.contains_key(&Exemption::Churn)), (checked, checked == 0));
-    }
-}
-
-#[test]
-fn one_troubled_member_excuses_no_other() {
-    for trouble in [Fault::Cut { from: 4, to: 0 }, Fault::Starve { host: 4, share: 0.5, period: T }] {
-        let faults = vec![at(0, trouble), at(1, Fault::Down { host: 3 })];
-        let outcome = run(Scenario { roles: 1, ..scenario(5, 35, faults) });
-        assert_checked(&outcome, &LIVENESS[..3]);
-    }
-}
-
-/// m0 is the coordinator and watches m1, but has long stopped trusting its link to it.
-#[test]
-fn a_death_behind_a_cut_is_judged_later() {
-    let faults = vec![at(0, Fault::Cut { from: 1, to: 0 }), at(9, Fault::Down { host: 1 })];
-    let outcome = run(quick(4, 18, faults));
-    assert_eq!(tally(&outcome, IN_TIME).checked, 1);
-    assert!(outcome.metrics.detections.iter().any(|detection| detection.after > seconds(6)));
 }
 
 #[test]

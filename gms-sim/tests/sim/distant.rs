@@ -156,18 +156,3 @@ fn a_distant_member_becomes_a_seed_and_ends_no_lease() {
         assert_eq!(all_told("LeaseEnded"), 0, "phase {phase}");
     }
 }
-
-/// Runs generated scenarios with more members. Their removals and returns cross the size at which
-/// members become distant.
-#[test]
-fn mixed_days_break_no_invariant() {
-    Sweep { fixed: short_or_full(1..2, 0..60), percent: 6 }.run(|seed| {
-        let day = gms_sim::mixed::scenario(seed);
-        // The day's faults hit its first hosts, and start processes on those that follow.
-        let mut faults = day.faults;
-        faults.retain(|step| !matches!(step.fault, Fault::Start { host } if host >= day.members));
-        let members = MEMBERS + seed as usize % 5;
-        let transport = Transport::Udp;
-        run(Scenario { members, faults, heartbeat_recipients: None, transport, ..day });
-    });
-}

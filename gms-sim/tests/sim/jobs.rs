@@ -176,9 +176,7 @@ fn a_report_names_what_was_never_drawn() {
 }
 
 #[test]
-fn a_day_of_crontabs_can_be_saved_and_a_bad_line_is_named() {
-    let day = gms_sim::mixed::crontabs(1);
-    assert_eq!(Scenario::from_toml(&day.to_toml()), Ok(day));
+fn a_bad_line_is_named() {
     for (keys, said) in [("every = '0s'", "every is 0ns"), ("retrys = 1", "unknown field `retrys`")] {
         let error = Scenario::from_toml(&format!("fault = [{{ at = '0s', do = 'job', host = 0, {keys} }}]"))
             .unwrap_err();

@@ -40,6 +40,7 @@ mod smoke;
 mod spread;
 mod starting;
 mod stopped;
+mod stopwatch;
 mod sweep;
 mod upgrades;
 mod verdict;

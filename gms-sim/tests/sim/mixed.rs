@@ -6,7 +6,6 @@
 
 use std::time::Duration;
 
-use gms_sim::coverage::{Coverage, Exemption};
 use gms_sim::journal::Journal;
 use gms_sim::{Scenario, Violation, mixed, run, shrink};
 
@@ -17,65 +16,61 @@ const LINES: usize = 60;
 /// How long to search for a smaller scenario after a failure.
 const SHRINK_FOR: Duration = Duration::from_secs(20);
 
-/// Fails if the day breaks an invariant, unless `is_known` accepts the violation.
-fn assert_holds(day: &Scenario, is_known: fn(&Violation) -> bool) -> Coverage {
-    let outcome = run::run(day.clone()).expect("a valid scenario");
-    if let Some(violation) = &outcome.violation {
-        assert!(is_known(violation), "{}", describe(day, violation));
-    }
-    outcome.world.coverage()
-}
-
-#[test]
-fn no_bad_day_breaks_an_invariant_and_all_of_them_heal() {
-    // Six seeds cover each kind of day.
-    let days = Sweep { fixed: 0..short_or_full(6, 250), percent: 26 }.run(|seed| {
-        let day = mixed::scenario(seed);
-        let coverage = assert_holds(&day, |_| false);
-        // Most bugs have shown on days with heartbeats to everybody.
-        if day.heartbeat_recipients.is_some() {
-            assert_holds(&Scenario { heartbeat_recipients: None, ..day }, |_| false);
+/// Runs days of one kind. Each must have judged its recovery and a deadline.
+fn sweep(kind: &str, seeds: u64, percent: u32) {
+    let (_, draw) = mixed::KINDS.iter().find(|(name, _)| *name == kind).expect("a kind of day");
+    Sweep { fixed: 0..seeds, percent }.run(|seed| {
+        let outcome = run::run(draw(seed)).expect("a valid scenario");
+        if let Some(violation) = &outcome.violation {
+            panic!("{}", describe(&draw(seed), violation));
         }
-        (seed, coverage)
+        let coverage = outcome.world.coverage();
+        assert!(matches!(coverage.recoveries_and_deadlines(), (1, 1..)), "{coverage}");
+        assert!(kind == "assumptions" || coverage.summary().starts_with("all promises held"), "{coverage}");
     });
-    let mut total = Coverage::default();
-    days.iter().for_each(|(_, coverage)| total.add(coverage));
-    // A death is *judged* if its removal deadline was checked. At least half must be.
-    let (judged, deaths) = total.judged_deaths();
-    // A few new seeds may judge too little by chance, but the fixed ones can't.
-    let has_fixed_seeds = days.iter().filter(|(seed, _)| *seed < 6).count() == 6;
-    let is_too_few = if has_fixed_seeds { 2 * judged < deaths.max(1) } else { total.judges_too_few_deaths() };
-    assert!(!is_too_few, "only {judged} of {deaths} deaths were judged:\n{total}");
 }
 
 #[test]
-fn days_of_maintenance_break_no_invariant() {
-    // On some of these days, all voters forget the member timeout, which breaks an assumption. The
-    // simulator never excuses the two owners that can result, so accept that violation here.
-    let is_known = |violation: &Violation| violation.text.contains(&Exemption::ForgottenTiming.to_string());
-    Sweep { fixed: 0..short_or_full(5, 100), percent: 7 }
-        .run(|seed| assert_holds(&mixed::maintenance(seed), is_known));
+fn mixed_days_pass() {
+    sweep("mixed", short_or_full(5, 250), 20);
 }
 
 #[test]
-fn schedules_survive_days_of_restarts() {
-    Sweep { fixed: 0..short_or_full(4, 100), percent: 7 }
-        .run(|seed| assert_holds(&mixed::restarts(seed), |_| false));
+#[ignore = "takes long: it simulates days of over 32 members"]
+fn large_days_pass() {
+    sweep("large", 30, 6);
 }
 
 #[test]
-fn days_of_crontabs_break_no_invariant() {
-    Sweep { fixed: 0..short_or_full(1, 100), percent: 12 }
-        .run(|seed| assert_holds(&mixed::crontabs(seed), |_| false));
+fn days_of_maintenance_pass() {
+    sweep("maintenance", short_or_full(5, 100), 7);
 }
 
 #[test]
-fn days_of_replicas_break_no_invariant() {
-    let days = Sweep { fixed: 0..short_or_full(2, 200), percent: 9 }
-        .run(|seed| assert_holds(&mixed::replicas(seed), |_| false));
-    let mut total = Coverage::default();
-    days.iter().for_each(|coverage| total.add(coverage));
-    assert!(!total.judges_too_few_deaths(), "{total}");
+fn days_of_restarts_pass() {
+    sweep("restarts", short_or_full(4, 100), 7);
+}
+
+#[test]
+fn days_of_crontabs_pass() {
+    sweep("crontabs", short_or_full(1, 100), 12);
+}
+
+#[test]
+fn days_of_replicas_pass() {
+    sweep("replicas", short_or_full(2, 200), 9);
+}
+
+#[test]
+fn days_with_broken_assumptions_pass() {
+    sweep("assumptions", short_or_full(1, 100), 6);
+}
+
+#[test]
+fn every_kind_of_day_can_be_saved() {
+    for ((_, draw), seed) in crate::pairs(mixed::KINDS, 0..6) {
+        assert_eq!(Scenario::from_toml(&draw(seed).to_toml()), Ok(draw(seed)));
+    }
 }
 
 #[test]

@@ -359,10 +359,7 @@ fn a_member_with_fixed_seeds_stays_out() {
 }
 
 #[test]
-fn days_are_saved_and_bad_values_named() {
-    for day in (0..20).map(gms_sim::mixed::replicas) {
-        assert_eq!(Scenario::from_toml(&day.to_toml()), Ok(day));
-    }
+fn bad_values_are_named() {
     for (keys, said) in [
         ("'replicas', voters = 2", "voters is 2"),
         ("'dns', lag = '1y'", "at most 1000h"),

@@ -43,8 +43,9 @@ fn a_frozen_member_that_is_killed_in_its_final_check_is_out_at_once() {
     for (host, seed) in pairs(1..4, 0..5) {
         let faults = vec![at(4, Fault::Stop { host }), at(9, Fault::Crash { host })];
         let faults = faults.into_iter().map(|step| Step { at: step.at + T / 25 * seed, ..step }).collect();
-        // The invariants check the deadline.
-        assert_ends_with(&run(Scenario { seed: seed.into(), ..scenario(4, 12, faults) }), 3);
+        let outcome = run(Scenario { seed: seed.into(), ..scenario(4, 12, faults) });
+        assert_ends_with(&outcome, 3);
+        assert!(outcome.metrics.detections.iter().all(|it| it.after <= AT_ONCE * 2));
     }
 }
 

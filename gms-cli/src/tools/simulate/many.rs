@@ -92,16 +92,8 @@ impl Sum {
     }
 
     /// What failed, apart from an invariant.
-    pub(super) fn problem(&self, plan: &Plan) -> Option<String> {
-        if let Some((seed, text)) = &self.failed {
-            return Some(format!("seed {seed}: {text}"));
-        }
-        // Other workloads may be harsh on purpose, such as a user's scenario with heavy loss.
-        let must_judge = matches!(&*plan.workload, "mixed" | "replicas") && self.broken.is_none();
-        let (judged, deaths) = self.coverage.judged_deaths();
-        (must_judge && self.coverage.judges_too_few_deaths()).then(|| {
-            format!("the deadline was judged for only {judged} of {deaths} deaths: the exemptions in the report say why")
-        })
+    pub(super) fn problem(&self) -> Option<String> {
+        self.failed.as_ref().map(|(seed, text)| format!("seed {seed}: {text}"))
     }
 
     /// For people.
@@ -126,8 +118,12 @@ impl Sum {
             "gave up      {} joins, {} leaves\n",
             self.joins_failed, self.leaves_timed_out
         ));
-        let (judged, deaths) = self.coverage.judged_deaths();
-        text.push_str(&format!("deadlines    judged for {judged} of {deaths} deaths\n"));
+        text.push_str(&match (self.coverage.recoveries_and_deadlines(), self.coverage.judged_deaths()) {
+            ((0, _), (judged, deaths)) => format!("deadlines    judged for {judged} of {deaths} deaths\n"),
+            ((recoveries, deadlines), _) => {
+                format!("judged       recoveries: {recoveries}, exact deadlines: {deadlines}\n")
+            }
+        });
         if let Some((after, seed)) = self.slowest_heal {
             text.push_str(&format!(
                 "healed       within {:.1} s (longest: seed {seed})\n",
@@ -137,7 +133,6 @@ impl Sum {
         let summary = match (&self.broken, &self.failed) {
             (Some(_), _) => String::from("a promise broke"),
             (None, Some(_)) => String::from("a run failed"),
-            (None, None) if self.problem(plan).is_some() => String::from("too few deadlines were judged"),
             (None, None) => self.coverage.summary(),
         };
         format!("{text}{}\n{}\n{summary}", self.draws, self.coverage)

@@ -102,7 +102,7 @@ fn several(args: &SimulateArgs, plan: &Plan, seeds: u64, interrupt: &Interrupt) 
     let took = progress.took();
     let violation = sum.broken.as_ref().map(|(seed, violation)| (*seed, violation));
     let broken = study(args, plan, violation, interrupt)?;
-    let problem = sum.problem(plan);
+    let problem = sum.problem();
     let is_ok = sum.broken.is_none() && problem.is_none();
     let is_interrupted = is_ok && sum.done < seeds;
     if args.output.json {
@@ -136,7 +136,7 @@ fn study(
     let scenario = plan.scenario(seed)?;
     let arguments = std::env::args_os().map(|argument| argument.to_string_lossy().into_owned());
     let arguments = arguments.skip_while(|argument| argument != "simulate").skip(1);
-    let command = broken::command(arguments, plan.workload == "mixed", seed);
+    let command = broken::command(arguments, plan.workload == "mixed" && args.ready.days.is_none(), seed);
     let broken = Broken::study(&scenario, violation, command, interrupt);
     progress.end();
     Ok(Some(broken))

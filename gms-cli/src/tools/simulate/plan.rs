@@ -28,12 +28,8 @@ const SHORTEST: f64 = 0.4;
 enum Source {
     /// One that is changed and added to as the flags say.
     Flags(Box<Flags>),
-    /// The mixed workload.
-    Mixed,
-    /// The days of crontabs.
-    Crontabs,
-    /// The days of replicas.
-    Replicas,
+    /// A generator of random days.
+    Days(fn(u64) -> Scenario),
     /// A published one, by its name.
     Published(String),
 }
@@ -87,12 +83,10 @@ impl Plan {
         } else if let Some(name) = &args.ready.published {
             let name = full_name(name)?;
             (Source::Published(name.clone()), &*format!("published {name}"))
-        } else if args.ready.crontabs {
-            (Source::Crontabs, "crontabs")
-        } else if args.ready.replicas {
-            (Source::Replicas, "replicas")
-        } else if args.ready.mixed || (args.seeds.is_some() && is_bare) {
-            (Source::Mixed, "mixed")
+        } else if let Some((name, draw)) =
+            mixed::KINDS.iter().find(|(name, _)| kind_of_day(args, is_bare) == Some(*name))
+        {
+            (Source::Days(*draw), *name)
         } else {
             let base = Scenario { members: MEMBERS, ..Scenario::default() };
             (Source::flags(base, world, or_one_crash(world, faults)), "flags")
@@ -112,9 +106,7 @@ impl Plan {
     /// More victims than members.
     pub(super) fn scenario(&self, seed: u64) -> Result<Scenario, Failure> {
         match &self.source {
-            Source::Crontabs => Ok(mixed::crontabs(seed)),
-            Source::Replicas => Ok(mixed::replicas(seed)),
-            Source::Mixed => Ok(mixed::scenario(seed)),
+            Source::Days(draw) => Ok(draw(seed)),
             Source::Published(name) => Ok(find(name, seed).scenario),
             Source::Flags(flags) => {
                 let Flags { base, world, faults } = &**flags;
@@ -133,7 +125,7 @@ impl Plan {
         match &self.source {
             Source::Published(name) => find(name, seed).checks,
             Source::Flags(flags) if flags.base.start == Start::Together => vec![published::CAME_IN],
-            Source::Mixed | Source::Crontabs | Source::Replicas | Source::Flags(_) => Vec::new(),
+            Source::Days(_) | Source::Flags(_) => Vec::new(),
         }
     }
 }
@@ -267,4 +259,15 @@ fn add(scenario: &mut Scenario, faults: &FaultArgs) -> Result<(), Failure> {
     let joins = (next..).take(join.unwrap_or(0));
     scenario.faults.extend(joins.map(|host| Step { at, fault: Fault::Start { host } }));
     Ok(())
+}
+
+/// The kind of random day that the flags ask for. `is_bare` means that they describe no cluster or fault.
+fn kind_of_day(args: &SimulateArgs, is_bare: bool) -> Option<&str> {
+    let ready = &args.ready;
+    let flags = [
+        (ready.crontabs, "crontabs"),
+        (ready.replicas, "replicas"),
+        (ready.mixed || args.seeds.is_some() && is_bare, "mixed"),
+    ];
+    ready.days.as_deref().or_else(|| flags.into_iter().find_map(|(is_set, kind)| is_set.then_some(kind)))
 }

@@ -190,7 +190,7 @@ pub(super) fn can_schedule(look: Look<'_>, matters: impl Fn(&Daemon) -> bool) ->
 }
 
 /// The line that all workers with this job follow, if none stops and one of them can take it.
-fn common_line(look: Look<'_>, job: u8) -> Result<JobLine, Exemption> {
+pub(super) fn common_line(look: Look<'_>, job: u8) -> Result<JobLine, Exemption> {
     let (mut common, mut can_run) = (None, false);
     for (number, daemon) in &look.truth.jobs.daemons {
         let client = &look.truth.clients[*number];

@@ -9,6 +9,7 @@
 //! the votes. One of eight runs of the scenario `even_split` must then break the invariant `MAJORITY`.
 
 use gms_core::protocol::planted::Planted::{self, *};
+use gms_sim::scenario::Row;
 use gms_sim::{Scenario, World, mixed};
 
 use super::clients::*;
@@ -17,6 +18,7 @@ use super::scripts::*;
 use crate::files::load;
 use crate::hosts::*;
 use crate::jobs::*;
+use crate::stopwatch::timed;
 
 /// An expectation beyond the invariants: its name, and a function that returns `true` if it is
 /// violated.
@@ -73,9 +75,19 @@ pub(crate) const SINGLE: Workload =
     Workload { name: "mixed without shards", ..of!(|seed| Scenario { shards: 0, ..mixed::scenario(seed) }) };
 /// Random scenarios in which several hosts share cron jobs.
 pub(crate) const CRONTABS: Workload = of!(mixed::crontabs);
+/// Random scenarios of replicas.
+pub(crate) const REPLICAS: Workload = of!(mixed::replicas);
 /// A member receives nothing, though all hear it. The others must remove it.
 const DEAF: Workload =
     Workload { aim: Some(("who hears nobody is out in time", deaf_is_still_in)), ..of!(deaf) };
+/// A host is lost beside a coordinator that can't remove it. That may take 4 member timeouts.
+const IDLE: Workload = Workload {
+    aim: Some(("an idle coordinator is succeeded", |world| {
+        let late = world.now() - world.scenario().member_timeout * 4;
+        world.metrics().removals == 0 && world.look().truth.losses().iter().any(|loss| loss.at < late)
+    })),
+    ..of!(the_coordinator_has_no_streams)
+};
 /// The preferred host lacks the program of 100 jobs. All must move.
 const PROGRAMS: Workload = Workload {
     aim: Some(("a job goes to a host that has its program", a_job_stays_without_its_program)),
@@ -134,7 +146,7 @@ pub(crate) static CASES: &[Case] = &[
     // Failure detection: signs of life, suspicions and the final check.
     case(&[HearsayIsContact], of!(leavers_kept_it_connected), 8, FIRST_HAND),
     case(&[StaleIsContact], of!(a_joiner_missed_its_time), 8, FIRST_HAND),
-    case(&[ClearedIsForgotten], of!(cleared_before_it_died), 24, IN_TIME),
+    case(&[ClearedIsForgotten], of!(|seed| timed(seed, &[Row::FalseSuspicions])), 8, IN_TIME),
     case(&[IsolatedAccuses], of!(stays_behind_with_friends), 8, JUDGE),
     case(&[AliveIsIgnored], of!(cleared_before_it_died), 8, FOLLOWS),
     case(&[OneRefusalIsProof], of!(one_is_refused), 8, EVIDENCE),
@@ -144,7 +156,7 @@ pub(crate) static CASES: &[Case] = &[
     case(&[PauseUnnoticed], of!(coordinator_pauses), 8, "pauses are noticed"),
     case(&[DeafAccuses], of!(the_middle_of_a_star), 8, JUDGE),
     case(&[AcceptedIsAlive], of!(lost_host), 8, IN_TIME),
-    case(&[QuietIsLate], of!(lost_host), 8, "has not warned of"),
+    case(&[QuietIsLate], of!(|seed| timed(seed, &[Row::LostHost])), 8, "has not warned of"),
     case(&[QuietAfterOwnPause], of!(coordinator_pauses), 8, "warns of the healthy"),
     // Consensus on the member list, leases, and votes for removals.
     case(&[ValueChanges], of!(parted_between_vote_and_view), 8, ONE_VALUE),
@@ -174,7 +186,7 @@ pub(crate) static CASES: &[Case] = &[
     case(&[NoRest], of!(a_majority_restarts_apart), 8, ONE_ACTS),
     case(&[JoinersDontRest], of!(a_majority_restarts_apart), 8, ONE_ACTS),
     case(&[OldEchoesEndRest], of!(founded_twice_within_a_rest), 24, TOKENS),
-    case(&[IdleCoordinatorStays], of!(the_coordinator_has_no_streams), 8, IN_TIME),
+    case(&[IdleCoordinatorStays], IDLE, 8, "an idle coordinator is succeeded"),
     case(&[EpochWithoutClock], of!(a_majority_restarts), 8, TOKENS),
     case(&[KnownTokensForgotten], of!(clocks_go_back), 8, TOKENS),
     // Roles. A turn is one period of ownership.
@@ -223,7 +235,7 @@ pub(crate) static CASES: &[Case] = &[
     case(&[CallNamesFounder], replicas!("voters-cannot-store-the-call"), 4, ONE_ACTS),
     case(&[ListKeepsItsStamp], replicas!("a-list-is-left-behind"), 4, ONE_ACTS),
     case(&[ChangesBeforeSync], replicas!("leavers-keep-the-old-list"), 4, ONE_ACTS),
-    case(&[StampBeforeToken], replicas!("one-voter-stores-a-stamp"), 16, ONE_ACTS),
+    case(&[StampBeforeToken], replicas!("one-voter-stores-a-stamp"), 16, TOKENS),
     case(&[FullDiskBlocksList], replicas!("a-full-voter-leaves", ends_without_voters), 2, "voters"),
     case(&[FormerVotersForget], replicas!("the-last-voter-is-lost", ends_without_the_pause), 2, "pause"),
     case(&[IntactMajorityStartsOver], replicas!("an-operator-overtakes-dns", leaves_a_gap), 2, "gap"),
@@ -236,6 +248,10 @@ pub(crate) static CASES: &[Case] = &[
     case(&[NewcomersFence], replicas!("new-voters-never-heard-it"), 4, ISOLATED),
     case(&[NewerEchoesCount], replicas!("former-voters-still-echo"), 12, ISOLATED),
     case(&[SeatsAreSwapped], replicas!("old-voters-miss-the-result"), 4, ISOLATED),
+    case(&[StampBeforeToken], REPLICAS, 600, TOKENS),
+    case(&[FullDiskBlocksList], REPLICAS, 100, PROGRESS),
+    case(&[FormerVotersForget], REPLICAS, 600, "no gap shows it"),
+    case(&[IntactMajorityStartsOver], REPLICAS, 600, "remember them"),
     case(&[VotesAhead], replicas!("a-voter-lags-behind"), 4, ONE_VIEW),
 ];
 
