@@ -302,7 +302,7 @@ fn a_malformed_event_id_is_refused() {
 #[test]
 fn only_a_current_list_is_served() {
     for state in [State::Joining, State::Resting, State::Isolated, State::Excluded, State::Leaving] {
-        let (status, answer) = serve(state, Writes::Anyone).ask("GET /v1/members?wait_ms=1", "", "");
+        let (status, answer) = serve(state, Writes::Anyone).ask("GET /v1/members", "", "");
         assert!(status == 503 && answer.contains("list_unknown"), "{state:?}: {answer}");
     }
     let running = serve(State::Member, Writes::Anyone);

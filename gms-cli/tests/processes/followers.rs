@@ -116,7 +116,7 @@ fn a_single_call_waits_for_a_new_cluster() {
     let filters = ["--name=db", "--tag=service=db"];
     let calls = filters.map(|it| follower(&hosts.dir, it, &format!("members --json {it} --at {}", a.http)));
     let status = a.http("GET /v1/members", "").0;
-    assert_eq!((status, calls.map(|mut call| call.ended().code())), (200, [Some(0); 2]));
+    assert_eq!((status, calls.map(|mut call| call.ended().code())), (503, [Some(0); 2]));
     assert_eq!(filters.map(|file| hosts.dir.read(file)), ["[]\n"; 2]);
 }
 

@@ -28,19 +28,15 @@ pub(super) async fn view(Call { app, .. }: Call) -> Result<View, Problem> {
 
 pub(super) async fn list(call: Call<MembersQuery>) -> Result<MemberList, Problem> {
     let query = call.query("send after=VERSION and wait_ms=MILLISECONDS")?;
-    // A caller without a list has none to keep, so it waits for a new cluster to fill.
-    let is_first = query.after.is_none();
-    let wait_ms = query.wait_ms.unwrap_or(if is_first { WAIT_MS.1 } else { WAIT_MS.0 });
-    let end = Instant::now() + Duration::from_millis(wait_ms.min(WAIT_MS.1));
+    let end = Instant::now() + Duration::from_millis(query.wait_ms.unwrap_or(WAIT_MS.0).min(WAIT_MS.1));
     let changes = stream::iter(call.app.control.watch_members()).flatten();
     let mut changes = changes.ready_chunks(CHANGES_MAX).chain(stream::pending()).boxed();
     loop {
         let list = current_list(&call.app.local_state().await?.view).map_err(|why| unknown(&why))?;
-        let is_over = Instant::now() >= end;
-        if list.forming && (is_over || !is_first) {
+        if list.forming {
             return Err(unknown(FORMING));
         }
-        if !list.forming && (is_over || query.after.as_ref() != Some(&list.version)) {
+        if query.after.as_ref() != Some(&list.version) || Instant::now() >= end {
             return Ok(list);
         }
         let _ = timeout_at(end.min(Instant::now() + LOOK_AGAIN), changes.next()).await;
