@@ -108,6 +108,10 @@ fn other_seeds_hit_other_members() {
 fn many_seeds_alone_are_of_the_mixed_workload() {
     assert_eq!(plan(&["--seeds", "20"]).workload, "mixed");
     assert_eq!(plan(&["--mixed"]).workload, "mixed");
+    for (kind, draw) in gms_sim::mixed::KINDS {
+        let plan = plan(&["--days", kind, "--seeds", "20"]);
+        assert_eq!((&*plan.workload, plan.scenario(3).ok()), (*kind, Some(draw(3))));
+    }
     assert_eq!(plan(&["--seeds", "20", "--members", "5"]).workload, "flags");
     assert_eq!(plan(&["--seeds", "20", "--crash", "1"]).workload, "flags");
 }
