@@ -71,6 +71,10 @@ pub(crate) struct Schedules {
     pub(crate) was_durable: bool,
     /// The encoded state of each scheduled job.
     pub(crate) rows: Vec<String>,
+    /// Whether it speaks for its replica's seat under any list. Release 0.1.6 may change the list
+    /// without passing the schedules on. It drops this mark, which follows the fields that it reads.
+    #[serde(skip)]
+    outlasts_list: bool,
 }
 
 impl Memo {
@@ -126,6 +130,7 @@ impl Memo {
         let schedules = self.schedules.get_or_insert_default();
         // The default tag serves as the marker that `is_distrusted` looks for.
         (schedules.seeds, schedules.is_durable) = (Some(SeedsTag::default()), false);
+        schedules.outlasts_list = false;
     }
 
     /// Keeps the schedules from counting as intact, because the voters have changed without passing
@@ -133,7 +138,7 @@ impl Memo {
     //= docs/protocol.md#rp-12
     pub(crate) fn forget_list(&mut self) {
         for schedules in self.schedules.iter_mut().filter(|it| !it.is_distrusted()) {
-            schedules.seeds = Some(SeedList::placeholder().tag());
+            (schedules.seeds, schedules.outlasts_list) = (Some(SeedList::placeholder().tag()), false);
         }
     }
 
@@ -141,7 +146,8 @@ impl Memo {
     pub(crate) fn outdates(&self, stored: &Self) -> bool {
         fn content(snapshot: &Memo) -> impl PartialEq {
             let schedules = snapshot.schedules.as_ref();
-            let schedules = schedules.map(|it| (it.seeds, &it.seat, it.is_durable, it.was_durable, &it.rows));
+            let schedules = schedules
+                .map(|it| (it.seeds, &it.seat, it.outlasts_list, it.is_durable, it.was_durable, &it.rows));
             (&snapshot.timing, snapshot.rest, snapshot.wire, schedules)
         }
         content(self) != content(stored) || self.token.0.abs_diff(stored.token.0) >= TOKEN_HEADROOM / 2
@@ -151,13 +157,18 @@ impl Memo {
         let update = |entry| JobUpdate { entry: Some(entry), ..JobUpdate::default() };
         let results: Vec<_> =
             self.results.iter().map(|(role, entry)| v2::update_bytes(role, &update(*entry))).collect();
+        if self.schedules.as_ref().is_some_and(|it| it.outlasts_list) {
+            return value_bytes(&(self, results, true));
+        }
         if results.is_empty() { value_bytes(self) } else { value_bytes(&(self, results)) }
     }
 
     /// Decodes a snapshot, and rejects implausible values. Later builds may append fields.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let (mut snapshot, results): (Self, Vec<Vec<u8>>) =
-            read_large_value(bytes).or_else(|| Some((read_large_value(bytes)?, Vec::new())))?;
+        let unmarked = || read_large_value(bytes).or_else(|| Some((read_large_value(bytes)?, Vec::new())));
+        let ((mut snapshot, results), mark): ((Self, Vec<Vec<u8>>), bool) =
+            read_large_value(bytes).or_else(|| Some((unmarked()?, false)))?;
+        snapshot.schedules.iter_mut().for_each(|it| it.outlasts_list = mark);
         let updates = results.iter().filter_map(|bytes| v2::read_update(bytes));
         snapshot.results = updates.filter_map(|(role, update)| Some((role, update.entry?))).collect();
         let is_plausible = snapshot.token <= Token::MAX && snapshot.rest <= MEMBER_TIMEOUT_MAX * 2;
@@ -181,6 +192,7 @@ impl Schedules {
                 .iter()
                 .any(|it| it.terms().is_some_and(|terms| terms.since != Token::NONE)),
             rows: view.schedule_rows().map(str::to_owned).collect(),
+            outlasts_list: me.replica().is_some(),
         }
     }
 
@@ -220,14 +232,14 @@ impl Schedules {
             && self.seeds == seeds_of(view)
             && (self.seeds.is_none() || self.seat == holder.seat);
         planted!(MemosOfOneListOnly => return has_same_seat);
-        if !holder.seat.as_ref().is_some_and(SeedName::is_personal) {
+        if !self.outlasts_list || !holder.seat.as_ref().is_some_and(SeedName::is_personal) {
             return has_same_seat;
         }
         // Nobody else has ever voted for a personal seat, so it does not matter under which list its
         // replica made the snapshot. Most voters of each list had the schedules before the next
         // change. Some voter in any majority of the list that resumes therefore knows the last run.
         //= docs/protocol.md#rp-12
-        view.has_first_list() && !self.is_distrusted() && self.seeds != Some(SeedList::placeholder().tag())
+        view.has_first_list()
     }
 }
 
@@ -317,5 +329,23 @@ impl View {
     /// may fall back as far as that version to admit a member of an older release.
     pub(crate) fn wire_floor(&self) -> WireVersion {
         Summary::newest(self.records()).map_or(WireVersion::COMMON, |summary| summary.wire)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{member, view_of};
+
+    #[test]
+    //= docs/protocol.md#rp-12
+    fn an_older_release_ties_memos_to_their_list() {
+        let (view, holder) = (view_of(3), Member { seat: Some(SeedName::personal(1)), ..member(0) });
+        let mut memo = InheritedSnapshot::default().next(&holder, &view, None, true).unwrap();
+        memo.schedules = Some(Schedules { outlasts_list: true, ..Schedules::default() });
+        let (as_read_by_older, _): (Memo, Vec<Vec<u8>>) = read_large_value(&memo.encode()).unwrap();
+        let is_intact =
+            |it: Memo| Memo::decode(&it.encode())?.schedules.map(|it| it.speaks_for(&holder, &view));
+        assert_eq!([memo, as_read_by_older].map(is_intact), [Some(true), Some(false)]);
     }
 }

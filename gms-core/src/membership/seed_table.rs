@@ -25,7 +25,7 @@ use crate::io::{Misfit, SendFailure};
 use crate::member::{ClusterId, Member, MemberId, canonical};
 use crate::message::{Asked, ClusterInfo, Membership};
 use crate::model::token::Token;
-use crate::seeds::{SeedList, SeedName};
+use crate::seeds::{SeedList, SeedName, quorum};
 use crate::time::Timestamp;
 use crate::view::View;
 
@@ -64,8 +64,8 @@ pub(crate) struct SeedTable {
     /// Whether this replica is about to found a cluster with `list`. It then responds for the list's
     /// seat, so that no other replica starts a roll call too.
     pub(crate) is_calling: bool,
-    /// The working clusters that this replica must not join now.
-    pub(crate) passed_over: Vec<ClusterId>,
+    /// The clusters that this replica's discovery has chosen for it to join.
+    pub(crate) chosen: Vec<ClusterId>,
     /// Whether the list can change without a restart, so that `claimed` may be out of date.
     may_be_renamed: bool,
     list: SeedList,
@@ -92,7 +92,7 @@ impl SeedTable {
             claimed,
             personal: None,
             is_calling: false,
-            passed_over: Vec::new(),
+            chosen: Vec::new(),
             may_be_renamed: me.stores_seeds(),
             list: list.clone(),
             seeds: Vec::new(),
@@ -352,13 +352,22 @@ impl SeedTable {
         let heard = self.seeds.iter().filter_map(|seed| seed.heard.as_ref()).chain(&self.others);
         let known = heard.filter(|h| now.since(h.at) <= span);
         let clusters = known.filter_map(|h| Some((h.at, &h.info, h.info.membership.as_ref()?)));
-        let living = clusters.filter(|(_, _, m)| !m.isolated && !self.passed_over.contains(&m.cluster));
+        let living = clusters.filter(|(_, info, m)| !m.isolated && self.may_join(m.cluster, &info.seeds));
         let (_, _, newest) = living.clone().max_by_key(|(at, info, m)| (info.token, m.view, *at))?;
         // The largest fencing token identifies the newest cluster. To find that cluster's newest
         // response, compare view numbers instead: a member may report a larger token from its disk.
         let best =
             living.filter(|(_, _, m)| m.cluster == newest.cluster).max_by_key(|(at, _, m)| (m.view, *at));
         best.map(|(_, info, membership)| (info, membership))
+    }
+
+    /// Whether this process may join a compatible cluster. A replica's polls may also reach a stray
+    /// host that has taken a voter's address.
+    //= docs/protocol.md#rp-18
+    fn may_join(&self, cluster: ClusterId, list: &SeedList) -> bool {
+        self.personal.is_none()
+            || self.chosen.contains(&cluster)
+            || quorum::is_majority(self.list.seats_shared_with(list), self.list.len())
     }
 
     /// Marks `cluster` as having no quorum, until a new response says otherwise.

@@ -83,10 +83,12 @@ impl Replica {
         self.discovery.search(now, hurries, table, out);
     }
 
-    /// Tells the joiner which of the working clusters to leave alone.
+    /// Tells the joiner which of the working clusters to join.
     fn choose_cluster(&mut self, now: Timestamp, Joining { joiner, .. }: &mut Joining) {
+        let mut chosen = std::mem::take(&mut joiner.seeds.chosen);
         let own = self.pending.as_ref().unwrap_or_else(|| joiner.seeds.list());
-        joiner.seeds.passed_over = self.discovery.choose(now, joiner.timing.member_timeout / 4, own);
+        self.discovery.choose(now, joiner.timing.member_timeout / 4, own, &mut chosen);
+        joiner.seeds.chosen = chosen;
     }
 
     /// Takes over the list in a response, if it is newer than `own`.
@@ -111,7 +113,7 @@ impl Replica {
         if now >= self.next_round_at {
             let interval = (joiner.timing.member_timeout / 5).min(ROUND_MAX);
             self.ask_round(now, (&joiner.timing, interval), &joiner.seeds, out);
-            self.founding.share_roll_call(joiner, &self.discovery, out);
+            self.founding.share_roll_call(now, joiner, &self.discovery, out);
             joining.found_replicas = Some(self.discovery.summary());
         }
         let (list, discovery) = (joiner.seeds.list(), &self.discovery);
@@ -276,7 +278,7 @@ impl Node {
             Input::Frame { frame, .. } => match &frame.body {
                 FrameBody::Coordinator(info) => self.handle_replica_response(info),
                 FrameBody::Join { seeds, .. } if frame.head.recipient == self.me.id.short() => {
-                    replica.founding.handle_join(seeds)
+                    replica.founding.handle_join(self.now, seeds)
                 }
                 FrameBody::FindCoordinator { asker, asked, .. } if *asker == self.me.id => {
                     discovery.handle_own_request(*asked)
@@ -321,7 +323,7 @@ impl Node {
     fn advance_replica(&mut self) {
         let Some(replica) = &mut self.replica else { return };
         if let Phase::InView(member) = &self.phase {
-            replica.discovery.mark_strays(member.facts.view.seeds());
+            replica.discovery.follow_view(&member.facts.view);
         }
         match &mut self.phase {
             Phase::Joining(joining) => replica.advance_free(self.now, joining, &mut self.rng, &mut self.out),

@@ -261,7 +261,7 @@ pub(super) fn read(dir: &Path, cluster: &str, is_replica: bool) -> io::Result<Op
         Ok(text) => match format::parse(&text, cluster) {
             Ok(list) if list.has_personal_seat() && !is_replica => {
                 return Err(io::Error::other(
-                    "it belongs to a replica: start with `--join any:HOST`; to go back to fixed seeds, then run `gms seeds set A,B,C`",
+                    "it belongs to a replica: start with `--join any:HOST`; to go back to fixed seeds, then run `gms seeds set A,B,C`; if the cluster has gone back already, delete its file `seeds`",
                 ));
             }
             Ok(list) => return Ok(Some(list)),

@@ -131,6 +131,10 @@ impl SeedList {
         }
     }
 
+    pub(crate) fn seats_shared_with(&self, other: &Self) -> usize {
+        self.names.iter().filter(|seat| other.seat(seat).is_some()).count()
+    }
+
     /// Whether a replica replaces `other` with this list. Two founders may pick the same stamp.
     pub(crate) fn is_newer_than(&self, other: &Self) -> bool {
         self.is_decided()

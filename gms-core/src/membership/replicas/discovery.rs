@@ -89,6 +89,8 @@ pub(crate) struct Discovery {
     pub(super) listing: Option<(Listing, Timestamp)>,
     pub(super) peers: BTreeMap<SocketAddr, Peer>,
     requests: VecDeque<Request>,
+    /// The cluster of this process's last view.
+    last_cluster: Option<ClusterId>,
     /// Since when any working cluster has been known.
     found_at: Option<Timestamp>,
     /// The working clusters that this process does not join for now.
@@ -102,6 +104,7 @@ impl Discovery {
             listing: None,
             peers: BTreeMap::new(),
             requests: VecDeque::new(),
+            last_cluster: None,
             found_at: None,
             passed_over: Vec::new(),
         }

@@ -196,6 +196,10 @@ impl Founding {
         if self.call.is_some() {
             return if dns_vouches || operator_vouches { Permission::Found } else { Permission::Nothing };
         }
+        // An operator vouches only for now. Later, DNS may drop this process and found a cluster.
+        if !self.is_in_a_hurry(at.now) {
+            self.roll_call.iter_mut().for_each(|it| it.vouched_at = None);
+        }
         if operator_vouches && at.setup.trust_dns.is_some() {
             self.let_voters_resume(at);
         }
@@ -205,7 +209,9 @@ impl Founding {
         planted!(StoredListSkipsRollCall => if has_looked { return Permission::Resume });
         // Trusted DNS may have founded a cluster while our voters were off, with their directories.
         //= docs/protocol.md#rp-11
-        let is_vouched = |it: &RollCall| dns_vouches || it.vouched_at.is_some() || it.is_vouched_elsewhere;
+        let is_recent = |shared_at| at.now.since(shared_at) < at.timing.member_timeout;
+        let is_vouched =
+            |it: &RollCall| dns_vouches || it.vouched_at.is_some() || it.shared_at.is_some_and(is_recent);
         let may_resume = if at.setup.trust_dns.is_some() {
             self.roll_call.as_ref().is_some_and(is_vouched)
         } else {
@@ -228,16 +234,25 @@ impl Founding {
     }
 
     /// Tells the voters that they may resume, because the operator has asked only this replica.
-    pub(crate) fn share_roll_call(&self, joiner: &Joiner, discovery: &Discovery, out: &mut Outbox) {
-        for (addr, voter) in self.roll_call.iter().flat_map(|it| it.vouched_voters(discovery)) {
+    pub(crate) fn share_roll_call(
+        &self,
+        now: Timestamp,
+        joiner: &Joiner,
+        discovery: &Discovery,
+        out: &mut Outbox,
+    ) {
+        let standing = self.roll_call.iter().filter(|_| self.is_in_a_hurry(now));
+        for (addr, voter) in standing.flat_map(|it| it.vouched_voters(discovery)) {
             joiner.send_join(addr, voter.sender, voter.seeds.vouched_for(), out);
         }
     }
 
     /// Handles the list in a join request to this incarnation, which may share a roll call.
-    pub(crate) fn handle_join(&mut self, named: &SeedList) {
-        if let Some(roll_call) = self.roll_call.as_mut().filter(|it| has_voters(&it.list)) {
-            roll_call.is_vouched_elsewhere |= *named == roll_call.list.vouched_for();
+    pub(crate) fn handle_join(&mut self, now: Timestamp, named: &SeedList) {
+        if let Some(roll_call) = self.roll_call.as_mut().filter(|it| has_voters(&it.list))
+            && *named == roll_call.list.vouched_for()
+        {
+            roll_call.shared_at = Some(now);
         }
     }
 

@@ -23,10 +23,10 @@ use super::report::Wait;
 #[derive(Debug)]
 pub(super) struct RollCall {
     pub(super) list: SeedList,
-    /// When this process completed it on an operator's word.
+    /// When this process completed it on the word of an operator, who is still waiting.
     pub(super) vouched_at: Option<Timestamp>,
-    /// Whether another replica has done so.
-    pub(super) is_vouched_elsewhere: bool,
+    /// When another replica last said that it has done so.
+    pub(super) shared_at: Option<Timestamp>,
     /// Since when this process itself agrees.
     since: Timestamp,
     /// The addresses that DNS listed after the lag, and when that listing arrived.
@@ -35,7 +35,7 @@ pub(super) struct RollCall {
 
 impl RollCall {
     pub(super) const fn new(list: SeedList, since: Timestamp) -> Self {
-        Self { list, vouched_at: None, is_vouched_elsewhere: false, since, roll: None }
+        Self { list, vouched_at: None, shared_at: None, since, roll: None }
     }
 
     fn agrees(&self, response: &Response) -> bool {
@@ -54,7 +54,6 @@ impl RollCall {
         &'a self,
         discovery: &'a Discovery,
     ) -> impl Iterator<Item = (SocketAddr, &'a ClusterInfo)> {
-        // That includes one which has restarted since: no founding passes this process unnoticed.
         let may_resume = move |it: &Response| self.vouched_at.is_some() && self.agrees(it);
         let voters = discovery.responses().filter(move |(_, it)| it.info.seat.is_some() && may_resume(it));
         voters.map(|(addr, it)| (addr, &it.info))

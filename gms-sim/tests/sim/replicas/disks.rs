@@ -142,3 +142,23 @@ fn the_command_lets_an_intact_majority_resume() {
         assert_eq!((after.gap, after.from_ms), (None, before.from_ms));
     }
 }
+
+//= docs/protocol.md#rp-17
+#[test]
+fn an_interrupted_command_lets_nobody_resume_later() {
+    let mut world = cluster(0, 4, with_disks(vec![BY_DNS]));
+    world.inflict(Fault::Down { host: 2 });
+    // Both voters get the word of host 3, but can't use it yet.
+    world.cut(0, [1]);
+    world.each([0, 1, 3], restart);
+    world.pass(T * 3);
+    for _ in 0..4 {
+        assert!(matches!(world.with_engine(3, Engine::bootstrap), Ok(BootstrapProgress::Waiting(_))));
+        world.pass(T / 4);
+    }
+    world.pass(T * 6);
+    world.inflict(Fault::Heal);
+    world.inflict(Fault::Down { host: 2 });
+    world.pass(T * 5);
+    assert_waits(&world, 0, "where no replica answers");
+}

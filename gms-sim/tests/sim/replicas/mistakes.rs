@@ -78,3 +78,38 @@ fn a_copy_of_a_spare_stays_out() {
         world.wait(T * 3, |world| world.is_whole(4));
     }
 }
+
+//= docs/protocol.md#rp-18
+#[test]
+fn a_stray_at_a_voters_address_is_shunned() {
+    for delay in [0, 70, 140] {
+        // Hosts 0 and 1 poll each other, but can't resume while DNS lists host 2.
+        let mut world = unjudged(0, with_disks(vec![BY_DNS]));
+        world.inflict(Fault::Down { host: 2 });
+        world.each(0..2, restart);
+        world.pass(T * 2 + millis(delay));
+        world.inflict(Fault::Crash { host: 1 });
+        world.inflict(Fault::LoseStateDir { host: 1 });
+        start_without_join(&mut world, 1);
+        world.pass(T * 3);
+        assert!(world.see([1], 1) && world.on(0).view().is_none(), "{delay}");
+    }
+}
+
+//= docs/protocol.md#rp-18
+#[test]
+fn a_cluster_that_went_back_is_no_stray() {
+    let mut world = unjudged(0, with_disks(vec![BY_COMMAND]));
+    world.inflict(Fault::Start { host: 3 });
+    world.pass(T);
+    world.inflict(Fault::Down { host: 3 });
+    world.pass(T * 3);
+    for seeds in [vec![0, 1, 2], vec![0]] {
+        let fixed = seed_list(&seeds);
+        world.inflict(Fault::SetSeeds { seeds, by: 0 });
+        world.wait(T * 10, |world| world.view(0).seeds().has_names_of(&fixed));
+        world.pass(T);
+    }
+    world.inflict(Fault::Up { host: 3 });
+    world.wait(T * 6, |world| world.is_whole(4));
+}

@@ -16,6 +16,7 @@ use crate::message::ClusterInfo;
 use crate::seeds::personal::Origin;
 use crate::seeds::{SeedList, quorum};
 use crate::time::Timestamp;
+use crate::view::View;
 
 use super::{Discovery, Peer, Response};
 
@@ -25,7 +26,7 @@ fn likeness(own: &SeedList, other: &SeedList) -> usize {
     if matches!(own.origin(), Origin::Settings | Origin::Call) {
         return other.has_personal_seat().into();
     }
-    own.names().iter().filter(|seat| other.seat(seat).is_some()).count()
+    own.seats_shared_with(other)
 }
 
 /// Whether `other` belongs to a lone fixed seed that has nothing to do with our last cluster. A
@@ -39,20 +40,32 @@ fn cluster_of(info: &ClusterInfo) -> Option<ClusterId> {
 }
 
 impl Discovery {
-    /// Notes which responses don't count as a working cluster, for a replica with the list `own`.
-    /// Forgets the last choice.
-    //= docs/protocol.md#rp-18
-    pub(crate) fn mark_strays(&mut self, own: &SeedList) {
-        for peer in self.peers.values_mut() {
-            peer.is_stray = peer.response.as_ref().is_some_and(|it| is_stray(own, &it.info.seeds));
-        }
-        (self.found_at, self.passed_over) = (None, Vec::new());
+    /// Notes that this process is in `view`, and so has no choice to make.
+    pub(crate) fn follow_view(&mut self, view: &View) {
+        (self.last_cluster, self.found_at, self.passed_over) = (Some(view.cluster()), None, Vec::new());
+        self.mark_strays(view.seeds());
     }
 
-    /// Chooses the cluster to join, and returns the other working ones. One that has few seats of
+    /// Notes which responses don't count as a working cluster, for a replica with the list `own`.
+    //= docs/protocol.md#rp-18
+    fn mark_strays(&mut self, own: &SeedList) {
+        for peer in self.peers.values_mut() {
+            // Our cluster may have gone back to one fixed seed while we were cut off.
+            let foreign = peer.response.as_ref().filter(|it| cluster_of(&it.info) != self.last_cluster);
+            peer.is_stray = foreign.is_some_and(|it| is_stray(own, &it.info.seeds));
+        }
+    }
+
+    /// Updates the `choice` of the clusters to join. One that has few seats of
     /// `own` gets its turn once the other addresses have responded, or after `patience`.
     //= docs/protocol.md#rp-18
-    pub(crate) fn choose(&mut self, now: Timestamp, patience: Duration, own: &SeedList) -> Vec<ClusterId> {
+    pub(crate) fn choose(
+        &mut self,
+        now: Timestamp,
+        patience: Duration,
+        own: &SeedList,
+        choice: &mut Vec<ClusterId>,
+    ) {
         let found_at = self.found_at.unwrap_or(now);
         self.mark_strays(own);
         let has_found = self.working().next().is_some();
@@ -72,7 +85,9 @@ impl Discovery {
         let chosen: BTreeSet<_> = chosen.filter_map(|(_, it)| cluster_of(&it.info)).collect();
         let all = self.working_or_stray().filter_map(|(_, it)| cluster_of(&it.info)).collect::<BTreeSet<_>>();
         self.passed_over = all.difference(&chosen).copied().collect();
-        self.passed_over.clone()
+        // An earlier choice outlasts a few lost responses.
+        choice.retain(|cluster| chosen.is_empty() && !all.contains(cluster));
+        choice.extend(chosen);
     }
 
     /// Whether the last choice went against the responder's cluster.
