@@ -199,6 +199,23 @@ pub trait Transport: Send + Sync + 'static {
     /// [`SendFailure`]; the frame may still arrive after `Broken` or `TimedOut`.
     async fn send_frame(&self, to: Destination, frame: Bytes, deadline: Duration) -> Result<(), SendFailure>;
 
+    /// Sends one frame over a new connection from a new port, and briefly keeps that open for a reply.
+    ///
+    /// A load balancer keeps each connection at one process, so a replica looks for its cluster in this
+    /// way. The default uses [`send_frame`](Self::send_frame), which may never get past such a balancer.
+    ///
+    /// # Errors
+    ///
+    /// As for `send_frame`.
+    async fn send_frame_anew(
+        &self,
+        to: SocketAddr,
+        frame: Bytes,
+        deadline: Duration,
+    ) -> Result<(), SendFailure> {
+        self.send_frame(Destination::Address(to), frame, deadline).await
+    }
+
     /// Makes a fresh connection to `address`, sends `question` and waits for the answer. Dropping
     /// the future closes the connection.
     async fn probe(&self, address: SocketAddr, question: Bytes, deadline: Duration) -> ProbeReply;
@@ -324,6 +341,15 @@ impl Transport for Box<dyn Transport> {
 
     async fn send_frame(&self, to: Destination, frame: Bytes, deadline: Duration) -> Result<(), SendFailure> {
         (**self).send_frame(to, frame, deadline).await
+    }
+
+    async fn send_frame_anew(
+        &self,
+        to: SocketAddr,
+        frame: Bytes,
+        deadline: Duration,
+    ) -> Result<(), SendFailure> {
+        (**self).send_frame_anew(to, frame, deadline).await
     }
 
     async fn probe(&self, address: SocketAddr, question: Bytes, deadline: Duration) -> ProbeReply {

@@ -56,7 +56,7 @@ pub(crate) async fn probe(
     asked.unwrap_or(ProbeReply::TimedOut)
 }
 
-fn open(socket: Arc<CheckSocket>) -> std::io::Result<Endpoint> {
+pub(crate) fn open(socket: Arc<CheckSocket>) -> std::io::Result<Endpoint> {
     let mut config = EndpointConfig::default();
     config.grease_quic_bit(false);
     Endpoint::new_with_abstract_socket(config, None, socket, Arc::new(TokioRuntime))

@@ -122,7 +122,7 @@ fn send_datagram(shared: &Arc<Shared>, link: &Arc<Link>, bytes: Bytes) -> bool {
 }
 
 /// Adds a frame to the link's send queue, and starts the writer task for the first one.
-fn queue(shared: &Arc<Shared>, link: &Arc<Link>, frame: QueuedFrame) {
+pub(crate) fn queue(shared: &Arc<Shared>, link: &Arc<Link>, frame: QueuedFrame) {
     match link.outbox.push(frame, &shared.limits) {
         Ok(true) => drop(shared.runtime.spawn(streams::write(Arc::clone(shared), Arc::clone(link)))),
         Ok(false) => {}

@@ -25,6 +25,7 @@
 //! ```text
 //! transport -> event_loop -> accept, watch -> connections -> streams, tcp -> shared
 //!                            accept -> check -> tcp
+//! transport -> single_use -> check, connections
 //! shared -> peers -> link -> outbox
 //! transport -> reload -> shared
 //! shared -> tls -> identity -> files, trust, verify -> expiry -> tls_error -> dates
@@ -71,6 +72,7 @@ mod reload;
 mod report;
 mod shared;
 mod shutdown;
+mod single_use;
 mod socket;
 mod streams;
 mod tcp;

@@ -52,6 +52,8 @@ pub(crate) const BACKOFF_ENTRIES_MAX: usize = 4096;
 
 /// How long a replaced connection stays open, so that messages in flight can arrive.
 pub(crate) const RETIRED_FOR: Duration = Duration::from_secs(2);
+/// The longest that a connection for a single frame waits for the reply.
+pub(crate) const SINGLE_USE_LASTS: Duration = Duration::from_secs(1);
 
 /// The initial backoff after a failed dial.
 pub(crate) const BACKOFF_MIN: Duration = Duration::from_millis(50);

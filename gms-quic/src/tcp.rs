@@ -28,6 +28,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
+use crate::limits::SINGLE_USE_LASTS;
 use crate::link::Link;
 use crate::shared::Shared;
 use crate::tcp_access::{Password, TcpAccess};
@@ -147,14 +148,6 @@ async fn connect(shared: &Shared, link: &Link) -> Option<TcpStream> {
     let stream = timeout(shared.limits.connect, connected).await.ok().flatten();
     if stream.is_some() {
         access.set_open();
-    } else if link.connection.close_reason().is_none()
-        && !shared.logged_missing_tcp.swap(true, Ordering::Relaxed)
-    {
-        tracing::info!(
-            target: "gms::quic",
-            peer = %link.peer,
-            "no TCP connection to this port: open it, and crashes are noticed faster"
-        );
     }
     stream
 }
@@ -166,6 +159,16 @@ pub(crate) async fn test_reachability(shared: Arc<Shared>, link: Arc<Link>) {
         return;
     }
     shared.links_without_tcp.fetch_add(1, Ordering::Relaxed);
+    // A connection for a single frame comes from a port without TCP, and says nothing of a firewall.
+    if timeout(SINGLE_USE_LASTS * 2, link.connection.closed()).await.is_err()
+        && !shared.logged_missing_tcp.swap(true, Ordering::Relaxed)
+    {
+        tracing::info!(
+            target: "gms::quic",
+            peer = %link.peer,
+            "no TCP connection to this port: open it, and crashes are noticed faster"
+        );
+    }
     // The peer may only have been busy.
     while timeout(TRY_AGAIN_AFTER, link.connection.closed()).await.is_err()
         && connect(&shared, &link).await.is_none()

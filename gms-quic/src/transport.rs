@@ -35,6 +35,7 @@ use crate::limits::{CHECK_BYTES_MAX, Limits};
 use crate::outbox::QueuedFrame;
 use crate::reload::{self, Certificates};
 use crate::shared::Shared;
+use crate::single_use;
 use crate::tls;
 use crate::watch;
 
@@ -352,6 +353,19 @@ impl Transport for QuicTransport {
             Ok(result) => result.unwrap_or(Err(SendFailure::NotQueued)),
             Err(_) => Err(SendFailure::TimedOut),
         }
+    }
+
+    async fn send_frame_anew(
+        &self,
+        to: SocketAddr,
+        frame: Bytes,
+        deadline: Duration,
+    ) -> Result<(), SendFailure> {
+        let (done, result) = oneshot::channel();
+        let frame = QueuedFrame::new(frame, clock::now() + deadline, false, done);
+        let frame = frame.filter(|_| !self.shared.shutdown.is_closing()).ok_or(SendFailure::NotQueued)?;
+        self.shared.runtime.spawn(single_use::send(Arc::clone(&self.shared), canonical(to), frame));
+        result.await.unwrap_or(Err(SendFailure::NotQueued))
     }
 
     async fn probe(&self, address: SocketAddr, question: Bytes, deadline: Duration) -> ProbeReply {

@@ -36,6 +36,9 @@ use crate::purpose::{CheckStage, Purpose};
 use crate::shared::{Command, Shared};
 use crate::{socket, stall};
 
+/// How many connections that carried a single frame stay open for its reply.
+const SINGLE_USE_MAX: usize = 4;
+
 /// All connections, by serial number. Numbers are never reused, so a stale handle or event can't
 /// reach another connection.
 #[derive(Debug)]
@@ -47,6 +50,8 @@ pub(crate) struct Streams {
     connections: BTreeMap<usize, Connection>,
     /// Connections for frames made by this side, by the address dialled.
     pool: BTreeMap<SocketAddr, usize>,
+    /// The last connections that were made for a single frame, oldest first.
+    single_use: VecDeque<usize>,
     /// The serial number of each probe or watch, by its caller's id.
     waited_for: BTreeMap<u64, usize>,
     outgoing: usize,
@@ -78,6 +83,7 @@ impl Streams {
             keys,
             connections: BTreeMap::new(),
             pool: BTreeMap::new(),
+            single_use: VecDeque::new(),
             waited_for: BTreeMap::new(),
             outgoing: 0,
             memory: 0,
@@ -99,6 +105,7 @@ impl Streams {
                 let serial = usize::try_from(handle.0).unwrap_or(usize::MAX);
                 self.queue_frame(serial, frame);
             }
+            Command::SendFrameAnew { to, frame } => self.send_frame_anew(now, canonical(to), frame),
             Command::StartProbe { id, address, question, deadline, done } => {
                 if !done.is_closed() {
                     self.start_probe(now, id, canonical(address), question, deadline, done);
@@ -288,6 +295,23 @@ impl Streams {
         match self.dial(now, to, Purpose::Frames, due) {
             Ok(serial) => {
                 self.pool.insert(to, serial);
+                self.queue_frame(serial, frame);
+            }
+            Err(end) => frame.settle(Err(end.send_failure(true))),
+        }
+    }
+
+    fn send_frame_anew(&mut self, now: Timestamp, to: SocketAddr, mut frame: QueuedFrame) {
+        if self.single_use.len() == SINGLE_USE_MAX
+            && let Some(oldest) = self.single_use.pop_front()
+        {
+            self.finish(now, oldest, End::Finished);
+        }
+        // A retry would take the pooled connection.
+        frame.retried = true;
+        match self.dial(now, to, Purpose::Frames, now + self.shared.limits.connect) {
+            Ok(serial) => {
+                self.single_use.push_back(serial);
                 self.queue_frame(serial, frame);
             }
             Err(end) => frame.settle(Err(end.send_failure(true))),

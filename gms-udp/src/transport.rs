@@ -311,6 +311,19 @@ impl Transport for UdpTransport {
         result.await.unwrap_or(Err(SendFailure::NotQueued))
     }
 
+    async fn send_frame_anew(
+        &self,
+        to: SocketAddr,
+        frame: Bytes,
+        deadline: Duration,
+    ) -> Result<(), SendFailure> {
+        let (done, result) = oneshot::channel();
+        let frame = QueuedFrame::new(frame, FRAME_BYTES_MAX, clock::now() + deadline, Some(done))
+            .ok_or(SendFailure::NotQueued)?;
+        self.shared.push(Command::SendFrameAnew { to, frame }).map_err(|_| SendFailure::NotQueued)?;
+        result.await.unwrap_or(Err(SendFailure::NotQueued))
+    }
+
     async fn probe(&self, address: SocketAddr, question: Bytes, deadline: Duration) -> ProbeReply {
         if question.is_empty() || question.len() > CHECK_BYTES_MAX {
             return ProbeReply::LocalFault;
