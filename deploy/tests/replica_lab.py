@@ -93,6 +93,8 @@ class Dns:
 
     def __init__(self) -> None:
         self.lag, self.at_most = 0.0, 25
+        # If set, all answers are those of this moment.
+        self.cached_at: float | None = None
         self._history: list[tuple[float, set[str]]] = [(0, set())]
         self._socket = socket.socket(type=socket.SOCK_DGRAM)
         self._socket.bind((DNS, 53))
@@ -108,7 +110,8 @@ class Dns:
         while True:
             query, asker = self._socket.recvfrom(512)
             question = query[12 : query.index(0, 12) + 5]
-            listed = next(list(ips) for at, ips in reversed(self._history) if at <= time.time() - self.lag)
+            shown = self.cached_at or time.time() - self.lag
+            listed = next(list(ips) for at, ips in reversed(self._history) if at <= shown)
             exists = listed and question.startswith(b"\3web\0")
             wants_ipv4 = question.endswith(b"\0\1\0\1")
             chosen = random.sample(listed, min(len(listed), self.at_most)) if exists and wants_ipv4 else []
@@ -145,11 +148,8 @@ class Lab:
         self._hosts: set[int] = set()
         self._turns: list[Turn] = []
 
-    def start(self, flags: str = "", *, name: str = "", host: int = 0, gms: str = "gms") -> Replica:
-        """Starts a candidate for the service. By default, it reuses the lowest free address."""
-        self._started += 1
-        name = name or f"r{self._started}"
-        host = host or min(set(range(1, 254)) - {it.host for it in self.live})
+    def prepare(self, host: int, script: str = "") -> None:
+        """Makes a host unless it exists, and runs a script there."""
         if host not in self._hosts:
             self._hosts.add(host)
             # The MAC address follows from the IP address, so a reuse leaves no stale neighbour entry.
@@ -157,6 +157,15 @@ class Lab:
                 ip link add v{host} up master hub type veth peer eth0 address 2:0:0:0:0:{host:x} netns h{host}
                 ip -n h{host} -b - <<<$'addr add 10.0.0.{host}/24 dev eth0\nlink set eth0 up\nlink set lo up'
                 """)
+        if script:
+            subprocess.run(["nsenter", f"--net=netns/h{host}", "bash", "-ec", script], check=True)
+
+    def start(self, flags: str = "", *, name: str = "", host: int = 0, gms: str = "gms") -> Replica:
+        """Starts a candidate for the service. By default, it reuses the lowest free address."""
+        self._started += 1
+        name = name or f"r{self._started}"
+        host = host or min(set(range(1, 254)) - {it.host for it in self.live})
+        self.prepare(host)
         command = f"""nsenter --net=netns/h{host} {gms} lead web --name {name} --socket /run/{name}.sock
             --member-timeout {T}s --join {self.join} {self.security} {self.flags} {flags} -- bash -c"""
         replica = Replica(name, host, spawn(name, command.replace("{}", name), SERVICE, name))

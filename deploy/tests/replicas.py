@@ -145,6 +145,110 @@ def first_by_command(lab: Lab) -> None:
         assert not lab.live[-1].bootstrap()["founded"]
 
 
+def bootstrap_before_dns(lab: Lab, stale: list[Replica]) -> None:
+    """Each of two new replicas gets the command, while DNS still answers with the `stale` ones."""
+    lab.dns.add(*stale)
+    lab.dns.cached_at = time.time()
+    new = [lab.start("--voters 1", host=host) for host in (11, 12)]
+    until("the replicas to answer", lambda: all(it.get("view") for it in new))
+    with ThreadPoolExecutor() as pool:
+        commands = [pool.submit(it.bootstrap) for it in new]
+        lab.holds("that both commands wait", lambda: not any(it.done() for it in commands), 30)
+        lab.dns.drop(*stale)
+        lab.dns.cached_at = None
+    assert sorted(it.result()["founded"] for it in commands) == [False, True]
+    assert not any("correct --join" in Path(f"{it}.log").read_text() for it in new)
+    lab.settle(1)
+
+
+@scenario
+def no_such_name_yet(lab: Lab) -> None:
+    bootstrap_before_dns(lab, [])
+
+
+@scenario
+def dns_lists_the_old(lab: Lab) -> None:
+    lab.lose(*(old := lab.add(2)))
+    bootstrap_before_dns(lab, old)
+
+
+@scenario
+def behind_a_firewall(lab: Lab) -> None:
+    """The newcomer's log and status give the same advice, and its command starts no second cluster."""
+    old = lab.found(3)
+    with one_turn(lab):
+        lab.cut(*old)
+        new = lab.start()
+        until("the advice", lambda: "gms bootstrap" in Path(f"{new}.log").read_text())
+        [problem] = new.get("status")["problems"]
+        assert problem["next"] in Path(f"{new}.log").read_text() and "firewall" in problem["next"]
+        refusal = sh(f"! gms bootstrap --lost none {new.at} 2>&1")
+        assert all(it.ip in refusal and it.ip in problem["what"] for it in old), refusal
+        lab.heal()
+        lab.settle()
+
+
+@scenario
+def balanced(lab: Lab) -> None:
+    """One address leads to all replicas in turn, as in Swarm. No first flow reaches the founder."""
+    lab.join = "any:10.0.0.200"
+    # They lead back to the asker, to another newcomer, and to a host that is gone.
+    for host, first in (1, 1), (2, 2), (3, 2), (4, 9):
+        turns = ", ".join(f"{turn}: 10.0.0.{to}" for turn, to in enumerate([first, 4, 3, 2, 1]))
+        rule = f"ip daddr 10.0.0.200 dnat to numgen inc mod 5 map {{ {turns} }}"
+        rules = f"type nat hook output priority -100; ip protocol udp {rule}; ip protocol tcp {rule};"
+        lab.prepare(host, f"nft 'table ip balancer {{ chain out {{ {rules} }}; }}'")
+    lab.found(4)
+    lab.holds(
+        "no false note", lambda: not any("no member" in str(it.get("status")) for it in lab.live), 14 * T
+    )
+
+
+@scenario
+def balanced_quic(lab: Lab) -> None:
+    use_quic(lab)
+    balanced(lab)
+
+
+@scenario
+def name_gains_ipv4(lab: Lab) -> None:
+    """A cluster runs on IPv6. Its name gets A records, first for one newcomer and then for all."""
+    sh("touch hosts; mount --bind hosts /etc/hosts")
+    for host in range(1, 7):
+        lab.prepare(host, f"ip address add fd00::{host}/64 dev eth0 nodad")
+    sh("printf 'fd00::%s web\\n' 1 2 3 >>hosts")
+    lab.found(3)
+    with one_turn(lab):
+        for listed in "fd00::4 10.0.0.4", "fd00::5 10.0.0.{1,2,3,5}":
+            sh(f"printf '%s web\\n' {listed} >>hosts")
+            lab.start()
+            lab.settle()
+        assert "10.0.0." not in str(lab.live[0].get("view")["members"])
+        assert not any("no TCP connection" in Path(f"{it}.log").read_text() for it in lab.live)
+        bound = lab.start("--bind 0.0.0.0")
+        until("status to name the cause", lambda: "advertises IPv4" in str(bound.get("status")))
+        lab.stop(bound)
+
+
+@scenario
+def name_gains_ipv4_quic(lab: Lab) -> None:
+    use_quic(lab)
+    name_gains_ipv4(lab)
+
+
+@scenario
+def name_gains_ipv6(lab: Lab) -> None:
+    """The members listen on IPv4 alone, so a newcomer that serves both families must advertise that."""
+    lab.found(3)
+    for host in range(1, 5):
+        lab.prepare(host, f"ip address add fd00::{host}/64 dev eth0 nodad")
+    sh("printf '%s web\\n' {fd00::,10.0.0.}{1,2,3,4} >hosts; mount --bind hosts /etc/hosts")
+    with one_turn(lab):
+        lab.start("--bind [::]")
+        lab.settle()
+        assert "fd00" not in str(lab.live[0].get("view")["members"])
+
+
 @scenario
 def first_by_dns(lab: Lab) -> None:
     """Answers are partial because they lag, which is all that --trust-dns allows."""
@@ -184,11 +288,15 @@ def rolling(lab: Lab) -> None:
         lab.settle()
 
 
-@scenario
-def quic(lab: Lab) -> None:
+def use_quic(lab: Lab) -> None:
     """All replicas share one certificate."""
     sh("gms certs ca --out tls 2>&1; gms certs member web --cluster default --ca tls --out tls 2>&1")
     lab.security = "--transport quic --tls-ca tls/ca.pem --tls-cert tls/web.pem --tls-key tls/web.key"
+
+
+@scenario
+def quic(lab: Lab) -> None:
+    use_quic(lab)
     found_with_survivor(lab, 3)
     with one_turn(lab):
         for end in [lab.stop, lab.kill, lab.lose] * 2:

@@ -2,5 +2,6 @@
 
 #[cfg(feature = "client")]
 pub use crate::client::changes::ChangeSignal;
-pub use crate::health::replicas::{bootstrap_advice, is_personal_seat};
+pub use crate::health::replicas::is_personal_seat;
 pub use crate::members::{FORMING, current_list, without_measurements};
+pub use crate::seeds::lost_address;

@@ -91,7 +91,8 @@ pub use problem::Problem;
 pub use roles::{MoveAccepted, MoveRequest, Role, RoleState, Roles, RolesQuery};
 pub use runs::{MissedTimes, OutputRequest, PastRun, RunOutput, Runs, StopRequest};
 pub use seeds::{
-    AnswerKind, Bootstrapped, RecoverRequest, Seed, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest,
+    AnswerKind, BootstrapStep, BootstrapStepRequest, Bootstrapped, RecoverRequest, Seed, Seeds, SeedsRequest,
+    SeedsStep, SeedsStepRequest,
 };
 pub use values::{Millis, Tags};
 pub use view::{Member, MemberStatus, Office, Quorum, Seat, State, View, Voters, Warning, WireVersions};

@@ -11,12 +11,12 @@ use utoipa::openapi::{RefOr, Schema};
 use crate::certificates::Certificates;
 use crate::runs::{OutputRequest, PastRun, RunOutput, Runs, StopRequest};
 use crate::{
-    Accepted, Bootstrapped, Checked, Claim, ClaimQuery, ClaimRequest, Config, Entry, Event, Forgotten,
-    Health, Healthy, History, HistoryQuery, Inbound, JobStory, Keys, Left, LimitAccepted, LimitRequest,
-    Member, MemberAccepted, MoveAccepted, MoveRequest, Ordered, Outage, Proof, ProofRequest, PublishRequest,
-    Ready, ReasonRequest, RecoverRequest, ReleaseRequest, Released, Renewal, RenewalRequest, Report, Role,
-    Roles, RolesQuery, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest, Story, TagsAccepted, TagsRequest,
-    Target, Timeline, TurnId, TurnsRequest, View, Woken,
+    Accepted, BootstrapStep, BootstrapStepRequest, Bootstrapped, Checked, Claim, ClaimQuery, ClaimRequest,
+    Config, Entry, Event, Forgotten, Health, Healthy, History, HistoryQuery, Inbound, JobStory, Keys, Left,
+    LimitAccepted, LimitRequest, Member, MemberAccepted, MoveAccepted, MoveRequest, Ordered, Outage, Proof,
+    ProofRequest, PublishRequest, Ready, ReasonRequest, RecoverRequest, ReleaseRequest, Released, Renewal,
+    RenewalRequest, Report, Role, Roles, RolesQuery, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest, Story,
+    TagsAccepted, TagsRequest, Target, Timeline, TurnId, TurnsRequest, View, Woken,
 };
 
 /// A route that takes `In` and returns `Out`. `In` is the query of a GET, or the body of a POST.
@@ -185,6 +185,8 @@ routes! {
     RECOVER: Post "/v1/recover", RecoverRequest => 202 JSON Accepted;
     /// Starts a cluster of replicas, unless one works. It can take 12 member timeouts and 3 s.
     BOOTSTRAP: Post "/v1/bootstrap", () => 200 JSON Bootstrapped;
+    /// The same in steps, with warnings and a check of who is lost. Repeat it at least every second until it has a `result`.
+    STEP_BOOTSTRAP: Post "/v1/bootstrap/step", BootstrapStepRequest => 200 JSON BootstrapStep;
     /// Checks a member, and removes it if it does not answer.
     SUSPECT: Post "/v1/members/{name}/suspect", ReasonRequest => 202 JSON MemberAccepted;
     /// Checks a member and says what was found.

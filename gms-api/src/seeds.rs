@@ -141,3 +141,34 @@ pub struct Bootstrapped {
     /// The addresses at which no replica answered.
     pub silent: Vec<String>,
 }
+
+/// Begins or continues a bootstrap.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct BootstrapStepRequest {
+    /// The replicas that are permanently off, as `IP` or `IP:PORT`. The member refuses if any other is silent.
+    /// Without this field, you vouch for all silent ones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lost: Option<Vec<String>>,
+    /// True in every request but the first.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub continues: bool,
+}
+
+/// How far a bootstrap has come.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct BootstrapStep {
+    /// What it did, once it has ended.
+    pub result: Option<Bootstrapped>,
+    /// What the operator should know now, for people.
+    pub notice: Option<String>,
+}
+
+/// Parses the address of a lost replica. Port 0 stands for any port.
+pub fn lost_address(text: &str) -> Result<std::net::SocketAddr, &'static str> {
+    let any_port = |_| text.trim_matches(['[', ']']).parse().map(|ip| std::net::SocketAddr::new(ip, 0));
+    // A lost replica's name may lead nowhere by now, or to its successor.
+    text.parse().or_else(any_port).map_err(|_| "is no address: write IP or IP:PORT, as gms status shows it")
+}

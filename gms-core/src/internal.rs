@@ -7,9 +7,13 @@ pub use crate::engine::seat_guard::wait_for_seed_name;
 pub use crate::engine::shutdown::Shutdown;
 pub use crate::event::search::Search;
 pub use crate::event::status::Delays;
+pub use crate::membership::replicas::advice::{DEAD_END, UNRESOLVED_ADVICE, bootstrap_advice};
 pub use crate::membership::replicas::discovery::Listing;
 pub use crate::membership::replicas::lookups::{LOOKUP_TIMEOUT, LookupWork};
-pub use crate::membership::replicas::report::{BootstrapError, BootstrapProgress, ReplicaReport, Wait};
+pub use crate::membership::replicas::order::OrderRequest;
+pub use crate::membership::replicas::report::{
+    BootstrapError, BootstrapProgress, Census, Doubts, ReplicaReport, Wait,
+};
 pub use crate::membership::replicas::voters::choice::Electorate;
 pub use crate::membership::replicas::{ReplicaSetup, VOTERS_DEFAULT, VOTERS_MAX};
 pub use crate::model::candidacy::Findings;
@@ -109,4 +113,13 @@ pub fn transport_name(gms: &crate::Gms) -> &'static str {
 #[cfg(feature = "runtime")]
 pub fn replica_report(gms: &crate::Gms) -> Option<ReplicaReport> {
     gms.replica_report()
+}
+
+/// Gives or renews an operator's order to found a cluster, and says how far it has come.
+#[cfg(feature = "runtime")]
+pub fn order_bootstrap(
+    gms: &crate::Gms,
+    request: OrderRequest,
+) -> impl Future<Output = Result<BootstrapProgress, BootstrapError>> {
+    gms.order_bootstrap(request)
 }

@@ -206,7 +206,7 @@ fn stories_reach_the_rules_of_replicas() {
     for (story, states) in [
         ("replaces", "waits:Looking waits:NoCluster calls waits:RollCall founds adds-voter drops-voter"),
         ("resumes", "resumes"),
-        ("splits", "waits:LostMajority second-cluster"),
+        ("splits", "waits:LostMajority waits:LastChance second-cluster"),
         ("converts", "becomes:Converting becomes:Fixed becomes:Automatic"),
         ("disks", "waits:Disk founds"),
         ("dns", "waits:Unresolved waits:Unlisted waits:TooFew waits:Silent waits:Mismatch founds"),

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use gms_core::clients::{ClaimRequest, StoppedTurn};
 use gms_core::event::{State, Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
-use gms_core::internal::{Delays, ReplicaReport};
+use gms_core::internal::{BootstrapProgress, Delays, OrderRequest, ReplicaReport};
 use gms_core::member::MemberId;
 use gms_core::metrics::Metrics;
 use gms_core::roles::{AnyOrder, Progress};
@@ -83,6 +83,10 @@ pub(crate) trait Control: Send + Sync + 'static {
     async fn recover(&self, lost: Vec<SeedName>) -> Result<(), SeedsError>;
     /// Starts a cluster of replicas, unless one works.
     async fn bootstrap(&self) -> Result<Bootstrapped, BootstrapError> {
+        Err(BootstrapError::FixedSeeds)
+    }
+    /// Takes one step of that.
+    async fn order_bootstrap(&self, _: OrderRequest) -> Result<BootstrapProgress, BootstrapError> {
         Err(BootstrapError::FixedSeeds)
     }
     /// Changes some tags, and returns all.
@@ -197,6 +201,10 @@ impl Control for Gms {
 
     async fn bootstrap(&self) -> Result<Bootstrapped, BootstrapError> {
         Self::bootstrap(self).await
+    }
+
+    async fn order_bootstrap(&self, request: OrderRequest) -> Result<BootstrapProgress, BootstrapError> {
+        gms_core::internal::order_bootstrap(self, request).await
     }
 
     async fn change_tags(

@@ -88,6 +88,7 @@ impl From<BootstrapError> for Problem {
         match error {
             BootstrapError::Stopped => Self::unavailable(format!("{error}: ask another replica")),
             BootstrapError::FixedSeeds => Self::conflict(error.to_string()).with_code("not_replicas"),
+            BootstrapError::Silent(_) => Self::conflict(error.to_string()).with_code("silent_replicas"),
             _ => Self::conflict(error.to_string()),
         }
     }

@@ -117,7 +117,9 @@ impl Recorder {
                         convert::job_changes(before.as_deref(), change, &convert::stamp(stamped.at));
                 }
             }
-            EventKind::Waiting { advice, refusal, .. } if self.hears_only_streams() => {
+            EventKind::Waiting { advice, refusal, .. }
+                if self.hears_only_streams() && !found_nobody(&stamped.event) =>
+            {
                 let port = self.gms.me().endpoint.addr.port();
                 *advice = format!(
                     "the seeds answer over TCP, but not over UDP: open port {port} for UDP, both ways"
@@ -202,6 +204,15 @@ impl Recorder {
         };
         Ok((wanted, crate::thread::spawn("gms-recorder", Box::pin(work))?))
     }
+}
+
+/// Whether no other process answers a replica's usual requests. It also asks on streams alone, to get past
+/// a load balancer, and those answers say nothing about UDP.
+fn found_nobody(event: &Core) -> bool {
+    use gms_core::event::SeedAnswer::{NoAnswer, Refused, ThisProcess};
+    let Core::Waiting { seeds, .. } = event else { return false };
+    gms_core::internal::Search::from_seeds(seeds)
+        .is_some_and(|it| matches!(it.gist, NoAnswer | Refused | ThisProcess))
 }
 
 /// How many answers of seeds have come as datagrams, and how many on streams.

@@ -79,6 +79,7 @@ pub(crate) fn mountable(app: Arc<App>, access: Access, limits: &Limits) -> Route
         .json(routes::STEP_SEEDS, seeds::step)
         .json(routes::RECOVER, seeds::recover)
         .json(routes::BOOTSTRAP, seeds::bootstrap)
+        .json(routes::STEP_BOOTSTRAP, seeds::step_bootstrap)
         .json(routes::SUSPECT, members::suspect)
         .json(routes::CHECK, members::check)
         .json(routes::REMOVE, members::remove)

@@ -6,10 +6,11 @@ use super::{Client, Error, ErrorKind};
 use crate::certificates::Certificates;
 use crate::runs::{OutputRequest, PastRun, RunOutput, Runs, StopRequest};
 use crate::{
-    Accepted, Bootstrapped, Checked, Config, Forgotten, Health, Healthy, History, HistoryQuery, Inbound,
-    JobStory, Keys, Left, LimitAccepted, LimitRequest, Member, MemberAccepted, MoveAccepted, MoveRequest,
-    Ordered, Outage, Ready, ReasonRequest, RecoverRequest, Role, Roles, RolesQuery, Seeds, SeedsRequest,
-    SeedsStep, SeedsStepRequest, Story, TagsAccepted, TagsRequest, Target, Timeline, View, routes,
+    Accepted, BootstrapStep, BootstrapStepRequest, Bootstrapped, Checked, Config, Forgotten, Health, Healthy,
+    History, HistoryQuery, Inbound, JobStory, Keys, Left, LimitAccepted, LimitRequest, Member,
+    MemberAccepted, MoveAccepted, MoveRequest, Ordered, Outage, Ready, ReasonRequest, RecoverRequest, Role,
+    Roles, RolesQuery, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest, Story, TagsAccepted, TagsRequest,
+    Target, Timeline, View, routes,
 };
 
 impl Client {
@@ -227,13 +228,25 @@ impl Client {
     /// reach, two clusters result.
     ///
     /// It allows 12 member timeouts and 3 s on top of the client's timeout. If you drop the future,
-    /// the member gives up within 3 s.
+    /// the member gives up within 3 s, unless it has put the last voters' list out of use already.
     pub async fn bootstrap(&self) -> Result<Bootstrapped, Error> {
         // The operator vouches for what one member reaches, so no other may stand in.
         let first = self.split().swap_remove(0);
         let member_timeout = first.view().await?.timing.member_timeout_ms.to_duration();
         let takes = member_timeout.saturating_mul(12).saturating_add(Duration::from_secs(3));
         first.with_timeout(self.timeout.saturating_add(takes)).call(routes::BOOTSTRAP, "", ()).await
+    }
+
+    /// The same in steps. Repeat it with `continues`, at least every second, until it has a result.
+    ///
+    /// If you name the `lost` replicas, the member refuses while any other is silent.
+    pub async fn step_bootstrap(
+        &self,
+        lost: Option<&[String]>,
+        continues: bool,
+    ) -> Result<BootstrapStep, Error> {
+        let request = BootstrapStepRequest { lost: lost.map(Vec::from), continues };
+        self.split().swap_remove(0).call(routes::STEP_BOOTSTRAP, "", request).await
     }
 
     /// Has a member checked, and removed if it does not answer.

@@ -4,7 +4,7 @@ use gms_core::event::{self, Status};
 use gms_core::internal::ReplicaReport;
 use gms_core::roles::{Failover, Majority};
 
-use super::jobs::{owners_by, some};
+use super::jobs::owners_by;
 use super::status::{seeds, view};
 use super::survey::{Findings, Report, Survey};
 use super::{replicas, variant_name};
@@ -75,6 +75,7 @@ impl LocalState {
             .warnings
             .get_or_insert_default()
             .splice(..0, replicas::local_problems(&self.status, &report));
+        self.view.notes.extend(replicas::dead_end(&report));
         self.replica = report;
     }
 
@@ -98,10 +99,8 @@ impl LocalState {
         let timeout_advice = TimeoutAdvice::of(&found.delays).filter(|_| !self.status.is_stale());
         view.notes.extend(timeout_advice.as_ref().and_then(|it| it.note(self.status.timing.member_timeout)));
         let mut health = Health::of(&view, &seeds(&self.status), &roles, &self.history, self.now_ms);
-        let ReplicaReport { waits_for, silent, .. } = &self.replica;
-        if let (Grade::NoMajority, Some(wait), Some(_)) = (&health.health, waits_for, &view.voters) {
-            let silent = some(silent.iter().map(ToString::to_string));
-            explain_wait(&self.status.me, wait, &silent, &mut health.problems);
+        if let (Grade::NoMajority, Some(_)) = (&health.health, &view.voters) {
+            explain_wait(&self.status.me, &self.replica, &mut health.problems);
         }
         // Two owners are worse than none.
         health.problems.sort_by_key(|it| it.kind != "second_cluster");

@@ -75,6 +75,12 @@ pub(super) fn local_problems(status: &Status, report: &ReplicaReport) -> Vec<War
     problems
 }
 
+/// Returns a note if nobody could join. It is no problem, because newcomers may get another `--join`.
+pub(super) fn dead_end(report: &ReplicaReport) -> Option<Warning> {
+    let (what, next) = internal::DEAD_END;
+    report.is_dead_end.then(|| Warning::new("join_leads_nowhere", format!("{what}."), next))
+}
+
 /// Returns a note on voters that are not spread as they should be, unless that is a problem.
 pub(super) fn note(view: &View, voters: &Voters) -> Option<Warning> {
     let ips = || view.holders().flatten().map(|voter| voter.endpoint.addr.ip());

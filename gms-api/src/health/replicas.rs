@@ -4,9 +4,9 @@
 //! spare can take it, and a failed replica is only a note.
 //!
 //! The hard case is a lost majority. `gms bootstrap` cures that, but starts a second cluster if the
-//! voters are merely cut off. So the advice never names the command without its condition.
+//! voters are merely cut off. The core words that advice, so that the log says the same.
 
-use gms_core::internal::{self, ReplicaSetup, Wait};
+use gms_core::internal::{self, ReplicaReport, ReplicaSetup, Wait};
 use gms_core::member::Member;
 use gms_core::seeds::SeedName;
 
@@ -19,15 +19,6 @@ const CONVERT: &str = "finish with gms seeds set auto, or with gms seeds set and
 /// Whether a seed's name stands for a replica's vote. People never need to see such a name.
 pub fn is_personal_seat(name: &str) -> bool {
     SeedName::parse(name).is_ok_and(|name| internal::is_personal(&name))
-}
-
-/// Says how to start a cluster, and when not to. A replica that never votes refuses the command.
-pub fn bootstrap_advice(may_vote: bool) -> String {
-    let place = if may_vote { "" } else { " at a replica that may vote" };
-    format!(
-        "run gms bootstrap once{place}, but only if all replicas that don't answer are permanently off: if they \
-         are merely cut off, jobs run twice"
-    )
 }
 
 /// Replaces the words for fixed seeds in the problem of a member that can't act.
@@ -50,34 +41,16 @@ pub(super) fn reword_standing(view: &View, seeds: &Seeds, problems: &mut [Warnin
     };
 }
 
-/// Adds what a replica waits for. `silent` names the addresses without an answer, and the first of
-/// the `problems` says that the replica can't act.
-pub(crate) fn explain_wait(me: &Member, wait: &Wait, silent: &str, problems: &mut Vec<Warning>) {
-    let (me, bootstrap) = (&me.name, bootstrap_advice(ReplicaSetup::voters_of(me) != Some(0)));
-    let (needs_bootstrap, next) = match wait {
-        Wait::NoCluster => (true, bootstrap),
-        Wait::LostMajority { .. } => (true, format!("bring the voters back; or {bootstrap}")),
-        Wait::Silent(_) => {
-            (true, format!("start a replica there, or take it out of DNS and --join; or {bootstrap}"))
-        }
-        Wait::TooFew { .. } => (true, format!("start more replicas; or {bootstrap}")),
-        Wait::Unlisted => (true, "add this replica to DNS, or correct --join or --advertise".into()),
-        Wait::Unresolved => (false, "correct --join, or repair DNS".into()),
-        Wait::Mismatch(_) => {
-            (false, "give all replicas the same settings; gms doctor finds the difference".into())
-        }
-        Wait::Disk => (false, "wait, or repair --state-dir".into()),
-        Wait::Looking | Wait::Joining(_) | Wait::Voters | Wait::RollCall(_) => {
-            (false, "wait; if this lasts, read this member's log, and run gms doctor".into())
-        }
-    };
-    if needs_bootstrap {
+/// Adds what a replica waits for. The first of the `problems` says that it can't act.
+pub(crate) fn explain_wait(me: &Member, report: &ReplicaReport, problems: &mut Vec<Warning>) {
+    let Some(wait) = &report.waits_for else { return };
+    let (me, next) = (&me.name, report.advice(ReplicaSetup::voters_of(me) != Some(0)));
+    let next =
+        next.unwrap_or_else(|| "wait; if this lasts, read this member's log, and run gms doctor".into());
+    if report.census.is_some() || *wait == Wait::Unlisted {
         problems.retain(|it| it.kind != "not_joined");
-        let mut what = format!("{me} waits for a cluster to start: {wait}.");
-        // A bootstrap vouches that these replicas are off, so the operator should check them first.
-        if !silent.is_empty() {
-            what += &format!(" No replica answers at {silent}.");
-        }
+        let census = report.census.as_ref().map(|census| format!(" {census}")).unwrap_or_default();
+        let what = format!("{me} waits for a cluster to start: {wait}.{census}");
         // A member that had a majority should first try to get it back.
         let place = usize::from(problems.first().is_some_and(|it| it.kind == "no_majority"));
         problems.insert(place, Warning::new("needs_bootstrap", what, next));
@@ -86,7 +59,10 @@ pub(crate) fn explain_wait(me: &Member, wait: &Wait, silent: &str, problems: &mu
             ("not_joined", _) => {
                 (first.what, first.next) = (format!("{me} is in no cluster yet: {wait}."), next)
             }
-            ("no_majority", Wait::Unresolved | Wait::Mismatch(_) | Wait::RollCall(_)) => {
+            (
+                "no_majority",
+                Wait::Unresolved | Wait::Mismatch(_) | Wait::DnsLag | Wait::LastChance(_) | Wait::RollCall(_),
+            ) => {
                 (first.what, first.next) = (format!("{} Also, {wait}.", first.what), next);
             }
             _ => {}

@@ -18,6 +18,7 @@ pub(super) fn split(command: &mut Command) -> Vec<String> {
     }
     match command {
         Command::Members(args) => return joined_tags(&args.tag, "separate them by commas"),
+        Command::Bootstrap(args) => flatten(&mut args.lost),
         Command::Recover(args) => flatten(&mut args.lost),
         Command::Seeds(SeedsArgs {
             command: Some(SeedsCommand::Add(args) | SeedsCommand::Remove(args)),

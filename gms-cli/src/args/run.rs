@@ -67,7 +67,7 @@ pub(crate) struct RunArgs {
     /// keeps it running. Separate seeds by commas, or repeat the flag.
     ///
     /// With `any:HOST[:PORT]`, the members are identical replicas, which listen on that port and choose their own
-    /// voters. Run `gms bootstrap` once.
+    /// voters. Run `gms bootstrap --lost none` once.
     #[arg(long, env = "GMS_JOIN", value_name = "HOST:PORT,…", value_parser = values::join)]
     pub(crate) join: Vec<String>,
     /// Name of this member, unique in the cluster [default: host name]

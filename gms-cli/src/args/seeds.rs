@@ -119,18 +119,25 @@ pub(crate) struct RecoverArgs {
 }
 
 const BOOTSTRAP_END: &str = "\
-Example:
-  gms bootstrap && gms wait --ready
+Examples:
+  gms bootstrap --lost none && gms wait --ready
+  gms bootstrap --lost 10.0.0.2,10.0.0.3
 
 Run it at one replica: at the first start, or after most voters are lost.
-You vouch that all replicas which it can't reach are permanently off, with their
-state directories. Otherwise two clusters act, so keep it out of start scripts.";
+You vouch that the lost replicas are permanently off, with their state
+directories. Otherwise two clusters act, so keep it out of start scripts.
+
+Without --lost, you vouch for all that don't answer. The command names them,
+and waits two member timeouts for Ctrl-C.";
 
 /// Arguments of `gms bootstrap`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = BOOTSTRAP_END)]
-#[command(mut_arg("timeout", |arg| arg.help("How long to wait, beyond the 12 member timeouts that it may take")))]
+#[command(mut_arg("timeout", |arg| arg.help("How long to wait for each answer of the member")))]
 pub(crate) struct BootstrapArgs {
+    /// The replicas that are permanently off, or `none`; refuse if any other is silent
+    #[arg(long, value_name = "ADDRESS,…", value_parser = values::lost_replicas)]
+    pub(crate) lost: Vec<String>,
     /// Print JSON
     #[arg(long, env = "GMS_JSON", value_parser = BoolishValueParser::new())]
     pub(crate) json: bool,

@@ -320,6 +320,18 @@ pub(super) fn seeds_or_auto(text: &str) -> Result<String, String> {
     if text == "auto" { Ok(text.into()) } else { seeds(text) }
 }
 
+/// Parses the addresses of lost replicas, and keeps `none`.
+pub(super) fn lost_replicas(text: &str) -> Result<String, String> {
+    // An unset variable must not vouch for anything.
+    if text.trim().is_empty() {
+        return Err("it is empty: name the lost replicas' addresses, or write none".into());
+    }
+    hosts(text, |item| match gms_api::internal::lost_address(item) {
+        Err(why) if item != "none" => Err(why.into()),
+        _ => Ok(item.into()),
+    })
+}
+
 /// Parses `--join`: seeds, or hosts behind `any:`.
 pub(super) fn join(text: &str) -> Result<String, String> {
     hosts(text, |item| match parse_join(&[item]) {

@@ -1,23 +1,63 @@
 //! `gms bootstrap`: starts a cluster of replicas, on the operator's word that no other one runs.
+//!
+//! The member decides each step, and goes ahead only while this command keeps asking. So its warnings
+//! appear here while Ctrl-C can still prevent the start.
 
 use std::io::IsTerminal as _;
+use std::time::Duration;
 
 use gms_api::Bootstrapped;
-use gms_api::client::Client;
+use gms_api::client::{Client, Error};
 
 use crate::args::BootstrapArgs;
 use crate::exit::{Code, Failure};
 use crate::render::show;
 use crate::{output, remote};
 
+/// The pause between two steps. The member drops a bootstrap after 3 s without one.
+const STEP_INTERVAL: Duration = Duration::from_millis(100);
+
 pub(crate) fn command(args: &BootstrapArgs) -> Result<Code, Failure> {
+    let lost = match &args.lost[..] {
+        [] => None,
+        [only] if only == "none" => Some(&[][..]),
+        all if all.iter().any(|it| it == "none") => {
+            return Err(Failure::usage(
+                "--lost has `none` beside other entries: write either none or addresses",
+            ));
+        }
+        all => Some(all),
+    };
     let member = remote::writer(&args.at, &args.secret)?;
     if !args.json && std::io::stdout().is_terminal() {
         output::line("Looking for replicas. This can take a few member timeouts.")?;
     }
-    let result = member.ask(Client::bootstrap).map_err(|error| remote::failure(error, "be a replica"))?;
+    let serve = if lost.is_some() { "check --lost" } else { "be a replica" };
+    let result = member
+        .ask(async |client| follow(client, lost).await)
+        .map_err(|error| remote::failure(error, serve))?;
     output::line(&show(&result, args.json, |result, _| text(result)))?;
     Ok(Code::Success)
+}
+
+async fn follow(client: &Client, lost: Option<&[String]>) -> Result<Bootstrapped, Error> {
+    let mut step = match client.step_bootstrap(lost, false).await {
+        // A member of 0.1.6 has only the plain command.
+        Err(error) if lost.is_none() && remote::is_too_old(&error) => return client.bootstrap().await,
+        first => first?,
+    };
+    let mut shown = String::new();
+    loop {
+        if let Some(result) = step.result {
+            return Ok(result);
+        }
+        if let Some(notice) = step.notice.filter(|notice| *notice != shown) {
+            output::warn(&notice);
+            shown = notice;
+        }
+        tokio::time::sleep(STEP_INTERVAL).await;
+        step = client.step_bootstrap(lost, true).await?;
+    }
 }
 
 fn text(result: &Bootstrapped) -> String {

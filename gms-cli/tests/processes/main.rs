@@ -10,6 +10,7 @@ extern crate gms_lab;
 mod access;
 mod advice;
 mod bad_input;
+mod bootstrap;
 mod browser;
 mod certificates;
 mod clients;

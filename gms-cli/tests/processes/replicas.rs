@@ -240,7 +240,7 @@ fn a_non_voter_advises_a_bootstrap_elsewhere() {
     let hosts = Hosts::new(2);
     let member = replica(&hosts, 0, "--voters 0");
     member.wait_log("at a replica that may vote");
-    let elsewhere = "run gms bootstrap once at a replica that may vote";
+    let elsewhere = "run gms bootstrap --lost none at a replica that may vote";
     eventually(&mut ask(&member, "status"), 2, elsewhere);
     let (bind, join) = (&hosts.addrs[1], &hosts.addrs[0]);
     let doctor = format!("doctor --name m1 --http off --voters 0 --bind {bind} --join any:{join}");

@@ -11,6 +11,7 @@ use crate::io::{Input, Output, Update};
 use crate::membership::past::Past;
 use crate::membership::replicas::discovery::Listing;
 use crate::membership::replicas::lookups::{Answer, LookupWork};
+use crate::membership::replicas::order::OrderRequest;
 use crate::membership::replicas::report::{BootstrapError, BootstrapProgress, ReplicaReport};
 use crate::model::token::Token;
 use crate::seeds::personal::Origin;
@@ -69,6 +70,23 @@ impl Engine {
         self.lookups.addresses()
     }
 
+    /// Whether this frame must not use a connection that the transport has already.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn needs_new_connection(&self, token: crate::io::FrameToken) -> bool {
+        self.node.replica.as_ref().is_some_and(|replica| replica.discovery.needs_new_connection(token))
+    }
+
+    /// Returns an address of the cluster that a joining replica has found, if its own has another IP family.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn cluster_of_other_family(&self) -> Option<std::net::SocketAddr> {
+        self.node
+            .replica
+            .as_ref()
+            .filter(|_| self.node.state() == State::Joining)?
+            .discovery
+            .cluster_of_other_family()
+    }
+
     /// Takes the dated answers for all names. [`Engine::poll_lookups`] does this for its driver.
     pub fn handle_listing(&mut self, now: Timestamp, listing: Listing) {
         self.node.handle_listing(now, listing);
@@ -87,7 +105,17 @@ impl Engine {
     /// Founds a cluster, unless one works. The operator vouches that all replicas which this one
     /// can't reach are permanently off. Repeat the call at least every second until it is done.
     pub fn bootstrap(&mut self, now: Timestamp) -> Result<BootstrapProgress, BootstrapError> {
-        if self.is_leaving() { Err(BootstrapError::Stopped) } else { self.node.order_bootstrap(now) }
+        let is_renewal = self.node.replica.as_ref().is_some_and(|replica| replica.has_order(now));
+        self.order_bootstrap(now, &OrderRequest { is_renewal, ..OrderRequest::default() })
+    }
+
+    /// The same on the terms of `request`.
+    pub fn order_bootstrap(
+        &mut self,
+        now: Timestamp,
+        request: &OrderRequest,
+    ) -> Result<BootstrapProgress, BootstrapError> {
+        if self.is_leaving() { Err(BootstrapError::Stopped) } else { self.node.order_bootstrap(now, request) }
     }
 
     /// Announces a shutdown, so that a replica's seat passes on while its jobs still stop.

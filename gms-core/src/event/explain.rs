@@ -59,7 +59,9 @@ fn advice_to_replica(Search { hosts, gist, answers }: &Search) -> String {
     }
     match gist {
         SeedAnswer::Coordinator(coordinator) => advice_on_coordinator(*coordinator),
-        SeedAnswer::Unresolved => format!("{hosts} {gist}: check DNS, or correct --join"),
+        SeedAnswer::Unresolved => {
+            format!("{hosts} {gist}: if that lasts over a minute, check DNS and the name")
+        }
         _ => format!("this replica has found no working cluster at {hosts}: its log says what it waits for"),
     }
 }

@@ -9,15 +9,18 @@
 //! - [`discovery`] finds other replicas, because a seat's name says nothing about where it is.
 //! - [`voters`] moves the seats of dead and leaving voters to other replicas.
 //! - [`founding`] decides when a new cluster may start, after a [`roll_call`].
+//! - [`order`] checks what an operator vouches for, and [`advice`] says when to do so.
 //! - [`conversion`] turns fixed seeds into personal seats.
 //!
 //! The hard case is the start. To new replicas, "there is no cluster" looks exactly like "the
 //! cluster is cut off and missing from DNS". So an operator, or DNS, must vouch for each founding.
 
+pub(crate) mod advice;
 pub(crate) mod conversion;
 pub(crate) mod discovery;
 pub(crate) mod founding;
 pub(crate) mod lookups;
+pub(crate) mod order;
 pub(crate) mod report;
 mod roll_call;
 #[cfg(test)]
@@ -50,6 +53,11 @@ pub struct ReplicaSetup {
 }
 
 impl ReplicaSetup {
+    /// Whether any host is a name, whose addresses may lag.
+    pub(crate) fn uses_dns(&self) -> bool {
+        self.hosts.iter().any(|host| host.address().is_none())
+    }
+
     /// Returns the `--voters` that a member publishes, or `None` if it is no replica.
     pub fn voters_of(member: &Member) -> Option<u8> {
         Some(member.replica()?.voters)

@@ -23,13 +23,18 @@ use crate::membership::joining::Joining;
 use crate::membership::replicas::ReplicaSetup;
 use crate::membership::replicas::discovery::{Discovery, Listing, Response};
 use crate::membership::replicas::founding::{Founding, Permission, Situation};
-use crate::membership::replicas::report::{BootstrapError, BootstrapProgress, ReplicaReport, Wait};
+use crate::membership::replicas::lookups::USUAL_DNS_LAG;
+use crate::membership::replicas::order::OrderRequest;
+use crate::membership::replicas::report::{
+    BootstrapError, BootstrapProgress, Census, Doubts, ReplicaReport, Wait,
+};
 use crate::membership::seed_table::{Channel, SeedTable};
 use crate::memo::Memo;
 use crate::memo::durable::Storage;
 use crate::message::{Asked, ClusterInfo, DatagramBody, FrameBody};
 use crate::model::token::Token;
 use crate::seeds::SeedList;
+use crate::seeds::label::Label;
 use crate::seeds::personal::{Mode, Origin};
 use crate::time::Timestamp;
 use crate::wire::container::ReplicaField;
@@ -44,7 +49,7 @@ const ROUND_MAX: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct Replica {
     setup: ReplicaSetup,
-    pub(super) discovery: Discovery,
+    pub(crate) discovery: Discovery,
     founding: Founding,
     pending: Option<SeedList>,
     pub(super) next_round_at: Timestamp,
@@ -68,6 +73,18 @@ impl Replica {
     pub(super) fn remember(&mut self, member: &InView) {
         self.discovery.remember(member.facts.others().map(|m| m.endpoint.addr));
         self.founding.handle_view();
+    }
+
+    pub(crate) fn has_order(&self, now: Timestamp) -> bool {
+        self.founding.has_order(now)
+    }
+
+    fn census(&self) -> Census {
+        Census {
+            hosts: Label::AnyOf(&self.setup.hosts).into_name(),
+            answering: self.discovery.responses().map(|(addr, _)| addr).collect(),
+            doubts: Doubts { silent: self.discovery.unanswered(), is_unlisted: !self.discovery.leads_here() },
+        }
     }
 
     fn ask_round(
@@ -207,6 +224,7 @@ impl Replica {
     fn advance_in_contact(&mut self, member: &mut InView, out: &mut Outbox) {
         let (facts, t) = (&member.facts, member.facts.timing().member_timeout);
         self.founding.handle_working_cluster(facts.now, Wait::Looking);
+        self.discovery.check_entrance(facts.now, &facts.view, &member.seeds, out);
         if !facts.is_coordinator() {
             return self.discovery.clear();
         }
@@ -243,6 +261,7 @@ impl Node {
         joining.joiner.seeds.set_personal_seat(replica.setup.seat.clone());
         (joining.may_bootstrap, joining.found_replicas) = (false, Some(Vec::new()));
         replica.discovery.own = canonical(self.me.endpoint.addr);
+        replica.discovery.forget_scouts();
         // The list counts once it is stored again: the last process may have died before its sync.
         replica.pending = stored.filter(SeedList::has_personal_seat);
         replica.next_round_at = self.now;
@@ -388,7 +407,11 @@ impl Node {
     }
 
     /// Starts or renews an operator's order to found a cluster.
-    pub(crate) fn order_bootstrap(&mut self, now: Timestamp) -> Result<BootstrapProgress, BootstrapError> {
+    pub(crate) fn order_bootstrap(
+        &mut self,
+        now: Timestamp,
+        request: &OrderRequest,
+    ) -> Result<BootstrapProgress, BootstrapError> {
         let timing = self.view_in_place().map_or_else(|| self.timing(), |view| view.timing().clone());
         let has_fixed_seeds = !self.is_stopped() && !self.seeds().has_personal_seat();
         let (Some(replica), false) = (&mut self.replica, has_fixed_seeds) else {
@@ -399,7 +422,9 @@ impl Node {
             return Err(BootstrapError::NoVote);
         }
         // Contact outlasts the voters' death by a member timeout, so only new acks count.
-        replica.founding.handle_order(now, &timing, |since| member.is_some_and(|it| it.is_heard_since(since)))
+        replica
+            .founding
+            .handle_order(now, &timing, request, |since| member.is_some_and(|it| it.is_heard_since(since)))
     }
 
     pub(crate) fn replica_report(&self, now: Timestamp) -> Option<ReplicaReport> {
@@ -413,18 +438,20 @@ impl Node {
                 let waits_for = self.seeds().has_personal_seat().then(|| replica.founding.waits_for.clone());
                 let needs_operator = matches!(
                     waits_for,
-                    Some(Wait::NoCluster | Wait::LostMajority { .. } | Wait::TooFew { .. })
+                    Some(Wait::NoCluster | Wait::LostMajority { .. } | Wait::TooFew { .. } | Wait::Silent(_))
                 );
-                let silent = if needs_operator { replica.discovery.silent() } else { Vec::new() };
-                return Some(ReplicaReport { waits_for, silent, ..ReplicaReport::default() });
+                let census = needs_operator.then(|| replica.census());
+                return Some(ReplicaReport { waits_for, census, ..ReplicaReport::default() });
             }
         };
         let is_overdue = |(since, lag): (Timestamp, Duration)| {
             now >= since + lag + member.facts.timing().member_timeout * 2
         };
+        let lag = || if replica.setup.uses_dns() { USUAL_DNS_LAG } else { Duration::ZERO };
         Some(ReplicaReport {
             waits_for: None,
-            silent: Vec::new(),
+            census: None,
+            is_dead_end: replica.discovery.is_dead_end(now, member.facts.timing().member_timeout, lag),
             is_unlisted: replica.unlisted_since.zip(replica.setup.trust_dns).is_some_and(is_overdue),
             second_cluster: other_cluster(member, replica.discovery.working_or_stray()),
         })

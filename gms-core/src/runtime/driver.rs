@@ -551,7 +551,12 @@ impl Driver {
             Output::SendStream { to, frame, deadline, token } => {
                 counters.frames_sent.add_one(frame.body.name());
                 self.trace.record(now, &self.me, StepKind::SentFrame { to, frame: &frame });
-                self.effects.send_frame(token, to, &frame, deadline);
+                match to {
+                    Destination::Address(to) if self.engine.needs_new_connection(token) => {
+                        self.effects.send_frame_anew(to, &frame, deadline)
+                    }
+                    _ => self.effects.send_frame(token, to, &frame, deadline),
+                }
             }
             Output::SendFrameInDatagram { to, frame } => {
                 counters.frames_sent.add_one(frame.body.name());

@@ -23,6 +23,7 @@ use crate::event::{Status, Warning};
 use crate::evidence::Verdict;
 use crate::io::{Command, Update};
 use crate::member::MemberId;
+use crate::membership::replicas::order::OrderRequest;
 use crate::membership::replicas::report::{BootstrapError, BootstrapProgress};
 use crate::membership::seed_plan::Target;
 use crate::message::NoteBody;
@@ -75,7 +76,7 @@ pub(super) enum Request {
         lost: Vec<SeedName>,
         reply: Reply<Result<(), SeedsError>>,
     },
-    Bootstrap(Reply<Result<BootstrapProgress, BootstrapError>>),
+    Bootstrap(OrderRequest, Reply<Result<BootstrapProgress, BootstrapError>>),
     /// Announces a shutdown, so that a replica hands over its vote.
     Retire,
     MoveRole {

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use crate::clock;
 use crate::engine::SeedsError;
-use crate::membership::replicas::founding::ORDER_LASTS;
+use crate::member::canonical;
+use crate::membership::replicas::order::OrderRequest;
 use crate::membership::replicas::report::{BootstrapProgress, ReplicaReport};
 use crate::membership::seed_plan::Target;
 use crate::runtime::alarm;
@@ -28,7 +28,8 @@ impl Gms {
     ///
     /// **You vouch that all replicas which this one can't reach are permanently off.** If they run
     /// behind a partition, there will be two clusters. So leave the decision to an operator, and
-    /// don't call this at every start. It takes a few member timeouts.
+    /// don't call this at every start. It takes a few member timeouts. [`Gms::bootstrap_without`]
+    /// is safer, because it vouches only for the replicas that you name.
     ///
     /// # Examples
     ///
@@ -52,17 +53,42 @@ impl Gms {
     ///
     /// # Cancel safety
     ///
-    /// If you drop the future, the member may still start a cluster within 3 s.
+    /// If you drop the future, the member may still start a cluster within 3 s. If it has already put
+    /// the last voters' list out of use, it finishes the bootstrap, because those could never resume.
     //= docs/protocol.md#rp-10
     pub async fn bootstrap(&self) -> Result<Bootstrapped, BootstrapError> {
-        let mut asked_at = clock::now();
+        self.follow_order(OrderRequest::default()).await
+    }
+
+    /// Like [`Gms::bootstrap`], but you vouch only that the replicas at `lost` are permanently off.
+    /// Pass none at the first start. Port 0 stands for any port.
+    ///
+    /// # Errors
+    ///
+    /// Also fails with [`BootstrapError::Silent`] if no replica answers at any other known address.
+    /// It can take 45 s longer, while DNS does not list this replica.
+    pub async fn bootstrap_without(&self, lost: &[SocketAddr]) -> Result<Bootstrapped, BootstrapError> {
+        self.follow_order(OrderRequest { lost: Some(lost.to_vec()), is_renewal: false, is_patient: true })
+            .await
+    }
+
+    pub(crate) async fn order_bootstrap(
+        &self,
+        mut request: OrderRequest,
+    ) -> Result<BootstrapProgress, BootstrapError> {
+        request.lost.iter_mut().flatten().for_each(|addr| *addr = canonical(*addr));
+        self.parts()
+            .1
+            .request(|reply| Request::Bootstrap(request, reply))
+            .await
+            .map_err(|_| BootstrapError::Stopped)?
+    }
+
+    async fn follow_order(&self, mut request: OrderRequest) -> Result<Bootstrapped, BootstrapError> {
         loop {
-            // The next request would start a new order, for a moment that the caller never vouched for.
-            if clock::now().since(asked_at) >= ORDER_LASTS {
-                return Err(BootstrapError::Blocked("this process was paused, so repeat the command".into()));
-            }
-            asked_at = clock::now();
-            match self.parts().1.request(Request::Bootstrap).await.map_err(|_| BootstrapError::Stopped)?? {
+            let progress = self.order_bootstrap(request.clone()).await?;
+            request.is_renewal = true;
+            match progress {
                 BootstrapProgress::Waiting(_) => alarm::sleep(BOOTSTRAP_POLL).await,
                 BootstrapProgress::Works => return Ok(Bootstrapped { is_new: false, silent: Vec::new() }),
                 BootstrapProgress::Founded { silent } => return Ok(Bootstrapped { is_new: true, silent }),

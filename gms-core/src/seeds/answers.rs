@@ -150,7 +150,7 @@ pub enum RecoveryRefusal {
     #[error("silent too, and needed for a majority: {}; start them, or name them as lost as well", names(.0))]
     NoMajority(Vec<SeedName>),
     /// The cluster chooses its voters itself.
-    #[error("replicas have no fixed seeds: if most voters are permanently lost, use `gms bootstrap`")]
+    #[error("replicas have no fixed seeds: `gms status` says whether they need `gms bootstrap --lost`")]
     Automatic,
 }
 
@@ -189,4 +189,11 @@ pub enum BootstrapError {
     /// The member is leaving, or has stopped.
     #[error("the member is stopping")]
     Stopped,
+    /// No replica answers at these addresses, and the caller has not named them as lost.
+    #[error(
+        "no cluster was started: no replica answers at {}. A cluster may work there, so check the network and the \
+         firewall. Name an address with --lost only if its replica is permanently off",
+        .0.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+    )]
+    Silent(Vec<SocketAddr>),
 }

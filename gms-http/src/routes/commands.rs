@@ -1,8 +1,8 @@
 //! Notes in the history who has given a command.
 
 use axum::http::StatusCode;
-use gms_api::routes::{LEAVE, Spec};
-use gms_api::{PastCommand, StoryLine, convert};
+use gms_api::routes::{BOOTSTRAP, LEAVE, STEP_BOOTSTRAP, Spec};
+use gms_api::{BootstrapStepRequest, PastCommand, StoryLine, convert};
 use gms_core::clock;
 use serde_json::Value;
 
@@ -13,7 +13,14 @@ use crate::archive::Archive;
 pub(super) struct Pending(Option<(Archive, PastCommand)>);
 
 impl Pending {
-    pub(super) async fn of(spec: Spec, call: &Call) -> Self {
+    pub(super) async fn of(mut spec: Spec, call: &Call) -> Self {
+        // All steps of a bootstrap are one command, which only the first can begin.
+        if spec.path == STEP_BOOTSTRAP.spec.path {
+            if serde_json::from_slice(&call.body).is_ok_and(|it: BootstrapStepRequest| it.continues) {
+                return Self(None);
+            }
+            spec = BOOTSTRAP.spec;
+        }
         let (app, caller) = (&call.app, call.caller);
         let mut it = PastCommand::default();
         if let Some(uid) = caller.uid {

@@ -25,7 +25,7 @@ pub(super) async fn ready(call: Call) -> Result<Ready, Problem> {
     let why = match state {
         State::Member => return Ok(convert::ready()),
         State::Joining | State::Isolated if call.app.control.replica_report().is_some() => {
-            "it is in no working cluster: gms status says whether it needs `gms bootstrap`"
+            "it is in no working cluster: gms status says whether it needs `gms bootstrap --lost`"
         }
         State::Joining => "it is not in a view yet: see its log for what its seeds answer",
         State::Isolated => "it has no contact to a majority of the seeds: start them, or look at the network",

@@ -1,9 +1,11 @@
 //! The requests about seeds.
 
+use gms_api::internal::lost_address;
 use gms_api::{
-    Accepted, Bootstrapped, RecoverRequest, Seeds, SeedsRequest, SeedsStep, SeedsStepRequest, convert,
+    Accepted, BootstrapStep, BootstrapStepRequest, Bootstrapped, RecoverRequest, Seeds, SeedsRequest,
+    SeedsStep, SeedsStepRequest, convert,
 };
-use gms_core::internal::{automatic_seeds, is_personal};
+use gms_core::internal::{BootstrapProgress, OrderRequest, Wait, automatic_seeds, is_personal};
 use gms_core::seeds::{SeedChange, SeedChangeRefusal, SeedList, SeedName, SeedProgress};
 use gms_core::{CommandError, SeedsError};
 
@@ -80,10 +82,34 @@ pub(super) async fn recover(call: Call<RecoverRequest>) -> Result<Accepted, Prob
 /// A client that hangs up drops this future, which lets the order lapse. So it must not be a task.
 pub(super) async fn bootstrap(call: Call) -> Result<Bootstrapped, Problem> {
     let result = call.app.control.bootstrap().await?;
+    Ok(bootstrapped(result.is_new, &result.silent))
+}
+
+pub(super) async fn step_bootstrap(call: Call<BootstrapStepRequest>) -> Result<BootstrapStep, Problem> {
+    let body = call.body(r#"send {"lost": ["IP:PORT", …]}, and then the same with "continues": true"#)?;
+    let address = |text: &String| {
+        lost_address(text).map_err(|why| Problem::invalid(format!("{:?} {why}", gms_text::excerpt(text))))
+    };
+    let lost = body.lost.map(|lost| lost.iter().map(address).collect()).transpose()?;
+    let request = OrderRequest { lost, is_renewal: body.continues, is_patient: true };
+    let mut step = BootstrapStep::default();
+    match call.app.control.order_bootstrap(request).await? {
+        BootstrapProgress::Waiting(wait @ Wait::DnsLag) => step.notice = Some(wait.to_string()),
+        BootstrapProgress::Waiting(wait @ Wait::LastChance(_)) => {
+            step.notice =
+                Some(format!("{wait}. If any other replica may still run, interrupt this command now"));
+        }
+        BootstrapProgress::Waiting(_) => {}
+        BootstrapProgress::Works => step.result = Some(bootstrapped(false, &[])),
+        BootstrapProgress::Founded { silent } => step.result = Some(bootstrapped(true, &silent)),
+    }
+    Ok(step)
+}
+
+fn bootstrapped(founded: bool, silent: &[std::net::SocketAddr]) -> Bootstrapped {
     let mut answer = Bootstrapped::default();
-    answer.founded = result.is_new;
-    answer.silent = result.silent.iter().map(ToString::to_string).collect();
-    Ok(answer)
+    (answer.founded, answer.silent) = (founded, silent.iter().map(ToString::to_string).collect());
+    answer
 }
 
 fn names(seeds: &[String]) -> Result<Vec<SeedName>, Problem> {

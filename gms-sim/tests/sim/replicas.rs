@@ -285,6 +285,36 @@ fn the_command_founds_only_without_a_cluster() {
     world.wait(T * 2, |world| is_sound(world, 5));
 }
 
+//= docs/protocol.md#rp-19
+#[test]
+fn voters_go_on_whenever_the_command_is_interrupted() {
+    for (quarters, back) in pairs(1..short_or_full(13, 20), [1, 2]).step_by(short_or_full(3, 1)) {
+        let mut world = cluster(quarters, 3, with_disks(vec![BY_COMMAND]));
+        world.each(0..2, |host| Fault::Crash { host });
+        world.pass(T * 4);
+        // The roll call then outlasts the order.
+        world.inflict(Fault::StateDir { host: 0, sync: T * 3 });
+        for _ in 0..quarters + 4 {
+            drop(world.with_engine(2, Engine::bootstrap));
+            world.pass(T / 4);
+        }
+        world.each(0..back, |host| Fault::Start { host });
+        world.wait(T * 25, |world| world.is_whole(back + 1) && world.has_lease(2));
+    }
+}
+
+//= docs/protocol.md#rp-11
+#[test]
+fn slow_lookups_only_delay_a_founding() {
+    let mut world = begin(Scenario { start: Start::Together, ..site(0, 1, vec![BY_DNS]) });
+    world.inflict(Fault::SlowLookups { take: T * 6 });
+    world.each(1..3, |host| Fault::Start { host });
+    // The first lookup finds the others. The second starts before the call, so only the third counts.
+    world.pass(T * 17);
+    assert!(world.up().all(|it| it.view().is_none()));
+    world.wait(T * 20, |world| is_sound(world, 3));
+}
+
 //= docs/protocol.md#rp-11
 #[test]
 fn trusted_dns_founds_after_dropping_the_dead() {

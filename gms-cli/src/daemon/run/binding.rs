@@ -114,6 +114,10 @@ async fn default_ip(args: &RunArgs, advertised: Option<Advertise>) -> IpAddr {
         return if is_ipv6 { Ipv6Addr::LOCALHOST.into() } else { network::loopback() };
     }
     let seeds = look_up_seeds(args).await;
+    // Only the running replicas know which family of such a name their cluster uses.
+    if args.is_replica() && !access::is_open(args) && seeds.iter().flatten().any(SocketAddr::is_ipv6) {
+        return Ipv6Addr::UNSPECIFIED.into();
+    }
     let advertised = advertised.map(|advertise| advertise.ip.to_canonical().is_ipv6());
     let known = seeds.iter().filter_map(|addresses| needs_ipv6(addresses)).chain(advertised).max();
     // A firewall for IPv4 may be all that guards a member without a key, so it opens IPv6 only for lack of IPv4.

@@ -27,8 +27,10 @@ fn only_unreplaced_voters_raise_an_alarm() {
         |n: usize| replica(n, &addrs, &addrs[..1], &format!("--state-dir {}", dir.file(&n.to_string())));
     let mut all = Vec::from([0, 1, 2, 3].map(start));
     let (at, join) = (all[0].http.clone(), format!("any:{}", addrs[0]));
-    says(&mut doctor(&join), 0, "run gms bootstrap once");
-    follow(&at, "needs_bootstrap", "gms bootstrap", || expect(&at, "bootstrap", 0, ""));
+    says(&mut doctor(&join), 0, "run gms bootstrap --lost none");
+    follow(&at, "needs_bootstrap", "gms bootstrap --lost none", || {
+        expect(&at, "bootstrap --lost none", 0, "")
+    });
     expect(&at, "status", 0, "3 of 3 in contact, 2 needed, 1 may fail\nspares       1");
     eventually(&mut doctor(&join), 0, "the cluster reaches this host");
     says(&mut doctor(&addrs[0]), 1, "use --join any:HOST");

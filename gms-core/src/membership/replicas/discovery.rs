@@ -10,6 +10,7 @@
 //! unanswered requests, and not by age alone.
 
 mod preference;
+mod scout;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -24,6 +25,8 @@ use crate::membership::seed_table::{self, SeedTable, Tag};
 use crate::message::{Asked, ClusterInfo};
 use crate::seeds::{SEEDS_MAX, SeedName};
 use crate::time::Timestamp;
+
+use scout::Scout;
 
 /// Room for one full cluster that is remembered, and another that is listed.
 const PEERS_MAX: usize = 2 * MEMBERS_MAX;
@@ -95,6 +98,8 @@ pub(crate) struct Discovery {
     found_at: Option<Timestamp>,
     /// The working clusters that this process does not join for now.
     passed_over: Vec<ClusterId>,
+    last_nonce: Option<Asked>,
+    scout: Scout,
 }
 
 impl Discovery {
@@ -107,6 +112,8 @@ impl Discovery {
             last_cluster: None,
             found_at: None,
             passed_over: Vec::new(),
+            last_nonce: None,
+            scout: Scout::new(),
         }
     }
 
@@ -116,11 +123,10 @@ impl Discovery {
         addresses.iter_mut().for_each(|addr| *addr = canonical(*addr));
         // A name with both IP families lists each replica twice.
         let is_our_family = |addr: &SocketAddr| addr.is_ipv4() == self.own.is_ipv4();
-        if addresses.iter().any(is_our_family) {
-            addresses.retain(is_our_family);
-        }
         addresses.sort_unstable();
         addresses.dedup();
+        let has_ours = addresses.iter().any(is_our_family);
+        self.scout.other_family = addresses.extract_if(.., |addr| has_ours && !is_our_family(addr)).collect();
         let is_new = self.listed() != addresses;
         self.listing = Some((listing, now));
         is_new
@@ -176,6 +182,7 @@ impl Discovery {
         let chosen = self.working().filter(|(_, response)| !self.passes_over(&response.info));
         let working: Vec<SocketAddr> = chosen.map(|(addr, _)| addr).take(2).collect();
         if working.is_empty() {
+            self.scout_for_cluster(now, table, out);
             self.ask_round(now, hurries, table, out);
         }
         for addr in working {
@@ -213,9 +220,13 @@ impl Discovery {
         }
     }
 
+    fn next_nonce(&mut self, now: Timestamp) -> Asked {
+        let after_last = self.last_nonce.map(seed_table::next_nonce).unwrap_or_default();
+        *self.last_nonce.insert(Tag::Replicas.at(now).max(after_last))
+    }
+
     fn ask(&mut self, now: Timestamp, to: SocketAddr, table: &SeedTable, out: &mut Outbox) {
-        let after_last = self.requests.back().map(|last| seed_table::next_nonce(last.nonce));
-        let nonce = Tag::Replicas.at(now).max(after_last.unwrap_or_default());
+        let nonce = self.next_nonce(now);
         table.ask(to, nonce, out);
         let mut on_stream = None;
         if let Some(peer) = self.peers.get_mut(&to) {
@@ -245,7 +256,7 @@ impl Discovery {
         cluster_name: &str,
         info: &ClusterInfo,
     ) -> Option<SocketAddr> {
-        let request = self.request(info.asked)?;
+        let request = self.request(info.asked).or_else(|| self.handle_scouted(cluster_name, info))?;
         let peer = self.peer(request.to)?;
         let is_overtaken = peer.response.as_ref().is_some_and(|known| known.asked_at > request.at);
         if is_overtaken || !seed_table::is_plausible(info) {
@@ -263,8 +274,10 @@ impl Discovery {
         Some(request.to)
     }
 
-    /// Handles our own request arriving here: that address is another one of this host's.
+    /// Handles our own request arriving here: that address is another one of this host's, or a
+    /// balancer keeps this flow here.
     pub(crate) fn handle_own_request(&mut self, nonce: Asked) {
+        self.scout.handle_own_request(nonce);
         if let Some(request) = self.request(nonce)
             && let Some(peer) = self.peers.get_mut(&request.to)
         {
@@ -310,6 +323,13 @@ impl Discovery {
     /// Returns the addresses that have left our requests unanswered for a member timeout.
     pub(crate) fn silent(&self) -> Vec<SocketAddr> {
         self.peers.iter().filter(|(_, peer)| peer.is_silent).map(|(addr, _)| *addr).collect()
+    }
+
+    /// Returns the addresses without a response, even those that don't count as silent yet.
+    pub(crate) fn unanswered(&self) -> Vec<SocketAddr> {
+        let lacking =
+            self.peers.iter().filter(|(_, peer)| peer.response.is_none() && peer.led_here.is_none());
+        lacking.map(|(addr, _)| *addr).collect()
     }
 
     /// Returns the listed addresses of processes that can't be in one cluster with this one.

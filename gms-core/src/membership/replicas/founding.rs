@@ -2,7 +2,7 @@
 //!
 //! If most voters of the newest list are back, they bootstrap as fixed seeds do. Otherwise one
 //! replica must *found* a cluster with itself as the only voter. It does so on an operator's
-//! *order*, or by itself if it trusts DNS to list all replicas.
+//! [`order`], or by itself if it trusts DNS to list all replicas.
 //!
 //! The founder first spreads a *call*: a list that is newer than all others, and whose one seat
 //! (vote) belongs to nobody. A replica that stores it can never again help an older list to a
@@ -12,8 +12,6 @@
 //! T is the member timeout.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
-use std::time::Duration;
 
 use fastrand::Rng;
 
@@ -28,13 +26,10 @@ use crate::time::Timestamp;
 
 use super::ReplicaSetup;
 use super::discovery::Discovery;
+use super::order::{self, Order, OrderRequest};
 use super::report::{BootstrapError, BootstrapProgress, Wait};
 use super::roll_call::{self, RollCall};
 
-/// An order lapses this long after the operator last asked about it. It vouches only for now.
-pub(crate) const ORDER_LASTS: Duration = Duration::from_secs(3);
-/// After this many T, an order that has started no cluster fails.
-const ORDER_TIMEOUTS: u32 = 12;
 /// How many T an order leaves to voters that could go on by themselves, or to another founder.
 const DEFERENCE: u32 = 4;
 /// How many T voters with durable schedules get to return, before DNS alone replaces them.
@@ -66,15 +61,6 @@ pub(crate) enum Permission {
     Found,
 }
 
-#[derive(Debug)]
-struct Order {
-    since: Timestamp,
-    until: Timestamp,
-    has_seen_cluster: bool,
-    /// Once this process has founded a cluster: the addresses that were silent.
-    founded_without: Option<Vec<SocketAddr>>,
-}
-
 /// This process's progress towards a new cluster, over all its incarnations.
 #[derive(Debug, Default)]
 pub(crate) struct Founding {
@@ -97,45 +83,30 @@ impl Founding {
         &mut self,
         now: Timestamp,
         timing: &Timing,
+        request: &OrderRequest,
         works_since: impl Fn(Timestamp) -> bool,
     ) -> Result<BootstrapProgress, BootstrapError> {
-        let new = Order { since: now, until: now, has_seen_cluster: false, founded_without: None };
-        let order = self.order.take().filter(|order| now < order.until).unwrap_or(new);
-        let waited = now.since(order.since);
-        let is_hopeless = matches!(self.waits_for, Wait::Mismatch(_) | Wait::Unresolved);
-        match order.founded_without {
-            Some(silent) => Ok(BootstrapProgress::Founded { silent }),
-            None if works_since(order.since) => Ok(BootstrapProgress::Works),
-            None if order.has_seen_cluster
-                && !matches!(self.waits_for, Wait::Looking | Wait::Joining(_) | Wait::Disk) =>
-            {
-                // Another operator may share this order, and must not start a new one unawares.
-                self.order = Some(order);
-                Err(BootstrapError::JustLost)
-            }
-            None if waited
-                >= timing.member_timeout * if is_hopeless { 1 } else { ORDER_TIMEOUTS } + ORDER_LASTS =>
-            {
-                Err(BootstrapError::Blocked(self.waits_for.to_string()))
-            }
-            None => {
-                self.order = Some(Order { until: now + ORDER_LASTS, ..order });
-                Ok(BootstrapProgress::Waiting(self.waits_for.clone()))
-            }
-        }
+        order::handle_request(
+            &mut self.order,
+            (now, timing.member_timeout),
+            request,
+            &self.waits_for,
+            works_since,
+        )
     }
 
-    /// Returns when the order was given, if one stands that may found a cluster.
-    fn ordered_at(&self, now: Timestamp) -> Option<Timestamp> {
-        self.order
-            .as_ref()
-            .filter(|order| now < order.until && !order.has_seen_cluster)
-            .map(|order| order.since)
+    pub(crate) fn has_order(&self, now: Timestamp) -> bool {
+        self.order.as_ref().is_some_and(|order| order.stands(now))
+    }
+
+    /// Returns the order, if one stands that may found a cluster.
+    fn order(&self, now: Timestamp) -> Option<&Order> {
+        self.order.as_ref().filter(|order| order.stands(now) && !order.has_seen_cluster)
     }
 
     /// Whether an order or a call waits for the responses of all replicas.
     pub(crate) fn is_in_a_hurry(&self, now: Timestamp) -> bool {
-        self.call.is_some() || self.ordered_at(now).is_some()
+        self.call.is_some() || self.order(now).is_some()
     }
 
     /// Whether `list` is this process's call.
@@ -150,6 +121,7 @@ impl Founding {
         // the operator has not vouched for that.
         if let Some(order) = &mut self.order {
             order.has_seen_cluster |= seen_at >= order.since;
+            order.must_finish = false;
         }
     }
 
@@ -176,11 +148,16 @@ impl Founding {
     /// Returns what this process may do now, and notes what it waits for.
     pub(crate) fn advance(&mut self, at: Situation<'_>, rng: &mut Rng) -> Permission {
         if let Some((addr, response)) = at.discovery.working().max_by_key(|(_, it)| it.asked_at) {
-            self.handle_working_cluster(response.asked_at, Wait::Joining(addr));
+            let wait = at.discovery.cluster_of_other_family().map_or(Wait::Joining(addr), Wait::OtherFamily);
+            self.handle_working_cluster(response.asked_at, wait);
             return Permission::Nothing;
         }
-        let ordered_at = self.ordered_at(at.now);
-        self.call.take_if(|call| call != at.list || ordered_at.is_none() && at.setup.trust_dns.is_none());
+        let is_ordered = self.order(at.now).is_some();
+        self.call.take_if(|call| call != at.list || !is_ordered && at.setup.trust_dns.is_none());
+        if let Some(order) = self.order.as_mut().filter(|_| is_ordered) {
+            order.must_finish &= self.call.is_some();
+            order.survey(at.now, at.setup, at.discovery);
+        }
         self.roll_call.take_if(|roll_call| roll_call.list != *at.list);
         if at.is_free && self.roll_call.is_none() {
             self.roll_call = Some(RollCall::new(at.list.clone(), at.now));
@@ -191,7 +168,7 @@ impl Founding {
         let dns_vouches = roll_call.is_some_and(|(it, lag)| it.is_complete_by_dns(lag, at.discovery));
         let is_complete =
             |it: &RollCall| it.is_complete_for_operator(at.now, at.timing.member_timeout, at.discovery);
-        let operator_vouches = ordered_at.is_some_and(|since| has_surveyed(at, since))
+        let operator_vouches = self.order(at.now).is_some_and(Order::vouches)
             && self.roll_call.as_ref().is_some_and(is_complete);
         if self.call.is_some() {
             return if dns_vouches || operator_vouches { Permission::Found } else { Permission::Nothing };
@@ -204,6 +181,10 @@ impl Founding {
             self.let_voters_resume(at);
         }
         if at.list.has_personal_seat() && self.is_call_due(at, rng) {
+            //= docs/protocol.md#rp-19
+            if let Some(order) = self.order.as_mut().filter(|order| is_ordered && order.vouches()) {
+                order.must_finish = at.is_free && at.list.is_decided();
+            }
             return Permission::Call;
         }
         planted!(StoredListSkipsRollCall => if has_looked { return Permission::Resume });
@@ -271,8 +252,11 @@ impl Founding {
         let is_writing = |info: &ClusterInfo| info.membership.is_none() && info.seeds != *at.list;
         let may_resume = has_majority || at.discovery.responses().any(|(_, it)| is_writing(&it.info));
         let vouched_at = self.roll_call.as_ref().and_then(|it| it.vouched_at).unwrap_or(Timestamp::ZERO);
-        let is_ordered = self.ordered_at(at.now).is_some_and(|since| {
-            has_surveyed(at, since) && (!may_resume || at.now >= since.max(vouched_at) + t * DEFERENCE)
+        // Each new call gets its time, or two founders would outbid each other for ever.
+        let rival = self.roll_call.as_ref().filter(|it| it.list.origin() == Origin::Call).map(|it| it.since);
+        let is_ordered = self.order(at.now).is_some_and(|order| {
+            let since = [order.awaited_dns_at, rival].into_iter().flatten().fold(order.since, Timestamp::max);
+            order.vouches() && (!may_resume || order.renewed_at >= since.max(vouched_at) + t * DEFERENCE)
         });
         //= docs/protocol.md#rp-11
         let is_due_by_dns = at.setup.trust_dns.is_some() && !has_majority && dns_obstacle(at).is_none();
@@ -286,11 +270,13 @@ impl Founding {
     fn obstacle(&self, at: Situation<'_>) -> Wait {
         let (mismatches, up) = (at.discovery.mismatches(), voters_up(at));
         let (has_majority, is_ordered) =
-            (quorum::is_majority(up, at.list.len()), self.ordered_at(at.now).is_some());
+            (quorum::is_majority(up, at.list.len()), self.order(at.now).is_some());
         let dissenters = || self.roll_call.as_ref().map(|it| it.dissenters(at.discovery)).unwrap_or_default();
         let by_dns = at.setup.trust_dns.is_some() && !is_ordered;
         if !mismatches.is_empty() {
             Wait::Mismatch(mismatches)
+        } else if let Some(wait) = self.order(at.now).and_then(Order::waits_for) {
+            wait
         } else if at.discovery.listed().is_empty() {
             Wait::Unresolved
         } else if by_dns && let Some(wait) = dns_obstacle(at) {
@@ -318,15 +304,6 @@ fn has_voters(list: &SeedList) -> bool {
 fn voters_up(at: Situation<'_>) -> usize {
     let named = at.discovery.responses().filter_map(|(_, response)| response.info.seat_name());
     named.chain([&at.setup.seat]).filter_map(|seat| at.list.seat(seat)).collect::<BTreeSet<_>>().len()
-}
-
-/// Whether the names have resolved since an order, and each address has responded or is silent.
-fn has_surveyed(Situation { discovery, .. }: Situation<'_>, since: Timestamp) -> bool {
-    let mut others = discovery.peers.values().filter(|peer| !peer.is_silent && peer.led_here.is_none());
-    discovery.listing.as_ref().is_some_and(|(it, _)| it.started_at >= since && !it.addresses.is_empty())
-        // A replica with a wrong key would otherwise take a working cluster for a silent one.
-        && discovery.mismatches().is_empty()
-        && others.all(|peer| peer.response.as_ref().is_some_and(|response| response.asked_at >= since))
 }
 
 /// Returns why DNS can't vouch for a founding now.

@@ -20,6 +20,9 @@ const PATIENCE: Duration = Duration::from_millis(500);
 /// A lookup counts as failed while it takes longer. glibc tries the next server after 5 s.
 pub const LOOKUP_TIMEOUT: Duration = Duration::from_secs(12);
 
+/// How long DNS may take to show a change. Kubernetes keeps answers for 30 s, even "no such name".
+pub(crate) const USUAL_DNS_LAG: Duration = Duration::from_secs(45);
+
 /// The addresses of one name, or why it does not resolve.
 pub(crate) type Answer = Result<Vec<SocketAddr>, String>;
 

@@ -6,21 +6,59 @@ use std::fmt;
 use std::net::SocketAddr;
 
 pub use crate::seeds::BootstrapError;
-
-/// How many addresses a sentence names.
-const NAMED_MAX: usize = 8;
+use crate::seeds::SeedName;
 
 /// The state of a replica, beyond what its view shows.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ReplicaReport {
     /// What it waits for, unless it is in contact with a majority of the voters.
     pub waits_for: Option<Wait>,
-    /// The addresses at which no replica answers, if it needs a bootstrap and `waits_for` names none.
-    pub silent: Vec<SocketAddr>,
+    /// Whom it has asked, if it may need a bootstrap.
+    pub census: Option<Census>,
+    /// Whether its cluster works, but `--join` has long led to none of the members.
+    pub is_dead_end: bool,
     /// Whether it trusts DNS, and DNS has left it out for longer than it may lag.
     pub is_unlisted: bool,
     /// A listed replica that works in another cluster of this name. Only the coordinator looks.
     pub second_cluster: Option<SocketAddr>,
+}
+
+/// Whom a replica has asked, and who has answered. It prints as a few sentences.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Census {
+    /// Stands for all hosts of `--join any:`.
+    pub(crate) hosts: SeedName,
+    pub(crate) answering: Vec<SocketAddr>,
+    pub(crate) doubts: Doubts,
+}
+
+impl fmt::Display for Census {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { hosts, answering, doubts } = self;
+        write!(
+            f,
+            "It asked {hosts}{}",
+            if doubts.is_unlisted { ", which does not lead back here" } else { "" }
+        )?;
+        match &answering[..] {
+            [] => f.write_str(", and found no other replica.")?,
+            at => write!(f, ", and got answers from {}.", named(at))?,
+        }
+        if doubts.silent.is_empty() {
+            Ok(())
+        } else {
+            write!(f, " No replica answers at {}.", named(&doubts.silent))
+        }
+    }
+}
+
+/// The signs that a cluster may work out of this replica's reach.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Doubts {
+    /// The known addresses at which no replica answers, sorted.
+    pub(crate) silent: Vec<SocketAddr>,
+    /// Whether `--join` omits this replica, and so perhaps others.
+    pub(crate) is_unlisted: bool,
 }
 
 /// What a replica without a working cluster waits for. It prints as a sentence.
@@ -33,6 +71,8 @@ pub enum Wait {
     Unresolved,
     /// It has found a working cluster at this address.
     Joining(SocketAddr),
+    /// The same, but that address is of another IP family than this replica's.
+    OtherFamily(SocketAddr),
     /// Its state directory has not stored the list of voters.
     Disk,
     /// Enough voters answer, so they can go on without help.
@@ -59,6 +99,10 @@ pub enum Wait {
         /// More than half of the wanted voters.
         needed: usize,
     },
+    /// An operator's bootstrap gives DNS time to list this replica.
+    DnsLag,
+    /// An operator's bootstrap goes ahead despite these doubts, unless it is interrupted now.
+    LastChance(Doubts),
     /// A cluster is about to start. The replicas at these addresses have not agreed yet.
     RollCall(Vec<SocketAddr>),
 }
@@ -69,6 +113,18 @@ impl fmt::Display for Wait {
             Self::Looking => f.write_str("this replica is looking for the others"),
             Self::Unresolved => f.write_str("a name of --join does not resolve"),
             Self::Joining(at) => write!(f, "a cluster works at {at}, but this replica is not part of it yet"),
+            Self::OtherFamily(at) => {
+                let own = if at.is_ipv4() { "IPv6" } else { "IPv4" };
+                write!(f, "a cluster works at {at}, but this replica advertises {own}")
+            }
+            Self::DnsLag => f.write_str("the bootstrap waits for DNS to list this replica"),
+            Self::LastChance(Doubts { silent, is_unlisted }) => {
+                let silent = (!silent.is_empty()).then(|| format!("no replica answers at {}", named(silent)));
+                let unlisted =
+                    is_unlisted.then(|| "--join does not lead to this replica, so it may omit others".into());
+                let doubts: Vec<String> = silent.into_iter().chain(unlisted).collect();
+                write!(f, "a new cluster is about to start, although {}", doubts.join(", and "))
+            }
             Self::Disk => f.write_str("the state directory has not stored the list of voters"),
             Self::Voters => f.write_str("most voters answer, but they have not formed a majority yet"),
             Self::NoCluster => f.write_str("no replica that answers is in a cluster"),
@@ -94,7 +150,9 @@ impl fmt::Display for Wait {
     }
 }
 
+/// Joins the first few addresses with commas, and counts the others.
 fn named(addresses: &[SocketAddr]) -> String {
+    const NAMED_MAX: usize = 8;
     let first: Vec<String> = addresses.iter().take(NAMED_MAX).map(ToString::to_string).collect();
     match addresses.len() - first.len() {
         0 => first.join(", "),

@@ -28,7 +28,7 @@ pub(super) struct RollCall {
     /// When another replica last said that it has done so.
     pub(super) shared_at: Option<Timestamp>,
     /// Since when this process itself agrees.
-    since: Timestamp,
+    pub(super) since: Timestamp,
     /// The addresses that DNS listed after the lag, and when that listing arrived.
     roll: Option<(Vec<SocketAddr>, Timestamp)>,
 }

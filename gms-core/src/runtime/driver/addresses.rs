@@ -37,7 +37,7 @@ const NEW_FOR: Duration = Duration::from_secs(600);
 /// The state that the driver keeps between two checks.
 #[derive(Debug)]
 pub(super) struct Addresses {
-    next_check: Timestamp,
+    pub(super) next_check: Timestamp,
     /// Whether the loop wakes just for that check. A healthy member waits for its next heartbeat.
     is_urgent: bool,
     /// Since when the member has had its address.

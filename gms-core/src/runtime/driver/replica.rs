@@ -16,9 +16,10 @@ use crate::event::{Event, JoinRefusal, SeedAnswer, Warning};
 use crate::io::{Input, Update};
 use crate::member::Member;
 use crate::membership::replicas::ReplicaSetup;
+use crate::membership::replicas::advice::DEAD_END;
 use crate::membership::replicas::report::{ReplicaReport, Wait};
 use crate::runtime::advertise;
-use crate::runtime::interfaces::host_addresses;
+use crate::runtime::interfaces::{host_addresses, route_to};
 use crate::runtime::listing::Lister;
 use crate::runtime::request::RequestQueue;
 use crate::runtime::resolve;
@@ -34,16 +35,18 @@ const LOG_AFTER: Duration = Duration::from_millis(750);
 pub(super) struct Replica {
     lister: Lister,
     prefers_ipv4: bool,
+    /// An address of the cluster whose IP family this replica has taken, or would like to.
+    family_of: Option<SocketAddr>,
     report: ReplicaReport,
     waits_since: Timestamp,
-    logged: Option<Wait>,
+    logged: Option<ReplicaReport>,
     /// The gist of the last `Waiting` event.
     announced: Option<(SeedAnswer, Option<JoinRefusal>)>,
 }
 
 impl Replica {
     fn follow(&mut self, now: Timestamp, report: ReplicaReport) {
-        if !is_same(report.waits_for.as_ref(), self.report.waits_for.as_ref()) {
+        if !is_same(&report, &self.report) {
             self.waits_since = now;
         }
         if report.waits_for.is_none() {
@@ -55,56 +58,38 @@ impl Replica {
         if let (Some(at), None) = (report.second_cluster, self.report.second_cluster) {
             tracing::warn!(target: "gms::replica", "a second cluster works at {at}, so jobs may run twice: see `gms status`");
         }
+        if report.is_dead_end && !self.report.is_dead_end {
+            tracing::warn!(target: "gms::replica", "{}: {}", DEAD_END.0, DEAD_END.1);
+        }
         self.report = report;
     }
 
     fn log_wait(&mut self, now: Timestamp, me: &Member) {
         let Some(wait) = &self.report.waits_for else { return };
         if *wait == Wait::Looking
-            || is_same(Some(wait), self.logged.as_ref())
+            || self.logged.as_ref().is_some_and(|logged| is_same(logged, &self.report))
             || now.since(self.waits_since) < LOG_AFTER
         {
             return;
         }
-        let may_vote = ReplicaSetup::voters_of(me) != Some(0);
-        let advice = match wait {
-            Wait::NoCluster | Wait::LostMajority { .. } | Wait::Silent(_) | Wait::TooFew { .. }
-                if !may_vote =>
-            {
-                Some(
-                    "with --voters 0 it can't start a cluster, so see `gms status` at a replica that may vote",
-                )
+        match (self.report.advice(ReplicaSetup::voters_of(me) != Some(0)), &self.report.census) {
+            (Some(advice), Some(census)) => {
+                tracing::warn!(target: "gms::replica", "{wait}. {census} Next: {advice}")
             }
-            _ => advice(wait),
-        };
-        match advice {
-            Some(advice) => tracing::warn!(target: "gms::replica", "{wait}: {advice}"),
-            None => tracing::info!(target: "gms::replica", "{wait}"),
+            (Some(advice), None) => tracing::warn!(target: "gms::replica", "{wait}: {advice}"),
+            (None, _) => tracing::info!(target: "gms::replica", "{wait}"),
         }
-        self.logged = Some(wait.clone());
+        self.logged = Some(self.report.clone());
     }
 }
 
-fn is_same(one: Option<&Wait>, other: Option<&Wait>) -> bool {
-    // Several members of a working cluster answer in turn.
-    one == other || matches!((one, other), (Some(Wait::Joining(_)), Some(Wait::Joining(_))))
-}
-
-/// Returns what an operator can do, unless the wait should end by itself.
-const fn advice(wait: &Wait) -> Option<&'static str> {
-    Some(match wait {
-        Wait::NoCluster => "to start one, run `gms bootstrap` once",
-        Wait::LostMajority { .. } => {
-            "bring the others back, or run `gms bootstrap` if they are permanently gone"
-        }
-        Wait::Silent(_) => "wait until DNS drops them, or run `gms bootstrap` if they are permanently gone",
-        Wait::TooFew { .. } => "start more replicas, or run `gms bootstrap`",
-        Wait::Unresolved => "check DNS, or correct --join",
-        Wait::Unlisted => "check DNS and --advertise",
-        Wait::Mismatch(_) => "give all replicas the same settings",
-        Wait::Disk => "check --state-dir",
-        Wait::Looking | Wait::Joining(_) | Wait::Voters | Wait::RollCall(_) => return None,
-    })
+/// Whether both reports have the same wait, with the same advice.
+fn is_same(one: &ReplicaReport, other: &ReplicaReport) -> bool {
+    match (&one.waits_for, &other.waits_for) {
+        // Several members of a working cluster answer in turn.
+        (Some(Wait::Joining(_)), Some(Wait::Joining(_))) => true,
+        (first, second) => first == second && one.has_silent() == other.has_silent(),
+    }
 }
 
 impl Driver {
@@ -114,6 +99,7 @@ impl Driver {
         self.replica = Some(Replica {
             lister: Lister::new(resolve::system_lookup(), queue),
             prefers_ipv4,
+            family_of: None,
             report: ReplicaReport::default(),
             waits_since: self.last_now,
             logged: None,
@@ -130,6 +116,13 @@ impl Driver {
     pub(super) fn follow_listing(&mut self, now: Timestamp) {
         if let Some(replica) = &mut self.replica {
             replica.lister.serve(now, &mut self.engine);
+            // The replica would otherwise join with its present address, which some members can't reach.
+            //= docs/protocol.md#rp-20
+            if let Some(cluster) = self.engine.cluster_of_other_family()
+                && replica.family_of.replace(cluster).map(|it| it.is_ipv4()) != Some(cluster.is_ipv4())
+            {
+                self.addresses.next_check = now;
+            }
         }
     }
 
@@ -152,9 +145,17 @@ impl Driver {
     pub(super) fn listed_sample(&self) -> Vec<SocketAddr> {
         let Some(replica) = &self.replica else { return Vec::new() };
         let listed = self.engine.listed();
-        let mut listed = if replica.prefers_ipv4 { advertise::prefer_ipv4(listed) } else { listed };
+        let bound = self.transport.endpoint().addr;
+        let is_usable = |at: &SocketAddr| advertise::speaks(bound.ip(), at.ip()) && route_to(*at).is_some();
+        let mut listed = match replica.family_of.filter(is_usable) {
+            Some(cluster) => {
+                listed.into_iter().filter(|it| it.is_ipv4() == cluster.is_ipv4()).chain([cluster]).collect()
+            }
+            None if replica.prefers_ipv4 => advertise::prefer_ipv4(listed),
+            None => listed,
+        };
         if listed.len() > SEEDS_MAX {
-            let (own, bound) = (self.engine.setup().endpoint.addr, self.transport.endpoint().addr);
+            let own = self.engine.setup().endpoint.addr;
             let here = if self.follows_routes { host_addresses().unwrap_or_default() } else { Vec::new() };
             listed.sort_by_cached_key(|addr| {
                 let leads_here = addr.port() == bound.port() && here.iter().any(|it| it.ip == addr.ip());

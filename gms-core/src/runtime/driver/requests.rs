@@ -55,7 +55,7 @@ impl Driver {
             }
             Request::StepSeeds { target, reply } => reply.send(self.engine.step_seeds(now, target)),
             Request::Recover { lost, reply } => reply.send(self.engine.recover(now, lost)),
-            Request::Bootstrap(reply) => reply.send(self.engine.bootstrap(now)),
+            Request::Bootstrap(request, reply) => reply.send(self.engine.order_bootstrap(now, &request)),
             Request::Retire => self.engine.retire(),
             Request::MoveRole { role, to, reply } => reply.send(self.engine.move_role(now, role, to)),
             Request::Update(update) => self.update(now, update),

@@ -70,6 +70,7 @@ async fn a_replica_waits_for_its_bootstrap() {
     assert_eq!(impatient.bootstrap().await, Err(BootstrapError::Stopped));
     assert_eq!(internal::replica_report(&gms).unwrap().waits_for, Some(Wait::NoCluster));
 
+    assert_eq!(soon(gms.bootstrap_without(&[])).await, Err(BootstrapError::Silent(vec![addr(9)])));
     let first = soon(gms.bootstrap()).await.unwrap();
     assert_eq!((first.is_new, first.silent), (true, vec![addr(9)]));
     assert!(!soon(gms.bootstrap()).await.unwrap().is_new);

@@ -152,7 +152,7 @@ fn an_interrupted_command_lets_nobody_resume_later() {
     world.cut(0, [1]);
     world.each([0, 1, 3], restart);
     world.pass(T * 3);
-    for _ in 0..4 {
+    for _ in 0..13 {
         assert!(matches!(world.with_engine(3, Engine::bootstrap), Ok(BootstrapProgress::Waiting(_))));
         world.pass(T / 4);
     }

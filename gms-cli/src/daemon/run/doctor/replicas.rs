@@ -8,8 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use gms_api::internal::bootstrap_advice;
-use gms_core::internal::{self, Join, Origin, ReplicaSetup};
+use gms_core::internal::{self, Join, Origin, ReplicaSetup, UNRESOLVED_ADVICE, bootstrap_advice};
 use gms_core::protocol::message::ClusterInfo;
 use gms_core::view::View;
 
@@ -60,7 +59,7 @@ pub(super) fn judge(
             if needs_all_names { Grade::Problem } else { Grade::Warning },
             it.about(),
             "its name does not resolve",
-            "correct --join, or make DNS list replicas before they are ready",
+            UNRESOLVED_ADVICE,
         ),
     });
     let mut findings: Vec<_> = each.collect();
@@ -115,7 +114,8 @@ fn clusters(args: &RunArgs, heard: &[Heard], running: Option<&ClusterInfo>) -> F
         let next = "start a replica at every listed address; they must be more than half of --voters";
         Finding::new(Grade::Note, ABOUT, none, next)
     } else {
-        let bootstrap = bootstrap_advice(args.member.voters != Some(0));
+        let bootstrap =
+            bootstrap_advice(args.member.voters != Some(0), heard.iter().any(|it| it.info.is_none()));
         let first = if infos().any(|info| internal::origin(&info.seeds) == Origin::Cluster) {
             "bring back the missing voters (see gms status); or"
         } else {

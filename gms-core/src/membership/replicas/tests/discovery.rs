@@ -90,3 +90,50 @@ fn a_name_with_both_families_lists_each_replica_once() {
     discovery.handle_listing(at(1), Listing { addresses: addresses.into(), ..listing(1, &[1]) });
     assert_eq!(discovery.listed(), [addr(1)]);
 }
+
+/// Returns the nonce of the request that needs a new connection, if `ask` sends one.
+fn scouted(discovery: &mut Discovery, ask: impl FnOnce(&mut Discovery, &mut Outbox)) -> Option<Asked> {
+    let mut out = Outbox::default();
+    discovery.forget_scouts();
+    ask(discovery, &mut out);
+    out.drain().into_iter().find_map(pick!(
+        Action::FrameTo { token, body: FrameBody::FindCoordinator { asked, .. }, .. }
+            if discovery.needs_new_connection(token) => asked
+    ))
+}
+
+//= docs/protocol.md#rp-20
+#[test]
+fn only_a_cluster_counts_behind_a_balancer() {
+    let search = |it: &mut Discovery, out: &mut Outbox| it.search(at(2), false, &table(), out);
+    let (mut discovery, mut listed) = (with_listed(&[50]), with_listed(&[0, 50]));
+    round(&mut listed, 1);
+    assert_eq!(scouted(&mut listed, search), None);
+    let own = round(&mut discovery, 1)[&addr(50)];
+    discovery.handle_own_request(own);
+    let asked = scouted(&mut discovery, search).unwrap();
+    assert_eq!(respond(&mut discovery, 3, asked, free(1, &list_of(3))), None);
+    assert_eq!(respond(&mut discovery, 3, asked, working(2)), Some(addr(50)));
+    discovery.handle_own_request(own);
+    assert_eq!(discovery.unanswered(), [addr(2)], "a bootstrap still has to reckon with it");
+}
+
+//= docs/protocol.md#rp-20
+#[test]
+fn an_address_is_a_dead_end_unless_a_member_answers_there() {
+    for (listed, responder, requests, is_dead_end) in
+        [(1, None, 0, false), (50, Some(1), 1, false), (50, Some(7), 12, true), (50, None, 12, true)]
+    {
+        let (mut discovery, view, mut sent) = (with_listed(&[listed]), view_of(3), 0);
+        for ms in (0..=12_000).step_by(500) {
+            let asked = scouted(&mut discovery, |it, out| it.check_entrance(at(ms), &view, &table(), out));
+            sent += usize::from(asked.is_some());
+            asked
+                .zip(responder)
+                .into_iter()
+                .for_each(|(asked, n)| _ = respond(&mut discovery, ms, asked, working(n)));
+        }
+        assert!(!discovery.is_dead_end(at(12_000), T, || T), "DNS may lag");
+        assert_eq!((sent, discovery.is_dead_end(at(12_000), T, || Duration::ZERO)), (requests, is_dead_end));
+    }
+}

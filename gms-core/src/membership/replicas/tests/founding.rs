@@ -4,7 +4,8 @@ use fastrand::Rng;
 
 use super::super::ReplicaSetup;
 use super::super::founding::{Founding, Permission, Situation};
-use super::super::report::{BootstrapError, BootstrapProgress, Wait};
+use super::super::order::OrderRequest;
+use super::super::report::{BootstrapError, BootstrapProgress, Doubts, Wait};
 use super::*;
 
 /// How replica `n` responds at a time, given the list of the replica under test.
@@ -21,6 +22,7 @@ struct Founder {
     lookup_ms: u64,
     wants_durable: bool,
     is_ordered: bool,
+    request: OrderRequest,
     ms: u64,
     discovery: Discovery,
     founding: Founding,
@@ -36,6 +38,7 @@ impl Founder {
             lookup_ms: 0,
             wants_durable: false,
             is_ordered: false,
+            request: OrderRequest::default(),
             ms: 0,
             discovery: Discovery::new(addr(0)),
             founding: Founding::default(),
@@ -57,7 +60,8 @@ impl Founder {
         self.ms += 100;
         let (ms, now, timing, rng) = (self.ms, at(self.ms), &timing(), &mut Rng::with_seed(1));
         if self.is_ordered {
-            self.result = Some(self.founding.handle_order(now, timing, |_| false));
+            self.result = Some(self.founding.handle_order(now, timing, &self.request, |_| false));
+            self.request.is_renewal = true;
             self.is_ordered = matches!(self.result, Some(Ok(BootstrapProgress::Waiting(_))));
         }
         self.discovery.handle_listing(now, listing(ms.saturating_sub(self.lookup_ms), &self.listed));
@@ -129,7 +133,7 @@ fn a_roll_call_needs_one_id_with_the_call_and_no_view() {
 //= docs/protocol.md#rp-10
 #[test]
 fn an_order_waits_for_silence_a_new_lookup_and_a_majority_that_answers() {
-    assert_eq!(Founder::ordered().until(Permission::Call, SILENT), Some(1_100));
+    assert_eq!(Founder::ordered().until(Permission::Call, SILENT), Some(3_200));
     assert_eq!(Founder { lookup_ms: 700, ..Founder::ordered() }.until(Permission::Call, AGREE), Some(800));
     assert_eq!(
         Founder { list: list_of(3), ..Founder::ordered() }.until(Permission::Call, AGREE),
@@ -180,4 +184,87 @@ fn dns_vouches_only_for_a_complete_roll() {
 fn dns_gives_durable_voters_time_to_return() {
     let mut founder = Founder { list: list_of(7), wants_durable: true, ..Founder::trusting(T) };
     assert!(matches!(founder.until(Permission::Call, AGREE), Some(60_100..=62_100)));
+}
+
+fn naming(lost: &[SocketAddr]) -> Founder {
+    Founder {
+        request: OrderRequest { lost: Some(lost.into()), ..OrderRequest::default() },
+        ..Founder::ordered()
+    }
+}
+
+//= docs/protocol.md#rp-19
+#[test]
+fn named_losses_need_no_pause_and_allow_no_others() {
+    let port = |n, port| SocketAddr::new(addr(n).ip(), port);
+    assert_eq!(naming(&[addr(1), port(2, 0), addr(7)]).until(Permission::Call, SILENT), Some(1_200));
+    let mut founder = naming(&[addr(1), port(2, 1)]);
+    assert_eq!(founder.until(Permission::Call, SILENT), None);
+    assert_eq!(founder.result, Some(Err(BootstrapError::Silent(vec![addr(2)]))));
+
+    let mut founder = naming(&[]);
+    founder.until(Permission::Call, AGREE).unwrap();
+    assert_eq!(founder.until(Permission::Found, SILENT), None, "they fell silent after the call");
+}
+
+//= docs/protocol.md#rp-19
+#[test]
+fn an_interrupted_order_changes_nothing_or_finishes() {
+    let doubts = Doubts { silent: vec![addr(1), addr(2)], is_unlisted: false };
+    for steps in 1..40 {
+        let mut founder = Founder { list: list_of(3), ..Founder::ordered() };
+        (0..steps).for_each(|_| _ = founder.step(SILENT));
+        let warns = founder.result == Some(Ok(BootstrapProgress::Waiting(Wait::LastChance(doubts.clone()))));
+        assert!(warns || !(12..32).contains(&steps), "{steps}");
+        founder.is_ordered = false;
+        // The voters return, but store the call only when the order would have lapsed.
+        let late: Peers =
+            |n, ms, list| (ms > 4_000).then(|| free(n, &if ms < 8_000 { list_of(3) } else { list.clone() }));
+        let founds = (0..70).any(|_| founder.step(late) == Permission::Found);
+        assert_eq!((founds, founder.list == list_of(3)), (steps >= 32, steps < 32), "{steps}");
+    }
+}
+
+//= docs/protocol.md#rp-19
+#[test]
+fn an_order_without_its_operator_gives_up_no_further_replica() {
+    let mut founder = Founder { list: list_of(3), ..Founder::ordered() };
+    assert_eq!(founder.until(Permission::Call, SILENT), Some(3_200));
+    founder.is_ordered = false;
+    assert_eq!(founder.until(Permission::Found, |n, ms, list| (ms < 3_500).then(|| free(n, list))), None);
+}
+
+#[test]
+fn a_renewal_starts_no_order() {
+    let mut founder = Founder::ordered();
+    founder.request.is_renewal = true;
+    assert_eq!(founder.until(Permission::Call, AGREE), None);
+}
+
+//= docs/protocol.md#rp-19
+#[test]
+fn the_wait_for_dns_has_a_bound() {
+    for (host, is_patient, ms) in
+        [(name("web"), true, 47_200), (name("web"), false, 9_200), (seed(1), true, 2_200)]
+    {
+        let mut founder = Founder { listed: vec![1], ..Founder::ordered() };
+        (founder.setup.hosts, founder.request.is_patient) = (vec![host], is_patient);
+        assert_eq!(founder.until(Permission::Call, AGREE), Some(ms));
+        assert!(founder.until(Permission::Found, AGREE).is_some());
+    }
+    let mut founder = Founder { listed: Vec::new(), ..Founder::ordered() };
+    assert_eq!(founder.until(Permission::Call, AGREE), None);
+    assert_eq!(founder.result, Some(Err(BootstrapError::Blocked(Wait::Unresolved.to_string()))));
+}
+
+//= docs/protocol.md#rp-10
+#[test]
+fn voters_and_other_founders_get_their_time_however_old_the_order() {
+    let mut founder = Founder { list: list_of(3), listed: Vec::new(), ..Founder::ordered() };
+    founder.request.is_patient = true;
+    (0..100).for_each(|_| _ = founder.step(AGREE));
+    founder.listed = vec![0, 1, 2];
+    assert_eq!(founder.until(Permission::Call, AGREE), Some(4_000));
+    founder.list = SeedList::call(seat(1), Token(99_000));
+    assert_eq!(founder.until(Permission::Call, AGREE), Some(4_100));
 }

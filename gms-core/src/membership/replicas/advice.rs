@@ -1,0 +1,60 @@
+//! What the operator of a waiting replica should do, in the same words for the log, status and the doctor.
+//!
+//! A replica behind a firewall can't tell a working cluster from none, and a bootstrap there starts a
+//! second one. So the advice names only the form of the command that refuses unexpected silence. It
+//! never fills in the silent addresses, which the operator would then vouch for without a look.
+
+use super::report::{ReplicaReport, Wait};
+
+/// What to do if `--join` does not resolve. DNS keeps "no such name" for a while, so that is usual at a start.
+pub const UNRESOLVED_ADVICE: &str = "wait, because DNS can take a minute; if this lasts, check the name, and that DNS lists replicas before they are ready";
+/// Why nobody can join a working cluster, and what to do.
+pub const DEAD_END: (&str, &str) = (
+    "--join leads to no member, so new replicas can't find this cluster",
+    "give --join a name that lists the running replicas, or their present addresses",
+);
+
+/// Says how to start a cluster, and when not to. A replica that never votes refuses the command.
+pub fn bootstrap_advice(may_vote: bool, has_silent: bool) -> String {
+    let place = if may_vote { "" } else { " at a replica that may vote" };
+    if has_silent {
+        format!(
+            "check the network and the firewall; only if the replicas that don't answer are permanently off, name \
+             them in gms bootstrap --lost ADDRESS,…{place}: if they are merely cut off, jobs run twice"
+        )
+    } else {
+        format!(
+            "run gms bootstrap --lost none{place}, but only if any other replicas are permanently off: if --join \
+             merely omits them, jobs run twice"
+        )
+    }
+}
+
+impl ReplicaReport {
+    /// Whether any replica that a bootstrap would have to reckon with does not answer.
+    pub(crate) fn has_silent(&self) -> bool {
+        self.census.as_ref().is_some_and(|census| !census.doubts.silent.is_empty())
+    }
+
+    /// Returns what an operator can do, unless the wait should end by itself.
+    pub fn advice(&self, may_vote: bool) -> Option<String> {
+        let bootstrap = bootstrap_advice(may_vote, self.has_silent());
+        Some(match self.waits_for.as_ref()? {
+            Wait::NoCluster => bootstrap,
+            Wait::LostMajority { .. } => format!("bring the voters back; or {bootstrap}"),
+            Wait::Silent(_) => format!("start a replica there, or take it out of DNS and --join; or {bootstrap}"),
+            Wait::TooFew { .. } => format!("start more replicas; or {bootstrap}"),
+            Wait::Unresolved => UNRESOLVED_ADVICE.into(),
+            Wait::Unlisted => {
+                "wait, because DNS can take a minute; if this lasts, add this replica to DNS, or check --advertise".into()
+            }
+            Wait::OtherFamily(_) => {
+                "give this host an address of the cluster's IP version, use --bind [::], and check --advertise".into()
+            }
+            Wait::Mismatch(_) => "give all replicas the same settings; gms doctor finds the difference".into(),
+            Wait::Disk => "wait, or repair --state-dir".into(),
+            Wait::LastChance(_) => "if any other replica may still run, interrupt the bootstrap now".into(),
+            Wait::Looking | Wait::Joining(_) | Wait::Voters | Wait::DnsLag | Wait::RollCall(_) => return None,
+        })
+    }
+}

@@ -1,0 +1,180 @@
+//! Asks over new connections, to reach clusters that the usual requests miss.
+//!
+//! One address may lead to all replicas through a load balancer, as in Docker Swarm. The balancer keeps
+//! each flow at one replica, which may be a newcomer or the asker itself. And a name may list the
+//! cluster only in the other IP family. So a replica also asks such addresses, one at a time, each
+//! over a new connection.
+//!
+//! Any replica may respond there, so these responses can't be part of a roll call. They only show
+//! where a cluster is. A member uses them to learn whether `--join` still leads to its own.
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use crate::io::outbox::Outbox;
+use crate::member::{MemberId, canonical};
+use crate::membership::seed_table::{self, SeedTable};
+use crate::message::{Asked, ClusterInfo};
+use crate::time::Timestamp;
+use crate::view::View;
+
+use super::{Discovery, Request};
+
+/// How many requests a response may lag behind.
+const REQUESTS_MAX: usize = 8;
+/// For how many member timeouts `--join` may lead to no member, as while its hosts restart.
+const DEAD_END_TIMEOUTS: u32 = 12;
+
+#[derive(Debug)]
+pub(super) struct Scout {
+    /// The listed addresses that don't have our IP family.
+    pub(super) other_family: Vec<SocketAddr>,
+    requests: VecDeque<Request>,
+    /// Counts the requests, so that the addresses take turns.
+    sent: usize,
+    /// Whether the last one looked for a cluster to join.
+    is_searching: bool,
+    /// The last address that led to this process.
+    to_self: Option<SocketAddr>,
+    /// The last address that led to a member of any cluster.
+    to_member: Option<(SocketAddr, MemberId)>,
+    next_check_at: Timestamp,
+    /// Since when no listed address is known to lead to a member of our cluster.
+    dead_end_since: Option<Timestamp>,
+}
+
+impl Scout {
+    pub(super) const fn new() -> Self {
+        Self {
+            other_family: Vec::new(),
+            requests: VecDeque::new(),
+            sent: 0,
+            is_searching: false,
+            to_self: None,
+            to_member: None,
+            next_check_at: Timestamp::ZERO,
+            dead_end_since: None,
+        }
+    }
+
+    fn request(&self, nonce: Asked) -> Option<Request> {
+        self.requests.iter().copied().find(|request| request.nonce == nonce)
+    }
+
+    pub(super) fn handle_own_request(&mut self, nonce: Asked) {
+        self.to_self = self.request(nonce).map(|request| request.to).or(self.to_self);
+    }
+}
+
+impl Discovery {
+    /// Asks the next address that may hide a cluster.
+    //= docs/protocol.md#rp-20
+    pub(super) fn scout_for_cluster(&mut self, now: Timestamp, table: &SeedTable, out: &mut Outbox) {
+        // A list with our own address names each replica, and no balancer.
+        let may_be_balanced = if self.listed().contains(&self.own) { &[] } else { self.listed() };
+        // The usual request finds most clusters at once.
+        let was_asked = |addr: &&SocketAddr| self.peers.get(addr).is_some_and(|peer| peer.asked_at.is_some());
+        let all = may_be_balanced.iter().filter(was_asked).chain(&self.scout.other_family);
+        let all: Vec<_> = all.copied().collect();
+        (self.scout.is_searching, self.scout.dead_end_since) = (true, None);
+        self.ask_anew(now, &all, table, out);
+    }
+
+    /// Checks once in each member timeout whether `--join` would lead a newcomer to a member of `view`.
+    //= docs/protocol.md#rp-20
+    pub(crate) fn check_entrance(
+        &mut self,
+        now: Timestamp,
+        view: &View,
+        table: &SeedTable,
+        out: &mut Outbox,
+    ) {
+        self.scout.is_searching = false;
+        if now < self.scout.next_check_at {
+            return;
+        }
+        self.scout.next_check_at = now + view.timing().member_timeout;
+        let is_open = self.leads_here()
+            || self.scout.to_member.is_some_and(|(addr, id)| self.is_listed(addr) && view.contains(&id))
+            || view.records().any(|member| self.is_listed(canonical(member.endpoint.addr)));
+        if is_open {
+            self.scout.dead_end_since = None;
+        } else if *self.scout.dead_end_since.get_or_insert(now) < now {
+            // A balancer, NAT or a second interface gives a member an address that the view lacks.
+            self.ask_anew(now, &[self.listed(), &self.scout.other_family].concat(), table, out);
+        }
+    }
+
+    /// Whether `--join` has led to no member for longer than a restart and the `lag` of DNS explain.
+    pub(crate) fn is_dead_end(
+        &self,
+        now: Timestamp,
+        member_timeout: Duration,
+        lag: impl Fn() -> Duration,
+    ) -> bool {
+        let Some(since) = self.scout.dead_end_since else { return false };
+        // Each address gets two tries.
+        let tries =
+            u32::try_from(2 * (self.listed().len() + self.scout.other_family.len())).unwrap_or(u32::MAX);
+        now.since(since) >= member_timeout.saturating_mul(tries.max(DEAD_END_TIMEOUTS)).saturating_add(lag())
+    }
+
+    fn ask_anew(&mut self, now: Timestamp, all: &[SocketAddr], table: &SeedTable, out: &mut Outbox) {
+        let Some(turn) = self.scout.sent.checked_rem(all.len()) else { return };
+        let (to, nonce) = (all[turn], self.next_nonce(now));
+        let on_stream = Some(table.ask_on_stream(to, nonce, out));
+        if self.scout.requests.len() == REQUESTS_MAX {
+            self.scout.requests.pop_front();
+        }
+        self.scout.requests.push_back(Request { nonce, to, at: now, on_stream });
+        self.scout.sent = self.scout.sent.wrapping_add(1);
+    }
+
+    /// Whether this frame is such a request.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn needs_new_connection(&self, token: crate::io::FrameToken) -> bool {
+        self.scout.requests.iter().any(|request| request.on_stream == Some(token))
+    }
+
+    /// Forgets the requests of the last incarnation, whose frames' tokens the next one uses again.
+    pub(crate) fn forget_scouts(&mut self) {
+        self.scout.requests.clear();
+    }
+
+    /// Handles the response to such a request. Returns the request if it has found a cluster to join.
+    pub(super) fn handle_scouted(&mut self, cluster_name: &str, info: &ClusterInfo) -> Option<Request> {
+        let (request, membership) = (self.scout.request(info.asked)?, info.membership.as_ref()?);
+        if info.cluster_name != cluster_name || !seed_table::is_plausible(info) {
+            return None;
+        }
+        self.scout.to_member = Some((request.to, info.sender));
+        if !self.scout.is_searching {
+            return None;
+        }
+        // The next request may end elsewhere again. A bootstrap must then still reckon with that cluster.
+        self.remember([membership.endpoint.addr].into_iter());
+        info.is_working().then_some(request)
+    }
+
+    fn is_listed(&self, addr: SocketAddr) -> bool {
+        self.listed().binary_search(&addr).is_ok() || self.scout.other_family.contains(&addr)
+    }
+
+    /// Whether `--join` leads to this process, at least now and then.
+    pub(crate) fn leads_here(&self) -> bool {
+        let aliases = self.peers.iter().filter(|(_, peer)| peer.led_here.is_some()).map(|(addr, _)| *addr);
+        [self.own].into_iter().chain(self.scout.to_self).chain(aliases).any(|addr| self.is_listed(addr))
+    }
+
+    /// Returns the address of a cluster's coordinator, if no cluster has our IP family. Clusters
+    /// without a majority count only while none works.
+    //= docs/protocol.md#rp-20
+    pub(crate) fn cluster_of_other_family(&self) -> Option<SocketAddr> {
+        let isolated = self.responses().filter(|(_, response)| !response.info.is_working());
+        let clusters = self.working().chain(isolated).filter_map(|(_, it)| it.info.membership.as_ref());
+        let differs = |addr: SocketAddr| canonical(addr).is_ipv4() != self.own.is_ipv4();
+        let best = clusters.min_by_key(|it| (it.isolated, differs(it.endpoint.addr)))?.endpoint.addr;
+        differs(best).then(|| canonical(best))
+    }
+}
