@@ -68,9 +68,18 @@ impl<'a> Look<'a> {
         process.is_up() && self.is_reachable(process) && !process.is_sick && !process.is_leaving
     }
 
-    /// Whether the newest view has this process.
+    /// The newest view of the cluster that acts. One that never got to act may have larger tokens.
+    pub(crate) fn acting_view(self) -> Option<&'a Arc<View>> {
+        self.processes
+            .iter()
+            .filter(|it| it.may_act(self.now))
+            .filter_map(Process::view)
+            .max_by_key(|view| view.token())
+    }
+
+    /// Whether that view has this process.
     pub(crate) fn is_listed(&self, process: &Process) -> bool {
-        self.truth.newest.as_ref().is_some_and(|view| view.contains(&process.member.id))
+        self.acting_view().is_some_and(|view| view.contains(&process.member.id))
     }
 
     /// The hosts of a list's voters. A personal seat has none once another replica has its host.

@@ -106,6 +106,8 @@ pub struct Truth {
     pub(crate) changed_at: Timestamp,
     losses: Vec<Loss>,
     pub(crate) phase: Phase,
+    /// When a cluster last learned that it has schedules to restore.
+    pub(crate) restores_since: Timestamp,
     /// The lists of voters that were proposed since the newest view.
     pub(crate) proposed_lists: Vec<SeedList>,
     /// Indexed by the receiving process, and then by the sender.
@@ -140,6 +142,7 @@ impl Truth {
             changed_at: now,
             losses: Vec::new(),
             phase: if scenario.is_day() { Phase::Chaos } else { Phase::Script },
+            restores_since: now,
             proposed_lists: Vec::new(),
             heard: Vec::new(),
             seeds: seed_list(0..scenario.seed_count()),
@@ -274,6 +277,9 @@ impl Truth {
         }
         self.proposed_lists.clear();
         let Some(before) = self.newest.replace(Arc::clone(view)) else { return };
+        if view.is_restoring_schedules() && !before.is_restoring_schedules() {
+            self.restores_since = now;
+        }
         self.wire_used_at.insert(before.wire_version(), now);
         let process = |id: &MemberId| self.process_of(id).map(|index| &processes[index]);
         // A member may never have got the view that let it in.

@@ -39,7 +39,7 @@ pub(super) use runs::RunsFollowOptions;
 /// Describes a scheduled job that has neither started nor ended a run since `since`, though it is not
 /// paused and its hosts agree on its line.
 pub(crate) fn stalled_job(look: Look<'_>, since: Timestamp) -> Option<String> {
-    let (view, jobs) = (look.truth.newest.as_ref()?, &look.truth.jobs);
+    let (view, jobs) = (look.acting_view().or(look.truth.newest.as_ref())?, &look.truth.jobs);
     let is_stalled = |job: &u8| {
         let mut recent = jobs.log.iter().rev().take_while(|(at, ..)| *at >= since);
         history::common_line(look, *job).is_ok_and(|line| line.every.is_some())

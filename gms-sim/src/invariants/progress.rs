@@ -149,7 +149,8 @@ fn missing(look: Look<'_>, is_due: impl Fn(&Process) -> bool, is_view_due: bool)
         });
     }
     let fitting = up(look).filter(|process| process.fits(&look.truth.seeds));
-    let newest = fitting.filter_map(Process::view).max_by_key(|view| view.token())?;
+    let newest =
+        fitting.max_by_key(|it| (it.may_act(look.now), it.view().map(|view| view.token())))?.view()?;
     let is_behind = |process: &&Process| process.view().is_none_or(|view| view.token() != newest.token());
     if let Some(behind) = due().find(|process| is_view_due && is_behind(process)) {
         let held = behind.view().map(|view| view.token());

@@ -98,7 +98,9 @@ pub(super) fn fault_of_gap(
     let (gap, acts_since) = first.gap.zip(acts_since)?;
     tally.admit(look.truth.conditions.were_fair_since(acts_since).and_then(|()| have_right_clocks(look)))?;
     let t = look.scenario.member_timeout;
-    let known = acts_since + t * GAP_MARGIN + look.truth.conditions.loss_allowance(acts_since, t);
+    let known = acts_since.max(look.truth.restores_since)
+        + t * GAP_MARGIN
+        + look.truth.conditions.loss_allowance(acts_since, t);
     (gap.until_ms / period_ms > known.as_nanos() / 1_000_000 / period_ms)
         .then_some("a gap has a time that no older cluster can have run")
 }
@@ -110,7 +112,7 @@ pub(crate) fn stalled_schedule(look: Look<'_>, since: Timestamp) -> Option<Strin
         it.job.as_ref().is_some_and(|job| can_be_scheduled(look, job)) && it.is_alive && look.serves(it.host)
     });
     let has_run = look.truth.runs.last().is_some_and(|run| Timestamp::from_millis(run.slot_ms) > since);
-    (look.truth.newest.as_ref()?.is_restoring_schedules() || is_wanted && !has_run)
+    (look.acting_view().is_none_or(|view| view.is_restoring_schedules()) || is_wanted && !has_run)
         .then(|| String::from("the schedule stands still"))
 }
 

@@ -323,7 +323,7 @@ impl Trial<'_, '_> {
         let (all, voters) = (self.bystanders(), self.voters.clone());
         self.victims.clone_from(&all);
         let truth = self.run.world.look().truth;
-        let old = truth.newest.clone().expect("the members are together");
+        let old = self.run.world.look().acting_view().cloned().expect("the members are together");
         let dns = truth
             .replicas
             .as_ref()

@@ -65,7 +65,7 @@ impl<'a, 'b> Trial<'a, 'b> {
         run.world.log.clear();
 
         let (role, look) = (run.world.new_role(), run.world.look());
-        let view = look.truth.newest.as_ref().expect("the members are together");
+        let view = look.acting_view().expect("the members are together");
         let index = |id| look.process_of(id).expect("each member is a process");
         let host = |id| look.processes[index(id)].host;
         let voters = Vec::from_iter(view.office().map(|it| host(&it.id)));

@@ -196,7 +196,12 @@ impl World {
             self.set_drift(index, 0);
             let (process, seeds) = (&self.processes[index], &self.truth.seeds);
             let is_seed = self.has_fixed_seeds() && seeds.names().iter().any(|it| seed_host(it) == host);
-            if is_seed && process.slot != 0 || !process.fits(seeds) {
+            // Without a directory, a member that rejoins may fall back on its `--join`.
+            let setup = process.engine.setup();
+            let has_old_join =
+                self.has_fixed_seeds() && !setup.stores_seeds && !setup.config.seeds.is_near(seeds);
+            let is_refused = !process.fits(seeds) || self.truth.suits(process).is_err();
+            if is_seed && process.slot != 0 || has_old_join || is_refused {
                 self.apply(Fault::Crash { host });
             }
         }

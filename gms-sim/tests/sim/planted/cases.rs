@@ -248,7 +248,7 @@ pub(crate) static CASES: &[Case] = &[
     case(&[NewcomersFence], replicas!("new-voters-never-heard-it"), 4, ISOLATED),
     case(&[NewerEchoesCount], replicas!("former-voters-still-echo"), 12, ISOLATED),
     case(&[SeatsAreSwapped], replicas!("old-voters-miss-the-result"), 4, ISOLATED),
-    case(&[StampBeforeToken], REPLICAS, 600, TOKENS),
+    case(&[StampBeforeToken], REPLICAS, 2_000, TOKENS),
     case(&[FullDiskBlocksList], REPLICAS, 100, PROGRESS),
     case(&[FormerVotersForget], REPLICAS, 600, "no gap shows it"),
     case(&[IntactMajorityStartsOver], REPLICAS, 600, "remember them"),
