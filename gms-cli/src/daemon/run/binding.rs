@@ -115,7 +115,12 @@ async fn default_ip(args: &RunArgs, advertised: Option<Advertise>) -> IpAddr {
     }
     let seeds = look_up_seeds(args).await;
     // Only the running replicas know which family of such a name their cluster uses.
-    if args.is_replica() && !access::is_open(args) && seeds.iter().flatten().any(SocketAddr::is_ipv6) {
+    let is_usable = |it: &SocketAddr| it.is_ipv6() && !it.ip().is_loopback() && network::has_route(it.ip());
+    if args.is_replica()
+        && !access::is_open(args)
+        && advertised.is_none()
+        && seeds.iter().flatten().any(is_usable)
+    {
         return Ipv6Addr::UNSPECIFIED.into();
     }
     let advertised = advertised.map(|advertise| advertise.ip.to_canonical().is_ipv6());

@@ -25,8 +25,8 @@ use super::report::{BootstrapError, BootstrapProgress, Doubts, Wait};
 const LASTS: Duration = Duration::from_secs(3);
 /// After this many T, an order that has started no cluster fails.
 const TIMEOUTS: u32 = 12;
-/// How many of those the wait for DNS may take.
-const TIMEOUTS_FOR_DNS: u32 = 7;
+/// How many of those the wait for DNS may take. The pause, the voters and the roll call need the rest.
+const TIMEOUTS_FOR_DNS: u32 = 3;
 /// How many T the operator gets to interrupt the command.
 const LAST_CHANCE: u32 = 2;
 
@@ -82,6 +82,14 @@ pub(super) fn handle_request(
     works_since: impl Fn(Timestamp) -> bool,
 ) -> Result<BootstrapProgress, BootstrapError> {
     slot.take_if(|order| !order.stands(now));
+    // Other terms could end an order whose call has already put the voters' list out of use.
+    if slot.as_ref().is_some_and(|it| {
+        it.must_finish && it.founded_without.is_none() && !it.has_seen_cluster && it.lost != request.lost
+    }) {
+        return Err(BootstrapError::Blocked(
+            "an earlier bootstrap is still finishing: see `gms status`".into(),
+        ));
+    }
     if !request.is_renewal {
         slot.get_or_insert_with(|| Order { since: now, ..Order::default() }).begin(now, t, request);
     }

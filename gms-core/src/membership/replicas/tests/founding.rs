@@ -235,6 +235,17 @@ fn an_order_without_its_operator_gives_up_no_further_replica() {
 }
 
 #[test]
+fn a_second_command_ends_no_call() {
+    let mut founder = Founder { list: list_of(3), ..Founder::ordered() };
+    founder.until(Permission::Call, SILENT).unwrap();
+    founder.request = naming(&[]).request;
+    founder.step(SILENT);
+    assert!(matches!(founder.result, Some(Err(BootstrapError::Blocked(_)))), "{:?}", founder.result);
+    founder.is_ordered = false;
+    assert!(founder.until(Permission::Found, SILENT).is_some());
+}
+
+#[test]
 fn a_renewal_starts_no_order() {
     let mut founder = Founder::ordered();
     founder.request.is_renewal = true;
@@ -245,7 +256,7 @@ fn a_renewal_starts_no_order() {
 #[test]
 fn the_wait_for_dns_has_a_bound() {
     for (host, is_patient, ms) in
-        [(name("web"), true, 47_200), (name("web"), false, 9_200), (seed(1), true, 2_200)]
+        [(name("web"), true, 47_200), (name("web"), false, 5_200), (seed(1), true, 2_200)]
     {
         let mut founder = Founder { listed: vec![1], ..Founder::ordered() };
         (founder.setup.hosts, founder.request.is_patient) = (vec![host], is_patient);
