@@ -19,19 +19,32 @@ use gms_core::{Event, Timestamp};
 use crate::coverage::{Exemption, Tally};
 use crate::network::Host;
 use crate::observe::{Look, Observer};
+use crate::scenario::Fault;
 
 /// Remembers where each host was a member last, and the version in the newest view of each cluster.
 #[derive(Debug, Default)]
 pub(crate) struct NobodyIsLockedOut {
     homes: BTreeMap<Host, ClusterId>,
     versions: BTreeMap<ClusterId, (ViewId, WireVersion)>,
-    /// When each cluster was first seen, and whether its only voter was off the network then.
+    /// When each cluster was first seen, and whether its only voter was off the network during
+    /// the grace period.
     foundings: BTreeMap<ClusterId, (Timestamp, bool)>,
     tally: Tally,
 }
 
 impl Observer for NobodyIsLockedOut {
     reported_as!("an upgrade locks no member out");
+
+    fn inflicted(&mut self, look: Look<'_>, _: &Fault) {
+        for process in look.processes.iter().filter(|it| it.is_up() && look.network.is_down(it.host)) {
+            if let Some(view) =
+                process.view().filter(|it| it.seeds().len() == 1 && it.is_holder(&process.member.id))
+                && let Some((founded, was_offline)) = self.foundings.get_mut(&view.cluster())
+            {
+                *was_offline |= look.now < *founded + view.timing().removal_silence();
+            }
+        }
+    }
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let process = &look.processes[by];

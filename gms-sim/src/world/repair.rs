@@ -201,7 +201,10 @@ impl World {
             let has_old_join =
                 self.has_fixed_seeds() && !setup.stores_seeds && !setup.config.seeds.is_near(seeds);
             let is_refused = !process.fits(seeds) || self.truth.suits(process).is_err();
-            if is_seed && process.slot != 0 || has_old_join || is_refused {
+            // So may a seed that has lost its directory, which then has no vote.
+            let lacks_seat = !setup.config.seeds.has_names_of(seeds)
+                && process.view().is_some_and(|it| !it.is_holder(&process.member.id));
+            if is_seed && (process.slot != 0 || lacks_seat) || has_old_join || is_refused {
                 self.apply(Fault::Crash { host });
             }
         }
