@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use clap::builder::PossibleValuesParser;
 use gms_core::config::{CrashDetection, HeartbeatRecipients};
 use gms_sim::mixed::KINDS;
 
@@ -138,8 +137,8 @@ pub(crate) struct ReadyArgs {
     /// Run random replicas that come and go, with faults of DNS and disks
     #[arg(long, conflicts_with_all = ["WorldArgs", "FaultArgs", "scenario", "mixed", "crontabs", "published"], hide_short_help = true)]
     pub(crate) replicas: bool,
-    /// Run random days of this kind; --mixed, --crontabs and --replicas are short for three of them
-    #[arg(long, value_name = "KIND", value_parser = PossibleValuesParser::new(KINDS.iter().map(|(name, _)| *name)), conflicts_with_all = ["WorldArgs", "FaultArgs", "scenario", "mixed", "crontabs", "replicas", "published"], hide_short_help = true)]
+    /// Run random days of one kind: mixed, large, maintenance, restarts, crontabs, replicas or assumptions
+    #[arg(long, value_name = "KIND", value_parser = kind_of_day, conflicts_with_all = ["WorldArgs", "FaultArgs", "scenario", "mixed", "crontabs", "replicas", "published"], hide_short_help = true)]
     pub(crate) days: Option<String>,
     /// Run a published scenario with its checks, such as r2-crashes-1000; `list` lists them
     #[arg(long, value_name = "NAME", conflicts_with_all = ["WorldArgs", "FaultArgs"], hide_short_help = true)]
@@ -165,4 +164,9 @@ pub(crate) struct SimulateOutput {
     /// Hide the progress bar
     #[arg(long, hide_short_help = true)]
     pub(crate) no_progress: bool,
+}
+
+fn kind_of_day(text: &str) -> Result<String, String> {
+    let names = Vec::from_iter(KINDS.iter().map(|(name, _)| *name));
+    if names.contains(&text) { Ok(text.into()) } else { Err(format!("the kinds are {}", names.join(", "))) }
 }

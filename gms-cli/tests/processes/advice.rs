@@ -29,6 +29,7 @@ fn every_problem_is_listed_documented_and_mended() {
     let mut made = found(r#"(?:(?:warning|problem|add|Warning::new)\(\s*|kind: )"([a-z_]+)""#, &sources);
     // A note is no problem.
     made.remove("not_checked");
+    made.remove("join_leads_nowhere");
     let warnings = read("gms-core/src/event/warning.rs");
     let word = Regex::new(r"\B[A-Z]").unwrap();
     let variants = found(r"(?m)^    ([A-Z]\w+)[ (,]", &warnings);

@@ -24,6 +24,7 @@ const WITH_THE_REMOVAL: Limit = Timeouts(0.0);
 
 /// Plays `wanted`, or any row that fits the cluster.
 pub(super) fn play(run: &mut Run<'_>, wanted: Option<Row>, rng: Rng) -> Option<()> {
+    run.world.draws.note_fault(&Fault::Stopwatch { row: wanted });
     let mut trial = Trial::settle(run, rng)?;
     let rows = Row::VARIANTS.iter().filter(|row| wanted.is_none_or(|it| it == **row) && trial.fits(**row));
     let rows = Vec::from_iter(rows);

@@ -103,7 +103,9 @@ impl Scenario {
         // The recovery adds a role, and so does each row.
         let (roles, least) = (usize::from(self.roles) + self.rows().len() + 1, self.member_timeout * 10);
         if self.heal_for < least || !self.rejoin {
-            return Some(format!("a stopwatch needs members that rejoin, and `heal` of at least {least:?}"));
+            return Some(format!(
+                "a stopwatch needs the keys `heal`, of at least {least:?}, and `rejoin = true`"
+            ));
         }
         (roles >= WISHES_MAX || roles + usize::from(self.shards) > ROLES_MAX).then(|| {
             String::from("each stopwatch adds a role, and there is no room: use fewer rows, roles or shards")

@@ -154,7 +154,7 @@ pub struct World {
     replies: BTreeMap<(u64, MemberId), Vec<u8>>,
     truth: Truth,
     metrics: Metrics,
-    draws: Draws,
+    pub(crate) draws: Draws,
     observers: Vec<Box<dyn Observer>>,
     /// The checks that the run has made itself, beside the observers.
     judged: Coverage,

@@ -145,6 +145,10 @@ impl Done {
             self.interrupted.as_ref().map(|interrupted| format!("{interrupted}\n")).unwrap_or_default();
         // The report's own closing line knows nothing of exemptions.
         text.push_str(report.to_string().trim_end_matches("no violation\n"));
+        let (recoveries, deadlines) = self.coverage.recoveries_and_deadlines();
+        if recoveries > 0 {
+            text.push_str(&format!("judged       recoveries: {recoveries}, exact deadlines: {deadlines}\n"));
+        }
         text.extend(self.refused.iter().map(|command| format!("refused      {command}\n")));
         text.push_str(&format!("{}\n{}\n", self.draws, self.coverage));
         if self.violation.is_none() {
@@ -157,6 +161,9 @@ impl Done {
         });
         if self.end.without_majority > 0 {
             text.push_str(&format!(", {} of them without a majority", self.end.without_majority));
+        }
+        if deadlines > 0 {
+            text.push_str(" (the stopwatch's last fault is still in effect)");
         }
         for (says, found) in &self.checks {
             let found = found.as_ref().map_or_else(|| String::from("yes"), |found| format!("NO: {found}"));
