@@ -314,7 +314,11 @@ fn backoff_lasts_until_contact_is_steady() {
         test
     };
     let time_to_suspect = |test: &mut Fixture| test.until_suspected(3, &[0, 1, 4]);
-    let mut once = doubtful();
+    let mut overtaken = doubtful();
+    overtaken.hears(3);
+    assert_eq!(time_to_suspect(&mut overtaken), 1250, "its own answer doubles nothing");
+
+    let mut once = doubtful().after(500, &[0, 1, 4]);
     once.hears(3);
     assert_eq!(time_to_suspect(&mut once), 2250, "one heartbeat is not enough");
 

@@ -183,7 +183,7 @@ impl Order {
         };
         if self.survey == Survey::Done(Doubts::default()) && self.awaited_dns_at.is_none() {
             // There is nothing to tell the operator, so the order needs no renewal.
-            self.shown.get_or_insert((Doubts::default(), since));
+            self.shown.get_or_insert_with(|| (Doubts::default(), since));
         }
         if let Some((shown, _)) = &mut self.shown {
             // That replica was not off after all, so its next silence needs the operator's word again.
