@@ -107,7 +107,12 @@ async fn serve_restarts_a_short_job_slowly() {
 
 #[gms_lab::test]
 async fn a_joint_shutdown_lets_the_job_finish() {
-    let [owner, m1, m2] = three(&MemoryNetwork::new()).await.map(|member| member.gms);
+    let mut members = three(&MemoryNetwork::new()).await;
+    // A member without a lease would leave at once.
+    for member in &mut members {
+        member.until_lease().await;
+    }
+    let [owner, m1, m2] = members.map(|member| member.gms);
     let mut jobs = Jobs::of_role(&owner, Duration::MAX);
     let mut job = jobs.next().await;
     let (mut views, idle) = (owner.watch_view(), [&m1, &m2].map(|gms| gms.me().id));
