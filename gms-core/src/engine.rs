@@ -39,8 +39,8 @@ use crate::io::{Command, CommandResult};
 use crate::member::{Endpoint, Member, MemberId, RecordFault};
 use crate::membership::leaving;
 use crate::membership::past::Past;
-use crate::membership::replicas::ReplicaSetup;
 use crate::membership::replicas::lookups::Lookups;
+use crate::membership::replicas::{ReplicaSetup, members_only_name};
 use crate::memo::TOKEN_HEADROOM;
 use crate::memo::durable::Storage;
 use crate::message::{Note, NoteBody};
@@ -51,7 +51,8 @@ use crate::node::replica::Replica;
 use crate::seeds::{SeedList, SeedName};
 use crate::time::Timestamp;
 use crate::view::View;
-use crate::wire::{WireVersion, container};
+use crate::wire::WireVersion;
+use crate::wire::container::{self, Lineage};
 
 pub use crate::io::{CommandError, ForgetError, Input, MoveError, OrderError, Output, SeedsError, Update};
 pub use crate::membership::seed_plan::Target;
@@ -156,8 +157,13 @@ impl Setup {
         me.extensions.push(container::of_this_build());
         if let (Some(replica), Some(field)) = (&self.replica, self.replica_field()) {
             // Only a directory can be copied, and a copy that never votes does no harm.
-            let seat = replica.seat.number().filter(|_| self.stores_seeds && replica.voters > 0);
-            container::write_replica(&mut me.extensions, field, seat);
+            let stored_seat =
+                if self.stores_seeds && replica.voters > 0 { replica.seat.number() } else { None };
+            container::write_replica(
+                &mut me.extensions,
+                field,
+                Lineage { stored_seat, ..Lineage::default() },
+            );
         }
         me.set_extension(self.access.as_ref());
         if self.stores_seeds {
@@ -228,6 +234,11 @@ impl Engine {
     pub fn new(now: Timestamp, mut setup: Setup, id: MemberId, seed: u64) -> Result<Self, SetupError> {
         if let Some(replica) = &mut setup.replica {
             setup.config.seeds = SeedList::placeholder();
+            //= docs/protocol.md#rp-29
+            if replica.members_only {
+                setup.config.cluster_name = members_only_name(&setup.config.cluster_name);
+                (setup.stores_seeds, setup.stored_seeds, setup.stored_memo) = (false, None, None);
+            }
             // `planted!` lets a test inject a bug here.
             planted!(AddressesAreSeats => replica.seat = SeedName::personal(
                 setup.endpoint.addr.to_string().bytes().fold(0, |sum: u64, byte| sum.wrapping_mul(131) ^ u64::from(byte))
@@ -264,6 +275,10 @@ impl Engine {
     ) -> Result<Self, SetupError> {
         let mut record = setup.record(id)?;
         record.set_extension(snapshot.as_ref().map(Memo::summary).as_ref());
+        if let (Some(field), Some(snapshot)) = (record.replica(), &snapshot) {
+            let lineage = Lineage { last_lease: snapshot.last_lease, ..record.lineage() };
+            container::write_replica(&mut record.extensions, field, lineage);
+        }
         let last_list = past.seeds.clone();
         let mut node =
             Node::new(setup.config.clone(), record.clone(), past, seed, now).map_err(SetupError::Config)?;

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::evidence::{Evidence, Reason, Verdict};
-use crate::member::{Member, MemberId};
+use crate::member::{ClusterId, Member, MemberId};
 use crate::model::proof::NoProof;
 use crate::model::token::Token;
 use crate::seeds::SeedName;
@@ -433,6 +433,24 @@ pub enum Event {
         /// The member.
         member: Arc<Member>,
     },
+    /// Replicas of a younger cluster, which has acted beside this one, have come over.
+    Reunited(Reunion),
+}
+
+/// Two clusters of replicas that have become one.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Reunion {
+    /// The older cluster, which goes on.
+    pub cluster: ClusterId,
+    /// Its fencing token, which now exceeds those of both clusters.
+    pub token: Token,
+    /// The younger cluster.
+    pub former: ClusterId,
+    /// The largest token that the younger cluster's members brought.
+    pub former_token: Token,
+    /// Both clusters acted for at most this long, by the wall clocks.
+    pub overlap: Duration,
 }
 
 /// A link's quality, as one member measures it from sequence numbers and acks.

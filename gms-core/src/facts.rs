@@ -46,6 +46,10 @@ pub(crate) struct Facts {
     pub(crate) startup_grace_ends: Timestamp,
     /// Whether any installed view has shown that the cluster [is established](View::is_established).
     pub(crate) is_established: bool,
+    /// Whether this replica has changed clusters, and still waits for the members of its former one.
+    pub(crate) is_arriving: bool,
+    /// Whether the cluster only lists its members. Its leases promise nothing, so they stay hidden.
+    pub(crate) is_members_only: bool,
     /// How many live voters ahead of us in the coordinator succession we may skip. It grows by one
     /// for every two member timeouts in which they leave work undone.
     pub(crate) passed_over: usize,
@@ -66,6 +70,8 @@ impl Facts {
             is_established: view.is_established(),
             view,
             contacts,
+            is_arriving: false,
+            is_members_only: false,
             isolated: true,
             regained_at: None,
             hears_majority: false,
@@ -93,7 +99,7 @@ impl Facts {
 
     /// Whether this member gets a lease once a majority of the voters acks it.
     pub(crate) fn may_get_lease(&self) -> bool {
-        self.now >= self.startup_grace_ends && self.is_established && !self.leaving
+        self.now >= self.startup_grace_ends && self.is_established && !self.is_arriving && !self.leaving
     }
 
     /// Returns cluster time, if known: the latest time that a majority of the voters' clocks has

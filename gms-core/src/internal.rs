@@ -12,10 +12,11 @@ pub use crate::membership::replicas::discovery::Listing;
 pub use crate::membership::replicas::lookups::{LOOKUP_TIMEOUT, LookupWork};
 pub use crate::membership::replicas::order::OrderRequest;
 pub use crate::membership::replicas::report::{
-    BootstrapError, BootstrapProgress, Census, Doubts, ReplicaReport, Wait,
+    BootstrapError, BootstrapProgress, Census, Doubts, Meeting, ReplicaReport, Wait,
 };
+pub use crate::membership::replicas::reunion::obstacle::Obstacle;
 pub use crate::membership::replicas::voters::choice::Electorate;
-pub use crate::membership::replicas::{ReplicaSetup, VOTERS_DEFAULT, VOTERS_MAX};
+pub use crate::membership::replicas::{ReplicaSetup, Reunite, VOTERS_DEFAULT, VOTERS_MAX, members_only_name};
 pub use crate::model::candidacy::Findings;
 #[cfg(feature = "runtime")]
 pub use crate::runtime::sources::TwoSources;

@@ -17,7 +17,7 @@ use crate::model::request::RoleWish;
 use crate::model::secret::TurnKey;
 use crate::model::token::Token;
 use crate::seeds::{SeedName, SeedsTag};
-use crate::wire::container::{self, Capability, ReplicaField};
+use crate::wire::container::{self, Capability, Lineage, ReplicaField};
 use crate::wire::v3::{self, Extension};
 use crate::wire::{Feature, WireVersions, v2};
 
@@ -172,13 +172,17 @@ impl Member {
     }
 
     pub(crate) fn set_replica(&mut self, field: ReplicaField) {
-        let seat = container::read_stored_seat(&self.extensions);
-        container::write_replica(&mut self.extensions, field, seat);
+        let lineage = self.lineage();
+        container::write_replica(&mut self.extensions, field, lineage);
+    }
+
+    pub(crate) fn lineage(&self) -> Lineage {
+        container::read_lineage(&self.extensions)
     }
 
     /// Returns the number of a replica's personal seat, if its record shows one.
     pub(crate) fn seat_number(&self) -> Option<u64> {
-        container::read_stored_seat(&self.extensions).or_else(|| self.seat.as_ref()?.number())
+        self.lineage().stored_seat.or_else(|| self.seat.as_ref()?.number())
     }
 
     /// Returns the stamp (the version) of the seed list that the member has synced to disk, or

@@ -25,6 +25,7 @@ use crate::model::job::{Entry, JobUpdate};
 use crate::model::token::Token;
 use crate::seeds::{SeedList, SeedName, SeedsTag};
 use crate::view::{Having, View};
+use crate::wire::container::LastLease;
 use crate::wire::decode::{read_large_value, value_bytes};
 use crate::wire::{Feature, WireVersion, v2};
 
@@ -50,6 +51,9 @@ pub struct Memo {
     /// that release 0.1.3 reads.
     #[serde(skip)]
     pub(crate) results: Vec<(String, Entry)>,
+    /// Only replicas keep it, after the fields that release 0.1.6 reads.
+    #[serde(skip)]
+    pub(crate) last_lease: Option<LastLease>,
 }
 
 /// The schedules of one view, and how far they can be trusted.
@@ -148,7 +152,13 @@ impl Memo {
             let schedules = snapshot.schedules.as_ref();
             let schedules = schedules
                 .map(|it| (it.seeds, &it.seat, it.outlasts_list, it.is_durable, it.was_durable, &it.rows));
-            (&snapshot.timing, snapshot.rest, snapshot.wire, schedules)
+            (
+                &snapshot.timing,
+                snapshot.rest,
+                snapshot.wire,
+                schedules,
+                snapshot.last_lease.map(|it| it.cluster),
+            )
         }
         content(self) != content(stored) || self.token.0.abs_diff(stored.token.0) >= TOKEN_HEADROOM / 2
     }
@@ -157,8 +167,9 @@ impl Memo {
         let update = |entry| JobUpdate { entry: Some(entry), ..JobUpdate::default() };
         let results: Vec<_> =
             self.results.iter().map(|(role, entry)| v2::update_bytes(role, &update(*entry))).collect();
-        if self.schedules.as_ref().is_some_and(|it| it.outlasts_list) {
-            return value_bytes(&(self, results, true));
+        let mark = self.schedules.as_ref().is_some_and(|it| it.outlasts_list);
+        if mark || self.last_lease.is_some() {
+            return value_bytes(&(self, results, mark, self.last_lease));
         }
         if results.is_empty() { value_bytes(self) } else { value_bytes(&(self, results)) }
     }
@@ -166,8 +177,9 @@ impl Memo {
     /// Decodes a snapshot, and rejects implausible values. Later builds may append fields.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let unmarked = || read_large_value(bytes).or_else(|| Some((read_large_value(bytes)?, Vec::new())));
-        let ((mut snapshot, results), mark): ((Self, Vec<Vec<u8>>), bool) =
-            read_large_value(bytes).or_else(|| Some((unmarked()?, false)))?;
+        let ((mut snapshot, results), mark, last_lease): ((Self, Vec<Vec<u8>>), bool, _) =
+            read_large_value(bytes).or_else(|| Some((unmarked()?, false, None)))?;
+        snapshot.last_lease = last_lease;
         snapshot.schedules.iter_mut().for_each(|it| it.outlasts_list = mark);
         let updates = results.iter().filter_map(|bytes| v2::read_update(bytes));
         snapshot.results = updates.filter_map(|(role, update)| Some((role, update.entry?))).collect();
@@ -252,7 +264,7 @@ fn seeds_of(view: &View) -> Option<SeedsTag> {
 pub(crate) struct InheritedSnapshot {
     pub(crate) snapshot: Option<Memo>,
     /// Whether the member has had a lease, which shows that those of earlier clusters are over.
-    has_acted: bool,
+    pub(crate) has_acted: bool,
     /// Whether this cluster's schedules have taken the place of the inherited ones.
     pub(crate) is_outdated: bool,
 }
@@ -294,6 +306,9 @@ impl InheritedSnapshot {
         let still_binding = if self.has_acted { None } else { inherited };
         let older_grace = still_binding.map_or(Duration::ZERO, |snapshot| snapshot.rest);
         let own = is_own.then(|| Schedules::of(newest, me, view, vote.map(|(_, ballot)| ballot)));
+        //= docs/protocol.md#rp-25
+        let lease = (self.has_acted && view.seeds().has_personal_seat())
+            .then(|| LastLease { cluster: view.cluster(), token: view.token() });
         let mut snapshot = Memo {
             token: view.token(),
             timing: view.timing().clone(),
@@ -303,6 +318,11 @@ impl InheritedSnapshot {
                 .map_or_else(|| view.wire_version(), |snapshot| snapshot.wire.min(view.wire_version())),
             schedules: own.or_else(|| inherited?.schedules.clone()),
             results: Vec::new(),
+            last_lease: inherited
+                .and_then(|it| it.last_lease)
+                .into_iter()
+                .chain(lease)
+                .max_by_key(|it| it.token),
         };
         if !is_own && view.seeds().has_personal_seat() && !view.has_first_list() {
             snapshot.forget_list();

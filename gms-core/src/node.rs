@@ -256,6 +256,9 @@ impl Node {
         }
         self.start_step(now);
         self.is_in_batch &= !matches!(input, Input::Timeout);
+        if self.handle_meeting(&input) {
+            return self.settle();
+        }
         self.show_to_replica(&input);
         match (input, &mut self.phase) {
             // Role requests pass to the next incarnation, so record them in every phase.
@@ -356,6 +359,9 @@ impl Node {
     fn settle(&mut self) {
         loop {
             if let Phase::InView(member) = &mut self.phase {
+                if let Some(replica) = &mut self.replica {
+                    replica.follow_view(member, &mut self.out);
+                }
                 member.advance(&mut self.out);
             }
             self.follow_roles();
@@ -448,7 +454,10 @@ impl Node {
 
     /// Bootstraps a cluster, and sends its first view to the other members.
     //= docs/protocol.md#st-5
-    fn bootstrap(&mut self, first: FirstView) {
+    fn bootstrap(&mut self, mut first: FirstView) {
+        if self.replica.as_ref().is_some_and(|replica| replica.is_members_only()) {
+            first.rest = std::time::Duration::ZERO;
+        }
         // `rest` is the startup grace period, in which an earlier cluster's leases expire.
         let FirstView { view, rest } = first.clone();
         let others: Vec<Member> =
@@ -473,6 +482,7 @@ impl Node {
             member.heartbeats.phase_in(&mut member.facts);
         }
         member.heritage = InheritedSnapshot::new(self.last_snapshot.take());
+        self.replica.iter_mut().for_each(|replica| replica.enter(&mut member));
         self.phase = Phase::InView(Box::new(member));
         self.handle_timeout_in_view();
     }

@@ -259,6 +259,20 @@ faults! {
     RollCallSkipsLag,
     /// rp-11: an answer of DNS counts from its arrival, and not from the start of its lookup.
     SlowLookupsSeemFresh,
+    /// The younger of two clusters ends, and the older keeps its smaller tokens.
+    NoLift,
+    /// The tokens that joiners have used in another cluster are ignored.
+    JoinersDontLift,
+    /// Clusters reunite although their `--join` leads to different addresses.
+    StrangersReunite,
+    /// A coordinator shows its view only to clusters that it has found itself.
+    NoAskingBack,
+    /// The older cluster copies nothing from the younger one's schedules.
+    ReunionDropsPauses,
+    /// A member that has changed clusters shows the new list at once.
+    ArrivalsDontWait,
+    /// A members-only coordinator asks only the addresses of `--join`.
+    ForgetsFormerMembers,
     /// rp-11: a roll call leaves out the listed addresses that don't answer.
     RollCallSkipsSilent,
     /// rp-11: voters with a stored list bootstrap without a roll call.

@@ -15,6 +15,7 @@ mod deltas;
 mod established;
 mod index;
 pub(crate) mod inherited;
+pub(crate) mod lift;
 mod members;
 mod pages;
 pub(crate) mod reach;

@@ -112,6 +112,8 @@ impl Site {
         }
         setup.tags = vec![("zone".into(), (options >> 6).to_string())];
         setup.replica = Some(ReplicaSetup {
+            reunite: Default::default(),
+            members_only: false,
             seat,
             hosts: vec![SeedName::parse("web.test").expect("a valid name")],
             voters: [3, 1, 5, 0][usize::from(options >> 2) % 4],

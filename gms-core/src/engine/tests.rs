@@ -109,7 +109,7 @@ fn a_member_alone_founds_anew_at_its_new_address() {
 
 fn resting(rest: Duration) -> Memo {
     let (timing, wire) = (Timing::default(), WireVersion::COMMON);
-    Memo { token: Token(1), timing, rest, wire, schedules: None, results: Vec::new() }
+    Memo { token: Token(1), timing, rest, wire, schedules: None, results: Vec::new(), last_lease: None }
 }
 
 //= docs/protocol.md#st-7

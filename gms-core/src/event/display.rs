@@ -65,6 +65,9 @@ fn sentence(event: &Event) -> String {
         E::Stopped { reason } => format!("stopped: {reason}").replace("\n ", ";"),
         E::Lagged(missed) => format!("{missed} events are missing here: the reader was too slow"),
         E::TakeoverWaits { member, why, .. } => format!("the roles of {} wait: {why}", member.name),
+        E::Reunited(it) => {
+            format!("reunited with the younger cluster {}, after up to {:.0?}", it.former, it.overlap)
+        }
         E::AddressChanged { from, to } => format!("its address changed from {from} to {to}"),
     }
 }

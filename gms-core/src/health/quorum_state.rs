@@ -137,6 +137,11 @@ impl QuorumState {
         }
         if self.has_joined() {
             let lease_until = if may_act { lease_until } else { Timestamp::ZERO };
+            let out = if facts.is_members_only { &mut Outbox::default() } else { out };
+            // A lease keeps its first token, which a lift has made useless.
+            if self.lease(facts.now).is_some_and(|lease| lease.token.0 <= facts.view.epoch) {
+                self.leases.update(facts.now, Timestamp::ZERO, facts.view.token(), out);
+            }
             self.leases.update(facts.now, lease_until, facts.view.token(), out);
         }
     }

@@ -248,11 +248,12 @@ fn first_view(
     let Joiner { me, cluster_name, seeds, timing, past, clock, .. } = joiner;
     // The new cluster's fencing tokens start at `epoch`, and must exceed all earlier tokens.
     let known = past.token.max(seeds.largest_token());
+    let (cluster, epoch) = (random_cluster_id(me.id, rng), Token::epoch(clock.unix_us(now), known));
     let parameters = Founding {
-        cluster: random_cluster_id(me.id, rng),
+        cluster: if seeds.list().has_personal_seat() { cluster.dated(epoch) } else { cluster },
         cluster_name: cluster_name.clone(),
         timing: agreed,
-        epoch: Token::epoch(clock.unix_us(now), known),
+        epoch,
         seeds: seeds.list().clone(),
         founder: me.id,
     };

@@ -18,7 +18,7 @@ use crate::evidence::{Evidence, FENCES_MAX, Verdict};
 use crate::facts::Facts;
 use crate::health::VerdictInForce;
 use crate::member::{Member, MemberId};
-use crate::roles::{self, Move, RoleTracker};
+use crate::roles::{self, Move, RoleChange, RoleTracker};
 use crate::seeds::{SeedChange, quorum};
 use crate::time::Timestamp;
 use crate::view::{Change, Crashed, Expelled, Having, ViewId};
@@ -40,6 +40,8 @@ pub(crate) struct Agenda<'a> {
     pub(crate) roles: &'a RoleTracker,
     /// The plan for voters that replace themselves.
     pub(crate) voters: &'a Voters,
+    /// The rows of a change that reunites two clusters. It goes first, and alone.
+    pub(crate) reunion_step: &'a [RoleChange],
     /// When this member last saw a new voter.
     pub(crate) last_seated: Timestamp,
     /// Until when other running final checks are likely to prove that their members are gone.
@@ -52,6 +54,13 @@ pub(crate) struct Agenda<'a> {
 //= docs/protocol.md#vw-1
 pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, votes: &RemovalVoteRequests) -> Plan {
     let mut change = Change::empty(&facts.view, facts.me.id);
+    if !agenda.reunion_step.is_empty() {
+        change.roles = agenda.reunion_step.to_vec();
+        if change.lifts_to().is_some() {
+            change.roles.extend(roles::job_rows(facts, &change, &agenda.roles.restorer, &[]));
+        }
+        return Plan::Ready(change);
+    }
     let voters_stay_until = voters_stay_until(facts, agenda);
     let may_go = |id: &MemberId| {
         !facts.view.is_holder(id) || voters_stay_until.is_none() && !agenda.voters.holds_leavers(facts)

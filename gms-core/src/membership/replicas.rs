@@ -11,20 +11,25 @@
 //! - [`founding`] decides when a new cluster may start, after a [`roll_call`].
 //! - [`order`] checks what an operator vouches for, and [`advice`] says when to do so.
 //! - [`conversion`] turns fixed seeds into personal seats.
+//! - [`reunion`] makes one cluster of two, and [`arrival`] follows the members that change sides.
+//! - [`unattended`] founds clusters that only list their members.
 //!
 //! The hard case is the start. To new replicas, "there is no cluster" looks exactly like "the
 //! cluster is cut off and missing from DNS". So an operator, or DNS, must vouch for each founding.
 
 pub(crate) mod advice;
+pub(crate) mod arrival;
 pub(crate) mod conversion;
 pub(crate) mod discovery;
 pub(crate) mod founding;
 pub(crate) mod lookups;
 pub(crate) mod order;
 pub(crate) mod report;
+pub(crate) mod reunion;
 mod roll_call;
 #[cfg(test)]
 mod tests;
+pub(crate) mod unattended;
 pub(crate) mod voters;
 
 use std::time::Duration;
@@ -39,6 +44,24 @@ pub const VOTERS_DEFAULT: u8 = 3;
 /// The largest number of voters. A list needs room for one more while a seat changes hands.
 pub const VOTERS_MAX: u8 = 7;
 
+/// When two clusters of replicas with the same name and credentials become one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub enum Reunite {
+    /// If the hosts of `any:` lead to the same addresses in both.
+    #[default]
+    Auto,
+    /// If both have this setting. It suits partial DNS answers, and unequal lists of hosts.
+    Always,
+    /// They only report each other.
+    Never,
+}
+
+/// Returns the name under which a members-only cluster runs, so that no other member joins it.
+pub fn members_only_name(name: &str) -> String {
+    format!("{name} (members only)")
+}
+
 /// The settings of a replica. The driver validates them.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReplicaSetup {
@@ -50,6 +73,10 @@ pub struct ReplicaSetup {
     pub voters: u8,
     /// If set, each DNS answer lists all replicas, as they were at most this long ago.
     pub trust_dns: Option<Duration>,
+    /// When its cluster becomes one with another.
+    pub reunite: Reunite,
+    /// Whether its cluster gives no leases, and so needs no operator.
+    pub members_only: bool,
 }
 
 impl ReplicaSetup {

@@ -191,7 +191,7 @@ impl ViewTransfer {
 
 /// Packs the full view. `rest` is what remains of a new cluster's startup grace period, in which it
 /// gives no leases.
-fn whole_view(facts: &Facts, view: &View) -> Installation {
+pub(super) fn whole_view(facts: &Facts, view: &View) -> Installation {
     Installation::Whole { view: Box::new(view.clone()), rest: facts.startup_grace_ends.since(facts.now) }
 }
 

@@ -49,6 +49,27 @@ pub struct ShortId(pub [u8; 8]);
 pub struct ClusterId([u8; 16]);
 
 impl ClusterId {
+    /// Returns an id that also says with which epoch its cluster began. A checksum tells it from
+    /// the wholly random ids of fixed seeds and of release 0.1.6.
+    pub(crate) fn dated(mut self, epoch: u64) -> Self {
+        self.0[8..].copy_from_slice(&epoch.to_be_bytes());
+        let checksum = blake3::hash(&self.0[4..]);
+        self.0[..4].copy_from_slice(&checksum.as_bytes()[..4]);
+        self
+    }
+
+    /// Returns the first epoch of a [dated](Self::dated) cluster: its founder's time in microseconds.
+    pub(crate) fn birth(self) -> Option<u64> {
+        let epoch = u64::from_be_bytes(*self.0.last_chunk()?);
+        (self.dated(epoch) == self).then_some(epoch)
+    }
+
+    /// Orders clusters for a reunion. Ids never change, so no two clusters yield to each other.
+    //= docs/protocol.md#rp-23
+    pub(crate) fn is_older_than(self, other: Self) -> bool {
+        (self.birth(), self) < (other.birth(), other)
+    }
+
     /// The id with these bytes.
     pub const fn from_bytes(bytes: [u8; 16]) -> Self {
         Self(bytes)

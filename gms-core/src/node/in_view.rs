@@ -20,6 +20,7 @@ mod one_channel;
 mod replica;
 mod snapshot;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::config::Config;
@@ -52,7 +53,7 @@ use crate::message::{Echo, Flags};
 use crate::model::proof::WatchEnd;
 use crate::node::channels::Channels;
 use crate::roles;
-use crate::roles::RoleTracker;
+use crate::roles::{RoleChange, RoleTracker};
 use crate::seeds::SeedName;
 use crate::time::Timestamp;
 use crate::time::timer::{Earliest, WakeReason};
@@ -98,6 +99,10 @@ pub(super) struct InView {
     voters: Voters,
     /// The seat that this member was last offered, and when.
     offer: Option<(SeedName, Timestamp)>,
+    /// The rows of the change that a reunion needs next, for the installed view.
+    pub(super) reunion_step: Vec<RoleChange>,
+    /// Where the older cluster is, once this one has decided its end.
+    pub(super) yields_to: Option<SocketAddr>,
 
     // Requests to other members, and views sent to them.
     own_requests: OwnRequests,
@@ -147,6 +152,8 @@ impl InView {
             last_seated: now,
             voters: Voters::default(),
             offer: None,
+            reunion_step: Vec::new(),
+            yields_to: None,
             seeds,
             past,
             heritage: InheritedSnapshot::default(),
@@ -271,7 +278,7 @@ impl InView {
 
     /// The right to act, if this member has it.
     pub(super) fn lease(&self) -> Option<Lease> {
-        self.quorum_state.lease(self.facts.now)
+        if self.facts.is_members_only { None } else { self.quorum_state.lease(self.facts.now) }
     }
 
     /// Returns the state that the process keeps when it rejoins under a new id.
@@ -289,11 +296,13 @@ impl InView {
     }
 
     /// Recomputes contact with the majority, and the lease.
-    fn update_quorum_state(&mut self, out: &mut Outbox) {
+    pub(super) fn update_quorum_state(&mut self, out: &mut Outbox) {
         let me = self.facts.me.id;
         let accepted = self.agreement.acceptor.accepted();
         let pending = accepted.map(|a| Pending { tag: a.digest.tag(), removes_me: a.change.evicts(&me) });
         self.quorum_state.update(&mut self.facts, pending, out);
+        // A replica's snapshot must name this cluster from the first moment in which it may act.
+        self.heritage.has_acted |= self.seeds.personal_seat().is_some() && self.state() == State::Member;
     }
 
     /// Abandons the view if there is a reason to, such as a majority that has restarted.
@@ -446,7 +455,7 @@ impl InView {
             State::Joining
         } else if self.facts.isolated {
             State::Isolated
-        } else if self.lease().is_some() {
+        } else if self.quorum_state.lease(self.facts.now).is_some() {
             State::Member
         } else {
             // In contact but without a lease, as while a new cluster waits for old leases to end.
@@ -509,7 +518,7 @@ impl InView {
             outdated: outdated.map(|m| m.name.clone()).collect(),
             quorum,
             rest_left: self.facts.startup_grace_ends.since(now),
-            lease,
+            lease: if self.facts.is_members_only { None } else { lease },
             connected_for: lease.map_or(std::time::Duration::ZERO, |lease| lease.until.since(now)),
             timing: self.facts.timing().clone(),
             members: rows.collect(),

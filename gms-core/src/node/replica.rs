@@ -8,7 +8,8 @@
 //! A process outside a view takes over any newer list of voters. Its response promises that it will
 //! never use an older one, so a new list stays *pending* until the engine has stored it.
 
-use std::collections::BTreeSet;
+mod in_contact;
+
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -18,24 +19,26 @@ use crate::config::Timing;
 use crate::event::ExclusionCause;
 use crate::io::Input;
 use crate::io::outbox::Outbox;
-use crate::member::canonical;
+use crate::member::{ClusterId, canonical};
 use crate::membership::joining::Joining;
 use crate::membership::replicas::ReplicaSetup;
-use crate::membership::replicas::discovery::{Discovery, Listing, Response};
+use crate::membership::replicas::arrival::{LastList, Newcomers};
+use crate::membership::replicas::discovery::{Discovery, Listing, Response, cluster_of};
 use crate::membership::replicas::founding::{Founding, Permission, Situation};
 use crate::membership::replicas::lookups::USUAL_DNS_LAG;
 use crate::membership::replicas::order::OrderRequest;
 use crate::membership::replicas::report::{
     BootstrapError, BootstrapProgress, Census, Doubts, ReplicaReport, Wait,
 };
+use crate::membership::replicas::reunion::{Meetings, obstacle};
 use crate::membership::seed_table::{Channel, SeedTable};
 use crate::memo::Memo;
 use crate::memo::durable::Storage;
 use crate::message::{Asked, ClusterInfo, DatagramBody, FrameBody};
 use crate::model::token::Token;
-use crate::seeds::SeedList;
 use crate::seeds::label::Label;
 use crate::seeds::personal::{Mode, Origin};
+use crate::seeds::{SeedList, SeedName};
 use crate::time::Timestamp;
 use crate::wire::container::ReplicaField;
 
@@ -51,6 +54,13 @@ pub(crate) struct Replica {
     setup: ReplicaSetup,
     pub(crate) discovery: Discovery,
     founding: Founding,
+    meetings: Meetings,
+    newcomers: Newcomers,
+    last_list: LastList,
+    /// Until when a new coordinator asks outsiders at a faster pace.
+    hurries_until: Timestamp,
+    /// The call that puts the lists of a cluster out of use, once that has decided its end.
+    last_call: Option<SeedList>,
     pending: Option<SeedList>,
     pub(super) next_round_at: Timestamp,
     /// Since when DNS has left this replica out.
@@ -63,6 +73,11 @@ impl Replica {
             setup,
             discovery: Discovery::new(own),
             founding: Founding::default(),
+            meetings: Meetings::default(),
+            newcomers: Newcomers::default(),
+            last_list: LastList::default(),
+            hurries_until: Timestamp::ZERO,
+            last_call: None,
             pending: None,
             next_round_at: Timestamp::ZERO,
             unlisted_since: None,
@@ -73,6 +88,17 @@ impl Replica {
     pub(super) fn remember(&mut self, member: &InView) {
         self.discovery.remember(member.facts.others().map(|m| m.endpoint.addr));
         self.founding.handle_view();
+        self.meetings = Meetings::default();
+        //= docs/protocol.md#rp-26
+        if let Some(winner) = member.yields_to {
+            let view = &member.facts.view;
+            self.discovery.yielded = Some((view.cluster(), canonical(winner)));
+            self.last_call = Some(SeedList::call(SeedName::nobody(), Token(view.token().0 + 1)));
+        }
+    }
+
+    pub(super) const fn is_members_only(&self) -> bool {
+        self.setup.members_only
     }
 
     pub(crate) fn has_order(&self, now: Timestamp) -> bool {
@@ -142,6 +168,7 @@ impl Replica {
             list,
             is_free: true,
             wants_durable,
+            last_size: self.last_list.size(),
             discovery,
         };
         let permission = match &self.pending {
@@ -178,9 +205,10 @@ impl Replica {
 
     /// Looks for a way back into a working cluster, and abandons the view if that takes a new id.
     fn advance_isolated(&mut self, member: &mut InView, rng: &mut Rng, out: &mut Outbox) {
+        member.reunion_step.clear();
         let (facts, t) = (&member.facts, member.facts.timing().member_timeout);
         // Overloaded voters isolate all members at once. A search by hundreds would add to that.
-        if member.alone_for() < t / 2 {
+        if member.alone_for() < t / 2 && (!facts.is_members_only || facts.is_non_voter_in_large_view()) {
             return;
         }
         if facts.now >= self.next_round_at {
@@ -197,19 +225,23 @@ impl Replica {
             list,
             is_free: false,
             wants_durable,
+            last_size: self.last_list.size(),
             discovery,
         };
-        let wants_to_call = list.has_personal_seat() && self.founding.advance(at, rng) == Permission::Call;
+        let permission =
+            if list.has_personal_seat() { self.founding.advance(at, rng) } else { Permission::Nothing };
         let mut infos = discovery.responses().map(|(_, response)| &response.info);
         // Our seat outlives this incarnation, so a newer list can still count on our vote.
         //= docs/protocol.md#rp-3
         let newer =
             infos.find(|info| info.membership.is_none() && info.seeds.is_newer_than(member.seeds.list()));
-        if other_cluster(member, discovery.working()).is_some() {
+        if other_cluster(member, discovery.working()).is_some()
+            || permission == Permission::Found && facts.is_members_only
+        {
             member.abandon(ExclusionCause::OtherCluster);
         } else if discovery.working().next().is_some() {
             // Our own cluster works, and we are fetching its view.
-        } else if wants_to_call
+        } else if permission == Permission::Call
             || newer.is_some_and(|info| matches!(info.seeds.origin(), Origin::Call | Origin::Recovery))
         {
             member.abandon(ExclusionCause::Recovered);
@@ -217,41 +249,15 @@ impl Replica {
             member.abandon(ExclusionCause::MajorityElsewhere);
         }
     }
-
-    /// Has the coordinator ask the listed addresses outside its view. They ask back, and so find a
-    /// cluster that DNS omits.
-    //= docs/protocol.md#rp-2
-    fn advance_in_contact(&mut self, member: &mut InView, out: &mut Outbox) {
-        let (facts, t) = (&member.facts, member.facts.timing().member_timeout);
-        self.founding.handle_working_cluster(facts.now, Wait::Looking);
-        self.discovery.check_entrance(facts.now, &facts.view, &member.seeds, out);
-        if !facts.is_coordinator() {
-            return self.discovery.clear();
-        }
-        let is_new = facts.now < facts.startup_grace_ends;
-        if facts.now >= self.next_round_at {
-            self.next_round_at = facts.now + if is_new { t / 5 } else { t };
-            let members: BTreeSet<_> = facts.view.records().map(|m| canonical(m.endpoint.addr)).collect();
-            self.discovery.refresh(facts.now, t);
-            self.discovery.keep_outsiders(|addr| members.contains(addr));
-            self.discovery.ask_round(facts.now, false, &member.seeds, out);
-        }
-        // No member of ours has acted yet, so give way.
-        if is_new && other_cluster(member, self.discovery.working()).is_some() {
-            member.abandon(ExclusionCause::OtherCluster);
-        }
-    }
 }
 
-/// Returns where one of the `working` members is in another cluster than ours.
+/// Returns where one of the `working` members is in another cluster than ours, and in which.
 fn other_cluster<'a>(
     member: &InView,
-    mut working: impl Iterator<Item = (SocketAddr, &'a Response)>,
-) -> Option<SocketAddr> {
-    let is_other = |info: &ClusterInfo| {
-        info.membership.as_ref().is_some_and(|it| it.cluster != member.facts.view.cluster())
-    };
-    working.find(|(_, response)| is_other(&response.info)).map(|(addr, _)| addr)
+    working: impl Iterator<Item = (SocketAddr, &'a Response)>,
+) -> Option<(SocketAddr, ClusterId)> {
+    let mut clusters = working.filter_map(|(addr, response)| Some((addr, cluster_of(&response.info)?)));
+    clusters.find(|(_, cluster)| *cluster != member.facts.view.cluster())
 }
 
 impl Node {
@@ -263,7 +269,7 @@ impl Node {
         replica.discovery.own = canonical(self.me.endpoint.addr);
         replica.discovery.forget_scouts();
         // The list counts once it is stored again: the last process may have died before its sync.
-        replica.pending = stored.filter(SeedList::has_personal_seat);
+        replica.pending = replica.last_call.take().or(stored).filter(SeedList::has_personal_seat);
         replica.next_round_at = self.now;
         self.replica = Some(replica);
     }
@@ -344,6 +350,9 @@ impl Node {
         if let Phase::InView(member) = &self.phase {
             replica.discovery.follow_view(&member.facts.view);
         }
+        if replica.setup.members_only {
+            replica.last_list.listen(&replica.discovery);
+        }
         match &mut self.phase {
             Phase::Joining(joining) => replica.advance_free(self.now, joining, &mut self.rng, &mut self.out),
             Phase::InView(member) if member.facts.isolated => {
@@ -360,7 +369,7 @@ impl Node {
         let Some(replica) = &mut self.replica else { return };
         let is_complete = listing.is_complete;
         let is_searching = !matches!(&self.phase, Phase::InView(member) if !member.facts.isolated);
-        if replica.discovery.handle_listing(now, listing) && is_searching {
+        if replica.discovery.handle_listing(now, listing) && (is_searching || replica.setup.members_only) {
             replica.next_round_at = now;
         }
         // A failed lookup founds no cluster, so it is no danger.
@@ -398,7 +407,9 @@ impl Node {
     /// Has the member's record say what `field` does, and name the right seat.
     pub(crate) fn publish_replica(&mut self, now: Timestamp, field: ReplicaField) {
         let Phase::InView(member) = &self.phase else { return };
-        let Some(record) = member.outdated_replica_record(field) else { return };
+        let digest =
+            self.replica.as_ref().and_then(|it| obstacle::join_digest(it.setup.reunite, &it.discovery));
+        let Some(record) = member.outdated_replica_record(field, digest) else { return };
         self.start_step(now);
         if let Phase::InView(member) = &mut self.phase {
             member.publish_replica_record(record);
@@ -448,12 +459,19 @@ impl Node {
             now >= since + lag + member.facts.timing().member_timeout * 2
         };
         let lag = || if replica.setup.uses_dns() { USUAL_DNS_LAG } else { Duration::ZERO };
+        let second = other_cluster(member, replica.discovery.working_or_stray())
+            .or_else(|| replica.meetings.acting_twin());
         Some(ReplicaReport {
             waits_for: None,
             census: None,
             is_dead_end: replica.discovery.is_dead_end(now, member.facts.timing().member_timeout, lag),
             is_unlisted: replica.unlisted_since.zip(replica.setup.trust_dns).is_some_and(is_overdue),
-            second_cluster: other_cluster(member, replica.discovery.working_or_stray()),
+            second_cluster: second.map(|(addr, _)| addr),
+            meeting: second.map(|found| replica.meetings.report(&member.facts, &replica.discovery, found)),
+            lifted_to: replica.newcomers.lifted_to,
+            reunion: replica.newcomers.last_reunion(now),
+            awaits_former_members: member.facts.is_arriving,
+            misfits: if replica.setup.members_only { replica.discovery.misfits() } else { Vec::new() },
         })
     }
 }

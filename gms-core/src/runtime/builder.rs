@@ -496,6 +496,8 @@ impl Builder {
             config::plain,
         )?;
         Ok(ReplicaSetup {
+            reunite: Default::default(),
+            members_only: false,
             seat: SeedName::personal(u64::from_le_bytes(random()?)),
             hosts,
             voters,

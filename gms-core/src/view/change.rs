@@ -213,6 +213,9 @@ impl View {
         if change.removed().any(|id| next.roles.has_owner(id)) {
             return Err(ChangeError::Roles);
         }
+        if let Some(epoch) = change.lifts_to() {
+            next.lift(epoch)?;
+        }
         if self.has(Feature::Jobs) && !next.has(Feature::Jobs) {
             // The cluster falls back to wire version 1. Job state is kept in hidden rows of the
             // role table, which an old build would mistake for roles, so drop those rows.

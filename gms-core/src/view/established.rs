@@ -14,7 +14,7 @@ use crate::model::token::Token;
 use super::View;
 
 impl View {
-    /// Whether the voters' list is still that of the cluster's first view.
+    /// Whether the voters' list is still that of the cluster's first view, or of its last [lift](super::lift).
     pub(crate) const fn has_first_list(&self) -> bool {
         self.seeds().stamp().0 == self.epoch.saturating_add(1)
     }

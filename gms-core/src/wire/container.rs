@@ -4,11 +4,11 @@
 //! extensions (numbered byte strings), and seven have a meaning. So the eighth is a container of
 //! *fields*, each with a tag, a length and a value. Readers skip the tags that they don't know.
 //!
-//! Its first field has a bit for each [`Capability`]. The second is a [`ReplicaField`], and the
-//! third the personal seat in a replica's state directory.
+//! Its first field has a bit for each [`Capability`]. Only replicas have the others.
 
 use serde::{Deserialize, Serialize};
 
+use crate::model::identity::ClusterId;
 use crate::model::token::Token;
 
 use super::v2::find;
@@ -18,6 +18,30 @@ const CONTAINER: u8 = 8;
 const CAPABILITIES: u8 = 1;
 const REPLICA: u8 = 2;
 const STORED_SEAT: u8 = 3;
+const JOIN_DIGEST: u8 = 4;
+const LAST_LEASE: u8 = 5;
+const COMMON_BITS: u64 =
+    Capability::Surveys as u64 | Capability::PhaseIn as u64 | Capability::ConnectsBack as u64;
+
+/// A digest of the addresses to which `--join any:` leads.
+pub(crate) type JoinDigest = [u8; 4];
+
+/// The largest token under which a replica may have acted, and in which cluster.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct LastLease {
+    pub(crate) cluster: ClusterId,
+    pub(crate) token: Token,
+}
+
+/// The fields of a replica beside its [`ReplicaField`], which few rules read.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Lineage {
+    /// The number of the seat in its state directory, even while it has no vote.
+    pub(crate) stored_seat: Option<u64>,
+    pub(crate) join_digest: Option<JoinDigest>,
+    /// As of the start of its incarnation.
+    pub(crate) last_lease: Option<LastLease>,
+}
 
 /// What a member with `--join any:` publishes, so that the cluster can choose its voters.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -38,16 +62,27 @@ pub(crate) fn read_replica(extensions: &[(u8, Vec<u8>)]) -> Option<ReplicaField>
     value_of(fields(find(extensions, CONTAINER)?).find(|(tag, _)| *tag == REPLICA)?.1)
 }
 
-/// Returns the number of the seat in a replica's state directory, even while it has no vote.
-pub(crate) fn read_stored_seat(extensions: &[(u8, Vec<u8>)]) -> Option<u64> {
-    value_of(fields(find(extensions, CONTAINER)?).find(|(tag, _)| *tag == STORED_SEAT)?.1)
+pub(crate) fn read_lineage(extensions: &[(u8, Vec<u8>)]) -> Lineage {
+    let mut lineage = Lineage::default();
+    for (tag, bytes) in fields(find(extensions, CONTAINER).unwrap_or_default()) {
+        match tag {
+            STORED_SEAT => lineage.stored_seat = value_of(bytes),
+            JOIN_DIGEST => lineage.join_digest = value_of(bytes),
+            LAST_LEASE => lineage.last_lease = value_of(bytes),
+            _ => {}
+        }
+    }
+    lineage
 }
 
-/// Writes both fields into a record of this build.
-pub(crate) fn write_replica(extensions: &mut Vec<(u8, Vec<u8>)>, field: ReplicaField, seat: Option<u64>) {
-    let mut container = of_this_build();
+/// Writes a replica's fields into a record of this build.
+pub(crate) fn write_replica(extensions: &mut Vec<(u8, Vec<u8>)>, field: ReplicaField, lineage: Lineage) {
+    let mut container = (CONTAINER, Vec::new());
+    write_field(&mut container.1, CAPABILITIES, Some(COMMON_BITS | Capability::Reunites as u64));
     write_field(&mut container.1, REPLICA, Some(field));
-    write_field(&mut container.1, STORED_SEAT, seat);
+    write_field(&mut container.1, STORED_SEAT, lineage.stored_seat);
+    write_field(&mut container.1, JOIN_DIGEST, lineage.join_digest);
+    write_field(&mut container.1, LAST_LEASE, lineage.last_lease);
     match extensions.iter_mut().find(|(number, _)| *number == CONTAINER) {
         Some(old) => *old = container,
         None => extensions.push(container),
@@ -63,14 +98,15 @@ pub(crate) enum Capability {
     PhaseIn = 2,
     /// It connects to a member that wants to know whether its TCP port is open.
     ConnectsBack = 4,
+    /// It can follow the lift and the end of a cluster of replicas.
+    Reunites = 8,
 }
 
 /// Returns the container of this build's records.
 //= docs/protocol.md#wr-31
 pub(crate) fn of_this_build() -> (u8, Vec<u8>) {
     let mut bytes = Vec::new();
-    let bits = Capability::Surveys as u64 | Capability::PhaseIn as u64 | Capability::ConnectsBack as u64;
-    write_field(&mut bytes, CAPABILITIES, Some(bits));
+    write_field(&mut bytes, CAPABILITIES, Some(COMMON_BITS));
     (CONTAINER, bytes)
 }
 
@@ -80,7 +116,7 @@ pub(crate) fn has(extensions: &[(u8, Vec<u8>)], build: &str, capability: Capabil
     let bits = fields.find(|(tag, _)| *tag == CAPABILITIES).and_then(|(_, field)| value_of::<u64>(field));
     match (bits, capability) {
         (Some(bits), _) => bits & capability as u64 != 0,
-        (None, Capability::ConnectsBack) => false,
+        (None, Capability::ConnectsBack | Capability::Reunites) => false,
         // Release 0.1.5 can do both, but only its name says so.
         (None, Capability::Surveys | Capability::PhaseIn) => {
             build.split(['.', '-', '+']).map_while(|part| part.parse::<u32>().ok()).ge([0, 1, 5])

@@ -255,6 +255,8 @@ impl World {
             seat = installation.seat.get_or_insert(seat).clone();
         }
         Some(ReplicaSetup {
+            reunite: Default::default(),
+            members_only: false,
             seat,
             hosts: vec![crate::replicas::Dns::name()],
             voters: replicas.voters,

@@ -54,7 +54,7 @@ impl ReplicaReport {
             Wait::Mismatch(_) => "give all replicas the same settings; gms doctor finds the difference".into(),
             Wait::Disk => "wait, or repair --state-dir".into(),
             Wait::LastChance(_) => "if any other replica may still run, interrupt the bootstrap now".into(),
-            Wait::Looking | Wait::Joining(_) | Wait::Voters | Wait::DnsLag | Wait::RollCall(_) => return None,
+            Wait::Looking | Wait::Founding | Wait::Joining(_) | Wait::Voters | Wait::DnsLag | Wait::RollCall(_) => return None,
         })
     }
 }

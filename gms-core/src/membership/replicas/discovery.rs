@@ -12,7 +12,7 @@
 mod preference;
 mod scout;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -25,7 +25,10 @@ use crate::membership::seed_table::{self, SeedTable, Tag};
 use crate::message::{Asked, ClusterInfo};
 use crate::seeds::{SEEDS_MAX, SeedName};
 use crate::time::Timestamp;
+use crate::view::View;
+use crate::wire::container::JoinDigest;
 
+pub(crate) use preference::cluster_of;
 use scout::Scout;
 
 /// Room for one full cluster that is remembered, and another that is listed.
@@ -67,7 +70,7 @@ pub(super) struct Peer {
     failure: Option<SeedAnswer>,
     /// Whether a member of our last cluster was there.
     is_remembered: bool,
-    /// Whether a lone fixed seed responds there, which this replica must not join.
+    /// Whether a lone fixed seed responds there, or a cluster that has ended. This replica joins neither.
     is_stray: bool,
     asked_at: Option<Timestamp>,
     /// The requests since the last response, and when the first of them went out.
@@ -81,6 +84,10 @@ struct Request {
     to: SocketAddr,
     at: Timestamp,
     on_stream: Option<FrameToken>,
+}
+
+pub(super) fn addresses_of(view: &View) -> BTreeSet<SocketAddr> {
+    view.records().map(|m| canonical(m.endpoint.addr)).collect()
 }
 
 /// The addresses that this process knows, over all its incarnations.
@@ -99,6 +106,10 @@ pub(crate) struct Discovery {
     /// The working clusters that this process does not join for now.
     passed_over: Vec<ClusterId>,
     last_nonce: Option<Asked>,
+    /// The cluster whose end this process has seen decided, and where the older one is.
+    pub(crate) yielded: Option<(ClusterId, SocketAddr)>,
+    /// Of the last complete listing.
+    pub(super) digest: Option<JoinDigest>,
     scout: Scout,
 }
 
@@ -113,6 +124,8 @@ impl Discovery {
             found_at: None,
             passed_over: Vec::new(),
             last_nonce: None,
+            yielded: None,
+            digest: None,
             scout: Scout::new(),
         }
     }
@@ -128,6 +141,10 @@ impl Discovery {
         let has_ours = addresses.iter().any(is_our_family);
         self.scout.other_family = addresses.extract_if(.., |addr| has_ours && !is_our_family(addr)).collect();
         let is_new = self.listed() != addresses;
+        if listing.is_complete {
+            let texts: Vec<String> = listing.addresses.iter().map(ToString::to_string).collect();
+            self.digest = blake3::hash(texts.join(",").as_bytes()).as_bytes().first_chunk().copied();
+        }
         self.listing = Some((listing, now));
         is_new
     }
@@ -145,10 +162,13 @@ impl Discovery {
         }
     }
 
-    /// Forgets all addresses that DNS does not list, and those for which `is_member` holds.
-    pub(crate) fn keep_outsiders(&mut self, is_member: impl Fn(&SocketAddr) -> bool) {
-        let listed = self.listed().to_vec();
-        self.peers.retain(|addr, _| listed.binary_search(addr).is_ok() && !is_member(addr));
+    /// Keeps only the listed addresses and those of `former` members, unless `view` has them.
+    pub(crate) fn keep_outsiders(&mut self, view: &View, former: &BTreeSet<SocketAddr>) {
+        let (listed, members) = (self.listed().to_vec(), addresses_of(view));
+        self.remember(former.iter().copied());
+        self.peers.retain(|addr, _| {
+            (listed.binary_search(addr).is_ok() || former.contains(addr)) && !members.contains(addr)
+        });
     }
 
     /// Forgets everything but the listing.
@@ -182,6 +202,9 @@ impl Discovery {
         let chosen = self.working().filter(|(_, response)| !self.passes_over(&response.info));
         let working: Vec<SocketAddr> = chosen.map(|(addr, _)| addr).take(2).collect();
         if working.is_empty() {
+            if let Some((_, winner)) = self.yielded {
+                self.ask(now, winner, table, out);
+            }
             self.scout_for_cluster(now, table, out);
             self.ask_round(now, hurries, table, out);
         }
@@ -220,7 +243,7 @@ impl Discovery {
         }
     }
 
-    fn next_nonce(&mut self, now: Timestamp) -> Asked {
+    pub(super) fn next_nonce(&mut self, now: Timestamp) -> Asked {
         let after_last = self.last_nonce.map(seed_table::next_nonce).unwrap_or_default();
         *self.last_nonce.insert(Tag::Replicas.at(now).max(after_last))
     }
@@ -323,6 +346,20 @@ impl Discovery {
     /// Returns the addresses that have left our requests unanswered for a member timeout.
     pub(crate) fn silent(&self) -> Vec<SocketAddr> {
         self.peers.iter().filter(|(_, peer)| peer.is_silent).map(|(addr, _)| *addr).collect()
+    }
+
+    /// Whether `addr` has ignored or refused our last requests. That is less sure than silence, but sooner known.
+    pub(super) fn seems_dead(&self, addr: &SocketAddr) -> bool {
+        self.peers.get(addr).is_some_and(|peer| peer.misses >= 2 || peer.failure.is_some())
+    }
+
+    /// Returns a few listed processes with another key, transport or cluster name.
+    pub(crate) fn misfits(&self) -> Vec<(SocketAddr, SeedAnswer)> {
+        let failed = self.peers.iter().filter_map(|(addr, peer)| Some((*addr, peer.failure.clone()?)));
+        failed
+            .filter(|(addr, answer)| answer.is_misfit() && self.listed().contains(addr))
+            .take(SEEDS_MAX)
+            .collect()
     }
 
     /// Returns the addresses without a response, even those that don't count as silent yet.

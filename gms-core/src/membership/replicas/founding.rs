@@ -24,11 +24,11 @@ use crate::seeds::personal::Origin;
 use crate::seeds::{SeedList, SeedName, quorum};
 use crate::time::Timestamp;
 
-use super::ReplicaSetup;
 use super::discovery::Discovery;
 use super::order::{self, Order, OrderRequest};
 use super::report::{BootstrapError, BootstrapProgress, Wait};
 use super::roll_call::{self, RollCall};
+use super::{ReplicaSetup, unattended};
 
 /// How many T an order leaves to voters that could go on by themselves, or to another founder.
 const DEFERENCE: u32 = 4;
@@ -46,6 +46,8 @@ pub(crate) struct Situation<'a> {
     /// Whether the process is in no view.
     pub(crate) is_free: bool,
     pub(crate) wants_durable: bool,
+    /// How many members its last list had.
+    pub(crate) last_size: usize,
     pub(crate) discovery: &'a Discovery,
 }
 
@@ -73,6 +75,8 @@ pub(crate) struct Founding {
     call_at: Option<Timestamp>,
     /// When the replicas in DNS have had time to name a working cluster.
     looked_at: Option<Timestamp>,
+    /// Since when a members-only replica knows of no working cluster.
+    alone_since: Option<Timestamp>,
 }
 
 impl Founding {
@@ -117,6 +121,7 @@ impl Founding {
     /// Ends all attempts, because a cluster worked at `seen_at`.
     pub(crate) fn handle_working_cluster(&mut self, seen_at: Timestamp, waits_for: Wait) {
         (self.call, self.roll_call, self.call_at, self.waits_for) = (None, None, None, waits_for);
+        self.alone_since = None;
         // The operator expects no change while a cluster works. If it falls silent a moment later,
         // the operator has not vouched for that.
         if let Some(order) = &mut self.order {
@@ -152,9 +157,19 @@ impl Founding {
             self.handle_working_cluster(response.asked_at, wait);
             return Permission::Nothing;
         }
+        if at.setup.members_only {
+            self.waits_for = Wait::Founding;
+            let since = *self.alone_since.get_or_insert(at.now);
+            let due = unattended::founds_at(since, at.timing.member_timeout, at.last_size, at.discovery);
+            return if at.setup.voters > 0 && at.now >= due {
+                Permission::Found
+            } else {
+                Permission::Nothing
+            };
+        }
         let is_ordered = self.order(at.now).is_some();
         self.call.take_if(|call| call != at.list || !is_ordered && at.setup.trust_dns.is_none());
-        if let Some(order) = self.order.as_mut().filter(|_| is_ordered) {
+        if is_ordered && let Some(order) = &mut self.order {
             order.must_finish &= self.call.is_some();
             order.survey(at.now, at.setup, at.discovery);
         }

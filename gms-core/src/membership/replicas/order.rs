@@ -96,7 +96,7 @@ pub(super) fn handle_request(
     let Some(mut order) = slot.take_if(|order| order.lost == request.lost) else {
         // Two commands may share an order, and the other one has taken its result.
         let why = "this command was paused, or another has taken its place: see `gms status`";
-        let works = works_since(Timestamp::ZERO);
+        let works = works_since(now - t / 2);
         return if works { Ok(BootstrapProgress::Works) } else { Err(BootstrapError::Blocked(why.into())) };
     };
     if let Some(silent) = order.founded_without {
@@ -105,7 +105,10 @@ pub(super) fn handle_request(
     if works_since(order.since) {
         return Ok(BootstrapProgress::Works);
     }
-    let may_join = matches!(waits_for, Wait::Looking | Wait::Joining(_) | Wait::OtherFamily(_) | Wait::Disk);
+    let may_join = matches!(
+        waits_for,
+        Wait::Looking | Wait::Founding | Wait::Joining(_) | Wait::OtherFamily(_) | Wait::Disk
+    );
     if order.has_seen_cluster && !may_join {
         // Another operator may share this order, and must not start a new one unawares.
         *slot = Some(order);

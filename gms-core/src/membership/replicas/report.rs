@@ -5,15 +5,20 @@
 use std::fmt;
 use std::net::SocketAddr;
 
+use crate::event::{Reunion, SeedAnswer};
+use crate::member::ClusterId;
+use crate::model::token::Token;
 pub use crate::seeds::BootstrapError;
 use crate::seeds::SeedName;
+
+use super::reunion::obstacle::Obstacle;
 
 /// The state of a replica, beyond what its view shows.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ReplicaReport {
     /// What it waits for, unless it is in contact with a majority of the voters.
     pub waits_for: Option<Wait>,
-    /// Whom it has asked, if it may need a bootstrap.
+    /// The addresses that it has asked, if it may need a bootstrap.
     pub census: Option<Census>,
     /// Whether its cluster works, but `--join` has long led to none of the members.
     pub is_dead_end: bool,
@@ -21,9 +26,32 @@ pub struct ReplicaReport {
     pub is_unlisted: bool,
     /// A listed replica that works in another cluster of this name. Only the coordinator looks.
     pub second_cluster: Option<SocketAddr>,
+    /// How the reunion with that cluster goes.
+    pub meeting: Option<Meeting>,
+    /// The epoch to which this member last saw its cluster lift its tokens.
+    pub lifted_to: Option<Token>,
+    /// The last reunion, for a day.
+    pub reunion: Option<Reunion>,
+    /// Whether it has changed clusters, and withholds the new member list.
+    pub awaits_former_members: bool,
+    /// The listed processes with other settings, beside which a members-only coordinator works.
+    pub misfits: Vec<(SocketAddr, SeedAnswer)>,
 }
 
-/// Whom a replica has asked, and who has answered. It prints as a few sentences.
+/// What a coordinator knows of a second cluster.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Meeting {
+    /// The other cluster.
+    pub cluster: ClusterId,
+    /// Whether the other cluster is the one that should end.
+    pub is_younger: bool,
+    /// What keeps the two apart, unless they are about to reunite.
+    pub obstacle: Option<Obstacle>,
+    /// The jobs that run here, although the other cluster inherited a pause for them.
+    pub ignored_pauses: Vec<String>,
+}
+
+/// The addresses that a replica has asked, and their answers. It prints as a few sentences.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Census {
     /// Stands for all hosts of `--join any:`.
@@ -105,12 +133,17 @@ pub enum Wait {
     LastChance(Doubts),
     /// A cluster is about to start. The replicas at these addresses have not agreed yet.
     RollCall(Vec<SocketAddr>),
+    /// A members-only cluster starts by itself, once no working one has answered for long enough.
+    Founding,
 }
 
 impl fmt::Display for Wait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Looking => f.write_str("this replica is looking for the others"),
+            Self::Founding => {
+                f.write_str("no working cluster answers, so a replica that may vote will start one")
+            }
             Self::Unresolved => f.write_str("a name of --join does not resolve"),
             Self::Joining(at) => write!(f, "a cluster works at {at}, but this replica is not part of it yet"),
             Self::OtherFamily(at) => {

@@ -59,6 +59,9 @@ impl InView {
         if change.base_digest != self.facts.view.digest() || change.digest() != *digest {
             return;
         }
+        if self.ends_with(change) {
+            return;
+        }
         //= docs/protocol.md#vw-18
         if change.left.contains(&self.facts.me.id) {
             self.end = Some(End::Stop(StopReason::Left));
@@ -116,6 +119,7 @@ impl InView {
     fn install(&mut self, next: Arc<View>, change: Option<&Change>, out: &mut Outbox) {
         assert!(next.contains(&self.facts.me.id), "a member installs only views that contain it");
         assert!(next.id() > self.facts.view.id(), "views never go back");
+        self.reunion_step.clear();
         let changes_nobody = change.is_some_and(Change::is_empty);
         if !changes_nobody {
             // A voter must stop acking a suspect for a while before it votes to remove it. Carry
@@ -278,6 +282,7 @@ impl InView {
             admissible: &|| self.admission.admissible(&self.facts),
             roles: &self.roles,
             voters: &self.voters,
+            reunion_step: &self.reunion_step,
             last_seated: self.last_seated,
             proof_expected_until: health.proof_expected_until(&self.facts),
             check_ends_before: &|limit| health.latest_check_end_before(&self.facts, limit),
@@ -298,6 +303,7 @@ impl InView {
             && self.admission.is_idle(&self.facts)
             && !self.roles.is_due()
             && self.voters.step.is_none()
+            && self.reunion_step.is_empty()
     }
 
     /// Installs and broadcasts a change that this member proposed and a majority accepted.
@@ -320,7 +326,9 @@ impl InView {
         // majority has just voted on top of that view, so they can go.
         self.leaving.release_others(out);
         let departures = Departures::new(Arc::clone(&next), decided.clone(), leavers);
-        if next.contains(&me) {
+        if self.ends_with(change) {
+            self.announce_decision(&old, &next, &decided, out);
+        } else if next.contains(&me) {
             self.views.history.push(Some(decided.clone()));
             self.install(Arc::clone(&next), Some(change), out);
             self.announce_decision(&old, &next, &decided, out);

@@ -15,8 +15,8 @@ use crate::membership::replicas::voters::Findings;
 use crate::model::token::Token;
 use crate::seeds::SeedName;
 use crate::time::Timestamp;
-use crate::view::{Having, reach};
-use crate::wire::container::ReplicaField;
+use crate::view::{Change, Having, reach};
+use crate::wire::container::{self, JoinDigest, Lineage, ReplicaField};
 
 use super::{End, InView};
 
@@ -84,23 +84,27 @@ impl InView {
     pub(in crate::node) fn outdated_replica_record(
         &self,
         mut field: ReplicaField,
-    ) -> Option<(Option<SeedName>, ReplicaField)> {
+        join_digest: Option<JoinDigest>,
+    ) -> Option<(Option<SeedName>, ReplicaField, Lineage)> {
         let (record, seat) = (self.own_requests.record(&self.facts), self.seat_to_name());
         let published = record.replica();
         field.leaves |= self.facts.leaving && seat.is_some();
         // Only the voters' stamps matter. Hundreds of spares need not publish each new one.
         let stored = published.map_or(Token::NONE, |it| it.stored);
         field.stored = if seat.is_some() { field.stored.max(stored) } else { stored };
-        (record.seat.as_ref() != seat || published != Some(field)).then(|| (seat.cloned(), field))
+        let known = record.lineage();
+        let lineage = if seat.is_some() { Lineage { join_digest, ..known } } else { known };
+        (record.seat.as_ref() != seat || published != Some(field) || lineage != known)
+            .then(|| (seat.cloned(), field, lineage))
     }
 
     pub(in crate::node) fn publish_replica_record(
         &mut self,
-        (seat, field): (Option<SeedName>, ReplicaField),
+        (seat, field, lineage): (Option<SeedName>, ReplicaField, Lineage),
     ) {
         self.own_requests.amend(&self.facts, |me| {
             me.seat = seat;
-            me.set_replica(field);
+            container::write_replica(&mut me.extensions, field, lineage);
         });
     }
 
@@ -113,6 +117,15 @@ impl InView {
     pub(in crate::node) fn is_heard_since(&self, since: Timestamp) -> bool {
         let facts = &self.facts;
         isolation::heard_until(&facts.view, &facts.me.id, &facts.contacts, None, since) > facts.now
+    }
+
+    /// Abandons the view if this decided change ends the cluster. Returns whether it does.
+    //= docs/protocol.md#rp-26
+    pub(super) fn ends_with(&mut self, change: &Change) -> bool {
+        let Some(winner) = change.yields_to() else { return false };
+        self.yields_to = Some(winner);
+        self.abandon(ExclusionCause::OtherCluster);
+        true
     }
 
     pub(in crate::node) fn abandon(&mut self, cause: ExclusionCause) {

@@ -153,7 +153,15 @@ mod tests {
 
     fn snapshot(token: u64) -> Memo {
         let (token, timing, wire) = (Token(token), Timing::default(), WireVersion::COMMON);
-        Memo { token, rest: timing.removal_silence(), timing, wire, schedules: None, results: Vec::new() }
+        Memo {
+            token,
+            rest: timing.removal_silence(),
+            timing,
+            wire,
+            schedules: None,
+            results: Vec::new(),
+            last_lease: None,
+        }
     }
 
     #[test]

@@ -35,7 +35,7 @@ fn is_stray(own: &SeedList, other: &SeedList) -> bool {
     own.is_decided() && other.len() == 1 && !other.has_personal_seat() && likeness(own, other) == 0
 }
 
-fn cluster_of(info: &ClusterInfo) -> Option<ClusterId> {
+pub(crate) fn cluster_of(info: &ClusterInfo) -> Option<ClusterId> {
     Some(info.membership.as_ref()?.cluster)
 }
 
@@ -43,6 +43,7 @@ impl Discovery {
     /// Notes that this process is in `view`, and so has no choice to make.
     pub(crate) fn follow_view(&mut self, view: &View) {
         (self.last_cluster, self.found_at, self.passed_over) = (Some(view.cluster()), None, Vec::new());
+        self.yielded = None;
         self.mark_strays(view.seeds());
     }
 
@@ -52,7 +53,10 @@ impl Discovery {
         for peer in self.peers.values_mut() {
             // Our cluster may have gone back to one fixed seed while we were cut off.
             let foreign = peer.response.as_ref().filter(|it| cluster_of(&it.info) != self.last_cluster);
-            peer.is_stray = foreign.is_some_and(|it| is_stray(own, &it.info.seeds));
+            let has_ended =
+                |it: &Response| self.yielded.is_some_and(|(ended, _)| cluster_of(&it.info) == Some(ended));
+            peer.is_stray = foreign.is_some_and(|it| is_stray(own, &it.info.seeds))
+                || peer.response.as_ref().is_some_and(has_ended);
         }
     }
 

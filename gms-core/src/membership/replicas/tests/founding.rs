@@ -32,7 +32,14 @@ struct Founder {
 impl Founder {
     fn new() -> Self {
         Self {
-            setup: ReplicaSetup { seat: seat(0), hosts: vec![name("web")], voters: 3, trust_dns: None },
+            setup: ReplicaSetup {
+                seat: seat(0),
+                hosts: vec![name("web")],
+                voters: 3,
+                trust_dns: None,
+                reunite: Default::default(),
+                members_only: false,
+            },
             list: SeedList::placeholder(),
             listed: vec![0, 1, 2],
             lookup_ms: 0,
@@ -73,7 +80,8 @@ impl Founder {
         }
         let (setup, list, discovery, wants_durable) =
             (&self.setup, &self.list, &self.discovery, self.wants_durable);
-        let at = Situation { now, timing, setup, list, is_free: true, wants_durable, discovery };
+        let at =
+            Situation { now, timing, setup, list, is_free: true, wants_durable, last_size: 0, discovery };
         let permission = self.founding.advance(at, rng);
         if permission == Permission::Call {
             self.list = self.founding.make_call(setup, Token(1_000 + ms), rng);

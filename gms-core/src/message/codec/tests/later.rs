@@ -191,6 +191,7 @@ fn updates() -> Vec<Example> {
 
 fn memos() -> Vec<Example> {
     let memo = |seed| Memo {
+        last_lease: None,
         token: Token(300),
         timing: message_of_seed(seed),
         rest: Duration::from_millis(1_250),
@@ -212,6 +213,7 @@ fn appended() -> Vec<Example> {
     let row = v2::job_row("job", Class::Schedule, &mark, true);
     assert_eq!(v2::read_job_row(&row, true).2, Some(mark));
     let memo = Memo {
+        last_lease: None,
         token: Token(7),
         timing: timing(),
         rest: Duration::from_secs(8),

@@ -1,0 +1,219 @@
+//! Follows replicas that change clusters: this one, and those that join it.
+//!
+//! The members of a cluster that ends join the next one by one. A follower of the first would see
+//! all others vanish, and a load balancer would drop them. So a member *holds* back: it has no lease,
+//! and calls its list outdated, until its former members are there.
+//!
+//! A cluster may also fall apart before it meets the older one. So each joiner names the last cluster
+//! in which it had a lease. That tells the members of both sides of a reunion, and of tokens to exceed.
+//!
+//! T is the member timeout.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::event::{Event, Reunion};
+use crate::facts::Facts;
+use crate::io::outbox::Outbox;
+use crate::member::{ClusterId, canonical};
+use crate::model::token::Token;
+use crate::time::Timestamp;
+use crate::view::{View, ViewId};
+use crate::wire::container::LastLease;
+
+use super::discovery::{Discovery, addresses_of, cluster_of};
+use super::reunion::obstacle;
+use super::unattended::CUT_OFF_WAIT;
+
+/// How many T a member waits in an older cluster for its former members.
+const HOLD: u32 = 6;
+/// How long a reunion is reported, and a lost member's address is asked.
+const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+/// How many such addresses, and how many reported clusters, a replica remembers.
+const REMEMBERED_MAX: usize = 32;
+
+/// The member list that this process showed last, over all its incarnations.
+#[derive(Debug, Default)]
+pub(crate) struct LastList {
+    view: Option<Arc<View>>,
+    /// When its cluster was last known to work.
+    worked_at: Timestamp,
+    /// The former members that the present cluster lacks, and until when to wait for them.
+    awaited: (BTreeSet<SocketAddr>, Timestamp),
+    /// Where members went missing, and when. The newest comes first.
+    lost: VecDeque<(SocketAddr, Timestamp)>,
+}
+
+impl LastList {
+    pub(crate) fn size(&self) -> usize {
+        self.view.as_ref().map_or(0, |view| view.len())
+    }
+
+    /// Notes that this member shows its view as current.
+    pub(crate) fn show(&mut self, facts: &Facts) {
+        self.worked_at = facts.now;
+        let old = self.view.replace(Arc::clone(&facts.view));
+        let Some(old) = old.filter(|old| facts.is_members_only && !Arc::ptr_eq(old, &facts.view)) else {
+            return;
+        };
+        let gone = old.records_apart_from(&facts.view).filter(|m| !facts.view.contains(&m.id));
+        let crashed = gone.filter(|m| m.replica().is_none_or(|it| !it.leaves));
+        let mut lost: Vec<_> = crashed.map(|m| (canonical(m.endpoint.addr), facts.now)).collect();
+        if !lost.is_empty() {
+            let mut known = addresses_of(&facts.view);
+            lost.extend(&self.lost);
+            self.lost =
+                lost.into_iter().filter(|(addr, _)| known.insert(*addr)).take(REMEMBERED_MAX).collect();
+        }
+    }
+
+    /// Returns the addresses outside `--join` at which a members-only cluster may find its other part.
+    //= docs/protocol.md#rp-31
+    pub(crate) fn former_members(&self, facts: &Facts) -> BTreeSet<SocketAddr> {
+        // `planted!` lets a test inject a bug here.
+        planted!(ForgetsFormerMembers => return BTreeSet::new());
+        let mut former = match &self.view {
+            Some(view) if facts.is_members_only && facts.is_arriving => addresses_of(view),
+            _ => BTreeSet::new(),
+        };
+        former.extend(self.lost.iter().filter(|(_, at)| facts.now.since(*at) < DAY).map(|(addr, _)| *addr));
+        former
+    }
+
+    /// Returns whether a member must hold back in the cluster that it has just entered.
+    //= docs/protocol.md#rp-28
+    pub(crate) fn enter(&mut self, facts: &Facts, discovery: &Discovery) -> bool {
+        planted!(ArrivalsDontWait => return false);
+        let Some(last) = self.view.as_ref().filter(|it| it.cluster() != facts.view.cluster()) else {
+            return false;
+        };
+        let is_return = is_return(facts, last.cluster());
+        let mut awaited = addresses_of(last);
+        awaited.retain(|addr| !discovery.seems_dead(addr));
+        let timing = facts.timing();
+        self.awaited = (
+            awaited,
+            facts.now + if is_return { timing.member_timeout * HOLD } else { timing.removal_silence() },
+        );
+        // Otherwise a new cluster's startup grace period does the same.
+        is_return || facts.is_members_only
+    }
+
+    /// Notes who has arrived.
+    pub(crate) fn handle_view(&mut self, view: &View) {
+        self.awaited.0 = &self.awaited.0 - &addresses_of(view);
+    }
+
+    /// Notes whether the last list's cluster still answers.
+    pub(crate) fn listen(&mut self, discovery: &Discovery) {
+        let cluster = self.view.as_ref().map(|view| view.cluster());
+        let answers = discovery.working().filter(|(_, it)| cluster_of(&it.info) == cluster);
+        self.worked_at = answers.map(|(_, it)| it.asked_at).fold(self.worked_at, Timestamp::max);
+    }
+
+    /// Whether the present cluster may be just a newcomer beside a load balancer that is cut off.
+    //= docs/protocol.md#rp-32
+    pub(crate) fn has_shrunk(&self, facts: &Facts) -> bool {
+        facts.is_members_only && facts.is_arriving && facts.view.len() * 2 <= self.size()
+    }
+
+    /// Whether the member must still hold back.
+    pub(crate) fn holds(&self, facts: &Facts) -> bool {
+        let (timing, (awaited, until)) = (facts.timing(), &self.awaited);
+        let silence = match (self.has_shrunk(facts), facts.is_members_only) {
+            (true, _) => timing.member_timeout * CUT_OFF_WAIT,
+            (false, true) => Duration::ZERO,
+            // A former member may have missed the end, and still own a role that only our side wants.
+            (false, false) => timing.removal_silence(),
+        };
+        facts.now < self.worked_at + silence || !awaited.is_empty() && facts.now < *until
+    }
+}
+
+/// Whether this cluster has outlived `former`, as opposed to having replaced it.
+fn is_return(facts: &Facts, former: ClusterId) -> bool {
+    // A cluster that 0.1.6 has just started counts as older too, because its id has no date.
+    former.birth().is_some()
+        && facts.view.cluster().is_older_than(former)
+        && facts.now >= facts.startup_grace_ends
+}
+
+/// What the members of this cluster have brought from others.
+#[derive(Debug, Default)]
+pub(crate) struct Newcomers {
+    /// The cluster, number and epoch of the last view that was read.
+    seen: Option<(ClusterId, ViewId, u64)>,
+    /// The largest token that a member has used in another cluster.
+    pub(crate) foreign: Token,
+    pub(crate) lifted_to: Option<Token>,
+    unreported: Vec<LastLease>,
+    reported: VecDeque<(Reunion, Timestamp)>,
+}
+
+impl Newcomers {
+    pub(crate) fn has_seen(&self, view: &View) -> bool {
+        self.seen == Some((view.cluster(), view.id(), view.epoch))
+    }
+
+    /// Reads the records of the joiners.
+    //= docs/protocol.md#rp-25
+    pub(crate) fn handle_view(&mut self, facts: &Facts) {
+        let view = &facts.view;
+        let seen =
+            self.seen.replace((view.cluster(), view.id(), view.epoch)).filter(|it| it.0 == view.cluster());
+        match seen {
+            None => (self.foreign, self.unreported) = (Token::NONE, Vec::new()),
+            Some((.., epoch)) if epoch < view.epoch => self.lifted_to = Some(Token(view.epoch)),
+            Some(_) => {}
+        }
+        let own = view.place(&facts.me.id).map(|index| view.at(index).joined_in);
+        let newest_first = (0..view.len()).rev().map(|index| view.at(index));
+        for joiner in newest_first.take_while(|it| seen.is_none_or(|(_, id, _)| it.joined_in > id)) {
+            let Some(lease) = joiner.member.lineage().last_lease.filter(|it| it.cluster != view.cluster())
+            else {
+                continue;
+            };
+            self.foreign = self.foreign.max(lease.token);
+            planted!(JoinersDontLift => self.foreign = Token::NONE);
+            // Records keep their last lease, which is no news to a later joiner.
+            if Some(joiner.joined_in) >= own
+                && is_return(facts, lease.cluster)
+                && obstacle::to_lift(view).is_none()
+            {
+                self.unreported.push(lease);
+            }
+        }
+    }
+
+    /// Tells the application of each younger cluster once, as soon as our tokens exceed its own.
+    pub(crate) fn report(&mut self, facts: &Facts, out: &mut Outbox, mut has_ended: impl FnMut(ClusterId)) {
+        let view = &facts.view;
+        for LastLease { cluster: former, token } in
+            self.unreported.extract_if(.., |it| it.token.0 < view.epoch)
+        {
+            has_ended(former);
+            if self.reported.iter().all(|(known, _)| known.former != former) {
+                let age = facts.clock.unix_us(facts.now).saturating_sub(former.birth().unwrap_or(token.0));
+                let grace =
+                    if facts.is_members_only { Duration::ZERO } else { facts.timing().removal_silence() };
+                let overlap = Duration::from_millis(age / 1000).saturating_sub(grace);
+                let reunion = Reunion {
+                    cluster: view.cluster(),
+                    token: view.token(),
+                    former,
+                    former_token: token,
+                    overlap,
+                };
+                out.event(Event::Reunited(reunion.clone()));
+                self.reported.truncate(REMEMBERED_MAX - 1);
+                self.reported.push_front((reunion, facts.now));
+            }
+        }
+    }
+
+    pub(crate) fn last_reunion(&self, now: Timestamp) -> Option<Reunion> {
+        self.reported.front().filter(|(_, at)| now.since(*at) < DAY).map(|(reunion, _)| reunion.clone())
+    }
+}

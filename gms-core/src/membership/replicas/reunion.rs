@@ -1,0 +1,303 @@
+//! Makes one cluster of two that meet, as after a bootstrap beside a cluster that was only cut off.
+//!
+//! The coordinators exchange their views. Unless there is an [`obstacle`], the older cluster
+//! [lifts](crate::view::lift) its tokens above the younger one's, and copies its [`schedules`]. The
+//! younger cluster sees that in the next view that it gets. It then decides its end, and its members
+//! join the older one. Each step follows from the two views, so a new coordinator just starts over.
+//!
+//! The hard case is ending with no cluster at all. So the younger cluster waits until the older one
+//! would survive a power cut, and until it has reached that one's voters. T is the member timeout.
+
+pub(crate) mod obstacle;
+mod schedules;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+use crate::facts::Facts;
+use crate::io::outbox::Outbox;
+use crate::member::{ClusterId, Endpoint, MemberId, ShortId};
+use crate::membership::seed_change::has_stored_list;
+use crate::membership::seed_table::{Channel, SeedTable};
+use crate::membership::view_transfer::whole_view;
+use crate::memo::TOKEN_HEADROOM;
+use crate::message::{Asked, ClusterInfo, Frame, FrameBody, Installation};
+use crate::model::token::Token;
+use crate::seeds::personal::Mode;
+use crate::time::Timestamp;
+use crate::view::table::RoleChange;
+use crate::view::{View, ViewId, lift};
+
+use super::discovery::{Discovery, cluster_of};
+use super::report::Meeting;
+use obstacle::{Obstacle, most_voters};
+use schedules::Schedules;
+
+/// How many clusters a coordinator meets at once. Each holds a view.
+const OTHERS_MAX: usize = 16;
+/// For how many T a view or a request of the other coordinator counts.
+const FRESH_FOR: u32 = 2;
+/// After this many T, a reunion counts as stuck, and the coordinators exchange views less often.
+const STUCK_AFTER: u32 = 6;
+
+/// Another working cluster.
+#[derive(Debug)]
+struct Other {
+    coordinator: Endpoint,
+    /// Whether our discovery leads there.
+    is_found: bool,
+    /// Until when its coordinator wants our view, because its discovery leads here.
+    asks_until: Timestamp,
+    shown: Option<Shown>,
+    obstacle: Option<Obstacle>,
+    /// When the meeting began, or the two views last showed an obstacle.
+    hopeful_since: Timestamp,
+    send_at: Timestamp,
+    probe: Probe,
+    schedules: Schedules,
+}
+
+/// The view that the other coordinator has sent last.
+#[derive(Debug)]
+struct Shown {
+    view: View,
+    until: Timestamp,
+    /// Whether its startup grace period was over.
+    acts: bool,
+}
+
+/// Tests the links that our members would need to join. Its results last for one T.
+#[derive(Debug, Default)]
+struct Probe {
+    nonce: Asked,
+    until: Timestamp,
+    by_datagram: BTreeSet<MemberId>,
+    on_stream: Option<MemberId>,
+}
+
+/// The clusters that this coordinator has met.
+#[derive(Debug, Default)]
+pub(crate) struct Meetings(BTreeMap<ClusterId, Other>);
+
+impl Meetings {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn forget(&mut self, cluster: ClusterId) {
+        self.0.remove(&cluster);
+    }
+
+    fn meet(&mut self, facts: &Facts, cluster: ClusterId, coordinator: Endpoint) -> Option<&mut Other> {
+        let has_room = self.0.len() < OTHERS_MAX || self.0.contains_key(&cluster);
+        let new = || Other {
+            coordinator,
+            is_found: false,
+            asks_until: Timestamp::ZERO,
+            shown: None,
+            obstacle: None,
+            hopeful_since: facts.now,
+            send_at: facts.now,
+            probe: Probe::default(),
+            schedules: Schedules::default(),
+        };
+        (has_room && cluster != facts.view.cluster()).then(|| self.0.entry(cluster).or_insert_with(new))
+    }
+
+    /// Handles a frame from another cluster's coordinator. Returns `false` for any other frame.
+    pub(crate) fn handle_frame(&mut self, facts: &Facts, Frame { head, body }: &Frame) -> bool {
+        if head.cluster == facts.view.cluster().tag() || head.recipient != ShortId::default() {
+            return false;
+        }
+        let until = facts.now + facts.timing().member_timeout * FRESH_FOR;
+        match body {
+            FrameBody::Install(Installation::Whole { view, rest }) => {
+                if view.cluster_name() == facts.view.cluster_name()
+                    && view.is_plausible()
+                    && let Some(other) = self.meet(facts, view.cluster(), view.coordinator().endpoint)
+                    && other.shown.as_ref().is_none_or(|known| known.view.id() <= view.id())
+                {
+                    other.coordinator = view.coordinator().endpoint;
+                    other.shown = Some(Shown { view: View::clone(view), until, acts: rest.is_zero() });
+                }
+            }
+            FrameBody::ViewRequest { .. } => {
+                let asker = self.0.iter_mut().find(|(cluster, _)| cluster.tag() == head.cluster);
+                asker.into_iter().for_each(|(_, other)| other.asks_until = until);
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    /// Handles a response to a probe. Returns `false` for any other.
+    pub(crate) fn handle_response(&mut self, info: &ClusterInfo, channel: Channel) -> bool {
+        let other = cluster_of(info).and_then(|cluster| self.0.get_mut(&cluster));
+        let Some(Other { probe, .. }) = other.filter(|it| it.probe.nonce == info.asked && info.is_working())
+        else {
+            return false;
+        };
+        match channel {
+            Channel::Datagram => probe.by_datagram.extend([info.sender]),
+            Channel::Stream => probe.on_stream = Some(info.sender),
+        }
+        true
+    }
+
+    /// Meets the clusters that discovery has found, and sends what is due. Returns whether it sent anything.
+    //= docs/protocol.md#rp-21
+    pub(crate) fn exchange(
+        &mut self,
+        facts: &Facts,
+        discovery: &mut Discovery,
+        table: &SeedTable,
+        out: &mut Outbox,
+    ) -> bool {
+        for other in self.0.values_mut() {
+            other.is_found = false;
+            other.shown.take_if(|shown| facts.now >= shown.until);
+        }
+        for info in discovery.working().map(|(_, response)| &response.info) {
+            if !has_fixed_seed(facts, info)
+                && let Some(membership) = &info.membership
+                && let Some(other) = self.meet(facts, membership.cluster, membership.endpoint)
+            {
+                other.is_found = true;
+                if other.shown.as_ref().is_none_or(|shown| shown.view.id() < membership.view) {
+                    other.coordinator = membership.endpoint;
+                }
+            }
+        }
+        self.0.retain(|_, other| other.is_found || other.shown.is_some());
+        let mut has_sent = false;
+        for other in self.0.values_mut() {
+            // `planted!` lets a test inject a bug here.
+            planted!(NoAskingBack => other.asks_until = Timestamp::ZERO);
+            if facts.now >= other.send_at && (other.is_found || facts.now < other.asks_until) {
+                other.send(facts, discovery, table, out);
+                has_sent = true;
+            }
+        }
+        has_sent
+    }
+
+    /// Returns the rows of the next view change, if a reunion needs one. `foreign` is the largest
+    /// token that our members have used in other clusters.
+    pub(crate) fn next_step(&mut self, facts: &Facts, mut foreign: Token) -> Vec<RoleChange> {
+        let (view, mut copy) = (&*facts.view, Vec::new());
+        let acts = facts.now >= facts.startup_grace_ends;
+        for (cluster, other) in &mut self.0 {
+            let Some(shown) = &other.shown else { continue };
+            let wins = view.cluster().is_older_than(*cluster);
+            other.obstacle = if wins {
+                obstacle::between(view, &shown.view)
+            } else {
+                obstacle::between(&shown.view, view)
+            };
+            if other.obstacle.is_some() || !acts || !shown.acts {
+                other.hopeful_since = facts.now;
+            } else if wins {
+                foreign = foreign.max(Token(shown.view.token().0 + 1));
+                let rows = view.job_rows(&other.schedules.missing(view, &shown.view));
+                copy = if copy.is_empty() { rows } else { copy };
+            } else if other.probe.has_passed(facts.now, &shown.view) && is_ready(&shown.view, view) {
+                return lift::end_rows(shown.view.coordinator().endpoint.addr);
+            }
+        }
+        if acts { lift_above(facts, foreign).unwrap_or(copy) } else { Vec::new() }
+    }
+
+    /// Returns a cluster that already acts, and has shown that it belongs with ours.
+    pub(crate) fn acting_twin(&self) -> Option<(SocketAddr, ClusterId)> {
+        let is_twin =
+            |other: &Other| other.obstacle.is_none() && other.shown.as_ref().is_some_and(|it| it.acts);
+        self.0.iter().find(|(_, other)| is_twin(other)).map(|(cluster, it)| (it.coordinator.addr, *cluster))
+    }
+
+    /// Says how the reunion with `cluster` goes.
+    pub(crate) fn report(
+        &self,
+        facts: &Facts,
+        discovery: &Discovery,
+        (addr, cluster): (SocketAddr, ClusterId),
+    ) -> Meeting {
+        let is_fixed = discovery.response_at(&addr).is_some_and(|it| has_fixed_seed(facts, &it.info));
+        let other = self.0.get(&cluster);
+        let obstacle = match other {
+            None => is_fixed.then_some(Obstacle::FixedSeeds),
+            Some(it) if it.shown.is_none() => it.has_hoped_for(facts, FRESH_FOR).then_some(Obstacle::NoView),
+            Some(it) if it.has_hoped_for(facts, STUCK_AFTER) => Some(Obstacle::Unreachable),
+            Some(it) => it.obstacle.clone(),
+        };
+        let ignored_pauses = other.map(|it| it.schedules.ignored_pauses.clone()).unwrap_or_default();
+        Meeting { cluster, is_younger: facts.view.cluster().is_older_than(cluster), obstacle, ignored_pauses }
+    }
+}
+
+fn has_fixed_seed(facts: &Facts, other: &ClusterInfo) -> bool {
+    [&other.seeds, facts.view.seeds()].iter().any(|list| list.mode() != Mode::Automatic)
+}
+
+impl Other {
+    fn has_hoped_for(&self, facts: &Facts, timeouts: u32) -> bool {
+        facts.now >= self.hopeful_since + facts.timing().member_timeout * timeouts
+    }
+
+    /// Sends our view, and probes an older cluster.
+    fn send(&mut self, facts: &Facts, discovery: &mut Discovery, table: &SeedTable, out: &mut Outbox) {
+        let (t, to) = (facts.timing().member_timeout, self.coordinator.check_addr);
+        // Heartbeats wake the coordinator every T/5, and a little less does not skip every other one.
+        self.send_at = facts.now
+            + if self.obstacle.is_some() || self.has_hoped_for(facts, STUCK_AFTER) { t } else { t / 6 };
+        out.frame_to(to, ShortId::default(), FrameBody::Install(whole_view(facts, &facts.view)));
+        // Only the finder asks, or two sites would go on long after DNS has dropped a reused address.
+        if self.is_found {
+            out.frame_to(to, ShortId::default(), FrameBody::ViewRequest { held: ViewId::NONE });
+        }
+        if let (Some(Shown { view, .. }), None) = (&self.shown, &self.obstacle)
+            && view.cluster().is_older_than(facts.view.cluster())
+        {
+            if facts.now >= self.probe.until {
+                self.probe = Probe {
+                    nonce: discovery.next_nonce(facts.now),
+                    until: facts.now + t,
+                    ..Probe::default()
+                };
+            }
+            view.office().for_each(|voter| table.ask(voter.endpoint.addr, self.probe.nonce, out));
+            table.ask_on_stream(to, self.probe.nonce, out);
+        }
+    }
+}
+
+impl Probe {
+    fn has_passed(&self, now: Timestamp, older: &View) -> bool {
+        let coordinator = older.coordinator().id;
+        now < self.until
+            && self.on_stream == Some(coordinator)
+            && self.by_datagram.contains(&coordinator)
+            && older.is_majority(|id| self.by_datagram.contains(id))
+    }
+}
+
+/// Whether the tokens of `older` exceed all that `younger` will have, even after a power cut.
+//= docs/protocol.md#rp-26
+fn is_ready(older: &View, younger: &View) -> bool {
+    planted!(NoLift => return true);
+    older.epoch > younger.token().0 + 1 && most_voters(older, |voter| has_stored_list(older, voter))
+}
+
+/// Returns the rows of a lift, if some of our tokens don't exceed `foreign`.
+//= docs/protocol.md#rp-24
+fn lift_above(facts: &Facts, foreign: Token) -> Option<Vec<RoleChange>> {
+    planted!(NoLift => return None);
+    let view = &facts.view;
+    if foreign.0 < view.epoch || obstacle::to_lift(view).is_some() {
+        return None;
+    }
+    // The other cluster goes on for now, and a snapshot on disk may lag.
+    let above = Token(foreign.max(view.token()).0.saturating_add(TOKEN_HEADROOM));
+    // The clock also covers clusters that we have not met yet. Tokens should not overtake it.
+    let epoch = Token::epoch(facts.clock.unix_us(facts.now).saturating_sub(view.number()), above);
+    (Token(epoch) <= Token::MAX).then(|| view.lift_rows(epoch))
+}

@@ -1,0 +1,121 @@
+//! Decides whether two clusters belong together, and would fit into one.
+//!
+//! Staging and production may share a key, a name and one reused address. A reunion would restart
+//! the jobs of one, and end the other. But their `--join` hardly leads to all the same addresses, so
+//! most voters of both must show one digest of those. A single voter may have strayed from the other site.
+
+use std::collections::BTreeMap;
+
+use crate::config::MEMBERS_MAX;
+use crate::member::Member;
+use crate::membership::replicas::Reunite;
+use crate::membership::replicas::discovery::Discovery;
+use crate::seeds::personal::Mode;
+use crate::view::View;
+use crate::wire::container::{Capability, JoinDigest};
+
+/// What keeps two clusters from becoming one.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum Obstacle {
+    /// The other coordinator sends no view.
+    #[error("the other coordinator runs 0.1.6, or no connection gets through")]
+    NoView,
+    /// One of them has a fixed seed.
+    #[error("only replicas reunite, and one of them has a fixed seed")]
+    FixedSeeds,
+    /// This member can't follow a reunion.
+    #[error("{0} runs a release before 0.1.7")]
+    OldRelease(String),
+    /// They may be two sites.
+    #[error("their --join leads to different addresses, or --reunite keeps them apart")]
+    Strangers,
+    /// The older cluster would reject the other's members.
+    #[error("they differ in their timing or wire version")]
+    Settings,
+    /// Each has a member with this name.
+    #[error("each has a member named {0}")]
+    Name(String),
+    /// They exceed the limit of one cluster.
+    #[error("together they have over {MEMBERS_MAX} members")]
+    TooLarge,
+    /// A lift would stop all jobs until the disks work.
+    #[error("most voters of the older one can't write to their state directories")]
+    BrokenDisks,
+    /// The younger cluster's members could not join.
+    #[error("the younger one does not reach most voters of the older, or those have not stored their list")]
+    Unreachable,
+}
+
+impl Obstacle {
+    /// Returns what an operator can do.
+    pub const fn advice(&self) -> &'static str {
+        match self {
+            Self::NoView => "upgrade all replicas, and open the members' port in both directions",
+            Self::FixedSeeds => "restart the members that lack it with the same --join any:",
+            Self::OldRelease(_) => "upgrade all replicas",
+            Self::Strangers => {
+                "if they belong together, give all replicas the same --join, or --reunite always; if not, give each its own --cluster"
+            }
+            Self::Settings => "restart the younger cluster's replicas with the older one's settings",
+            Self::Name(_) => "restart one of the two with another --name",
+            Self::TooLarge => "stop replicas that you don't need",
+            Self::BrokenDisks => "repair their --state-dir",
+            Self::Unreachable => {
+                "open the members' port for UDP and TCP in both directions, and check the disks"
+            }
+        }
+    }
+}
+
+/// Returns what a voter with this setting shows in its record.
+pub(crate) const fn join_digest(setting: Reunite, discovery: &Discovery) -> Option<JoinDigest> {
+    match setting {
+        Reunite::Auto => discovery.digest,
+        Reunite::Always => Some([0; 4]),
+        Reunite::Never => None,
+    }
+}
+
+pub(super) fn most_voters(view: &View, are: impl Fn(&Member) -> bool) -> bool {
+    view.is_majority(|id| view.member(id).is_some_and(&are))
+}
+
+/// Returns why this cluster can neither lift nor end.
+fn within(view: &View) -> Option<Obstacle> {
+    if view.seeds().mode() != Mode::Automatic {
+        return Some(Obstacle::FixedSeeds);
+    }
+    let old = view.records().find(|m| !m.is_capable(Capability::Reunites))?;
+    Some(Obstacle::OldRelease(old.name.clone()))
+}
+
+/// Returns why this cluster can't lift its tokens.
+pub(crate) fn to_lift(view: &View) -> Option<Obstacle> {
+    let can_store = |voter: &Member| voter.replica().is_some_and(|it| !it.has_broken_disk);
+    within(view).or_else(|| (!most_voters(view, can_store)).then_some(Obstacle::BrokenDisks))
+}
+
+/// Returns why the members of `younger` must not, or could not, join `older`.
+//= docs/protocol.md#rp-22
+pub(super) fn between(older: &View, younger: &View) -> Option<Obstacle> {
+    let is_shared = |digest| {
+        // `planted!` lets a test inject a bug here.
+        planted!(StrangersReunite => return true);
+        [older, younger].iter().all(|view| most_voters(view, |it| it.lineage().join_digest == Some(digest)))
+    };
+    if let Some(obstacle) = within(older).or_else(|| within(younger)) {
+        return Some(obstacle);
+    }
+    if !older.office().filter_map(|voter| voter.lineage().join_digest).any(is_shared) {
+        return Some(Obstacle::Strangers);
+    }
+    if older.timing() != younger.timing() || !younger.wire_versions().contain(older.wire_version()) {
+        return Some(Obstacle::Settings);
+    }
+    let mut all: BTreeMap<_, _> = older.records().map(|m| (&m.name, m.endpoint)).collect();
+    // At the same address, one of the two is a dead incarnation.
+    let clash =
+        younger.records().find(|m| all.insert(&m.name, m.endpoint).is_some_and(|at| at != m.endpoint));
+    let too_large = (all.len() > MEMBERS_MAX).then_some(Obstacle::TooLarge);
+    clash.map(|m| Obstacle::Name(m.name.clone())).or(too_large).or_else(|| to_lift(older))
+}
