@@ -48,6 +48,8 @@ pub(crate) struct Facts {
     pub(crate) is_established: bool,
     /// Whether this replica has changed clusters, and still waits for the members of its former one.
     pub(crate) is_arriving: bool,
+    /// Until when the leases of that former cluster may last.
+    pub(crate) rests_until: Timestamp,
     /// Whether the cluster only lists its members. Its leases promise nothing, so they stay hidden.
     pub(crate) is_members_only: bool,
     /// How many live voters ahead of us in the coordinator succession we may skip. It grows by one
@@ -71,6 +73,7 @@ impl Facts {
             view,
             contacts,
             is_arriving: false,
+            rests_until: now,
             is_members_only: false,
             isolated: true,
             regained_at: None,
@@ -99,7 +102,7 @@ impl Facts {
 
     /// Whether this member gets a lease once a majority of the voters acks it.
     pub(crate) fn may_get_lease(&self) -> bool {
-        self.now >= self.startup_grace_ends && self.is_established && !self.is_arriving && !self.leaving
+        self.now >= self.startup_grace_ends.max(self.rests_until) && self.is_established && !self.leaving
     }
 
     /// Returns cluster time, if known: the latest time that a majority of the voters' clocks has

@@ -5,10 +5,12 @@
 //!
 //! - A *day* has a stopwatch among its faults. A healed majority must make progress (`recovery`),
 //!   and then single faults must take their promised times (`stopwatch`, `rows`).
+//! - Where several clusters may work at once, they must become one after the healing (`reunion`).
 //! - Any other scenario may end with *healing*, which repairs everything. All live members must
 //!   then form one cluster within the scenario's `heal_for`.
 
 mod recovery;
+mod reunion;
 mod rows;
 mod stopwatch;
 
@@ -92,7 +94,9 @@ pub fn run_with(scenario: Scenario, meanwhile: impl FnMut(&World)) -> Result<Out
 /// As [`run`].
 pub fn run_watched(scenario: Scenario, spectator: &mut dyn Spectator) -> Result<Outcome, ScenarioError> {
     let mut flow = ControlFlow::Continue(());
-    let mut world = World::new_watched(scenario, invariants::all(), |world| {
+    let may_split = scenario.may_split();
+    let observers = if may_split { invariants::within_clusters() } else { invariants::all() };
+    let mut world = World::new_watched(scenario, observers, |world| {
         flow = spectator.passes(world);
         flow
     })?;
@@ -101,7 +105,7 @@ pub fn run_watched(scenario: Scenario, spectator: &mut dyn Spectator) -> Result<
         spectator.begins(&mut world);
         let mut run = Run { world: &mut world, spectator };
         healed_after = run.pass(run.world.scenario().run_for).and_then(|()| run.heal());
-        if healed_after.is_some() {
+        if healed_after.is_some() && !may_split {
             let (rows, mut rng) = (run.world.scenario().rows(), Rng::with_seed(run.world.scenario().seed));
             let _ = rows.into_iter().try_for_each(|row| rows::play(&mut run, row, rng.fork()));
         }
@@ -129,6 +133,8 @@ impl Run<'_> {
         let (began, scenario) = (self.world.now(), self.world.scenario());
         if scenario.heal_for.is_zero() {
             return None;
+        } else if scenario.may_split() {
+            return reunion::judge(self);
         } else if scenario.is_day() {
             return recovery::judge(self);
         }

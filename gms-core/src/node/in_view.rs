@@ -302,7 +302,8 @@ impl InView {
         let pending = accepted.map(|a| Pending { tag: a.digest.tag(), removes_me: a.change.evicts(&me) });
         self.quorum_state.update(&mut self.facts, pending, out);
         // A replica's snapshot must name this cluster from the first moment in which it may act.
-        self.heritage.has_acted |= self.seeds.personal_seat().is_some() && self.state() == State::Member;
+        self.heritage.has_acted |=
+            self.seeds.personal_seat().is_some() && self.quorum_state.lease(self.facts.now).is_some();
     }
 
     /// Abandons the view if there is a reason to, such as a majority that has restarted.
@@ -455,7 +456,7 @@ impl InView {
             State::Joining
         } else if self.facts.isolated {
             State::Isolated
-        } else if self.quorum_state.lease(self.facts.now).is_some() {
+        } else if self.quorum_state.lease(self.facts.now).is_some() && !self.facts.is_arriving {
             State::Member
         } else {
             // In contact but without a lease, as while a new cluster waits for old leases to end.

@@ -208,7 +208,9 @@ impl Replica {
         member.reunion_step.clear();
         let (facts, t) = (&member.facts, member.facts.timing().member_timeout);
         // Overloaded voters isolate all members at once. A search by hundreds would add to that.
-        if member.alone_for() < t / 2 && (!facts.is_members_only || facts.is_non_voter_in_large_view()) {
+        // And a joiner, which has no contact yet, would act on responses from before its join.
+        let hurries = facts.is_members_only && member.has_joined() && !facts.is_non_voter_in_large_view();
+        if member.alone_for() < t / 2 && !hurries {
             return;
         }
         if facts.now >= self.next_round_at {

@@ -686,6 +686,10 @@ impl Driver {
         } else if reason == StopReason::Excluded {
             tracing::warn!(target: "gms::rejoin", "this member joins again in {seconds:.1} s; removals in quick succession lengthen that wait");
         }
+        // A coordinator's last frames may tell the others of their cluster's end.
+        if self.replica.is_some() {
+            self.effects.detach_frames();
+        }
         self.effects.reset();
         self.awaiting.clear();
         self.publish_out(self.engine.state(), None);

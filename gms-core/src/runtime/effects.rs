@@ -308,6 +308,12 @@ impl Effects {
         }
     }
 
+    /// Lets the frames in flight go on until their deadlines, even after a [reset](Self::reset).
+    pub(super) fn detach_frames(&mut self) {
+        self.probes.values().chain(self.watches.values()).for_each(AbortHandle::abort);
+        self.tasks.detach_all();
+    }
+
     /// Cancels all I/O without reporting results.
     pub(super) fn reset(&mut self) {
         *self = Self::new(Arc::clone(&self.transport));

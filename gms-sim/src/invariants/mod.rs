@@ -88,6 +88,7 @@ pub(crate) use losses::{at_once, few_trips};
 pub(crate) use owners::{ownerless, uneven};
 pub use progress::{PROGRESS, unsettled};
 pub(crate) use progress::{apart, lacks_majority};
+pub(crate) use replicas::untrue_list;
 pub(crate) use schedules::stalled_schedule;
 pub(crate) use schedules_survive::WAITS;
 
@@ -136,5 +137,23 @@ pub fn all() -> Vec<Box<dyn Observer>> {
         Box::<progress::Progress>::default(),
         Box::<stays_well::StaysWell>::default(),
         Box::<upgrades::NobodyIsLockedOut>::default(),
+    ]
+}
+
+/// The invariants that each cluster keeps by itself, for a run in which several may work at once.
+pub(crate) fn within_clusters() -> Vec<Box<dyn Observer>> {
+    vec![
+        Box::<one_view_per_number::OneViewPerNumber>::default(),
+        Box::<views_go_on::ViewsGoOn>::default(),
+        Box::<majority_decides::MajorityDecides>::default(),
+        Box::<no_ghosts::NoGhosts>::default(),
+        Box::<fences_are_honest::FencesAreHonest>::default(),
+        Box::<isolated_first::IsolatedFirst>::default(),
+        Box::new(roles::OneOwner::in_each_cluster()),
+        Box::<leases_end::LeasesEnd>::default(),
+        Box::<gone_is_gone::GoneIsGone>::default(),
+        Box::<removals_explained::RemovalsExplained>::default(),
+        Box::<last_word::LastWord>::default(),
+        Box::<bounded::Bounded>::default(),
     ]
 }

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use gms_core::event::State;
 use gms_core::internal::is_personal;
 use gms_core::{Member, View};
 
@@ -67,4 +68,17 @@ pub(super) fn must_keep_lease(look: Look<'_>, process: &Process) -> bool {
         && look.network.is_calm()
         && !process.is_leaving
         && !process.engine.setup().drains
+}
+
+/// Describes why the running replicas don't all show one current list of just themselves.
+pub(crate) fn untrue_list(look: Look<'_>) -> Option<String> {
+    let running = || look.processes.iter().filter(|it| it.exists());
+    if let Some(outside) = running().find(|it| it.engine.state() != State::Member) {
+        return Some(format!("{} is {:?}", outside.member.name, outside.engine.state()));
+    }
+    let is_true =
+        |view: &View| view.len() == running().count() && running().all(|it| view.contains(&it.member.id));
+    let wrong = running().filter_map(|it| Some((it, it.view()?))).find(|(_, view)| !is_true(view));
+    let text = wrong.map(|(it, view)| format!("{} shows {view}", it.member.name));
+    text.or_else(|| wrong_voters(look, running().next()?.view()?, |_| true))
 }

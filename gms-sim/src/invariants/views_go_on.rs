@@ -42,6 +42,9 @@ impl ViewsGoOn {
             let (old, new) = (before.id(), view.id());
             return Err(format!("{} went from view {old} to view {new}", me.name));
         }
+        if epoch(view) != epoch(&before) && !look.scenario.may_split() {
+            return Err(format!("{} saw the tokens lifted, although no second cluster has acted", me.name));
+        }
         // The change can't be rebuilt if the member skipped views, or caught up from a full copy,
         // which gives no reasons for departures (`gone`). If several members updated their records,
         // their order is unknown. And a lower wire version drops the jobs' state (`marks`) without
@@ -75,7 +78,7 @@ fn digest_of(base: &View, change: &ViewChange, coordinator: MemberId) -> Digest 
     let expelled =
         |e: &ExpelledMember| Expelled { member: e.member.id, reason: e.reason.clone(), by: e.by.clone() };
     let joined = ids(&change.joined).into_iter().filter_map(|id| change.view.member(&id)).cloned();
-    let made = Change {
+    let mut made = Change {
         joined: joined.map(Arc::new).collect(),
         left: ids(&change.left),
         crashed: change.crashed.iter().map(|r| crashed(&r.member.id, &r.evidence)).collect(),
@@ -85,7 +88,15 @@ fn digest_of(base: &View, change: &ViewChange, coordinator: MemberId) -> Digest 
         seeds: Some(change.view.seeds()).filter(|seeds| *seeds != base.seeds()).cloned(),
         ..Change::empty(base, coordinator)
     };
+    if epoch(&change.view) != epoch(base) {
+        made.roles.insert(0, RoleChange::owner(format!("\0\0lift {}", epoch(&change.view)), Owner::Free));
+        made.seeds = None;
+    }
     made.digest()
+}
+
+fn epoch(view: &View) -> u64 {
+    view.token().0 - view.number()
 }
 
 /// The updated records of members that are in both views, in the order of `view`.

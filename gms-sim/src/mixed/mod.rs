@@ -49,6 +49,8 @@ pub const KINDS: &[(&str, Generator)] = &[
     ("restarts", restarts),
     ("crontabs", crontabs),
     ("replicas", replicas),
+    ("reunions", replicas::reunions),
+    ("members-only", replicas::members_only),
     ("assumptions", assumptions),
 ];
 
@@ -267,6 +269,6 @@ mod tests {
         let steps = (0..100).flat_map(|seed| KINDS.iter().flat_map(move |(_, draw)| draw(seed).faults));
         let kinds: BTreeSet<&str> = steps.map(|step| (&step.fault).into()).collect();
         // All but `HangOutgoing`: the list grows with the enum.
-        assert_eq!(kinds.len(), 64, "{kinds:?}");
+        assert_eq!(kinds.len(), 66, "{kinds:?}");
     }
 }

@@ -21,6 +21,36 @@ use super::{empty_day, recipients};
 
 /// Generates the scenario of replicas for a random seed. Those with an odd seed trust DNS.
 pub fn replicas(seed: u64) -> Scenario {
+    generate(seed, None)
+}
+
+/// The same with operators who bootstrap behind partitions.
+pub(super) fn reunions(seed: u64) -> Scenario {
+    generate(seed, Some(Fault::FalseBootstrap { host: 0 }))
+}
+
+/// The same without jobs or any operator.
+pub(super) fn members_only(seed: u64) -> Scenario {
+    let mut day = generate(seed, Some(Fault::MembersOnly));
+    day.faults.retain(|step| {
+        !matches!(
+            step.fault,
+            Fault::Bootstrap { .. }
+                | Fault::FalseBootstrap { .. }
+                | Fault::Client { .. }
+                | Fault::Job(_)
+                | Fault::StartWorker { .. }
+                | Fault::Roles { .. }
+                | Fault::StateDir { .. }
+                | Fault::DurableSchedules { .. }
+        )
+    });
+    Scenario { roles: 0, ..day }
+}
+
+/// `splits_by` is the fault that lets several clusters work at once, if the day has one.
+fn generate(seed: u64, splits_by: Option<Fault>) -> Scenario {
+    let may_split = splits_by.is_some();
     let mut rng = Rng::with_seed(seed ^ 0x7265_706c_6963_6173);
     let (voters, t) =
         ([3, 3, 3, 3, 3, 3, 5, 1][rng.usize(0..8)], Duration::from_secs([1, 2, 5][rng.usize(0..3)]));
@@ -37,11 +67,12 @@ pub fn replicas(seed: u64) -> Scenario {
         lag: t * [0, 0, 1, 2, 4, 30][rng.usize(0..6)] / 2,
         site: Site { scenario: &mut scenario, rng },
         now: Duration::ZERO,
-        trusts_dns: seed % 2 == 1,
+        trusts_dns: seed % 2 == 1 && !may_split,
         running: (0..members).collect(),
         off: (members..members + 3).collect(),
     };
-    day.install(voters);
+    splits_by.into_iter().for_each(|fault| day.push(fault));
+    day.install(voters, !may_split);
     for _ in 0..2 * day.site.rng.u32(0..=1) {
         day.scale();
         day.now += t * 3;
@@ -64,6 +95,10 @@ pub fn replicas(seed: u64) -> Scenario {
     let mut todays = day.site.rng.choose_multiple(episodes, 4);
     if day.lag > t * 2 {
         todays[..2].fill(Day::outrun_dns);
+    }
+    if may_split {
+        todays.extend([Day::split as fn(&mut _); 2]);
+        day.split();
     }
     for _ in 0..day.site.rng.u32(3..=8) {
         day.wait(2);
@@ -115,7 +150,7 @@ impl Day<'_> {
         Fault::Dns { lag: self.lag, fails, lacks, omits }
     }
 
-    fn install(&mut self, voters: u8) {
+    fn install(&mut self, voters: u8, may_convert: bool) {
         let Scenario { members, member_timeout: t, .. } = *self.site.scenario;
         // No host has a directory, or some, or all, or all with durable schedules.
         let (disks, are_slow, has_job) = (self.site.rng.u32(0..6).min(3), self.one_in(2), !self.one_in(3));
@@ -135,7 +170,7 @@ impl Day<'_> {
                 self.add_jobs(host);
             }
         }
-        let converts = disks > 1 && members > 2 && !are_slow && self.one_in(4);
+        let converts = may_convert && disks > 1 && members > 2 && !are_slow && self.one_in(4);
         self.now += t * u32::from(converts);
         self.push(Fault::Replicas { voters, trust_dns: self.trusts_dns.then_some(self.lag) });
         self.push(self.dns(0.0, 0.0, Vec::new()));
@@ -230,6 +265,27 @@ impl Day<'_> {
         self.wait(2);
         let host = self.any_running();
         self.push(Fault::Bootstrap { host });
+    }
+
+    /// Each side of a partition gets a cluster. The next fault often comes while they reunite.
+    fn split(&mut self) {
+        let (t, mut groups) =
+            (self.site.scenario.member_timeout, vec![Vec::new(); self.site.rng.usize(2..=3)]);
+        self.start_up_to(self.running.len() + 1);
+        for &host in &self.running {
+            let side = self.site.rng.usize(0..groups.len());
+            groups[side].push(host);
+        }
+        self.push(Fault::Partition { groups: groups.clone() });
+        self.now += t * 2;
+        groups
+            .iter()
+            .filter_map(|side| side.first())
+            .for_each(|&host| self.push(Fault::FalseBootstrap { host }));
+        self.now += t * 5 + self.site.up_to(11);
+        if !self.one_in(4) {
+            self.push(Fault::Heal);
+        }
     }
 
     /// All hosts lose their power. Their directories return, some at other addresses.

@@ -307,6 +307,7 @@ fn hosts_of(fault: &Fault) -> Vec<Host> {
         | Fault::NameHost { host }
         | Fault::ShutDown { host }
         | Fault::Bootstrap { host }
+        | Fault::FalseBootstrap { host }
         | Fault::AutoSeeds { by: host }
         | Fault::Drift { host, .. }
         | Fault::HostLoss { host, .. }
@@ -321,7 +322,7 @@ fn hosts_of(fault: &Fault) -> Vec<Host> {
         Fault::Cut { from, to } | Fault::Link { from, to, .. } => vec![*from, *to],
         Fault::Partition { groups } => groups.concat(),
         Fault::Dns { omits: hosts, .. } | Fault::CrashOn { restarts: hosts, .. } => hosts.clone(),
-        Fault::Stopwatch { .. } | Fault::SlowLookups { .. } => Vec::new(),
+        Fault::MembersOnly | Fault::Stopwatch { .. } | Fault::SlowLookups { .. } => Vec::new(),
         Fault::Loss { .. } | Fault::Links { .. } | Fault::Replicas { .. } | Fault::Heal => Vec::new(),
     }
 }

@@ -501,4 +501,11 @@ pub enum Fault {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         row: Option<Row>,
     },
+    /// An operator runs `gms bootstrap` without looking, which may start a second cluster.
+    FalseBootstrap {
+        /// The host on which the operator runs the command.
+        host: Host,
+    },
+    /// All replicas have `--members-only`, whatever this step's time.
+    MembersOnly,
 }

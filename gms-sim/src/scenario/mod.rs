@@ -164,6 +164,15 @@ impl Scenario {
         !self.rows().is_empty()
     }
 
+    pub(crate) fn is_members_only(&self) -> bool {
+        self.faults.iter().any(|step| step.fault == Fault::MembersOnly)
+    }
+
+    /// Whether several clusters may work at once, until they reunite.
+    pub(crate) fn may_split(&self) -> bool {
+        self.faults.iter().any(|step| matches!(step.fault, Fault::MembersOnly | Fault::FalseBootstrap { .. }))
+    }
+
     /// The roles that everybody wants, shards among them.
     pub(crate) fn role_names(&self) -> Vec<String> {
         let shards = (0..self.shards).map(|shard| format!("{SHARDS}/{shard}"));

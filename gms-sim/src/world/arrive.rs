@@ -75,6 +75,7 @@ impl World {
             Item::Lookup { process } => self.look_up(process),
             Item::Resolved { process, found } => self.finish_lookup(process, found),
             Item::Bootstrap { host, until } => self.bootstrap(host, until),
+            Item::BlindBootstrap { process } => self.renew_blindly(process),
             Item::Rescue => self.rescue(),
             Item::Awake { host } => self.wake_machine(host),
             // A watch is an idle connection to a peer, which closes when that peer dies.

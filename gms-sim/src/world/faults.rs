@@ -75,6 +75,8 @@ impl World {
                 let end = if self.scenario.is_day() { self.began + self.scenario.run_for } else { until };
                 self.bootstrap(host, until.min(end));
             }
+            Fault::FalseBootstrap { host } => self.bootstrap_blindly(host),
+            Fault::MembersOnly => {}
             Fault::Dns { lag, fails, lacks, omits } => {
                 if let Some(Replicas { dns, .. }) = &mut self.truth.replicas {
                     (dns.lag, dns.fails, dns.lacks, dns.omits) = (lag, fails, lacks, omits);

@@ -114,10 +114,13 @@ impl World {
     fn form(&mut self, mut meanwhile: impl FnMut(&Self) -> ControlFlow<()>) -> Result<(), ScenarioError> {
         let members = self.scenario.members;
         let end = self.now + FORMING_MAX;
-        if self.truth.replicas.as_ref().is_some_and(|replicas| replicas.trust_dns.is_none()) {
+        let members_only = self.scenario.is_members_only();
+        if !members_only && self.truth.replicas.as_ref().is_some_and(|replicas| replicas.trust_dns.is_none())
+        {
             self.bootstrap(0, end);
         }
-        let is_formed = |world: &Self| invariants::unsettled(world.look()).is_none();
+        let lacks = if members_only { invariants::untrue_list } else { invariants::unsettled };
+        let is_formed = |world: &Self| lacks(world.look()).is_none();
         while !is_formed(self) {
             let next = end.min(self.now + Duration::from_secs(1));
             let limit = self.events + EVENTS_PER_LOOK;

@@ -123,6 +123,8 @@ enum Item {
     Resolved { process: usize, found: Option<Vec<SocketAddr>> },
     /// An operator gives or renews `gms bootstrap`, and waits for a safe moment until `until`.
     Bootstrap { host: Host, until: Timestamp },
+    /// An operator renews a `gms bootstrap` that may be false.
+    BlindBootstrap { process: usize },
     /// In the healing phase, an operator looks whether the replicas need help.
     Rescue,
     /// A machine that slept wakes.

@@ -120,6 +120,7 @@ impl World {
 
     /// Ends every fault, and returns the hosts, each of which then has a process.
     pub(crate) fn heal_all(&mut self) -> Vec<Host> {
+        (self.truth.phase, self.ambush) = (Phase::Healed, None);
         self.end_leavers();
         self.apply(Fault::Heal);
         let hosts = self.with_newcomers(self.all_hosts(), self.truth.seeds.len() + PLAIN_MEMBERS);

@@ -11,7 +11,8 @@ use std::net::SocketAddr;
 
 use gms_core::engine::{Engine, Input, Update};
 use gms_core::internal::{BootstrapProgress, Mode, is_personal, mode};
-use gms_core::{Timestamp, View};
+use gms_core::member::ClusterId;
+use gms_core::{Timestamp, Token, View};
 
 use crate::invariants::lacks_majority;
 use crate::network::Host;
@@ -164,6 +165,27 @@ impl World {
         }
         let pause = (self.scenario.member_timeout / 4).min(LOOKUP_INTERVAL);
         self.queue.push(self.now + pause, Item::Bootstrap { host, until });
+    }
+
+    pub(super) fn bootstrap_blindly(&mut self, host: Host) {
+        self.resident(host).into_iter().for_each(|process| self.renew_blindly(process));
+    }
+
+    pub(super) fn renew_blindly(&mut self, process: usize) {
+        let Some(index) = self.owner_of(process) else { return };
+        if let Ok(BootstrapProgress::Waiting(_)) =
+            self.with_engine(self.processes[index].host, Engine::bootstrap)
+        {
+            let pause = (self.scenario.member_timeout / 4).min(LOOKUP_INTERVAL);
+            self.queue.push(self.now + pause, Item::BlindBootstrap { process });
+        }
+    }
+
+    /// Returns the largest token of a lease that a running process has had in another cluster.
+    pub(crate) fn largest_token_outside(&self, cluster: ClusterId) -> Token {
+        let leases = self.truth.replicas.iter().flat_map(|it| &it.leases);
+        let known = leases.filter(|(process, of, _)| *of != cluster && self.owner_of(*process).is_some());
+        known.map(|(.., token)| *token).max().unwrap_or_default()
     }
 
     /// Whether the replica on `host` can find and reach all that run.

@@ -59,6 +59,11 @@ impl World {
     /// Shows a step of process `index`. The ground truth comes first, because the others read it.
     pub(super) fn show(&mut self, index: usize, kind: &StepKind<'_>) {
         self.truth.note(self.now, &self.processes, index, kind);
+        if let StepKind::Event(Event::LeaseStarted { token } | Event::RoleAcquired { token, .. }) = kind
+            && let (Some(replicas), Some(view)) = (&mut self.truth.replicas, self.processes[index].view())
+        {
+            replicas.leases.push((index, view.cluster(), *token));
+        }
         match kind {
             StepKind::Event(event) if self.truth.phase == Phase::Healed => {
                 self.log.push((self.processes[index].host, (*event).clone()))

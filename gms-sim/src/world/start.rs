@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use gms_core::config::TimingOverrides;
 use gms_core::engine::{Input, Memo, Setup, Update};
-use gms_core::internal::{ReplicaSetup, personal_seat, reuses_disk_space, wait_for_seed_name};
+use gms_core::internal::{ReplicaSetup, Reunite, personal_seat, reuses_disk_space, wait_for_seed_name};
 use gms_core::protocol::Command;
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::wire::WireVersion;
@@ -254,9 +254,10 @@ impl World {
         if let Some(installation) = self.installations.get_mut(&host).filter(|it| it.sync.is_some()) {
             seat = installation.seat.get_or_insert(seat).clone();
         }
+        let members_only = self.scenario.is_members_only();
         Some(ReplicaSetup {
-            reunite: Default::default(),
-            members_only: false,
+            reunite: if members_only { Reunite::Always } else { Reunite::Auto },
+            members_only,
             seat,
             hosts: vec![crate::replicas::Dns::name()],
             voters: replicas.voters,

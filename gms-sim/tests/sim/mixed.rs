@@ -32,7 +32,7 @@ fn sweep(kind: &str, seeds: u64, percent: u32) {
 
 #[test]
 fn mixed_days_pass() {
-    sweep("mixed", short_or_full(5, 250), 20);
+    sweep("mixed", short_or_full(5, 250), 15);
 }
 
 #[test]
@@ -59,6 +59,16 @@ fn days_of_crontabs_pass() {
 #[test]
 fn days_of_replicas_pass() {
     sweep("replicas", short_or_full(2, 200), 9);
+}
+
+#[test]
+fn days_of_reunions_pass() {
+    sweep("reunions", short_or_full(2, 100), 3);
+}
+
+#[test]
+fn members_only_days_pass() {
+    sweep("members-only", short_or_full(2, 100), 2);
 }
 
 #[test]

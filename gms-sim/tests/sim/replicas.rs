@@ -7,6 +7,7 @@
 
 pub(crate) mod disks;
 mod mistakes;
+pub(crate) mod reunion;
 
 use gms_core::engine::Engine;
 use gms_core::internal::{BootstrapError, BootstrapProgress, is_personal};

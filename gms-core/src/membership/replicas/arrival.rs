@@ -1,8 +1,8 @@
 //! Follows replicas that change clusters: this one, and those that join it.
 //!
 //! The members of a cluster that ends join the next one by one. A follower of the first would see
-//! all others vanish, and a load balancer would drop them. So a member *holds* back: it has no lease,
-//! and calls its list outdated, until its former members are there.
+//! all others vanish, and a load balancer would drop them. So a member *holds* back: it calls its list
+//! outdated until its former members are there.
 //!
 //! A cluster may also fall apart before it meets the older one. So each joiner names the last cluster
 //! in which it had a lease. That tells the members of both sides of a reunion, and of tokens to exceed.
@@ -24,7 +24,7 @@ use crate::view::{View, ViewId};
 use crate::wire::container::LastLease;
 
 use super::discovery::{Discovery, addresses_of, cluster_of};
-use super::reunion::obstacle;
+use super::reunion::{FOREIGN_MAX, obstacle};
 use super::unattended::CUT_OFF_WAIT;
 
 /// How many T a member waits in an older cluster for its former members.
@@ -82,14 +82,12 @@ impl LastList {
         former
     }
 
-    /// Returns whether a member must hold back in the cluster that it has just entered.
+    /// Has a member hold back in the cluster that it has just entered, if it must.
     //= docs/protocol.md#rp-28
-    pub(crate) fn enter(&mut self, facts: &Facts, discovery: &Discovery) -> bool {
-        planted!(ArrivalsDontWait => return false);
-        let Some(last) = self.view.as_ref().filter(|it| it.cluster() != facts.view.cluster()) else {
-            return false;
-        };
-        let is_return = is_return(facts, last.cluster());
+    pub(crate) fn enter(&mut self, facts: &mut Facts, discovery: &Discovery) {
+        planted!(ArrivalsDontWait => return);
+        let Some(last) = self.view.as_ref().filter(|it| it.cluster() != facts.view.cluster()) else { return };
+        let is_return = discovery.yielded.is_some() || is_return(facts, last.cluster());
         let mut awaited = addresses_of(last);
         awaited.retain(|addr| !discovery.seems_dead(addr));
         let timing = facts.timing();
@@ -97,8 +95,12 @@ impl LastList {
             awaited,
             facts.now + if is_return { timing.member_timeout * HOLD } else { timing.removal_silence() },
         );
+        if is_return && !facts.is_members_only {
+            // A former member may have missed the end, and still own a role that only our side wants.
+            facts.rests_until = self.worked_at + timing.removal_silence();
+        }
         // Otherwise a new cluster's startup grace period does the same.
-        is_return || facts.is_members_only
+        facts.is_arriving = is_return || facts.is_members_only;
     }
 
     /// Notes who has arrived.
@@ -122,13 +124,9 @@ impl LastList {
     /// Whether the member must still hold back.
     pub(crate) fn holds(&self, facts: &Facts) -> bool {
         let (timing, (awaited, until)) = (facts.timing(), &self.awaited);
-        let silence = match (self.has_shrunk(facts), facts.is_members_only) {
-            (true, _) => timing.member_timeout * CUT_OFF_WAIT,
-            (false, true) => Duration::ZERO,
-            // A former member may have missed the end, and still own a role that only our side wants.
-            (false, false) => timing.removal_silence(),
-        };
-        facts.now < self.worked_at + silence || !awaited.is_empty() && facts.now < *until
+        facts.now < facts.rests_until
+            || self.has_shrunk(facts) && facts.now < self.worked_at + timing.member_timeout * CUT_OFF_WAIT
+            || !awaited.is_empty() && facts.now < *until
     }
 }
 
@@ -171,7 +169,11 @@ impl Newcomers {
         let own = view.place(&facts.me.id).map(|index| view.at(index).joined_in);
         let newest_first = (0..view.len()).rev().map(|index| view.at(index));
         for joiner in newest_first.take_while(|it| seen.is_none_or(|(_, id, _)| it.joined_in > id)) {
-            let Some(lease) = joiner.member.lineage().last_lease.filter(|it| it.cluster != view.cluster())
+            let Some(lease) = joiner
+                .member
+                .lineage()
+                .last_lease
+                .filter(|it| it.cluster != view.cluster() && it.token <= FOREIGN_MAX)
             else {
                 continue;
             };
@@ -194,7 +196,13 @@ impl Newcomers {
             self.unreported.extract_if(.., |it| it.token.0 < view.epoch)
         {
             has_ended(former);
-            if self.reported.iter().all(|(known, _)| known.former != former) {
+            // One replica may come over long before its cluster ends.
+            let is_known = |(known, at): &(Reunion, Timestamp)| {
+                known.former == former
+                    && (token <= known.former_token
+                        || facts.now.since(*at) < facts.timing().member_timeout * HOLD)
+            };
+            if !self.reported.iter().any(is_known) {
                 let age = facts.clock.unix_us(facts.now).saturating_sub(former.birth().unwrap_or(token.0));
                 let grace =
                     if facts.is_members_only { Duration::ZERO } else { facts.timing().removal_silence() };

@@ -72,7 +72,7 @@ pub(super) struct Peer {
     is_remembered: bool,
     /// Whether a lone fixed seed responds there, or a cluster that has ended. This replica joins neither.
     is_stray: bool,
-    asked_at: Option<Timestamp>,
+    pub(super) asked_at: Option<Timestamp>,
     /// The requests since the last response, and when the first of them went out.
     misses: u32,
     missed_since: Timestamp,
@@ -108,7 +108,7 @@ pub(crate) struct Discovery {
     last_nonce: Option<Asked>,
     /// The cluster whose end this process has seen decided, and where the older one is.
     pub(crate) yielded: Option<(ClusterId, SocketAddr)>,
-    /// Of the last complete listing.
+    /// Of the last addresses that two lookups in a row have found, or else of the first.
     pub(super) digest: Option<JoinDigest>,
     scout: Scout,
 }
@@ -141,7 +141,8 @@ impl Discovery {
         let has_ours = addresses.iter().any(is_our_family);
         self.scout.other_family = addresses.extract_if(.., |addr| has_ours && !is_our_family(addr)).collect();
         let is_new = self.listed() != addresses;
-        if listing.is_complete {
+        // Each new digest costs a view, and partial answers may differ every time.
+        if !listing.addresses.is_empty() && (!is_new || self.digest.is_none()) {
             let texts: Vec<String> = listing.addresses.iter().map(ToString::to_string).collect();
             self.digest = blake3::hash(texts.join(",").as_bytes()).as_bytes().first_chunk().copied();
         }

@@ -16,7 +16,7 @@ use std::net::SocketAddr;
 
 use crate::facts::Facts;
 use crate::io::outbox::Outbox;
-use crate::member::{ClusterId, Endpoint, MemberId, ShortId};
+use crate::member::{ClusterId, Endpoint, Member, MemberId, ShortId};
 use crate::membership::seed_change::has_stored_list;
 use crate::membership::seed_table::{Channel, SeedTable};
 use crate::membership::view_transfer::whole_view;
@@ -39,6 +39,9 @@ const OTHERS_MAX: usize = 16;
 const FRESH_FOR: u32 = 2;
 /// After this many T, a reunion counts as stuck, and the coordinators exchange views less often.
 const STUCK_AFTER: u32 = 6;
+
+/// The largest token of another cluster that is worth a lift. Ours must have room to grow beyond it.
+pub(super) const FOREIGN_MAX: Token = Token(Token::MAX.0 / 2);
 
 /// Another working cluster.
 #[derive(Debug)]
@@ -114,6 +117,7 @@ impl Meetings {
             FrameBody::Install(Installation::Whole { view, rest }) => {
                 if view.cluster_name() == facts.view.cluster_name()
                     && view.is_plausible()
+                    && view.token() <= FOREIGN_MAX
                     && let Some(other) = self.meet(facts, view.cluster(), view.coordinator().endpoint)
                     && other.shown.as_ref().is_none_or(|known| known.view.id() <= view.id())
                 {
@@ -284,7 +288,10 @@ impl Probe {
 //= docs/protocol.md#rp-26
 fn is_ready(older: &View, younger: &View) -> bool {
     planted!(NoLift => return true);
-    older.epoch > younger.token().0 + 1 && most_voters(older, |voter| has_stored_list(older, voter))
+    // An operator may be stopping that cluster, to be rid of the second one.
+    let stays = |voter: &Member| voter.replica().is_some_and(|it| !it.leaves);
+    older.epoch > younger.token().0 + 1
+        && most_voters(older, |voter| has_stored_list(older, voter) && stays(voter))
 }
 
 /// Returns the rows of a lift, if some of our tokens don't exceed `foreign`.
@@ -292,7 +299,8 @@ fn is_ready(older: &View, younger: &View) -> bool {
 fn lift_above(facts: &Facts, foreign: Token) -> Option<Vec<RoleChange>> {
     planted!(NoLift => return None);
     let view = &facts.view;
-    if foreign.0 < view.epoch || obstacle::to_lift(view).is_some() {
+    let never_reunites = |voter: &Member| voter.lineage().join_digest.is_none();
+    if foreign.0 < view.epoch || most_voters(view, never_reunites) || obstacle::to_lift(view).is_some() {
         return None;
     }
     // The other cluster goes on for now, and a snapshot on disk may lag.

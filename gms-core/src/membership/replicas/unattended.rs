@@ -20,8 +20,10 @@ pub(super) const CUT_OFF_WAIT: u32 = 12;
 //= docs/protocol.md#rp-30
 pub(super) fn founds_at(since: Timestamp, t: Duration, size: usize, discovery: &Discovery) -> Timestamp {
     let reached = discovery.responses().filter(|(addr, _)| !discovery.seems_dead(addr)).count() + 1;
+    // Asking hundreds takes long, so those asked so far stand for all.
+    let asked = discovery.peers.values().filter(|peer| peer.asked_at.is_some()).count() + 1;
     let wait = match discovery.listing {
-        _ if reached * 2 <= size => t * CUT_OFF_WAIT,
+        _ if reached * 2 <= size.min(asked) => t * CUT_OFF_WAIT,
         None => t,
         Some(_) => t / 2,
     };

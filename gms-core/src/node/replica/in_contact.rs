@@ -20,7 +20,7 @@ impl Replica {
     /// Prepares a member that has just installed its first view.
     pub(in crate::node) fn enter(&mut self, InView { facts, .. }: &mut InView) {
         facts.is_members_only = self.setup.members_only;
-        facts.is_arriving = self.last_list.enter(facts, &self.discovery);
+        self.last_list.enter(facts, &self.discovery);
         self.hurries_until = facts.startup_grace_ends;
         if facts.is_members_only {
             (self.next_round_at, self.hurries_until) =

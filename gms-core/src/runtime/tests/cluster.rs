@@ -82,8 +82,10 @@ async fn three_with(network: &MemoryNetwork, member_timeout: Duration) -> [Runni
     };
     let (m0, m1, m2) = tokio::join!(seed(0), seed(1), seed(2));
     let mut members = [m0, m1, m2];
+    // Two seeds may bootstrap at once. The loser rejoins, so an earlier view of three has its old id.
+    let ids = members.each_ref().map(Running::id);
     for member in &mut members {
-        member.until_size(3).await;
+        member.until_view(|change| ids.iter().all(|id| change.view.contains(id))).await;
     }
     members
 }

@@ -17,6 +17,7 @@ use cases::{CASES, CRONTABS, Case, MASKED, MIXED, Masked, REPLICAS, SINGLE, Work
 use gms_core::protocol::planted::{Planted, plant};
 use gms_sim::run;
 
+use crate::replicas::reunion;
 use crate::sweep::{in_parallel, short_or_full};
 use crate::verdict;
 
@@ -94,7 +95,9 @@ fn random_days_catch_their_faults() {
 fn each_fault_is_either_caught_or_masked() {
     // `NextBuild` is no fault. It imitates a later build for the upgrade tests.
     for fault in Planted::ALL.iter().filter(|fault| **fault != Planted::NextBuild) {
-        let has_case = CASES.iter().any(|case| case.faults == [*fault]) || verdict::PLANTED.contains(fault);
+        let has_case = CASES.iter().any(|case| case.faults == [*fault])
+            || verdict::PLANTED.contains(fault)
+            || reunion::CASES.iter().any(|(planted, _)| planted == fault);
         let is_masked = MASKED.iter().any(|masked| masked.fault == *fault);
         assert_ne!(has_case, is_masked, "{fault:?} must be in exactly one list of cases.rs");
     }

@@ -1,0 +1,225 @@
+//! Tests clusters of replicas that meet: after a false bootstrap, as strangers, and with members only.
+//!
+//! The worlds here have no invariants, which would object to the second cluster itself. The days of
+//! the kinds `reunions` and `members-only` have them.
+
+use std::panic::catch_unwind;
+
+use gms_core::Token;
+use gms_core::event::State;
+use gms_core::internal::{Obstacle, ReplicaReport};
+use gms_core::protocol::planted::{Planted, plant};
+use gms_sim::scenario::{JobCommand, JobLine, Via};
+
+use super::*;
+
+/// The planted faults of reunion, each with a test that must then fail.
+pub(crate) const CASES: &[(Planted, fn())] = &[
+    (Planted::NoLift, the_oldest_of_three_remains),
+    (Planted::ArrivalsDontWait, a_balancer_keeps_its_list_while_links_flap),
+    (Planted::JoinersDontLift, a_directory_brings_its_tokens),
+    (Planted::StrangersReunite, sites_with_a_reused_address_stay_apart),
+    (Planted::NoAskingBack, either_side_may_be_the_only_finder),
+    (Planted::ReunionDropsPauses, a_pause_on_the_losing_side_survives),
+    (Planted::ForgetsFormerMembers, members_only_sides_reunite_without_dns),
+];
+
+#[test]
+fn each_planted_fault_fails_its_test() {
+    for (fault, test) in CASES {
+        let _planted = plant(&[*fault]);
+        assert!(catch_unwind(test).is_err(), "{fault:?}");
+    }
+}
+
+/// Returns replicas that all want a role, and of which the first three vote.
+fn replicas(seed: u64, members: usize, mut settings: Vec<Fault>) -> World {
+    settings.insert(0, BY_COMMAND);
+    let mut world = World::new(Scenario { roles: 1, ..site(seed, 3, settings) }, Vec::new()).unwrap();
+    world.each(3..members, |host| Fault::Start { host });
+    world.pass(T * 3);
+    world
+}
+
+/// Cuts each of `sides` off, and bootstraps it. Returns the largest token in use.
+fn split(world: &mut World, sides: &[&[Host]]) -> Token {
+    let groups = [Vec::new()].into_iter().chain(sides.iter().map(|side| side.to_vec())).collect();
+    world.inflict(Fault::Partition { groups });
+    world.pass(T * 2);
+    world.each(sides.iter().map(|side| side[0]), |host| Fault::FalseBootstrap { host });
+    world.wait(T * 14, |world| turns(world).len() == sides.len() + 1);
+    world.pass(T);
+    turns(world).into_iter().max().unwrap()
+}
+
+fn turns(world: &World) -> Vec<Token> {
+    world.up().filter(|it| it.may_act(world.now())).filter_map(|it| it.node().turn("r0")).collect()
+}
+
+fn is_one_above(world: &World, members: usize, used: Token) -> bool {
+    world.is_whole(members) && matches!(turns(world)[..], [token] if token > used)
+}
+
+/// Returns the length of the list that a follower of `host` gets as current.
+fn shown(world: &World, host: Host) -> Option<usize> {
+    let member = world.up().find(|it| it.host() == host && it.node().state() == State::Member)?;
+    Some(member.view()?.len())
+}
+
+fn all_show(world: &World, hosts: std::ops::Range<Host>) -> bool {
+    hosts.clone().all(|host| shown(world, host) == Some(hosts.len()))
+}
+
+fn report(world: &mut World, host: Host) -> ReplicaReport {
+    world.with_engine(host, |engine, now| engine.replica_report(now)).unwrap()
+}
+
+//= docs/protocol.md#rp-23
+//= docs/protocol.md#rp-24
+//= docs/protocol.md#rp-28
+#[test]
+fn the_oldest_of_three_remains() {
+    let mut world = replicas(0, 8, Vec::new());
+    let oldest = world.view(0).cluster();
+    let used = split(&mut world, &[&[3, 4, 5, 6], &[7]]);
+    world.inflict(Fault::Heal);
+    world.wait(T * 6, |world| {
+        let has_own_side = |host| (3..7).all(|it| world.view(host).by_name(&format!("m{it}")).is_some());
+        assert!((3..7).all(|host| shown(world, host).is_none() || has_own_side(host)));
+        is_one_above(world, 8, used)
+    });
+    for host in [0, 3, 7] {
+        let reunion = report(&mut world, host).reunion.unwrap();
+        assert_eq!((reunion.cluster, world.view(host).cluster()), (oldest, oldest));
+        assert!((T..T * 8).contains(&reunion.overlap), "{reunion:?}");
+    }
+    world.pass(T * 2);
+    assert_eq!(report(&mut world, 0).second_cluster, None);
+}
+
+//= docs/protocol.md#rp-21
+#[test]
+fn either_side_may_be_the_only_finder() {
+    for omits in [vec![0, 1, 2], vec![3]] {
+        let mut world = replicas(0, 4, Vec::new());
+        let used = split(&mut world, &[&[3]]);
+        let dns = Fault::Dns { lag: Duration::ZERO, fails: 0.0, lacks: 0.0, omits };
+        world.inflict(dns.clone());
+        world.pass(T * 3);
+        world.inflict(Fault::Heal);
+        world.inflict(dns);
+        world.wait(T * 6, |world| is_one_above(world, 4, used));
+    }
+}
+
+//= docs/protocol.md#rp-22
+#[test]
+fn sites_with_a_reused_address_stay_apart() {
+    let mut world = replicas(0, 3, Vec::new());
+    world.cut(3, 0..3);
+    world.start_changed(3, |setup| {
+        setup.replica.as_mut().unwrap().hosts = [0, 3].map(cluster::seed_name).into()
+    });
+    split(&mut world, &[&[3]]);
+    let views = [0, 3].map(|host| world.view(host).token().0 - world.view(host).number());
+    world.inflict(Fault::Heal);
+    world.pass(T * 10);
+    assert_eq!([0, 3].map(|host| world.view(host).token().0 - world.view(host).number()), views);
+    assert_eq!(report(&mut world, 3).meeting.unwrap().obstacle, Some(Obstacle::Strangers));
+}
+
+//= docs/protocol.md#rp-25
+#[test]
+fn a_directory_brings_its_tokens() {
+    let mut world = replicas(0, 4, with_disks(Vec::new()));
+    let used = split(&mut world, &[&[3]]);
+    world.inflict(Fault::Crash { host: 3 });
+    world.inflict(Fault::Heal);
+    world.inflict(Fault::Start { host: 3 });
+    world.wait(T * 4, |world| is_one_above(world, 4, used));
+}
+
+//= docs/protocol.md#rp-26
+#[test]
+fn a_power_cut_at_any_step_leaves_one_cluster() {
+    for (step, hosts) in pairs(0..40, [0..3, 3..5, 0..5]).step_by(short_or_full(17, 1)) {
+        let disks = (0..5).map(|host| Fault::StateDir { host, sync: millis(40) });
+        let mut world = replicas(step, 5, disks.collect());
+        let used = split(&mut world, &[&[3, 4]]);
+        world.inflict(Fault::Heal);
+        world.wait(T * 3, |world| world.view(0).token() > used);
+        world.pass(millis(step * 12));
+        world.each(hosts, restart);
+        world.wait(T * 12, |world| is_one_above(world, 5, used));
+    }
+}
+
+//= docs/protocol.md#rp-26
+#[test]
+fn a_cluster_ends_only_if_it_could_join() {
+    let mut world = replicas(0, 4, Vec::new());
+    split(&mut world, &[&[3]]);
+    world.inflict(Fault::Heal);
+    world.cut(3, 1..3);
+    world.pass(T * 9);
+    assert_eq!(report(&mut world, 3).meeting.unwrap().obstacle, Some(Obstacle::Unreachable));
+    assert!(world.has_lease(3));
+}
+
+//= docs/protocol.md#rp-27
+#[test]
+fn a_pause_on_the_losing_side_survives() {
+    let mut world = replicas(0, 5, Vec::new());
+    world.each([0, 4], |host| Fault::Job(JobLine { host, every: Some(T * 3), ..JobLine::default() }));
+    world.each([0, 4], |host| Fault::StartWorker { host, via: Via::OwnMember, fallback: None });
+    world.pass(T * 3);
+    let used = split(&mut world, &[&[4]]);
+    world.inflict(Fault::Roles { host: 4, job: 0, command: JobCommand::Pause });
+    world.inflict(Fault::Heal);
+    world.wait(T * 6, |world| is_one_above(world, 5, used));
+    assert!(world.view(0).role_mark("job-0").unwrap().progress.unwrap().paused_ms.is_some());
+}
+
+//= docs/protocol.md#rp-29
+//= docs/protocol.md#rp-30
+#[test]
+fn members_only_needs_no_operator_and_gives_no_lease() {
+    let mut world = replicas(0, 10, vec![Fault::MembersOnly]);
+    assert!(all_show(&world, 0..10));
+    world.each(0..3, |host| Fault::Crash { host });
+    world.wait(T * 5 / 2, |world| all_show(world, 3..10));
+    world.start_changed(0, |setup| setup.replica.as_mut().unwrap().members_only = false);
+    world.pass(T * 4);
+    assert!(all_show(&world, 3..10) && world.up().all(|it| it.node().lease().is_none()));
+}
+
+//= docs/protocol.md#rp-31
+#[test]
+fn members_only_sides_reunite_without_dns() {
+    let mut world = replicas(0, 8, vec![Fault::MembersOnly]);
+    let dns = Fault::Dns { lag: Duration::ZERO, fails: 1.0, lacks: 0.0, omits: Vec::new() };
+    world.inflict(Fault::Partition { groups: vec![Vec::new(), vec![0, 1, 2]] });
+    world.inflict(dns.clone());
+    world.pass(T * 6);
+    assert!(all_show(&world, 0..3) && all_show(&world, 3..8));
+    world.inflict(Fault::Heal);
+    world.inflict(dns);
+    world.wait(T * 3, |world| all_show(world, 0..8));
+}
+
+//= docs/protocol.md#rp-32
+#[test]
+fn a_balancer_keeps_its_list_while_links_flap() {
+    let mut world = replicas(0, 6, vec![Fault::MembersOnly]);
+    world.start_changed(6, |setup| setup.replica.as_mut().unwrap().voters = 0);
+    world.wait(T * 2, |world| all_show(world, 0..7));
+    for _ in 0..2 {
+        world.inflict(Fault::Partition { groups: vec![Vec::new(), vec![5, 6]] });
+        world.inflict(restart(5));
+        assert!(!world.run_until(world.now() + T * 10, |world| shown(world, 6).is_some_and(|size| size < 6)));
+        assert_eq!(shown(&world, 5), Some(2), "the newcomer has founded beside it");
+        world.inflict(Fault::Heal);
+        world.pass(T * 3);
+    }
+    assert!(all_show(&world, 0..7));
+}
