@@ -159,11 +159,7 @@ impl Setup {
             // Only a directory can be copied, and a copy that never votes does no harm.
             let stored_seat =
                 if self.stores_seeds && replica.voters > 0 { replica.seat.number() } else { None };
-            container::write_replica(
-                &mut me.extensions,
-                field,
-                Lineage { stored_seat, ..Lineage::default() },
-            );
+            me.set_replica_with(field, Lineage { stored_seat, ..Lineage::default() });
         }
         me.set_extension(self.access.as_ref());
         if self.stores_seeds {
@@ -277,7 +273,7 @@ impl Engine {
         record.set_extension(snapshot.as_ref().map(Memo::summary).as_ref());
         if let (Some(field), Some(snapshot)) = (record.replica(), &snapshot) {
             let lineage = Lineage { last_lease: snapshot.last_lease, ..record.lineage() };
-            container::write_replica(&mut record.extensions, field, lineage);
+            record.set_replica_with(field, lineage);
         }
         let last_list = past.seeds.clone();
         let mut node =

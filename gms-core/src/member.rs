@@ -172,7 +172,10 @@ impl Member {
     }
 
     pub(crate) fn set_replica(&mut self, field: ReplicaField) {
-        let lineage = self.lineage();
+        self.set_replica_with(field, self.lineage());
+    }
+
+    pub(crate) fn set_replica_with(&mut self, field: ReplicaField, lineage: Lineage) {
         container::write_replica(&mut self.extensions, field, lineage);
     }
 

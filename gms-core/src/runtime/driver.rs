@@ -686,7 +686,7 @@ impl Driver {
         } else if reason == StopReason::Excluded {
             tracing::warn!(target: "gms::rejoin", "this member joins again in {seconds:.1} s; removals in quick succession lengthen that wait");
         }
-        // A coordinator's last frames may tell the others of their cluster's end.
+        // A replica's last frames may tell the others of their cluster's end.
         if self.replica.is_some() {
             self.effects.detach_frames();
         }

@@ -129,6 +129,23 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_replicas_largest_fields_fit() {
+        let field = ReplicaField {
+            voters: 7,
+            trusts_dns: true,
+            leaves: true,
+            has_broken_disk: true,
+            stored: Token::MAX,
+        };
+        let last_lease = Some(LastLease { cluster: ClusterId::from_bytes([255; 16]), token: Token::MAX });
+        let lineage = Lineage { stored_seat: Some(u64::MAX), join_digest: Some([255; 4]), last_lease };
+        let mut extensions = Vec::new();
+        write_replica(&mut extensions, field, lineage);
+        assert_eq!((read_replica(&extensions), read_lineage(&extensions)), (Some(field), lineage));
+        assert_eq!(extensions[0].1.len(), 62);
+    }
+
+    #[test]
     //= docs/protocol.md#wr-31
     fn bits_override_the_name_of_a_build() {
         assert_eq!(of_this_build(), (8, vec![1, 1, 7]));

@@ -6,12 +6,11 @@ use std::fmt;
 use std::net::SocketAddr;
 
 use crate::event::{Reunion, SeedAnswer};
-use crate::member::ClusterId;
 use crate::model::token::Token;
 pub use crate::seeds::BootstrapError;
 use crate::seeds::SeedName;
 
-use super::reunion::obstacle::Obstacle;
+pub use super::reunion::Meeting;
 
 /// The state of a replica, beyond what its view shows.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -36,19 +35,6 @@ pub struct ReplicaReport {
     pub awaits_former_members: bool,
     /// The listed processes with other settings, beside which a members-only coordinator works.
     pub misfits: Vec<(SocketAddr, SeedAnswer)>,
-}
-
-/// What a coordinator knows of a second cluster.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Meeting {
-    /// The other cluster.
-    pub cluster: ClusterId,
-    /// Whether the other cluster is the one that should end.
-    pub is_younger: bool,
-    /// What keeps the two apart, unless they are about to reunite.
-    pub obstacle: Option<Obstacle>,
-    /// The jobs that run here, although the other cluster inherited a pause for them.
-    pub ignored_pauses: Vec<String>,
 }
 
 /// The addresses that a replica has asked, and their answers. It prints as a few sentences.

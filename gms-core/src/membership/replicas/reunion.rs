@@ -29,7 +29,6 @@ use crate::view::table::RoleChange;
 use crate::view::{View, ViewId, lift};
 
 use super::discovery::{Discovery, cluster_of};
-use super::report::Meeting;
 use obstacle::{Obstacle, most_voters};
 use schedules::Schedules;
 
@@ -42,6 +41,19 @@ const STUCK_AFTER: u32 = 6;
 
 /// The largest token of another cluster that is worth a lift. Ours must have room to grow beyond it.
 pub(super) const FOREIGN_MAX: Token = Token(Token::MAX.0 / 2);
+
+/// What a coordinator knows of a second cluster.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Meeting {
+    /// The other cluster.
+    pub cluster: ClusterId,
+    /// Whether the other cluster is the one that should end.
+    pub is_younger: bool,
+    /// What keeps the two apart, unless they are about to reunite.
+    pub obstacle: Option<Obstacle>,
+    /// The jobs that run here, although the other cluster inherited a pause for them.
+    pub ignored_pauses: Vec<String>,
+}
 
 /// Another working cluster.
 #[derive(Debug)]

@@ -16,7 +16,7 @@ use crate::model::token::Token;
 use crate::seeds::SeedName;
 use crate::time::Timestamp;
 use crate::view::{Change, Having, reach};
-use crate::wire::container::{self, JoinDigest, Lineage, ReplicaField};
+use crate::wire::container::{JoinDigest, Lineage, ReplicaField};
 
 use super::{End, InView};
 
@@ -104,7 +104,7 @@ impl InView {
     ) {
         self.own_requests.amend(&self.facts, |me| {
             me.seat = seat;
-            container::write_replica(&mut me.extensions, field, lineage);
+            me.set_replica_with(field, lineage);
         });
     }
 

@@ -170,7 +170,11 @@ fn a_cluster_ends_only_if_it_could_join() {
 #[test]
 fn a_pause_on_the_losing_side_survives() {
     let mut world = replicas(0, 5, Vec::new());
-    world.each([0, 4], |host| Fault::Job(JobLine { host, every: Some(T * 3), ..JobLine::default() }));
+    world.each([0, 4], |host| {
+        let mut line = JobLine::default();
+        (line.host, line.every) = (host, Some(T * 3));
+        Fault::Job(line)
+    });
     world.each([0, 4], |host| Fault::StartWorker { host, via: Via::OwnMember, fallback: None });
     world.pass(T * 3);
     let used = split(&mut world, &[&[4]]);
