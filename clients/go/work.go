@@ -137,12 +137,13 @@ func (c *candidacy) outcome(ctx context.Context, t *Turn, err error) error {
 
 // candidacy waits for turns at whichever member can give them.
 type candidacy struct {
-	client  *Client
-	name    string
-	request claimRequest
-	timeout *time.Duration
-	outage  error // Why no member gives turns at present.
-	warned  bool
+	client     *Client
+	name       string
+	request    claimRequest
+	timeout    *time.Duration
+	outage     error // Why no member gives turns at present.
+	warned     bool
+	startsSeen int
 
 	work       func(*Turn) error
 	grace      time.Duration
@@ -250,7 +251,13 @@ func (c *candidacy) firstTurns(wait context.Context, held *claim) ([]*Turn, erro
 		if code := state.Obstacle; state.isBlocked() {
 			obstacle := held.at.unavailable(code, code+": "+state.ObstacleDetail)
 			// Another member would say the same about these two, and moving costs the place in the queue.
-			if len(c.client.endpoints) > 1 && code != "undecided" && code != "schedule_conflict" {
+			stays := code == "undecided" || code == "schedule_conflict"
+			if code == "starting" {
+				// After one round, the whole cluster starts, and each move would cost it two views.
+				c.startsSeen++
+				stays = c.startsSeen > len(c.client.endpoints)
+			}
+			if len(c.client.endpoints) > 1 && !stays {
 				return nil, obstacle
 			}
 			c.note(obstacle)
@@ -277,7 +284,7 @@ func (c *candidacy) note(outage error) {
 	c.outage = outage
 	switch failure := asError(outage); {
 	case outage == nil:
-		c.warned = false
+		c.warned, c.startsSeen = false, 0
 	case failure.Code == "starting" || failure.Code == "undecided":
 		// Every member is starting at first, and every free lock is undecided for a moment.
 	case failure.Code != "schedule_conflict":

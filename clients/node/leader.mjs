@@ -200,7 +200,7 @@ async function releaseAnywhere(turn, expires) {
 }
 
 /** Waits at one member. Returns a turn, which is renewed until it ends, and a function that releases it. */
-async function waitForTurn(at, role, { signal, proof, grace }) {
+async function waitForTurn(at, role, { signal, proof, grace, search }) {
   const member = { at };
   let claim = await open(member, role, proof);
   let turn;
@@ -240,7 +240,9 @@ async function waitForTurn(at, role, { signal, proof, grace }) {
       if (claim.turns.length === 0) {
         // Rule 7: another member would say the same, or would keep the work on a host that drains.
         const stays = ["undecided", "schedule_conflict", socketOf(at) && "draining"].includes(claim.obstacle);
-        if (claim.obstacle && addresses.length > 1 && !stays) throw new Error(claim.obstacle);
+        if (!claim.obstacle) search.startsSeen = 0;
+        const allStart = claim.obstacle === "starting" && ++search.startsSeen > addresses.length;
+        if (claim.obstacle && addresses.length > 1 && !stays && !allStart) throw new Error(claim.obstacle);
         await poll(interval);
       }
       await ask("/renew", { turns: claim.turns });
@@ -291,12 +293,14 @@ export async function lead(role, job, { signal, proof = true, grace = 10_000 } =
   if (!(typeof grace === "number" && grace >= 0)) throw new RangeError(`grace must be at least 0 ms, not ${grace}`);
   // Node ignores SIGPIPE only until a program removes a listener for it. Then a member's death would kill us.
   if (!process.listenerCount("SIGPIPE")) process.on("SIGPIPE", () => {});
+  const search = { startsSeen: 0 };
   while (!signal?.aborted) {
-    const { turn, close } = (await waitAtAnyMember(role, { signal, proof, grace })) ?? {};
+    const { turn, close } = (await waitAtAnyMember(role, { signal, proof, grace, search })) ?? {};
     if (!turn) {
       await sleep(100 + 150 * Math.random());
       continue;
     }
+    search.startsSeen = 0;
     const began = performance.now();
     // Rule 5. After an error, the claim expires instead: `Promise.all` rejects while other parts still run.
     if (await resolves(job, turn, signal)) await close();

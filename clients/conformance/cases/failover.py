@@ -93,6 +93,18 @@ def test_obstacles_of_the_whole_cluster_are_waited_out(w):
         assert not spare.seen("open"), f"Rule 7: the client moved on `{obstacle}`"
 
 
+def test_a_starting_cluster_is_searched_only_once(w):
+    m1, m2 = w.pair()
+    w.client(m1).role().running()
+    proxies = w.proxy(m2), w.proxy(m2)
+    for proxy in proxies:
+        proxy.after = lambda it: it.answer.update(obstacle="starting", obstacle_detail="wait")
+    w.client(*proxies).role()
+    eventually(lambda: len(proxies[0].log) >= 10)
+    opened = [len(proxy.seen("open")) for proxy in proxies]
+    assert opened == [2, 1], f"Rule 7: the client opened {opened} claims on `starting`"
+
+
 def test_an_outage_is_outlasted_with_pauses(w):
     member = w.member()
     proxies = w.proxy(member), w.proxy(member)

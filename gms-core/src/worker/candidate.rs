@@ -41,6 +41,8 @@ pub(super) struct Claimant {
     open_at: Timestamp,
     is_opening: bool,
     searches_since: Option<Timestamp>,
+    /// How often the job has left a starting member, since it last met one that works.
+    moves_at_start: usize,
     /// The latest reason why the job has no turn.
     obstacle: Option<Obstacle>,
     /// The warnings that were logged since a member last reported no trouble.
@@ -68,16 +70,25 @@ struct LostTurn {
 impl Claimant {
     /// Opens a claim if it has none, and sends what is due.
     pub(super) fn advance(&mut self, cx: &mut Context, spec: &JobSpec, report: Option<Report>) {
+        if self.moves_at_start > 0
+            && self.claim.as_ref().is_some_and(|it| !it.is_queued() || it.obstacle().reason == Reason::Held)
+        {
+            self.moves_at_start = 0;
+        }
         if let Some(claim) = self.claim.as_ref().filter(|claim| claim.lease.is_none()) {
             let obstacle = claim.lost.clone().unwrap_or_else(|| claim.obstacle());
+            // One member may start beside others that work. But if the whole cluster starts, each
+            // move only costs two views.
+            let is_starting = obstacle.reason == Reason::Starting;
+            let stays =
+                self.stays(cx, obstacle.reason) || is_starting && self.moves_at_start >= cx.members.len();
             if claim.lost.is_some() && obstacle.reason != Reason::Unavailable && claim.released != Token::NONE
             {
                 // The member has ended a claim that had turns before. That need not mean that it
                 // rejects the job, so open a new claim instead of treating the error as final.
                 self.start_over(cx);
-            } else if claim.lost.is_some()
-                || claim.is_queued() && !self.outbox.is_urgent && !self.stays(cx, obstacle.reason)
-            {
+            } else if claim.lost.is_some() || claim.is_queued() && !self.outbox.is_urgent && !stays {
+                self.moves_at_start += usize::from(is_starting);
                 self.close(cx);
                 self.fail_over(cx, spec, obstacle);
             } else {

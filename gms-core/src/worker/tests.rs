@@ -435,3 +435,17 @@ fn a_refusal_without_a_code_ends_no_turn_early() {
         assert_eq!(bench.take(), [JobOutput::Stop]);
     }
 }
+
+#[test]
+fn a_starting_cluster_is_searched_only_once() {
+    let mut bench = Bench::client(false);
+    let starting = || Ok(Answer::Status(Status { obstacle: fails(Reason::Starting).err(), ..status(None) }));
+    bench.handle(Input::Add(JOB, JobSpec::new("job", JobKind::Service)));
+    for member in 0..2 {
+        assert_eq!(answer!(bench, Call::Open(..), starting()).member, member);
+        answer!(bench, Call::Close(_), Ok(Answer::Done));
+    }
+    bench.pass(T / 8);
+    answer!(bench, Call::Open(..), starting());
+    assert!(!asks!(bench, Call::Close(_)));
+}

@@ -42,6 +42,7 @@ class Candidacy(Worker):
         self._is_opening = False
         self._answer_due = math.inf
         self._next: Grant | None = None
+        self._moves_at_start = 0
         # Why the session has given the claim back.
         self._dismissal: Exception | None = None
 
@@ -134,7 +135,14 @@ class Candidacy(Worker):
 
     def handle_renewal(self, obstacle: Unavailable | None) -> None:
         # Another member would say the same about these two, and moving costs the place in the queue.
-        if obstacle and len(self._endpoints) > 1 and obstacle.code not in ("undecided", "schedule_conflict"):
+        stays = ["undecided", "schedule_conflict"]
+        if self._moves_at_start >= len(self._endpoints):
+            # The whole cluster starts, and each move would cost it two views.
+            stays.append("starting")
+        if not obstacle:
+            self._moves_at_start = 0
+        elif len(self._endpoints) > 1 and obstacle.code not in stays:
+            self._moves_at_start += obstacle.code == "starting"
             raise obstacle
         self._report(obstacle)
         self.changed.notify()

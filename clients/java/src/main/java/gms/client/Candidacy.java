@@ -39,6 +39,7 @@ final class Candidacy {
     private volatile Claim claim;
     /** Why no member gives turns at present. */
     private volatile Unavailable outage;
+    private int startsSeen;
     private volatile boolean hasWarned;
     private volatile boolean isAsync;
     /** Why the session has given the claim back. */
@@ -313,8 +314,11 @@ final class Candidacy {
 
     private void checkObstacle(Claim kept) {
         Unavailable obstacle = kept.obstacle();
+        startsSeen = obstacle == null ? 0 : startsSeen;
+        // After one round, the whole cluster starts, and each move would cost it two views.
+        boolean allStart = obstacle != null && obstacle.code().equals("starting") && ++startsSeen > client.endpoints.size();
         // Another member would say the same about these two, and moving costs the place in the queue.
-        if (obstacle != null && (request.has("try") || client.endpoints.size() > 1
+        if (obstacle != null && (request.has("try") || client.endpoints.size() > 1 && !allStart
                 && !obstacle.code().equals("undecided") && !obstacle.code().equals("schedule_conflict"))) {
             throw obstacle;
         }
