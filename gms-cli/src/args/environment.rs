@@ -35,8 +35,12 @@ fn is_set(variable: impl AsRef<OsStr>) -> bool {
 
 /// Warnings about variables that look like a setting with a typing mistake. A misspelt schedule runs its job at once.
 pub(super) fn misspelt(command: &Command) -> Vec<String> {
+    // For a Service `gms-http`, Kubernetes gives every pod `GMS_HTTP_PORT=tcp://10.96.0.7:7780`.
+    let is_service_link = |name: &OsStr, value: &OsStr| {
+        name.to_string_lossy().ends_with("_PORT") && value.to_string_lossy().contains("://")
+    };
     let names = std::env::vars_os()
-        .filter(|(_, value)| !value.is_empty())
+        .filter(|(name, value)| !value.is_empty() && !is_service_link(name, value))
         .filter_map(|(name, _)| name.into_string().ok());
     names.filter(|name| name.starts_with("GMS_")).filter_map(|name| near_miss(command, &name)).collect()
 }

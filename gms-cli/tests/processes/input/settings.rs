@@ -95,3 +95,16 @@ fn a_misspelt_variable_is_named() {
         words("GMS_ROLE GMS_TOKEN GMS_MEMBER_TIMEOUT_MS GMS_ATTEMPT GMS_SCHEDULED_AT GMS_EVENT GMS_CHECK");
     assert_eq!(warnings(&given_to_programs) + &warnings(&["GMS_PORT", "GMS_HTTP_TOKEN"]), "");
 }
+
+#[test]
+fn variables_of_kubernetes_services_are_no_mistakes() {
+    let folder = Folder::new();
+    let mut command = folder.command("config init");
+    for service in ["GMS", "GMS_HTTP", "GMS_TLS"] {
+        command.env(format!("{service}_PORT"), "tcp://127.0.0.1:80");
+        for suffix in words("SERVICE_HOST SERVICE_PORT SERVICE_PORT_HTTP PORT_80_TCP PORT_80_TCP_ADDR") {
+            command.env(format!("{service}_{suffix}"), "80");
+        }
+    }
+    assert_eq!(streams(&mut command).2, "");
+}
