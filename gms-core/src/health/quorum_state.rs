@@ -27,6 +27,8 @@ use crate::time::Timestamp;
 #[derive(Debug)]
 pub(crate) struct QuorumState {
     isolation: Isolation,
+    /// Whether contact has lapsed without an event so far.
+    is_lapse_untold: bool,
     leases: Leases,
     quorum: QuorumWatch,
     /// Whether the startup grace period was still running at the last timeout.
@@ -42,6 +44,7 @@ impl QuorumState {
     pub(crate) fn new(now: Timestamp) -> Self {
         Self {
             isolation: Isolation::new(now),
+            is_lapse_untold: false,
             leases: Leases::default(),
             quorum: QuorumWatch::default(),
             is_in_grace_period: true,
@@ -126,11 +129,11 @@ impl QuorumState {
             facts.cut_off_at = Some(facts.now);
         }
         let may_act = facts.may_get_lease() && !facts.isolated;
-        if let Some(change) = change {
+        if change == Some(IsolationChange::Connected) {
+            facts.regained_at = Some(facts.now);
+        }
+        if let Some(change) = self.news(facts, change) {
             out.event(event_of(facts, change));
-            if change == IsolationChange::Connected {
-                facts.regained_at = Some(facts.now);
-            }
             if change == IsolationChange::FirstContact {
                 out.event(Event::ViewInstalled(Arc::new(ViewChange::first(&facts.view))));
             }
@@ -144,6 +147,20 @@ impl QuorumState {
             }
             self.leases.update(facts.now, lease_until, facts.view.token(), out);
         }
+    }
+
+    /// Returns the change of contact that the application should learn now.
+    ///
+    /// While the voters change and let a leaver go, too few of their acks may count for it. It has
+    /// no lease any more, so that is trouble only if they fall silent too.
+    fn news(&mut self, facts: &Facts, change: Option<IsolationChange>) -> Option<IsolationChange> {
+        let was_untold = std::mem::take(&mut self.is_lapse_untold);
+        if change == Some(IsolationChange::Isolated) || was_untold && change.is_none() {
+            self.is_lapse_untold =
+                facts.leaving && quorum_watch::hears_majority(facts, facts.timing().member_timeout / 2);
+            return (!self.is_lapse_untold).then_some(IsolationChange::Isolated);
+        }
+        if was_untold { None } else { change }
     }
 
     /// Reports a lost or regained quorum. `missing` names the voters that a stuck proposal lacks.

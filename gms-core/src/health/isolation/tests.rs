@@ -1,4 +1,5 @@
 use super::*;
+use crate::health::quorum_state::QuorumState;
 use crate::testing::*;
 
 /// Member `from` shows `view` and `accepted`, and echoes what was sent to it at `sent`.
@@ -190,4 +191,27 @@ fn heard_names_both_directions() {
     let both = heard(&view, &id(0), &contacts, at(600), span);
     assert_eq!(both, (vec![member(1).name], vec![member(1).name]));
     assert_eq!(heard(&view, &id(0), &contacts, at(1_600), span), (Vec::new(), Vec::new()));
+}
+
+#[test]
+//= docs/protocol.md#st-3
+fn a_leaver_reports_isolation_only_after_silence() {
+    for (is_leaving, expected) in [(false, [1, 0, 0]), (true, [0, 1, 0])] {
+        let (mut facts, mut out) = (Facts::of(view_of(3), 0), Outbox::default());
+        let mut state = QuorumState::new(at(0));
+        echo(&mut facts.contacts, 1, 100, facts.view.id(), None);
+        (facts.now, facts.leaving) = (at(200), is_leaving);
+        state.update(&mut facts, None, &mut out);
+        facts.hears(1_050, 2, 1);
+        let reports = [1_100, 1_600, 1_700].map(|now| {
+            facts.now = at(now);
+            state.update(&mut facts, None, &mut out);
+            assert!(facts.isolated);
+            out.drain()
+                .iter()
+                .filter(|it| matches!(it, Action::Output(Output::Event(Event::Isolated(_)))))
+                .count()
+        });
+        assert_eq!(reports, expected, "leaving: {is_leaving}");
+    }
 }
