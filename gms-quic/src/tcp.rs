@@ -158,11 +158,12 @@ pub(crate) async fn test_reachability(shared: Arc<Shared>, link: Arc<Link>) {
     if connect(&shared, &link).await.is_some() {
         return;
     }
-    shared.links_without_tcp.fetch_add(1, Ordering::Relaxed);
     // A connection for a single frame comes from a port without TCP, and says nothing of a firewall.
-    if timeout(SINGLE_USE_LASTS * 2, link.connection.closed()).await.is_err()
-        && !shared.logged_missing_tcp.swap(true, Ordering::Relaxed)
-    {
+    if !link.dialled && timeout(SINGLE_USE_LASTS * 2, link.connection.closed()).await.is_ok() {
+        return;
+    }
+    shared.links_without_tcp.fetch_add(1, Ordering::Relaxed);
+    if link.connection.close_reason().is_none() && !shared.logged_missing_tcp.swap(true, Ordering::Relaxed) {
         tracing::info!(
             target: "gms::quic",
             peer = %link.peer,

@@ -169,3 +169,15 @@ async fn watches_count_only_while_tcp_gets_through() {
     in_time(blocked.close()).await;
     eventually(|| watcher.watch_shows_crashes()).await;
 }
+
+#[gms_lab::test]
+async fn a_single_use_connection_needs_no_tcp() {
+    let (asker, asked) = (open().await, open().await);
+    let deadline = std::time::Duration::from_secs(30);
+    asker.send_frame_anew(addr(&asked), vec![1].into(), deadline).await.unwrap();
+    // Each round gives the refusal of the TCP connection time to arrive.
+    for _ in 0..5 {
+        works_with(&asker, &asked).await;
+        assert!(asked.watch_shows_crashes());
+    }
+}
