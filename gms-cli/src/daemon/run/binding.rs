@@ -1,7 +1,7 @@
 //! Where a member listens. If `--bind` does not say, it is on IPv4, unless its seeds may need IPv6.
 
-use std::io::ErrorKind::{AddrNotAvailable, InvalidInput};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::io::ErrorKind::{AddrInUse, AddrNotAvailable, InvalidInput};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -53,8 +53,8 @@ fn address_on(flag: &str, network: &Network, seeds: &[SocketAddr]) -> Result<Soc
     })
 }
 
-/// Chooses the addresses as a start does, and fails if the member could not listen there. It leaves
-/// the ports alone, because the member may be running.
+/// Chooses the addresses as a start does, and fails if the member could not listen there. It accepts
+/// ports that are in use, because the member may be running.
 pub(crate) async fn check_addresses(args: &RunArgs) -> Result<(), Failure> {
     let bind = choose(args).await?;
     check_local("--bind", bind)?;
@@ -116,18 +116,27 @@ async fn default_ip(args: &RunArgs, advertised: Option<Advertise>) -> IpAddr {
     let seeds = look_up_seeds(args).await;
     // Only the running replicas know which family of such a name their cluster uses.
     let is_usable = |it: &SocketAddr| it.is_ipv6() && !it.ip().is_loopback() && network::has_route(it.ip());
-    if args.is_replica()
+    let may_follow = args.is_replica()
         && !access::is_open(args)
         && advertised.is_none()
-        && seeds.iter().flatten().any(is_usable)
-    {
-        return Ipv6Addr::UNSPECIFIED.into();
-    }
+        && seeds.iter().flatten().any(is_usable);
     let advertised = advertised.map(|advertise| advertise.ip.to_canonical().is_ipv6());
     let known = seeds.iter().filter_map(|addresses| needs_ipv6(addresses)).chain(advertised).max();
     // A firewall for IPv4 may be all that guards a member without a key, so it opens IPv6 only for lack of IPv4.
     let guess = || !(seeds.is_empty() || args.insecure) || !network::has_route(ANYWHERE);
-    if known.unwrap_or_else(guess) { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() }
+    let has_ipv6 = known == Some(true)
+        || (may_follow || known.unwrap_or_else(guess)) && !is_free_only_on_ipv4(default_port(args));
+    if has_ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() }
+}
+
+/// Whether another program has the port for IPv6 alone. That must not stop a member that may never need IPv6.
+fn is_free_only_on_ipv4(port: u16) -> bool {
+    let is_taken = |ip: IpAddr| {
+        let errors = [UdpSocket::bind((ip, port)).err(), TcpListener::bind((ip, port)).err()];
+        errors.into_iter().flatten().any(|error| error.kind() == AddrInUse)
+    };
+    // In this order, a predecessor that ends between the two tests does not count.
+    !is_taken(Ipv4Addr::UNSPECIFIED.into()) && is_taken(Ipv6Addr::UNSPECIFIED.into())
 }
 
 /// Whether a seed with these addresses may be out of the reach of IPv4; `None` if they don't tell.
