@@ -67,6 +67,8 @@ struct Memory {
     views: VecDeque<Arc<KeptView>>,
     own: VecDeque<Arc<Event>>,
     commands: VecDeque<PastCommand>,
+    /// A bootstrap that a later step may still refuse.
+    bootstrap: Option<PastCommand>,
     members: BTreeMap<String, Story>,
     jobs: jobs::Jobs,
     roster: roster::Roster,
@@ -154,6 +156,18 @@ impl Archive {
                 &mut memory,
                 Record::Command { event: "command_given".into(), command: command.into() },
             );
+        }
+    }
+
+    /// Holds the command back until [`Self::accept_bootstrap`].
+    pub(crate) fn begin_bootstrap(&self, command: PastCommand) {
+        self.memory.lock().unwrap_or_else(PoisonError::into_inner).bootstrap = Some(command);
+    }
+
+    pub(crate) fn accept_bootstrap(&self) {
+        let begun = self.memory.lock().unwrap_or_else(PoisonError::into_inner).bootstrap.take();
+        if let Some(command) = begun {
+            self.remember_command(command);
         }
     }
 

@@ -27,8 +27,10 @@ fn only_the_named_replicas_may_be_silent() {
     let (code, out, err) = streams(&mut ask(&member, &format!("bootstrap --lost {one},{other}")));
     assert!(code == 0 && out.starts_with("Started a new cluster") && err.is_empty(), "{out}{err}");
     says(&mut ask(&member, "bootstrap --lost 127.0.0.1"), 0, "nothing was changed");
+    says(&mut ask(&member, "bootstrap --lost none"), 0, "nothing was changed");
     let history = member.get("/v1/history").to_string();
-    assert!(history.contains("command: bootstrap lost=") && !history.contains("continues"), "{history}");
+    assert_eq!(history.matches("command: bootstrap lost=").count(), 3, "two were refused: {history}");
+    assert!(history.contains("command: bootstrap lost=[]") && !history.contains("continues"), "{history}");
 }
 
 //= docs/protocol.md#rp-19

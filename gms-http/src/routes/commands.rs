@@ -15,7 +15,8 @@ pub(super) struct Pending(Option<(Archive, PastCommand)>);
 impl Pending {
     pub(super) async fn of(mut spec: Spec, call: &Call) -> Self {
         // All steps of a bootstrap are one command, which only the first can begin.
-        if spec.path == STEP_BOOTSTRAP.spec.path {
+        let is_step = spec.path == STEP_BOOTSTRAP.spec.path;
+        if is_step {
             if serde_json::from_slice(&call.body).is_ok_and(|it: BootstrapStepRequest| it.continues) {
                 return Self(None);
             }
@@ -47,6 +48,10 @@ impl Pending {
         let words: Vec<_> = words.into_iter().filter(|word| !word.is_empty()).collect();
         it.text = format!("{} gave the command: {}", it.by, gms_text::excerpt(&words.join(" ")));
         it.text = gms_text::escape(&it.text).into_owned();
+        if is_step {
+            app.archive.begin_bootstrap(it);
+            return Self(None);
+        }
         let pending = Self(Some((app.archive.clone(), it)));
         // The history file is closed by the time that `leave` is answered.
         if spec.path == LEAVE.spec.path { Self(None) } else { pending }
@@ -70,7 +75,9 @@ impl Drop for Pending {
 fn arguments(body: &[u8]) -> String {
     let Ok(Value::Object(fields)) = serde_json::from_slice(body) else { return String::new() };
     let all = fields.iter().map(|(key, value)| (key, value.to_string()));
-    let said = all.filter(|(_, value)| !["null", "[]", "{}", "\"\""].contains(&value.as_str()));
+    // An empty `lost` vouches for no replica, and a missing one for all.
+    let said =
+        all.filter(|(key, value)| *key == "lost" || !["null", "[]", "{}", "\"\""].contains(&value.as_str()));
     said.map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" ")
 }
 

@@ -93,7 +93,11 @@ pub(super) async fn step_bootstrap(call: Call<BootstrapStepRequest>) -> Result<B
     let lost = body.lost.map(|lost| lost.iter().map(address).collect()).transpose()?;
     let request = OrderRequest { lost, is_renewal: body.continues, is_patient: true };
     let mut step = BootstrapStep::default();
-    match call.app.control.order_bootstrap(request).await? {
+    let progress = call.app.control.order_bootstrap(request).await?;
+    if !matches!(&progress, BootstrapProgress::Waiting(wait) if !is_past_checks(wait)) {
+        call.app.archive.accept_bootstrap();
+    }
+    match progress {
         BootstrapProgress::Waiting(wait @ Wait::DnsLag) => step.notice = Some(wait.to_string()),
         BootstrapProgress::Waiting(wait @ Wait::LastChance(_)) => {
             step.notice =
@@ -104,6 +108,11 @@ pub(super) async fn step_bootstrap(call: Call<BootstrapStepRequest>) -> Result<B
         BootstrapProgress::Founded { silent } => step.result = Some(bootstrapped(true, &silent)),
     }
     Ok(step)
+}
+
+/// Whether a bootstrap may take effect from here on, even if its client hangs up.
+const fn is_past_checks(wait: &Wait) -> bool {
+    matches!(wait, Wait::LastChance(_) | Wait::RollCall(_))
 }
 
 fn bootstrapped(founded: bool, silent: &[std::net::SocketAddr]) -> Bootstrapped {
