@@ -116,8 +116,8 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: Two clusters are called {{ $labels.cluster }}, so jobs may run twice
-          description: Run `gms status`, and stop all replicas of one cluster.
+          summary: Two clusters are called {{ $labels.cluster }}, so lists differ and any jobs may run twice
+          description: Run `gms status`, which says what keeps them from reuniting.
 
       - alert: GmsDegraded
         # Longer than the reboot of a host.
@@ -138,7 +138,9 @@ groups:
 
       - alert: GmsNoSpareSeed
         # Members older than 0.1.4 have only the second metric.
-        expr: max by (cluster) (gms_hosts_spare or gms_seeds_spare) == 0 and max by (cluster) (gms_seeds_needed) > 1
+        expr: >
+          max by (cluster) (gms_hosts_spare or gms_seeds_spare) == 0 and max by (cluster) (gms_seeds_needed) > 1
+          unless min by (cluster) (gms_members_only) == 1
         for: 5m
         labels: { severity: warning }
         annotations:

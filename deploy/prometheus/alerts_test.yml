@@ -336,5 +336,14 @@ tests:
         exp_alerts:
           - exp_labels: { cluster: orders, severity: critical }
             exp_annotations:
-              summary: Two clusters are called orders, so jobs may run twice
-              description: Run `gms status`, and stop all replicas of one cluster.
+              summary: Two clusters are called orders, so lists differ and any jobs may run twice
+              description: Run `gms status`, which says what keeps them from reuniting.
+
+  - name: a member list needs no spare voter
+    interval: 1m
+    input_series:
+      - { series: 'gms_hosts_spare{cluster="shop",member="a"}', values: 0x10 }
+      - { series: 'gms_seeds_needed{cluster="shop",member="a"}', values: 2x10 }
+      - { series: 'gms_members_only{cluster="shop",member="a"}', values: 1x10 }
+    alert_rule_test:
+      - { alertname: GmsNoSpareSeed, eval_time: 8m, exp_alerts: [] }

@@ -25,6 +25,12 @@ pub struct Config {
     /// `--trust-dns`
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trust_dns_ms: Option<Millis>,
+    /// `--reunite`
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reunite: Option<String>,
+    /// True with `--members-only`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub members_only: bool,
     /// `--transport`
     pub transport: String,
     /// `--key`

@@ -47,6 +47,9 @@ pub struct Health {
     pub notes: Vec<Warning>,
     /// The cluster's name.
     pub cluster: String,
+    /// True with `--members-only`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub members_only: bool,
     /// The view's number.
     pub view: u64,
     /// How many jobs are in each state. A group of shards counts once.
@@ -165,6 +168,7 @@ impl Health {
             problems,
             notes,
             cluster: view.cluster.clone(),
+            members_only: view.members_only,
             view: view.view,
             jobs: tally(
                 groups::fold(&roles.roles).iter().map(|it| it.worst).filter(is_job).map(|it| it.condition()),

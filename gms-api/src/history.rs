@@ -58,6 +58,9 @@ pub struct PastView {
     /// The commands that this member took while it had the view.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub commands: Vec<PastCommand>,
+    /// The events `reunited` of that time.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reunions: Vec<Event>,
     #[serde(flatten)]
     #[schema(ignore)]
     pub(crate) unknown: Unknown,
@@ -77,6 +80,7 @@ impl PastView {
             changes: changes.clone(),
             size: view.size(),
             commands: Vec::new(),
+            reunions: Vec::new(),
             unknown: Unknown::default(),
         })
     }
@@ -99,12 +103,14 @@ impl PastView {
 impl From<PastView> for Object {
     fn from(mut view: PastView) -> Self {
         let (size, commands) = (view.size, std::mem::take(&mut view.commands));
+        let reunions = std::mem::take(&mut view.reunions);
         let mut object = Self::from(view.into_event());
         // Swapping gives the order in which releases have written these fields.
         object.swap_remove("digest");
         object.swap_remove("members");
         object.insert("size".into(), size.into());
         object.extend((!commands.is_empty()).then(|| ("commands".into(), serde_json::json!(commands))));
+        object.extend((!reunions.is_empty()).then(|| ("reunions".into(), serde_json::json!(reunions))));
         object
     }
 }

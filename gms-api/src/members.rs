@@ -41,12 +41,16 @@ pub struct MemberList {
     pub forming: bool,
 }
 
+/// Says why a member in contact with its cluster has no current list.
+pub(crate) const WITHHOLDS: &str = "has changed clusters, and waits for its former members to follow";
+
 /// Returns the view's list, or says why it is not current.
 pub fn current_list(view: &View) -> Result<MemberList, String> {
     let why = match &view.state {
         State::Member | State::Resting if view.stale != Some(true) => return Ok(MemberList::new(view)),
         State::Joining if view.voters.is_some() => "has not joined a cluster yet (see gms status)",
         State::Joining => "has not joined a cluster yet (see gms seeds)",
+        State::Resting => WITHHOLDS,
         State::Excluded => "was removed from its cluster (see gms status)",
         State::Leaving => "is leaving its cluster",
         State::Unknown(_) => "is in a state that this release does not know",

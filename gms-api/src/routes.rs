@@ -130,13 +130,13 @@ routes! {
     /// Who has which role, and how its job is doing.
     ROLES: Get "/v1/roles", RolesQuery => 200 JSON Roles;
     /// One role.
-    ROLE: Get "/v1/roles/{name}", () => 200 JSON Role;
+    ROLE: Get "/v1/roles/{name}", () => 200 JSON Role, or 409;
     /// Fetches a job's file, line and command from its hosts. It changes nothing, but needs the rights of a command.
     SHOW_ROLE: Post "/v1/roles/{name}/show", () => 200 JSON crate::Definitions;
     /// Where a job moved, and why.
-    EXPLAIN_ROLE: Get "/v1/roles/{name}/explain", () => 200 JSON JobStory;
+    EXPLAIN_ROLE: Get "/v1/roles/{name}/explain", () => 200 JSON JobStory, or 409;
     /// The last runs of a scheduled job, from all its hosts, without their output.
-    RUNS: Get "/v1/roles/{name}/runs", () => 200 JSON Runs;
+    RUNS: Get "/v1/roles/{name}/runs", () => 200 JSON Runs, or 409;
     /// Fetches a run's output from its host. It changes nothing, but needs the rights of a command.
     RUN_OUTPUT: Post "/v1/roles/{name}/output", OutputRequest => 200 JSON RunOutput, or 504;
     /// A client has the member keep a run that has ended, or the new output of one that is `running`.
@@ -144,7 +144,7 @@ routes! {
     /// Who owned the jobs when.
     TIMELINE: Get "/v1/timeline", () => 200 JSON Timeline;
     /// 200 if a valid turn runs on this member or one of its clients, else 503. For load balancers.
-    ACTIVE: Get "/v1/roles/{name}/active", () => 200 JSON TurnId;
+    ACTIVE: Get "/v1/roles/{name}/active", () => 200 JSON TurnId, or 409;
     /// Which member uses which key. 404 over QUIC and from an embedded member.
     KEYS: Get "/v1/keys", () => 200 JSON Keys, or 404;
     /// Which member shows which certificate. 404 from a member that checks none.

@@ -12,6 +12,9 @@ use crate::values::{Tags, Unknown, words};
 pub struct View {
     /// The cluster's name.
     pub cluster: String,
+    /// True with `--members-only`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub members_only: bool,
     /// Changes whenever the cluster is founded. Null outside a view.
     #[serde(deserialize_with = "Option::deserialize")]
     #[schema(required)]
@@ -90,7 +93,7 @@ words! {
     State {
         /// It is in no view yet.
         Joining = "joining",
-        /// The cluster is new, and nobody may act yet.
+        /// The cluster is new, or new to this member, which may not act yet.
         Resting = "resting",
         /// It may act for the cluster.
         Member = "member",

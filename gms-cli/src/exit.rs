@@ -127,9 +127,14 @@ pub(crate) fn no_thread(error: std::io::Error) -> Failure {
 /// What is out of bounds, with the name of its flag.
 pub(crate) fn config_sentence(error: &ConfigError) -> String {
     match error {
+        ConfigError::NotWithMembersOnly("durable-schedules") => {
+            format!("{error} (the package sets GMS_DURABLE_SCHEDULES in /etc/default/gms)")
+        }
         ConfigError::ClusterName(_)
         | ConfigError::Voters(_)
         | ConfigError::OnlyForReplicas(_)
+        | ConfigError::NotWithMembersOnly(_)
+        | ConfigError::MembersOnlyName(_)
         | ConfigError::SeatOfReplica => error.to_string(),
         _ => format!("--{error}"),
     }

@@ -328,6 +328,9 @@ impl Config {
     }
 }
 
+/// What a members-only cluster's name ends with in views and messages.
+pub(crate) const MEMBERS_ONLY_SUFFIX: &str = " (members only)";
+
 /// An invalid setting.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -364,6 +367,19 @@ pub enum ConfigError {
     /// A replica names a seat, and has no stored list that could contain it.
     #[error("replicas choose their own voters: leave --seat out, or list fixed seeds without `any:`")]
     SeatOfReplica,
+    /// This setting contradicts `members_only`.
+    #[error("--{0} does not go with --members-only, which runs no jobs and starts by itself: leave one out")]
+    NotWithMembersOnly(&'static str),
+    /// The cluster's name has the suffix that `members_only` adds, or no room for it.
+    #[error(
+        "invalid cluster name {0:?}: --members-only adds \" (members only)\", so leave that out, and use at most 49 bytes"
+    )]
+    MembersOnlyName(String),
+}
+
+/// Returns the configured name of a members-only cluster, or `None` for any other cluster's name.
+pub(crate) fn plain_name(name: &str) -> Option<&str> {
+    name.strip_suffix(MEMBERS_ONLY_SUFFIX)
 }
 
 /// A duration as people write it: `0s`, where the standard library says `0ns`.

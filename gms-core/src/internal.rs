@@ -52,6 +52,11 @@ pub fn is_personal(seat: &SeedName) -> bool {
     seat.is_personal()
 }
 
+/// Undoes [`members_only_name`]. Returns `None` for any other cluster's name.
+pub fn plain_name(name: &str) -> Option<&str> {
+    crate::config::plain_name(name)
+}
+
 /// Returns who chooses the voters of a list.
 pub fn mode(list: &SeedList) -> Mode {
     list.mode()
@@ -102,6 +107,18 @@ pub fn delays(gms: &crate::Gms) -> Option<Delays> {
 #[cfg(feature = "runtime")]
 pub fn rejoin_wait(gms: &crate::Gms) -> Option<std::time::Duration> {
     gms.rejoin_wait()
+}
+
+/// Whether a member runs with `--members-only`.
+#[cfg(feature = "runtime")]
+pub fn is_members_only(gms: &crate::Gms) -> bool {
+    gms.is_members_only()
+}
+
+/// Returns the view that a member had when its list last stopped being current.
+#[cfg(feature = "runtime")]
+pub fn last_current_view(gms: &crate::Gms) -> Option<std::sync::Arc<View>> {
+    gms.last_current_view()
 }
 
 /// Returns the name of a member's transport.

@@ -512,6 +512,9 @@ pub enum ForgetError {
     /// had one, or has no host at all.
     #[error("{0:?} is not down to its last host: gms status names the jobs that are")]
     NoLostStandby(String),
+    /// The cluster keeps only a member list.
+    #[error("{}", ClaimError::MembersOnly)]
+    MembersOnly,
 }
 
 /// An error returned by [`Gms::control_job`](crate::Gms::control_job).
@@ -543,6 +546,9 @@ pub enum OrderError {
     /// Stopping a run needs wire version 4, which the member with this name does not speak.
     #[error("this needs wire version 4, but {0} speaks only an older one: upgrade it, or lift its limit")]
     NoStops(String),
+    /// The cluster keeps only a member list.
+    #[error("{}", ClaimError::MembersOnly)]
+    MembersOnly,
 }
 
 /// An error returned by [`Gms::move_role`](crate::Gms::move_role).

@@ -123,6 +123,7 @@ pub use compat::{input, output};
 pub use event::Event;
 #[doc(inline)]
 pub use member::{Member, MemberId};
+pub use membership::replicas::Reunite;
 pub use model::token::Token;
 #[doc(inline)]
 pub use roles::RoleOptions;

@@ -196,11 +196,18 @@ impl Archive {
         let mut history = History::default();
         history.since.clone_from(&memory.since);
         history.views.extend(memory.views.iter().skip(skipped).map(|view| view.whole()));
+        // What came before all views goes with the first.
+        let place = |at: &String| {
+            memory.views.iter().rposition(|view| view.brief.at <= *at).unwrap_or(0).checked_sub(skipped)
+        };
         for command in &memory.commands {
-            // One that came before all views goes with the first.
-            let place = memory.views.iter().rposition(|view| view.brief.at <= command.at).unwrap_or(0);
-            if let Some(view) = place.checked_sub(skipped).and_then(|place| history.views.get_mut(place)) {
+            if let Some(view) = place(&command.at).and_then(|place| history.views.get_mut(place)) {
                 view.commands.push(command.clone());
+            }
+        }
+        for event in memory.own.iter().filter(|event| matches!(event.kind, Kind::Reunited { .. })) {
+            if let Some(view) = place(&event.at).and_then(|place| history.views.get_mut(place)) {
+                view.reunions.push(Event::clone(event));
             }
         }
         history
@@ -381,6 +388,7 @@ const fn is_own(event: &Kind) -> bool {
             | Kind::Connected(_)
             | Kind::QuorumLost(_)
             | Kind::QuorumRegained(_)
+            | Kind::Reunited { .. }
             | Kind::Paused { .. }
             | Kind::Lagged { .. }
             | Kind::Stopped { .. }

@@ -41,8 +41,8 @@ pub(crate) trait Control: Send + Sync + 'static {
     fn quiet_members(&self) -> Vec<MemberId> {
         Vec::new()
     }
-    /// The metrics of early warnings.
-    fn quiet_metrics(&self) -> Metrics {
+    /// The metrics of early warnings and reunions.
+    fn more_metrics(&self) -> Metrics {
         Metrics(Vec::new())
     }
     /// The certificates of its transport.
@@ -59,6 +59,14 @@ pub(crate) trait Control: Send + Sync + 'static {
     }
     /// What it waits for or has noticed, if it is a replica.
     fn replica_report(&self) -> Option<ReplicaReport> {
+        None
+    }
+    /// Whether it keeps only a member list.
+    fn is_members_only(&self) -> bool {
+        false
+    }
+    /// The view that it had when its list last stopped being current.
+    fn last_current_view(&self) -> Option<Arc<View>> {
         None
     }
     /// The name of its transport.
@@ -155,6 +163,14 @@ impl Control for Gms {
         gms_core::internal::replica_report(self)
     }
 
+    fn is_members_only(&self) -> bool {
+        gms_core::internal::is_members_only(self)
+    }
+
+    fn last_current_view(&self) -> Option<Arc<View>> {
+        gms_core::internal::last_current_view(self)
+    }
+
     fn transport_name(&self) -> Option<&'static str> {
         Some(gms_core::internal::transport_name(self))
     }
@@ -167,8 +183,8 @@ impl Control for Gms {
         Self::quiet_members(self)
     }
 
-    fn quiet_metrics(&self) -> Metrics {
-        Self::quiet_metrics(self)
+    fn more_metrics(&self) -> Metrics {
+        Metrics([self.quiet_metrics().0, self.reunion_metrics().0].concat())
     }
 
     fn certificate_status(&self) -> Option<CertificateStatus> {
@@ -270,12 +286,13 @@ impl Control for Gms {
 /// A seed whose vote the cluster needs also stays for the clients of members that stop with it. Scheduled runs get
 /// `runs_max` to finish.
 pub async fn hand_over(gms: &Gms, runs_max: Duration) {
-    let (me, lease, mut views) = (gms.me().id, gms.lease(), gms.watch_view());
+    let (me, mut views) = (gms.me().id, gms.watch_view());
     let owns_any = |view: &View| view.roles_of(me).next().is_some();
     let has_clients = |view: &View| view.roles().iter().any(|role| view.is_client_turn(&role.name));
     if !gms.view().is_some_and(|view| owns_any(&view) || view.is_holder(&me) && has_clients(&view)) {
         return;
     }
+    let lease = gms.lease();
     let runs_any = |view: &Option<Arc<View>>| {
         let Some(view) = view else { return false };
         let waits_for_others = !owns_any(view);

@@ -21,6 +21,7 @@ impl App {
         local.lost = self.archive.lost();
         local.keys = self.extras.keys.iter().flat_map(|keys| keys.own()).collect();
         local.delays = self.control.delays();
+        local.view.members_only = self.control.is_members_only();
         if let Some(report) = self.control.replica_report() {
             local.add_replica(report);
         }
@@ -66,6 +67,12 @@ pub fn metrics(stats: &Stats, status: &Status, health: &Health, certificate_expi
     gauge("gms_voters", "", "Replicas that vote.", of_voters(|it| it.members.len()).as_slice());
     gauge("gms_voters_wanted", "", "Replicas that should vote.", of_voters(|it| it.wanted).as_slice());
     gauge("gms_replicas_spare", "", "Replicas that could get a vote.", of_voters(|it| it.spares).as_slice());
+    gauge(
+        "gms_members_only",
+        "",
+        "1 if the cluster keeps only a member list.",
+        &[("", health.members_only.into())],
+    );
     let on_one_host = health.one_host.len() as u64;
     gauge("gms_jobs_on_one_host", "", "Jobs that would stop with one host.", &[("", on_one_host)]);
     gauge(

@@ -77,6 +77,7 @@ impl From<SeedsError> for Problem {
             SeedsError::Change(SeedChangeRefusal::Automatic)
             | SeedsError::Recovery(RecoveryRefusal::Automatic) => Some("automatic_voters"),
             SeedsError::Change(SeedChangeRefusal::NotReplicas(_)) => Some("not_replicas"),
+            SeedsError::Change(SeedChangeRefusal::MembersOnly) => Some("members_only"),
             _ => None,
         };
         Self { code, ..Self::conflict(error.to_string()) }

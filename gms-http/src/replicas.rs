@@ -1,4 +1,4 @@
-//! The advice of `gms why` on a *replica*, whose cluster chooses its own voters.
+//! What the routes say of a *replica*, whose cluster chooses its own voters.
 
 use gms_api::convert::Survey;
 
@@ -6,6 +6,11 @@ use crate::app::App;
 use crate::problem::Problem;
 
 impl App {
+    /// Whether the replica has changed clusters, and its former members may still follow.
+    pub(crate) fn withholds_list(&self) -> bool {
+        self.control.replica_report().is_some_and(|report| report.awaits_former_members)
+    }
+
     /// Returns what a replica without a majority waits for, in the words of `gms status`.
     pub(crate) async fn majority_advice(&self) -> Result<Option<Vec<String>>, Problem> {
         if self.control.replica_report().is_none() {

@@ -115,7 +115,8 @@ impl MemberWatch {
         })?;
         let list = current_list(&view).and_then(|list| {
             let Some((last, confirmed)) = &self.last else { return Ok(list) };
-            let leases_ended = confirmed.elapsed() / 2 > view.timing.member_timeout_ms.to_duration();
+            let leases_ended =
+                view.members_only || confirmed.elapsed() / 2 > view.timing.member_timeout_ms.to_duration();
             check_successor(last, &list, leases_ended).map(|()| list)
         });
         list.map_err(|why| client.error(ErrorKind::NotCurrent(why)))

@@ -94,6 +94,13 @@ pub fn event_kind(event: &Core, names: &Names) -> Kind {
         Core::ClockDiffers { seed, by } => {
             Kind::ClockDiffers { seed: seed.to_string(), by_ms: whole_millis(*by) }
         }
+        Core::Reunited(reunion) => Kind::Reunited {
+            cluster_id: reunion.cluster.to_string(),
+            token: reunion.token.0,
+            former_cluster_id: reunion.former.to_string(),
+            former_token: reunion.former_token.0,
+            overlap_ms: whole_millis(reunion.overlap),
+        },
         other => about_a_suspect(other, names),
     }
 }

@@ -70,12 +70,17 @@ impl LocalState {
 
     /// Adds what a replica knows beyond its view.
     pub fn add_replica(&mut self, report: ReplicaReport) {
+        let view = &mut self.view;
+        let mut problems = replicas::local_problems(&self.status, &report, view.members_only);
+        problems.extend(replicas::misfit(view, &report));
         // In front, because a report is cut short.
-        self.view
-            .warnings
-            .get_or_insert_default()
-            .splice(..0, replicas::local_problems(&self.status, &report));
-        self.view.notes.extend(replicas::dead_end(&report));
+        view.warnings.get_or_insert_default().splice(..0, problems);
+        view.notes.extend(replicas::dead_end(&report));
+        view.notes.extend(report.reunion.as_ref().map(|it| replicas::reunited(it, view.members_only)));
+        // Followers of every release keep their last list while the view is stale.
+        if report.awaits_former_members && view.state == State::Resting {
+            view.stale = Some(true);
+        }
         self.replica = report;
     }
 

@@ -6,12 +6,13 @@
 //! The hard case is a conversion. A member with `--join any:` follows the rules for fixed seeds until
 //! the first seat is personal. So the list decides which words and advice apply, and not the flag.
 
-use gms_core::event::Status;
+use gms_core::event::{Reunion, SeedAnswer, Status};
 use gms_core::internal::{self, ReplicaReport, ReplicaSetup};
 use gms_core::member::Member;
 use gms_core::view::View;
 
 use super::jobs::some;
+use crate::values::whole_millis;
 use crate::{Voters, Warning};
 
 /// Returns who votes, unless all seeds are fixed.
@@ -57,11 +58,9 @@ pub(super) fn trust_differs(view: &View) -> Option<Warning> {
 }
 
 /// Returns the problems that only this replica can see.
-pub(super) fn local_problems(status: &Status, report: &ReplicaReport) -> Vec<Warning> {
+pub(super) fn local_problems(status: &Status, report: &ReplicaReport, members_only: bool) -> Vec<Warning> {
     let (me, mut problems) = (&status.me, Vec::new());
-    if let Some(at) = report.second_cluster {
-        let what = format!("A second cluster of this name works at {at}, so jobs may run twice.");
-        let next = "stop all replicas of one cluster, and start them with empty state directories";
+    if let Some((what, next)) = report.explain_second_cluster(members_only) {
         problems.push(Warning::new("second_cluster", what, next));
     }
     if report.is_unlisted && status.view.as_deref().is_some_and(|view| may_vote(view, me)) {
@@ -75,10 +74,37 @@ pub(super) fn local_problems(status: &Status, report: &ReplicaReport) -> Vec<War
     problems
 }
 
+/// Returns the problem with a listed process whose settings keep it out of this replica's cluster.
+pub(super) fn misfit(view: &crate::View, report: &ReplicaReport) -> Option<Warning> {
+    let has_other_mode = |answer: &SeedAnswer| matches!(answer, SeedAnswer::OtherCluster(name) if internal::plain_name(name).unwrap_or(name) == view.cluster);
+    if let Some((at, _)) = report.misfits.iter().find(|(_, answer)| has_other_mode(answer)) {
+        let (there, here) = if view.members_only { ("without", "with") } else { ("with", "without") };
+        let what = format!(
+            "The member at {at} runs {there} --members-only, and this one {here}, so they can't share a cluster."
+        );
+        return Some(Warning::new("modes_differ", what, "give --members-only to all members, or to none"));
+    }
+    // Any other replica with a wrong key waits, and says so. This one would seem healthy all alone.
+    let (at, answer) = report.misfits.first()?;
+    let what = format!("--join leads to {at}, which {answer}, so the list lacks it.");
+    let next = "give all replicas the same settings; gms doctor finds the difference";
+    view.members_only.then(|| Warning::new("seed_misfit", what, next))
+}
+
 /// Returns a note if nobody could join. It is no problem, because newcomers may get another `--join`.
 pub(super) fn dead_end(report: &ReplicaReport) -> Option<Warning> {
     let (what, next) = internal::DEAD_END;
     report.is_dead_end.then(|| Warning::new("join_leads_nowhere", format!("{what}."), next))
+}
+
+/// Returns the note on a reunion of the last day.
+pub(super) fn reunited(reunion: &Reunion, members_only: bool) -> Warning {
+    let (former, overlap) = (reunion.former, gms_text::millis(whole_millis(reunion.overlap)));
+    let what = format!(
+        "Cluster {former} joined this one within the last day. Both had worked for at most {overlap}."
+    );
+    let check = if members_only { "the network" } else { "what the jobs did twice" };
+    Warning::new("reunited", what, format!("gms history says when; check {check}"))
 }
 
 /// Returns a note on voters that are not spread as they should be, unless that is a problem.

@@ -2,6 +2,7 @@
 
 use gms_core::config::{self, HeartbeatRecipients};
 use gms_core::event::{self, MemberRow, Misfit, SeedAnswer, SeedRow, Status};
+use gms_core::internal::plain_name;
 use gms_core::member::MemberId;
 use gms_core::roles::{Failover, label};
 use gms_core::{Timestamp, view};
@@ -33,7 +34,8 @@ pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View
         problems.extend(view.and_then(replicas::trust_differs));
     }
     View {
-        cluster: cluster.into(),
+        cluster: plain_name(cluster).unwrap_or(cluster).into(),
+        members_only: view.is_some_and(is_members_only),
         cluster_id: view.map(|v| v.cluster().to_string()),
         me: status.me.name.clone(),
         version: env!("CARGO_PKG_VERSION").into(),
@@ -57,7 +59,8 @@ pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View
         connected_for_ms: match status.lease {
             // Nothing ends the lease of a member that is a majority by itself.
             Some(lease) if lease.until == Timestamp::FAR_FUTURE => None,
-            _ => Some(whole_millis(status.connected_for)),
+            Some(_) => Some(whole_millis(status.connected_for)),
+            None => Some(0),
         },
         timing: timing(&status.timing),
         members: status.members.iter().map(|row| member(view, row)).collect(),
@@ -69,6 +72,10 @@ pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View
         schedules: view.and_then(schedules).map(String::from),
         unknown: Unknown::default(),
     }
+}
+
+fn is_members_only(view: &view::View) -> bool {
+    plain_name(view.cluster_name()).is_some()
 }
 
 /// Whether a warning says that only UDP works, although the member sends nothing at all.
@@ -141,6 +148,8 @@ fn notes(status: &Status, voters: Option<&Voters>) -> Vec<Warning> {
     }
     if let (Some(view), false) = (status.view.as_deref(), status.is_stale()) {
         match voters {
+            // No loss of voters stops such a cluster.
+            Some(_) if is_members_only(view) => {}
             Some(voters) => notes.extend(replicas::note(view, voters)),
             None => notes.extend(single_point(view).into_iter().chain(replicas::unconverted(view))),
         }

@@ -256,6 +256,20 @@ pub enum EventKind {
         #[serde(skip_serializing_if = "Option::is_none")]
         tried_for_ms: Option<u64>,
     },
+    /// Two clusters of replicas have become one. Until then, jobs may have run twice.
+    #[non_exhaustive]
+    Reunited {
+        /// The id of the older cluster, which goes on.
+        cluster_id: String,
+        /// Its fencing token.
+        token: u64,
+        /// The id of the younger cluster, which has ended.
+        former_cluster_id: String,
+        /// Its last fencing token.
+        former_token: u64,
+        /// Both worked for at most this long.
+        overlap_ms: u64,
+    },
     /// An event that this release does not know.
     #[serde(other)]
     Unknown,

@@ -70,13 +70,11 @@ impl EventKind {
                 format!("this process stood still for {for_ms} ms{}", load(vitals.as_ref()))
             }
             Self::CoordinatorChanged { from, to } => format!("coordinator is {to} after {from}"),
-            Self::Lagged { restarted: true, .. } => {
-                "events are missing here: the member restarted, or another one answers".into()
-            }
-            Self::Lagged { missed, .. } => {
-                format!("{missed} events are missing here: the reader was too slow")
-            }
+            Self::Lagged { missed, restarted } => lagged(*missed, *restarted),
             Self::Stopped { reason, .. } => format!("stopped: {}", words(reason)),
+            Self::Reunited { cluster_id, token, former_cluster_id, former_token, overlap_ms } => {
+                reunited((cluster_id, *token), (former_cluster_id, *former_token), *overlap_ms)
+            }
             Self::Unknown => "unknown event".into(),
         })
     }
@@ -168,6 +166,21 @@ const fn excluded(cause: &ExclusionCause) -> &'static str {
         ExclusionCause::SeatTaken => "another process answers at this seed's name",
         ExclusionCause::Recovered => "a new cluster starts without the lost voters",
         _ => "it missed the view that removed it, or its address changed",
+    }
+}
+
+fn reunited((cluster, token): (&str, u64), (former, last): (&str, u64), overlap_ms: u64) -> String {
+    format!(
+        "reunited: cluster {former} (token {last}) has joined cluster {cluster} (token {token}); both worked for at most {}",
+        gms_text::millis(overlap_ms)
+    )
+}
+
+fn lagged(missed: u64, restarted: bool) -> String {
+    if restarted {
+        "events are missing here: the member restarted, or another one answers".into()
+    } else {
+        format!("{missed} events are missing here: the reader was too slow")
     }
 }
 

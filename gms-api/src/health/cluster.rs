@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use gms_core::event::Misfit;
 use jiff::Timestamp;
 
+use crate::members::WITHHOLDS;
 use crate::values::whole_millis;
 use crate::{AnswerKind, History, Member, MemberStatus, Seeds, State, View, Warning};
 
@@ -49,6 +50,14 @@ pub(super) fn standing(view: &View, problems: &mut Vec<Warning>) -> bool {
                 format!("{me} was removed from the cluster. It joins again {when}."),
                 &format!("gms why {me}; then wait, or restart it"),
             );
+        }
+        State::Resting if view.stale == Some(true) => {
+            problem(
+                "cluster_starting",
+                format!("{me} {WITHHOLDS}. Its followers keep their last list."),
+                "gms wait",
+            );
+            return false;
         }
         State::Resting => {
             let left = view.rest_left_ms.div_ceil(1000);

@@ -29,6 +29,7 @@ pub const PROBLEM_CODES: &[&str] = &[
     "member_suspected",
     "member_unreachable",
     "memo_not_stored",
+    "modes_differ",
     "needs_bootstrap",
     "no_majority",
     "not_in_dns",

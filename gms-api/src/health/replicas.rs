@@ -29,6 +29,10 @@ pub(super) fn reword_standing(view: &View, seeds: &Seeds, problems: &mut [Warnin
     let missed = if silent.is_empty() { silent } else { format!(" It misses {silent}.") };
     (problem.what, problem.next) = match view.state {
         State::Joining => (format!("{me} is in no cluster yet."), "see this member's log".into()),
+        State::Member | State::Isolated if view.members_only => (
+            format!("{me} has no contact with a majority of the voters, so its list is stale.{missed}"),
+            "wait, because the replicas heal their cluster; if this lasts, run gms doctor".into(),
+        ),
         State::Member | State::Isolated => (
             format!("{me} has no contact with a majority of the voters, so its jobs stop.{missed}"),
             if view.quorum.reachable >= view.quorum.needed {
@@ -81,7 +85,8 @@ pub(super) fn missing_voters(view: &View, voters: &Voters, seeds: &Seeds) -> Vec
         problems.push(Warning::new("conversion_unfinished", what, CONVERT));
     }
     let (able, wanted) = (voters.members.len() + voters.spares, voters.wanted);
-    if able < wanted {
+    // Without jobs, a lost majority needs no operator, so any size is fine.
+    if able < wanted && !view.members_only {
         let what = format!("The cluster wants {wanted} voters, and has replicas for only {able}.");
         let mut next = format!("start {} more, or lower --voters on all replicas", wanted - able);
         if view.members.len() > able {

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use clap::builder::{BoolishValueParser, PathBufValueParser, TypedValueParser as _};
 use clap::{Arg, Args, ValueEnum};
-use gms_core::Advertise;
 use gms_core::config::{CrashDetection, HeartbeatRecipients};
-use gms_core::internal::{Join, parse_join};
+use gms_core::internal::{Join, members_only_name, parse_join};
+use gms_core::{Advertise, Reunite};
 
 use super::job::MemberHealthArgs;
 use super::transport::{QuicArgs, TransportName};
@@ -67,7 +67,7 @@ pub(crate) struct RunArgs {
     /// keeps it running. Separate seeds by commas, or repeat the flag.
     ///
     /// With `any:HOST[:PORT]`, the members are identical replicas, which listen on that port and choose their own
-    /// voters. Run `gms bootstrap --lost none` once.
+    /// voters. Run `gms bootstrap --lost none` once, or add `--members-only` if you need no jobs or locks.
     #[arg(long, env = "GMS_JOIN", value_name = "HOST:PORT,…", value_parser = values::join)]
     pub(crate) join: Vec<String>,
     /// Name of this member, unique in the cluster [default: host name]
@@ -156,6 +156,11 @@ impl RunArgs {
         matches!(parse_join(&self.join), Ok(Join::Any(_)))
     }
 
+    /// The cluster's name as messages carry it.
+    pub(crate) fn cluster_in_messages(&self) -> String {
+        if self.member.members_only { members_only_name(&self.cluster) } else { self.cluster.clone() }
+    }
+
     /// Each `HOST:PORT` of `--join`, without `any:`.
     pub(crate) fn join_hosts(&self) -> Vec<String> {
         match parse_join(&self.join) {
@@ -229,6 +234,17 @@ pub(crate) struct MemberArgs {
     /// clusters may act.
     #[arg(long, env = "GMS_TRUST_DNS", value_name = "LAG", value_parser = values::plain_duration, hide_short_help = true)]
     pub(crate) trust_dns: Option<Duration>,
+    /// When two clusters of replicas that meet become one [default: auto, or always with --members-only]
+    ///
+    /// The younger cluster ends, and the older one restarts its jobs. Give all replicas the same value.
+    #[arg(long, env = "GMS_REUNITE", value_name = "WHEN", hide_short_help = true)]
+    pub(crate) reunite: Option<ReuniteName>,
+    /// Keep only a member list, which starts and heals without an operator
+    ///
+    /// Each side of a partition has its own list, so the member refuses roles, locks and jobs. It needs
+    /// `--join any:` and `--cluster`, and ignores `--state-dir`. Give it to all members.
+    #[arg(long, env = "GMS_MEMBERS_ONLY", value_parser = BoolishValueParser::new(), hide_short_help = true)]
+    pub(crate) members_only: bool,
     /// Name of this seed in the list, for a seed that can't reach itself
     ///
     /// Use it behind NAT, where the name in `--join` does not lead back to this machine. With `--state-dir`, a member
@@ -362,6 +378,28 @@ fn socket_path(path: PathBuf) -> Result<PathBuf, &'static str> {
         Some([]) => Err("the path is missing: write one such as /run/gms/gms.sock"),
         Some(rest) => Ok(OsStr::from_bytes(rest).into()),
         None => Ok(path),
+    }
+}
+
+/// Values of `--reunite`.
+#[derive(ValueEnum, Clone, Copy, PartialEq, Eq, Debug, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
+pub(crate) enum ReuniteName {
+    /// If --join leads to the same addresses in both
+    Auto,
+    /// Whenever they have the same name and key
+    Always,
+    /// They only report each other
+    Never,
+}
+
+impl From<ReuniteName> for Reunite {
+    fn from(name: ReuniteName) -> Self {
+        match name {
+            ReuniteName::Auto => Self::Auto,
+            ReuniteName::Always => Self::Always,
+            ReuniteName::Never => Self::Never,
+        }
     }
 }
 

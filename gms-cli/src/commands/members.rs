@@ -91,7 +91,7 @@ async fn best_view(client: &Client) -> Result<View, Error> {
 fn text(args: &MembersArgs, view: &View) -> Result<String, Failure> {
     let members = select(args, &view.members, &[]);
     let why = match current_list(view) {
-        Err(why) if view.members.is_empty() => why,
+        Err(why) if view.members.is_empty() || view.state == gms_api::State::Resting => why,
         Ok(list) if is_too_early(args, &list, &members) => FORMING.into(),
         _ => {
             let table =

@@ -40,7 +40,7 @@ pub(crate) fn history(args: &HistoryArgs) -> Result<Code, Failure> {
     let mut views = remote::reader(&args.at)?.ask(async |client| client.history(VIEWS, 0).await)?.views;
     views.retain(|view| {
         let is_wanted = !view.changes.is_routine() || args.all && !view.changes.jobs.is_empty();
-        args.json || is_wanted || !view.commands.is_empty()
+        args.json || is_wanted || !view.commands.is_empty() || !view.reunions.is_empty()
     });
     output::line(&show(&views[views.len().saturating_sub(args.last)..], args.json, history_text))?;
     Ok(Code::Success)

@@ -2,7 +2,7 @@
 
 use gms_api::client::Client;
 use gms_api::{AnswerKind, Seed, Seeds};
-use gms_core::seeds::RecoveryRefusal;
+use gms_core::seeds::{RecoveryRefusal, SeedChangeRefusal};
 
 use super::seeds::names;
 use crate::args::RecoverArgs;
@@ -13,7 +13,11 @@ use crate::{output, printable, remote};
 pub(crate) fn command(args: &RecoverArgs) -> Result<Code, Failure> {
     let member = remote::writer(&args.at, &args.secret)?;
     let before = member.ask(Client::seeds)?;
-    if member.ask(Client::view)?.voters.is_some() {
+    let view = member.ask(Client::view)?;
+    if view.members_only {
+        return Err(Failure::fault(SeedChangeRefusal::MembersOnly.to_string()));
+    }
+    if view.voters.is_some() {
         return Err(Failure::fault(RecoveryRefusal::Automatic.to_string()));
     }
     let before = printable::copy(&before).unwrap_or(before);

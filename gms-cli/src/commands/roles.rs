@@ -43,7 +43,11 @@ pub(crate) fn command(
         }
         Some(RolesCommand::Logs(args)) => return super::logs::command(args),
         None => {
-            let roles = remote::reader(&args.at)?.ask(Client::roles)?;
+            let member = remote::reader(&args.at)?;
+            let roles = member.ask(Client::roles)?;
+            if roles.roles.is_empty() && member.ask(Client::view).is_ok_and(|view| view.members_only) {
+                return Err(Failure::fault(gms_core::ClaimError::MembersOnly.to_string()));
+            }
             output::line(&show(&roles, args.json, |roles, paint| {
                 table(roles, jiff::Timestamp::now(), paint)
             }))?;

@@ -30,6 +30,7 @@ pub(crate) fn event_tone(event: &Event) -> Tone {
         | Kind::MemberSuspected { .. }
         | Kind::FinalCheckStarted { .. }
         | Kind::TakeoverWaits { .. }
+        | Kind::Reunited { .. }
         | Kind::Paused { .. }
         | Kind::LinkDegraded { .. }
         | Kind::Lagged { .. } => Tone::Warn,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use gms_api::{Grade, Health, Outage, Warning};
 use gms_core::roles::label;
 
-use super::table::vote_lines;
+use super::table::{MEMBERS_ONLY_LINE, vote_lines};
 use super::{Paint, words};
 
 /// Most problems of one kind that get their own lines.
@@ -17,6 +17,9 @@ pub(crate) fn health_text(health: &Health, paint: Paint) -> String {
     let headline = match health.health {
         Grade::Healthy => paint.good("healthy"),
         Grade::Starting => paint.warn("starting: ask again in a few seconds"),
+        Grade::NoMajority if health.members_only => {
+            paint.bad("no majority: the member asked has no current list")
+        }
         Grade::NoMajority => paint.bad("no majority: the member asked can't act for the cluster"),
         _ => paint.warn("degraded: the cluster works, but something needs attention"),
     };
@@ -30,6 +33,7 @@ pub(crate) fn health_text(health: &Health, paint: Paint) -> String {
     };
     let mut out = format!("{headline}\n\n");
     out.push_str(&format!("cluster      {}, view {}\n", health.cluster, health.view));
+    out.extend(health.members_only.then_some(MEMBERS_ONLY_LINE));
     if !health.jobs.is_empty() {
         let jobs: Vec<_> = health.jobs.iter().map(|(state, count)| format!("{count} {state}")).collect();
         out.push_str(&format!("jobs         {}\n", jobs.join(", ")));

@@ -41,7 +41,8 @@ pub(crate) fn history_text(views: &[PastView], paint: Paint) -> String {
     let mut out = paint.dim(&format!("{:27}  {:>6}  {:>7}  CHANGE", "AT", "VIEW", "MEMBERS"));
     for view in views {
         let commands = view.commands.iter().map(|command| (&command.at, command.text.clone()));
-        let lines = std::iter::once((&view.at, change(&view.changes))).chain(commands);
+        let reunions = view.reunions.iter().map(|event| (&event.at, event.sentence()));
+        let lines = std::iter::once((&view.at, change(&view.changes))).chain(commands).chain(reunions);
         for (at, text) in lines.filter(|(_, text)| !text.is_empty()) {
             out.push_str(&format!("\n{at:27}  {:>6}  {:>7}  {text}", view.view, view.size));
         }

@@ -89,6 +89,8 @@ pub(crate) fn tags_text(tags: &Tags, none: &str) -> String {
     if tags.is_empty() { none.into() } else { gms_text::escape(&tags.join(" ")).into_owned() }
 }
 
+pub(super) const MEMBERS_ONLY_LINE: &str = "mode         members only\n";
+
 /// The status in a few lines, and the table of members beneath.
 pub(crate) fn view_text(view: &View, paint: Paint) -> String {
     let tone = match view.state {
@@ -98,6 +100,7 @@ pub(crate) fn view_text(view: &View, paint: Paint) -> String {
     };
     let (state, quorum) = (paint.tone(tone, view.state.as_str()), &view.quorum);
     let mut out = format!("cluster      {} ({})\n", view.cluster, cell(view.cluster_id.as_ref()));
+    out.extend(view.members_only.then_some(MEMBERS_ONLY_LINE));
     out.push_str(&format!("view         {} ({})\n", view.view, cell(view.digest.as_ref())));
     out.push_str(&format!("token        {}\n", cell(view.token)));
     out.push_str(&format!("coordinator  {}\n", cell(view.coordinator.as_ref())));

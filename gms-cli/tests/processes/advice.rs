@@ -30,6 +30,7 @@ fn every_problem_is_listed_documented_and_mended() {
     // A note is no problem.
     made.remove("not_checked");
     made.remove("join_leads_nowhere");
+    made.remove("reunited");
     let warnings = read("gms-core/src/event/warning.rs");
     let word = Regex::new(r"\B[A-Z]").unwrap();
     let variants = found(r"(?m)^    ([A-Z]\w+)[ (,]", &warnings);

@@ -1,6 +1,7 @@
 //! Identical replicas: `--join any:`, `gms bootstrap` and `gms seeds set auto`.
 
 mod disks;
+mod members_only;
 
 use std::net::TcpStream;
 
@@ -257,6 +258,8 @@ fn bad_settings_of_replicas_are_explained() {
         ("voters=2", "1, 3, 5 or 7"),
         ("voters=-1", "1, 3, 5 or 7"),
         ("voters=3", " --voters is only for replicas"),
+        ("reunite=yes", "auto, always, never"),
+        ("reunite=never", " --reunite is only for replicas"),
         ("trust-dns=true", "like 5s"),
         ("trust-dns=5s", " --trust-dns is only for replicas"),
         ("join=any:127.0.0.1:1 trust-dns=2h", " --trust-dns is "),

@@ -125,7 +125,10 @@ fn advice_on_mismatch(seed: &SeedName, response: &SeedAnswer) -> String {
         return format!("{seed} {response}: {change}");
     }
     let change = match response {
-        SeedAnswer::OtherCluster(name) => format!("start this member with the cluster name {name:?}"),
+        SeedAnswer::OtherCluster(name) => match crate::config::plain_name(name) {
+            Some(name) => format!("start this member with --members-only and the cluster name {name:?}"),
+            None => format!("start this member with the cluster name {name:?}"),
+        },
         SeedAnswer::OtherSeeds(seeds) if *seeds == SeedList::placeholder().as_join() => {
             return format!("{seed} is a replica: start this member with the same `--join any:HOST`");
         }

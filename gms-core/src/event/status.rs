@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::Timing;
+use crate::config::{Timing, plain_name};
 use crate::member::Member;
 use crate::model::token::Token;
 use crate::seeds::SeedName;
@@ -46,10 +46,10 @@ pub enum State {
     /// Not in a cluster yet.
     Joining,
     /// The cluster is in its startup grace period: no member may act until older leases have
-    /// expired.
+    /// expired. Or a replica has changed clusters, and waits for its former members.
     #[doc(alias = "startup grace period")]
     Resting,
-    /// The member is in a cluster, and has a lease to act for it.
+    /// The member is in a cluster, and has a lease to act for it. A members-only cluster has no leases.
     Member,
     /// The member is in a cluster, but lacks two-way contact with a majority of the seeds.
     Isolated,
@@ -137,6 +137,10 @@ impl Status {
     /// Whether the view may be out of date, because the cluster may have changed it without this
     /// member. The jobs and locks that it lists may then have other owners by now.
     pub fn is_stale(&self) -> bool {
-        self.lease.is_none() && self.state != State::Resting
+        let needs_lease = match self.state {
+            State::Member => self.view.as_ref().is_none_or(|view| plain_name(view.cluster_name()).is_none()),
+            state => state != State::Resting,
+        };
+        needs_lease && self.lease.is_none()
     }
 }

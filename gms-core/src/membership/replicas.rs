@@ -59,7 +59,7 @@ pub enum Reunite {
 
 /// Returns the name under which a members-only cluster runs, so that no other member joins it.
 pub fn members_only_name(name: &str) -> String {
-    format!("{name} (members only)")
+    format!("{name}{}", crate::config::MEMBERS_ONLY_SUFFIX)
 }
 
 /// The settings of a replica. The driver validates them.

@@ -92,6 +92,11 @@ pub enum ClaimError {
     /// The client's schedule, or its lack of one, keeps it waiting.
     #[error(transparent)]
     ScheduleConflict(#[from] ScheduleConflict),
+    /// The cluster keeps only a member list.
+    #[error(
+        "this member runs with --members-only, so it has no roles, locks, jobs or leases: use a cluster without that setting"
+    )]
+    MembersOnly,
 }
 
 impl ClaimError {
@@ -179,4 +184,7 @@ pub enum MoveRefusal {
     /// The member asks for the role, but is unfit or has another schedule.
     #[error("{0} is unfit for the role or has another schedule: see `gms roles`, or choose another member")]
     NotEligible(String),
+    /// The cluster keeps only a member list.
+    #[error("{}", ClaimError::MembersOnly)]
+    MembersOnly,
 }

@@ -454,7 +454,8 @@ impl Node {
                     Some(Wait::NoCluster | Wait::LostMajority { .. } | Wait::TooFew { .. } | Wait::Silent(_))
                 );
                 let census = needs_operator.then(|| replica.census());
-                return Some(ReplicaReport { waits_for, census, ..ReplicaReport::default() });
+                let misfits = replica.discovery.misfits();
+                return Some(ReplicaReport { waits_for, census, misfits, ..ReplicaReport::default() });
             }
         };
         let is_overdue = |(since, lag): (Timestamp, Duration)| {
@@ -473,7 +474,7 @@ impl Node {
             lifted_to: replica.newcomers.lifted_to,
             reunion: replica.newcomers.last_reunion(now),
             awaits_former_members: member.facts.is_arriving,
-            misfits: if replica.setup.members_only { replica.discovery.misfits() } else { Vec::new() },
+            misfits: replica.discovery.misfits(),
         })
     }
 }

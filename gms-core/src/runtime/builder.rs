@@ -15,8 +15,8 @@ use tokio::time::timeout;
 
 use crate::config::{self, Config, ConfigError, TimingOverrides};
 use crate::engine::Setup;
-use crate::member::{Endpoint, MemberId};
-use crate::membership::replicas::{ReplicaSetup, VOTERS_DEFAULT, VOTERS_MAX};
+use crate::member::{Endpoint, MemberId, is_name};
+use crate::membership::replicas::{ReplicaSetup, Reunite, VOTERS_DEFAULT, VOTERS_MAX, members_only_name};
 use crate::model::token::Token;
 use crate::runtime::advertise::{self, Advertise};
 use crate::runtime::alarm;
@@ -52,6 +52,8 @@ pub struct Builder {
     seat: Option<String>,
     voters: Option<u8>,
     trust_dns: Option<Duration>,
+    reunite: Option<Reunite>,
+    members_only: bool,
     member_timeout: Option<Duration>,
     /// The member timeout from the deprecated `profile` method. Any other setting overrides it.
     pub(super) preset: Option<Duration>,
@@ -80,6 +82,8 @@ impl Builder {
             seat: None,
             voters: None,
             trust_dns: None,
+            reunite: None,
+            members_only: false,
             member_timeout: None,
             preset: None,
             state_dir: None,
@@ -133,6 +137,36 @@ impl Builder {
     /// hour). **If DNS omits a running majority that new replicas can't reach, two clusters act.**
     pub const fn trust_dns(mut self, lag: Duration) -> Self {
         self.trust_dns = Some(lag);
+        self
+    }
+
+    /// Sets when two clusters of [replicas](Self::join) that meet become one. Give all the same value.
+    ///
+    /// Defaults to [`Reunite::Auto`], or with [`members_only`](Self::members_only) to [`Reunite::Always`].
+    pub const fn reunite(mut self, when: Reunite) -> Self {
+        self.reunite = Some(when);
+        self
+    }
+
+    /// Makes [replicas](Self::join) keep only a member list. Their cluster starts by itself, and
+    /// heals after any loss. Each side of a partition has its own list.
+    ///
+    /// So roles, shards and locks fail, and no [lease](Gms::lease) is valid. The member leaves its
+    /// [state directory](Self::state_dir) alone, and never joins members without this setting.
+    /// Choose a cluster name that no other site with your key has.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # async fn run(transport: impl gms_core::Transport) -> Result<(), gms_core::StartError> {
+    /// let builder = gms_core::Gms::builder("shop").join(["any:web"]).members_only(true);
+    /// let (gms, _events) = builder.start(transport).await?;
+    /// let changes = gms.watch_members().keep_last();
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub const fn members_only(mut self, only: bool) -> Self {
+        self.members_only = only;
         self
     }
 
@@ -227,7 +261,7 @@ impl Builder {
         &self,
         act: impl FnOnce(&Path, &str, bool) -> io::Result<T>,
     ) -> Result<Option<T>, StartError> {
-        let Some(dir) = &self.state_dir else { return Ok(None) };
+        let (Some(dir), false) = (&self.state_dir, self.members_only) else { return Ok(None) };
         let is_replica = matches!(parse_join(&self.seeds), Ok(Join::Any(_)));
         let result = act(dir, &self.setup.config.cluster_name, is_replica);
         result.map(Some).map_err(|error| StartError::StateDir { path: dir.display().to_string(), error })
@@ -455,13 +489,14 @@ impl Builder {
         config.seat = self.seat.as_deref().map(SeedName::parse_given).transpose()?;
         config.timing.member_timeout = self.member_timeout.or(config.timing.member_timeout).or(self.preset);
         let hosts = match join {
-            Join::Seeds(_) if self.voters.is_some() => {
-                return Err(ConfigError::OnlyForReplicas("voters").into());
-            }
-            Join::Seeds(_) if self.trust_dns.is_some() => {
-                return Err(ConfigError::OnlyForReplicas("trust-dns").into());
-            }
             Join::Seeds(seeds) => {
+                let of_replicas = [
+                    ("members-only", self.members_only),
+                    ("voters", self.voters.is_some()),
+                    ("trust-dns", self.trust_dns.is_some()),
+                    ("reunite", self.reunite.is_some()),
+                ];
+                refuse_any(&of_replicas, ConfigError::OnlyForReplicas)?;
                 config.seeds = seeds;
                 config.validate_for(setup.name.as_deref().unwrap_or_default(), setup.stores_seeds)?;
                 Vec::new()
@@ -472,10 +507,27 @@ impl Builder {
                 hosts
             }
         };
+        self.check_mode()?;
+        setup.stores_seeds &= !self.members_only;
         if setup.durable_schedules && !setup.stores_seeds {
             return Err(ConfigError::NoStateDir.into());
         }
         Ok((setup, hosts))
+    }
+
+    /// Refuses what contradicts `members_only`, or its absence.
+    fn check_mode(&self) -> Result<(), ConfigError> {
+        let name = &self.setup.config.cluster_name;
+        // With the suffix in its own name, a member could bring jobs into a cluster that splits freely.
+        if config::plain_name(name).is_some() || self.members_only && !is_name(&members_only_name(name)) {
+            return Err(ConfigError::MembersOnlyName(name.clone()));
+        }
+        let conflicts = [
+            ("durable-schedules", self.setup.durable_schedules),
+            ("trust-dns", self.trust_dns.is_some()),
+            ("seat", self.seat.is_some()),
+        ];
+        if self.members_only { refuse_any(&conflicts, ConfigError::NotWithMembersOnly) } else { Ok(()) }
     }
 
     /// Validates the settings of a replica, and draws a seat.
@@ -496,12 +548,20 @@ impl Builder {
             config::plain,
         )?;
         Ok(ReplicaSetup {
-            reunite: Default::default(),
-            members_only: false,
             seat: SeedName::personal(u64::from_le_bytes(random()?)),
             hosts,
             voters,
             trust_dns: self.trust_dns,
+            reunite: self.reunite.unwrap_or(if self.members_only { Reunite::Always } else { Reunite::Auto }),
+            members_only: self.members_only,
         })
     }
+}
+
+/// Fails with the name of the first setting that is given.
+fn refuse_any(
+    settings: &[(&'static str, bool)],
+    error: fn(&'static str) -> ConfigError,
+) -> Result<(), ConfigError> {
+    settings.iter().find(|(_, is_given)| *is_given).map_or(Ok(()), |(name, _)| Err(error(name)))
 }

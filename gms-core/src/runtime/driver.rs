@@ -154,8 +154,9 @@ impl Driver {
         let events = EventSink::new(&me.name, event_capacity);
         let stream = events.subscriptions().subscribe();
         let ((views, seen), (members, listed)) = (watch::channel(None), watch::channel(Default::default()));
+        let only = engine.setup().replica.as_ref().is_some_and(|replica| replica.members_only);
         let shared =
-            Shared::new(Arc::clone(&me), events.subscriptions(), Arc::clone(&transport), seen, listed);
+            Shared::new(Arc::clone(&me), events.subscriptions(), Arc::clone(&transport), seen, listed, only);
         let shared = Arc::new(shared);
         shared.counters.incarnations.add_one();
         let (sender, requests) = mpsc::unbounded_channel();
@@ -517,6 +518,7 @@ impl Driver {
         while let Some(output) = self.engine.poll_output(now) {
             self.perform_output(now, output);
         }
+        self.release_view(now);
         while let Some(id) = self.engine.poll_woken_session() {
             self.notify_session(id);
         }
@@ -612,6 +614,7 @@ impl Driver {
                     counters.dropped.add_one("too_many_checks");
                 }
             }
+            Output::Event(event) if self.replica.as_mut().is_some_and(|it| it.withholds(&event)) => {}
             // Views in which only locks changed would flood the application's event buffer.
             Output::Event(event) if self.is_lock_traffic(&event) => {}
             Output::Event(event) if self.replica.is_some() => self.announce_for_replica(now, event),

@@ -5,6 +5,7 @@
 
 use std::io;
 
+use crate::clients::ClaimError;
 use crate::config::ConfigError;
 use crate::engine::SetupError;
 use crate::event::{JoinFailure, StopReason};
@@ -119,4 +120,7 @@ pub enum RoleError {
     /// Another option is invalid.
     #[error(transparent)]
     Options(OptionError),
+    /// The cluster keeps only a member list.
+    #[error("{}", ClaimError::MembersOnly)]
+    MembersOnly,
 }

@@ -6,11 +6,12 @@
 //! *Shards* are a group of numbered roles. A member may act only while it has a *lease*, which
 //! contact with a majority of the seeds renews.
 
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot, watch};
 
+use crate::clients::ClaimError;
 use crate::engine::{CommandError, SeedsError};
 use crate::event::{Delays, State, Status, StopReason, Warning};
 use crate::evidence::Verdict;
@@ -135,11 +136,17 @@ impl Gms {
         Metrics::of_quiet(self.quiet_members().len(), &self.inner.shared.counters)
     }
 
+    /// Returns the metrics of [reunions](crate::Event::Reunited). Append them to those of [`Metrics::of`].
+    pub fn reunion_metrics(&self) -> Metrics {
+        let last = self.replica_report().and_then(|report| report.reunion);
+        Metrics::of_reunions(&self.inner.shared.counters, last.map_or(Duration::ZERO, |it| it.overlap))
+    }
+
     /// Returns the member's current state. Never blocks.
     pub fn state(&self) -> State {
         let published = self.inner.shared.published();
         match published.state {
-            State::Member if !published.has_lease() => State::Isolated,
+            State::Member if !self.is_current(&published) => State::Isolated,
             state => state,
         }
     }
@@ -147,10 +154,22 @@ impl Gms {
     /// The installed view while the member has a lease, and `None` otherwise. Takes no lock.
     ///
     /// Use it to look up who owns a role: [`Gms::view`] keeps the last view of a member that is cut
-    /// off.
+    /// off. With [`members_only`](crate::Builder::members_only), a current list stands in for the lease.
     pub fn current_view(&self) -> Option<Arc<View>> {
         let published = self.inner.shared.published();
-        if published.has_lease() { published.view.clone() } else { None }
+        if self.is_current(&published) { published.view.clone() } else { None }
+    }
+
+    fn is_current(&self, published: &Published) -> bool {
+        if self.is_members_only() { published.state == State::Member } else { published.has_lease() }
+    }
+
+    pub(crate) fn is_members_only(&self) -> bool {
+        self.inner.shared.members_only
+    }
+
+    pub(crate) fn last_current_view(&self) -> Option<Arc<View>> {
+        self.inner.shared.last_current.load_full()
     }
 
     /// Returns the member that owns the [shard of `key`](View::shard_of) in `group`. Never blocks.
@@ -166,7 +185,13 @@ impl Gms {
     ///
     /// If the member has no lease now, the result stays invalid. Many members hold leases at once,
     /// so use a [`role`](Self::role) for exclusive work.
+    ///
+    /// With [`members_only`](crate::Builder::members_only) no lease is valid, and the first call logs an error.
     pub fn lease(&self) -> Lease {
+        static LOGGED: Once = Once::new();
+        if self.is_members_only() {
+            LOGGED.call_once(|| tracing::error!(target: "gms::replica", "{}", ClaimError::MembersOnly));
+        }
         Lease::current(&self.inner.shared)
     }
 

@@ -84,6 +84,17 @@ impl Metrics {
         );
         Self(list.0)
     }
+
+    pub(super) fn of_reunions(counters: &Counters, overlap: std::time::Duration) -> Self {
+        let mut list = List(Vec::new());
+        list.total("gms_reunions_total", "Times that two clusters became one.", counters.reunions.get());
+        list.one(
+            "gms_reunion_overlap_seconds",
+            "How long both clusters worked at most, for a day after their reunion.",
+            overlap.as_secs_f64(),
+        );
+        Self(list.0)
+    }
 }
 
 struct List(Vec<Metric>);
@@ -102,7 +113,8 @@ impl List {
         } else {
             0
         };
-        self.one("gms_ready", "1 if the member may act for the cluster.", flag(status.lease.is_some()));
+        let is_ready = status.lease.is_some() || status.state == State::Member && !status.is_stale();
+        self.one("gms_ready", "1 if the member may act for the cluster.", flag(is_ready));
         self.one(
             "gms_isolated",
             "1 if the member has no contact with a majority of the seeds.",

@@ -90,6 +90,9 @@ pub(super) struct Shared {
     views: watch::Receiver<Option<Arc<View>>>,
     pub(super) members: watch::Receiver<MemberList>,
     pub(super) replica_report: ArcSwapOption<ReplicaReport>,
+    pub(super) members_only: bool,
+    /// The view with which the member last left the state `Member`.
+    pub(super) last_current: ArcSwapOption<View>,
     names: Mutex<Names>,
     pub(super) counters: Counters,
     pub(super) kill_timer: KillTimer,
@@ -104,6 +107,7 @@ impl Shared {
         transport: Arc<dyn Transport>,
         views: watch::Receiver<Option<Arc<View>>>,
         members: watch::Receiver<MemberList>,
+        members_only: bool,
     ) -> Self {
         subscriptions.members.get_or_init(|| members.clone());
         let published = Published {
@@ -121,6 +125,8 @@ impl Shared {
             views,
             members,
             replica_report: ArcSwapOption::empty(),
+            members_only,
+            last_current: ArcSwapOption::empty(),
             names: Mutex::default(),
             counters: Counters::default(),
             kill_timer: KillTimer::default(),
@@ -134,6 +140,9 @@ impl Shared {
         let is_awaited = new.stopped.is_some()
             || new.view.is_some() != old.view.is_some()
             || new.lease_id() != old.lease_id();
+        if old.state == State::Member && new.state != State::Member {
+            self.last_current.store(old.view.clone());
+        }
         drop(old);
         self.kill_timer.follow(new.lease_window());
         self.published.store(Arc::new(new));
@@ -158,6 +167,9 @@ impl Shared {
         let published = self.published();
         if published.stopped.is_some() {
             return Err(RoleError::Stopped);
+        }
+        if self.members_only {
+            return Err(RoleError::MembersOnly);
         }
         let limit = names_max(published.view.as_deref(), &published.me.id);
         let Names { own_roles, others } = &mut *self.names();

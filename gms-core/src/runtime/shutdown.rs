@@ -9,6 +9,7 @@ use crate::engine::shutdown::Shutdown;
 use crate::event::StopReason;
 use crate::runtime::alarm;
 use crate::runtime::handle::Gms;
+use crate::runtime::lease::Lease;
 use crate::runtime::request::Request;
 
 impl Gms {
@@ -27,7 +28,7 @@ impl Gms {
     /// If you drop the future before the member leaves, it stays [drained](Self::drain).
     #[doc(alias = "shutdown")]
     pub async fn shut_down(&self, grace: Duration) -> StopReason {
-        let lease = self.lease();
+        let lease = Lease::current(self.parts().0);
         tokio::select! {
             () = self.drain_and_wait() => {}
             // All turns end with the lease, and no view may ever show that.

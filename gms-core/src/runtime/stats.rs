@@ -67,6 +67,7 @@ pub(super) struct Counters {
     pub(super) pauses: Counter,
     pub(super) quiet_warnings: Counter,
     pub(super) heard_again: Counter,
+    pub(super) reunions: Counter,
     pub(super) incarnations: Counter,
     pub(super) measures: Measures,
     delays: Mutex<DelayLog>,

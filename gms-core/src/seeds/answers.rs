@@ -110,6 +110,11 @@ pub enum SeedChangeRefusal {
         "this cluster chooses its own voters: see --voters, or go back to fixed seeds with `gms seeds set A,B,C`"
     )]
     Automatic,
+    /// The cluster keeps only a member list.
+    #[error(
+        "with --members-only, the cluster always chooses and replaces its own voters: for fixed seeds, restart all members without it"
+    )]
+    MembersOnly,
 }
 
 fn same_member(first: &SeedName, second: &SeedName) -> String {

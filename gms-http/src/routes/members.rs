@@ -53,6 +53,9 @@ pub(super) async fn one(call: Call) -> Result<Member, Problem> {
         // A 404 would say that the member is gone.
         return Err(unknown("this member is in no cluster"));
     }
+    if call.app.withholds_list() {
+        return Err(unknown("this member has changed clusters"));
+    }
     let mut member = convert::member(status.view.as_deref(), find(&status, &call.name)?);
     member.stale = Some(status.is_stale());
     convert::mark_quiet(std::slice::from_mut(&mut member), &call.app.control.quiet_members());

@@ -24,6 +24,12 @@ pub(super) async fn ready(call: Call) -> Result<Ready, Problem> {
     let state = call.app.status().await?.state;
     let why = match state {
         State::Member => return Ok(convert::ready()),
+        State::Resting if call.app.withholds_list() => {
+            "it has changed clusters, and waits for its former members to follow"
+        }
+        State::Joining | State::Isolated if call.app.control.is_members_only() => {
+            "it is in no working cluster: wait, or see gms status"
+        }
         State::Joining | State::Isolated if call.app.control.replica_report().is_some() => {
             "it is in no working cluster: gms status says whether it needs `gms bootstrap --lost`"
         }
@@ -62,7 +68,7 @@ pub(super) async fn metrics(
     let (survey, local) = (app.survey(Age::Minutes).await?, app.local_state().await?);
     let (health, expires) = (local.health(&survey), local.view.certificate_expires);
     let mut all = crate::health::metrics(&app.control.stats(), &local.status, &health, expires);
-    all.0.extend(app.control.quiet_metrics().0);
+    all.0.extend(app.control.more_metrics().0);
     Ok(([(header::CONTENT_TYPE, TEXT_FORMAT)], all.to_string()))
 }
 
@@ -94,6 +100,9 @@ pub(super) async fn targets(call: Call) -> Result<Vec<Target>, Problem> {
     let mut last = app.last_targets.lock().unwrap_or_else(PoisonError::into_inner);
     if status.state == State::Member {
         last.clone_from(&status.view);
+    } else if let Some(view) = app.control.last_current_view() {
+        // No request may have come while that list was current.
+        *last = Some(view);
     }
     // Prometheus would stop watching just when it matters. So a member without a cluster lists itself,
     // and keeps its last targets until the list is current again.

@@ -113,6 +113,12 @@ impl Gate {
         if right == Right::Operator && !caller.is_operator {
             return Err(caller.refuse(&self.app));
         }
+        // The list of all roles stays, because the dashboard and `gms drain` read it.
+        if (spec.path.starts_with("/v1/roles/") || spec.path.starts_with("/v1/claims"))
+            && self.app.control.is_members_only()
+        {
+            return Err(gms_core::ClaimError::MembersOnly.into());
+        }
         Call::new(Arc::clone(&self.app), self.access.port, caller, head, body).await
     }
 }

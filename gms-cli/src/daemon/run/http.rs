@@ -138,6 +138,8 @@ pub(super) fn config(args: &RunArgs, bind: SocketAddr, me: &Member) -> Config {
     config.join = args.join.clone();
     config.voters = args.member.voters;
     config.trust_dns_ms = args.member.trust_dns.map(Into::into);
+    config.reunite = args.member.reunite.map(|when| variant_name(when).into());
+    config.members_only = args.member.members_only;
     config.transport = variant_name(args.transport).into();
     config.insecure = args.insecure;
     config.seat = args.member.seat.clone();

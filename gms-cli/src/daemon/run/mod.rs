@@ -79,6 +79,9 @@ pub(crate) fn raise_open_files() {
 }
 
 pub(crate) fn start(args: RunArgs, job: Option<Job>) -> Result<Code, Failure> {
+    if job.is_some() && args.member.members_only {
+        return Err(Failure::usage(gms_core::ClaimError::MembersOnly.to_string()));
+    }
     open_files::raise();
     let ballast = vec![1_u8; args.sentinel.ballast];
     let locked = if args.wants_realtime() { realtime::lock_all_memory() } else { Ok(()) };
@@ -136,7 +139,9 @@ async fn prepare(args: &RunArgs, watches: Option<Arc<Watches>>) -> Result<Prepar
         options = options.history_file(file)?;
     }
     let beside_history = || Some(args.outside.history_file.as_ref()?.with_added_extension("runs"));
-    if let Some(folder) = args.member.state_dir.as_ref().map(|dir| dir.join("runs")).or_else(beside_history) {
+    if let Some(folder) = args.member.state_dir.as_ref().map(|dir| dir.join("runs")).or_else(beside_history)
+        && !args.member.members_only
+    {
         let roster = match &args.member.state_dir {
             Some(dir) => dir.join("members"),
             None => folder.with_extension("members"),
@@ -240,6 +245,8 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
     let pump = Pump::start(&args.outside, recorder, &started, own_key.clone(), job.is_some(), remarks)?;
     if args.outside.notify_early {
         service::tell_ready(&started);
+    } else if args.member.members_only {
+        tokio::spawn(service::tell_ready_once_listed(gms.clone()));
     }
     service::keep_awake(gms.clone());
     if job.is_none() && args.join.is_empty() && matches!(stored_seeds(&args), Ok(None)) {

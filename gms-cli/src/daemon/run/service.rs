@@ -26,6 +26,13 @@ pub(super) fn tell_ready(event: &Event) {
     notify(&[NotifyState::Ready, NotifyState::Status(&event.sentence())]);
 }
 
+/// With `--members-only` no lease starts, so the first member list completes the start.
+pub(super) async fn tell_ready_once_listed(gms: Gms) {
+    if gms.joined().await.is_ok() {
+        notify(&[NotifyState::Ready]);
+    }
+}
+
 fn notify(states: &[NotifyState<'_>]) {
     if let Err(error) = sd_notify::notify(states) {
         tracing::debug!(%error, "the service manager can't be told");

@@ -36,6 +36,11 @@ pub(crate) fn check_bounds(args: &RunArgs) -> Result<(), Failure> {
             "--key needs --transport udp: over quic, members have certificates (see `gms certs`)",
         ));
     }
+    if args.member.members_only && args.is_replica() && args.cluster == "default" {
+        return Err(Failure::usage(
+            "--members-only merges all clusters with the same key and name: give --cluster a name other than \"default\"",
+        ));
+    }
     builder(args)?.check().map_err(start_failure)
 }
 
@@ -58,6 +63,8 @@ pub(super) fn builder(args: &RunArgs) -> Result<Builder, Failure> {
         .timing(timing(args))
         .raise_seed_priority(true)
         .access(operators::access(&args.outside))
+        .members_only(args.member.members_only)
+        .durable_schedules(args.member.durable_schedules)
         .rejoin(!args.member.no_rejoin);
     if let Some(timeout) = args.member.leave_timeout {
         builder = builder.leave_timeout(timeout);
@@ -71,6 +78,9 @@ pub(super) fn builder(args: &RunArgs) -> Result<Builder, Failure> {
     if let Some(lag) = args.member.trust_dns {
         builder = builder.trust_dns(lag);
     }
+    if let Some(when) = args.member.reunite {
+        builder = builder.reunite(when.into());
+    }
     if let Some(seat) = &args.member.seat {
         builder = builder.seat(seat.clone());
     }
@@ -78,8 +88,8 @@ pub(super) fn builder(args: &RunArgs) -> Result<Builder, Failure> {
         builder = builder.token_file(file);
     }
     if let Some(dir) = &args.member.state_dir {
-        builder = builder.state_dir(dir).durable_schedules(args.member.durable_schedules);
-    } else if args.member.durable_schedules {
+        builder = builder.state_dir(dir);
+    } else if args.member.durable_schedules && !args.member.members_only {
         return Err(Failure::usage(
             "--durable-schedules needs --state-dir: name a directory on a disk that outlasts a reboot",
         ));

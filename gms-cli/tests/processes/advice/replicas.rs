@@ -77,11 +77,35 @@ fn a_spare_shows_the_second_cluster() {
     let second = found(1, &addrs[1..2]);
     first.signal(Signal::CONT);
     let spare = replica(2, &addrs, &addrs[..1], "--voters 1");
-    follow(&spare.http, "second_cluster", "stop all replicas of one cluster", || {
+    follow(&spare.http, "second_cluster", "the same --join, or --reunite always", || {
+        expect(&spare.http, "status", 1, "That one is younger, but can't join");
         eventually(&mut doctor(&format!("any:{}", addrs.join(","))), 1, "separate clusters work");
         drop(second);
         replica(1, &addrs, &addrs[1..2], "--voters 1")
     });
+}
+
+#[test]
+fn both_sides_report_their_reunion() {
+    let addrs = [(); 2].map(|()| free_addr());
+    let found = |n: usize, listed| {
+        let mut founder = replica(n, &addrs, listed, "--voters 1 --reunite always");
+        expect(&founder.http, &format!("bootstrap --lost {}", addrs[1 - n]), 0, "");
+        founder.wait_lease();
+        founder
+    };
+    let older = found(0, &addrs[..]);
+    let id = older.get("/v1/view")["cluster_id"].take();
+    older.signal(Signal::STOP);
+    let younger = found(1, &addrs[1..]);
+    older.signal(Signal::CONT);
+    older.wait_log("its jobs restart");
+    for member in &mut [older, younger] {
+        assert_eq!(member.wait_event("reunited")["cluster_id"], id);
+        expect(&member.http, "status", 0, "Both had worked for at most");
+        expect(&member.http, "history", 0, "reunited: cluster");
+        assert_has(&member.http_text("GET /metrics"), &["\ngms_reunions_total 1\n"]);
+    }
 }
 
 #[test]

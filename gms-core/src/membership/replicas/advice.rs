@@ -36,6 +36,20 @@ impl ReplicaReport {
         self.census.as_ref().is_some_and(|census| !census.doubts.silent.is_empty())
     }
 
+    /// Returns a few sentences on the second cluster, and what to do.
+    pub fn explain_second_cluster(&self, members_only: bool) -> Option<(String, &'static str)> {
+        let (at, meeting) = (self.second_cluster?, self.meeting.as_ref()?);
+        let harm = if members_only { "the lists differ" } else { "jobs may run twice" };
+        let (id, younger) = (meeting.cluster, if meeting.is_younger { "That" } else { "This" });
+        let what = format!(
+            "A second cluster of this name ({id}) works at {at}, so {harm}. {younger} one is younger"
+        );
+        Some(match &meeting.obstacle {
+            Some(obstacle) => (format!("{what}, but can't join the older: {obstacle}."), obstacle.advice()),
+            None => (format!("{what}, and is about to join the older."), "wait a few member timeouts"),
+        })
+    }
+
     /// Returns what an operator can do, unless the wait should end by itself.
     pub fn advice(&self, may_vote: bool) -> Option<String> {
         let bootstrap = bootstrap_advice(may_vote, self.has_silent());

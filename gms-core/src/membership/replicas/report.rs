@@ -33,7 +33,7 @@ pub struct ReplicaReport {
     pub reunion: Option<Reunion>,
     /// Whether it has changed clusters, and withholds the new member list.
     pub awaits_former_members: bool,
-    /// The listed processes with other settings, beside which a members-only coordinator works.
+    /// The listed processes with other settings. In a working cluster, only the coordinator looks.
     pub misfits: Vec<(SocketAddr, SeedAnswer)>,
 }
 

@@ -6,13 +6,16 @@
 //!
 //! Events name voters by their *seats*. A replica's seat is a random name that tells a user nothing,
 //! so events get the member's name or address in its place.
+//!
+//! A replica that changes clusters withholds its list until its former members are back. Hooks build
+//! their lists from events, so the views of that time are announced as one, at its end.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::event::search::Search;
-use crate::event::{Event, JoinRefusal, SeedAnswer, Warning};
+use crate::event::{Event, JoinRefusal, SeedAnswer, State, Subject, ViewChange, Warning};
 use crate::io::{Input, Update};
 use crate::member::Member;
 use crate::membership::replicas::ReplicaSetup;
@@ -25,6 +28,7 @@ use crate::runtime::request::RequestQueue;
 use crate::runtime::resolve;
 use crate::seeds::{SEEDS_MAX, SeedName};
 use crate::time::Timestamp;
+use crate::view::View;
 
 use super::Driver;
 
@@ -42,6 +46,8 @@ pub(super) struct Replica {
     logged: Option<ReplicaReport>,
     /// The gist of the last `Waiting` event.
     announced: Option<(SeedAnswer, Option<JoinRefusal>)>,
+    /// The newest view since a rejoin that has not been announced yet.
+    withheld: Option<Arc<View>>,
 }
 
 impl Replica {
@@ -55,13 +61,21 @@ impl Replica {
         if report.is_unlisted && !self.report.is_unlisted {
             tracing::warn!(target: "gms::replica", "{}: correct DNS or --advertise, or leave --trust-dns out", Wait::Unlisted);
         }
-        if let (Some(at), None) = (report.second_cluster, self.report.second_cluster) {
-            tracing::warn!(target: "gms::replica", "a second cluster works at {at}, so jobs may run twice: see `gms status`");
-        }
         if report.is_dead_end && !self.report.is_dead_end {
             tracing::warn!(target: "gms::replica", "{}: {}", DEAD_END.0, DEAD_END.1);
         }
         self.report = report;
+    }
+
+    /// Keeps the event's view, if readers must not see it yet.
+    pub(super) fn withholds(&mut self, event: &Event) -> bool {
+        self.withheld = match event {
+            Event::Rejoined { view } => self.report.awaits_former_members.then(|| Arc::clone(view)),
+            Event::ViewInstalled(change) if self.withheld.is_some() => Some(Arc::clone(&change.view)),
+            Event::Excluded { .. } => None,
+            _ => return false,
+        };
+        self.withheld.is_some()
     }
 
     fn log_wait(&mut self, now: Timestamp, me: &Member) {
@@ -80,6 +94,30 @@ impl Replica {
             (None, _) => tracing::info!(target: "gms::replica", "{wait}"),
         }
         self.logged = Some(self.report.clone());
+    }
+}
+
+/// Logs the steps by which two clusters become one.
+fn log_reunion(old: &ReplicaReport, new: &ReplicaReport, members_only: bool) {
+    let [before, now] = [old, new].map(|report| report.meeting.as_ref().map(|it| (it.cluster, &it.obstacle)));
+    if (old.second_cluster.is_none() || before != now)
+        && let Some((what, next)) = new.explain_second_cluster(members_only)
+    {
+        tracing::warn!(target: "gms::replica", "{what} Next: {next}");
+    }
+    let [before, now] =
+        [old, new].map(|report| report.meeting.as_ref().map_or(&[][..], |it| &it.ignored_pauses));
+    for job in now.iter().filter(|job| !before.contains(job)) {
+        tracing::warn!(target: "gms::replica", "the other cluster's pause of {job:?} may be outdated, and is ignored: repeat `gms jobs pause` if you need it");
+    }
+    if let Some(token) = new.lifted_to
+        && new.lifted_to != old.lifted_to
+        && !members_only
+    {
+        tracing::warn!(target: "gms::replica", "the cluster has lifted its tokens to {}, above another cluster's: its jobs restart, and its leases and locks end", token.0);
+    }
+    if new.awaits_former_members && !old.awaits_former_members {
+        tracing::info!(target: "gms::replica", "this replica has changed clusters, and withholds its list while its former members may follow");
     }
 }
 
@@ -104,6 +142,7 @@ impl Driver {
             waits_since: self.last_now,
             logged: None,
             announced: None,
+            withheld: None,
         });
         if let Some(last) = &self.last_addresses {
             let voters = last.other_voters();
@@ -133,6 +172,7 @@ impl Driver {
         };
         if report != replica.report {
             self.shared.replica_report.store(Some(Arc::new(report.clone())));
+            log_reunion(&replica.report, &report, self.shared.members_only);
             replica.follow(self.last_now, report);
         }
         if !self.engine.is_leaving() {
@@ -177,7 +217,9 @@ impl Driver {
 
     /// Announces an event of a replica in its user's terms.
     pub(super) fn announce_for_replica(&mut self, now: Timestamp, mut event: Event) {
+        self.release_view(now);
         match &mut event {
+            Event::Reunited(_) => self.shared.counters.reunions.add_one(),
             Event::QuorumLost(report) | Event::QuorumRegained(report) => {
                 report.unreachable.iter_mut().for_each(|seat| self.name_holder(seat));
             }
@@ -197,6 +239,22 @@ impl Driver {
             _ => {}
         }
         self.announce(now, event);
+    }
+
+    /// Announces a withheld rejoin once the list is current, as if the member had joined in this view.
+    pub(super) fn release_view(&mut self, now: Timestamp) {
+        let Some(replica) = &mut self.replica else { return };
+        let is_current = |view: &mut Arc<View>| {
+            !replica.report.awaits_former_members
+                && matches!(self.engine.state(), State::Member | State::Resting)
+                && self.engine.node().view().is_some_and(|newest| newest.token() == view.token())
+        };
+        let Some(view) = replica.withheld.take_if(is_current) else { return };
+        let joined = view.records().map(Subject::from).collect();
+        let change = ViewChange { joined, ..ViewChange::between(&view, &view, None) };
+        self.installed = Some(Arc::clone(&view));
+        self.announce(now, Event::Rejoined { view });
+        self.announce(now, Event::ViewInstalled(Arc::new(change)));
     }
 
     pub(super) fn name_holders_in(&self, warnings: &mut [Warning]) {

@@ -12,14 +12,15 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 
 use crate::clients::{ClaimError, ClaimId, ClaimRequest, SessionId};
-use crate::engine::{ClaimCall, ClaimRelease, CommandError};
+use crate::engine::{ClaimCall, ClaimRelease, CommandError, ForgetError, OrderError};
 use crate::event::{Event, StopReason};
 use crate::io::{Command, CommandResult, CommandToken, Input, Update};
 use crate::member::{Member, MemberId, RecordFault, TAGS_MAX};
 use crate::message::NoteBody;
-use crate::roles::{only_locks_differ, overlaps};
+use crate::roles::{MoveRefusal, only_locks_differ, overlaps};
 use crate::runtime::request::{ClaimUpdate, ClientCall, Listener, Request, Tags};
 use crate::runtime::warnings;
+use crate::seeds::SeedChangeRefusal;
 use crate::time::Timestamp;
 
 use super::Driver;
@@ -27,13 +28,31 @@ use super::Driver;
 impl Driver {
     pub(super) fn handle_requests(&mut self, now: Timestamp) {
         for request in std::mem::take(&mut self.queued_requests) {
-            self.handle_request(now, request);
+            match request {
+                request if !self.shared.members_only => self.handle_request(now, request),
+                Request::Client(ClientCall::Open { listener, .. }, _) => {
+                    listener.end(ClaimError::MembersOnly)
+                }
+                Request::Order { reply, .. } => reply.send(Err(OrderError::MembersOnly)),
+                Request::MoveRole { reply, .. } => reply.send(Err(MoveRefusal::MembersOnly.into())),
+                Request::ForgetRole { reply, .. } | Request::ForgetStandbys { reply, .. } => {
+                    reply.send(Err(ForgetError::MembersOnly));
+                }
+                Request::ChangeSeeds { reply, .. } => reply.send(Err(SeedChangeRefusal::MembersOnly.into())),
+                Request::StepSeeds { reply, .. } => reply.send(Err(SeedChangeRefusal::MembersOnly.into())),
+                Request::Recover { reply, .. } => reply.send(Err(SeedChangeRefusal::MembersOnly.into())),
+                request => self.handle_request(now, request),
+            }
         }
     }
 
     fn handle_request(&mut self, now: Timestamp, request: Request) {
         match request {
-            Request::Status(reply) => reply.send(self.engine.node().status(now)),
+            Request::Status(reply) => {
+                // The caller reads the report next, to learn whether this view's list is withheld.
+                self.publish_report();
+                reply.send(self.engine.node().status(now));
+            }
             Request::Warnings(reply) => {
                 let mut warnings = self.warnings.list(now, &self.engine.node().status(now));
                 warnings.extend(self.engine.warnings(now));

@@ -4,10 +4,11 @@ use std::fs;
 use std::path::PathBuf;
 
 use super::*;
-use crate::Builder;
+use crate::event::Reunion;
 use crate::internal::{self, Wait};
 use crate::runtime::state_dir::StateDir;
 use crate::seeds::BootstrapError;
+use crate::{Builder, EventStream, MemberChange, Reunite};
 
 fn replica(n: u8, hosts: &[u8]) -> Builder {
     let hosts = hosts.iter().map(|host| format!("any:{}", addr(*host)));
@@ -50,6 +51,11 @@ fn wrong_settings_of_replicas_are_named() {
         (join(&[]).trust_dns(Duration::ZERO), "--trust-dns is only for replicas"),
         (join(&["any:a"]).trust_dns(Duration::MAX), "not between 0s and 3600s"),
         (join(&["any:a"]).seat("a"), "leave --seat out"),
+        (join(&["a"]).reunite(Reunite::Never), "--reunite is only for replicas"),
+        (join(&[]).members_only(true), "--members-only is only for replicas"),
+        (join(&["any:a"]).members_only(true).durable_schedules(true), "--durable-schedules does not go"),
+        (Gms::builder("c".repeat(50)).join(["any:a"]).members_only(true), "at most 49 bytes"),
+        (Gms::builder(internal::members_only_name("c")), "leave that out"),
         (join(&["any:"]), "names no host"),
         (join(&["a", "any:b"]), "follows a fixed seed"),
         (join(&["00000000000000ab.invalid:1"]), "a replica's vote"),
@@ -139,4 +145,107 @@ async fn a_seat_lasts_as_long_as_its_list() {
     }
     fs::remove_file(dir.0.join("seeds")).unwrap();
     assert_eq!(seat_or(4), SeedName::personal(4));
+}
+
+/// Waits until the member's list is current, and has this size.
+async fn until_listed(gms: &Gms, size: usize) {
+    let mut changes = gms.watch_members();
+    while gms.current_view().is_none_or(|view| view.len() != size) {
+        // The first lease changes no list.
+        let _ = timeout(Duration::from_millis(50), changes.next()).await;
+    }
+}
+
+async fn reunion(events: &mut EventStream) -> Reunion {
+    loop {
+        if let Event::Reunited(reunion) = events.next().await.unwrap() {
+            return reunion;
+        }
+    }
+}
+
+#[gms_lab::test]
+async fn a_false_bootstrap_ends_in_one_cluster() {
+    let network = MemoryNetwork::new();
+    network.isolate(&[addr(0)]);
+    let (mut sides, mut turns) = (Vec::new(), Vec::new());
+    for n in [0, 1] {
+        let gms = start(&network, n, replica(n, &[0, 1]).voters(1)).await;
+        assert!(soon(gms.bootstrap_without(&[addr(1 - n)])).await.unwrap().is_new);
+        sides.push((gms.events(), gms));
+    }
+    for (_, gms) in &sides {
+        turns.push(soon(gms.lock("job")).await.unwrap());
+    }
+    let [older, younger] = [0, 1].map(|n| sides[n].1.view().unwrap().cluster());
+    let largest = turns[1].token();
+    network.heal();
+    for turn in turns {
+        soon(turn.ended()).await;
+    }
+    for (events, gms) in &mut sides {
+        let reunion = soon(reunion(events)).await;
+        assert_eq!((reunion.cluster, reunion.former), (older, younger));
+        assert!(gms.reunion_metrics().to_string().contains("\ngms_reunions_total 1\n"));
+        assert!(soon(gms.lock("job")).await.unwrap().token() > largest);
+    }
+}
+
+#[gms_lab::test]
+async fn members_only_starts_and_heals_by_itself() {
+    let (network, mut all) = (MemoryNetwork::new(), Vec::new());
+    for n in 0..5 {
+        all.push(start(&network, n, replica(n, &[0, 1, 2, 3, 4]).voters(1).members_only(true)).await);
+    }
+    for gms in &all {
+        soon(until_listed(gms, 5)).await;
+    }
+    let voter = all[0].view().unwrap().coordinator().endpoint.addr;
+    let other = all.iter().find(|gms| gms.me().endpoint.addr != voter).unwrap();
+    network.isolate(&[voter]);
+    soon(until_listed(other, 4)).await;
+
+    let (mut events, mut changes) = (other.events(), other.watch_members().keep_last());
+    network.heal();
+    let follows_list = async {
+        let mut names = std::collections::BTreeSet::new();
+        loop {
+            match changes.next().await.unwrap() {
+                MemberChange::Added(member) => names.insert(member.name.clone()),
+                MemberChange::Removed(member) => names.remove(&member.name),
+                MemberChange::Current => return names.len(),
+                _ => false,
+            };
+        }
+    };
+    assert_eq!(soon(follows_list).await, 5);
+    let first = loop {
+        if let Event::Rejoined { view } = soon(events.next()).await.unwrap() {
+            break view;
+        }
+    };
+    assert_eq!(first.len(), 5, "readers of events lose nobody either");
+}
+
+#[gms_lab::test]
+async fn members_only_promises_and_stores_nothing() {
+    let (network, dir) = (MemoryNetwork::new(), Folder::new("members-only"));
+    let gms = start(&network, 0, replica(0, &[0]).members_only(true).state_dir(&dir.0)).await;
+    soon(until_listed(&gms, 1)).await;
+    assert_eq!((gms.state(), gms.cluster_name()), (State::Member, "test"));
+    assert!(!gms.status().await.unwrap().is_stale() && !gms.lease().is_valid());
+    for error in [
+        gms.role("a").unwrap_err().to_string(),
+        gms.shards("a", 2).unwrap_err().to_string(),
+        soon(gms.lock("a")).await.unwrap_err().to_string(),
+        gms.try_lock("a").await.unwrap_err().to_string(),
+        gms.claim(ClaimRequest::role("a")).await.unwrap_err().to_string(),
+        gms.move_role("a", gms.me().id).await.unwrap_err().to_string(),
+        gms.forget_role("a").await.unwrap_err().to_string(),
+        gms.step_seeds(&seeds_of(1), &[]).await.unwrap_err().to_string(),
+    ] {
+        assert!(error.contains("--members-only"), "{error}");
+    }
+    assert_eq!(soon(gms.shut_down(LONG)).await, StopReason::Left);
+    assert!(!dir.0.exists());
 }

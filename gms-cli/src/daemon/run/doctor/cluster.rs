@@ -23,7 +23,7 @@ pub(super) fn witness(
     let connected = asked.iter().zip(heard).filter(|(_, heard)| heard.stream);
     connected
         .filter_map(|(at, heard)| Some((*at, heard.info.clone()?)))
-        .filter(|(_, info)| info.cluster_name == args.cluster)
+        .filter(|(_, info)| info.cluster_name == args.cluster_in_messages())
         .filter(|(_, info)| info.membership.as_ref().is_some_and(|membership| !membership.isolated))
         .max_by_key(|(_, info)| info.token)
 }

@@ -21,8 +21,8 @@ use crate::exit::Failure;
 
 /// Runs them all.
 pub(super) async fn look(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
-    let question =
-        Question::new(&args.cluster, &args.join).map_err(|error| Failure::usage(error.to_string()))?;
+    let question = Question::new(&args.cluster_in_messages(), &args.join)
+        .map_err(|error| Failure::usage(error.to_string()))?;
     let (mut here, mut seeds) = locate(args).await?;
     let taken = here.try_port().await.err();
     let is_free = taken.is_none();
@@ -60,7 +60,9 @@ pub(super) async fn look(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
         (Some((at, _)), None) => vec![cluster::unseen(*at)],
         (None, None) => Vec::new(),
     });
-    findings.extend(takeover::look(&*transport, &addresses, &heard).await);
+    if !args.member.members_only {
+        findings.extend(takeover::look(&*transport, &addresses, &heard).await);
+    }
 
     // A known fault would fail the remaining tests too, under a wrong name.
     let is_sound = findings.iter().all(|it| it.grade != Grade::Problem);

@@ -92,15 +92,17 @@ pub(super) fn judge(
 
 /// Says whether exactly one cluster works, and if none does, how it starts.
 fn clusters(args: &RunArgs, heard: &[Heard], running: Option<&ClusterInfo>) -> Finding {
-    let infos = || heard.iter().flat_map(|it| &it.info).chain(running);
+    let name = args.cluster_in_messages();
+    let infos = || heard.iter().flat_map(|it| &it.info).chain(running).filter(|it| it.cluster_name == name);
     let working = infos().flat_map(|info| &info.membership).filter(|it| !it.isolated);
     let clusters: BTreeMap<_, _> =
         working.map(|it| (it.cluster.to_string(), it.endpoint.addr.to_string())).collect();
     let none = "no replica that answers is in a working cluster";
     if clusters.len() > 1 {
         let at = clusters.into_values().collect::<Vec<_>>().join(" and ");
-        let what = format!("separate clusters work at {at}, so jobs may run twice");
-        let next = "stop all replicas of one cluster, and start them with empty state directories";
+        let harm = if args.member.members_only { "their lists differ" } else { "jobs may run twice" };
+        let what = format!("separate clusters work at {at}, so {harm}");
+        let next = "wait for their reunion; gms status at both says what prevents it";
         Finding::new(Grade::Problem, ABOUT, what, next)
     } else if infos().any(|info| !is_automatic(&info.seeds)) {
         let next = "once all members have --join any: and --state-dir, run gms seeds set auto";
@@ -110,6 +112,8 @@ fn clusters(args: &RunArgs, heard: &[Heard], running: Option<&ClusterInfo>) -> F
     } else if !heard.is_empty() && heard.iter().all(Heard::is_silent) {
         let next = "start their machines, or repair the network or the firewall between them";
         Finding::new(Grade::Problem, ABOUT, "all others are down or cut off from this host", next)
+    } else if args.member.members_only {
+        Finding::new(Grade::Note, ABOUT, none, "start a replica that may vote, which then starts a cluster")
     } else if args.member.trust_dns.is_some() {
         let next = "start a replica at every listed address; they must be more than half of --voters";
         Finding::new(Grade::Note, ABOUT, none, next)

@@ -64,5 +64,10 @@ pub(super) fn judge(args: &RunArgs, mut members: Members) -> Vec<Finding> {
             if members.len() == 1 { members[0].0.clone() } else { format!("all {} members", members.len()) };
         findings.push(Finding::ok(ABOUT, format!("only operators can command jobs on {seen}")));
     }
+    if args.member.members_only {
+        for finding in &mut findings {
+            finding.what = finding.what.replace("all jobs", "jobs").replace("command jobs", "give commands");
+        }
+    }
     findings
 }

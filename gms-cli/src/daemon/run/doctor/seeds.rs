@@ -246,8 +246,11 @@ pub(super) fn answer(args: &RunArgs, question: &Question, seed: &Seed, heard: &H
         return problem(what, next.into());
     }
     let Some(info) = &heard.info else { return no_answer(seed, heard, port, protocols) };
-    if info.cluster_name != args.cluster {
+    if info.cluster_name != args.cluster_in_messages() {
         let what = format!("belongs to the cluster {}", info.cluster_name);
+        if gms_core::internal::plain_name(&info.cluster_name).unwrap_or(&info.cluster_name) == args.cluster {
+            return problem(what, String::from("give --members-only to both, or to neither"));
+        }
         return problem(what, String::from("give both the same --cluster, or name another seed"));
     }
     if !seed.is_replica && !info.seeds.is_near(&question.seeds) {

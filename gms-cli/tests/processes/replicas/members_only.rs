@@ -1,0 +1,113 @@
+//! `--members-only`: what works without a lease, and what is refused.
+
+use std::os::unix::net::UnixDatagram;
+
+use super::{ask, replica};
+use crate::advice::follow;
+use crate::support::*;
+
+const ONLY: &str = "--cluster shop --members-only";
+
+#[test]
+fn a_member_is_ready_but_refuses_all_work() {
+    let hosts = Hosts::new(1);
+    let (dir, manager) = (&hosts.dir, UnixDatagram::bind(hosts.path("notify")).unwrap());
+    manager.set_read_timeout(Some(DEADLINE)).unwrap();
+    fs::create_dir(hosts.path("state")).unwrap();
+    dir.write("state/seeds", "not even read");
+    dir.write("crontab", "* * * * * true\n");
+    let flags = format!("--join any:{} {ONLY} --state-dir state --socket s --profile local", hosts.addrs[0]);
+    let mut command = hosts.member(gms(&["run"]), 0, &flags);
+    let mut member = Member::spawn("m0", command.env("NOTIFY_SOCKET", hosts.path("notify")));
+    let mut text = [0; 4096];
+    while !text.starts_with(b"READY=1") {
+        manager.recv(&mut text).unwrap();
+    }
+    drop(manager);
+    stdout(&mut ask(&member, "wait"));
+    let status = eventually(&mut ask(&member, "status"), 0, "members only");
+    assert!(!status.contains("job") && !status.contains("bootstrap"), "{status}");
+    for answer in ["/v1/status", "/v1/view", "/v1/config"].map(|path| member.get(path)) {
+        assert_eq!((&answer["cluster"], &answer["members_only"]), (&json!("shop"), &json!(true)));
+    }
+    assert_eq!(["GET /readyz", "GET /v1/members"].map(|it| member.http(it, "").0), [200, 200]);
+    assert_has(&member.http_text("GET /metrics"), &["\ngms_ready 1\n", "\ngms_members_only 1\n"]);
+
+    let (status, problem) = member.http("POST /v1/claims", r#"{"shards":"a","count":2}"#);
+    assert_eq!((status, &problem["code"]), (409, &json!("members_only")));
+    for line in [
+        "lock a --at unix:s -- true",
+        "lead a --at unix:s -- true",
+        "cron crontab --at unix:s",
+        "jobs --at unix:s",
+        "jobs run a --at unix:s",
+        "jobs pause a --at unix:s",
+        "jobs logs a --at unix:s",
+        "seeds set 127.0.0.1:1 --at unix:s",
+        &format!("lead a {flags} -- true"),
+        &format!("cron crontab {flags}"),
+    ] {
+        let (code, _, said) = streams(&mut dir.command(line));
+        assert!(code != 0 && said.contains("with --members-only"), "{line}: {code}, {said}");
+    }
+    assert_eq!(member.end_by(Signal::TERM), Some(0));
+    assert_eq!(dir.read("state/seeds"), "not even read");
+    assert_eq!(hosts.path("state").read_dir().unwrap().count(), 1);
+}
+
+#[test]
+fn status_explains_a_mix_of_modes() {
+    let hosts = Hosts::new(2);
+    let (_first, other) = (replica(&hosts, 0, ONLY), replica(&hosts, 1, "--cluster shop"));
+    let doctor = format!("doctor --http off --bind {} --join any:{}", free_addr(), hosts.addrs[0]);
+    eventually(&mut gms(&words(&format!("{doctor} --cluster shop"))), 1, "--members-only to both");
+    eventually(&mut gms(&words(&format!("{doctor} {ONLY}"))), 0, "a cluster works");
+    let status = eventually(&mut ask(&other, "status"), 2, "runs with --members-only");
+    assert!(!status.contains("bootstrap"), "{status}");
+}
+
+#[test]
+fn a_working_cluster_notices_the_other_mode() {
+    let hosts = Hosts::new(2);
+    let member = super::start(&hosts, 0, &format!("--join any:{} {ONLY}", hosts.addrs.join(",")));
+    stdout(&mut ask(&member, "wait"));
+    let other = replica(&hosts, 1, "--cluster shop");
+    follow(&member.http, "modes_differ", "to all members", || {
+        drop(other);
+        replica(&hosts, 1, ONLY)
+    });
+}
+
+#[test]
+fn a_balancer_withholds_the_list_of_a_newcomer() {
+    let hosts = Hosts::new(4);
+    let start = |n, voters| replica(&hosts, n, &format!("{ONLY} --voters {voters}"));
+    let (backends, balancer) = ([start(0, 1), start(1, 0), start(2, 0)], start(3, 0));
+    stdout(&mut ask(&balancer, "wait --ready --members 4"));
+    drop(backends);
+    let _newcomer = start(0, 1);
+    let status = eventually(&mut ask(&balancer, "status"), 1, "Its followers keep their last list");
+    assert!(!status.contains("job"), "{status}");
+    for request in ["GET /v1/members", "GET /v1/members/m1", "GET /readyz"] {
+        let (code, problem) = balancer.http(request, "");
+        assert!(code == 503 && problem.to_string().contains("has changed clusters"), "{problem}");
+    }
+    assert_eq!(balancer.get("/v1/sd").as_array().unwrap().len(), 4);
+    complains(&mut ask(&balancer, "members"), 6, &["has changed clusters"]);
+}
+
+#[test]
+fn contradicting_settings_are_explained() {
+    let dir = TempDir::new().unwrap();
+    let sound = "cluster = 'shop'\njoin = 'any:127.0.0.1:1'";
+    for (settings, hint) in [
+        ("cluster = 'shop'", "use --join any:HOST"),
+        ("join = 'any:127.0.0.1:1'", "give --cluster a name"),
+        (&format!("{sound}\ntrust_dns = '1s'"), "--trust-dns does not go with --members-only"),
+        (&format!("{sound}\ndurable_schedules = true"), "/etc/default/gms"),
+    ] {
+        dir.write("gms.toml", format!("members_only = true\n{settings}"));
+        says(&mut dir.command("run"), 2, hint);
+        says(&mut dir.command("config check --skip-files"), 2, hint);
+    }
+}
