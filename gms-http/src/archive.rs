@@ -69,6 +69,7 @@ struct Memory {
     commands: VecDeque<PastCommand>,
     /// A bootstrap that a later step may still refuse.
     bootstrap: Option<PastCommand>,
+    bootstrap_steps: u64,
     members: BTreeMap<String, Story>,
     jobs: jobs::Jobs,
     roster: roster::Roster,
@@ -159,14 +160,28 @@ impl Archive {
         }
     }
 
-    /// Holds the command back until [`Self::accept_bootstrap`].
+    /// Holds the command back until [`Self::end_bootstrap`], or until another takes its place.
     pub(crate) fn begin_bootstrap(&self, command: PastCommand) {
-        self.memory.lock().unwrap_or_else(PoisonError::into_inner).bootstrap = Some(command);
+        let earlier = self.memory.lock().unwrap_or_else(PoisonError::into_inner).bootstrap.replace(command);
+        if let Some(command) = earlier {
+            self.remember_command(command);
+        }
     }
 
-    pub(crate) fn accept_bootstrap(&self) {
-        let begun = self.memory.lock().unwrap_or_else(PoisonError::into_inner).bootstrap.take();
-        if let Some(command) = begun {
+    pub(crate) fn count_bootstrap_step(&self) -> u64 {
+        let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
+        memory.bootstrap_steps += 1;
+        memory.bootstrap_steps
+    }
+
+    /// Records or drops the command that was held back, unless another step has followed this one.
+    pub(crate) fn end_bootstrap(&self, step: u64, is_accepted: bool) {
+        let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
+        if memory.bootstrap_steps == step
+            && let Some(command) = memory.bootstrap.take()
+            && is_accepted
+        {
+            drop(memory);
             self.remember_command(command);
         }
     }

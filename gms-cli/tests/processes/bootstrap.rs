@@ -68,6 +68,7 @@ fn voters_resume_after_an_interrupted_command() {
     member.wait_log("about to start, although");
     member.wait_log("reaches 1 of 3 voters");
     assert_eq!(list(0), before);
+    member.wait_answer("GET /v1/history", |it| it.to_string().matches("command: bootstrap").count() == 2);
     let _back = [1, 2].map(start);
     eventually(&mut ask(&member, "status"), 0, "1 may fail");
 }

@@ -12,6 +12,8 @@ use gms_core::{CommandError, SeedsError};
 use super::call::Call;
 use crate::problem::Problem;
 
+/// The longest pause between two steps of one bootstrap.
+const INTERRUPTED_AFTER: std::time::Duration = std::time::Duration::from_secs(3);
 const AUTO_IS_A_HOST: &str = "for voters that replace themselves, first restart all members with --state-dir \
                               and --join any:HOST. Until then, `auto` is the name of a host";
 
@@ -86,6 +88,21 @@ pub(super) async fn bootstrap(call: Call) -> Result<Bootstrapped, Problem> {
 }
 
 pub(super) async fn step_bootstrap(call: Call<BootstrapStepRequest>) -> Result<BootstrapStep, Problem> {
+    let archive = call.app.archive.clone();
+    let (number, later) = (archive.count_bootstrap_step(), archive.clone());
+    // A command that was interrupted may still take effect, so the history must have it.
+    tokio::spawn(async move {
+        tokio::time::sleep(INTERRUPTED_AFTER).await;
+        later.end_bootstrap(number, true);
+    });
+    let step = take_step(call).await;
+    if !step.as_ref().is_ok_and(|step| step.result.is_none()) {
+        archive.end_bootstrap(number, step.is_ok());
+    }
+    step
+}
+
+async fn take_step(call: Call<BootstrapStepRequest>) -> Result<BootstrapStep, Problem> {
     let body = call.body(r#"send {"lost": ["IP:PORT", …]}, and then the same with "continues": true"#)?;
     let address = |text: &String| {
         lost_address(text).map_err(|why| Problem::invalid(format!("{:?} {why}", gms_text::excerpt(text))))
@@ -93,11 +110,7 @@ pub(super) async fn step_bootstrap(call: Call<BootstrapStepRequest>) -> Result<B
     let lost = body.lost.map(|lost| lost.iter().map(address).collect()).transpose()?;
     let request = OrderRequest { lost, is_renewal: body.continues, is_patient: true };
     let mut step = BootstrapStep::default();
-    let progress = call.app.control.order_bootstrap(request).await?;
-    if !matches!(&progress, BootstrapProgress::Waiting(wait) if !is_past_checks(wait)) {
-        call.app.archive.accept_bootstrap();
-    }
-    match progress {
+    match call.app.control.order_bootstrap(request).await? {
         BootstrapProgress::Waiting(wait @ Wait::DnsLag) => step.notice = Some(wait.to_string()),
         BootstrapProgress::Waiting(wait @ Wait::LastChance(_)) => {
             step.notice =
@@ -108,11 +121,6 @@ pub(super) async fn step_bootstrap(call: Call<BootstrapStepRequest>) -> Result<B
         BootstrapProgress::Founded { silent } => step.result = Some(bootstrapped(true, &silent)),
     }
     Ok(step)
-}
-
-/// Whether a bootstrap may take effect from here on, even if its client hangs up.
-const fn is_past_checks(wait: &Wait) -> bool {
-    matches!(wait, Wait::LastChance(_) | Wait::RollCall(_))
 }
 
 fn bootstrapped(founded: bool, silent: &[std::net::SocketAddr]) -> Bootstrapped {
