@@ -162,6 +162,7 @@ impl Health {
             let host = role.job.as_ref()?.only_host.clone()?;
             Some((role.shard_of.as_ref().unwrap_or(&role.role).clone(), host))
         });
+        let rows = groups::fold(&roles.roles);
         Self {
             health,
             exit_code,
@@ -170,9 +171,7 @@ impl Health {
             cluster: view.cluster.clone(),
             members_only: view.members_only,
             view: view.view,
-            jobs: tally(
-                groups::fold(&roles.roles).iter().map(|it| it.worst).filter(is_job).map(|it| it.condition()),
-            ),
+            jobs: tally(rows.iter().map(|it| it.worst).filter(is_job).map(|it| it.condition())),
             one_host: one_host.collect(),
             schedules: view.schedules.clone(),
             members: view.members.len(),

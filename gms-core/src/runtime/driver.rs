@@ -156,8 +156,7 @@ impl Driver {
         let ((views, seen), (members, listed)) = (watch::channel(None), watch::channel(Default::default()));
         let only = engine.setup().replica.as_ref().is_some_and(|replica| replica.members_only);
         let shared =
-            Shared::new(Arc::clone(&me), events.subscriptions(), Arc::clone(&transport), seen, listed, only);
-        let shared = Arc::new(shared);
+            Arc::new(Shared::new(&me, events.subscriptions(), Arc::clone(&transport), seen, listed, only));
         shared.counters.incarnations.add_one();
         let (sender, requests) = mpsc::unbounded_channel();
         let gms = Gms::new(cluster, Arc::clone(&shared), RequestQueue::new(sender));

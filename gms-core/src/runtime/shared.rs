@@ -102,7 +102,7 @@ pub(super) struct Shared {
 
 impl Shared {
     pub(super) fn new(
-        me: Arc<Member>,
+        me: &Arc<Member>,
         subscriptions: Arc<Subscriptions>,
         transport: Arc<dyn Transport>,
         views: watch::Receiver<Option<Arc<View>>>,
@@ -111,7 +111,7 @@ impl Shared {
     ) -> Self {
         subscriptions.members.get_or_init(|| members.clone());
         let published = Published {
-            me,
+            me: Arc::clone(me),
             view: None,
             state: State::Joining,
             rejoin_at: None,

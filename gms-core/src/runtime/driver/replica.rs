@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::event::search::Search;
-use crate::event::{Event, JoinRefusal, SeedAnswer, State, Subject, ViewChange, Warning};
+use crate::event::{Event, JoinRefusal, SeedAnswer, State, ViewChange, Warning};
 use crate::io::{Input, Update};
 use crate::member::Member;
 use crate::membership::replicas::ReplicaSetup;
@@ -250,8 +250,7 @@ impl Driver {
                 && self.engine.node().view().is_some_and(|newest| newest.token() == view.token())
         };
         let Some(view) = replica.withheld.take_if(is_current) else { return };
-        let joined = view.records().map(Subject::from).collect();
-        let change = ViewChange { joined, ..ViewChange::between(&view, &view, None) };
+        let change = ViewChange::first(&view);
         self.installed = Some(Arc::clone(&view));
         self.announce(now, Event::Rejoined { view });
         self.announce(now, Event::ViewInstalled(Arc::new(change)));
