@@ -201,7 +201,14 @@ def replicas() -> None:
     make_hosts(5)
     Path("hosts").write_text("".join(f"10.0.0.{n} web\n" for n in range(1, 6)))
     sh("mount --bind hosts /etc/hosts")
-    [(member, bootstrap)] = [it.splitlines() for it in blocks("README.md") if "any:" in it]
+    [member] = [it.strip() for it in blocks("README.md") if "any:" in it]
+    members = {n: start(n, f"exec {member}") for n in range(1, 6)}
+    assert start(1, "gms wait --members 5 --ready").wait(DEADLINE) == 0
+    for each in members.values():
+        each.kill()
+        each.wait()
+    # The README says how to run jobs too.
+    member, bootstrap = member.replace("--members-only", ""), "gms bootstrap --lost none"
     members = {n: start(n, f"exec {member}") for n in range(1, 6)}
 
     def status() -> str:
