@@ -158,6 +158,17 @@ groups:
           summary: Members of cluster {{ $labels.cluster }} have different views
           description: A member can't catch up. Compare `gms view` at the members.
 
+      - alert: GmsNotServing
+        # A member that is cut off has old results.
+        expr: >
+          max by (cluster, state)
+          (gms_services{state=~"failing|unchecked|quiet"} and ignoring (state) gms_ready == 1) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Members of cluster {{ $labels.cluster }} are {{ $labels.state }}
+          description: "`gms members` names them, and `gms why MEMBER` says what to do."
+
       - alert: GmsFalseSuspicions
         expr: sum by (cluster) (increase(gms_false_suspicions_total[10m])) > 10
         labels: { severity: warning }

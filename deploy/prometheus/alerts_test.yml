@@ -347,3 +347,22 @@ tests:
       - { series: 'gms_members_only{cluster="shop",member="a"}', values: 1x10 }
     alert_rule_test:
       - { alertname: GmsNoSpareSeed, eval_time: 8m, exp_alerts: [] }
+
+  - name: a failing check alerts, but a drain does not
+    interval: 1m
+    input_series:
+      - series: 'gms_ready{cluster="orders",member="a"}'
+        values: 1x10
+      - series: 'gms_services{cluster="orders",member="a",state="draining"}'
+        values: 1x10
+      - series: 'gms_services{cluster="orders",member="a",state="failing"}'
+        values: 1 0 2x8
+    alert_rule_test:
+      - { alertname: GmsNotServing, eval_time: 6m, exp_alerts: [] }
+      - alertname: GmsNotServing
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { cluster: orders, state: failing, severity: warning }
+            exp_annotations:
+              summary: Members of cluster orders are failing
+              description: "`gms members` names them, and `gms why MEMBER` says what to do."

@@ -21,6 +21,7 @@ pub use crate::values::whole_millis;
 pub use candidates::{read_entry, read_report};
 pub use certificates::certificates;
 pub use events::{brief_view, event, event_kind, lagged, retagged, stamp, started};
+pub use gms_core::internal::HEALTH_TAG;
 pub use health::{LocalState, PRIORITY_LOWERED, health, outage};
 pub use jobs::{RUNS_AS, job_changes, missed_times, open_run, owners, role, roles};
 pub use names::Names;
@@ -29,7 +30,7 @@ pub use replies::{
     accepted, checked, claim, ended_claim, healthy, left, limit_accepted, member_accepted, move_accepted,
     problem, ready, renewal, seeds_step, tags_accepted,
 };
-pub use status::{HEALTH_TAG, mark_quiet, member, seeds, timing, view, warning};
+pub use status::{mark_quiet, member, seeds, timing, view, warning};
 pub use survey::{SMALL_CLUSTER, Survey};
 
 /// Returns a variant's name as JSON has it.

@@ -3,5 +3,5 @@
 #[cfg(feature = "client")]
 pub use crate::client::changes::ChangeSignal;
 pub use crate::health::replicas::is_personal_seat;
-pub use crate::members::{FORMING, current_list, without_measurements};
+pub use crate::members::{FORMING, current_list, list_or_stale, listed_in, narrow, without_measurements};
 pub use crate::seeds::lost_address;

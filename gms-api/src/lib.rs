@@ -84,7 +84,7 @@ pub use jobs::{
     Timeline,
 };
 pub use keys::{KeyDrops, Keys, MemberKey};
-pub use members::{MemberList, MembersQuery};
+pub use members::{MemberList, MembersQuery, ServingQuery};
 pub use monitoring::{Healthy, Inbound, Ready, Target};
 pub use openapi::openapi;
 pub use problem::Problem;
@@ -95,7 +95,9 @@ pub use seeds::{
     SeedsStep, SeedsStepRequest,
 };
 pub use values::{Millis, Tags};
-pub use view::{Member, MemberStatus, Office, Quorum, Seat, State, View, Voters, Warning, WireVersions};
+pub use view::{
+    Member, MemberStatus, Office, Quorum, Seat, Service, State, View, Voters, Warning, WireVersions,
+};
 pub use writes::{
     Accepted, Checked, Left, LimitAccepted, LimitRequest, MemberAccepted, ReasonRequest, TagsAccepted,
     TagsRequest,

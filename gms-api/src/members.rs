@@ -1,14 +1,20 @@
 //! The member list for programs that act on it, such as load balancers.
 //!
 //! A [`View`] also describes a member that is joining or cut off, whose list is empty or old. A
-//! [`MemberList`] comes only from a member that is in contact with its cluster.
+//! [`MemberList`] comes only from a member that is in contact with its cluster, unless the follower
+//! asks for a stale one to get the early warnings.
 
+use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
+use gms_core::internal::{Choice, service_key};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::view::{Member, State, View};
+use crate::view::{Member, MemberStatus, State, View};
+
+/// How many members a serving list's version names. It has to fit into a URL.
+const LISTED_MAX: usize = 256;
 
 /// Which list to wait for.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -20,6 +26,28 @@ pub struct MembersQuery {
     /// The longest wait, after which you get the same list. The default is 5000, and more than 60000 counts as 60000.
     #[schema(nullable = false)]
     pub wait_ms: Option<u64>,
+    /// The `cluster_id` of your list. A member that is cut off in that cluster then gives its `stale` list, instead of 503.
+    #[schema(nullable = false)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stale_of: Option<String>,
+}
+
+/// Which serving list to wait for.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ServingQuery {
+    /// The tags that a member must have, as `KEY=VALUE,KEY=VALUE`.
+    #[schema(nullable = false)]
+    pub tag: Option<String>,
+    /// The `version` that you have. Send it after errors too: it tells a restarted member who served.
+    #[schema(nullable = false)]
+    pub after: Option<String>,
+    /// As for `/v1/members`.
+    #[schema(nullable = false)]
+    pub wait_ms: Option<u64>,
+    /// As for `/v1/members`.
+    #[schema(nullable = false)]
+    pub stale_of: Option<String>,
 }
 
 /// The current members.
@@ -36,6 +64,18 @@ pub struct MemberList {
     pub me: String,
     /// The members, in ring order.
     pub members: Vec<Member>,
+    /// Why the list is only a best guess, for your log.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
+    /// Whether the member lacks a majority, so that only its early warnings are current. Only with `stale_of`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stale: bool,
+    /// Whether a serving list is empty, but its members may just be starting. Don't replace a stored list with it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaited: bool,
+    /// In a serving list, the IP addresses of hosts that were removed for silence. End the requests that wait there.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost: Vec<String>,
     /// Whether the cluster is in its startup grace period, so that members may still be missing.
     #[serde(skip)]
     pub forming: bool,
@@ -47,7 +87,7 @@ pub(crate) const WITHHOLDS: &str = "has changed clusters, and waits for its form
 /// Returns the view's list, or says why it is not current.
 pub fn current_list(view: &View) -> Result<MemberList, String> {
     let why = match &view.state {
-        State::Member | State::Resting if view.stale != Some(true) => return Ok(MemberList::new(view)),
+        State::Member | State::Resting if view.stale != Some(true) => return Ok(MemberList::new(view, None)),
         State::Joining if view.voters.is_some() => "has not joined a cluster yet (see gms status)",
         State::Joining => "has not joined a cluster yet (see gms seeds)",
         State::Resting => WITHHOLDS,
@@ -60,17 +100,54 @@ pub fn current_list(view: &View) -> Result<MemberList, String> {
     Err(format!("{} {why}", view.me))
 }
 
+/// Like [`current_list`], but a member that is cut off in the cluster `stale_of` gives a stale list.
+pub fn list_or_stale(view: &View, stale_of: Option<&str>) -> Result<MemberList, String> {
+    let is_wanted =
+        view.state == State::Isolated && stale_of.is_some() && stale_of == view.cluster_id.as_deref();
+    current_list(view).or_else(|why| if is_wanted { Ok(MemberList::new(view, Some(why))) } else { Err(why) })
+}
+
+/// Turns the list of all members into a serving list.
+pub fn narrow(list: &mut MemberList, choice: Choice) {
+    let ids: BTreeSet<_> = choice.members.iter().map(|it| it.id.to_string()).collect();
+    list.members.retain(|it| ids.contains(&it.id));
+    list.warning = list.warning.take().into_iter().chain(choice.warning).reduce(|a, b| format!("{a}; {b}"));
+    list.awaited = choice.is_awaited;
+    list.lost = choice.lost.iter().map(ToString::to_string).collect();
+    let mut hasher = DefaultHasher::new();
+    for member in &list.members {
+        (&member.id, Vec::from_iter(member.tags.iter()), member.quiet).hash(&mut hasher);
+    }
+    (&list.warning, &list.lost).hash(&mut hasher);
+    list.version = format!("{:016x}", hasher.finish());
+    list.version.extend(choice.members.iter().take(LISTED_MAX).map(|it| format!("-{:x}", service_key(it))));
+}
+
+/// Returns the keys of the members that a serving list's version names.
+pub fn listed_in(version: &str) -> Vec<u32> {
+    version.split('-').skip(1).take(LISTED_MAX).filter_map(|key| u32::from_str_radix(key, 16).ok()).collect()
+}
+
 impl MemberList {
-    fn new(view: &View) -> Self {
-        let facts: Vec<_> = view.members.iter().map(without_measurements).collect();
+    fn new(view: &View, why_stale: Option<String>) -> Self {
+        let mut members = view.members.clone();
+        if why_stale.is_some() {
+            // A member that is cut off suspects healthy peers, and a follower may filter by that.
+            members.iter_mut().for_each(|member| member.status = MemberStatus::Alive);
+        }
+        let facts: Vec<_> = members.iter().map(without_measurements).collect();
         let mut hasher = DefaultHasher::new();
-        serde_json::to_string(&facts).expect("all keys are text").hash(&mut hasher);
+        (serde_json::to_string(&facts).expect("all keys are text"), &why_stale).hash(&mut hasher);
         Self {
             version: format!("{:016x}", hasher.finish()),
             cluster_id: view.cluster_id.clone().unwrap_or_default(),
             token: view.token.unwrap_or_default(),
             me: view.me.clone(),
-            members: view.members.clone(),
+            members,
+            stale: why_stale.is_some(),
+            warning: why_stale,
+            awaited: false,
+            lost: Vec::new(),
             forming: view.state == State::Resting,
         }
     }

@@ -101,7 +101,7 @@ routes! {
     HEALTHY: Get "/healthz", () => 200 JSON Healthy;
     /// The metrics, for Prometheus.
     METRICS: Get "/metrics", () => 200 TEXT String;
-    /// The members, for the service discovery of Prometheus.
+    /// The members, for the service discovery of Prometheus. 503 until this member knows them.
     TARGETS: Get "/v1/sd", () => 200 JSON Vec<Target>;
     /// The cluster live, as a page for browsers.
     DASHBOARD: Get "/", () => 200 HTML String;
@@ -117,6 +117,8 @@ routes! {
     VIEW: Get "/v1/view", () => 200 JSON View;
     /// The current members, or 503 if this member does not know them. With `after`, it waits for a change.
     MEMBERS: Get "/v1/members", crate::MembersQuery => 200 JSON crate::MemberList;
+    /// The members that should get requests now. It waits and fails like `/v1/members`.
+    SERVING: Get "/v1/serving", crate::ServingQuery => 200 JSON crate::MemberList;
     /// One member, by name or id.
     MEMBER: Get "/v1/members/{name}", () => 200 JSON Member;
     /// What happened to a member, which may be gone.

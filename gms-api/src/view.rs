@@ -218,6 +218,9 @@ pub struct Member {
     /// answers is older than 0.1.6.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quiet: Option<bool>,
+    /// Whether it serves, or why it does not. Absent if the member that answers is older than 0.1.7.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service: Option<Service>,
     /// Whether this answer may be out of date. Absent within a view.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stale: Option<bool>,
@@ -240,6 +243,19 @@ words! {
         Alive = "alive",
         Suspect = "suspect",
         Checking = "checking",
+    }
+}
+
+words! {
+    /// Whether a member should get requests, or the first reason against that.
+    Service {
+        Serving = "serving",
+        Draining = "draining",
+        Leaving = "leaving",
+        Quiet = "quiet",
+        /// Its health check has no result yet.
+        Unchecked = "unchecked",
+        Failing = "failing",
     }
 }
 

@@ -22,6 +22,7 @@ pub use crate::model::candidacy::Findings;
 pub use crate::runtime::sources::TwoSources;
 pub use crate::seeds::join::{Join, parse_join};
 pub use crate::seeds::personal::{Mode, Origin};
+pub use crate::serving::{Choice, HEALTH_TAG, RECENT, Service, UNCHECKED_TAG, service_key};
 pub use crate::wire::words::{Mistake, RUNS_AS};
 pub use crate::worker::crontab::{Reload, must_forget};
 
@@ -101,6 +102,17 @@ pub fn records_apart_from<'a>(view: &'a View, other: &'a View) -> impl Iterator<
 #[cfg(feature = "runtime")]
 pub fn delays(gms: &crate::Gms) -> Option<Delays> {
     gms.delays()
+}
+
+/// Returns which members of `view` with these tags serve. `listed` has the keys of the follower's last list.
+#[cfg(feature = "runtime")]
+pub fn choose_serving(
+    gms: &crate::Gms,
+    view: std::sync::Arc<View>,
+    tags: &[(String, String)],
+    listed: &[u32],
+) -> Choice {
+    gms.choose_serving(view, tags, listed)
 }
 
 /// Returns how much longer a removed member waits before it rejoins.

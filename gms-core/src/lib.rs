@@ -97,6 +97,8 @@ mod io;
 mod membership;
 mod memo;
 mod model;
+#[cfg_attr(not(feature = "runtime"), allow(dead_code, reason = "only the runtime keeps a ledger"))]
+mod serving;
 
 // Public only because an earlier release exported these paths. `#[deprecated]` on a module would
 // also mark its items under their current paths, and with `#[doc(hidden)]` cargo-semver-checks
@@ -132,8 +134,8 @@ pub use roles::RoleOptions;
 pub use runtime::{
     Advertise, Builder, ClientClaim, CommandError, Departure, EventStream, ForgetError, Gms, Histogram,
     JobError, JobResult, JoinError, Lease, Measured, MemberChange, MemberStream, MoveError, Network,
-    NetworkError, OrderError, Reporter, Role, RoleError, SeedsError, Shards, StampedEvent, StartError, Stats,
-    Turn, Watchdog, metrics, trace,
+    NetworkError, OrderError, Reporter, Role, RoleError, SeedsError, ServingList, ServingStream, Shards,
+    StampedEvent, StartError, Stats, Turn, Watchdog, metrics, trace,
 };
 #[cfg(feature = "runtime")]
 #[doc(hidden)]

@@ -47,6 +47,7 @@ mod resolve;
 mod role;
 mod seat_watch;
 mod seeds;
+mod serving;
 mod shared;
 mod shutdown;
 pub(crate) mod sources;
@@ -76,6 +77,7 @@ pub use network::{Network, NetworkError};
 #[doc(hidden)]
 pub use questions::{AskError, Question};
 pub use role::{JobError, JobResult, Reporter, Role, Shards};
+pub use serving::{ServingList, ServingStream};
 pub use stats::Stats;
 pub use turn::Turn;
 pub use watchdog::Watchdog;

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use gms_core::clients::{ClaimRequest, StoppedTurn};
 use gms_core::event::{State, Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
-use gms_core::internal::{BootstrapProgress, Delays, OrderRequest, ReplicaReport};
+use gms_core::internal::{BootstrapProgress, Choice, Delays, OrderRequest, ReplicaReport};
 use gms_core::member::MemberId;
 use gms_core::metrics::Metrics;
 use gms_core::roles::{AnyOrder, Progress};
@@ -52,6 +52,10 @@ pub(crate) trait Control: Send + Sync + 'static {
     /// The changes to its member list, with those of quietness.
     fn watch_members(&self) -> Option<gms_core::MemberStream> {
         None
+    }
+    /// The members of a view that should get requests, given a pool's tags and the follower's last list.
+    fn choose_serving(&self, _: Arc<View>, _: &[(String, String)], _: &[u32]) -> Choice {
+        Choice::default()
     }
     /// Its worst delays of the last day.
     fn delays(&self) -> Option<Delays> {
@@ -149,6 +153,10 @@ impl Control for Gms {
 
     fn watch_members(&self) -> Option<gms_core::MemberStream> {
         Some(Self::watch_members(self).with_quiet())
+    }
+
+    fn choose_serving(&self, view: Arc<View>, tags: &[(String, String)], listed: &[u32]) -> Choice {
+        gms_core::internal::choose_serving(self, view, tags, listed)
     }
 
     fn stats(&self) -> Stats {

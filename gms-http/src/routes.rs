@@ -8,6 +8,7 @@ mod dashboard;
 mod events;
 mod jobs;
 mod keys;
+mod lists;
 mod members;
 mod monitoring;
 mod own;
@@ -44,7 +45,8 @@ pub(crate) fn mountable(app: Arc<App>, access: Access, limits: &Limits) -> Route
         .json(routes::OUTAGE, monitoring::outage)
         .json(routes::INBOUND, monitoring::inbound)
         .json(routes::VIEW, members::view)
-        .json(routes::MEMBERS, members::list)
+        .json(routes::MEMBERS, lists::members)
+        .json(routes::SERVING, lists::serving)
         .json(routes::MEMBER, members::one)
         .json(routes::EXPLAIN, past::why)
         .json(routes::HISTORY, past::history)

@@ -11,13 +11,13 @@ use tokio::time::Instant;
 
 use super::changes::ChangeSignal;
 use super::{Client, Error, ErrorKind};
-use crate::MemberList;
-use crate::members::{FORMING, current_list};
+use crate::members::{FORMING, list_or_stale};
+use crate::{MemberList, ServingQuery, routes};
 
 /// How long an address may take at first, if there are others. Each timeout doubles it.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The member list as it changes, from [`Client::watch_members`].
+/// The member list as it changes, from [`Client::watch_members`] or [`Client::watch_serving`].
 #[derive(Debug)]
 pub struct MemberWatch {
     /// One for each address. The first is in use.
@@ -28,6 +28,9 @@ pub struct MemberWatch {
     /// The last list, and when a member last confirmed it.
     last: Option<(MemberList, Instant)>,
     has_failed: bool,
+    takes_stale: bool,
+    /// The tags, if this follows a serving list.
+    pool: Option<String>,
 }
 
 impl Client {
@@ -51,11 +54,43 @@ impl Client {
             signal: None,
             last: None,
             has_failed: false,
+            takes_stale: false,
+            pool: None,
         }
+    }
+
+    /// Follows the members that have all these tags, and should get requests now.
+    ///
+    /// The member applies the rule, so it must be of release 0.1.7 or later. A tag can't have a comma.
+    /// The watch also gives [stale lists](MemberWatch::with_stale).
+    pub fn watch_serving(&self, tags: &[(&str, &str)]) -> MemberWatch {
+        let tags: Vec<_> = tags.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        MemberWatch { pool: Some(tags.join(",")), ..self.watch_members().with_stale() }
+    }
+
+    async fn serving(&self, query: ServingQuery) -> Result<MemberList, Error> {
+        self.call(routes::SERVING, "", query).await.map_err(|error| {
+            let ErrorKind::Refused(mut problem) = error.kind else { return error };
+            if problem.code.as_deref() == Some("list_unknown") {
+                let why = problem.detail.rsplit_once(": ").map_or(&*problem.detail, |(why, _advice)| why);
+                return self.error(ErrorKind::NotCurrent(why.into()));
+            }
+            if problem.status == 404 {
+                problem.detail = "the member has no serving list: upgrade it to 0.1.7 or later".into();
+            }
+            self.error(ErrorKind::Refused(problem))
+        })
     }
 }
 
 impl MemberWatch {
+    /// While no address has a current list, gives the [stale](MemberList::stale) one of a member that
+    /// lacks a majority. Its early warnings still work. It is never older than your last list.
+    #[must_use]
+    pub fn with_stale(self) -> Self {
+        Self { takes_stale: true, ..self }
+    }
+
     /// Returns the current list: at once, and then whenever it changes or an error has ended.
     ///
     /// A slow reader skips to the newest list. This method is cancel safe.
@@ -72,7 +107,11 @@ impl MemberWatch {
             let result = self.read_any().await;
             let had_failed = std::mem::replace(&mut self.has_failed, result.is_err());
             let list = result?;
-            let last = self.last.replace((list.clone(), Instant::now()));
+            let confirmed = match &self.last {
+                Some((_, confirmed)) if list.stale => *confirmed,
+                _ => Instant::now(),
+            };
+            let last = self.last.replace((list.clone(), confirmed));
             if had_failed
                 || last.is_none_or(|(last, _)| last.version != list.version || last.forming != list.forming)
             {
@@ -83,9 +122,10 @@ impl MemberWatch {
 
     /// Tries each address once. If all fail, the same one stays in use.
     async fn read_any(&mut self) -> Result<MemberList, Error> {
-        let mut failure = None;
+        let (mut failure, mut stale) = (None, None);
         for place in 0..self.clients.len() {
             match self.read(place).await {
+                Ok(list) if list.stale => stale = stale.or(Some(list)),
                 Ok(list) => {
                     if place > 0 {
                         self.clients.rotate_left(place);
@@ -100,7 +140,7 @@ impl MemberWatch {
                 Err(_) => {}
             }
         }
-        Err(failure.expect("a client has an address"))
+        stale.ok_or_else(|| failure.expect("a client has an address"))
     }
 
     async fn read(&mut self, place: usize) -> Result<MemberList, Error> {
@@ -108,18 +148,28 @@ impl MemberWatch {
         if self.clients.len() > 1 && self.last.is_some() {
             client.timeout = client.timeout.min(self.timeout);
         }
-        let view = client.view().await.inspect_err(|error| {
+        let mut note_timeout = |error: &Error| {
             if let ErrorKind::TimedOut(time) = error.kind {
                 self.timeout = time.saturating_mul(2);
             }
-        })?;
-        let list = current_list(&view).and_then(|list| {
-            let Some((last, confirmed)) = &self.last else { return Ok(list) };
-            let leases_ended =
-                view.members_only || confirmed.elapsed() / 2 > view.timing.member_timeout_ms.to_duration();
-            check_successor(last, &list, leases_ended).map(|()| list)
-        });
-        list.map_err(|why| client.error(ErrorKind::NotCurrent(why)))
+        };
+        let not_current = |why| client.error(ErrorKind::NotCurrent(why));
+        let last = self.last.as_ref().map(|(last, _)| last);
+        let stale_of = if self.takes_stale { last.map(|it| it.cluster_id.clone()) } else { None };
+        let (list, leases_ended) = if self.pool.is_some() {
+            let after = last.map(|it| it.version.clone());
+            let query = ServingQuery { tag: self.pool.clone(), after, wait_ms: Some(0), stale_of };
+            // A new cluster has no serving list before the end of its grace period.
+            (client.serving(query).await.inspect_err(&mut note_timeout)?, true)
+        } else {
+            let view = client.view().await.inspect_err(&mut note_timeout)?;
+            let timeout = view.timing.member_timeout_ms.to_duration();
+            let leases_ended = view.members_only
+                || self.last.as_ref().is_some_and(|(_, confirmed)| confirmed.elapsed() / 2 > timeout);
+            (list_or_stale(&view, stale_of.as_deref()).map_err(not_current)?, leases_ended)
+        };
+        last.map_or(Ok(()), |last| check_successor(last, &list, leases_ended)).map_err(not_current)?;
+        Ok(list)
     }
 }
 
@@ -144,6 +194,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::members::current_list;
     use crate::testing::sample;
 
     fn list(cluster: &str, token: u64, state: &str, names: &str) -> Result<MemberList, String> {

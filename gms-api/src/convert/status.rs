@@ -2,7 +2,7 @@
 
 use gms_core::config::{self, HeartbeatRecipients};
 use gms_core::event::{self, MemberRow, Misfit, SeedAnswer, SeedRow, Status};
-use gms_core::internal::plain_name;
+use gms_core::internal::{Service, plain_name};
 use gms_core::member::MemberId;
 use gms_core::roles::{Failover, label};
 use gms_core::{Timestamp, view};
@@ -15,8 +15,6 @@ use crate::{
     WireVersions,
 };
 
-/// The tag in which a member publishes the result of its health check: `passing` or `failing`.
-pub const HEALTH_TAG: &str = "gms.health";
 const IN_MEMORY: &str = "in_memory";
 /// How many waiting handovers get a note.
 const WAITS_SHOWN: usize = 5;
@@ -165,7 +163,7 @@ fn notes(status: &Status, voters: Option<&Voters>) -> Vec<Warning> {
     }
     if !status.is_stale() {
         notes.extend(status.view.iter().flat_map(|view| planned_waits(view)));
-        let failing = status.members.iter().filter(|row| row.member.tag(HEALTH_TAG) == Some("failing"));
+        let failing = status.members.iter().filter(|row| Service::of_check(&row.member) == Service::Failing);
         let failing = some(failing.map(|row| row.member.name.clone()));
         if !failing.is_empty() {
             let next = "read the member's log there, and repair the service";
@@ -211,6 +209,7 @@ pub fn member(view: Option<&view::View>, row: &MemberRow) -> Member {
         loss_out: row.loss_out.into(),
         access: member.access().map(|access| format!("{access:?}").to_lowercase()),
         quiet: None,
+        service: Some(variant_name(Service::of(member, &[])).into()),
         stale: None,
         unknown: Unknown::default(),
     }
@@ -221,6 +220,10 @@ pub fn mark_quiet(members: &mut [Member], quiet: &[MemberId]) {
     let quiet: Vec<String> = quiet.iter().map(ToString::to_string).collect();
     for member in members {
         member.quiet = Some(quiet.contains(&member.id));
+        let has_order = matches!(member.service, Some(crate::Service::Draining | crate::Service::Leaving));
+        if member.quiet == Some(true) && !has_order {
+            member.service = Some(crate::Service::Quiet);
+        }
     }
 }
 

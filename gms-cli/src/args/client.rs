@@ -55,7 +55,7 @@ Examples:
   gms members
   gms members --at 10.0.0.1:7780 --watch
   gms members --status suspect --json
-  gms members --tag role=web --skip-quiet --watch -- ./update-balancer
+  gms members --tag role=web --serving --watch -- ./update-balancer
 
 Exits with code 6 if the member you ask has no current list: it is joining,
 leaving or cut off from the majority. --watch keeps its last list meanwhile.";
@@ -67,16 +67,26 @@ pub(crate) struct MembersArgs {
     /// Show only members with all these tags, separated by commas
     #[arg(long, value_name = "KEY=VALUE", value_delimiter = ',', value_parser = |text: &str| values::tag(text.trim_start()))]
     pub(crate) tag: Vec<(String, String)>,
+    /// Show only the members that should get requests now
+    ///
+    /// Leaves out those that drain, shut down, are quiet or do not pass their health check. If the last two
+    /// would leave none, those that served recently stay in.
+    #[arg(long, conflicts_with_all = ["skip_quiet", "skip_failing", "status", "name"])]
+    pub(crate) serving: bool,
     /// Leave out members that have stopped answering, unless none would remain
     #[arg(long)]
     pub(crate) skip_quiet: bool,
     /// Leave out members whose health check fails
     #[arg(long)]
     pub(crate) skip_failing: bool,
+    /// Also run the program after this long without a change, to repair its target
+    #[arg(long, requires = "program", value_name = "TIME", value_parser = super::job::some_time, hide_short_help = true)]
+    pub(crate) resync: Option<Duration>,
     /// With --watch: program to run at the start and after each change
     ///
     /// It gets the list as JSON on stdin. Runs never overlap. A run that fails, or is killed after 30 s,
-    /// is repeated with the newest list.
+    /// is repeated with the newest list. With --serving, `GMS_LOST_HOSTS` has the IP addresses of the hosts that
+    /// were removed for silence.
     #[arg(last = true, requires = "watch", value_name = "PROGRAM")]
     pub(crate) program: Vec<OsString>,
     #[command(flatten)]

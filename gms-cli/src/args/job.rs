@@ -110,7 +110,7 @@ pub(crate) struct MemberHealthArgs {
     /// Shell command that checks the service on this host
     ///
     /// The member's tag `gms.health` says `passing` or `failing`. A failing member stays in the cluster, and
-    /// keeps its vote and its jobs. `gms members --skip-failing` leaves it out.
+    /// keeps its vote and its jobs. `gms members --serving` leaves it out.
     #[arg(long, env = "GMS_MEMBER_HEALTH_CMD", value_name = "COMMAND", value_parser = shell_command, hide_short_help = true)]
     member_health_cmd: Option<String>,
     /// Time from the start of one check to the next
@@ -141,7 +141,7 @@ impl MemberHealthArgs {
     }
 }
 
-fn some_time(text: &str) -> Result<Duration, String> {
+pub(super) fn some_time(text: &str) -> Result<Duration, String> {
     let time = values::duration(text)?;
     if time < Duration::from_millis(1) { Err("choose at least 1ms".into()) } else { Ok(time) }
 }

@@ -232,9 +232,9 @@ pub(crate) enum Command {
     Roles(RolesArgs),
     /// Change the tags of a member
     Tag(TagArgs),
-    /// Hand a member's roles over, so that it can leave
+    /// Take roles and requests off a member, so that it can leave
     Drain(DrainWaitArgs),
-    /// Let a member have roles again after `gms drain`
+    /// Let a member have roles and requests again after `gms drain`
     Undrain(DrainArgs),
     /// Follow events: who joined, left or crashed
     Events(EventsArgs),

@@ -64,6 +64,7 @@ pub(crate) struct TopArgs {
 const WAIT_EXAMPLES: &str = "\
 Examples:
   gms wait && ./start-the-application
+  gms undrain && gms wait --serving
   gms wait --members 5 --ready --timeout 2m
 
 Exits with code 1 when the time is over, and says what is missing.";
@@ -78,6 +79,9 @@ pub(crate) struct WaitArgs {
     /// Wait until the member you ask may act for the cluster [default without --members]
     #[arg(long)]
     pub(crate) ready: bool,
+    /// Wait until it is ready, passes its health check and does not drain
+    #[arg(long)]
+    pub(crate) serving: bool,
     /// How long to wait
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = values::duration)]
     pub(crate) timeout: Duration,

@@ -6,32 +6,39 @@ mod selection;
 use std::cell::RefCell;
 use std::io::IsTerminal as _;
 
-use gms_api::client::{Client, Error, ErrorKind};
+use gms_api::client::{Client, Error, ErrorKind, MemberWatch};
 use gms_api::internal::{ChangeSignal, FORMING, current_list};
 use gms_api::{Member, MemberList, View};
+use gms_core::clock;
 
 use super::watch::watch;
 use crate::args::MembersArgs;
 use crate::exit::{Code, Failure};
 use crate::render::{members_table, show, stale_note};
 use crate::{output, remote};
-use selection::{is_same, select};
+use program::Delivery;
+use selection::{Recent, is_same, select};
 
 pub(crate) fn command(args: &MembersArgs) -> Result<Code, Failure> {
     let (member, json) = (remote::reader(&args.list.at)?, args.list.json);
     if !args.program.is_empty() {
         return member.ask(async |client| {
-            let (sender, lists) = tokio::sync::watch::channel(Vec::new());
-            let send = |members: &[Member]| {
-                sender.send_replace(members.to_vec());
+            let (sender, lists) = tokio::sync::watch::channel(Delivery::default());
+            let send = |list: &Delivery| {
+                sender.send_replace(list.clone());
                 Ok(())
             };
             tokio::select! {
                 biased;
-                ended = program::run(&args.program, lists) => ended,
+                ended = program::run(&args.program, args.resync, lists) => ended,
                 ended = follow(client, args, &send) => ended,
             }
         });
+    }
+    if !args.list.watch && args.serving {
+        let list = member.ask(async |client| serving_list(client, args).await)?;
+        list.warning.iter().for_each(|why| output::complain(why));
+        return output::line(&show(list.members.as_slice(), json, members_table)).map(|()| Code::Success);
     }
     if !args.list.watch {
         let view = member.ask(async |client| settled_view(client, args).await)?;
@@ -39,7 +46,7 @@ pub(crate) fn command(args: &MembersArgs) -> Result<Code, Failure> {
         // Exit code 6 tells scripts not to rely on what was printed.
         return Ok(if current_list(&view).is_ok() { Code::Success } else { Code::Isolated });
     }
-    if !json && std::io::stdout().is_terminal() {
+    if !json && !args.serving && std::io::stdout().is_terminal() {
         // People also want the measurements, and a stale table with its note.
         let last = RefCell::new(None::<String>);
         return watch(&member, false, || {
@@ -54,8 +61,38 @@ pub(crate) fn command(args: &MembersArgs) -> Result<Code, Failure> {
             Ok(((), shown))
         });
     }
-    let print = |members: &[Member]| output::line(&show(members, json, members_table));
+    let print = |list: &Delivery| output::line(&show(list.members.as_slice(), json, members_table));
     member.ask(async |client| follow(client, args, &print).await)
+}
+
+fn watch_lists(client: &Client, args: &MembersArgs) -> MemberWatch {
+    let tags: Vec<_> = args.tag.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
+    if args.serving {
+        client.watch_serving(&tags)
+    } else if args.list.status.is_some() {
+        // A stale list has no suspicions.
+        client.watch_members()
+    } else {
+        client.watch_members().with_stale()
+    }
+}
+
+/// Returns one serving list, after a new cluster's grace period if need be.
+async fn serving_list(client: &Client, args: &MembersArgs) -> Result<MemberList, Failure> {
+    let (mut lists, mut must_explain) = (watch_lists(client, args), std::io::stderr().is_terminal());
+    loop {
+        match lists.next().await {
+            Err(Error { kind: ErrorKind::NotCurrent(why), .. }) if why == FORMING => {
+                if std::mem::take(&mut must_explain) {
+                    output::complain(&format!("waiting: {why}"));
+                }
+            }
+            Err(Error { kind: why @ ErrorKind::NotCurrent(_), .. }) => {
+                return Err(Failure { code: Code::Isolated, sentence: why.to_string() });
+            }
+            result => return Ok(result?),
+        }
+    }
 }
 
 /// Like [`best_view`], but waits for a match or for the end of a new cluster's grace period.
@@ -63,7 +100,7 @@ async fn settled_view(client: &Client, args: &MembersArgs) -> Result<View, Error
     let (mut changes, mut must_explain) = (ChangeSignal::default(), std::io::stderr().is_terminal());
     loop {
         let view = best_view(client).await?;
-        let selected = select(args, &view.members, &[]);
+        let selected = select(args, &view.members, &Recent::default());
         if !current_list(&view).is_ok_and(|list| is_too_early(args, &list, &selected)) {
             return Ok(view);
         }
@@ -89,7 +126,7 @@ async fn best_view(client: &Client) -> Result<View, Error> {
 
 /// Formats the selected members. Fails where an empty list would only mean that they are unknown.
 fn text(args: &MembersArgs, view: &View) -> Result<String, Failure> {
-    let members = select(args, &view.members, &[]);
+    let members = select(args, &view.members, &Recent::default());
     let why = match current_list(view) {
         Err(why) if view.members.is_empty() || view.state == gms_api::State::Resting => why,
         Ok(list) if is_too_early(args, &list, &members) => FORMING.into(),
@@ -106,41 +143,55 @@ fn text(args: &MembersArgs, view: &View) -> Result<String, Failure> {
 fn is_too_early(args: &MembersArgs, list: &MemberList, selected: &[Member]) -> bool {
     let has_filter = !args.tag.is_empty() || args.list.name.is_some() || args.skip_failing;
     // A program would replace the whole list that it got from an earlier follower.
-    list.forming && (!args.program.is_empty() || (selected.is_empty() && has_filter))
+    if args.program.is_empty() {
+        list.forming && selected.is_empty() && has_filter
+    } else {
+        list.forming || list.awaited
+    }
 }
 
 /// Calls `deliver` with the selected members, and again whenever they change. Trouble goes to stderr.
 async fn follow(
     client: &Client,
     args: &MembersArgs,
-    deliver: &dyn Fn(&[Member]) -> Result<(), Failure>,
+    deliver: &dyn Fn(&Delivery) -> Result<(), Failure>,
 ) -> Result<Code, Failure> {
-    let mut lists = client.watch_members();
-    let (mut last, mut trouble) = (None::<Vec<Member>>, None::<String>);
+    let (mut lists, mut recent) = (watch_lists(client, args), Recent::default());
+    let (mut last, mut trouble) = (None::<Delivery>, None::<String>);
     loop {
-        let why = match lists.next().await {
+        let meanwhile = if last.is_some() { "keeping the last list" } else { "waiting for the first list" };
+        let news = match lists.next().await {
             Ok(list) => {
-                let members = select(args, &list.members, last.as_deref().unwrap_or_default());
-                if last.is_some() || !is_too_early(args, &list, &members) {
-                    if trouble.take().is_some() {
-                        output::complain(&format!("following the current list of {}", list.me));
-                    }
-                    if !last.as_ref().is_some_and(|last| is_same(args, last, &members)) {
-                        deliver(last.insert(members).as_slice())?;
-                    }
-                    continue;
+                let members = recent.select(clock::now(), args, &list.members);
+                let must_wait = last.is_none() && is_too_early(args, &list, &members);
+                let is_known = |last: &Delivery| {
+                    is_same(args, &last.members, &members, list.stale)
+                        && (args.program.is_empty() || last.lost == list.lost)
+                };
+                if !must_wait && !last.as_ref().is_some_and(is_known) {
+                    deliver(last.insert(Delivery { members, lost: list.lost }))?;
                 }
-                FORMING.to_owned()
+                match list.warning {
+                    why if must_wait || list.stale => {
+                        format!("{meanwhile}: {}", why.as_deref().unwrap_or(FORMING))
+                    }
+                    Some(why) => why,
+                    None => {
+                        if trouble.take().is_some() {
+                            output::complain(&format!("following the current list of {}", list.me));
+                        }
+                        continue;
+                    }
+                }
             }
-            Err(Error { kind: ErrorKind::NotCurrent(why), .. }) => why,
+            Err(Error { kind: ErrorKind::NotCurrent(why), .. }) => format!("{meanwhile}: {why}"),
             Err(error) if last.is_none() && trouble.is_none() && !waits_at_start(args, &error) => {
                 return Err(error.into());
             }
-            Err(error) => error.to_string(),
+            Err(error) => format!("{meanwhile}: {error}"),
         };
-        if trouble.as_ref() != Some(&why) {
-            let next = if last.is_some() { "keeping the last list" } else { "waiting for the first list" };
-            output::complain(&format!("{next}: {}", trouble.insert(why)));
+        if trouble.as_ref() != Some(&news) {
+            output::complain(trouble.insert(news));
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gms_api::client::Client;
-use gms_api::{State, View};
+use gms_api::{Service, State, View};
 use gms_core::clock;
 
 use crate::args::{At, WaitArgs};
@@ -20,6 +20,7 @@ pub(crate) fn command(args: &WaitArgs) -> Result<Code, Failure> {
         let left = end.since(clock::now());
         let at = At { at: args.at.clone(), timeout: left.max(PERIOD), http_ca: args.http_ca.clone() };
         let missing = match remote::first_reader(&at)?.ask(Client::view) {
+            Ok(view) if args.serving => missing(&view, args.members, true).or_else(|| not_serving(&view)),
             Ok(view) => missing(&view, args.members, args.ready),
             Err(error) => Some(Failure::from(error).sentence),
         };
@@ -40,6 +41,15 @@ fn missing(view: &View, members: Option<usize>, ready: bool) -> Option<String> {
     }
     let is_ready = view.state == State::Member || !(ready || members.is_none());
     (!is_ready).then(|| format!("{} is {} (see gms status)", view.me, view.state))
+}
+
+fn not_serving(view: &View) -> Option<String> {
+    let me = &view.me;
+    match view.members.iter().find(|it| it.id == view.id).and_then(|it| it.service.as_ref()) {
+        Some(Service::Serving) => None,
+        Some(state) => Some(format!("{me} is {state} (see gms why {me})")),
+        None => Some(format!("{me} does not say whether it serves: upgrade it to 0.1.7 or later")),
+    }
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Members and views as tables.
 
 use gms_api::internal::is_personal_seat;
-use gms_api::{Certificates, Keys, Member, MemberStatus, Seeds, State, Tags, View, Voters};
+use gms_api::{Certificates, Keys, Member, MemberStatus, Seeds, Service, State, Tags, View, Voters};
 use unicode_width::UnicodeWidthStr as _;
 
 use super::{Paint, Tone};
@@ -32,7 +32,9 @@ pub(crate) fn members_table(members: &[Member], paint: Paint) -> String {
     }
     let lines = aligned(&rows);
     let tones = members.iter().map(|member| match member.status {
-        MemberStatus::Alive if member.quiet == Some(true) => Tone::Warn,
+        MemberStatus::Alive if member.quiet == Some(true) || member.service == Some(Service::Failing) => {
+            Tone::Warn
+        }
         MemberStatus::Alive => Tone::Plain,
         MemberStatus::Checking => Tone::Warn,
         _ => Tone::Bad,
@@ -62,6 +64,8 @@ pub(crate) fn member_status(member: &Member) -> &str {
     match member.status {
         MemberStatus::Alive if member.quiet == Some(true) => "quiet",
         MemberStatus::Alive if member.drains => "draining",
+        MemberStatus::Alive if member.service == Some(Service::Failing) => "failing",
+        MemberStatus::Alive if member.service == Some(Service::Unchecked) => "unchecked",
         _ => member.status.as_str(),
     }
 }

@@ -1,5 +1,6 @@
 //! Followers of the member list and of events, while their members die and restart.
 
+use crate::jobs::expect;
 use crate::support::*;
 
 /// Starts `gms LINE`, with its output in the files `NAME` and `NAME.log`.
@@ -28,7 +29,10 @@ fn a_joining_member_gives_no_empty_list() {
     let member = Member::start("a", &[&free_addr()]);
     let (code, list, said) = streams(&mut gms(&["members", "--json", "--at", &member.http]));
     assert_eq!((code, list.as_str()), (6, ""), "{said}");
-    assert_eq!(["GET /v1/members", "GET /v1/members/b"].map(|it| member.http(it, "").0), [503; 2]);
+    ends_with(6, &["members", "--serving", "--at", &member.http], &["has not joined"]);
+    for route in ["members", "members/b", "serving", "sd"] {
+        assert_eq!(member.http(&format!("GET /v1/{route}"), "").0, 503, "{route}");
+    }
 }
 
 #[test]
@@ -167,4 +171,63 @@ fn watchers_and_readers_have_their_own_limits() {
     lists_until(&dir, "late", "ab");
     let _c = Member::start("c", &[&a.addr]);
     lists_until(&dir, "late", "abc");
+}
+
+#[test]
+fn every_outlet_tells_whether_a_member_serves() {
+    let dir = tempfile::tempdir().unwrap();
+    let check =
+        format!("until [ -e {} ]; do sleep 0.05; done; [ ! -e {} ]", dir.file("go"), dir.file("sick"));
+    let socket = format!("--socket={}", dir.file("socket"));
+    let flags =
+        ["--tag=s=web", &socket, "--health-cmd", &check, "--health-interval=100ms", "--health-timeout=1h"];
+    let mut a = Member::start_at("a", &free_addr(), &[], &flags);
+    let _follower = follower(
+        &dir,
+        "lists",
+        "members --serving --tag s=web --watch --resync 100ms --at unix:socket -- cat",
+    );
+    expect(&a.http, "wait --serving --timeout 500ms", 1, "a is unchecked");
+    expect(&a.http, "members --serving --json", 0, "[]");
+    assert!(!expect(&a.http, "status", 0, "healthy").contains("check fails"));
+    dir.write("go", "");
+    expect(&a.http, "wait --serving", 0, "");
+    wait_until("the program runs again", || dir.read("lists").lines().count() > 2);
+
+    dir.write("sick", "");
+    dir.wait_for("lists.log", "stay in: they are failing");
+    expect(&a.http, "why a", 0, "a does not serve: its health check fails");
+    assert_has(&a.http_text("GET /metrics"), &[r#"gms_services{state="failing"} 1"#]);
+    assert_eq!(a.get("/v1/serving?tag=s=web")["members"][0]["service"], "failing");
+    assert_eq!(a.get("/v1/serving?tag=s=web,t=u")["members"], json!([]));
+    assert!(a.http("GET /v1/serving?tag=web", "").1["detail"].as_str().unwrap().contains("KEY=VALUE"));
+
+    // Only the follower still knows that a has served.
+    a.end_by(Signal::TERM);
+    let a = Member::start_at("a", &free_addr(), &[], &flags);
+    dir.wait_for("lists", a.get("/v1/view")["id"].as_str().unwrap());
+    expect(&a.http, "members --serving --json", 0, "[]");
+    expect(&a.http, "drain --wait", 0, "no work left");
+    assert_eq!(lists_until(&dir, "lists", ""), ["a", ""]);
+}
+
+#[test]
+fn followers_get_warnings_without_a_majority() {
+    let (dir, members) = (tempfile::tempdir().unwrap(), cluster(1));
+    let mut others = ["b", "c", "d"].map(|name| Member::start(name, &[&members[0].addr]));
+    for member in &mut others {
+        member.wait_view(&["b", "c", "d", "m1"]);
+    }
+    let [b, c, _] = &others;
+    let filters = ["--serving", "--skip-quiet"];
+    let _followers =
+        filters.map(|it| follower(&dir, it, &format!("members --watch --json {it} --at {}", b.http)));
+    let all_get = |names| filters.map(|file| lists_until(&dir, file, names));
+    all_get("bcdm1");
+    members[0].signal(Signal::STOP);
+    dir.wait_for("--serving.log", "cut off from the majority");
+    c.signal(Signal::STOP);
+    all_get("bd");
+    c.signal(Signal::CONT);
+    all_get("bcd");
 }

@@ -165,11 +165,11 @@ async fn shards_are_summed_up_and_locks_left_out() {
 }
 
 #[test]
-fn a_new_cluster_is_discovered_and_starting() {
+fn a_new_cluster_is_unlisted_and_starting() {
     let hosts = Hosts::new(2);
     let start = |n| Member::spawn("m", hosts.member(gms(&["run"]), n, "--member-timeout 1m"));
     let first = start(0);
-    assert_eq!(first.get("/v1/sd")[0]["targets"], json!([first.http]));
+    assert_eq!(first.http("GET /v1/sd", "").1["code"], "list_unknown");
     let _second = start(1);
     expect(&first.http, "status", 1, "starting: ");
 }

@@ -31,6 +31,7 @@ use crate::runtime::token_file::TokenFile;
 use crate::runtime::trace::{TraceSink, Tracer};
 use crate::seeds::join::{Join, parse_join};
 use crate::seeds::{SeedList, SeedName};
+use crate::serving::{HEALTH_TAG, UNCHECKED_TAG};
 use crate::transport::Transport;
 
 /// How long to wait for the transport to close after the event loop has panicked.
@@ -191,6 +192,12 @@ impl Builder {
     pub fn tag(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.setup.tags.push((key.into(), value.into()));
         self
+    }
+
+    /// Keeps this member from [serving](Gms::watch_serving) until you report a pass with
+    /// [`Gms::set_health`]. That takes two of its tags until the first report, and then one.
+    pub fn reports_health(self) -> Self {
+        self.tag(HEALTH_TAG, "failing").tag(UNCHECKED_TAG, "true")
     }
 
     /// Names this member's vote: the entry of the seed list that leads to it.

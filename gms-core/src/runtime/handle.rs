@@ -131,9 +131,10 @@ impl Gms {
         self.inner.shared.members.borrow().quiet.clone()
     }
 
-    /// Returns the metrics of early warnings. Append them to those of [`Metrics::of`].
+    /// Returns the metrics of early warnings and health checks. Append them to those of
+    /// [`Metrics::of`].
     pub fn quiet_metrics(&self) -> Metrics {
-        Metrics::of_quiet(self.quiet_members().len(), &self.inner.shared.counters)
+        Metrics::of_quiet(self.view().as_deref(), &self.quiet_members(), &self.inner.shared.counters)
     }
 
     /// Returns the metrics of [reunions](crate::Event::Reunited). Append them to those of [`Metrics::of`].

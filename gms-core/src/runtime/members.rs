@@ -13,9 +13,11 @@ use std::task::{Context, Poll, ready};
 use futures_core::Stream;
 use tokio::sync::watch;
 
+use crate::clock;
 use crate::event::{State, ViewChange};
-use crate::evidence::Evidence;
+use crate::evidence::{Evidence, Verdict};
 use crate::member::{Member, MemberId};
+use crate::serving::{Choice, Ledger};
 use crate::view::View;
 
 /// How many departures a reader may be behind before their reasons are lost.
@@ -71,6 +73,8 @@ pub(super) struct MemberList {
     departures: Arc<VecDeque<(MemberId, Departure)>>,
     /// The quiet members of `view`.
     pub(super) quiet: Vec<MemberId>,
+    /// Who serves, by the last view that was current.
+    ledger: Option<Ledger>,
 }
 
 impl MemberList {
@@ -94,6 +98,7 @@ impl MemberList {
         if is_quiet && self.view.as_ref().is_some_and(|view| view.contains(&member)) {
             self.quiet.push(member);
         }
+        self.update_ledger();
     }
 
     /// Takes over the member's view and state. Returns whether the list has changed.
@@ -110,8 +115,45 @@ impl MemberList {
         if has_changed {
             (self.view, self.is_stale) = (view.cloned(), is_stale);
             self.quiet.retain(|id| view.is_some_and(|view| view.contains(id)));
+            self.update_ledger();
         }
         has_changed
+    }
+
+    pub(super) const fn is_outdated(&self) -> bool {
+        self.is_stale || self.view.is_none()
+    }
+
+    fn update_ledger(&mut self) {
+        let view =
+            if self.is_outdated() { self.ledger.as_ref().map(|it| &it.view) } else { self.view.as_ref() };
+        if let Some(view) = view.cloned() {
+            self.note_services(view);
+        }
+    }
+
+    pub(super) fn note_services(&mut self, view: Arc<View>) {
+        let now = clock::now();
+        let mut ledger = self.ledger.take().unwrap_or_else(|| Ledger::new(now, Arc::clone(&view)));
+        let quiet = self.quiet_in(&view, &ledger.quiet);
+        ledger.observe(now, view, quiet);
+        self.ledger = Some(ledger);
+    }
+
+    /// Returns the quiet members of a view that may be an earlier one. The early warning needs no
+    /// majority, but it covers only this member's present view. Others stay as they were `before`.
+    fn quiet_in(&self, kept: &View, before: &[MemberId]) -> Vec<MemberId> {
+        let uncovered = before.iter().filter(|id| !self.view.as_ref().is_some_and(|view| view.contains(id)));
+        uncovered.chain(&self.quiet).filter(|id| kept.contains(id)).copied().collect()
+    }
+
+    /// Applies the serving rule. Returns `None` before the first view.
+    pub(super) fn choose(&self, tags: &[(String, String)], listed: &[u32]) -> Option<Choice> {
+        let is_silent =
+            |why: &Departure| matches!(why, Departure::Crashed(it) if it.verdict == Verdict::Silent);
+        let silent: Vec<_> =
+            self.departures.iter().filter(|(_, why)| is_silent(why)).map(|it| it.0).collect();
+        Some(self.ledger.as_ref()?.choose(clock::now(), tags, listed, &silent))
     }
 
     fn departure(&self, member: MemberId) -> Departure {
@@ -125,7 +167,7 @@ impl MemberList {
 ///
 /// The changes add up to [`Gms::view`](crate::Gms::view), which includes this member. So all
 /// members are removed while this one is in no cluster, and before the stream ends.
-/// To route requests by the list, use [`keep_last`](Self::keep_last).
+/// To route requests by the list, use [`Gms::watch_serving`](crate::Gms::watch_serving).
 ///
 /// A slow reader skips to the latest list. A member that restarts is removed before it is added
 /// again, so you can keep members by id, name or address.
@@ -138,8 +180,8 @@ pub struct MemberStream {
     keeps_last: bool,
 }
 
-type Lists = watch::Receiver<MemberList>;
-type NextLists = Pin<Box<dyn Future<Output = Option<Lists>> + Send + Sync>>;
+pub(super) type Lists = watch::Receiver<MemberList>;
+pub(super) type NextLists = Pin<Box<dyn Future<Output = Option<Lists>> + Send + Sync>>;
 
 /// Waits for another list. A receiver can't be polled, so this future owns it and hands it back.
 fn wait(mut lists: Lists) -> NextLists {
@@ -172,8 +214,9 @@ impl MemberStream {
 
     /// Keeps the last list while this member is cut off or rejoins, and when it stops.
     ///
-    /// The stream then reports only [`Stale`](MemberChange::Stale). Once the member is back, it
-    /// reports the differences, and [`Current`](MemberChange::Current).
+    /// The stream then reports only [`Stale`](MemberChange::Stale), and early warnings if you
+    /// [ask](Self::with_quiet). Once the member is back, it reports the differences, and
+    /// [`Current`](MemberChange::Current).
     #[must_use]
     pub fn keep_last(self) -> Self {
         Self { keeps_last: true, ..self }
@@ -192,7 +235,9 @@ impl MemberStream {
 
     fn move_to(&mut self, mut list: MemberList) {
         if self.keeps_last && (list.is_stale || (list.view.is_none() && self.known.view.is_some())) {
-            list = MemberList { is_stale: true, ..self.known.clone() };
+            let quiet =
+                self.known.view.iter().flat_map(|kept| list.quiet_in(kept, &self.known.quiet)).collect();
+            list = MemberList { is_stale: true, quiet, ..self.known.clone() };
         }
         // The reader must know this before it acts on the changes.
         if list.is_stale && !self.known.is_stale {
@@ -253,7 +298,7 @@ impl Stream for MemberStream {
             let mut lists = ready!(waiting.as_mut().poll(context));
             let list = match &mut lists {
                 Some(lists) => lists.borrow_and_update().clone(),
-                None => MemberList { view: None, ..self.known.clone() },
+                None => MemberList { view: None, quiet: Vec::new(), ..self.known.clone() },
             };
             self.move_to(list);
             self.waiting = lists.map(wait);

@@ -5,9 +5,12 @@
 use std::fmt;
 
 use crate::event::{MemberStatus, State, Status};
+use crate::member::MemberId;
 use crate::model::small_map::SmallMap;
 use crate::runtime::measures::Histogram;
 use crate::runtime::stats::{Counters, Stats};
+use crate::serving::Service;
+use crate::view::View;
 
 mod jobs;
 #[cfg(feature = "metrics")]
@@ -69,9 +72,19 @@ impl Metrics {
     }
 
     /// Builds the metrics of early warnings. [`Stats`] and [`Status`] can't gain fields for them.
-    pub(super) fn of_quiet(quiet: usize, counters: &Counters) -> Self {
+    pub(super) fn of_quiet(view: Option<&View>, quiet: &[MemberId], counters: &Counters) -> Self {
         let mut list = List(Vec::new());
-        list.one("gms_quiet_members", "Members that are quiet.", count(quiet));
+        list.one("gms_quiet_members", "Members that are quiet.", count(quiet.len()));
+        let states: Vec<_> =
+            view.into_iter().flat_map(View::records).map(|it| Service::of(it, quiet)).collect();
+        let sample = |state: Service| {
+            (
+                <&str>::from(state).to_owned(),
+                Value::Number(count(states.iter().filter(|it| **it == state).count())),
+            )
+        };
+        let help = "Members, by whether they serve or why they do not.";
+        list.many(("gms_services", Kind::Gauge, "state"), help, Service::ALL.map(sample).into());
         list.total(
             "gms_quiet_warnings_total",
             "Times that a member became quiet.",

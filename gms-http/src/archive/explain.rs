@@ -3,6 +3,7 @@
 use std::sync::{Arc, PoisonError};
 
 use gms_api::{Connection, Event, EventKind as Kind, Story, Verdict};
+use gms_core::internal::Service;
 use jiff::SignedDuration;
 
 use super::line::{Line, spoken};
@@ -23,6 +24,8 @@ pub(crate) struct Now<'a> {
     pub(crate) joined_in: Option<u64>,
     /// How many milliseconds it has been silent, if it is suspected or being checked.
     pub(crate) doubted_after_ms: Option<u64>,
+    /// Whether it serves, if it is a member.
+    pub(crate) service: Option<Service>,
     /// Whether the member asked has no contact with a majority.
     pub(crate) is_cut_off: bool,
 }
@@ -68,6 +71,10 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
     story.advice = advice;
     if now.is_cut_off && story.is_member {
         (story.summary, story.advice) = cut_off(name, now.me);
+    }
+    if let Some((what, next)) = now.service.and_then(|service| not_serving(name, now.me, service)) {
+        story.summary += &format!(" {name} does not serve: {what}.");
+        story.advice.extend(next);
     }
     story.story = lines.into_iter().map(Into::into).collect();
     story.asked = now.me.into();
@@ -186,11 +193,27 @@ fn cut_off(name: &str, me: &str) -> (String, Vec<String>) {
     (summary, vec!["gms status names the seeds that it misses. Ask one of them with --at.".into()])
 }
 
+/// Says why a member should get no requests, and what to do.
+fn not_serving(name: &str, me: &str, service: Service) -> Option<(&'static str, Option<String>)> {
+    Some(match service {
+        Service::Serving => return None,
+        Service::Draining => ("it drains", Some(format!("To end that, run gms undrain on {name}."))),
+        Service::Leaving => ("it is shutting down", None),
+        Service::Quiet => ("it is quiet", Some(format!("Look at its host, and at its link to {me}."))),
+        Service::Unchecked => ("its health check has no result yet", None),
+        Service::Failing => {
+            ("its health check fails", Some(format!("Read the log of {name} for the reason.")))
+        }
+    })
+}
+
 fn unremarkable(name: &str, events: &[Arc<Event>], now: Now<'_>) -> String {
     let suspicions = events.iter().filter(|event| matches!(event.kind, Kind::MemberSuspected { .. })).count();
     let Some(view) = now.joined_in else { return format!("{name} is not in the cluster.") };
     match suspicions {
-        0 if now.doubted_after_ms.is_some() => format!("{name} is a member since view {view}."),
+        0 if now.doubted_after_ms.is_some() || now.service.is_some_and(|it| it != Service::Serving) => {
+            format!("{name} is a member since view {view}.")
+        }
         0 => {
             format!("{name} is a member since view {view}. Nobody suspected it, as far as {} knows.", now.me)
         }

@@ -1,50 +1,19 @@
 //! The requests about the members of the cluster.
 
-use std::time::Duration;
-
-use futures_util::stream::{self, StreamExt as _};
-use gms_api::internal::{FORMING, current_list};
-use gms_api::{Checked, Member, MemberAccepted, MemberList, MembersQuery, ReasonRequest, View, convert};
+use gms_api::{Checked, Member, MemberAccepted, ReasonRequest, View, convert};
 use gms_core::event::{MemberRow, Status};
 use gms_core::member::MemberId;
-use tokio::time::{Instant, timeout_at};
 
 use super::call::Call;
+use super::lists::unknown;
 use crate::app::App;
 use crate::problem::Problem;
 
 /// Longest reason, in bytes: it travels in a view's change to every member.
 const REASON_BYTES_MAX: usize = 512;
-/// The default and the longest wait for another list.
-const WAIT_MS: (u64, u64) = (5_000, 60_000);
-/// How often a waiting request looks for suspicions, which the stream of changes lacks.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
-/// How many changes share one look at the list. A new stream begins with one for each member.
-const CHANGES_MAX: usize = 1024;
 
 pub(super) async fn view(Call { app, .. }: Call) -> Result<View, Problem> {
     Ok(app.local_state().await?.view)
-}
-
-pub(super) async fn list(call: Call<MembersQuery>) -> Result<MemberList, Problem> {
-    let query = call.query("send after=VERSION and wait_ms=MILLISECONDS")?;
-    let end = Instant::now() + Duration::from_millis(query.wait_ms.unwrap_or(WAIT_MS.0).min(WAIT_MS.1));
-    let changes = stream::iter(call.app.control.watch_members()).flatten();
-    let mut changes = changes.ready_chunks(CHANGES_MAX).chain(stream::pending()).boxed();
-    loop {
-        let list = current_list(&call.app.local_state().await?.view).map_err(|why| unknown(&why))?;
-        if list.forming {
-            return Err(unknown(FORMING));
-        }
-        if query.after.as_ref() != Some(&list.version) || Instant::now() >= end {
-            return Ok(list);
-        }
-        let _ = timeout_at(end.min(Instant::now() + LOOK_AGAIN), changes.next()).await;
-    }
-}
-
-fn unknown(why: &str) -> Problem {
-    Problem::unavailable(format!("{why}: keep your last list, and ask again")).with_code("list_unknown")
 }
 
 pub(super) async fn one(call: Call) -> Result<Member, Problem> {

@@ -10,6 +10,7 @@ use gms_api::{Health, Healthy, Inbound, Outage, Ready, Target, routes};
 use gms_core::event::State;
 
 use super::call::Call;
+use super::lists::unknown;
 use crate::app::Age;
 use crate::problem::Problem;
 
@@ -103,6 +104,10 @@ pub(super) async fn targets(call: Call) -> Result<Vec<Target>, Problem> {
     } else if let Some(view) = app.control.last_current_view() {
         // No request may have come while that list was current.
         *last = Some(view);
+    }
+    if last.is_none() && status.state != State::Isolated {
+        // Prometheus keeps its targets after an error, but would drop those that a partial list lacks.
+        return Err(unknown("this member has no current list"));
     }
     // Prometheus would stop watching just when it matters. So a member without a cluster lists itself,
     // and keeps its last targets until the list is current again.

@@ -3,6 +3,7 @@
 use gms_api::convert::whole_millis;
 use gms_api::{History, HistoryQuery, Story};
 use gms_core::event::{MemberStatus, State};
+use gms_core::internal::Service;
 
 use super::call::Call;
 use crate::archive::{Now, explain};
@@ -19,6 +20,7 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
         me: &status.me.name,
         joined_in: row.map(|row| row.joined_in.0),
         doubted_after_ms: doubted.map(|row| whole_millis(row.silent_for)),
+        service: row.map(|row| Service::of(&row.member, &app.control.quiet_members())),
         // A lease outlasts the majority for a moment, but no check can remove a member then.
         is_cut_off: status.state == State::Isolated || waits_for.is_some(),
     };

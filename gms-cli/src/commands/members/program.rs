@@ -20,8 +20,20 @@ const RUN_TAKES_MAX: Duration = Duration::from_secs(30);
 /// The first and the longest wait before a failed run is repeated.
 const RETRY: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
 
+/// What a follower is given.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Delivery {
+    pub(super) members: Vec<Member>,
+    /// The addresses of the hosts that were removed for silence.
+    pub(super) lost: Vec<String>,
+}
+
 /// Runs the program and arguments in `line` for the `lists`, until a signal comes.
-pub(super) async fn run(line: &[OsString], lists: watch::Receiver<Vec<Member>>) -> Result<Code, Failure> {
+pub(super) async fn run(
+    line: &[OsString],
+    resync: Option<Duration>,
+    lists: watch::Receiver<Delivery>,
+) -> Result<Code, Failure> {
     let program = Path::new(&line[0]);
     executable::check(program).map_err(Failure::usage)?;
     let failed = |error: std::io::Error| {
@@ -33,7 +45,7 @@ pub(super) async fn run(line: &[OsString], lists: watch::Receiver<Vec<Member>>) 
     let mut hangup = (!is_under_nohup).then(|| signal(SignalKind::hangup())).transpose().map_err(failed)?;
     // Dropping a run kills it. Otherwise it could overwrite the work of the next follower.
     tokio::select! {
-        () = run_each(program, &line[1..], lists) => {}
+        () = run_each(program, &line[1..], resync, lists) => {}
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}
         Some(()) = async { hangup.as_mut()?.recv().await } => {}
@@ -41,13 +53,24 @@ pub(super) async fn run(line: &[OsString], lists: watch::Receiver<Vec<Member>>) 
     Ok(Code::Success)
 }
 
-async fn run_each(program: &Path, args: &[OsString], mut lists: watch::Receiver<Vec<Member>>) {
-    while lists.changed().await.is_ok() {
+async fn run_each(
+    program: &Path,
+    args: &[OsString],
+    resync: Option<Duration>,
+    mut lists: watch::Receiver<Delivery>,
+) {
+    // Nothing runs before the first list.
+    let mut pause = Duration::MAX;
+    while !matches!(tokio::time::timeout(pause, lists.changed()).await, Ok(Err(_))) {
+        pause = resync.unwrap_or(Duration::MAX);
         let mut wait = RETRY.0;
         loop {
-            let input = render::json(&*lists.borrow_and_update()) + "\n";
+            let Delivery { members, lost } = lists.borrow_and_update().clone();
+            let input = render::json(&members) + "\n";
             let hook = Hook { timeout: RUN_TAKES_MAX, input: Some(&input), kills_leftovers: false };
-            let result = hook.run(Command::new(program).args(args).stdin(Stdio::piped())).await;
+            let mut command = Command::new(program);
+            command.args(args).env("GMS_LOST_HOSTS", lost.join(" ")).stdin(Stdio::piped());
+            let result = hook.run(&mut command).await;
             guard::reap_own_group();
             let Err(failed) = result else { break };
             let time = humantime::format_duration(wait);

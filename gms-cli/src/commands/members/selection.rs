@@ -1,14 +1,34 @@
 //! Which members the filters select, and what counts as a change of them.
 
+use std::collections::BTreeMap;
+
 use gms_api::Member;
 use gms_api::convert::HEALTH_TAG;
 use gms_api::internal::without_measurements;
+use gms_core::Timestamp;
+use gms_core::internal::RECENT;
 
 use crate::args::MembersArgs;
 use crate::commands::view::is_selected;
 
-/// Applies the filters. `last` is what the follower was given before.
-pub(super) fn select(args: &MembersArgs, members: &[Member], last: &[Member]) -> Vec<Member> {
+/// The ids that a follower has, and those that it lately had, with the time at which they dropped out.
+///
+/// Members become quiet one by one, so the last list alone would keep only the last of them.
+#[derive(Default)]
+pub(super) struct Recent(BTreeMap<String, Option<Timestamp>>);
+
+impl Recent {
+    /// Applies the filters, and remembers the result.
+    pub(super) fn select(&mut self, now: Timestamp, args: &MembersArgs, members: &[Member]) -> Vec<Member> {
+        self.0.retain(|_, until| now.since(*until.get_or_insert(now)) <= RECENT);
+        let selected = select(args, members, self);
+        self.0.extend(selected.iter().map(|it| (it.id.clone(), None)));
+        selected
+    }
+}
+
+/// Applies the filters.
+pub(super) fn select(args: &MembersArgs, members: &[Member], recent: &Recent) -> Vec<Member> {
     let is_wanted = |member: &&Member| {
         let has = |key: &str, value: &str| member.tags.get(key).is_some_and(|it| it == value);
         is_selected(&args.list, member)
@@ -18,7 +38,7 @@ pub(super) fn select(args: &MembersArgs, members: &[Member], last: &[Member]) ->
     let mut wanted: Vec<_> = members.iter().filter(is_wanted).cloned().collect();
     if args.skip_quiet {
         let is_heard = |member: &Member| member.quiet != Some(true);
-        let was_listed = |member: &Member| last.iter().any(|it| it.id == member.id);
+        let was_listed = |member: &Member| recent.0.contains_key(&member.id);
         if wanted.iter().any(is_heard) {
             wanted.retain(is_heard);
         } else if wanted.iter().any(was_listed) {
@@ -30,14 +50,15 @@ pub(super) fn select(args: &MembersArgs, members: &[Member], last: &[Member]) ->
 }
 
 /// Whether a follower that has `old` can do without `new`.
-pub(super) fn is_same(args: &MembersArgs, old: &[Member], new: &[Member]) -> bool {
+pub(super) fn is_same(args: &MembersArgs, old: &[Member], new: &[Member], is_stale: bool) -> bool {
     let is_same_member = |(old, new): (&Member, &Member)| {
-        if args.program.is_empty() {
+        // In a stale list, only the early warnings are news.
+        if args.program.is_empty() && !args.serving && !is_stale {
             return without_measurements(old) == without_measurements(new);
         }
         // Another watcher or coordinator is no reason to reload a balancer. The id covers name and address.
         (&old.id, &old.tags, old.drains) == (&new.id, &new.tags, new.drains)
-            && (args.skip_quiet || old.quiet == new.quiet)
+            && (args.skip_quiet || args.serving || old.quiet == new.quiet)
     };
     old.len() == new.len() && old.iter().zip(new).all(is_same_member)
 }
@@ -72,7 +93,8 @@ mod tests {
     }
 
     fn selected(flags: &str, all: &str, last: &str) -> String {
-        select(&args(flags), &members(all), &members(last)).into_iter().map(|it| it.id).collect()
+        let recent = Recent(last.chars().map(|id| (id.into(), None)).collect());
+        select(&args(flags), &members(all), &recent).into_iter().map(|it| it.id).collect()
     }
 
     #[test]
@@ -92,12 +114,22 @@ mod tests {
     }
 
     #[test]
+    fn members_that_fall_quiet_in_turn_all_stay() {
+        let (args, mut recent) = (args("--skip-quiet"), Recent::default());
+        let sizes = [(0, "abcd"), (1, "abcD"), (99, "AbcD"), (100, "ABcD"), (101, "ABCD"), (999, "ABCD")]
+            .map(|(second, all)| {
+                recent.select(Timestamp::from_millis(second * 1000), &args, &members(all)).len()
+            });
+        assert_eq!(sizes, [4, 3, 2, 1, 3, 3]);
+    }
+
+    #[test]
     fn another_watcher_does_not_run_the_program() {
         let (old, mut new) = (members("a"), members("a"));
         new[0].watched_by = Some("b".into());
-        assert!(is_same(&args("--watch -- true"), &old, &new));
-        assert!(!is_same(&args("--watch"), &old, &new));
+        assert!(is_same(&args("--watch -- true"), &old, &new, false));
+        assert!(!is_same(&args("--watch"), &old, &new, false));
         new[0].tags.clear();
-        assert!(!is_same(&args("--watch -- true"), &old, &new));
+        assert!(!is_same(&args("--watch -- true"), &old, &new, false));
     }
 }

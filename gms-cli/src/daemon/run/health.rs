@@ -17,7 +17,7 @@ use crate::exit::{Failure, no_thread};
 /// The pause after the member has refused the tag.
 const RETRY: Duration = Duration::from_millis(100);
 
-/// Makes a member with a check join as failing, so that an untested service gets no traffic. That
+/// Makes a member with a check join as unchecked, so that an untested service gets no traffic. That
 /// also keeps a place among the tags.
 pub(super) fn add_tag(builder: Builder, args: &RunArgs) -> Result<Builder, Failure> {
     let tags = &args.member.tag;
@@ -30,8 +30,11 @@ pub(super) fn add_tag(builder: Builder, args: &RunArgs) -> Result<Builder, Failu
             "--tag leaves no room for the health check's tag: give at most {} tags",
             TAGS_MAX - 1
         )))
-    } else {
+    } else if tags.len() + 1 == TAGS_MAX {
+        // No room is left to tell a missing result from a failure.
         Ok(builder.tag(HEALTH_TAG, "failing"))
+    } else {
+        Ok(builder.reports_health())
     }
 }
 
@@ -55,9 +58,9 @@ pub(super) fn start(gms: &Gms, args: &RunArgs) -> Result<Option<Checker>, Failur
 
 async fn publish(gms: Gms, mut verdicts: watch::Receiver<bool>) {
     while verdicts.changed().await.is_ok() {
-        let verdict = if *verdicts.borrow_and_update() { "passing" } else { "failing" };
+        let passes = *verdicts.borrow_and_update();
         // A member that is joining or cut off accepts the tag for later. A busy one may refuse it.
-        if gms.set_tag(HEALTH_TAG, verdict).await.is_err() {
+        if gms.set_health(passes).await.is_err() {
             tokio::time::sleep(RETRY).await;
             verdicts.mark_changed();
         }

@@ -14,7 +14,7 @@ use crate::event::{ExclusionCause, ViewChange};
 use crate::member::RecordFault;
 use crate::runtime::events::EventSink;
 use crate::runtime::members::MemberList;
-use crate::runtime::{Departure, EventStream, MemberChange, MemberStream};
+use crate::runtime::{Departure, EventStream, MemberChange, MemberStream, ServingStream};
 use crate::transport::Transport;
 
 #[derive(Clone, Debug)]
@@ -325,4 +325,43 @@ fn only_streams_that_ask_report_quiet_members() {
     let expected = [MemberChange::Removed(record(2)), MemberChange::HeardAgain(record(1))];
     assert_eq!(ready(&mut changes).collect::<Vec<_>>(), expected);
     assert!(lists.borrow().quiet.is_empty());
+}
+
+#[test]
+fn a_kept_list_gets_warnings_without_a_majority() {
+    let (lists, view) = (watch::Sender::<MemberList>::default(), Arc::new(view_with(3, 1, timing())));
+    let mut kept = MemberStream::new(lists.subscribe()).keep_last().with_quiet();
+    let mut serving = ServingStream::new(lists.subscribe(), Vec::new());
+    let mut sizes = || Vec::from_iter(ready(&mut serving).map(|it| (it.members.len(), it.warning.is_some())));
+    assert_eq!(sizes(), []);
+    lists.send_if_modified(|list| list.follow(Some(&view), State::Member));
+    assert_eq!((ready(&mut kept).count(), sizes()), (3, vec![(3, false)]));
+    lists.send_if_modified(|list| list.follow(Some(&view), State::Isolated));
+    lists.send_modify(|list| list.set_quiet(id(1), true));
+    let warning = MemberChange::Quiet(Arc::clone(view.record(&id(1)).unwrap()));
+    assert_eq!(ready(&mut kept).collect::<Vec<_>>(), [MemberChange::Stale, warning]);
+    assert_eq!(sizes(), [(2, true)]);
+    lists.send_if_modified(|list| list.follow(None, State::Joining));
+    assert_eq!((ready(&mut kept).count(), sizes()), (0, vec![]), "a rejoin withdraws no warning");
+}
+
+#[gms_lab::test]
+async fn an_embedded_service_serves_once_it_passes() {
+    let builder = builder(0).tag("service", "web").reports_health();
+    let web = start(&MemoryNetwork::new(), 0, builder).await.gms;
+    let [mut lists, shared] = [(); 2].map(|()| web.watch_serving(&[("service", "web")]));
+    let mut next = async || {
+        let list = timeout(LONG, lists.next()).await.unwrap().unwrap();
+        assert_eq!(shared.current().members, list.members);
+        (list.members.len(), list.warning.is_some())
+    };
+    assert_eq!(next().await, (0, true));
+    web.set_health(true).await.unwrap();
+    assert_eq!(next().await, (1, false));
+    web.set_health(false).await.unwrap();
+    assert_eq!(next().await, (1, true));
+    web.drain().await.unwrap();
+    assert_eq!(next().await.0, 0);
+    web.leave().await;
+    while timeout(LONG, lists.next()).await.unwrap().is_some() {}
 }

@@ -71,7 +71,7 @@ function takeView(next) {
   view = next;
   for (const member of view.members.filter(({ status }) => status === "alive")) {
     if (member.quiet) member.status = "quiet";
-    else if (member.tags["gms.health"] === "failing") member.status = "failing";
+    else if (member.service !== "serving") member.status = member.service;
   }
   if (view.stale) distrust(view.members.filter((member) => member.name !== view.me));
   // A joining member has no list, and a new cluster has half of one. The others may well be alive.
@@ -108,7 +108,7 @@ function distrust(members) {
 }
 
 const tagsOf = (member) => Object.entries(member.tags).map((tag) => tag.join("="));
-const toneOf = (member) => ({ alive: "alive", unknown: "soft" })[member.status] ?? "doubt";
+const toneOf = (member) => ({ alive: "alive", unknown: "soft", unchecked: "soft", draining: "soft", leaving: "soft" })[member.status] ?? "doubt";
 
 function foldAlike(problems) {
   return [...groupBy(problems, (problem) => problem.kind).values()].flatMap((alike) => alike.length <= ALIKE_SHOWN ? alike
@@ -132,7 +132,13 @@ function showHealth({ health, problems: [worst, ...others], notes, members, quor
   }
   const lonely = quorum.may_lose > 0 ? Object.keys(one_host) : [];
   const named = lonely.slice(0, LONELY_SHOWN).join(", ") + (lonely.length > LONELY_SHOWN ? " and more" : "");
-  judge("alive", `Healthy. ${count(members, "member")}.`, [
+  // These don't harm the cluster, so status stays healthy. But a green page would hide them.
+  const troubles = ["failing", "quiet"].flatMap((state) => {
+    const { length } = view.members.filter(({ service }) => service === state);
+    return length ? [`${length} ${state}`] : [];
+  }).join(" and ");
+  const all = count(members, "member");
+  judge(troubles ? "doubt" : "alive", troubles ? `The cluster works, with ${troubles} among ${all}.` : `Healthy. ${all}.`, [
     quorum.may_lose > 0 ? `${count(quorum.may_lose, "host")} may fail.` : `No ${view.voters ? "voter" : "seed"} may fail.`,
     ...(lonely.length ? [`With only one host: ${named}.`] : []),
     // These two pass by themselves.

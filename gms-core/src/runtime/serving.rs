@@ -1,0 +1,189 @@
+//! The members that should get requests, as whole lists, and this member's own health.
+//!
+//! The module `serving` has the rule. It runs in the reader's task, and only after a change, so a
+//! router can ask for each request.
+
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use futures_core::Stream;
+
+use crate::io::CommandError;
+use crate::member::Member;
+use crate::runtime::alarm;
+use crate::runtime::handle::Gms;
+use crate::runtime::members::{Lists, NextLists};
+use crate::serving::{Choice, HEALTH_TAG, UNCHECKED_TAG, service_key};
+use crate::view::View;
+
+/// How often a stream looks whether its pool is still awaited. No view marks the end of that.
+const LOOK_AGAIN: Duration = Duration::from_millis(250);
+
+/// The members that should get requests, from a [`ServingStream`]. Clones are cheap.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct ServingList {
+    /// The members, in the view's order.
+    pub members: Arc<[Arc<Member>]>,
+    /// Says why the list is only a best guess, for your log. Use the list anyway.
+    pub warning: Option<String>,
+}
+
+impl ServingList {
+    /// Roles and locks change a record too, but mean nothing to a router.
+    fn is_like(&self, other: &Self) -> bool {
+        let [own, others] = [self, other].map(|list| list.members.iter().map(|it| (it.id, &it.tags)));
+        self.warning == other.warning && own.eq(others)
+    }
+}
+
+/// Follows the members that should get requests, from [`Gms::watch_serving`].
+///
+/// Call [`next`](Self::next), or use it as a [`Stream`]. Or share it in an [`Arc`], and call
+/// [`current`](Self::current) for each request.
+pub struct ServingStream {
+    pool: Mutex<Pool>,
+    /// The last list that the stream gave, or the one from before the first view.
+    given: ServingList,
+    waiting: Option<NextLists>,
+}
+
+struct Pool {
+    tags: Vec<(String, String)>,
+    lists: Lists,
+    list: ServingList,
+    is_awaited: bool,
+}
+
+impl Pool {
+    fn refresh(&mut self) {
+        if !self.is_awaited && matches!(self.lists.has_changed(), Ok(false)) {
+            return;
+        }
+        // The event loop needs the channel's lock, so work on a copy.
+        let known = self.lists.borrow_and_update().clone();
+        let listed: Vec<_> = self.list.members.iter().map(|it| service_key(it)).collect();
+        let Some(choice) = known.choose(&self.tags, &listed) else { return };
+        self.is_awaited = choice.is_awaited;
+        if !choice.is_awaited {
+            self.list.members = choice.members.into();
+        }
+        let stale = || known.is_outdated().then(|| "this member has no current list".into());
+        self.list.warning = choice.warning.or_else(stale);
+    }
+}
+
+impl ServingStream {
+    pub(super) fn new(mut lists: Lists, tags: Vec<(String, String)>) -> Self {
+        lists.mark_changed();
+        let given =
+            ServingList { members: Arc::new([]), warning: Some("this member has not joined yet".into()) };
+        let pool = Mutex::new(Pool { tags, lists: lists.clone(), list: given.clone(), is_awaited: false });
+        Self { pool, given, waiting: Some(wait(lists, false)) }
+    }
+
+    /// Returns the list without waiting. It is empty until this member has first joined.
+    pub fn current(&self) -> ServingList {
+        self.look().0
+    }
+
+    /// Returns the list once this member has joined, and then after each change. Returns `None` once
+    /// the member has stopped.
+    ///
+    /// A slow reader skips to the latest list. This method is cancel safe.
+    pub async fn next(&mut self) -> Option<ServingList> {
+        poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
+    }
+
+    /// Returns the list, and whether the pool is awaited.
+    fn look(&self) -> (ServingList, bool) {
+        let mut pool = self.pool.lock().unwrap_or_else(PoisonError::into_inner);
+        pool.refresh();
+        (pool.list.clone(), pool.is_awaited)
+    }
+}
+
+fn wait(mut lists: Lists, is_awaited: bool) -> NextLists {
+    Box::pin(async move {
+        tokio::select! {
+            changed = lists.changed() => changed.ok()?,
+            () = async { alarm::sleep(LOOK_AGAIN).await }, if is_awaited => {}
+        }
+        Some(lists)
+    })
+}
+
+impl Stream for ServingStream {
+    type Item = ServingList;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<ServingList>> {
+        while let Some(waiting) = &mut self.waiting {
+            let lists = ready!(waiting.as_mut().poll(context));
+            let (list, is_awaited) = self.look();
+            self.waiting = lists.map(|lists| wait(lists, is_awaited));
+            if !list.is_like(&self.given) {
+                self.given = list.clone();
+                return Poll::Ready(Some(list));
+            }
+        }
+        Poll::Ready(None)
+    }
+}
+
+impl std::fmt::Debug for ServingStream {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ServingStream").field("members", &self.given.members.len()).finish_non_exhaustive()
+    }
+}
+
+impl Gms {
+    /// Follows the members that have all these tags, and should get requests now.
+    ///
+    /// A member serves unless it drains, shuts down, is [quiet](crate::MemberChange::Quiet), or does not
+    /// [pass its check](Self::set_health). If quietness and checks would leave none, those that served
+    /// recently stay in. While this member is cut off or rejoins, it goes by its last view.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # async fn follow(gms: gms_core::Gms) {
+    /// let mut backends = gms.watch_serving(&[("service", "web")]);
+    /// while let Some(list) = backends.next().await {
+    ///     println!("{} backends", list.members.len());
+    /// }
+    /// # }
+    /// ```
+    pub fn watch_serving(&self, tags: &[(&str, &str)]) -> ServingStream {
+        let tags = tags.iter().map(|&(key, value)| (key.into(), value.into())).collect();
+        ServingStream::new(self.parts().0.members.clone(), tags)
+    }
+
+    /// Tells the cluster whether this member's service works. A failing member keeps its vote and its
+    /// roles, but does not [serve](Self::watch_serving).
+    ///
+    /// Use [`Builder::reports_health`](crate::Builder::reports_health) to get no requests before the
+    /// first call. The result is the tag `gms.health`, so [`set_tags`](Self::set_tags) replaces it.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Gms::set_tags`].
+    pub async fn set_health(&self, passes: bool) -> Result<(), CommandError> {
+        let verdict = (HEALTH_TAG.into(), if passes { "passing" } else { "failing" }.into());
+        self.change_tags(vec![verdict], vec![UNCHECKED_TAG.into()]).await.map(drop)
+    }
+
+    pub(crate) fn choose_serving(
+        &self,
+        view: Arc<View>,
+        tags: &[(String, String)],
+        listed: &[u32],
+    ) -> Choice {
+        let mut known = self.parts().0.members.borrow().clone();
+        // The caller's view may be a step ahead of the published one, or behind it.
+        known.note_services(view);
+        known.choose(tags, listed).unwrap_or_default()
+    }
+}

@@ -1,0 +1,210 @@
+//! Decides which members should get requests now.
+//!
+//! A *pool* is the members with certain tags. One of them *serves* unless an order or advice stands
+//! against it. The orders are a drain and a shutdown, and they always hold. The advice is the early
+//! warning and the health check. It can be wrong about all members at once: the asking host may have
+//! lost its network, or the checks may share a database. So if advice leaves nobody, those that served
+//! *recently* stay in. That counts back from the pool's last serving moment, so it never runs out.
+//!
+//! The hard case is a restart of all members while their services keep running. For a moment the pool
+//! has no members, and the asked member has forgotten who served. So the list that a follower already
+//! has counts as recent too, and a pool that is probably coming back is *awaited* instead of empty.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::member::{Member, MemberId};
+use crate::time::Timestamp;
+use crate::view::View;
+
+/// The tag in which a member publishes the result of its health check: `passing` or `failing`.
+pub const HEALTH_TAG: &str = "gms.health";
+/// Marks a `failing` that only stands for a missing first result. Release 0.1.6 would take a third
+/// value of [`HEALTH_TAG`] for a pass.
+pub const UNCHECKED_TAG: &str = "gms.unchecked";
+/// Members that drop out within this time of each other may share the cause.
+pub const RECENT: Duration = Duration::from_secs(30);
+/// For how many member timeouts a member that went may just be restarting.
+const RESTART_TIMEOUTS: u32 = 2;
+/// How many former servers are remembered.
+const FORMER_MAX: usize = 1024;
+
+/// Whether a member serves, or the first reason why it does not.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
+pub enum Service {
+    /// Nothing stands against it.
+    Serving,
+    /// It was told to drain.
+    Draining,
+    /// It is shutting down.
+    Leaving,
+    /// It has stopped answering.
+    Quiet,
+    /// Its health check has no result yet.
+    Unchecked,
+    /// Its health check fails.
+    Failing,
+}
+
+impl Service {
+    /// Every state.
+    pub const ALL: [Self; 6] =
+        [Self::Serving, Self::Draining, Self::Leaving, Self::Quiet, Self::Unchecked, Self::Failing];
+
+    /// Returns the state of `member`, given the members that are `quiet`.
+    pub fn of(member: &Member, quiet: &[MemberId]) -> Self {
+        if member.drains {
+            Self::Draining
+        } else if member.replica().is_some_and(|it| it.leaves) {
+            Self::Leaving
+        } else if quiet.contains(&member.id) {
+            Self::Quiet
+        } else {
+            Self::of_check(member)
+        }
+    }
+
+    /// Returns what the member's health check alone says.
+    pub fn of_check(member: &Member) -> Self {
+        match member.tag(HEALTH_TAG) {
+            Some("failing") if member.tag(UNCHECKED_TAG).is_some() => Self::Unchecked,
+            Some("failing") => Self::Failing,
+            _ => Self::Serving,
+        }
+    }
+
+    const fn is_advice(self) -> bool {
+        matches!(self, Self::Quiet | Self::Unchecked | Self::Failing)
+    }
+}
+
+/// Names a service across its member's restarts, which change the id.
+///
+/// Followers carry keys from one release to the next, so the hash (FNV-1a) must not change.
+pub fn service_key(member: &Member) -> u32 {
+    let text = format!("{} {}", member.name, member.endpoint.addr.ip());
+    text.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
+}
+
+/// A member that has stopped serving. It may serve again by now.
+#[derive(Clone, Debug)]
+struct Former {
+    key: u32,
+    record: Arc<Member>,
+    served_until: Timestamp,
+    /// When it began to shut down, or went.
+    went_at: Option<Timestamp>,
+}
+
+/// The members, and which of them served until when. Clones are cheap.
+#[derive(Clone, Debug)]
+pub(crate) struct Ledger {
+    pub(crate) view: Arc<View>,
+    pub(crate) quiet: Vec<MemberId>,
+    since: Timestamp,
+    /// The latest change comes first.
+    former: Arc<VecDeque<Former>>,
+}
+
+/// The answer for one pool.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Choice {
+    /// The members that should get requests, in the view's order.
+    pub members: Vec<Arc<Member>>,
+    /// Says why, if they are listed against advice or the pool is awaited.
+    pub warning: Option<String>,
+    /// Whether the list is empty, but a follower should keep the one that it has.
+    pub is_awaited: bool,
+    /// The pool's hosts that were removed for silence. Requests that wait there will get no answer.
+    pub lost: Vec<IpAddr>,
+}
+
+impl Ledger {
+    pub(crate) fn new(now: Timestamp, view: Arc<View>) -> Self {
+        Self { view, quiet: Vec::new(), since: now, former: Arc::default() }
+    }
+
+    /// Moves on to a view and its quiet members. Each lock makes a view, so this reads only what differs.
+    pub(crate) fn observe(&mut self, now: Timestamp, view: Arc<View>, quiet: Vec<MemberId>) {
+        let old = std::mem::replace(&mut self.view, view);
+        let was_quiet = std::mem::replace(&mut self.quiet, quiet);
+        let changed = old.records_apart_from(&self.view).map(|member| &member.id);
+        for before in changed.chain(&self.quiet).filter_map(|id| old.record(id)) {
+            let was = Service::of(before, &was_quiet);
+            let is = self.view.member(&before.id).map(|member| Service::of(member, &self.quiet));
+            if is == Some(was) {
+                continue;
+            }
+            let (key, former) = (service_key(before), Arc::make_mut(&mut self.former));
+            let known = former.iter().position(|it| it.key == key).and_then(|place| former.remove(place));
+            let until = if was == Service::Serving { Some(now) } else { known.map(|it| it.served_until) };
+            if let Some(served_until) = until {
+                let went_at = matches!(is, None | Some(Service::Leaving)).then_some(now);
+                former.truncate(FORMER_MAX - 1);
+                former.push_front(Former { key, record: Arc::clone(before), served_until, went_at });
+            }
+        }
+    }
+
+    /// The rule, for the pool with these `tags`. `listed` has the keys of the follower's last list,
+    /// and `silent` the members that were removed for silence.
+    //= docs/protocol.md#fd-37
+    pub(crate) fn choose(
+        &self,
+        now: Timestamp,
+        tags: &[(String, String)],
+        listed: &[u32],
+        silent: &[MemberId],
+    ) -> Choice {
+        let is_in_pool = |member: &Member| tags.iter().all(|(key, value)| member.tag(key) == Some(value));
+        let state = |member: &Member| Service::of(member, &self.quiet);
+        let pool = self.view.members().iter().map(|row| &row.member).filter(|it| is_in_pool(it));
+        let former: Vec<_> = self.former.iter().filter(|it| is_in_pool(&it.record)).collect();
+        let mut choice = Choice { lost: self.lost_hosts(&former, silent), ..Choice::default() };
+
+        choice.members.extend(pool.clone().filter(|it| state(it) == Service::Serving).cloned());
+        if !choice.members.is_empty() {
+            return choice;
+        }
+
+        let last = former.iter().map(|it| it.served_until).max().unwrap_or(now);
+        let recent = former.iter().filter(|it| last.since(it.served_until) <= RECENT);
+        let keys: BTreeSet<_> = recent.clone().map(|it| it.key).chain(listed.iter().copied()).collect();
+        let kept = pool.clone().filter(|it| state(it).is_advice() && keys.contains(&service_key(it)));
+        choice.members.extend(kept.cloned());
+        if !choice.members.is_empty() {
+            let states: BTreeSet<&str> = choice.members.iter().map(|it| state(it).into()).collect();
+            let states = Vec::from_iter(states).join(" or ");
+            choice.warning = Some(format!("no member serves, so the recent ones stay in: they are {states}"));
+            return choice;
+        }
+
+        // Waiting must not keep a member in the follower's list that was taken out, or is lost.
+        let is_out = |it: &&Member| it.drains || !is_in_pool(it) || silent.contains(&it.id);
+        let gone = former.iter().filter(|it| it.went_at.is_some()).map(|it| &*it.record);
+        let must_drop =
+            self.view.records().chain(gone).filter(is_out).any(|it| listed.contains(&service_key(it)));
+        let went_at = recent.filter(|it| !is_out(&&*it.record)).filter_map(|it| it.went_at).max();
+        // A member that has just started can't know who went before that.
+        let may_return =
+            now.since(went_at.unwrap_or(self.since)) < self.view.timing().member_timeout * RESTART_TIMEOUTS;
+        choice.is_awaited =
+            !must_drop && (may_return || pool.clone().any(|it| state(it) == Service::Unchecked));
+        choice.warning = choice.is_awaited.then(|| "no member serves, but some may just be starting".into());
+        choice
+    }
+
+    /// A host is no longer lost once a member has been at its address again.
+    fn lost_hosts(&self, former: &[&Former], silent: &[MemberId]) -> Vec<IpAddr> {
+        let ip = |member: &Member| member.endpoint.addr.ip();
+        let mut seen: BTreeSet<_> = self.view.records().map(ip).collect();
+        let latest = former.iter().map(|it| &*it.record).filter(|it| seen.insert(ip(it)));
+        latest.filter(|it| silent.contains(&it.id)).map(ip).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,139 @@
+use proptest::prelude::*;
+
+use super::*;
+use crate::member::Endpoint;
+use crate::testing::{at, changed, id, view_of};
+
+/// A ledger and a follower of the pool `service=web`.
+///
+/// Each backend is a letter: `s` serves, `d` drains, `q` is quiet, `f` fails, `u` has restarted and is
+/// unchecked, `o` is in another pool, `-` has left, and `x` was removed for silence.
+struct Site {
+    ledger: Ledger,
+    listed: Vec<u32>,
+    millis: u64,
+}
+
+fn backend(n: u8, letter: char) -> Arc<Member> {
+    let incarnation = id(if letter == 'u' { n + 100 } else { n });
+    let mut member = Member::new(incarnation, n.to_string(), Endpoint::single(([127, 9, 9, n], 1).into()));
+    member.drains = letter == 'd';
+    member.tags.push(("service".into(), if letter == 'o' { "db" } else { "web" }.into()));
+    member.tags.extend("fu".contains(letter).then(|| (HEALTH_TAG.into(), "failing".into())));
+    member.tags.extend((letter == 'u').then(|| (UNCHECKED_TAG.into(), "true".into())));
+    Arc::new(member)
+}
+
+fn having(letters: &str, wanted: &str) -> Vec<u8> {
+    (1..).zip(letters.chars()).filter(|(_, letter)| wanted.contains(*letter)).map(|(n, _)| n).collect()
+}
+
+fn numbers(choice: &Choice) -> Vec<u8> {
+    choice.members.iter().map(|it| it.name.parse().unwrap()).collect()
+}
+
+impl Site {
+    fn new() -> Self {
+        Self { ledger: Ledger::new(at(0), Arc::new(view_of(1))), listed: Vec::new(), millis: 60_000 }
+    }
+
+    fn restart_member(&mut self) {
+        self.ledger = Ledger::new(at(self.millis), Arc::new(view_of(1)));
+    }
+
+    fn after(&mut self, seconds: u64, letters: &str) -> Choice {
+        self.millis += seconds * 1000;
+        let present = (1..).zip(letters.chars()).filter(|(_, letter)| !"-x".contains(*letter));
+        let joined: Vec<_> = present.map(|(n, letter)| backend(n, letter)).collect();
+        let view = if joined.is_empty() { view_of(1) } else { changed(&view_of(1), |it| it.joined = joined) };
+        let ids = |wanted| having(letters, wanted).into_iter().map(id).collect::<Vec<_>>();
+        self.ledger.observe(at(self.millis), Arc::new(view), ids("q"));
+        let tags = [("service".into(), "web".into())];
+        let choice = self.ledger.choose(at(self.millis), &tags, &self.listed, &ids("x"));
+        if !choice.is_awaited {
+            self.listed = choice.members.iter().map(|it| service_key(it)).collect();
+        }
+        choice
+    }
+
+    /// Plays states a second apart. Returns each list, or `?` for an awaited pool.
+    fn play(&mut self, states: &str) -> String {
+        let text = |it: Choice| if it.is_awaited { "?".into() } else { format!("{:?}", numbers(&it)) };
+        let lists: Vec<String> = states.split(' ').map(|letters| text(self.after(1, letters))).collect();
+        lists.join(" ").replace(", ", "")
+    }
+}
+
+#[test]
+//= docs/protocol.md#fd-37
+fn orders_hold_and_advice_gives_way() {
+    for (what, states, lists) in [
+        ("each reason", "sdqfuo", "[1]"),
+        ("a blip", "sss fss ffs fff sff", "[123] [23] [3] [123] [1]"),
+        ("a firewall", "sss qss qqs qqq", "[123] [23] [3] [123]"),
+        ("new services", "sfu ffu", "[1] [1]"),
+        ("a hasty rolling restart", "ss ds us ud uu", "[12] [2] [2] [1] [12]"),
+        ("a joint restart", "ss -s -- u- uu", "[12] [2] ? [1] [12]"),
+        ("all drain", "ss dd --", "[12] [] []"),
+        ("a drain beside a newcomer", "su du", "[1] []"),
+        ("another tag", "su ou", "[1] []"),
+        ("the last host is lost", "s q x", "[1] [1] []"),
+    ] {
+        assert_eq!(Site::new().play(states), lists, "{what}");
+    }
+}
+
+#[test]
+fn a_followers_list_outlasts_its_members_memory() {
+    let mut site = Site::new();
+    site.play("ssf");
+    site.restart_member();
+    assert_eq!(site.play("--- uuu fff"), "? [12] [12]");
+    assert!(site.after(9999, "fqf").warning.unwrap().ends_with("they are failing or quiet"));
+}
+
+#[test]
+fn a_pool_is_awaited_only_briefly() {
+    let mut site = Site::new();
+    assert_eq!(site.play("s -"), "[1] ?");
+    assert_eq!(site.after(10, "-"), Choice::default());
+}
+
+#[test]
+fn only_silent_hosts_are_lost_until_they_return() {
+    let mut site = Site::new();
+    site.play("ssss sqds");
+    assert_eq!(BTreeSet::from_iter(site.after(1, "sxx-").lost), [2, 3].map(|n| [127, 9, 9, n].into()).into());
+    assert_eq!(site.after(1, "sux-").lost, [IpAddr::from([127, 9, 9, 3])]);
+}
+
+proptest! {
+    /// The model keeps no ledger, only the time at which each backend last served.
+    #[test]
+    fn the_rule_holds_in_any_history(
+        steps in prop::collection::vec((0..25_u64, "[sdqfux-]{4}", prop::bool::weighted(0.1)), 1..12),
+    ) {
+        let (mut site, mut served, mut last, mut held) = (Site::new(), [None; 5], Vec::new(), Vec::new());
+        for (seconds, letters, restarts) in steps {
+            if restarts {
+                site.restart_member();
+                (served, last) = ([None; 5], Vec::new());
+            }
+            let choice = site.after(seconds, &letters);
+            for n in std::mem::replace(&mut last, having(&letters, "s")) {
+                served[usize::from(n)] = Some(site.millis);
+            }
+            let newest = served.into_iter().max().flatten();
+            let is_recent = |n: &u8| served[usize::from(*n)].is_some_and(|it| Some(it + 30_000) >= newest);
+            let mut kept = having(&letters, "qfu");
+            kept.retain(|n| is_recent(n) || held.contains(n));
+            prop_assert_eq!(&numbers(&choice), if last.is_empty() { &kept } else { &last });
+            prop_assert_eq!(choice.warning.is_some(), last.is_empty() && (choice.is_awaited || !kept.is_empty()));
+            if !choice.is_awaited {
+                held = numbers(&choice);
+            }
+            prop_assert!(having(&letters, "d").iter().all(|n| !held.contains(n)), "a drain always holds");
+            prop_assert_eq!(site.after(0, &letters).members, choice.members, "asking again changes nothing");
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! The lists that followers wait for: all members, and those that should get requests.
+//!
+//! The member keeps nothing about a follower. The version of a serving list names its members, so
+//! the follower's next request tells the rule what it has, even at another or a restarted member.
+
+use std::time::Duration;
+
+use futures_util::stream::{self, StreamExt as _};
+use gms_api::internal::{FORMING, list_or_stale, listed_in, narrow};
+use gms_api::{MemberList, MembersQuery, ServingQuery};
+use tokio::time::{Instant, timeout_at};
+
+use super::call::Call;
+use crate::app::App;
+use crate::problem::Problem;
+
+/// The default and the longest wait for another list.
+const WAIT_MS: (u64, u64) = (5_000, 60_000);
+/// How often a waiting request looks for suspicions, which the stream of changes lacks.
+const LOOK_AGAIN: Duration = Duration::from_secs(1);
+/// How many changes share one look at the list. A new stream begins with one for each member.
+const CHANGES_MAX: usize = 1024;
+
+pub(super) async fn members(call: Call<MembersQuery>) -> Result<MemberList, Problem> {
+    wait(&call.app, call.query("send after=VERSION and wait_ms=MILLISECONDS")?, None).await
+}
+
+pub(super) async fn serving(call: Call<ServingQuery>) -> Result<MemberList, Problem> {
+    let asked = call.query("send tag=KEY=VALUE,KEY=VALUE, after=VERSION and wait_ms=MILLISECONDS")?;
+    let parse = |tag: &str| match tag.trim_start().split_once('=') {
+        Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
+        _ => Err(Problem::invalid(format!("{tag:?} is not a tag: write it as KEY=VALUE"))),
+    };
+    let tags =
+        asked.tag.unwrap_or_default().split_terminator(',').map(parse).collect::<Result<Vec<_>, _>>()?;
+    let mut query = MembersQuery::default();
+    (query.after, query.wait_ms, query.stale_of) = (asked.after, asked.wait_ms, asked.stale_of);
+    wait(&call.app, query, Some(&tags)).await
+}
+
+/// Answers once the list differs from the follower's. With the tags of a `pool`, that is the serving list.
+async fn wait(
+    app: &App,
+    query: MembersQuery,
+    pool: Option<&[(String, String)]>,
+) -> Result<MemberList, Problem> {
+    let end = Instant::now() + Duration::from_millis(query.wait_ms.unwrap_or(WAIT_MS.0).min(WAIT_MS.1));
+    let listed = listed_in(query.after.as_deref().unwrap_or_default());
+    let changes = stream::iter(app.control.watch_members()).flatten();
+    let mut changes = changes.ready_chunks(CHANGES_MAX).chain(stream::pending()).boxed();
+    loop {
+        let local = app.local_state().await?;
+        let mut list = list_or_stale(&local.view, query.stale_of.as_deref()).map_err(|why| unknown(&why))?;
+        if list.forming {
+            return Err(unknown(FORMING));
+        }
+        if let Some((tags, view)) = pool.zip(local.status.view) {
+            narrow(&mut list, app.control.choose_serving(view, tags, &listed));
+        }
+        if list.awaited && !listed.is_empty() {
+            return Err(unknown(&list.warning.unwrap_or_default()));
+        }
+        if query.after.as_ref() != Some(&list.version) || Instant::now() >= end {
+            return Ok(list);
+        }
+        let _ = timeout_at(end.min(Instant::now() + LOOK_AGAIN), changes.next()).await;
+    }
+}
+
+pub(super) fn unknown(why: &str) -> Problem {
+    Problem::unavailable(format!("{why}: keep your last list, and ask again")).with_code("list_unknown")
+}
