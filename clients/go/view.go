@@ -16,6 +16,7 @@ type Member struct {
 	Status string            `json:"status"` // "alive", "suspect" or "checking".
 	Drains bool              `json:"drains"`
 	Tags   map[string]string `json:"tags"`
+	Quiet  bool              `json:"quiet"` // Whether its heartbeats are overdue at the member that answered.
 }
 
 // Role is a role and its owner a moment ago. Use it to route requests, never to guard work.

@@ -48,7 +48,7 @@ public final class Adapter {
         System.setProperty("java.util.logging.SimpleFormatter.format", "%5$s%n");
         Settings settings = new Settings().proof(!List.of(arguments).contains("--no-proof"));
         Client client = new Client(settings);
-        say("ready locks shards events members watch options proof grace sessions secrets");
+        say("ready locks shards events members watch serving options proof grace sessions secrets");
         Map<String, Adapter> jobs = new HashMap<>();
         var input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         for (String line; (line = input.readLine()) != null; ) {
@@ -117,6 +117,11 @@ public final class Adapter {
             case "members" -> say(id, "members", String.join(" ", client.members().stream().map(Member::name).toList()));
             case "watch" -> client.watchMembers(
                     members -> say(id, "members", String.join(" ", members.stream().map(Member::name).toList())));
+            case "serving" -> client.watchServing(list -> {
+                list.warning().ifPresent(why -> say(id, "warning", why));
+                list.members().stream().filter(list::isQuiet).forEach(it -> say(id, "quiet", it.name()));
+                say(id, "members", String.join(" ", list.members().stream().map(Member::name).toList()));
+            }, "service=" + name);
             case "owner" -> say(id, "owner", client.owner(name)
                     .map(role -> role.member() + " " + role.token() + " " + orDash(role.address())).orElse("- - -"));
             case "events" -> {

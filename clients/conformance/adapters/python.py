@@ -124,6 +124,15 @@ class Job:
         for members in self.client.watch_members():
             say(self.name, "members", *(member.name for member in members))
 
+    def serving(self) -> None:
+        for found in self.client.watch_serving(f"service={self.options['name']}"):
+            if found.warning:
+                say(self.name, "warning", found.warning)
+            for member in found.members:
+                if member.quiet:
+                    say(self.name, "quiet", member.name)
+            say(self.name, "members", *(member.name for member in found.members))
+
     def owner(self) -> None:
         owner = self.client.owner(self.options["name"])
         say(self.name, "owner", *((owner.member, owner.token, owner.address) if owner else "---"))
@@ -193,7 +202,7 @@ class Job:
 
 def main() -> None:
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)
-    say("ready locks shards events members watch options proof pidfd grace kill sessions secrets")
+    say("ready locks shards events members watch serving options proof pidfd grace kill sessions secrets")
     shared = Client(proof="--no-proof" not in sys.argv)
     jobs: dict[str, Job] = {}
     for line in sys.stdin:

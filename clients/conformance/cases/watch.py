@@ -51,3 +51,34 @@ def test_a_lagging_member_revives_nobody(w: World) -> None:
     assert not job.has("members")
     second.after = first.after
     wait_for(job, m1, w.member("--join", m1.addr))
+
+
+@needs("serving")
+def test_only_an_order_empties_a_serving_list(w: World) -> None:
+    m1, web = w.pair("--tag", "service=web")
+    own = w.member("--join", m1.addr)
+    job = w.client(own).start("serving", name="web")
+    wait_for(job, web)
+    web.command("tag", "set", "gms.health=failing")
+    eventually(lambda: any("failing" in line.words for line in job.all("warning")))
+    # The restarted member learns from the client who has served.
+    own.process.kill()
+    own.start()
+    count = len(job.all("members"))
+    web.command("tag", "set", "new=tag")
+    eventually(lambda: len(job.all("members")) > count)
+    assert all(line.words for line in job.all("members"))
+    web.command("drain")
+    wait_for(job)
+
+
+@needs("serving")
+def test_early_warnings_need_no_majority(w: World) -> None:
+    m1, web = w.pair("--tag", "service=web")
+    own, _witness = (w.member("--join", m1.addr) for _ in range(2))
+    job = w.client(own).start("serving", name="web")
+    wait_for(job, web)
+    m1.process.freeze()
+    eventually(lambda: any("majority" in line.words for line in job.all("warning")))
+    web.process.freeze()
+    eventually(lambda: any(web.name in line.words for line in job.all("quiet")))

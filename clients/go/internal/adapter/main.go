@@ -34,7 +34,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println("ready locks scoped shards events members watch options proof pidfd grace kill sessions secrets")
+	fmt.Println("ready locks scoped shards events members watch serving options proof pidfd grace kill sessions secrets")
 	jobs := map[string]*job{}
 	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
 		words := strings.Fields(input.Text())
@@ -95,6 +95,13 @@ func (j *job) run(ctx context.Context, client *gms.Client, verb string) error {
 		return j.printMembers(members)
 	case "watch":
 		return client.WatchMembers(ctx, j.printMembers)
+	case "serving":
+		return client.WatchServing(ctx, func(list gms.ServingList) error {
+			if list.Warning != "" {
+				fmt.Println(j.id, "warning", list.Warning)
+			}
+			return j.printMembers(list.Members)
+		}, "service="+name)
 	case "owner":
 		role, err := client.Owner(ctx, name)
 		if role != nil {
@@ -122,6 +129,9 @@ func (j *job) printMembers(members []gms.Member) error {
 	line := j.id + " members"
 	for _, member := range members {
 		line += " " + member.Name
+		if member.Quiet {
+			fmt.Println(j.id, "quiet", member.Name)
+		}
 	}
 	_, err := fmt.Println(line)
 	return err

@@ -13,6 +13,7 @@ from ._asyncio import AsyncClient, AsyncEvents, AsyncTurn
 from ._blocking import Client, Events, Turn
 from ._errors import GmsError, LockTimeout, Refused, TurnLost, Unavailable
 from ._events import Event
+from ._members import ServingList
 from ._scopes import AsyncLock, AsyncTurns, Lock, Turns
 from ._view import Member, Role, shard_of
 
@@ -31,6 +32,7 @@ __all__ = [
     "Member",
     "Refused",
     "Role",
+    "ServingList",
     "Turn",
     "TurnLost",
     "Turns",

@@ -16,7 +16,7 @@ from ._errors import TurnLost
 from ._events import Event, Subscription
 from ._failover import log
 from ._grant import Grant
-from ._members import MemberWatch
+from ._members import MemberWatch, ServingList
 from ._scopes import AsyncLock, AsyncTurns, awaiting_work
 from ._system import Notifier, now
 from ._view import Member, Role
@@ -97,13 +97,25 @@ class AsyncClient(BaseClient):
 
     async def watch_members(self) -> AsyncGenerator[list[Member], None]:
         """Yields the members now and after each change. See `Client.watch_members`."""
-        watch = self._adopt(MemberWatch(self._cluster()))
+        lists = self._watch(None)
+        try:
+            async for found in lists:
+                yield found.members
+        finally:
+            await lists.aclose()
+
+    def watch_serving(self, *tags: str) -> AsyncGenerator[ServingList, None]:
+        """Yields the members that should get requests. See `Client.watch_serving`."""
+        return self._watch(tags)
+
+    async def _watch(self, pool: tuple[str, ...] | None) -> AsyncGenerator[ServingList, None]:
+        watch = self._adopt(MemberWatch(self._cluster(), pool))
         try:
             watch.start()
             while not self._is_closed:
                 await _wait(watch.changed, watch.poll)
-                if members := watch.take():
-                    yield members
+                if found := watch.take():
+                    yield found
         finally:
             watch.close()
 

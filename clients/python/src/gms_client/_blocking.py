@@ -11,7 +11,7 @@ from . import _view
 from ._base import BaseClient, BaseTurn
 from ._events import Event, Subscription
 from ._grant import Grant
-from ._members import MemberWatch
+from ._members import MemberWatch, ServingList
 from ._scopes import Lock, Turns
 from ._view import Member, Role
 
@@ -114,12 +114,21 @@ class Client(BaseClient):
         It waits while no member has a current list, so keep using the last one. A slow reader skips
         to the newest list.
         """
-        with closing(self._adopt(MemberWatch(self._cluster()))) as watch:
+        with closing(self._watch(None)) as lists:
+            for found in lists:
+                yield found.members
+
+    def watch_serving(self, *tags: str) -> Generator[ServingList, None, None]:
+        """Like `watch_members`, for those that should get requests and have all `tags`, each `KEY=VALUE`."""
+        return self._watch(tags)
+
+    def _watch(self, pool: tuple[str, ...] | None) -> Generator[ServingList, None, None]:
+        with closing(self._adopt(MemberWatch(self._cluster(), pool))) as watch:
             watch.start()
             while not self._is_closed:
                 watch.changed.wait(watch.poll)
-                if members := watch.take():
-                    yield members
+                if found := watch.take():
+                    yield found
 
     def roles(self) -> list[Role]:
         """Returns all roles and shards, with or without an owner."""

@@ -1,8 +1,10 @@
-"""Follows the member list through any outage, and hands out only current lists."""
+"""Follows all members, or those that serve, through any outage. The member applies the serving rule."""
 
 from __future__ import annotations
 
-from urllib.parse import quote
+from collections.abc import Sequence
+from dataclasses import dataclass
+from urllib.parse import urlencode
 
 from ._cluster import Cluster
 from ._endpoint import Endpoint, Json
@@ -16,47 +18,73 @@ _WAIT_SECONDS = 2
 _POLL_SECONDS = 0.25
 
 
+@dataclass(frozen=True)
+class ServingList:
+    """The members that should get requests now."""
+
+    members: list[Member]
+    warning: str | None = None
+    """Why the list is only a best guess, for your log. Use the list anyway."""
+
+
 class MemberWatch(Worker):
     """Keeps the newest list. The application waits on `changed` while `poll` is positive, then takes it."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Cluster, pool: Sequence[str] | None = None) -> None:
         super().__init__(cluster, "the member list")
+        self._pool = None if pool is None else ",".join(pool)
         self._answer: Json = {}
-        self._current: list[Member] | None = None
-        self._taken: list[Member] | None = None
+        self._source: Endpoint | None = None
+        self._must_look_around = False
+        self._current: ServingList | None = None
+        self._taken: ServingList | None = None
 
     def poll(self) -> float:
         return self._time_left(is_ready=self._current not in (None, self._taken))
 
-    def take(self) -> list[Member] | None:
+    def take(self) -> ServingList | None:
         current = self._current
         if self._is_closed or current is None or current == self._taken:
             return None
         self._taken = current
-        return list(current)
+        return ServingList(list(current.members), current.warning)
 
     def _use_member(self, endpoint: Endpoint) -> None:
+        if endpoint is self._source and self._must_look_around:
+            # A stale list brings the early warnings, but another member may have a current one.
+            self._must_look_around = False
+            raise Unavailable(f"{endpoint.address}: {self._answer['warning']}")
         try:
             self._answer = self._ask(endpoint)
         except GmsError:
             # A slow reader must not get this list long after it was current.
-            self._current = None
+            if endpoint is self._source:
+                self._current = None
             raise
-        self._current = members_in(self._answer)
+        self._source, self._must_look_around = endpoint, bool(self._answer.get("stale"))
+        warning = None if self._pool is None else self._answer.get("warning")
+        self._current = ServingList(members_in(self._answer), warning)
         self._report(None)
         self.changed.notify()
         if not self._answer["version"]:
             self.changed.sleep(_POLL_SECONDS, unless=lambda: self._is_closed)
 
     def _ask(self, endpoint: Endpoint) -> Json:
-        last, path = self._answer, "/v1/members"
-        if self._current and last["version"]:
-            path += f"?after={quote(last['version'])}&wait_ms={_WAIT_SECONDS * 1000}"
+        last = self._answer
+        path, query = ("/v1/members", {}) if self._pool is None else ("/v1/serving", {"tag": self._pool})
+        if last.get("version"):
+            query.update(after=last["version"], wait_ms=str(_WAIT_SECONDS * 1000 if self._current else 0))
+            if endpoint is self._source:
+                query["stale_of"] = last["cluster_id"]
+        if query:
+            path += f"?{urlencode(query)}"
         try:
             answer = endpoint.request(path, None, _WAIT_SECONDS + endpoint.timeout)
         except Refused as refusal:
             if refusal.status != 404:
                 raise
+            if self._pool is not None:
+                raise Refused(f"{endpoint.address}: a serving list needs a member of 0.1.7") from None
             answer = {**endpoint.request("/v1/view"), "version": ""}
             if answer["state"] != "member" or answer.get("stale"):
                 raise Unavailable(f"{endpoint.address}: the member has no current list") from None

@@ -178,7 +178,19 @@ public final class Client implements AutoCloseable {
      */
     public void watchMembers(Consumer<List<Member>> use) throws InterruptedException {
         checkOpen();
-        new MemberWatch().run(this, () -> isClosed, Objects.requireNonNull(use, "the consumer is null"));
+        new MemberWatch(null).run(this, () -> isClosed, MemberList::members, use);
+    }
+
+    /** Like {@link #watchMembers}, and also says which members are quiet. */
+    public void watchMemberList(Consumer<MemberList> use) throws InterruptedException {
+        checkOpen();
+        new MemberWatch(null).run(this, () -> isClosed, list -> list, use);
+    }
+
+    /** Like {@link #watchMembers}, for those that should get requests and have all tags, each {@code KEY=VALUE}. */
+    public void watchServing(Consumer<MemberList> use, String... tags) throws InterruptedException {
+        checkOpen();
+        new MemberWatch(String.join(",", tags)).run(this, () -> isClosed, list -> list, use);
     }
 
     /** Lists all roles and shards, with or without an owner. */

@@ -2,21 +2,34 @@ package gms.client;
 
 import com.google.gson.JsonObject;
 import gms.client.GmsException.Unavailable;
-import java.util.List;
+import java.util.Objects;
+import java.util.StringJoiner;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
+import java.util.function.Function;
 
-/** Follows the member list through any outage, and hands out only current lists. */
+/** Follows all members, or those that serve, through any outage. The member applies the serving rule. */
 final class MemberWatch {
     // A frozen member is noticed after this wait plus the client's timeout.
     private static final long WAIT = 2000;
     // Members before 0.1.6 can't wait for a change.
     private static final long POLL = 250;
 
+    private final String pool;
     private JsonObject last = new JsonObject();
+    private Endpoint source;
+    private boolean mustLookAround;
 
-    void run(Client client, BooleanSupplier isClosed, Consumer<List<Member>> use) throws InterruptedException {
-        List<Member> given = List.of();
+    /** Follows the serving list for the tags in {@code pool}, or all members if that is null. */
+    MemberWatch(String pool) {
+        this.pool = pool;
+    }
+
+    /** Passes on what {@code pick} takes from each list, whenever that changes. */
+    <T> void run(Client client, BooleanSupplier isClosed, Function<MemberList, T> pick, Consumer<T> use)
+            throws InterruptedException {
+        Objects.requireNonNull(use, "the consumer is null");
+        T given = null;
         for (long pause = Claim.PAUSE_MIN; !isClosed.getAsBoolean(); ) {
             try {
                 last = client.askAny(this::ask);
@@ -27,7 +40,7 @@ final class MemberWatch {
                 pause = Math.min(2 * pause, Client.PAUSE_MAX);
                 continue;
             }
-            List<Member> members = Text.objects(last, "members").stream().map(Client::member).toList();
+            T members = pick.apply(new MemberList(last));
             if (members.equals(given)) {
                 Thread.sleep(last.has("version") ? Claim.PAUSE_MIN : POLL);
             } else if (!isClosed.getAsBoolean()) {
@@ -38,13 +51,29 @@ final class MemberWatch {
     }
 
     private JsonObject ask(Endpoint at) throws InterruptedException {
-        String query = last.has("version") ? "?after=" + Client.encode(Text.string(last, "version")) + "&wait_ms=" + WAIT : "";
+        if (at == source && mustLookAround) {
+            // A stale list brings the early warnings, but another member may have a current one.
+            mustLookAround = false;
+            throw new Unavailable(at.address + ": " + Text.string(last, "warning"), "");
+        }
+        StringJoiner query = new StringJoiner("&", "?", "").setEmptyValue("");
+        if (pool != null) {
+            query.add("tag=" + Client.encode(pool));
+        }
+        if (last.has("version")) {
+            query.add("after=" + Client.encode(Text.string(last, "version"))).add("wait_ms=" + WAIT);
+            if (at == source) {
+                query.add("stale_of=" + Client.encode(Text.string(last, "cluster_id")));
+            }
+        }
         JsonObject next;
         try {
-            next = at.call("/v1/members" + query, null, WAIT + at.timeout);
+            next = at.call((pool == null ? "/v1/members" : "/v1/serving") + query, null, WAIT + at.timeout);
         } catch (GmsException e) {
             if (e.status() != 404) {
                 throw e;
+            } else if (pool != null) {
+                throw new GmsException(at.address + ": a serving list needs a member of 0.1.7", 404, "");
             }
             next = at.call("/v1/view", null, at.timeout);
             next.remove("version");
@@ -56,6 +85,8 @@ final class MemberWatch {
                 && Text.number(next, "token", 0) < Text.number(last, "token", 0)) {
             throw new Unavailable(at.address + ": the member's list is older than the last one", "");
         }
+        source = at;
+        mustLookAround = Text.flag(next, "stale");
         return next;
     }
 }
