@@ -1,49 +1,145 @@
 #!/bin/sh
-# Makes the members on its input the servers of an HAProxy backend. See docs/guide/members.md.
+# Makes the members on its input the servers of an HAProxy backend. See docs/guide/haproxy.md.
 #
-# Usage: gms members --watch -- haproxy-servers.sh BACKEND FILE SOCKET
-# SOCKET is HAProxy's admin socket. FILE gets the backend's section, for HAProxy's next start or reload.
+# Usage: gms members --watch --serving --resync 2s -- haproxy-servers.sh [--slots] BACKEND FILE SOCKET
+#
+# SOCKET is HAProxy's admin socket, and FILE keeps the servers for HAProxy's next start or reload.
+# With --slots, the script fills the servers whose host is gms.invalid, and FILE is the backend's state file.
+# Without, it adds and deletes servers that are named IP:PORT, and FILE has the backend's section.
+#
+# HAProxy does not say who put a server into maintenance. So the script *parks* a server that it takes out, by
+# giving it port 1. Any other maintenance or drain is an operator's, and the script leaves that server alone.
 set -euf
-[ $# -eq 3 ] || { echo "usage: $0 BACKEND FILE SOCKET" >&2; exit 2; }
-backend=$1 file=$2 socket=$3
-export LC_ALL=C
+slots=
+[ "${1:-}" != --slots ] || { slots=1 && shift; }
+[ $# -eq 3 ] || { echo "usage: $0 [--slots] BACKEND FILE SOCKET" >&2; exit 2; }
+backend=$1 file=$2 socket=$3 options=
 
 # Other hosts choose their names and tags, so only an IP address and a checked port reach HAProxy.
 # `input` fails if there is no list.
 wanted=$(jq --null-input --raw-output '[
-    input[]
-    | if .tags.port // "" | test("\\A[1-9][0-9]{0,4}\\z") and tonumber < 65536
+    input[] | select(.drains | not)
+    | if .tags.port // "" | test("\\A[1-9][0-9]{0,4}\\z") and tonumber > 1 and tonumber < 65536
       then (.addr | sub("[0-9]+$"; "") | gsub("[\\[\\]]"; "")) + .tags.port
       else {"skipped for lack of a valid tag port": .name} | debug | empty end
-] | unique[]')
+] | unique | join(" ")')
+export LC_ALL=C backend slots wanted options
 
-{
-    echo "backend $backend"
-    for server in $wanted; do echo "    server $server $server"; done
-} >"$file.new"
-mv "$file.new" "$file"
+fail() { echo "backend $backend: $*" >&2; exit 1; }
 
 # Sends the commands on its input over one connection. Unlike a reload, that closes no client's connection.
 ask() { { echo prompt; cat; echo quit; } | socat -t 5 -T 5 - "UNIX-CONNECT:$socket"; }
-# servers STATE: lists the servers whose state matches. State 2 means running.
-servers() {
-    table=$(echo "show servers state $backend" | ask)
-    echo "$table" | awk -v backend="$backend" -v state="$1" '$2 == backend && $6 ~ state { print $4 }' | sort
+
+# store TEXT: HAProxy must never read half a file.
+store() {
+    if [ -e "$file" ]; then
+        [ "$1" != "$(cat "$file")" ] || return 0
+        cp -p "$file" "$file.new"
+    fi
+    printf '%s\n' "$1" >"$file.new"
+    mv "$file.new" "$file"
 }
 
-present=$(servers .)
-# Add first, so that the backend is never empty in between.
-answers=$({
-    for server in $wanted; do
-        # HAProxy logs an alert for a server that is added twice.
-        echo "$present" | grep -qxF "$server" || echo "add server $backend/$server $server"
-        echo "enable server $backend/$server"
-    done
-    # A server with open connections stays disabled, and a later run deletes it.
-    for server in $(echo "$present" | grep -vxF "$wanted"); do
-        printf '%s\n' "disable server $backend/$server" "del server $backend/$server"
-    done
-} | ask)
+# Replaces the script's servers in FILE, and reads the options that they get there.
+write_section() {
+    [ -e "$file" ] || : >"$file"
+    # shellcheck disable=SC2016
+    sections='$1 ~ /^(global|defaults|frontend|backend|listen|peers|resolvers|userlist|cache|ring|mailers|program|http-errors)$/'
+    text=$(awk '
+        function servers(   n, all) {
+            for (n = 1; n <= split(ENVIRON["wanted"], all); n++) print "    server", all[n], all[n]
+            done = 1
+        }
+        '"$sections"' { if (inside) servers(); inside = $1 ~ /backend|listen/ && $2 == ENVIRON["backend"] }
+        !(inside && $1 == "server" && $2 == $3 && $2 ~ /^[0-9a-f.:]+:[0-9]+$/)
+        END { if (!done) { if (!inside) print "backend", ENVIRON["backend"]; servers() } }' "$file")
+    store "$text"
+    # `add server` ignores default-server.
+    options=$(awk "$sections"' { inside = $2 == ENVIRON["backend"] }
+        inside && $1 == "default-server" { sub(/#.*/, ""); $1 = ""; printf "%s", $0 }' "$file")
+}
 
-running=$(servers 2)
-[ "$running" = "$wanted" ] || { echo "HAProxy did not take the servers of $backend: $answers" >&2; exit 1; }
+read_table() {
+    table=$(echo "show servers state $backend" | socat -t 5 -T 5 - "UNIX-CONNECT:$socket")
+    case $table in 1*) ;; *) fail "HAProxy does not list its servers: $table" ;; esac
+}
+
+# Prints the commands that lead from the table to the wanted servers, and "! WHY" if it lacks slots.
+plan() {
+    echo "$table" | awk '
+    function host(server) { sub(/:[0-9]+$/, "", server); return server }
+    function has(list, word) { return index(" " list " ", " " word " ") }
+    function fill(name, server) {
+        print "set server", name, "addr", host(server), "port", substr(server, length(host(server)) + 2) \
+            "; set server", name, "state ready"
+    }
+    # A host gets its old slot back, for hashes and cookies. An unused slot is next: it has no requests.
+    function free_slot(server,   n, rank, best, found) {
+        for (n = 1; n <= count; n++) {
+            if (!parked[n] || (!slots && name[n] != backend "/" server)) continue
+            rank = ip[n] == host(server) ? 3 : ip[n] == "0.0.0.0" ? 2 : 1
+            if (rank > best) { best = rank; found = n }
+        }
+        return found
+    }
+    BEGIN { backend = ENVIRON["backend"]; slots = ENVIRON["slots"]; wanted = ENVIRON["wanted"] }
+    $2 == backend && (slots ? $18 == "gms.invalid" : $4 ~ /^[0-9a-f.:]+:[0-9]+$/) {
+        name[++count] = backend "/" $4; ip[count] = $5; address[count] = $5 ":" $19
+        parked[count] = $19 == 1
+        # Bit 1 is a forced maintenance, and bit 8 a forced drain.
+        open[count] = $7 % 2 == 0 && int($7 / 8) % 2 == 0
+        usable += open[count] && $6 != 0 && has(wanted, address[count])
+        if (!parked[count]) { present[address[count]] = 1; held += !open[count] && !has(wanted, address[count]) }
+    }
+    END {
+        # Fill first, so that the backend is never empty in between.
+        size = split(wanted, servers)
+        for (s = 1; s <= size; s++) {
+            if ((server = servers[s]) in present) continue
+            if (n = free_slot(server)) {
+                fill(name[n], server); parked[n] = 0; address[n] = server; usable++
+            } else if (slots) {
+                lacks = 1
+            } else {
+                printf "add server %s/%s %s%s; enable server %s/%s\n", backend, server, server, ENVIRON["options"], backend, server
+                if (has(ENVIRON["options"], "check")) print "enable health", backend "/" server
+            }
+        }
+        for (n = 1; n <= count; n++) {
+            if (has(wanted, address[n])) continue
+            lost = has(ENVIRON["GMS_LOST_HOSTS"], ip[n])
+            # GMS keeps the list from becoming empty, but all that it names may be down or in maintenance here.
+            if (size && !usable && !lacks && !lost && !parked[n]) continue
+            if (open[n]) print "set server", name[n], "state maint; set server", name[n], "addr", ip[n], "port 1"
+            # A host that drains or leaves finishes its requests. A lost one never will.
+            if (lost) print "shutdown sessions server", name[n]
+            # HAProxy refuses while the server has connections, and a later run tries again.
+            if (!slots && (open[n] || parked[n])) print "del server", name[n]
+        }
+        if (lacks) printf "! it has %d slots, but needs %d: write \"server-template gms %d gms.invalid:1 " \
+            "init-addr last,0.0.0.0 disabled\" there, and reload HAProxy\n", count, size + held, 2 * (size + held)
+    }'
+}
+
+if [ -z "$slots" ]; then
+    write_section
+elif [ -s "$file" ] && [ "$(head -n 1 "$file")" != 1 ]; then
+    fail "$file is no state file: name the one in the backend's server-state-file-name"
+fi
+read_table
+left=$(plan) answers=
+# The second round takes the slots that the first has freed, and drops servers that now have a successor.
+for _ in 1 2; do
+    [ -n "$left" ] || break
+    answers=$(echo "$left" | sed '/^!/d' | ask)
+    read_table
+    left=$(plan | sed '/^shutdown /d; /^del /d')
+done
+# Column 9 counts seconds, and would change the file at each run.
+[ -z "$slots" ] || store "$(echo "$table" | awk '$2 == ENVIRON["backend"] { $9 = 0 } 1')"
+case $left in
+'') ;;
+!*) fail "${left#! }" ;;
+add*) fail "HAProxy can't add a server with these settings, so use --slots: $answers" ;;
+*) fail "HAProxy did not take the servers: $answers" ;;
+esac

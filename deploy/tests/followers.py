@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the blocks of the README and of docs/guide/members.md on hosts in network namespaces.
 
-Usage: deploy/tests/followers.py GMS [CHECK...]    Needs root, haproxy, promtool, jq, socat and curl.
+Usage: deploy/tests/followers.py GMS [CHECK...]    Needs root, promtool and jq.
 Each check is process 1 of its own namespaces, so nothing outlives it.
 """
 
@@ -10,12 +10,9 @@ import os
 import re
 import subprocess
 import sys
-import threading
 import time
-from collections.abc import Callable, Iterable
-from http.client import HTTPException
+from collections.abc import Callable
 from pathlib import Path
-from urllib.request import urlopen
 
 ROOT = Path(__file__).resolve().parents[2]
 GUIDE = "docs/guide/members.md"
@@ -23,21 +20,16 @@ DEADLINE = 60
 MEMBER = "gms run --key gms.key --join 10.0.0.1,10.0.0.2,10.0.0.3"
 # Members can publish this, and it must stay data.
 ODD = '80; shutdown frontend www $(touch ran) "'
-# Stands in for Debian's unit.
-SYSTEMCTL = """systemctl() {
-    . /run/etc/default/haproxy
-    haproxy -W -D -n 100 -f /run/etc/haproxy/haproxy.cfg -p /run/haproxy.pid $EXTRAOPTS
-}
-"""
 
 
 def blocks(page: str, language: str = "sh") -> list[str]:
     text = (ROOT / page).read_text().replace("/etc/", "/run/etc/").replace("/usr/lib/gms", "/run/recipes")
+    text = text.replace("/var/lib/haproxy", "/run/haproxy")
     return re.findall(f"```{language}\n(.*?)```", text, re.DOTALL)
 
 
-def block(word: str) -> str:
-    [found] = [it for it in blocks(GUIDE) if word in it]
+def block(word: str, page: str = GUIDE) -> str:
+    [found] = [it for it in blocks(page) if word in it]
     return found.strip()
 
 
@@ -72,90 +64,6 @@ def make_hosts(count: int, with_key: bool = True) -> None:
             ip -n h{n} link set eth0 up; ip -n h{n} link set lo up; mkdir h{n}""")
         if with_key:
             sh(f"cp gms.key h{n}")
-
-
-class Traffic:
-    """Steady requests to the load balancer. Each backend answers with its number."""
-
-    def __init__(self) -> None:
-        self.answers: list[str] = []
-        threading.Thread(target=self._run, daemon=True).start()
-
-    def _run(self) -> None:
-        while True:
-            try:
-                with urlopen("http://10.0.0.9/", timeout=DEADLINE) as answer:
-                    self.answers.append(answer.read().decode().strip())
-            except (OSError, HTTPException) as error:
-                self.answers.append(repr(error))
-            time.sleep(0.02)
-
-    def expect(self, when: str, hosts: Iterable[int]) -> None:
-        """Waits until HAProxy has exactly these servers, and each has answered again."""
-        wanted, since = set(map(str, hosts)), len(self.answers)
-        until(f"servers {wanted} {when}", lambda: self._servers() == wanted <= set(self.answers[since:]))
-        print(f"{when}: {len(self.answers)} requests, {len(self.failures())} failed", flush=True)
-
-    def _servers(self) -> set[str]:
-        table = sh("echo show servers state web | socat - /run/haproxy/admin.sock || :")
-        return set(re.findall(r" 10\.0\.0\.(\d) 2 ", table))
-
-    def failures(self) -> list[str]:
-        return [it for it in self.answers if not it.isdigit()]
-
-
-def haproxy() -> None:
-    """Hosts 1 to 3 are seeds, 4 to 8 backends, and 9 is the load balancer."""
-    make_hosts(9)
-    backends = range(4, 9)
-    members = {n: start(n, f"exec {MEMBER}") for n in (1, 2, 9)}
-    start(3, f"{MEMBER} --tag 'service=web,port={ODD}'")
-    serve = "echo {} >index.html; exec python3 -m http.server 8080 2>/dev/null"
-    services = {n: start(n, serve.format(n)) for n in backends}
-    members |= {n: start(n, f"exec {block('--health-cmd')}") for n in backends}
-    Path("etc/haproxy/haproxy.cfg").write_text("global\n stats socket /run/haproxy/admin.sock level admin\n")
-    start(9, f"{SYSTEMCTL}{block('systemctl')}\n{block('haproxy-servers')}")
-    traffic = Traffic()
-    traffic.expect("at first", backends)
-    traffic.answers.clear()
-
-    for end in subprocess.Popen.terminate, subprocess.Popen.kill:
-        end(members[9])
-        members[9].wait()
-        traffic.expect(f"without its member ({end.__name__})", backends)
-        members[9] = start(9, f"exec {MEMBER}")
-        assert start(9, "gms wait --members 9 --ready").wait() == 0
-        traffic.expect("after its member's restart", backends)
-
-    for n in 1, 2:
-        sh(f"ip link set v{n} down")
-        members[n].kill()
-    until("a lost majority", lambda: start(9, "gms wait --ready --timeout 1s").wait() != 0)
-    traffic.expect("without two seeds", backends)
-    members[9].kill()
-    members[9].wait()
-    start(9, MEMBER)
-    assert start(9, "gms wait --ready --timeout 3s").wait() != 0
-    traffic.expect("while its member can't join", backends)
-    for n in 1, 2:
-        sh(f"ip link set v{n} up")
-        start(n, MEMBER)
-    assert start(9, f"gms wait --members 9 --ready --timeout {DEADLINE}s").wait() == 0
-    members[4].kill()
-    traffic.expect("after the seeds' return and a killed member", [5, 6, 7, 8])
-    assert not traffic.failures(), traffic.failures()
-
-    # A request that a dying backend has already accepted may fail.
-    services[5].kill()
-    traffic.expect("after a killed service", [6, 7, 8])
-    sh("ip link set v6 down")
-    start(5, serve.format(5))
-    traffic.expect("after its return and a lost host", [5, 7, 8])
-    sh("kill $(cat haproxy.pid)")
-    until("HAProxy's end", lambda: not sh("ip netns exec h9 ss -Hltn sport 80"))
-    assert start(9, f"{SYSTEMCTL}systemctl").wait() == 0
-    traffic.expect("after HAProxy's restart", [5, 7, 8])
-    assert 'valid tag port":"h3"' in log(9) and not Path("h9/ran").exists()
 
 
 def prometheus() -> None:
@@ -226,32 +134,34 @@ def replicas() -> None:
         until(f"a successor of h{n}", lambda: len(voters()) == 3)
 
 
-CHECKS = {check.__name__: check for check in (readme, replicas, prometheus, haproxy)}
-
-
-def run_inside(gms: str, name: str) -> None:
+def run_inside(gms: str, check: Callable[[], None]) -> None:
     # The mount also hides this machine's own member.
     sh("mount -t tmpfs none /run; [ ! -d /etc/gms ] || mount -t tmpfs none /etc/gms")
     os.chdir("/run")
-    sh("mkdir -p bin haproxy etc/{default,haproxy,prometheus}")
+    sh("mkdir -p bin haproxy etc/{gms/followers,prometheus}")
     Path("bin/gms").symlink_to(gms)
     Path("recipes").symlink_to(ROOT / "deploy/recipes")
     try:
-        CHECKS[name]()
+        check()
     except Exception:
         print(sh("tail -n 30 h*/*log"))
         raise
-    print(f"ok {name}")
+    print(f"ok {check.__name__}")
+
+
+def main(usage: object, *all_checks: Callable[[], None]) -> None:
+    checks = {check.__name__: check for check in all_checks}
+    if len(sys.argv) < 2 or set(sys.argv[2:]) - set(checks):
+        sys.exit(str(usage))
+    if os.getpid() == 1 and os.environ["PATH"].startswith("/run/bin:"):
+        run_inside(sys.argv[1], checks[sys.argv[2]])
+    else:
+        again = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", sys.executable, "-B"]
+        again += map(os.path.realpath, sys.argv[:2])
+        variables = {"PATH": f"/run/bin:{os.environ['PATH']}"}
+        codes = [subprocess.call([*again, name], env=variables) for name in sys.argv[2:] or checks]
+        sys.exit(any(codes))
 
 
 if __name__ == "__main__":
-    if len(sys.argv) < 2 or set(sys.argv[2:]) - set(CHECKS):
-        sys.exit(__doc__)
-    if os.getpid() == 1 and os.environ["PATH"].startswith("/run/bin:"):
-        run_inside(*sys.argv[1:])
-    else:
-        again = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", sys.executable, __file__]
-        again.append(os.path.realpath(sys.argv[1]))
-        variables = {"PATH": f"/run/bin:{os.environ['PATH']}"}
-        codes = [subprocess.call([*again, name], env=variables) for name in sys.argv[2:] or CHECKS]
-        sys.exit(any(codes))
+    main(__doc__, readme, replicas, prometheus)

@@ -257,7 +257,7 @@ class Package(Systemd):
     def check_contents(self, host: Host) -> None:
         host.sh("cd /usr/share; ls man/man1/gms-lead.1.gz zsh/*/_gms fish/*/gms.fish")
         host.sh(". /usr/share/bash-completion/completions/gms; complete -p gms")
-        units = f"gms.service gms-{{boot,cron}}.service gms-cron.path {JOB}.service"
+        units = f"gms.service gms-{{boot,cron,follow@web}}.service gms-cron.path {JOB}.service"
         self.assertEqual(host.sh(f"systemd-analyze verify --man=no {units} 2>&1"), "")
         self.assertEqual(host.sh("stat -c %U /var/lib/gms"), "gms")
         self.until(host.can, "cd /var/lib/gms; test -s memo.a && test -s history")
