@@ -123,7 +123,7 @@ java_library() {
     cp source/target/gms-client-*.jar client.jar
     example java >Example.java
     javac "${jvm[@]/#/-J}" -Xlint:all -Werror -XDstringConcat=inline -cp "$jars" -d . \
-        "$suite/adapters/Adapter.java" "$root/gms-bench/workers/Idler.java" Example.java
+        "$suite/adapters/Adapter.java" "$root"/gms-bench/workers/{Idler,Follow}.java Example.java
 }
 
 conformance() { python3 "$suite/run.py" -k "$word" mutants "${adapters[@]}" "${examples[@]}"; }

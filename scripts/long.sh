@@ -72,7 +72,8 @@ programs() {
     test_step 10m "programs: benchmarks run" gms-bench/benchmarks -- --ignored --test-threads 2
     is_root || { not_here "programs: followers, cron and containers" "needs root" && return; }
     install_promtool
-    python_step 10m "programs: HAProxy, Prometheus and the README" deploy/tests/followers.py "$gms"
+    python_step 10m "programs: Prometheus and the README" deploy/tests/followers.py "$gms"
+    python_step 20m "programs: HAProxy" deploy/tests/balancer.py "$gms"
     unpack cron usr/sbin/cron
     python_step 10m "programs: beside Debian's cron" deploy/tests/cron_compare.py "$gms" "$unpacked"
     has_docker || { not_here "programs: containers" "needs a Docker engine" && return; }
@@ -154,8 +155,8 @@ nemesis() {
     released 0.1.4 GMS_RELEASED_0_1_4
     released 0.1.5 GMS_RELEASED_0_1_5
     released 0.1.6 GMS_RELEASED_0_1_6
-    beside nemesis_step "nemesis: a service over udp" "${service[@]}" --seed "$seed"
-    beside nemesis_step "nemesis: a service over quic" "${service[@]}" --seed $((seed + 1)) --transport quic
+    beside nemesis_step "nemesis: a service over udp" "${service[@]}" --serving --seed "$seed"
+    beside nemesis_step "nemesis: a service over quic" "${service[@]}" --serving --seed $((seed + 1)) --transport quic
     beside nemesis_step "nemesis: a crontab over udp" "${crontab[@]}" --seed $((seed + 2))
     beside nemesis_step "nemesis: with 0.1.3" "${crontab[@]}" --seed $((seed + 4)) --older-gms "$GMS_RELEASED_0_1_3"
     beside nemesis_step "nemesis: replicas over udp" "${replicas[@]}" --seed $((seed + 10))

@@ -61,6 +61,9 @@ enum Command {
     Follow {
         /// The members to ask
         addresses: String,
+        /// Print the serving lists
+        #[arg(long)]
+        serving: bool,
     },
     /// Compare clients' takeover time and lock rate with etcd, and measure what clients cost
     Clients(clients::ClientsArgs),
@@ -129,7 +132,7 @@ pub fn main() -> ExitCode {
         Command::Nemesis(args) => nemesis::command(&args),
         Command::LateWrites(args) => late_writes::command(&args),
         Command::Relay(args) => nemesis::relay::run(&args),
-        Command::Follow { addresses } => nemesis::followers::follow(&addresses),
+        Command::Follow { addresses, serving } => nemesis::followers::follow(&addresses, serving),
         Command::Clients(args) => clients::command(&args),
         Command::Cron(args) => cron::command(&args),
         Command::FloatingIp(args) => floating_ip::command(&args),

@@ -2,7 +2,7 @@
 # Builds a program for gms-bench with a client of this checkout, and puts it at OUT/NAME.
 # If a toolchain is missing, it prints what to install and exits with 3.
 #
-# Usage: build.sh go|java|node|idler-go|idler-java|lockers-gms|lockers-etcd OUT
+# Usage: build.sh go|java|node|idler-go|idler-java|follow-go|follow-java|lockers-gms|lockers-etcd OUT
 set -eu
 name=$1 out=$(realpath "$2")
 cd "$(dirname "$0")"
@@ -27,6 +27,7 @@ launcher() {
 case $name in
 go) build_go ./worker ;;
 idler-go) build_go ./idler ;;
+follow-go) build_go ./follow ;;
 lockers-gms) build_go ./lockers ;;
 lockers-etcd)
     # Debian installs Go libraries as a GOPATH.
@@ -34,9 +35,10 @@ lockers-etcd)
     [ -d $GOPATH/src/go.etcd.io/etcd/clientv3 ] || missing golang-etcd-server-dev
     build_go -tags etcd ./lockers
     ;;
-java | idler-java)
+java | idler-java | follow-java)
     class=Idler
     [ "$name" != java ] || class=Worker
+    [ "$name" != follow-java ] || class=Follow
     gson=/usr/share/java/gson.jar
     # Several small JVMs must start quickly on a busy machine.
     small="-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData"

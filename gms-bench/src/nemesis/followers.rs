@@ -1,5 +1,5 @@
 //! Runs *followers*, programs that subscribe to the member list, during fault injection. Each host
-//! has one for each way to subscribe.
+//! has one for each way to subscribe. With `--serving`, some hosts also follow the serving list.
 //!
 //! A follower appends every list that it gets to its own file, as a line of JSON. No fault hits it
 //! directly, and it is never restarted: it must outlive whatever happens to its member.
@@ -10,6 +10,7 @@
 mod history;
 
 use std::fs::File;
+use std::process::Command;
 
 use gms_api::client::{Blocking, Client};
 use strum::IntoEnumIterator as _;
@@ -22,6 +23,8 @@ use crate::harness::{Cluster, Failure, PYTHON, Python, Service, Tail, name, prin
 pub(super) const NEVER_MISLED: &str = "A follower never gets an empty or older list";
 /// The places whose followers have a second member: a voter and another one.
 const WITH_FALLBACK: [usize; 2] = [1, 3];
+/// The places with followers of the serving list: a voter, and two others with and without a second member.
+const WITH_SERVING: [usize; 3] = [0, 3, 4];
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, strum::Display, strum::EnumIter)]
 #[strum(serialize_all = "lowercase")]
@@ -35,6 +38,8 @@ enum Kind {
     Http,
     Rust,
     Python,
+    Go,
+    Java,
 }
 
 /// One follower, and what it has been told.
@@ -45,6 +50,8 @@ pub(super) struct Follower {
     pub(super) place: usize,
     pub(super) has_fallback: bool,
     pub(super) history: History,
+    /// The sorted names in each list since the last judgement, if it follows the serving list.
+    pub(super) serving: Option<Vec<Vec<String>>>,
     /// Empty for a hook, which the member runs.
     process: Service,
     lists: Tail,
@@ -64,40 +71,61 @@ pub(super) fn member_flags(place: usize) -> [String; 2] {
     [format!("--on-event=./{}.hook", name(place)), format!("--socket={}.sock", name(place))]
 }
 
-/// Starts all followers. The report names the kinds that this machine or this build lacks.
-pub(super) fn start(cluster: &Cluster, report: &mut Report) -> Result<Vec<Follower>, Failure> {
-    cluster.write("follow.sh", include_str!("followers/follow.sh"))?;
-    cluster.write("follow.py", include_str!("followers/follow.py"))?;
+/// Starts the followers of all members, or later those of the serving list. The report names the kinds
+/// that this machine or this build lacks.
+pub(super) fn start(cluster: &Cluster, serves: bool, report: &mut Report) -> Result<Vec<Follower>, Failure> {
     let python = Python::find(None, &[]).ok();
-    python.iter().try_for_each(|python| python.install(&cluster.folder))?;
+    if !serves {
+        cluster.write("follow.sh", include_str!("followers/follow.sh"))?;
+        cluster.write("follow.py", include_str!("followers/follow.py"))?;
+        python.iter().try_for_each(|python| python.install(&cluster.folder))?;
+    }
+    let help = cluster.gms(0, &["members", "--help"])?;
+    if serves && !help.contains("--serving") {
+        return Err(Failure::Usage("--serving needs a build of 0.1.7 or later".into()));
+    }
     // Programs and the route `/v1/members` came in the same release as this flag.
-    let is_old = !cluster.gms(0, &["members", "--help"])?.contains("--skip-quiet");
+    let is_old = !help.contains("--skip-quiet");
     let mut followers = Vec::new();
     for kind in Kind::iter() {
         let obstacle = match kind {
             Kind::Program | Kind::Http if is_old => Some("this build has no program or HTTP followers"),
             Kind::Http if cluster.run(0, "curl --version").is_err() => Some("curl is missing"),
             Kind::Python if python.is_none() => Some("Python or its client is missing"),
+            Kind::Hook if serves => continue,
+            Kind::Go | Kind::Java if !serves => continue,
+            Kind::Go if !build(cluster, kind) => Some("the follower in Go can't be built"),
+            Kind::Java if !build(cluster, kind) => Some("the follower in Java can't be built"),
             _ => None,
         };
-        for place in 0..HOSTS {
+        for place in (0..HOSTS).filter(|place| !serves || WITH_SERVING.contains(place)) {
             match obstacle {
                 Some(why) => report.add_follower(NEVER_MISLED, Verdict::Exempt(why)),
-                None => followers.push(Follower::start(cluster, kind, place)?),
+                None => followers.push(Follower::start(cluster, kind, place, serves)?),
             }
         }
     }
     Ok(followers)
 }
 
+/// Compiles the follower in Go or Java against this checkout's client. Returns whether that worked.
+fn build(cluster: &Cluster, kind: Kind) -> bool {
+    let mut script = Command::new("sh");
+    script.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/workers/build.sh")).arg(format!("follow-{kind}"));
+    script.arg(cluster.folder.path()).status().is_ok_and(|it| it.success())
+}
+
 impl Follower {
-    fn start(cluster: &Cluster, kind: Kind, place: usize) -> Result<Self, Failure> {
+    fn start(cluster: &Cluster, kind: Kind, place: usize, serves: bool) -> Result<Self, Failure> {
         let has_fallback = WITH_FALLBACK.contains(&place) && !matches!(kind, Kind::Hook | Kind::Http);
         let mut at = cluster.http(place);
         if has_fallback {
             at += &format!(",unix:{}.sock", name(place + 1));
         }
-        let name = format!("{}-{kind}", name(place));
+        let name = format!("{}-{kind}{}", name(place), if serves { "-serving" } else { "" });
+        if serves {
+            at += " --serving";
+        }
         let file = format!("{name}.lists");
         let lists = cluster.folder.log(&file).and_then(|_| File::open(cluster.folder.path().join(&file)));
         let lists = Tail::new(lists.map_err(failed)?);
@@ -110,17 +138,38 @@ impl Follower {
             Kind::Http => Some(format!("sh follow.sh {at} >>{file}")),
             Kind::Rust => Some(format!("./gms-bench follow {at} >>{file}")),
             Kind::Python => Some(format!("{PYTHON} follow.py {at} >>{file}")),
+            Kind::Go | Kind::Java => Some(format!("./follow-{kind} {at} >>{file}")),
         };
         let running = line.map(|line| cluster.start(place, &name, &line)).transpose()?;
         let process = running.map(Service::new).unwrap_or_default();
-        Ok(Self { name, place, has_fallback, history: History::default(), process, lists })
+        Ok(Self {
+            name,
+            place,
+            has_fallback,
+            history: History::default(),
+            serving: serves.then(Vec::new),
+            process,
+            lists,
+        })
+    }
+
+    pub(super) fn has_list(&self) -> bool {
+        !self.serving.as_ref().map_or_else(|| self.history.is_empty(), Vec::is_empty)
     }
 
     /// Judges the lists that have come since the last call.
     pub(super) fn read(&mut self, report: &mut Report) -> Result<(), Failure> {
-        let Self { name, history, process, lists, .. } = self;
+        let Self { name, history, serving, process, lists, .. } = self;
         if let Some(status) = process.reap() {
             report.add_finding(&format!("the follower {name} ended ({status})"));
+        }
+        if let Some(serving) = serving {
+            // Members return to a serving list, and drains may empty it. So only the nemesis can judge it.
+            let keep = |line: &str| match history::names(line) {
+                Some(names) => serving.push(names),
+                None => report.add_finding(&format!("the follower {name} got a line that is no list")),
+            };
+            return lists.read(keep).map_err(failed);
         }
         let judge = |line: &str| match history.add(line) {
             Some(Ok(())) => report.add_follower(NEVER_MISLED, Verdict::Held(0.0)),
@@ -134,9 +183,9 @@ impl Follower {
 }
 
 /// `gms-bench follow`: the follower in Rust.
-pub(crate) fn follow(addresses: &str) -> Result<(), Failure> {
+pub(crate) fn follow(addresses: &str, serving: bool) -> Result<(), Failure> {
     Blocking::new(Client::new(addresses)).map_err(failed)?.ask(async |client| {
-        let mut lists = client.watch_members();
+        let mut lists = if serving { client.watch_serving(&[]) } else { client.watch_members() };
         loop {
             match lists.next().await {
                 Ok(list) => print(&(serde_json::to_string(&list).map_err(failed)? + "\n"))?,

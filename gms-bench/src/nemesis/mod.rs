@@ -172,6 +172,9 @@ pub(crate) struct NemesisArgs {
     /// The folder that has the package gms_client. Default: the one of this checkout
     #[arg(long, value_name = "DIR", requires = "clients")]
     python_client: Option<PathBuf>,
+    /// Also follow the serving list in every language, and fail all health checks after each round
+    #[arg(long, conflicts_with_all = ["clients", "schedule", "site"])]
+    serving: bool,
     /// Run the job every 2 s, and account for each scheduled time. All clients are then gms lead
     /// --at
     #[arg(long)]
@@ -290,6 +293,9 @@ fn play_rounds(options: &Options, args: &NemesisArgs, interrupt: Interrupt) -> R
     let replicas = args.replicas.then(|| Replicas::new(options.seed));
     let mut nemesis = Nemesis::start_with(options, has_followers, replicas, interrupt)?;
     nemesis.admit(&workers)?;
+    if args.serving {
+        nemesis.start_followers(true)?;
+    }
     let (seed, draw) = (options.seed, if args.clients { plan::draw_with_clients } else { plan::draw });
     let ended = each_round(args, |number, progress| {
         let mut round = nemesis.draw_for_replicas(seed, number).unwrap_or_else(|| draw(seed, number));

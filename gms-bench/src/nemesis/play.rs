@@ -11,6 +11,7 @@
 mod clients;
 mod followers;
 mod replicas;
+mod serving;
 
 use std::time::Duration;
 
@@ -92,7 +93,7 @@ impl Nemesis {
             Self { followers: Vec::new(), hosts, workload: None, record, report, stalls, noted_stints: 0 };
         nemesis.start_over()?;
         if has_followers {
-            nemesis.start_followers()?;
+            nemesis.start_followers(false)?;
         }
         Ok(nemesis)
     }

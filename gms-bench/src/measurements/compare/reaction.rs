@@ -1,6 +1,6 @@
 //! `gms-bench reaction`: measures how soon a user's program starts after a member has failed.
 //!
-//! One host of ten runs the same script under `gms members --watch`, or as serf's event handler.
+//! One host runs the same script under `gms members --watch`, or as serf's event handler.
 //! The script logs when it started, and its input. Both clusters run side by side.
 
 use std::path::PathBuf;
@@ -19,11 +19,8 @@ use crate::harness::{
     table, tell, time, write_json,
 };
 
-const MEMBERS: usize = 10;
-/// The index of the host that runs the script. Neither it nor a victim votes.
+/// The index of the host that runs the script. Neither it nor a victim votes: they are the last two.
 const FOLLOWER: usize = 5;
-const KILLED: usize = 9;
-const LOST: usize = 8;
 /// It has no `=`, which serf would read as the end of a filter.
 const SCRIPT: &str = r#"echo "$(date +%s%N) $(tr -d "\n")" >>reactions"#;
 /// The least rest before a fault.
@@ -36,6 +33,9 @@ pub(crate) struct ReactionArgs {
     /// Number of repetitions, each with new clusters
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=1000))]
     repeats: u16,
+    /// Number of members in each cluster
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u8).range(10..=128))]
+    members: u8,
     /// The build of gms to measure. Default: the one inside this program
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
@@ -48,19 +48,24 @@ pub(crate) fn command(args: &ReactionArgs) -> Result<(), Failure> {
     create_out(&args.out)?;
     require_lab(&[Peer::Serf])?;
     let (interrupt, machine) = (Interrupt::on_signals()?, Machine::here());
+    let size = usize::from(args.members);
     let start = |format: &Format| match format {
-        Format::Serf => start_serf(&interrupt),
-        _ => Members::start_gms(args.gms.clone(), MEMBERS, &interrupt, |_, common| format!("run {common}")),
+        Format::Serf => start_serf(size, &interrupt),
+        _ => Members::start_gms(args.gms.clone(), size, &interrupt, |_, common| format!("run {common}")),
     };
     let (mut samples, mut chance) = ([Vec::new(), Vec::new()], Rng::with_seed(now()));
     for repeat in 1..=args.repeats {
         tell(&format!("repetition {repeat} of {}", args.repeats));
-        let pair = side_by_side(&[Format::Events, Format::Serf], &mut chance, start, measure);
+        let pair =
+            side_by_side(&[Format::Events, Format::Serf], &mut chance, start, |format, cluster, chance| {
+                measure(size, format, cluster, chance)
+            });
         for (samples, sample) in samples.iter_mut().zip(pair) {
             samples.push(sample?);
         }
     }
-    write_json(&args.out, "reaction.json", &serde_json::json!({ "gms": samples[0], "serf": samples[1] }))?;
+    let file = if size == 10 { "reaction.json".into() } else { format!("reaction-{size}.json") };
+    write_json(&args.out, &file, &serde_json::json!({ "gms": samples[0], "serf": samples[1] }))?;
     let rows = ["a kill", "a lost host"].into_iter().enumerate().map(|(index, fault)| {
         let spread = |all: &Vec<[f64; 2]>| Spread::of(all.iter().map(|it| it[index])).expect("it ran once");
         let cell = |it: Spread| format!("{} ({} to {})", time(it.median), time(it.min), time(it.max));
@@ -68,32 +73,41 @@ pub(crate) fn command(args: &ReactionArgs) -> Result<(), Failure> {
         [fault.to_owned(), cell(gms), cell(serf), format!("{:.1}", serf.median / gms.median)]
     });
     print(&format!(
-        "{}Medians and ranges of {} runs, among {MEMBERS} members with default settings.\n\n{}",
+        "{}Medians and ranges of {} runs, among {size} members with default settings.\n\n{}",
         machine.heading("Time until a follower's program starts"),
         args.repeats,
-        table(&["after", "`gms members --watch --skip-quiet`", "serf's event handler", "serf / GMS"], rows),
+        table(&["after", "`gms members --watch`", "serf's event handler", "serf / GMS"], rows),
     ))
 }
 
-fn start_serf(interrupt: &Interrupt) -> Result<Members, Failure> {
+fn start_serf(size: usize, interrupt: &Interrupt) -> Result<Members, Failure> {
     let (tools, serf) = (Tools { bench: myself()?, drivers: None }, System::Peer(Peer::Serf));
-    Members::launch(Members::lab(None, MEMBERS, interrupt)?, MEMBERS, 1, Format::Serf, |hosts, place| {
+    Members::launch(Members::lab(None, size, interrupt)?, size, 1, Format::Serf, |hosts, place| {
         let seeds = Vec::from_iter((place > 0).then(|| hosts.net.address(0)));
         let me = hosts.net.address(place);
-        let mut words = tools.member(&serf, Burden::default(), me, &name(place), MEMBERS, &seeds)?;
+        let mut words = tools.member(&serf, Burden::default(), me, &name(place), size, &seeds)?;
         words.extend((place == FOLLOWER).then(|| format!("-event-handler={SCRIPT}").into()));
         Ok(words)
     })
 }
 
 /// Returns the seconds until the script starts after a kill, and after a lost host.
-fn measure(format: &Format, cluster: &mut Members, chance: &mut Rng) -> Result<[f64; 2], Failure> {
+fn measure(
+    size: usize,
+    format: &Format,
+    cluster: &mut Members,
+    chance: &mut Rng,
+) -> Result<[f64; 2], Failure> {
     let is_serf = *format == Format::Serf;
-    let line = format!("./gms members --watch --skip-quiet -- sh -c '{SCRIPT}'");
+    let (killed, lost) = (size - 1, size - 2);
+    // Release 0.1.6 has only the older filter.
+    let is_old = !is_serf && !cluster.hosts.gms(0, &["members", "--help"])?.contains("--serving");
+    let filter = if is_old { "--skip-quiet" } else { "--serving" };
+    let line = format!("./gms members --watch {filter} -- sh -c '{SCRIPT}'");
     let _follower = (!is_serf).then(|| cluster.hosts.start(FOLLOWER, "follower", &line)).transpose()?;
     let mut switch = cluster.hosts.net.lab()?.switch()?;
     let has_heard =
-        |it: &Members| [KILLED, LOST].iter().all(|one| it.hosts.text_of("reactions").contains(&name(*one)));
+        |it: &Members| [killed, lost].iter().all(|one| it.hosts.text_of("reactions").contains(&name(*one)));
     cluster.until("the script hears of the victims", PATIENCE, has_heard)?;
     let mut time_fault = |victim: usize| -> Result<f64, Failure> {
         // Both systems probe once a second, so a fixed moment would bias the result.
@@ -101,9 +115,10 @@ fn measure(format: &Format, cluster: &mut Members, chance: &mut Rng) -> Result<[
         // In JSON, a quiet member's name also occurs in the fields of its neighbours.
         let entry = if is_serf { name(victim) } else { format!(r#""name":"{}""#, name(victim)) };
         let begun = clock::wall();
-        match victim {
-            KILLED => cluster.signal(&[victim], Signal::KILL)?,
-            _ => switch.disconnect(victim + 1)?,
+        if victim == killed {
+            cluster.signal(&[victim], Signal::KILL)?;
+        } else {
+            switch.disconnect(victim + 1)?;
         }
         let reaction = |cluster: &Members| {
             cluster.hosts.text_of("reactions").lines().find_map(|line| {
@@ -117,5 +132,5 @@ fn measure(format: &Format, cluster: &mut Members, chance: &mut Rng) -> Result<[
         let took = reaction(cluster).ok_or_else(|| cluster.hosts.give_up("the script did not start"))?;
         Ok(took.as_secs_f64())
     };
-    Ok([time_fault(KILLED)?, time_fault(LOST)?])
+    Ok([time_fault(killed)?, time_fault(lost)?])
 }

@@ -26,6 +26,12 @@ fn column(members: &Value, field: &str) -> Option<List> {
     members.as_array()?.iter().map(|it| it.get(field).unwrap_or(it).as_str().map(String::from)).collect()
 }
 
+/// Returns the sorted names in a follower's line.
+pub(super) fn names(line: &str) -> Option<Vec<String>> {
+    let value: Value = line.parse().ok()?;
+    column(value.get("members").unwrap_or(&value), "name").map(Vec::from_iter)
+}
+
 impl History {
     /// Judges the follower's next line. Returns `None` for an event without a list.
     pub(super) fn add(&mut self, line: &str) -> Option<Result<(), &'static str>> {

@@ -18,10 +18,10 @@ const AFTER_HEALING: &str = "A follower has the true list within T, once the clu
 impl Nemesis {
     /// Starts the followers, and waits for their first lists: `gms members --watch` exits if its
     /// member is down at the start.
-    pub(super) fn start_followers(&mut self) -> Result<(), Failure> {
-        self.followers = followers::start(&self.hosts.cluster, &mut self.report)?;
+    pub(in crate::nemesis) fn start_followers(&mut self, serves: bool) -> Result<(), Failure> {
+        self.followers.extend(followers::start(&self.hosts.cluster, serves, &mut self.report)?);
         let deadline = self.after(STUCK);
-        while now() < deadline && self.followers.iter().any(|follower| follower.history.is_empty()) {
+        while now() < deadline && self.followers.iter().any(|follower| !follower.has_list()) {
             self.wait_until(now() + nanos(TICK))?;
         }
         self.judge_followers(true)
@@ -31,14 +31,17 @@ impl Nemesis {
         if self.followers.is_empty() {
             return Ok(());
         }
-        (0..HOSTS).try_for_each(|place| self.judge_followers_at(place, is_whole))
+        (0..HOSTS).try_for_each(|place| self.judge_followers_at(place, is_whole))?;
+        self.judge_serving(is_whole)
     }
 
     fn judge_followers_at(&mut self, place: usize, is_whole: bool) -> Result<(), Failure> {
         let title = if is_whole { AFTER_HEALING } else { UNDER_FAULTS };
         let view = self.current_view(place);
         let mut behind = Vec::new();
-        for (index, follower) in self.followers.iter().enumerate().filter(|(_, it)| it.place == place) {
+        for (index, follower) in
+            self.followers.iter().enumerate().filter(|(_, it)| it.place == place && it.serving.is_none())
+        {
             if view.is_none() {
                 self.report.add_follower(title, Verdict::Exempt("its member had no current list"));
             } else if follower.has_fallback && !is_whole {
