@@ -168,6 +168,10 @@ fn the_page_marks_quiet_and_unknown_members() {
     let other = start("other", &format!("--http 127.0.0.1:0 --join {}", seed.addr));
     browser.open(&format!("http://{http}/"));
     browser.wait_text("verdict", "text === 'Healthy. 2 members.'");
+    other.http("POST /v1/tags", r#"{"set": {"gms.health": "failing"}}"#);
+    browser.wait_text("verdict", "text === 'The cluster works, with 1 failing among 2 members.'");
+    other.http("POST /v1/tags", r#"{"remove": ["gms.health"]}"#);
+    browser.wait_text("verdict", "text === 'Healthy. 2 members.'");
     other.signal(Signal::STOP);
     browser.wait_text("members", "text.startsWith('otherquiet') && document.querySelector('#marks .quiet')");
 
