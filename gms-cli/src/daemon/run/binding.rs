@@ -125,7 +125,8 @@ async fn default_ip(args: &RunArgs, advertised: Option<Advertise>) -> IpAddr {
     // A firewall for IPv4 may be all that guards a member without a key, so it opens IPv6 only for lack of IPv4.
     let guess = || !(seeds.is_empty() || args.insecure) || !network::has_route(ANYWHERE);
     let has_ipv6 = known == Some(true)
-        || (may_follow || known.unwrap_or_else(guess)) && !is_free_only_on_ipv4(default_port(args));
+        || (may_follow || known.unwrap_or_else(guess))
+            && !(network::has_route(ANYWHERE) && is_free_only_on_ipv4(default_port(args)));
     if has_ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() }
 }
 

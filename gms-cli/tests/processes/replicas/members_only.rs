@@ -81,7 +81,7 @@ fn a_working_cluster_notices_the_other_mode() {
 #[test]
 fn a_balancer_withholds_the_list_of_a_newcomer() {
     let hosts = Hosts::new(4);
-    let start = |n, voters| replica(&hosts, n, &format!("{ONLY} --voters {voters}"));
+    let start = |n, voters| replica(&hosts, n, &format!("{ONLY} --voters {voters} --member-timeout 2s"));
     let (backends, balancer) = ([start(0, 1), start(1, 0), start(2, 0)], start(3, 0));
     stdout(&mut ask(&balancer, "wait --ready --members 4"));
     drop(backends);

@@ -20,7 +20,7 @@ use crate::message::NoteBody;
 use crate::roles::{MoveRefusal, only_locks_differ, overlaps};
 use crate::runtime::request::{ClaimUpdate, ClientCall, Listener, Request, Tags};
 use crate::runtime::warnings;
-use crate::seeds::SeedChangeRefusal;
+use crate::seeds::{BootstrapError, SeedChangeRefusal};
 use crate::time::Timestamp;
 
 use super::Driver;
@@ -34,6 +34,9 @@ impl Driver {
                     listener.end(ClaimError::MembersOnly)
                 }
                 Request::Order { reply, .. } => reply.send(Err(OrderError::MembersOnly)),
+                Request::Bootstrap(_, reply) => reply.send(Err(BootstrapError::Blocked(
+                    "with --members-only, replicas start one by themselves".into(),
+                ))),
                 Request::MoveRole { reply, .. } => reply.send(Err(MoveRefusal::MembersOnly.into())),
                 Request::ForgetRole { reply, .. } | Request::ForgetStandbys { reply, .. } => {
                     reply.send(Err(ForgetError::MembersOnly));

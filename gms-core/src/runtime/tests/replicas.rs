@@ -204,21 +204,23 @@ async fn members_only_starts_and_heals_by_itself() {
     let other = all.iter().find(|gms| gms.me().endpoint.addr != voter).unwrap();
     network.isolate(&[voter]);
     soon(until_listed(other, 4)).await;
+    // The loop publishes a list before the events that go with it.
+    other.status().await.unwrap();
 
     let (mut events, mut changes) = (other.events(), other.watch_members().keep_last());
     network.heal();
     let follows_list = async {
         let mut names = std::collections::BTreeSet::new();
-        loop {
+        while names.len() < 5 {
             match changes.next().await.unwrap() {
-                MemberChange::Added(member) => names.insert(member.name.clone()),
-                MemberChange::Removed(member) => names.remove(&member.name),
-                MemberChange::Current => return names.len(),
-                _ => false,
-            };
+                MemberChange::Added(member) => drop(names.insert(member.name.clone())),
+                MemberChange::Removed(member) => drop(names.remove(&member.name)),
+                MemberChange::Current => panic!("the follower has lost members: {names:?}"),
+                _ => {}
+            }
         }
     };
-    assert_eq!(soon(follows_list).await, 5);
+    soon(follows_list).await;
     let first = loop {
         if let Event::Rejoined { view } = soon(events.next()).await.unwrap() {
             break view;
@@ -242,6 +244,7 @@ async fn members_only_promises_and_stores_nothing() {
         gms.claim(ClaimRequest::role("a")).await.unwrap_err().to_string(),
         gms.move_role("a", gms.me().id).await.unwrap_err().to_string(),
         gms.forget_role("a").await.unwrap_err().to_string(),
+        gms.bootstrap().await.unwrap_err().to_string(),
         gms.step_seeds(&seeds_of(1), &[]).await.unwrap_err().to_string(),
     ] {
         assert!(error.contains("--members-only"), "{error}");
