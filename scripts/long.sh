@@ -122,7 +122,10 @@ replicas() {
     is_root || { not_here "replicas: all" "needs root" && return; }
     compile
     released 0.1.5 GMS_RELEASED_0_1_5
-    python_step 20m "replicas: all" deploy/tests/replicas.py "$gms"
+    released 0.1.6 GMS_RELEASED_0_1_6
+    beside python_step 20m "replicas: one cluster" deploy/tests/replicas.py "$gms"
+    beside python_step 20m "replicas: reunions and members only" env AT_ONCE=6 deploy/tests/reunions.py "$gms"
+    together
 }
 
 # `cargo test` replays the corpora.

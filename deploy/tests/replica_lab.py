@@ -1,4 +1,4 @@
-"""Disposable hosts, a DNS server and a judged service, for the scenarios of replicas.py.
+"""Disposable hosts, a DNS server and a judged service, for the scenarios of replicas.py and reunions.py.
 
 The caller has its own namespaces, with an empty /run as its working directory. Each host is a
 network namespace on one bridge. The bridge's own address serves DNS, and both sides of a cut reach it.
@@ -31,10 +31,13 @@ ip link add hub address 02:00:00:00:00:fe up type bridge; ip address add {DNS}/2
 echo nameserver {DNS} >resolv.conf; mount --bind resolv.conf /etc/resolv.conf
 nft 'table bridge lab {{
     set cut {{ type ipv4_addr; }}
+    set cut2 {{ type ipv4_addr; }}
     chain forward {{
         type filter hook forward priority 0
         ip saddr @cut ip daddr != @cut drop
         ip saddr != @cut ip daddr @cut drop
+        ip saddr @cut2 ip daddr != @cut2 drop
+        ip saddr != @cut2 ip daddr @cut2 drop
     }}
 }}'
 """
@@ -95,6 +98,8 @@ class Dns:
         self.lag, self.at_most = 0.0, 25
         # If set, all answers are those of this moment.
         self.cached_at: float | None = None
+        # The hosts that some hosts get instead, as at a site with its own name server.
+        self.private: dict[int, list[int]] = {}
         self._history: list[tuple[float, set[str]]] = [(0, set())]
         self._socket = socket.socket(type=socket.SOCK_DGRAM)
         self._socket.bind((DNS, 53))
@@ -112,6 +117,7 @@ class Dns:
             question = query[12 : query.index(0, 12) + 5]
             shown = self.cached_at or time.time() - self.lag
             listed = next(list(ips) for at, ips in reversed(self._history) if at <= shown)
+            listed = [f"10.0.0.{it}" for it in self.private.get(int(asker[0].split(".")[3]), [])] or listed
             exists = listed and question.startswith(b"\3web\0")
             wants_ipv4 = question.endswith(b"\0\1\0\1")
             chosen = random.sample(listed, min(len(listed), self.at_most)) if exists and wants_ipv4 else []
@@ -144,6 +150,11 @@ class Lab:
         self.live: list[Replica] = []
         # What each new replica gets. `{}` stands for its name.
         self.flags, self.join, self.security = "", "any:web", "--key gms.key"
+        self.has_service = True
+        # Until when two clusters may work, and when a store that checks tokens last refused a write.
+        self.split_until = self.refused_at = 0.0
+        # When each token was last used, even in vain.
+        self.used: dict[int, float] = {}
         self._started = self._judged = 0
         self._hosts: set[int] = set()
         self._turns: list[Turn] = []
@@ -166,9 +177,10 @@ class Lab:
         name = name or f"r{self._started}"
         host = host or min(set(range(1, 254)) - {it.host for it in self.live})
         self.prepare(host)
-        command = f"""nsenter --net=netns/h{host} {gms} lead web --name {name} --socket /run/{name}.sock
-            --member-timeout {T}s --join {self.join} {self.security} {self.flags} {flags} -- bash -c"""
-        replica = Replica(name, host, spawn(name, command.replace("{}", name), SERVICE, name))
+        verb, program = ("lead web", ["--", "bash", "-c", SERVICE, name]) if self.has_service else ("run", [])
+        command = f"""nsenter --net=netns/h{host} {gms} {verb} --name {name} --socket /run/{name}.sock
+            --member-timeout {T}s --join {self.join} {self.security} {self.flags} {flags}"""
+        replica = Replica(name, host, spawn(name, command.replace("{}", name), *program))
         note(f"start {name} at {replica.ip}")
         self.live.append(replica)
         self.dns.add(replica)
@@ -218,14 +230,14 @@ class Lab:
     def besides(self, *replicas: Replica) -> list[Replica]:
         return [it for it in self.live if it not in replicas]
 
-    def cut(self, *replicas: Replica) -> None:
-        """Lets these reach only each other, and DNS."""
+    def cut(self, *replicas: Replica, side: str = "cut") -> None:
+        """Lets these reach only each other, and DNS. A further group needs the side `cut2`."""
         note(f"cut off {replicas}")
-        sh(f"nft add element bridge lab cut '{{ {', '.join(it.ip for it in replicas)} }}'")
+        sh(f"nft add element bridge lab {side} '{{ {', '.join(it.ip for it in replicas)} }}'")
 
     def heal(self) -> None:
         note("heal")
-        sh("nft flush set bridge lab cut")
+        sh("nft 'flush set bridge lab cut; flush set bridge lab cut2'")
 
     def settle(self, voters: int = 3, without: Iterable[Replica] = ()) -> list[Replica]:
         """Waits for one view with this many voters, and for the service. Returns the voters, oldest first."""
@@ -247,7 +259,7 @@ class Lab:
             return len(digests) == 1
 
         until(f"one view of {group} with {voters} voters", is_settled)
-        note(f"{holders} vote, and {self.owner()} works")
+        note(f"{holders} vote, and {self.owner() if self.has_service else 'nobody'} works")
         return [it for it in group if it.name in holders]
 
     def turns(self) -> list[Turn]:
@@ -258,8 +270,11 @@ class Lab:
         for line in lines:
             token, owner, pid, at = line.split()
             new, old = Turn(int(token), owner, pid, float(at), float(at)), self._turns[-1:]
+            self.used[new.token] = new.last
             if old and (old[0].token, old[0].pid) == (new.token, new.pid):
                 old[0].last = new.last
+            elif old and new.token < old[0].token and new.last < self.split_until:
+                self.refused_at = new.last
             else:
                 assert not old or old[0].token < new.token, f"two owners, or a token fell: {old[0]}, {new}"
                 self._turns.append(new)

@@ -36,7 +36,6 @@ from replica_lab import Lab, Replica, T, names, spawn
 DISK = "--state-dir /run/{}.state"
 LAG = 2
 TRUST = f"--trust-dns {LAG}s"
-RELEASE = "GMS_RELEASED_0_1_5"
 SCENARIOS: dict[str, Callable[[Lab], None]] = {}
 
 
@@ -288,9 +287,9 @@ def rolling(lab: Lab) -> None:
         lab.settle()
 
 
-def use_quic(lab: Lab) -> None:
+def use_quic(lab: Lab, cluster: str = "default") -> None:
     """All replicas share one certificate."""
-    sh("gms certs ca --out tls 2>&1; gms certs member web --cluster default --ca tls --out tls 2>&1")
+    sh(f"gms certs ca --out tls 2>&1; gms certs member web --cluster {cluster} --ca tls --out tls 2>&1")
     lab.security = "--transport quic --tls-ca tls/ca.pem --tls-cert tls/web.pem --tls-key tls/web.key"
 
 
@@ -567,32 +566,33 @@ def old_release(lab: Lab) -> None:
         assert lab.settle() == voters
 
 
-def run_inside(gms: str, name: str) -> None:
+def run_inside(gms: str, play: Callable[[Lab], None]) -> None:
     # The mounts also hide this machine's own member.
     sh("mount --bind . /run; [ ! -d /etc/gms ] || mount -t tmpfs none /etc/gms; mkdir bin")
     os.chdir("/run")
     Path("bin/gms").symlink_to(gms)
-    if release := os.environ.pop(RELEASE, None):
+    if release := os.environ.pop("RELEASED", None):
         Path("bin/released").symlink_to(release)
     lab = Lab()
     try:
-        SCENARIOS[name](lab)
+        play(lab)
         until("a healthy status", lambda: not any(it.problems() for it in lab.live))
-        lab.owner()
+        if lab.has_service:
+            lab.owner()
     except Exception:
         sys.exit(traceback.format_exc() + lab.describe())
 
 
-def passes(name: str) -> bool:
+def passes(name: str, released: str | None) -> bool:
     began, folder = time.monotonic(), tempfile.mkdtemp(prefix=f"gms-{name}-")
     variables = {it: os.environ[it] for it in ("GMS_PLANTED", "JOINS", "REPLACEMENTS") if it in os.environ}
     variables["PATH"] = f"/run/bin:{os.environ['PATH']}"
-    if RELEASE in os.environ:
-        variables[RELEASE] = os.path.realpath(os.environ[RELEASE])
+    if released:
+        variables["RELEASED"] = os.path.realpath(released)
     # Nothing outlives the shell, which is process 1. It also reaps the children of killed members.
     command = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", "bash", "-c", '"$@" 2>&1; exit']
     # As under the nemesis, a compiler on the same machine must not starve the members.
-    command += ["bash", "nice", "-n-10", sys.executable, "-B", __file__, os.path.realpath(sys.argv[1]), name]
+    command += ["bash", "nice", "-n-10", sys.executable, "-B", *map(os.path.realpath, sys.argv[:2]), name]
     result = subprocess.run(command, env=variables, cwd=folder, stdout=subprocess.PIPE, text=True)
     verdict = f"FAIL {name} (logs in {folder})" if result.returncode else f"ok {name}"
     print(f"{verdict} {time.monotonic() - began:.0f} s\n{result.stdout}", end="", flush=True)
@@ -601,14 +601,18 @@ def passes(name: str) -> bool:
     return not result.returncode
 
 
-if __name__ == "__main__":
-    chosen = sys.argv[2:] or list(SCENARIOS)
-    if len(sys.argv) < 2 or set(chosen) - set(SCENARIOS):
-        sys.exit(f"{__doc__}\nScenarios: {' '.join(SCENARIOS)}")
-    if RELEASE not in os.environ and {"old_release", "convert_and_back"} & set(chosen):
-        sys.exit(f"set {RELEASE} to the path that `scripts/released.sh build 0.1.5` prints")
+def main(usage: str, scenarios: dict[str, Callable[[Lab], None]], release: str, needs_it: str) -> None:
+    """Runs the scenarios of the command line. Those that match `needs_it` run the program of `release`."""
+    chosen, variable = sys.argv[2:] or list(scenarios), f"GMS_RELEASED_{release.replace('.', '_')}"
+    if len(sys.argv) < 2 or set(chosen) - set(scenarios):
+        sys.exit(f"{usage}\nScenarios: {' '.join(scenarios)}")
     if os.getppid() == 1 and os.environ["PATH"].startswith("/run/bin:"):
-        run_inside(*sys.argv[1:])
-    else:
-        with ThreadPoolExecutor(int(os.environ.get("AT_ONCE", 4))) as scenarios:
-            sys.exit(False in list(scenarios.map(passes, chosen)))
+        return run_inside(sys.argv[1], scenarios[sys.argv[2]])
+    if variable not in os.environ and any(re.search(needs_it, name) for name in chosen):
+        sys.exit(f"set {variable} to the path that `scripts/released.sh build {release}` prints")
+    with ThreadPoolExecutor(int(os.environ.get("AT_ONCE", 4))) as pool:
+        sys.exit(False in list(pool.map(lambda name: passes(name, os.environ.get(variable)), chosen)))
+
+
+if __name__ == "__main__":
+    main(__doc__, SCENARIOS, "0.1.5", "old_release|convert_and_back")

@@ -1,0 +1,481 @@
+#!/usr/bin/env python3
+"""Gives replicas a second cluster or a chance to start one, and takes clusters with --members-only apart.
+
+Usage: deploy/tests/reunions.py GMS [SCENARIO...]    Needs root, iproute2, nftables and libfaketime.
+
+Each scenario runs over UDP and QUIC, with the judge and the variables of replicas.py. Two owners are excused
+only while a scenario has two clusters. Those with `released` in their names need GMS_RELEASED_0_1_6.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+import re
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from followers import sh, until
+from replica_lab import Lab, Replica, T, names, spawn
+from replicas import DISK, LAG, TRUST, main, one_turn, use_quic
+
+Side = list[Replica]
+Play = Callable[..., None]
+FAST_CLOCK = (
+    "env LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1 FAKETIME_DONT_FAKE_MONOTONIC=1 FAKETIME=+60"
+)
+SCENARIOS: dict[str, Callable[[Lab], None]] = {}
+
+
+def scenario(*variants: str) -> Callable[[Play], None]:
+    """Registers a function for each transport and variant. It gets the variant as its second argument."""
+
+    def run(play: Play, variant: list[str], transport: str, lab: Lab) -> None:
+        if transport == "quic":
+            use_quic(lab, "shop")
+        lab.security += " --cluster shop"
+        lab.flags = DISK
+        play(lab, *variant)
+
+    def register(play: Play) -> None:
+        for variant in [[it] for it in variants] or [[]]:
+            for transport in "udp", "quic":
+                SCENARIOS["_".join([play.__name__, *variant, transport])] = partial(
+                    run, play, variant, transport
+                )
+
+    return register
+
+
+def cluster_id(side: Side) -> str:
+    [only] = {it.get("view")["cluster_id"] for it in side}
+    return str(only)
+
+
+def reunions(replica: Replica) -> int:
+    metrics = sh(f"curl -sf --unix-socket {replica}.sock http://localhost/metrics")
+    return sum(map(int, re.findall(r"^gms_reunions_total\S* (\d+)", metrics, re.MULTILINE)))
+
+
+def stamp(replica: Replica) -> int:
+    return int(re.findall(r"stamp (\d+)", Path(f"{replica}.state/seeds").read_text())[0])
+
+
+def progress(replica: Replica) -> dict[str, Any]:
+    return (replica.get("roles/tick").get("job") or {}).get("progress") or {}
+
+
+def restart(lab: Lab, old: Side, gms: str = "gms") -> Side:
+    return [lab.start(name=it.name, host=it.host, gms=gms) for it in old]
+
+
+def follow(replica: Replica) -> Callable[[], list[set[str]]]:
+    """Starts a follower. The result returns the names in each list that it has got."""
+    spawn(f"{replica}.follower", f"gms members --watch --json {replica.at}")
+
+    def lists() -> list[set[str]]:
+        lines = Path(f"{replica}.follower.log").read_text().split("\n")[:-1]
+        return [{member["name"] for member in json.loads(line)} for line in lines if line.startswith("[")]
+
+    until("the follower", lists)
+    return lists
+
+
+@contextmanager
+def read_only(replicas: Side, file: str) -> Iterator[None]:
+    """Keeps these from storing a file, which holds the protocol at that step. `.` stands for all files."""
+    sh("".join(f"mount --bind -o ro {it}.state/{file} {it}.state/{file}\n" for it in replicas))
+    yield
+    sh("".join(f"umount --lazy {it}.state/{file}\n" for it in replicas))
+
+
+def found_beside(lab: Lab, side: Side) -> Side:
+    """Bootstraps these replicas, whatever else works, and waits for their owner."""
+    until(
+        "a side without a lease",
+        lambda: all(it.get("view").get("state", "member") != "member" for it in side),
+    )
+    lab.split_until = math.inf
+    assert json.loads(sh(f"gms bootstrap --json {side[0].at} 2>>steps"))["founded"]
+    lab.settle(min(len(side), 3), without=lab.besides(*side))
+    until("its owner", lambda: lab.owner() in side)
+    return side
+
+
+def split(lab: Lab) -> tuple[Side, Side]:
+    """Makes an older and a younger cluster out of six replicas. The younger gets one of the voters."""
+    voters = lab.found(6 - len(lab.live))
+    lab.cut(*(younger := [voters[-1], *lab.besides(*voters)[-2:]]))
+    lab.settle(without=younger)
+    found_beside(lab, younger)
+    until("two owners", lambda: lab.turns() and lab.refused_at)
+    return lab.besides(*younger), younger
+
+
+def one_owner(lab: Lab, limit: int = 6) -> None:
+    """Heals. Within `limit` T, one owner must work alone, with a larger token than any before."""
+    healed, before = time.time(), lab.turns()[-1].token
+    lab.split_until = healed + limit * T
+    lab.heal()
+    until("a larger token", lambda: lab.turns()[-1].token > before)
+    lab.settle()
+    whole = time.time() - healed
+    # A second lift, or an owner that goes on, shows only later.
+    lab.holds("an owner", lab.owner, max(lab.split_until - time.time(), 0) + 2 * T)
+    took = max(lab.turns()[-1].first, lab.refused_at) - healed
+    print(f"one owner after {took / T:.1f} T, and one view after {whole / T:.1f} T")
+    assert took <= limit * T, lab.turns()
+
+
+def reunite(lab: Lab, oldest: Side, *others: Side, limit: int = 6) -> None:
+    """The oldest cluster must remain, all must report the reunion, and no follower may lose a member."""
+    winner, followers = cluster_id(oldest), [follow(side[-1]) for side in (oldest, *others)]
+    one_owner(lab, limit)
+    assert cluster_id(lab.live) == winner
+    until("the followers", lambda: all(lists()[-1] == set(names(lab.live)) for lists in followers))
+    for shown in (lists() for lists in followers):
+        assert all(old <= new for old, new in zip(shown, shown[1:])), shown
+    for side in oldest, *others:
+        assert any(reunions(it) and "'reunited'" in str(it.get("history?events=500")) for it in side), side
+
+
+def stay_apart(lab: Lab, older: Side, younger: Side) -> None:
+    """Both clusters must keep their owners, and one must report the other. Then the older one ends."""
+    ids, turns = [cluster_id(older), cluster_id(younger)], len(lab.turns())
+    tokens = [token for token, at in lab.used.items() if at > time.time() - T / 2]
+    lab.heal()
+    until("a report", lambda: any("second_cluster" in it.problems() for it in lab.live))
+    lab.holds("two clusters", lambda: [cluster_id(older), cluster_id(younger)] == ids, 8 * T)
+    assert len(lab.turns()) == turns and sum(lab.used[it] > time.time() - T for it in tokens) == 2, lab.used
+    assert not any(map(reunions, lab.live))
+    lab.lose(*older)
+
+
+@scenario("disks", "diskless", "trusting")
+def false_bootstrap(lab: Lab, variant: str) -> None:
+    lab.flags = {"disks": DISK, "diskless": "", "trusting": f"{DISK} {TRUST}"}[variant]
+    reunite(lab, *split(lab))
+
+
+@scenario()
+def stale_directories(lab: Lab) -> None:
+    """The operator has given these voters up. They return behind a cut, and resume."""
+    lab.lose(*(old := lab.found(3)))
+    for host in 11, 12, 13:
+        lab.start(host=host)
+    lab.cut(*(new := lab.found(0)))
+    lab.split_until = math.inf
+    old = restart(lab, old)
+    lab.settle(without=new)
+    until("two owners", lambda: lab.owner() in old)
+    reunite(lab, new, old)
+
+
+@scenario()
+def three_clusters(lab: Lab) -> None:
+    """The youngest may first yield to the second, so this gets 2 T more."""
+    spares = lab.besides(*(oldest := lab.found(7)))
+    lab.cut(*spares[:3])
+    lab.cut(spares[3], side="cut2")
+    reunite(lab, oldest, found_beside(lab, spares[:3]), found_beside(lab, spares[3:]), limit=8)
+
+
+def two_sites(lab: Lab, finder: str) -> tuple[Side, Side]:
+    """Each site's DNS lists its own replicas. That of `finder` also has one address of the other."""
+    lab.dns.private = {host: [1, 2, 3] + [6] * (finder != "younger") for host in (1, 2, 3)}
+    lab.dns.private |= {host: [4, 5, 6] + [3] * (finder != "older") for host in (4, 5, 6)}
+    lab.cut(*(older := found_beside(lab, lab.add(3))))
+    return older, found_beside(lab, lab.add(3))
+
+
+@scenario("older", "younger")
+def found_only_by(lab: Lab, finder: str) -> None:
+    lab.flags += " --reunite always"
+    reunite(lab, *two_sites(lab, finder))
+
+
+@scenario("older", "younger")
+def address_reused_by(lab: Lab, finder: str) -> None:
+    stay_apart(lab, *two_sites(lab, finder))
+
+
+@scenario()
+def reunite_never(lab: Lab) -> None:
+    lab.flags += " --reunite never"
+    stay_apart(lab, *split(lab))
+
+
+@scenario("older", "younger")
+def released_in(lab: Lab, which: str) -> None:
+    """Even a spare of 0.1.6 keeps the clusters apart."""
+    older, younger = split(lab)
+    if which == "younger":
+        sh("nft add element bridge lab cut '{ 10.0.0.7 }'")
+    (older if which == "older" else younger).append(lab.start(host=7, gms="bin/released"))
+    lab.settle(without=older)
+    lab.settle(without=younger)
+    stay_apart(lab, older, younger)
+
+
+@scenario("older", "younger")
+def fixed_seeds_in(lab: Lab, which: str) -> None:
+    lab.flags += " --reunite always"
+    older, younger = split(lab)
+    fixed = older if which == "older" else younger
+    sh(f"gms seeds set {','.join(it.ip for it in fixed)} {fixed[0].at} 2>>steps")
+    stay_apart(lab, older, younger)
+    if fixed is younger:
+        sh(f"gms seeds set auto {fixed[0].at} 2>>steps")
+
+
+@scenario("lift", "token", "one_stamp", "last_view", "one_call", "calls")
+def power_cut_after(lab: Lab, step: str) -> None:
+    """All hosts fail when the reunion has come this far. Both clusters may resume, and must meet again."""
+    older, younger = split(lab)
+    token, stamps = lab.turns()[-1].token, {it: stamp(it) for it in lab.live}
+    blocked, file, stores = {
+        "lift": (older, ".", []),
+        "token": (older, "seeds", []),
+        "one_stamp": (older[1:], "seeds", older[:1]),
+        "last_view": (younger, ".", older),
+        "one_call": (younger[1:], ".", younger[:1]),
+        "calls": ([], ".", younger),
+    }[step]
+    loser = cluster_id(younger)
+    with read_only(blocked, file):
+        lab.heal()
+        until("the lift", lambda: older[0].get("view")["token"] > token)
+        until("the stored lists", lambda: all(stamp(it) > stamps[it] for it in stores))
+        if set(blocked) & set(older):
+            lab.holds("that the younger waits", lambda: cluster_id(younger) == loser, 2 * T)
+        else:
+            until("the last view", lambda: younger[0].get("view")["cluster_id"] != loser)
+        lab.lose(*lab.live)
+    restart(lab, younger + older)
+    # A restarted cluster gets 8 T, as under the nemesis.
+    one_owner(lab, 8 + 6)
+
+
+@scenario()
+def pause_on_losing_side(lab: Lab) -> None:
+    lab.flags += " --durable-schedules"
+    older, younger = split(lab)
+    for it in older[0], younger[0]:
+        spawn(f"{it}.tick", f"gms lead tick {it.at} --schedule", "@every 2s", "--", "sh", "-c", "date >>runs")
+    until("runs on both sides", lambda: all(progress(it).get("finished") for it in lab.live))
+    sh(f"gms jobs pause tick {younger[0].at}")
+    reunite(lab, older, younger)
+    assert all(progress(it).get("paused_ms") for it in lab.live), progress(older[0])
+    runs = Path("runs").read_text()
+    lab.holds("no run", lambda: Path("runs").read_text() == runs, 3 * T)
+    sh(f"gms jobs resume tick {older[0].at}")
+    until("another run", lambda: Path("runs").read_text() != runs)
+
+
+@scenario("stopped", "lost")
+def loser_returns(lab: Lab, how: str) -> None:
+    """The clusters never meet, so only a directory knows the larger token."""
+    older, younger = split(lab)
+    winner, owner = cluster_id(older), lab.owner()
+    (lab.stop if how == "stopped" else lab.lose)(*younger)
+    younger.remove(owner)
+    restart(lab, [owner])
+    one_owner(lab)
+    with one_turn(lab):
+        restart(lab, younger)
+        lab.settle()
+    assert cluster_id(lab.live) == winner
+
+
+@scenario()
+def released_after_lift(lab: Lab) -> None:
+    """0.1.6 joins and takes the service. Then all replicas go back to it, with their directories."""
+    reunite(lab, *split(lab))
+    winner, joiner = cluster_id(lab.live), lab.start(gms="bin/released")
+    lab.settle()
+    lab.move_to(joiner)
+    with one_turn(lab):
+        for it in lab.besides(joiner):
+            lab.stop(it)
+            restart(lab, [it], "bin/released")
+            lab.settle()
+    assert cluster_id(lab.live) == winner
+
+
+@scenario("token", "nothing")
+def lone_stamp_beside(lab: Lab, stored: str) -> None:
+    """A and B resume with fast clocks, and B stores no list. A returns later, on B's side of a cut."""
+    # libfaketime leaves files there.
+    sh("mount -t tmpfs none /dev/shm")
+    a, b, c = lab.found(3)
+    until("the stored lists", lambda: stamp(a) == stamp(b) == stamp(c))
+    lab.lose(a, b, c)
+    [b] = restart(lab, [b], f"{FAST_CLOCK} gms")
+    until("B to answer", lambda: b.get("view"))
+    with read_only([b], "seeds" if stored == "token" else "."):
+        [a] = restart(lab, [a], f"{FAST_CLOCK} gms")
+        until("a view", lambda: a.get("view").get("token"))
+        if stored == "token":
+            until("A's stamp", lambda: stamp(a) > stamp(b))
+        else:
+            lab.holds("that A stores no stamp", lambda: stamp(a) == stamp(b), 2 * T)
+        lab.lose(a, b)
+    b, c = restart(lab, [b, c])
+    lab.start(host=4)
+    lab.settle()
+    lab.move_to(c)
+    with one_turn(lab):
+        lab.cut(a, b)
+        lab.wait_outside([b, *restart(lab, [a])])
+        lab.heal()
+        lab.settle()
+
+
+@scenario()
+def dead_voters(lab: Lab) -> None:
+    lab.lose(*(dead := lab.found(5)[:2]))
+    until("the advice", lambda: all("needs_bootstrap" in it.problems() for it in lab.live))
+    refusal = sh(f"! gms bootstrap --lost none {lab.live[0].at} 2>&1")
+    assert all(it.ip in refusal for it in dead), refusal
+    lab.wait_outside(lab.live)
+    assert json.loads(sh(f"gms bootstrap --json {lab.live[0].at} 2>warnings"))["founded"]
+    assert all(it.ip in Path("warnings").read_text() for it in dead)
+    lab.settle()
+
+
+@scenario()
+def stray_host(lab: Lab) -> None:
+    """A listed host has the key but no --join, so it is a cluster of its own. The voters restart in turn."""
+    for host in 2, 3, 4:
+        lab.start(host=host)
+    own = cluster_id(voters := lab.found(0))
+    lab.prepare(1)
+    command = f"gms run --name stray --socket /run/stray.sock --bind 10.0.0.1 --member-timeout {T}s"
+    stray = Replica("stray", 1, spawn("stray", f"nsenter --net=netns/h1 {command} {lab.security}"))
+    lab.dns.add(stray)
+    until("the stray's cluster", lambda: stray.get("view").get("state") == "member")
+    for it in voters:
+        lab.kill(it)
+        # The stray answers first.
+        lab.cut(it, stray)
+        restart(lab, [it])
+        lab.holds("that the stray stays alone", lambda: len(stray.get("view")["members"]) == 1, 2 * T)
+        lab.heal()
+        lab.settle()
+    assert cluster_id(lab.live) == own
+    stray.process.kill()
+    lab.dns.drop(stray)
+
+
+@scenario()
+def intact_majority(lab: Lab) -> None:
+    """Trusted DNS lists a dead voter. The command must resume the other two, with the run that is due."""
+    lab.flags, lab.dns.lag = f"{DISK} {TRUST} --durable-schedules", LAG
+    *back, dead = lab.found(3)
+    job = ["--schedule", "@every 30s", "--", "sh", "-c", 'date -d "$GMS_SCHEDULED_AT" +%s >>runs']
+    worker = spawn("tick", f"gms lead tick {dead.at}", *job)
+    until("a run", lambda: progress(dead).get("finished"))
+    due = progress(dead)["next_ms"] // 1000
+    lab.lose(*lab.live)
+    worker.kill()
+    lab.dns.add(dead)
+    lab.wait_outside(back := restart(lab, back))
+    until("the next run to be due", lambda: time.time() > due)
+    sh(f"gms bootstrap --lost {dead.ip} {back[0].at}")
+    spawn("tick", f"gms lead tick {back[0].at}", *job)
+    until("another run", lambda: progress(back[0]).get("finished", 0) > 1)
+    assert str(due) in Path("runs").read_text() and not progress(back[0]).get("gap"), progress(back[0])
+    lab.start()
+    lab.settle()
+
+
+@scenario()
+def cloned_spare(lab: Lab) -> None:
+    [spare] = lab.besides(*lab.found(4))
+    with one_turn(lab):
+        sh(f"mkdir clone.state; cp {spare}.state/{{seat,seeds}} clone.state")
+        lab.wait_outside([clone := lab.start(name="clone")])
+        assert "not_joined" in clone.problems() and "was copied" in Path("clone.log").read_text()
+        lab.kill(clone)
+        lab.settle()
+
+
+def members_only(lab: Lab, count: int) -> Side:
+    """Starts such a cluster without any command, and returns its voters."""
+    lab.flags, lab.has_service = "--members-only", False
+    lab.add(count)
+    return lab.settle()
+
+
+@contextmanager
+def lists_return(lab: Lab, limit: int) -> Iterator[None]:
+    """Within `limit` T of the block's end, the follower of each survivor must have the true list."""
+    followers = {it: follow(it) for it in lab.live}
+    yield
+    began, truth = time.time(), set(names(lab.live))
+    until("true lists", lambda: all(followers[it]()[-1] == truth for it in lab.live))
+    print(f"true lists after {(time.time() - began) / T:.1f} T")
+    assert time.time() - began < limit * T
+    lab.settle(min(len(truth), 3))
+
+
+@scenario()
+def members_only_start(lab: Lab) -> None:
+    """The cluster refuses all work, and an ordinary replica stays out."""
+    members_only(lab, 5)
+    for it in lab.live[0], lab.live[-1]:
+        sh(f"gms wait --ready --members 5 {it.at}")
+        for command in "lock", "lead", "lead --schedule @hourly":
+            refusal = sh(f"! gms {command} work {it.at} -- touch ran 2>&1")
+            assert "members-only" in refusal and not Path("ran").exists(), refusal
+    lab.flags = ""
+    lab.wait_outside([ordinary := lab.start()])
+    lab.kill(ordinary)
+
+
+@scenario("most", "few")
+def members_only_survivors(lab: Lab, survivors: str) -> None:
+    """All voters die. If few members survive, they look cut off, and wait 12 T."""
+    voters = members_only(lab, 7 if survivors == "most" else 6)
+    with lists_return(lab, 6 if survivors == "most" else 12 + 6):
+        (lab.kill if survivors == "most" else lab.lose)(*voters)
+
+
+@scenario("voters", "spares")
+def members_only_cut_off(lab: Lab, which: str) -> None:
+    """Each side gets its own list. The smaller side has all voters, or none."""
+    voters = members_only(lab, 7)
+    few = voters if which == "voters" else lab.besides(*voters)[:3]
+    with lists_return(lab, 6):
+        lab.cut(*few)
+        lab.settle(without=few)
+        lab.settle(without=lab.besides(*few))
+        lab.heal()
+
+
+@scenario()
+def members_only_balancer(lab: Lab) -> None:
+    """Behind each cut, a newcomer founds a cluster beside the balancer."""
+    members_only(lab, 5)
+    backends, balancer = set(names(lab.live)), lab.start("--voters 0")
+    lab.settle()
+    lists = follow(balancer)
+    for _ in range(3):
+        sh("nft add element bridge lab cut '{ 10.0.0.7 }'")
+        lab.cut(balancer)
+        newcomer = lab.start(host=7)
+        lab.holds("all backends", lambda: backends < lists()[-1], 10 * T)
+        assert newcomer.get("view")["state"] == "member"
+        lab.heal()
+        lab.settle()
+        lab.stop(newcomer)
+    until("the true list", lambda: lists()[-1] == set(names(lab.live)))
+    assert all(backends < it for it in lists()), lists()
+
+
+if __name__ == "__main__":
+    main(__doc__, SCENARIOS, "0.1.6", "released")
