@@ -5,9 +5,10 @@
 //! This module reads them in file order. A write is *late* if it comes after the first write of a
 //! newer owner.
 //!
-//! A late write is a violation (a *finding*), with one exception. A program that holds its turn
+//! A late write is a violation (a *finding*), with two exceptions. A program that holds its turn
 //! through a client library may be frozen between checking the turn and writing. That write is
-//! excused if a store that checks tokens would refuse it.
+//! excused if a store that checks tokens would refuse it. So are the refused writes of a second
+//! cluster that the test itself has started.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -75,6 +76,10 @@ impl Store {
 pub(crate) struct Turns {
     pub(crate) stints: Vec<Stint>,
     pub(crate) writes: Writes,
+    /// Until when two clusters may work, after a false bootstrap.
+    pub(crate) split_until: u64,
+    /// When the newest late write began.
+    pub(crate) overlapped_at: u64,
     store: Store,
     /// The newest token whose client has finished with it, or was replaced. No other process may
     /// use it.
@@ -160,7 +165,10 @@ impl Turns {
     }
 
     fn add_late(&mut self, owner: Stint, write: Write, is_accepted: bool) {
-        match self.thaws.get_mut(&write.pid).filter(|_| !is_accepted) {
+        self.overlapped_at = self.overlapped_at.max(write.at);
+        match self.thaws.get_mut(&write.pid) {
+            _ if is_accepted => self.blame(owner, write),
+            _ if write.at < self.split_until => self.writes.excused += 1,
             Some((_, Excuse::Everything)) => self.writes.excused += 1,
             Some((thaw, excuse @ Excuse::OneWrite)) if write.at < *thaw => {
                 (*excuse, self.writes.excused) = (Excuse::Nothing, self.writes.excused + 1);

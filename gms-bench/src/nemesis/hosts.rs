@@ -76,14 +76,15 @@ impl Hosts {
     pub(super) fn new(
         options: &Options,
         has_followers: bool,
-        replicas: Option<Replicas>,
+        mut replicas: Option<Replicas>,
         interrupt: Interrupt,
     ) -> Result<Self, Failure> {
         let (mut cluster, secrets, journal) = options.set_up(HOSTS, interrupt)?;
-        if replicas.is_some() {
+        if let Some(replicas) = &mut replicas {
             // Fail early if this build is too old.
             cluster.gms(0, &["bootstrap", "--help"])?;
             cluster.has_replicas = true;
+            replicas.format_disks(&cluster)?;
         }
         if let Some(python) = &options.clients {
             // Fail early if this build does not support clients, rather than in every round.
@@ -136,7 +137,9 @@ impl Hosts {
                 && let Some(life) = self.lives[place].take()
             {
                 life.usage.judge(&name(place), report);
-                if self.replicas.as_mut().is_some_and(|replicas| replicas.handle_exit(place)) {
+                if let Some(replicas) = &mut self.replicas
+                    && replicas.handle_exit(place)?
+                {
                     self.journal.note(&format!("  {} is permanently gone, with its directory", name(place)));
                     report.count("replacement");
                 }

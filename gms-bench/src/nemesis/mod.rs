@@ -17,6 +17,7 @@
 
 mod clients;
 mod conditions;
+mod disk;
 mod fault;
 pub(crate) mod followers;
 mod hosts;
@@ -180,7 +181,8 @@ pub(crate) struct NemesisArgs {
     #[arg(long)]
     schedule: bool,
     /// Run identical replicas with --join any:, and replace some that die. The seed decides between
-    /// gms bootstrap and --trust-dns
+    /// gms bootstrap and --trust-dns. Faults include full disks and false bootstraps. Also needs
+    /// e2fsprogs and loop devices
     #[arg(long, conflicts_with_all = ["clients", "schedule", "site"])]
     replicas: bool,
     /// Run this many durable schedules on three hosts. Faults include restarts, power cuts, full
@@ -250,7 +252,8 @@ pub(crate) fn command(args: &NemesisArgs) -> Result<(), Failure> {
     let network = choose_network(args, seed)?;
     let probes = args.status.then_some(Mode::Status).or_else(|| args.crontabs.then_some(Mode::Copies));
     let mode = args.durable_schedules.map(Mode::Schedules).or(probes);
-    if let Some(why) = obstacle().or_else(|| mode.and_then(|_| outages::obstacle())) {
+    let has_disks = mode.is_some() || args.replicas;
+    if let Some(why) = obstacle().or_else(|| has_disks.then(disk::obstacle).flatten()) {
         return Err(Failure::Usage(format!("the nemesis can't run here: {why}")));
     }
     let options = Options {

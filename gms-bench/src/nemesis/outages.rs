@@ -16,7 +16,6 @@
 mod calendar;
 mod copies;
 mod crontab;
-mod disk;
 mod operator;
 mod plan;
 mod probe;
@@ -33,8 +32,6 @@ use super::Options;
 use super::report::{Check, Report, Verdict};
 use super::stalls::Stalls;
 use crate::harness::{Failure, Interrupt, name, nanos, now};
-
-pub(super) use disk::obstacle;
 
 /// The time limit for catching up, in T. Starting a new cluster and taking the jobs over needs 8
 /// timeouts, and a round may raise the timeout to 1.5 T.

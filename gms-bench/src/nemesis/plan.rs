@@ -12,6 +12,7 @@ use fastrand::Rng;
 use gms_lab::{Firewall, Packets};
 
 use super::conditions::MILD_LOSS;
+use super::replicas::Split;
 use super::{Claim, Fault, HOSTS, Links, PROXIED, PathFault, Round, Route, SEEDS, Step, Worker, Workload};
 use crate::harness::{Hit, supervisor_hits};
 
@@ -84,6 +85,23 @@ pub(super) fn draw_with_replicas(seed: u64, number: u64, voters: Vec<usize>) -> 
         }
     }
     (Round { number, owner: dice.owner, workload: None, steps }, disposable)
+}
+
+/// Generates the places with full disks for a round of replicas, and perhaps a false bootstrap.
+pub(super) fn draw_troubles(seed: u64, number: u64, voters: &[usize]) -> (Vec<usize>, Option<Split>) {
+    let mut dice = Dice::new(!seed, number);
+    let count = dice.pick(&[0, 0, 0, 1, 2, HOSTS]);
+    let full = dice.rng.choose_multiple(0..HOSTS, count);
+    // With both spares and a voter, the side without a majority is the larger one.
+    let voter = dice.rng.choice(voters.iter().copied());
+    let mut side = Vec::from_iter((0..HOSTS).filter(|place| !voters.contains(place)).chain(voter));
+    dice.rng.shuffle(&mut side);
+    side.truncate(dice.rng.usize(1..=3));
+    let victim = dice.rng.usize(..HOSTS);
+    let restart =
+        (dice.rng.u8(..3) == 0 && Some(victim) != dice.spared).then(|| (victim, dice.time(0.0, 2.0)));
+    let split = Split { side, is_brief: dice.rng.u8(..4) == 0, lasts: dice.time(0.0, 2.0), restart };
+    (full, (dice.rng.u8(..4) == 0).then_some(split))
 }
 
 /// The random choices of one round. `spared` is the member that must not be killed.

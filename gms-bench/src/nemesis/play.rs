@@ -11,6 +11,7 @@
 mod clients;
 mod followers;
 mod replicas;
+mod reunion;
 mod serving;
 
 use std::time::Duration;
@@ -85,7 +86,7 @@ impl Nemesis {
         if let Some(replicas) = &hosts.replicas {
             report.title += if replicas.trusts_dns { ", replicas that trust DNS" } else { ", replicas" };
             report.drawable.retain(|kind| *kind != Fault::ChangeSeeds.kind());
-            report.drawable.push("replacement");
+            report.drawable.extend(["replacement", "full disk", "false bootstrap"]);
         }
         hosts.journal.note(&format!("{}, in {}", report.title, hosts.cluster.folder.path().display()));
         let (record, stalls) = (Record::new(nanos(t), SEEDS, now()), Stalls::watch()?);
@@ -111,6 +112,7 @@ impl Nemesis {
             Some(workload) => self.start_clients(workload, round.owner),
             None => self.hand_job_to(round.owner),
         };
+        let begun = begun.and_then(|()| self.trouble_replicas());
         let played = begun.and_then(|()| self.run_steps(round)).and_then(|()| self.recover());
         if matches!(played, Err(Failure::Fault(_))) {
             self.report.keep(&mut self.hosts.cluster.folder);

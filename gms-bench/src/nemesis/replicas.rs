@@ -7,10 +7,12 @@
 //! A *disposable* replica loses its directory when it ends, and a fresh one gets its address. Its
 //! seat may stay in the list, but nobody holds it again. A *place* is a host's index.
 
+use std::path::Path;
 use std::time::Duration;
 
+use super::disk::Disk;
 use super::{HOSTS, NETWORKS};
-use crate::harness::{Cluster, name, now};
+use crate::harness::{Cluster, Failure, name, now};
 
 /// The value of `--trust-dns`. Any value is true, because `--join` always lists all five hosts.
 pub(super) const LAG: Duration = Duration::from_secs(1);
@@ -23,13 +25,27 @@ pub(super) fn is_lost(list: &Holders) -> bool {
     list.iter().flatten().count() <= list.len() / 2
 }
 
+/// A partition, with a false bootstrap on the side without a majority. Times are in member timeouts.
+#[derive(Debug)]
+pub(super) struct Split {
+    /// The places of that side. The first gets the command.
+    pub(super) side: Vec<usize>,
+    /// Whether `lasts` counts from the command, and not from the second owner's start.
+    pub(super) is_brief: bool,
+    pub(super) lasts: f64,
+    /// A place that restarts with its directory, and how long after the healing.
+    pub(super) restart: Option<(usize, f64)>,
+}
+
 /// The replicas' directories, and what they have shown.
 #[derive(Debug, Default)]
 pub(super) struct Replicas {
     pub(super) trusts_dns: bool,
     pub(super) disposable: [bool; HOSTS],
-    /// How often each place has had its replica replaced.
-    generations: [u32; HOSTS],
+    /// The places whose disks are full in this round.
+    pub(super) full: Vec<usize>,
+    pub(super) split: Option<Split>,
+    disks: Vec<Disk>,
     seats: Vec<String>,
     pub(super) holders: Holders,
     /// When `holders` last changed.
@@ -48,18 +64,36 @@ impl Replicas {
     }
 
     fn directory(&self, place: usize) -> String {
-        format!("{}-state-{}", name(place), self.generations[place])
+        self.disks[place].file("state").display().to_string()
     }
 
-    pub(super) fn has_directory(&self, cluster: &Cluster, place: usize) -> bool {
-        cluster.folder.path().join(self.directory(place)).exists()
+    pub(super) fn format_disks(&mut self, cluster: &Cluster) -> Result<(), Failure> {
+        let format = |place| Disk::format(&cluster.folder.path().join(name(place) + "-disk"));
+        self.disks = (0..HOSTS).map(format).collect::<Result<_, _>>().map_err(failed)?;
+        Ok(())
     }
 
-    /// Notes that a replica has ended. Returns whether a fresh one will follow it.
-    pub(super) fn handle_exit(&mut self, place: usize) -> bool {
+    /// Fills the disks of `full`, and frees the others.
+    pub(super) fn fill_disks(&self) -> Result<(), Failure> {
+        let mut disks = self.disks.iter().enumerate();
+        disks
+            .try_for_each(|(place, it)| if self.full.contains(&place) { it.fill() } else { it.free() })
+            .map_err(failed)
+    }
+
+    pub(super) fn has_directory(&self, place: usize) -> bool {
+        Path::new(&self.directory(place)).exists()
+    }
+
+    /// Notes that a replica has ended. Returns whether a fresh one will follow it, on an empty disk.
+    pub(super) fn handle_exit(&mut self, place: usize) -> Result<bool, Failure> {
         let is_replaced = std::mem::take(&mut self.disposable[place]);
-        self.generations[place] += u32::from(is_replaced);
-        is_replaced
+        if is_replaced && self.has_directory(place) {
+            std::fs::remove_dir_all(self.directory(place))
+                .and_then(|()| self.disks[place].free())
+                .map_err(failed)?;
+        }
+        Ok(is_replaced)
     }
 
     /// Reads the directories. Returns whether the voters have changed.
@@ -82,6 +116,10 @@ impl Replicas {
         }
         has_changed
     }
+}
+
+fn failed(error: std::io::Error) -> Failure {
+    Failure::fault(format!("a replica's disk can't be prepared: {error}"))
 }
 
 /// Returns the stamp and the seats of a stored list.

@@ -232,6 +232,9 @@ impl Report {
                 "one write after each freeze of a program that holds its turn itself, if it had asked before";
             writeln!(f, "  {excused} excused: {why}")?;
         }
+        if self.done.contains_key("false bootstrap") {
+            writeln!(f, "  {excused} excused: from a false bootstrap until 6 T after the healing")?;
+        }
         if !self.has_calendar {
             writeln!(f, "  a store that checks tokens refused {refused} of {} late writes", excused + wrong)?;
         }

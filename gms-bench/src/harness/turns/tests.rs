@@ -71,6 +71,14 @@ fn a_freeze_excuses_only_refused_writes() {
 }
 
 #[test]
+fn a_false_bootstrap_excuses_refused_writes_for_a_time() {
+    for (late, findings) in [("9 5 0 100", 0), ("10 5 0 100", 1), ("9 6 2 300", 1)] {
+        let mut turns = Turns { split_until: 10, ..Turns::default() };
+        assert_eq!(read(&mut turns, &["1 5 0 100", "2 6 1 200", late]).len(), findings, "{late}");
+    }
+}
+
+#[test]
 fn a_frozen_host_does_no_work() {
     let mut turns = Turns::default();
     turns.thaw(100, 10, Excuse::OneWrite);

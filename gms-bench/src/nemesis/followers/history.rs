@@ -68,6 +68,12 @@ impl History {
         has("id") || (has("name") && self.token >= view["token"].as_u64())
     }
 
+    /// Lets removed members return, as those of the older cluster do when two clusters become one.
+    pub(in crate::nemesis) fn forget_removals(&mut self) {
+        self.earlier.clear();
+        self.joined.clear();
+    }
+
     /// Notes that all members of the newest list know that they have joined.
     pub(in crate::nemesis) fn confirm(&mut self) {
         self.joined.extend(self.newest.iter().cloned());

@@ -17,9 +17,9 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 use super::crontab::{Crontab, PROGRAM, role};
-use super::disk::Disk;
 use super::plan::{ALL, PACKAGED, Round, Versions};
 use crate::harness::{Cluster, Failure, Interrupt, Process, SELDOM, Service, name, nanos, now};
+use crate::nemesis::disk::Disk;
 use crate::nemesis::journal::Journal;
 use crate::nemesis::report::{Check, Report, Verdict};
 use crate::nemesis::secrets::Secrets;

@@ -24,8 +24,12 @@ impl Nemesis {
     pub(in crate::nemesis) fn draw_for_replicas(&mut self, seed: u64, number: u64) -> Option<Round> {
         let voters = self.voters();
         let replicas = self.hosts.replicas.as_mut()?;
-        let (round, disposable) = plan::draw_with_replicas(seed, number, voters);
+        (replicas.full, replicas.split) = plan::draw_troubles(seed, number, &voters);
+        let (mut round, disposable) = plan::draw_with_replicas(seed, number, voters);
         replicas.disposable = disposable;
+        if replicas.split.is_some() {
+            (round.steps, replicas.disposable) = Default::default();
+        }
         Some(round)
     }
 
@@ -59,7 +63,7 @@ impl Nemesis {
         let is_up_or_gone = |place: usize| match &self.hosts.lives[place] {
             // Unlike `gms view`, this succeeds at a member without a majority.
             Some(life) => !life.is_ending && self.hosts.ask(place, &["seeds", "--json"]).is_ok(),
-            None => !replicas.has_directory(&self.hosts.cluster, place),
+            None => !replicas.has_directory(place),
         };
         if !is_needed
             || !self.hosts.faults.iter().all(|(_, it)| hides_nobody(it))
@@ -73,6 +77,13 @@ impl Nemesis {
 
     pub(super) fn bootstrap_if_needed(&mut self) -> Result<(), Failure> {
         let Some(place) = self.founder() else { return Ok(()) };
+        self.bootstrap_at(place);
+        // Once the new list is stored, a phase begins in which an owner is due.
+        self.wait_until(self.after(0.5))?;
+        self.change(|_| Ok(()))
+    }
+
+    pub(super) fn bootstrap_at(&mut self, place: usize) {
         self.note(&format!("  gms bootstrap at {}", name(place)));
         let verdict = match self.hosts.cluster.gms(place, &["bootstrap", "--json"]) {
             Ok(said) if said.parse().is_ok_and(|it: Value| it["founded"] == true) => Verdict::Held(0.0),
@@ -80,9 +91,6 @@ impl Nemesis {
             Err(why) => Verdict::Broken(why.to_string()),
         };
         self.report.add_replica(FOUNDS, verdict);
-        // Once the new list is stored, a phase begins in which an owner is due.
-        self.wait_until(self.after(0.5))?;
-        self.change(|_| Ok(()))
     }
 
     /// Checks that the directories and `gms seeds` show a full list of running voters.

@@ -95,7 +95,7 @@ impl Disk {
     }
 
     /// Returns a path to a file on the disk that works from outside its namespace.
-    fn file(&self, name: &str) -> PathBuf {
+    pub(super) fn file(&self, name: &str) -> PathBuf {
         format!("/proc/{}/root{}/{name}", self.holder.0.id(), self.point.display()).into()
     }
 }
@@ -111,7 +111,7 @@ fn new_file(path: &Path) -> io::Result<File> {
 
 /// Returns why such disks don't work here, if so. Tests that a power cut drops exactly the unsynced
 /// data.
-pub(in crate::nemesis) fn obstacle() -> Option<String> {
+pub(super) fn obstacle() -> Option<String> {
     let survivor = || {
         let folder = tempfile::tempdir()?;
         let disk = Disk::format(&folder.path().join("disk"))?;
