@@ -45,6 +45,8 @@ enum Command {
     Accuracy(compare::accuracy::AccuracyArgs),
     /// Measure how soon a follower's program starts after a failure, beside serf's event handler
     Reaction(compare::reaction::ReactionArgs),
+    /// Measure how soon --members-only has the true list after a start or a loss, beside serf
+    Recovery(compare::recovery::RecoveryArgs),
     /// Measure how long a job has no owner after a fault, and check that it never has two
     #[command(after_help = takeover::EXAMPLES)]
     Takeover(takeover::TakeoverArgs),
@@ -128,6 +130,7 @@ pub fn main() -> ExitCode {
         Command::Compare(args) => compare::command(&args),
         Command::Accuracy(args) => compare::accuracy::command(&args),
         Command::Reaction(args) => compare::reaction::command(&args),
+        Command::Recovery(args) => compare::recovery::command(&args),
         Command::Takeover(args) => takeover::command(&args),
         Command::Nemesis(args) => nemesis::command(&args),
         Command::LateWrites(args) => late_writes::command(&args),

@@ -197,11 +197,26 @@ fn a_follower_hears_of_a_kill_soonest() {
 #[ignore = "a benchmark, left to scripts/long.sh; add --ignored to run it"]
 fn a_voter_is_replaced_after_its_removal() {
     let dir = Folder::new();
-    dir.run("replicas --members=4 --pairs=1 --out .", 0);
+    dir.run("replicas --members=4 --pairs=1 --baseline gms --out .", 0);
     let run = &dir.json("replicas.json")[0];
     let seconds = |side: &str, what: &str| run[side][what][0].as_f64().unwrap();
     assert!(seconds("seeds", "noticed_s") > 0.0, "{run}");
-    assert!(seconds("replicas", "noticed_s") < seconds("replicas", "restored_s"), "{run}");
+    for side in ["replicas", "baseline"] {
+        assert!(seconds(side, "noticed_s") < seconds(side, "restored_s"), "{run}");
+    }
+}
+
+#[test]
+#[ignore = "a benchmark, left to scripts/long.sh; add --ignored to run it"]
+fn lost_voters_cost_more_than_one_kill() {
+    if can_run("recovery", &["serf"]) {
+        let dir = Folder::new();
+        dir.run("recovery --repeats=1 --partition=20s --out .", 0);
+        let report = dir.json("recovery.json");
+        let seconds = |case: &str| report[case]["members only"][0].as_f64().unwrap();
+        assert!(seconds("one member is killed") < seconds("all three voters are killed"), "{report}");
+        assert!(seconds("a cold start").min(seconds("a partition heals")) > 0.0, "{report}");
+    }
 }
 
 #[test]

@@ -46,7 +46,7 @@ const QUICK_COMPARE: &str =
 const QUICK_SCALE: &str = "--members 10 --kills 1 --member-timeout 2s --idle-for 1s";
 
 /// The largest clusters come last, because the kernel stays busy for a while after them.
-const PARTS: [Part; 13] = [
+const PARTS: [Part; 14] = [
     Part {
         name: "criterion",
         title: "Criterion: UDP beside QUIC",
@@ -81,6 +81,13 @@ const PARTS: [Part; 13] = [
         command: "reaction",
         full: "--repeats 5",
         quick: "--repeats 1",
+    },
+    Part {
+        name: "recovery",
+        title: "Members only, beside serf",
+        command: "recovery",
+        full: "--repeats 5",
+        quick: "--repeats 1 --partition 20s",
     },
     Part {
         name: "accuracy",
@@ -151,13 +158,13 @@ impl Part {
     }
 
     fn takes_baseline(&self) -> bool {
-        matches!(self.name, "leave" | "scale" | "thousand")
+        matches!(self.name, "leave" | "scale" | "replicas" | "thousand")
     }
 
     /// Returns why it is skipped, if it is.
     fn obstacle(&self, is_quick: bool) -> Option<String> {
         match self.name {
-            "takeover" | "reaction" | "accuracy" => Lab::obstacle(),
+            "takeover" | "reaction" | "recovery" | "accuracy" => Lab::obstacle(),
             "criterion" if is_quick => Some("it needs an optimised build, and has no tiny sizes".into()),
             _ => None,
         }
@@ -174,7 +181,7 @@ pub(crate) struct HeadlineArgs {
     /// The build of gms to measure. Default: cargo build --release -p gms-cli
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
-    /// Another build of gms, for the parts leave, scale and thousand
+    /// Another build of gms, for the parts leave, scale, replicas and thousand
     #[arg(long, value_name = "PATH", value_parser = program)]
     baseline: Option<PathBuf>,
     /// What to measure, separated by commas. Default: all

@@ -3,7 +3,8 @@
 //! - `headline`: runs other commands for the figures that the manual quotes, and writes their
 //!   tables.
 //! - [`compare`]: detection time, idle cost and false removals of GMS and other membership systems.
-//!   It also holds `accuracy` (speed against mistakes) and `reaction` (how soon a script starts).
+//!   It also holds `accuracy` (speed against mistakes), `reaction` (how soon a script starts) and
+//!   `recovery` (how soon `--members-only` has the true list).
 //! - [`takeover`]: how long a job has no owner after a fault, under `gms lead` and other systems.
 //! - `late-writes`: whether a job's frozen or orphaned owner writes after the next one has started.
 //! - `clients`: jobs and locks that programs take through a member, compared with etcd.

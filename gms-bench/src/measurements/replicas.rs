@@ -40,6 +40,9 @@ pub(crate) struct ReplicasArgs {
     /// The build of gms to measure. Default: the one inside this program
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
+    /// Another build of gms, whose replicas take turns with the other two clusters
+    #[arg(long, value_name = "PATH", value_parser = program)]
+    baseline: Option<PathBuf>,
     /// Where the raw results go
     #[arg(long, value_name = "DIR", default_value = "target/gms-bench")]
     out: PathBuf,
@@ -60,24 +63,28 @@ pub(crate) fn command(args: &ReplicasArgs) -> Result<(), Failure> {
     let (interrupt, mut chance) = (Interrupt::on_signals()?, fastrand::Rng::with_seed(now()));
     let (mut rows, mut raw, mut slowest) = (Vec::new(), Vec::new(), 0.0_f64);
     for &size in &args.members {
-        let start = |has_replicas| Side::start(args, size.into(), has_replicas, &interrupt);
-        let mut sides = [start(false)?, start(true)?];
+        let start = |gms, has_replicas| Side::start(gms, size.into(), has_replicas, &interrupt);
+        let mut sides = vec![start(args.gms.clone(), false)?, start(args.gms.clone(), true)?];
+        sides.extend(args.baseline.clone().map(|old| start(Some(old), true)).transpose()?);
         for pair in 1..=args.pairs {
             tell(&format!("{size} members: pair {pair} of {}", args.pairs));
             // Heartbeats come once a second, so a fixed moment would bias the result.
             let (delay, voter) = (Duration::from_millis(chance.u64(..1000)), chance.usize(..VOTERS - 1));
             sides.iter_mut().try_for_each(|side| side.measure(voter, delay))?;
         }
-        let [seeds, replicas] = sides.each_ref().map(|side| &side.samples);
+        let (seeds, replicas) = (&sides[0].samples, &sides[1].samples);
+        let baseline = sides.get(2).map(|side| &side.samples);
         let noticed = |it: &Samples| median(it.noticed_s.clone()).map_or_else(|| DASH.into(), time);
         let restored = Spread::of(replicas.restored_s.clone()).expect("there is at least one pair");
         slowest = slowest.max(restored.max);
-        let restored = format!("{} ({})", time(restored.median), time(restored.max));
-        rows.push([size.to_string(), noticed(seeds), noticed(replicas), restored]);
-        raw.push(json!({ "members": size, "seeds": seeds, "replicas": replicas }));
+        let text = |it: Spread| format!("{} ({})", time(it.median), time(it.max));
+        let old = baseline.and_then(|it| Spread::of(it.restored_s.clone())).map_or_else(|| DASH.into(), text);
+        rows.push([size.to_string(), noticed(seeds), noticed(replicas), text(restored), old]);
+        raw.push(json!({ "members": size, "seeds": seeds, "replicas": replicas, "baseline": baseline }));
         write_json(&args.out, "replicas.json", &raw)?;
     }
-    let head = ["members", "noticed: fixed seeds", "noticed: replicas", "voter replaced (slowest)"];
+    let head =
+        ["members", "noticed: fixed seeds", "noticed: replicas", "voter replaced (slowest)", "baseline"];
     print(&format!("Medians, from a voter's kill until every survivor knows.\n\n{}", table(&head, rows)))?;
     if slowest > MEMBER_TIMEOUT.as_secs_f64() {
         return Err(Failure::fault(format!("a replacement took {}, over one member timeout", time(slowest))));
@@ -104,12 +111,12 @@ struct Member {
 
 impl Side {
     fn start(
-        args: &ReplicasArgs,
+        gms: Option<PathBuf>,
         size: usize,
         has_replicas: bool,
         interrupt: &Interrupt,
     ) -> Result<Self, Failure> {
-        let setup = Setup::on_loopback(args.gms.clone(), size, MEMBER_TIMEOUT)?;
+        let setup = Setup::on_loopback(gms, size, MEMBER_TIMEOUT)?;
         let mut cluster = Cluster::new(setup, interrupt.clone())?;
         cluster.has_replicas = has_replicas;
         cluster.gms(0, &["keygen", "--out=gms.key"])?;

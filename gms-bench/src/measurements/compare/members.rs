@@ -41,6 +41,8 @@ pub(super) enum Format {
     Serf,
     /// The events of `gms`.
     Events,
+    /// The output of `gms members --watch --json`.
+    Lists,
 }
 
 /// The member processes of one cluster, and their reports. Dropping this kills them.
@@ -160,6 +162,11 @@ impl Members {
         let lines = BufReader::new(stdout).lines().map_while(Result::ok).flat_map(move |text| match format {
             Format::Lines => Vec::from_iter(serde_json::from_str::<News>(&text)),
             Format::Serf => Vec::from_iter(serf.read(&text).map(News::List)),
+            Format::Lists => {
+                Vec::from_iter(serde_json::from_str::<Vec<serde_json::Value>>(&text).map(|all| {
+                    News::List(Line::of(all.iter().filter_map(|it| it["addr"].as_str()?.parse().ok())))
+                }))
+            }
             Format::Events => {
                 // Errors come this way too. The measurement does not depend on the copy.
                 drop(log.as_mut().map(|log| writeln!(log, "{text}")));

@@ -5,7 +5,7 @@
 //! The systems' runs are interleaved on one machine, so that background load affects all alike.
 //!
 //! `plan` chooses the runs, `running` schedules them, `measure` performs each, and `report`
-//! collects the results. The commands `accuracy` and `reaction` use the same clusters.
+//! collects the results. The commands `accuracy`, `reaction` and `recovery` use the same clusters.
 
 pub(crate) mod accuracy;
 mod charts;
@@ -16,6 +16,7 @@ pub mod members;
 pub mod outcome;
 mod plan;
 pub(crate) mod reaction;
+pub(crate) mod recovery;
 mod report;
 mod running;
 pub mod scenario;

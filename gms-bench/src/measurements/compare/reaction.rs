@@ -15,8 +15,8 @@ use super::plan::require_lab;
 use super::running::side_by_side;
 use crate::harness::args::program;
 use crate::harness::{
-    Burden, Failure, Interrupt, Machine, Peer, Spread, System, Tools, create_out, myself, name, now, print,
-    table, tell, time, write_json,
+    Burden, Cluster, Failure, Interrupt, Machine, Peer, Spread, System, Tools, create_out, myself, name, now,
+    print, table, tell, time, write_json,
 };
 
 /// The index of the host that runs the script. Neither it nor a victim votes: they are the last two.
@@ -50,7 +50,7 @@ pub(crate) fn command(args: &ReactionArgs) -> Result<(), Failure> {
     let (interrupt, machine) = (Interrupt::on_signals()?, Machine::here());
     let size = usize::from(args.members);
     let start = |format: &Format| match format {
-        Format::Serf => start_serf(size, &interrupt),
+        Format::Serf => start_serf(Members::lab(None, size, &interrupt)?, size, Some(FOLLOWER)),
         _ => Members::start_gms(args.gms.clone(), size, &interrupt, |_, common| format!("run {common}")),
     };
     let (mut samples, mut chance) = ([Vec::new(), Vec::new()], Rng::with_seed(now()));
@@ -80,13 +80,14 @@ pub(crate) fn command(args: &ReactionArgs) -> Result<(), Failure> {
     ))
 }
 
-fn start_serf(size: usize, interrupt: &Interrupt) -> Result<Members, Failure> {
+/// Starts `size` agents. The one at the index `follower` runs the script.
+pub(super) fn start_serf(hosts: Cluster, size: usize, follower: Option<usize>) -> Result<Members, Failure> {
     let (tools, serf) = (Tools { bench: myself()?, drivers: None }, System::Peer(Peer::Serf));
-    Members::launch(Members::lab(None, size, interrupt)?, size, 1, Format::Serf, |hosts, place| {
+    Members::launch(hosts, size, 1, Format::Serf, |hosts, place| {
         let seeds = Vec::from_iter((place > 0).then(|| hosts.net.address(0)));
         let me = hosts.net.address(place);
         let mut words = tools.member(&serf, Burden::default(), me, &name(place), size, &seeds)?;
-        words.extend((place == FOLLOWER).then(|| format!("-event-handler={SCRIPT}").into()));
+        words.extend((Some(place) == follower).then(|| format!("-event-handler={SCRIPT}").into()));
         Ok(words)
     })
 }
