@@ -274,7 +274,7 @@ impl Members {
         }
         let seen =
             Vec::from_iter(self.histories.iter().map(|it| it.last().map_or(0, |line| line.members.len())));
-        Err(Failure::fault(format!(
+        Err(self.hosts.give_up(&format!(
             "waited {longest:?} in vain for this: {what}; members see this many: {seen:?}"
         )))
     }
