@@ -23,6 +23,15 @@
 //! Two events matter most. [`ViewInstalled`](Event::ViewInstalled) says who is in the cluster.
 //! [`Isolated`](Event::Isolated) says that the others may act in this member's place from now on.
 //!
+//! A member list needs only these items:
+//!
+//! | to | use |
+//! | --- | --- |
+//! | start and stop | [`Builder::join`], [`Builder::members_only`], [`Builder::tag`], [`Gms::shut_down`] |
+//! | read the list | [`Gms::view`], [`View::records`], [`Member`] |
+//! | follow its changes | [`Gms::watch_members`], [`MemberChange`] |
+//! | route requests | [`Gms::watch_serving`], [`ServingList`], [`Gms::set_health`] |
+//!
 //! # How a death is found
 //!
 //! 1. The members form a ring, and each one watches the heartbeats of its successor.
@@ -50,7 +59,8 @@
 //!
 //! If no host has a lasting name, give each one `.join(["any:web"])`, where `web` resolves to the
 //! replicas. The cluster then chooses its [voters](Builder::voters), and replaces those that go.
-//! Start it once with [`Gms::bootstrap`], or let it [trust DNS](Builder::trust_dns).
+//! With [members only](Builder::members_only), it starts by itself. For jobs, start it once with
+//! [`Gms::bootstrap`], or let it [trust DNS](Builder::trust_dns).
 //!
 //! # Old paths
 //!

@@ -1,5 +1,26 @@
 //! An encrypted transport for [`gms_core`] over QUIC, built on quinn, with optional mutual TLS.
 //!
+//! Choose it for certificates, for a network that you don't trust, or if TCP is blocked. Otherwise
+//! `gms-udp` costs less. This starts a member:
+//!
+//! ```
+//! use gms_core::Gms;
+//! use gms_quic::QuicTransport;
+//!
+//! # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let transport = QuicTransport::bind("orders", "127.0.0.1:0").await?;
+//! let (gms, _events) = Gms::builder("orders").name("orders-1").start(transport).await?;
+//! assert_eq!(gms.joined().await?.len(), 1); // others give its address to `join`
+//! gms.leave().await;
+//! # Ok(()) }
+//! ```
+//!
+//! **Authentication.** With [`Identity::SelfSigned`], anyone can connect. With [`Identity::Files`],
+//! both sides must present a certificate from a trusted CA that has the cluster's name
+//! ([`certificate_name`]). A second thread rereads those files when they change.
+//!
+//! # How it works
+//!
 //! Two members share one long-lived connection, their *link*. Heartbeats and other small messages
 //! travel as QUIC datagrams, or on their own stream if they don't fit a packet. *Frames*, the
 //! reliable messages, use one stream in each direction. A *check*, a liveness probe, has its own
@@ -11,10 +32,6 @@
 //!
 //! A thread named `gms-quic` runs quinn. Nothing blocks on a peer, and [`Limits`] bounds the
 //! resources that peers can use.
-//!
-//! **Authentication.** With [`Identity::SelfSigned`], anyone can connect. With [`Identity::Files`],
-//! both sides must present a certificate from a trusted CA that has the cluster's name
-//! ([`certificate_name`]). A second thread rereads those files when they change.
 //!
 //! **Debug builds.** A peer whose address changes, as behind a NAT, can trip a
 //! [debug assertion in quinn](https://github.com/quinn-rs/quinn/issues/2658). To avoid that, set
@@ -29,20 +46,6 @@
 //! shared -> peers -> link -> outbox
 //! transport -> reload -> shared
 //! shared -> tls -> identity -> files, trust, verify -> expiry -> tls_error -> dates
-//! ```
-//!
-//! ```
-//! use gms_core::transport::{Outgoing, Transport};
-//! use gms_quic::QuicTransport;
-//!
-//! # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let one = QuicTransport::bind("orders", "127.0.0.1:0").await?;
-//! let two = QuicTransport::bind("orders", "127.0.0.1:0").await?;
-//! one.send(&mut vec![Outgoing { to: two.endpoint().addr, bytes: "hello".into() }]).await?;
-//! let mut arrived = Vec::new();
-//! two.receive(&mut arrived).await?;
-//! assert_eq!(arrived.len(), 1);
-//! # Ok(()) }
 //! ```
 
 mod accept;

@@ -1,5 +1,25 @@
 //! Transport for [`gms_core`] over plain UDP and TCP, on mio.
 //!
+//! Choose it on a private network, for the lowest cost and one shared key. For certificates, or if TCP
+//! is blocked, choose `gms-quic`. This starts a member:
+//!
+//! ```
+//! use gms_core::Gms;
+//! use gms_udp::UdpTransport;
+//!
+//! # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let transport = UdpTransport::bind("127.0.0.1:0").await?;
+//! let (gms, _events) = Gms::builder("orders").name("orders-1").start(transport).await?;
+//! assert_eq!(gms.joined().await?.len(), 1); // others give its address to `join`
+//! gms.leave().await;
+//! # Ok(()) }
+//! ```
+//!
+//! Without a key, traffic is neither encrypted nor authenticated, and anyone who reaches the port
+//! can join. With one ([`UdpBuilder::keys`]), only its holders can read, write or change messages.
+//!
+//! # How it works
+//!
 //! The transport only moves bytes, and leaves all protocol decisions to the core. Datagrams, such
 //! as heartbeats, go over UDP. TCP uses the same port number, and a connection's first byte states
 //! its purpose.
@@ -12,23 +32,6 @@
 //! One event loop reads and timestamps all messages, and delivers them in batches. It runs on a
 //! thread named `gms-udp` until a member moves it to its own. Callers send datagrams from their own
 //! threads. Nothing blocks on a peer, and [`Limits`] bounds the resources that peers can use.
-//!
-//! Without a key, traffic is neither encrypted nor authenticated, and anyone who reaches the port
-//! can join. With one ([`UdpBuilder::keys`]), only its holders can read, write or change messages.
-//!
-//! ```
-//! use gms_core::transport::{Outgoing, Transport};
-//! use gms_udp::UdpTransport;
-//!
-//! # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let (one, two) = (UdpTransport::bind("127.0.0.1:0").await?, UdpTransport::bind("127.0.0.1:0").await?);
-//! let to = two.endpoint().addr;
-//! one.send(&mut vec![Outgoing { to, bytes: "hello".into() }]).await?;
-//! let mut arrived = Vec::new();
-//! two.receive(&mut arrived).await?;
-//! assert_eq!(arrived.len(), 1);
-//! # Ok(()) }
-//! ```
 
 mod connection;
 mod crypto;

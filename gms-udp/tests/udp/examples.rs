@@ -97,6 +97,19 @@ fn shards_move_and_never_have_two_owners() {
 }
 
 #[gms_lab::test]
+fn a_router_drops_a_replica_that_stops() {
+    let ([first, second, _], key) = (addresses(), tempfile::NamedTempFile::new().unwrap());
+    std::fs::write(key.path(), gms_udp::Key::generate().unwrap().as_bytes()).unwrap();
+    let (mut routers, join) = (Example::of("router"), format!("any:{first}"));
+    for (bind, line) in [(&first, "routes to 1"), (&second, "routes to 2")] {
+        routers.start(&[key.path().to_str().unwrap(), bind, &join]);
+        while routers.wait(line).0 != 0 {}
+    }
+    routers.signal(1, Signal::TERM);
+    while routers.wait("routes to 1").0 != 0 {}
+}
+
+#[gms_lab::test]
 fn a_web_application_serves_the_member_list() {
     let members = addresses();
     let seeds = members.join(",");
