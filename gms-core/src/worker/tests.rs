@@ -448,4 +448,8 @@ fn a_starting_cluster_is_searched_only_once() {
     bench.pass(T / 8);
     answer!(bench, Call::Open(..), starting());
     assert!(!asks!(bench, Call::Close(_)));
+    for (version, obstacle) in [(2, None), (3, fails(Reason::Starting).err())] {
+        answer!(bench, Call::Watch(..), Ok(Answer::Status(Status { version, obstacle, ..status(None) })));
+    }
+    assert!(asks!(bench, Call::Close(_)), "the next start may be that of one member");
 }
