@@ -37,7 +37,7 @@ install_tools() {
 lint() {    "$tools/bin/ruff" check deploy/tests
     "$tools/bin/ruff" format --check deploy/tests
     "$tools/bin/mypy" --strict --cache-dir "$tools/cache" deploy/tests
-    "$tools/bin/kubernetes-validate" --strict deploy/kubernetes/*.yaml deploy/replicas/kubernetes.yaml
+    "$tools/bin/kubernetes-validate" --strict deploy/{kubernetes,sidecars}/*.yaml deploy/replicas/kubernetes.yaml
 }
 
 # Each of these steps mostly uses one core, so two run at a time.

@@ -28,6 +28,10 @@ expect_version() {
 version=$(version_in Cargo.toml '^version = "')
 expect_version CHANGELOG.md '^## '
 expect_version clients/python/pyproject.toml '^version = "'
+expect_version deploy/helm/gms/Chart.yaml '^version: '
+for file in deploy/{helm/gms/values,kubernetes/*,replicas/kubernetes,sidecars/*}.yaml; do
+    expect_version "$file" '^ *image: gms:'
+done
 expect_version clients/go/client.go '^const Version = "'
 expect_version clients/java/pom.xml '^  <version>'
 for tag in ${RELEASE_TAG:-$(git tag --points-at HEAD --list 'v[0-9]*' 2>/dev/null)}; do

@@ -26,7 +26,7 @@ metadata:
   name: gms
 spec:
   serviceName: gms
-  # Further pods are members without a vote. docs/guide/deploy.md says how to make them seeds.
+  # Further pods are members without a vote. docs/guide/kubernetes.md says how to make them seeds.
   replicas: 3
   # One after the other, the first pod would never become ready: it needs a majority of the seeds.
   podManagementPolicy: Parallel
@@ -43,11 +43,12 @@ spec:
         runAsUser: 65532
         fsGroup: 65532
         seccompProfile: { type: RuntimeDefault }
-      # Two seeds on one node would be lost together.
+      # Two seeds on one node would be lost together, so the seed of a drained node waits for a free one.
+      # A cluster of one node gets all three. Tainted nodes count too, unless a nodeSelector leaves them out.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
+          whenUnsatisfiable: DoNotSchedule
           labelSelector:
             matchLabels: { app: gms }
       containers:

@@ -1,6 +1,6 @@
 # A Deployment whose pods choose their own voters. One pod runs the job, and the others wait.
-# This file has not run on a real cluster. It needs Kubernetes 1.27 or newer.
-# docs/guide/replicas.md has the commands that make the secret and start the cluster.
+# It needs Kubernetes 1.27 or newer.
+# docs/guide/kubernetes.md has the commands that make the secret and start the cluster.
 apiVersion: v1
 kind: Service
 metadata:
@@ -32,18 +32,19 @@ spec:
     metadata:
       labels: { app: web }
     spec:
-      # The job has 10 s to stop, and the handover 8 s. A proxy sidecar must keep running meanwhile.
-      terminationGracePeriodSeconds: 30
+      # After preStop, the job has 10 s to stop, and the handover 8 s. A proxy sidecar must keep running meanwhile.
+      terminationGracePeriodSeconds: 45
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
         fsGroup: 65532
         seccompProfile: { type: RuntimeDefault }
-      # Two voters on one node would be lost together. With three nodes or more, prefer DoNotSchedule.
+      # Two voters on one node would be lost together. Tainted nodes count as empty, so for more pods
+      # than nodes, add a nodeSelector that leaves those out.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
+          whenUnsatisfiable: DoNotSchedule
           labelSelector:
             matchLabels: { app: web }
           # Old pods don't count, or an update could leave the new ones on one node.
@@ -75,6 +76,10 @@ spec:
             - { name: members-udp, containerPort: 7790, protocol: UDP }
             - { name: members-tcp, containerPort: 7790, protocol: TCP }
             - { name: http, containerPort: 7780, protocol: TCP }
+          # If all pods are deleted at once, their successors need this time to join and take the votes.
+          lifecycle:
+            preStop:
+              exec: { command: [sleep, "15"] }
           # This passes without a cluster, so a pod can wait for the bootstrap.
           livenessProbe:
             httpGet: { path: /healthz, port: http }
@@ -97,6 +102,7 @@ spec:
         - name: secrets
           secret: { secretName: web, defaultMode: 0440 }
         # This outlives a container, so voters that crash together return with their votes.
+        # Because of it, `kubectl drain` needs --delete-emptydir-data.
         - name: state
           emptyDir: {}
 ---

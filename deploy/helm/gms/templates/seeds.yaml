@@ -1,0 +1,106 @@
+# The objects of deploy/kubernetes/gms.yaml, which gives the reason for each setting.
+{{- $name := .Release.Name }}
+apiVersion: v1
+kind: Service
+metadata:
+  name: "{{ $name }}"
+  labels: { app: "{{ $name }}" }
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: { app: "{{ $name }}" }
+  ports:
+    - { name: members-udp, port: 7790, protocol: UDP }
+    - { name: members-tcp, port: 7790, protocol: TCP }
+    - { name: http, port: 7780, protocol: TCP }
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: "{{ $name }}"
+spec:
+  serviceName: "{{ $name }}"
+  replicas: 3
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: { app: "{{ $name }}" }
+  template:
+    metadata:
+      labels: { app: "{{ $name }}" }
+    spec:
+      terminationGracePeriodSeconds: 30
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        fsGroup: 65532
+        seccompProfile: { type: RuntimeDefault }
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: {{ ternary "ScheduleAnyway" "DoNotSchedule" .Values.shareNodes }}
+          labelSelector:
+            matchLabels: { app: "{{ $name }}" }
+      {{- range $field, $value := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" }}
+      {{- if $value }}
+      {{ $field }}: {{ toJson $value }}
+      {{- end }}
+      {{- end }}
+      containers:
+        - name: gms
+          image: {{ .Values.image | quote }}
+          args: [run]
+          env:
+            - name: GMS_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - { name: GMS_JOIN, value: "{{ $name }}-0.{{ $name }}:7790,{{ $name }}-1.{{ $name }}:7790,{{ $name }}-2.{{ $name }}:7790" }
+            - { name: GMS_SEAT, value: "$(GMS_NAME).{{ $name }}:7790" }
+            - { name: GMS_HTTP, value: "[::]:7780" }
+            - { name: GMS_KEY, value: /etc/gms/key }
+            - { name: GMS_HTTP_SECRET, value: /etc/gms/http-secret }
+            - { name: GMS_STATE_DIR, value: /var/lib/gms }
+            - { name: GMS_DURABLE_SCHEDULES, value: "true" }
+            - { name: GMS_HISTORY_FILE, value: /var/lib/gms/history }
+            {{- range $variable, $value := .Values.env }}
+            - { name: {{ quote $variable }}, value: {{ quote $value }} }
+            {{- end }}
+          ports:
+            - { name: members-udp, containerPort: 7790, protocol: UDP }
+            - { name: members-tcp, containerPort: 7790, protocol: TCP }
+            - { name: http, containerPort: 7780, protocol: TCP }
+          livenessProbe:
+            httpGet: { path: /healthz, port: http }
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: http }
+            initialDelaySeconds: {{ .Values.dnsCacheSeconds }}
+            periodSeconds: 2
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          resources:
+            requests: { cpu: 50m, memory: 32Mi }
+          volumeMounts:
+            - { name: secrets, mountPath: /etc/gms, readOnly: true }
+            - { name: state, mountPath: /var/lib/gms }
+      volumes:
+        - name: secrets
+          secret: { secretName: "{{ .Values.existingSecret | default $name }}", defaultMode: 0440 }
+  volumeClaimTemplates:
+    - metadata: { name: state }
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: { storage: 1Gi }
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: "{{ $name }}"
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app: "{{ $name }}" }
