@@ -11,7 +11,7 @@
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 
-PARTS="manual builds peers api programs clients networks owners replicas fuzz nemesis sweeps artifacts releases models"
+PARTS="manual builds peers api programs clients networks owners replicas kubernetes fuzz nemesis sweeps artifacts releases models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -126,6 +126,22 @@ replicas() {
     beside python_step 20m "replicas: one cluster" deploy/tests/replicas.py "$gms"
     beside python_step 20m "replicas: reunions and members only" env AT_ONCE=6 deploy/tests/reunions.py "$gms"
     together
+}
+
+# The manifests and the chart on a real cluster. Few machines still have its cgroup v1, so the others skip it.
+kubernetes() {
+    local why="needs root and a Docker engine" run
+    export KUBELAB_TOOLS=${KUBELAB_TOOLS:-$cache/kubernetes-1.34}
+    has_docker && why=$(deploy/tests/kubelab.py check 2>&1) || { echo "skipped: $why" >"$result" && exit 0; }
+    compile
+    step 15m "install Kubernetes" deploy/tests/kubelab.py install
+    # That script makes the image before it runs any test.
+    python_step 10m "install the base image" \
+        env GMS_DOCKER=required scripts/deploy.sh "$(python_tools deploy)" "$gms" only_when_dns_knows_it
+    for run in dns-30 dns-0 one-node; do
+        step 20m "kubernetes: $run" env GMS_TEST_PROGRAM="$gms" KUBELAB="$target/long/kubelab-$run" \
+            python3 -B deploy/tests/on_kubernetes.py "$run"
+    done
 }
 
 # `cargo test` replays the corpora.

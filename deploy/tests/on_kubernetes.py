@@ -1,0 +1,268 @@
+"""The chart and the manifests on the real cluster of kubelab.py, with the image of our Dockerfile.
+
+    on_kubernetes.py dns-30 | dns-0   both recommended setups on three nodes, with DNS cached for that long
+    on_kubernetes.py one-node         the chart and the plain manifests on a single node
+
+GMS_TEST_PROGRAM names the program. After each disturbance, all lists must come true and the job must run,
+without any command. The containers' logs show whether jobs ever overlapped.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+import signal
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, Callable
+
+import engine
+import kubelab as lab
+
+DEPLOY = engine.ROOT / "deploy"
+IMAGE = re.findall(r"image: (\S+)", (DEPLOY / "helm/gms/values.yaml").read_text())[0]
+WORKLOADS = ["statefulset/gms", "deployment/billing", "deployment/shop"]
+DEADLINE = 300
+
+
+def run(line: str) -> str:
+    done = lab.run(*shlex.split(line), cwd=DEPLOY, capture_output=True, timeout=2 * DEADLINE)
+    assert done.returncode == 0, f"`{line}` ended with {done.returncode}\n{done.stdout}{done.stderr}"
+    return done.stdout
+
+
+def get(what: str) -> Any:
+    return json.loads(run(f"kubectl get -ojson {what}"))
+
+
+def pods(apps: str) -> dict[str, Any]:
+    return {pod["metadata"]["name"]: pod for pod in get(f"pods -l 'app in ({apps})'")["items"]}
+
+
+def eventually(check: Callable[..., object], *args: object) -> None:
+    end = time.monotonic() + DEADLINE
+    while True:
+        try:
+            check(*args)
+            return
+        except AssertionError:
+            if time.monotonic() > end:
+                raise
+        time.sleep(2)
+
+
+def logs(pattern: str) -> Iterator[tuple[str, str]]:
+    """The name and text of each log that matches NAMESPACE_POD_UID_CONTAINER_RESTARTS.log."""
+    for file in sorted((lab.LAB / "pods").glob(pattern)):
+        yield file.name, file.read_text()
+
+
+def work(app: str) -> list[tuple[int, str]]:
+    """The token and the log of each line that the example job has printed, oldest first."""
+    pattern = re.compile(r"(\S+) working with token (\d+)\n")
+    lines = [(at, int(token), it) for it, text in logs(f"*_{app}-*") for at, token in pattern.findall(text)]
+    return [line[1:] for line in sorted(lines)]
+
+
+def expect_job(app: str, among: dict[str, Any]) -> str:
+    """Waits for new work in one of these pods, and returns the pod's name."""
+    before = len(work(app))
+
+    def owners() -> list[str]:
+        return [pod for _, log in work(app)[before:] if (pod := log.split("_")[1]) in among]
+
+    owner: str = lab.wait_for(f"the job of {app}", owners, DEADLINE)[-1]
+    lines = work(app)
+    tokens = [token for token, _ in lines]
+    assert tokens == sorted(tokens), f"an old turn of {app} worked after a newer one"
+    assert len(set(lines)) == len(set(tokens)), f"two containers of {app} had one token"
+    return owner
+
+
+def list_of(pod: str) -> Any:
+    if not pod.startswith("shop"):
+        return json.loads(run(f"kubectl exec {pod} -c gms -- gms members --json"))
+    # This is what the application has been told.
+    lists = [it for _, text in logs(f"*_{pod}_*_app_*") for it in re.findall(r"stdout F (\[.*)\n", text)]
+    return json.loads(lists[-1]) if lists else []
+
+
+def reachable(apps: str, without: str) -> dict[str, Any]:
+    return {name: it for name, it in pods(apps).items() if it["spec"].get("nodeName", without) != without}
+
+
+def has_true_lists(apps: str, without: str) -> None:
+    running = reachable(apps, without)
+    truth = {name: f"{pod['status'].get('podIP')}:7790" for name, pod in running.items()}
+    assert truth, f"{apps} has no pod"
+    for name, pod in running.items():
+        assert "deletionTimestamp" not in pod["metadata"], f"{name} still stops"
+        listed = {member["name"]: member["addr"] for member in list_of(name)}
+        assert listed == truth, f"{name} lists {listed}, and not {truth}"
+
+
+def is_ready(app: str, count: int = 3) -> None:
+    states = [it["status"].get("conditions", []) for it in pods(app).values()]
+    ready = [any((it["type"], it["status"]) == ("Ready", "True") for it in state) for state in states]
+    assert ready == [True] * count, f"the readiness of {app} is {ready}"
+
+
+def containers(apps: str) -> dict[str, Any]:
+    """The restarts and the readiness of each pod's sidecar and application."""
+    kinds = "initContainerStatuses", "containerStatuses"
+    return {
+        name: [(it["restartCount"], it["ready"]) for kind in kinds for it in pod["status"][kind]]
+        for name, pod in pods(apps).items()
+    }
+
+
+@contextmanager
+def step(name: str, without: str = "") -> Iterator[None]:
+    """After its body, both setups must work on all nodes but `without`."""
+    began = time.monotonic()
+    yield
+    if not without:
+        for app in "gms", "billing", "shop":
+            eventually(is_ready, app)
+        nodes = sorted(pod["spec"]["nodeName"] for pod in pods("gms").values())
+        assert nodes == lab.settings()["nodes"], f"the seeds are on {nodes}"
+    for apps in "shop", "gms,billing":
+        eventually(has_true_lists, apps, without)
+    expect_job("billing", reachable("billing", without))
+    print(f"ok {name}: {time.monotonic() - began:.0f} s", flush=True)
+
+
+def make_secret(name: str) -> None:
+    key = engine.run(engine.GMS, "keygen")
+    run(f"kubectl create secret generic {name} --from-literal=key={key} --from-literal=http-secret=password")
+
+
+def recommended(dns_seconds: int) -> None:
+    release = f"gms helm/gms --wait --set dnsCacheSeconds={dns_seconds}"
+    with step("the first install"):
+        make_secret("shop-gms")
+        run("kubectl create service clusterip gms-http --tcp=7780")
+        run(f"helm install {release}")
+        run("kubectl apply -f sidecars")
+    with step("sidecars that crash"):
+        before = containers("shop,billing")
+        for name in before:
+            # The member is the only child of the sidecar's shell.
+            run(f"kubectl exec {name} -c gms -- sh -c 'kill -KILL $(cat /proc/1/task/1/children)'")
+        for name in before:
+            eventually(run, f"kubectl exec {name} -c gms -- gms wait --ready --members 3 --timeout 10s")
+    assert containers("shop,billing") == before, "a pod noticed the crash"
+    with step("an upgrade and a rollout"):
+        secret = get("secret gms")["data"]
+        run("kubectl rollout restart deployment")
+        run(f"helm upgrade {release} --set env.GMS_TAG=release=2")
+        for workload in WORKLOADS:
+            run(f"kubectl rollout status {workload}")
+        assert get("secret gms")["data"] == secret, "the upgrade changed the secret"
+    with step("scaling to zero and back"):
+        run(f"kubectl scale --replicas=0 {' '.join(WORKLOADS)}")
+        lab.wait_for("the end of all pods", lambda: not get("pods")["items"])
+        run(f"kubectl scale --replicas=3 {' '.join(WORKLOADS)}")
+    with step("force-deleting all pods"):
+        run("kubectl delete pods --all --force --grace-period=0")
+    lose_nodes()
+    for node in lab.settings()["nodes"]:
+        with step(f"draining {node}", without=node):
+            run(f"kubectl drain {node}")
+        with step(f"the return of {node}"):
+            run(f"kubectl uncordon {node}")
+    assert not [name for name, text in logs("*") if "is no setting" in text], "a Service caused a warning"
+
+
+def lose_nodes() -> None:
+    for what, lose, restore in ("cable", lab.cut, lab.mend), ("power", lab.off, lab.boot):
+        billing = pods("billing")
+        node = billing[expect_job("billing", billing)]["spec"]["nodeName"]
+        seed = min(reachable("gms", node))
+        # The guide's check before an update of the seeds.
+        check = f"exec {seed} -- gms status --without {seed}"
+        eventually(run, f"kubectl {check}")
+        with step(f"the owner's node without {what}", without=node):
+            lose(node)
+        answer = lab.kubectl(*check.split(), capture_output=True)
+        assert answer.returncode and "the cluster would stop" in answer.stdout, answer
+        with step(f"the return of its {what}"):
+            restore(node)
+
+
+def one_node() -> None:
+    make_secret("gms")
+    make_secret("web")
+    run("kubectl apply -f kubernetes -f replicas/kubernetes.yaml")
+    eventually(is_ready, "worker", 2)
+    expect_job("worker", pods("worker"))
+    views = json.loads(run("kubectl exec gms-0 -- gms view --json"))["view"]
+    assert views < 50, f"waiting workers made {views} views"
+    print(f"ok the first start with workers: {views} views", flush=True)
+
+    run("kubectl create namespace chart")
+    run("helm install gms helm/gms --wait -n chart")
+    for kind in "statefulset", "service", "poddisruptionbudget":
+        assert get(f"{kind} gms")["spec"] == get(f"{kind} gms -n chart")["spec"], (
+            f"the chart's {kind} differs"
+        )
+    secret = get("secret gms -n chart")["data"]
+    run("helm uninstall gms --wait -n chart")
+    run("helm install gms helm/gms -n chart")
+    assert get("secret gms -n chart")["data"] == secret, "a second install changed the secret"
+    run("helm uninstall gms --wait -n chart")
+    other = run("helm template gms helm/gms --set existingSecret=own,shareNodes=true")
+    assert 'secretName: "own"' in other and "ScheduleAnyway" in other and "kind: Secret" not in other, other
+    print("ok the chart", flush=True)
+
+    eventually(run, "kubectl exec deployment/web -- gms bootstrap --lost none")
+    eventually(is_ready, "web")
+    expect_job("web", pods("web"))
+    run("kubectl delete pods -l app=web")
+    eventually(is_ready, "web")
+    expect_job("web", pods("web"))
+    print("ok deleting all replicas", flush=True)
+
+
+def save_images(folder: str) -> list[str]:
+    """Returns the arguments of `kubelab.load`."""
+    ours, pause, archive = f"{engine.IMAGE}:latest", f"{engine.IMAGE}:pause", f"{folder}/images.tar"
+    with engine.built_image():
+        Path(folder, "Dockerfile").write_text(f'FROM {ours}\nENTRYPOINT ["sleep", "infinity"]\n')
+        try:
+            engine.docker("build", "--network=none", "--tag", pause, folder)
+            engine.docker("save", "--output", archive, ours, pause)
+        finally:
+            engine.attempt("docker", "rmi", pause)
+    return [archive, f"{ours}={IMAGE}", f"{pause}=pause:lab"]
+
+
+def main(nodes: int, dns_seconds: int) -> None:
+    # The cluster would outlive a test that `timeout` ends.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    with tempfile.TemporaryDirectory() as folder:
+        images = save_images(folder)
+        lab.up(nodes, dns_seconds)
+        try:
+            lab.load(*images)
+            one_node() if nodes == 1 else recommended(dns_seconds)
+        except BaseException:
+            lab.kubectl("get", "pods", "-A", "-owide", "--request-timeout=5s")
+            print(f"the logs are in {lab.LAB}", file=sys.stderr)
+            raise
+        finally:
+            lab.down()
+
+
+if __name__ == "__main__":
+    RUNS = {"dns-30": (3, 30), "dns-0": (3, 0), "one-node": (1, 30)}
+    if len(sys.argv) != 2 or sys.argv[1] not in RUNS:
+        sys.exit(__doc__)
+    if why := engine.obstacle():
+        sys.exit(why)
+    main(*RUNS[sys.argv[1]])
