@@ -22,6 +22,7 @@ const PAGES: &[&str] = &[
     "docs/guide/deploy.md",
     "docs/guide/embedding.md",
     "docs/guide/exactly-one.md",
+    "docs/guide/kubernetes.md",
     "docs/guide/locks.md",
     "docs/guide/members.md",
     "docs/guide/monitoring.md",
