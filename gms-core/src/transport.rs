@@ -207,7 +207,7 @@ pub trait Transport: Send + Sync + 'static {
     /// # Errors
     ///
     /// As for `send_frame`.
-    async fn send_frame_anew(
+    async fn send_frame_fresh(
         &self,
         to: SocketAddr,
         frame: Bytes,
@@ -343,13 +343,13 @@ impl Transport for Box<dyn Transport> {
         (**self).send_frame(to, frame, deadline).await
     }
 
-    async fn send_frame_anew(
+    async fn send_frame_fresh(
         &self,
         to: SocketAddr,
         frame: Bytes,
         deadline: Duration,
     ) -> Result<(), SendFailure> {
-        (**self).send_frame_anew(to, frame, deadline).await
+        (**self).send_frame_fresh(to, frame, deadline).await
     }
 
     async fn probe(&self, address: SocketAddr, question: Bytes, deadline: Duration) -> ProbeReply {

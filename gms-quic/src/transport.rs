@@ -355,7 +355,7 @@ impl Transport for QuicTransport {
         }
     }
 
-    async fn send_frame_anew(
+    async fn send_frame_fresh(
         &self,
         to: SocketAddr,
         frame: Bytes,

@@ -36,7 +36,7 @@ pub(crate) enum Command {
     /// Send a frame, a message over TCP.
     SendFrame { to: Destination, frame: QueuedFrame },
     /// Send a frame on a connection of its own.
-    SendFrameAnew { to: SocketAddr, frame: QueuedFrame },
+    SendFreshFrame { to: SocketAddr, frame: QueuedFrame },
     /// Send a liveness check on a new connection.
     StartProbe {
         id: u64,
@@ -65,7 +65,7 @@ pub(crate) enum Command {
 impl Command {
     fn bytes(&self) -> usize {
         match self {
-            Self::SendFrame { frame, .. } | Self::SendFrameAnew { frame, .. } => frame.len(),
+            Self::SendFrame { frame, .. } | Self::SendFreshFrame { frame, .. } => frame.len(),
             Self::StartProbe { question, .. } => question.len(),
             Self::AnswerCheck { answer, .. } => answer.len(),
             Self::StartWatch { .. } | Self::Stop { .. } | Self::SetKeys(_) | Self::Reconnect => 0,

@@ -105,7 +105,7 @@ impl Streams {
                 let serial = usize::try_from(handle.0).unwrap_or(usize::MAX);
                 self.queue_frame(serial, frame);
             }
-            Command::SendFrameAnew { to, frame } => self.send_frame_anew(now, canonical(to), frame),
+            Command::SendFreshFrame { to, frame } => self.send_frame_fresh(now, canonical(to), frame),
             Command::StartProbe { id, address, question, deadline, done } => {
                 if !done.is_closed() {
                     self.start_probe(now, id, canonical(address), question, deadline, done);
@@ -301,7 +301,7 @@ impl Streams {
         }
     }
 
-    fn send_frame_anew(&mut self, now: Timestamp, to: SocketAddr, mut frame: QueuedFrame) {
+    fn send_frame_fresh(&mut self, now: Timestamp, to: SocketAddr, mut frame: QueuedFrame) {
         if self.single_use.len() == SINGLE_USE_MAX
             && let Some(oldest) = self.single_use.pop_front()
         {

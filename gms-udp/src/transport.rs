@@ -311,7 +311,7 @@ impl Transport for UdpTransport {
         result.await.unwrap_or(Err(SendFailure::NotQueued))
     }
 
-    async fn send_frame_anew(
+    async fn send_frame_fresh(
         &self,
         to: SocketAddr,
         frame: Bytes,
@@ -320,7 +320,7 @@ impl Transport for UdpTransport {
         let (done, result) = oneshot::channel();
         let frame = QueuedFrame::new(frame, FRAME_BYTES_MAX, clock::now() + deadline, Some(done))
             .ok_or(SendFailure::NotQueued)?;
-        self.shared.push(Command::SendFrameAnew { to, frame }).map_err(|_| SendFailure::NotQueued)?;
+        self.shared.push(Command::SendFreshFrame { to, frame }).map_err(|_| SendFailure::NotQueued)?;
         result.await.unwrap_or(Err(SendFailure::NotQueued))
     }
 

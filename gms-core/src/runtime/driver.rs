@@ -554,7 +554,7 @@ impl Driver {
                 self.trace.record(now, &self.me, StepKind::SentFrame { to, frame: &frame });
                 match to {
                     Destination::Address(to) if self.engine.needs_new_connection(token) => {
-                        self.effects.send_frame_anew(to, &frame, deadline)
+                        self.effects.send_frame_fresh(to, &frame, deadline)
                     }
                     _ => self.effects.send_frame(token, to, &frame, deadline),
                 }

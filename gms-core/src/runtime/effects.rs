@@ -56,7 +56,7 @@ enum Done {
     Probe { probe: ProbeId, report: Completion },
     Watch { watch: WatchId, report: Completion },
     Answer,
-    FrameAnew,
+    FreshFrame,
 }
 
 /// All of a member's network I/O in progress.
@@ -156,12 +156,12 @@ impl Effects {
 
     /// Sends a frame over a new connection. A replica sends one in each round, so the deadline limits
     /// their number. Failures are not reported.
-    pub(super) fn send_frame_anew(&mut self, to: SocketAddr, frame: &Frame, deadline: Duration) {
+    pub(super) fn send_frame_fresh(&mut self, to: SocketAddr, frame: &Frame, deadline: Duration) {
         let (transport, mut encoded) = (Arc::clone(&self.transport), Vec::new());
         if codec::encode_frame(frame, &mut encoded).is_ok() {
             self.tasks.spawn(async move {
-                let _ = timeout(deadline, transport.send_frame_anew(to, encoded.into(), deadline)).await;
-                Done::FrameAnew
+                let _ = timeout(deadline, transport.send_frame_fresh(to, encoded.into(), deadline)).await;
+                Done::FreshFrame
             });
         }
     }
@@ -337,7 +337,7 @@ impl Effects {
             // Discard the result of a task that was cancelled just as it finished.
             Done::Probe { probe, report } => self.probes.remove(&probe).map(|_| report),
             Done::Watch { watch, report } => self.watches.remove(&watch).map(|_| report),
-            Done::FrameAnew => None,
+            Done::FreshFrame => None,
             Done::Answer => {
                 self.responses -= 1;
                 None

@@ -174,7 +174,7 @@ async fn watches_count_only_while_tcp_gets_through() {
 async fn a_single_use_connection_needs_no_tcp() {
     let (asker, asked) = (open().await, open().await);
     let deadline = std::time::Duration::from_secs(30);
-    asker.send_frame_anew(addr(&asked), vec![1].into(), deadline).await.unwrap();
+    asker.send_frame_fresh(addr(&asked), vec![1].into(), deadline).await.unwrap();
     // Each round gives the refusal of the TCP connection time to arrive.
     for _ in 0..5 {
         works_with(&asker, &asked).await;

@@ -78,7 +78,7 @@ impl Discovery {
         let all = may_be_balanced.iter().filter(was_asked).chain(&self.scout.other_family);
         let all: Vec<_> = all.copied().collect();
         (self.scout.is_searching, self.scout.dead_end_since) = (true, None);
-        self.ask_anew(now, &all, table, out);
+        self.ask_fresh(now, &all, table, out);
     }
 
     /// Checks once in each member timeout whether `--join` would lead a newcomer to a member of `view`.
@@ -102,7 +102,7 @@ impl Discovery {
             self.scout.dead_end_since = None;
         } else if *self.scout.dead_end_since.get_or_insert(now) < now {
             // A balancer, NAT or a second interface gives a member an address that the view lacks.
-            self.ask_anew(now, &[self.listed(), &self.scout.other_family].concat(), table, out);
+            self.ask_fresh(now, &[self.listed(), &self.scout.other_family].concat(), table, out);
         }
     }
 
@@ -120,7 +120,7 @@ impl Discovery {
         now.since(since) >= member_timeout.saturating_mul(tries.max(DEAD_END_TIMEOUTS)).saturating_add(lag())
     }
 
-    fn ask_anew(&mut self, now: Timestamp, all: &[SocketAddr], table: &SeedTable, out: &mut Outbox) {
+    fn ask_fresh(&mut self, now: Timestamp, all: &[SocketAddr], table: &SeedTable, out: &mut Outbox) {
         let Some(turn) = self.scout.sent.checked_rem(all.len()) else { return };
         let (to, nonce) = (all[turn], self.next_nonce(now));
         let on_stream = Some(table.ask_on_stream(to, nonce, out));
