@@ -239,7 +239,7 @@ faults! {
     FullDiskBlocksList,
     /// rp-12: a replica without a vote drops the schedules from its disk.
     FormerVotersForget,
-    /// rp-17: with trusted DNS, an operator's order founds anew, though most voters are back.
+    /// rp-17: with trusted DNS, an operator's order founds a new cluster, though most voters are back.
     IntactMajorityStartsOver,
     /// rp-12: a replica's memo is intact only under the list with which it was made.
     MemosOfOneListOnly,

@@ -79,12 +79,8 @@ impl Engine {
     /// Returns an address of the cluster that a joining replica has found, if its own has another IP family.
     #[cfg(feature = "runtime")]
     pub(crate) fn cluster_of_other_family(&self) -> Option<std::net::SocketAddr> {
-        self.node
-            .replica
-            .as_ref()
-            .filter(|_| self.node.state() == State::Joining)?
-            .discovery
-            .cluster_of_other_family()
+        let replica = self.node.replica.as_ref()?;
+        if self.node.state() == State::Joining { replica.discovery.cluster_of_other_family() } else { None }
     }
 
     /// Takes the dated answers for all names. [`Engine::poll_lookups`] does this for its driver.

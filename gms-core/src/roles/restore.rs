@@ -213,7 +213,9 @@ impl Restorer {
     ) -> Option<(Vec<JobChange>, Terms)> {
         // Until then, snapshots with this cluster's tokens could outrank those of the next.
         //= docs/protocol.md#rp-15
-        self.since.filter(|_| facts.is_established)?;
+        if !self.is_restoring() || !facts.is_established {
+            return None;
+        }
         let mut snapshots: Vec<&Schedules> = self.snapshots.values().flatten().collect();
         snapshots.sort_by_key(|snapshot| std::cmp::Reverse(snapshot.rank()));
         let gap_until = if self.is_intact(facts, snapshots.first().copied())? {

@@ -237,8 +237,8 @@ impl Founding {
         discovery: &Discovery,
         out: &mut Outbox,
     ) {
-        let standing = self.roll_call.iter().filter(|_| self.is_in_a_hurry(now));
-        for (addr, voter) in standing.flat_map(|it| it.vouched_voters(discovery)) {
+        let (Some(roll_call), true) = (&self.roll_call, self.is_in_a_hurry(now)) else { return };
+        for (addr, voter) in roll_call.vouched_voters(discovery) {
             joiner.send_join(addr, voter.sender, voter.seeds.vouched_for(), out);
         }
     }

@@ -1,4 +1,4 @@
-//! Whom a replica asks, and what it makes of responses and of silence.
+//! Where a replica asks, and what it makes of responses and of silence.
 
 use crate::io::Misfit;
 

@@ -1,4 +1,4 @@
-//! When a replica may resume, call and found, and whom its roll call waits for.
+//! When a replica may resume, call and found, and what its roll call waits for.
 
 use fastrand::Rng;
 
