@@ -30,6 +30,7 @@ type memberList struct {
 	Token     uint64
 	State     string
 	Stale     bool
+	Awaited   bool
 
 	source         *endpoint
 	mustLookAround bool
@@ -96,7 +97,9 @@ func (list *memberList) renew(ctx context.Context, e *endpoint, pool *string) er
 	if list.Version != "" {
 		query.Set("after", list.Version)
 		query.Set("wait_ms", fmt.Sprint(listWait.Milliseconds()))
-		if e == list.source {
+		// Stay with one stale member while it answers, because their warnings differ.
+		if e == list.source || list.source == nil {
+			list.source = nil
 			query.Set("stale_of", list.ClusterID)
 		}
 	}
@@ -104,7 +107,8 @@ func (list *memberList) renew(ctx context.Context, e *endpoint, pool *string) er
 	err := e.call(ctx, listWait+e.config.Timeout, strings.TrimSuffix(path+"?"+query.Encode(), "?"), nil, &next)
 	if asError(err).Status == http.StatusNotFound {
 		if pool != nil {
-			return &Error{Status: http.StatusNotFound, Detail: e.address + ": a serving list needs a member of 0.1.7"}
+			// An older fallback must not end a watch that has worked.
+			return &Error{Detail: e.address + ": a serving list needs a member of 0.1.7", temporary: list.Version != ""}
 		}
 		err = e.call(ctx, e.config.Timeout, "/v1/view", nil, &next)
 		next.Version = ""
@@ -114,6 +118,8 @@ func (list *memberList) renew(ctx context.Context, e *endpoint, pool *string) er
 		return err
 	case next.Version == "" && (next.Stale || next.State != "member"), pool == nil && len(next.Members) == 0:
 		return e.unavailable("", "the member has no current list")
+	case next.Awaited:
+		return e.unavailable("", next.Warning)
 	case next.ClusterID == list.ClusterID && next.Token < list.Token:
 		return e.unavailable("", "the member's list is older than the last one")
 	}

@@ -13,17 +13,18 @@ set -euf
 slots=
 [ "${1:-}" != --slots ] || { slots=1 && shift; }
 [ $# -eq 3 ] || { echo "usage: $0 [--slots] BACKEND FILE SOCKET" >&2; exit 2; }
-backend=$1 file=$2 socket=$3 options=
+backend=$1 file=$2 socket=$3 options='' inherited=''
+mark='# gms replaces the servers that are named IP:PORT, and keeps all other lines.'
 
 # Other hosts choose their names and tags, so only an IP address and a checked port reach HAProxy.
 # `input` fails if there is no list.
 wanted=$(jq --null-input --raw-output '[
-    input[] | select(.drains | not)
+    input[]
     | if .tags.port // "" | test("\\A[1-9][0-9]{0,4}\\z") and tonumber > 1 and tonumber < 65536
       then (.addr | sub("[0-9]+$"; "") | gsub("[\\[\\]]"; "")) + .tags.port
       else {"skipped for lack of a valid tag port": .name} | debug | empty end
 ] | unique | join(" ")')
-export LC_ALL=C backend slots wanted options
+export LC_ALL=C backend slots wanted options inherited
 
 fail() { echo "backend $backend: $*" >&2; exit 1; }
 
@@ -53,6 +54,10 @@ write_section() {
         '"$sections"' { if (inside) servers(); inside = $1 ~ /backend|listen/ && $2 == ENVIRON["backend"] }
         !(inside && $1 == "server" && $2 == $3 && $2 ~ /^[0-9a-f.:]+:[0-9]+$/)
         END { if (!done) { if (!inside) print "backend", ENVIRON["backend"]; servers() } }' "$file")
+    if ! grep -qxF "$mark" "$file"; then
+        # The script of 0.1.6 parked nothing. A disabled server that its file lacks is one that it took out.
+        inherited=$(tr '\n' ' ' <"$file") text=$(printf '%s\n' "$mark" "$text")
+    fi
     store "$text"
     # `add server` ignores default-server.
     options=$(awk "$sections"' { inside = $2 == ENVIRON["backend"] }
@@ -88,6 +93,8 @@ plan() {
         parked[count] = $19 == 1
         # Bit 1 is a forced maintenance, and bit 8 a forced drain.
         open[count] = $7 % 2 == 0 && int($7 / 8) % 2 == 0
+        unparked[count] = !open[count] && $19 != 1 && ENVIRON["inherited"] && !has(ENVIRON["inherited"], $4)
+        parked[count] += unparked[count]
         usable += open[count] && $6 != 0 && has(wanted, address[count])
         if (!parked[count]) { present[address[count]] = 1; held += !open[count] && !has(wanted, address[count]) }
     }
@@ -110,7 +117,8 @@ plan() {
             lost = has(ENVIRON["GMS_LOST_HOSTS"], ip[n])
             # GMS keeps the list from becoming empty, but all that it names may be down or in maintenance here.
             if (size && !usable && !lacks && !lost && !parked[n]) continue
-            if (open[n]) print "set server", name[n], "state maint; set server", name[n], "addr", ip[n], "port 1"
+            if (open[n] || unparked[n])
+                print "set server", name[n], "state maint; set server", name[n], "addr", ip[n], "port 1"
             # A host that drains or leaves finishes its requests. A lost one never will.
             if (lost) print "shutdown sessions server", name[n]
             # HAProxy refuses while the server has connections, and a later run tries again.

@@ -236,7 +236,7 @@ def failures() -> None:
     old = Path("haproxy/web.state").read_text()
     run("gms drain --wait", 4)
     site.expect("after a drain", BACKENDS[1:])
-    run("kill -STOP $(cat gms-follow@web.pid); sleep 1", 9)
+    run("p=$(cat gms-follow@web.pid); kill -STOP $p; while pgrep -P $p -r R,S,D; do sleep 0.1; done", 9)
     Path("haproxy/web.state").write_text(old)
     reload()
     assert 4 in in_use()
@@ -331,6 +331,8 @@ def slots() -> None:
 def released_arguments() -> None:
     make_hosts(9)
     start_haproxy("\nbackend web\nfrontend www\n    bind :80\n    default_backend web\n")
+    # The script of 0.1.6 left such a disabled server behind, if it was busy.
+    assert "registered" in admin("add server web/10.0.0.4:8080 10.0.0.4:8080 maxconn 55")
     respects_the_operator("web h9/web.cfg")
 
 

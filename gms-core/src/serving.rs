@@ -56,10 +56,11 @@ impl Service {
 
     /// Returns the state of `member`, given the members that are `quiet`.
     pub fn of(member: &Member, quiet: &[MemberId]) -> Self {
-        if member.drains {
-            Self::Draining
-        } else if member.replica().is_some_and(|it| it.leaves) {
+        // A replica with jobs also drains when it stops, and that may be a mere restart.
+        if member.replica().is_some_and(|it| it.leaves) {
             Self::Leaving
+        } else if member.drains {
+            Self::Draining
         } else if quiet.contains(&member.id) {
             Self::Quiet
         } else {
@@ -183,7 +184,8 @@ impl Ledger {
         }
 
         // Waiting must not keep a member in the follower's list that was taken out, or is lost.
-        let is_out = |it: &&Member| it.drains || !is_in_pool(it) || silent.contains(&it.id);
+        let is_out =
+            |it: &&Member| state(it) == Service::Draining || !is_in_pool(it) || silent.contains(&it.id);
         let gone = former.iter().filter(|it| it.went_at.is_some()).map(|it| &*it.record);
         let must_drop =
             self.view.records().chain(gone).filter(is_out).any(|it| listed.contains(&service_key(it)));
@@ -199,6 +201,9 @@ impl Ledger {
 
     /// A host is no longer lost once a member has been at its address again.
     fn lost_hosts(&self, former: &[&Former], silent: &[MemberId]) -> Vec<IpAddr> {
+        if silent.is_empty() {
+            return Vec::new();
+        }
         let ip = |member: &Member| member.endpoint.addr.ip();
         let mut seen: BTreeSet<_> = self.view.records().map(ip).collect();
         let latest = former.iter().map(|it| &*it.record).filter(|it| seen.insert(ip(it)));

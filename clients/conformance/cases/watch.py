@@ -76,9 +76,9 @@ def test_only_an_order_empties_a_serving_list(w: World) -> None:
 def test_early_warnings_need_no_majority(w: World) -> None:
     m1, web = w.pair("--tag", "service=web")
     own, _witness = (w.member("--join", m1.addr) for _ in range(2))
-    job = w.client(own).start("serving", name="web")
+    job = w.client(m1, own).start("serving", name="web")
     wait_for(job, web)
-    m1.process.freeze()
+    m1.process.kill()
     eventually(lambda: any("majority" in line.words for line in job.all("warning")))
     web.process.freeze()
     eventually(lambda: any(web.name in line.words for line in job.all("quiet")))

@@ -125,7 +125,10 @@ impl MemberWatch {
         let (mut failure, mut stale) = (None, None);
         for place in 0..self.clients.len() {
             match self.read(place).await {
-                Ok(list) if list.stale => stale = stale.or(Some(list)),
+                // News of the first stale member must not wait for addresses that may be silent.
+                Ok(list) if list.stale && (stale.is_some() || !self.is_news(&list)) => {
+                    stale = stale.or(Some(list))
+                }
                 Ok(list) => {
                     if place > 0 {
                         self.clients.rotate_left(place);
@@ -143,10 +146,17 @@ impl MemberWatch {
         stale.ok_or_else(|| failure.expect("a client has an address"))
     }
 
+    fn is_news(&self, list: &MemberList) -> bool {
+        self.last.as_ref().is_none_or(|(last, _)| last.version != list.version)
+    }
+
     async fn read(&mut self, place: usize) -> Result<MemberList, Error> {
         let mut client = self.clients[place].clone();
         if self.clients.len() > 1 && self.last.is_some() {
-            client.timeout = client.timeout.min(self.timeout);
+            // The search for a current list holds up the warnings of a stale one.
+            let is_search =
+                place > 0 && !self.has_failed && self.last.as_ref().is_some_and(|(last, _)| last.stale);
+            client.timeout = client.timeout.min(if is_search { FIRST_TIMEOUT } else { self.timeout });
         }
         let mut note_timeout = |error: &Error| {
             if let ErrorKind::TimedOut(time) = error.kind {

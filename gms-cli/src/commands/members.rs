@@ -143,11 +143,7 @@ fn text(args: &MembersArgs, view: &View) -> Result<String, Failure> {
 fn is_too_early(args: &MembersArgs, list: &MemberList, selected: &[Member]) -> bool {
     let has_filter = !args.tag.is_empty() || args.list.name.is_some() || args.skip_failing;
     // A program would replace the whole list that it got from an earlier follower.
-    if args.program.is_empty() {
-        list.forming && selected.is_empty() && has_filter
-    } else {
-        list.forming || list.awaited
-    }
+    list.awaited || (list.forming && (!args.program.is_empty() || (selected.is_empty() && has_filter)))
 }
 
 /// Calls `deliver` with the selected members, and again whenever they change. Trouble goes to stderr.

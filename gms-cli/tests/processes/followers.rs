@@ -198,8 +198,8 @@ fn every_outlet_tells_whether_a_member_serves() {
     dir.wait_for("lists.log", "stay in: they are failing");
     expect(&a.http, "why a", 0, "a does not serve: its health check fails");
     assert_has(&a.http_text("GET /metrics"), &[r#"gms_services{state="failing"} 1"#]);
-    assert_eq!(a.get("/v1/serving?tag=s=web")["members"][0]["service"], "failing");
-    assert_eq!(a.get("/v1/serving?tag=s=web,t=u")["members"], json!([]));
+    a.wait_answer("GET /v1/serving?tag=s=web", |list| list["members"][0]["service"] == "failing");
+    a.wait_answer("GET /v1/serving?tag=s=web,t=u", |list| list["members"] == json!([]));
     assert!(a.http("GET /v1/serving?tag=web", "").1["detail"].as_str().unwrap().contains("KEY=VALUE"));
 
     // Only the follower still knows that a has served.
@@ -213,21 +213,43 @@ fn every_outlet_tells_whether_a_member_serves() {
 
 #[test]
 fn followers_get_warnings_without_a_majority() {
-    let (dir, members) = (tempfile::tempdir().unwrap(), cluster(1));
-    let mut others = ["b", "c", "d"].map(|name| Member::start(name, &[&members[0].addr]));
+    // With this timeout, a stall removes no member before the seed freezes.
+    let start = |name: &str, join: &str| {
+        let line = format!(
+            "run --json --member-timeout 3s --bind 127.0.0.1:0 --http 127.0.0.1:0 --name {name}{join}"
+        );
+        Member::spawn(name, gms(&words(&line)))
+    };
+    let (dir, seed) = (tempfile::tempdir().unwrap(), start("a", ""));
+    let mut others = ["b", "c", "d"].map(|name| start(name, &format!(" --join {}", seed.addr)));
     for member in &mut others {
-        member.wait_view(&["b", "c", "d", "m1"]);
+        member.wait_view(&["a", "b", "c", "d"]);
     }
     let [b, c, _] = &others;
     let filters = ["--serving", "--skip-quiet"];
-    let _followers =
-        filters.map(|it| follower(&dir, it, &format!("members --watch --json {it} --at {}", b.http)));
+    let line = |filter| format!("members --watch --json {filter} --at {},{}", seed.http, b.http);
+    let _followers = filters.map(|it| follower(&dir, it, &line(it)));
     let all_get = |names| filters.map(|file| lists_until(&dir, file, names));
-    all_get("bcdm1");
-    members[0].signal(Signal::STOP);
+    all_get("abcd");
+    seed.signal(Signal::STOP);
     dir.wait_for("--serving.log", "cut off from the majority");
     c.signal(Signal::STOP);
     all_get("bd");
     c.signal(Signal::CONT);
     all_get("bcd");
+}
+
+#[test]
+fn a_member_stops_serving_before_its_job_ends() {
+    let (dir, seed) = (tempfile::tempdir().unwrap(), cluster(1).remove(0));
+    dir.write("job", "trap '' TERM; echo runs; until [ -e go ]; do sleep 0.05; done");
+    let member = format!("--name b --bind 127.0.0.1:0 --http 127.0.0.1:0 --member-timeout {MEMBER_TIMEOUT}");
+    let line = format!("lead job {member} --join {} --tag s=web --stop-timeout 5m -- sh job", seed.addr);
+    let mut lead = follower(&dir, "out", &line);
+    dir.wait_for("out", "runs");
+    std::thread::scope(|scope| {
+        scope.spawn(|| lead.end_by(Signal::TERM));
+        seed.wait_answer("GET /v1/members/b", |member| member["service"] == "draining");
+        dir.write("go", "");
+    });
 }

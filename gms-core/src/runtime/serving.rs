@@ -11,12 +11,14 @@ use std::time::Duration;
 
 use futures_core::Stream;
 
+use crate::clock;
 use crate::io::CommandError;
 use crate::member::Member;
 use crate::runtime::alarm;
 use crate::runtime::handle::Gms;
 use crate::runtime::members::{Lists, NextLists};
 use crate::serving::{Choice, HEALTH_TAG, UNCHECKED_TAG, service_key};
+use crate::time::Timestamp;
 use crate::view::View;
 
 /// How often a stream looks whether its pool is still awaited. No view marks the end of that.
@@ -56,13 +58,18 @@ struct Pool {
     lists: Lists,
     list: ServingList,
     is_awaited: bool,
+    /// When the rule last ran.
+    chosen_at: Timestamp,
 }
 
 impl Pool {
     fn refresh(&mut self) {
-        if !self.is_awaited && matches!(self.lists.has_changed(), Ok(false)) {
+        let is_due = self.is_awaited && clock::now().since(self.chosen_at) >= LOOK_AGAIN;
+        // A closed channel tells only through its value whether that is new.
+        if !is_due && !self.lists.has_changed().unwrap_or_else(|_| self.lists.borrow().has_changed()) {
             return;
         }
+        self.chosen_at = clock::now();
         // The event loop needs the channel's lock, so work on a copy.
         let known = self.lists.borrow_and_update().clone();
         let listed: Vec<_> = self.list.members.iter().map(|it| service_key(it)).collect();
@@ -81,7 +88,13 @@ impl ServingStream {
         lists.mark_changed();
         let given =
             ServingList { members: Arc::new([]), warning: Some("this member has not joined yet".into()) };
-        let pool = Mutex::new(Pool { tags, lists: lists.clone(), list: given.clone(), is_awaited: false });
+        let pool = Mutex::new(Pool {
+            tags,
+            lists: lists.clone(),
+            list: given.clone(),
+            is_awaited: false,
+            chosen_at: clock::now(),
+        });
         Self { pool, given, waiting: Some(wait(lists, false)) }
     }
 

@@ -3,11 +3,13 @@ use proptest::prelude::*;
 use super::*;
 use crate::member::Endpoint;
 use crate::testing::{at, changed, id, view_of};
+use crate::wire::container::ReplicaField;
 
 /// A ledger and a follower of the pool `service=web`.
 ///
 /// Each backend is a letter: `s` serves, `d` drains, `q` is quiet, `f` fails, `u` has restarted and is
-/// unchecked, `o` is in another pool, `-` has left, and `x` was removed for silence.
+/// unchecked, `o` is in another pool, `l` is a replica that shuts down, `-` has left, and
+/// `x` was removed for silence.
 struct Site {
     ledger: Ledger,
     listed: Vec<u32>,
@@ -17,7 +19,17 @@ struct Site {
 fn backend(n: u8, letter: char) -> Arc<Member> {
     let incarnation = id(if letter == 'u' { n + 100 } else { n });
     let mut member = Member::new(incarnation, n.to_string(), Endpoint::single(([127, 9, 9, n], 1).into()));
-    member.drains = letter == 'd';
+    member.drains = "dl".contains(letter);
+    if letter == 'l' {
+        let (voters, stored) = (3, crate::Token(1));
+        member.set_replica(ReplicaField {
+            voters,
+            trusts_dns: false,
+            leaves: true,
+            has_broken_disk: false,
+            stored,
+        });
+    }
     member.tags.push(("service".into(), if letter == 'o' { "db" } else { "web" }.into()));
     member.tags.extend("fu".contains(letter).then(|| (HEALTH_TAG.into(), "failing".into())));
     member.tags.extend((letter == 'u').then(|| (UNCHECKED_TAG.into(), "true".into())));
@@ -74,6 +86,7 @@ fn orders_hold_and_advice_gives_way() {
         ("new services", "sfu ffu", "[1] [1]"),
         ("a hasty rolling restart", "ss ds us ud uu", "[12] [2] [2] [1] [12]"),
         ("a joint restart", "ss -s -- u- uu", "[12] [2] ? [1] [12]"),
+        ("replicas with jobs restart", "ss ls ll -- uu", "[12] [2] ? ? [12]"),
         ("all drain", "ss dd --", "[12] [] []"),
         ("a drain beside a newcomer", "su du", "[1] []"),
         ("another tag", "su ou", "[1] []"),
@@ -111,7 +124,7 @@ proptest! {
     /// The model keeps no ledger, only the time at which each backend last served.
     #[test]
     fn the_rule_holds_in_any_history(
-        steps in prop::collection::vec((0..25_u64, "[sdqfux-]{4}", prop::bool::weighted(0.1)), 1..12),
+        steps in prop::collection::vec((0..25_u64, "[sdlqfux-]{4}", prop::bool::weighted(0.1)), 1..12),
     ) {
         let (mut site, mut served, mut last, mut held) = (Site::new(), [None; 5], Vec::new(), Vec::new());
         for (seconds, letters, restarts) in steps {

@@ -59,7 +59,7 @@ class MemberWatch(Worker):
         except GmsError:
             # A slow reader must not get this list long after it was current.
             if endpoint is self._source:
-                self._current = None
+                self._current = self._source = None
             raise
         self._source, self._must_look_around = endpoint, bool(self._answer.get("stale"))
         warning = None if self._pool is None else self._answer.get("warning")
@@ -74,7 +74,8 @@ class MemberWatch(Worker):
         path, query = ("/v1/members", {}) if self._pool is None else ("/v1/serving", {"tag": self._pool})
         if last.get("version"):
             query.update(after=last["version"], wait_ms=str(_WAIT_SECONDS * 1000 if self._current else 0))
-            if endpoint is self._source:
+            # Stay with one stale member while it answers, because their warnings differ.
+            if self._source in (None, endpoint):
                 query["stale_of"] = last["cluster_id"]
         if query:
             path += f"?{urlencode(query)}"
@@ -84,10 +85,14 @@ class MemberWatch(Worker):
             if refusal.status != 404:
                 raise
             if self._pool is not None:
-                raise Refused(f"{endpoint.address}: a serving list needs a member of 0.1.7") from None
+                # An older fallback must not end a watch that has worked.
+                failure = Unavailable if last else Refused
+                raise failure(f"{endpoint.address}: a serving list needs a member of 0.1.7") from None
             answer = {**endpoint.request("/v1/view"), "version": ""}
             if answer["state"] != "member" or answer.get("stale"):
                 raise Unavailable(f"{endpoint.address}: the member has no current list") from None
+        if answer.get("awaited"):
+            raise Unavailable(f"{endpoint.address}: {answer['warning']}")
         if last and answer["cluster_id"] == last["cluster_id"] and answer["token"] < last["token"]:
             raise Unavailable(f"{endpoint.address}: the member's list is older than the last one")
         return answer

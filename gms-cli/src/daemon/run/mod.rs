@@ -367,7 +367,8 @@ async fn follow(
 //= docs/protocol.md#rp-8
 async fn stop_job(gms: &Gms, lead: &mut Lead) {
     let mut stop = pin!(lead.stop());
-    if gms_core::internal::replica_report(gms).is_some() {
+    // A member with tags may be in a balancer's pool, and must stop serving now.
+    if gms_core::internal::replica_report(gms).is_some() || !gms.me().tags.is_empty() {
         tokio::select! {
             // The job must learn first that this is a stop, and no mere handover.
             biased;

@@ -62,7 +62,9 @@ final class MemberWatch {
         }
         if (last.has("version")) {
             query.add("after=" + Client.encode(Text.string(last, "version"))).add("wait_ms=" + WAIT);
-            if (at == source) {
+            // Stay with one stale member while it answers, because their warnings differ.
+            if (at == source || source == null) {
+                source = null;
                 query.add("stale_of=" + Client.encode(Text.string(last, "cluster_id")));
             }
         }
@@ -73,7 +75,9 @@ final class MemberWatch {
             if (e.status() != 404) {
                 throw e;
             } else if (pool != null) {
-                throw new GmsException(at.address + ": a serving list needs a member of 0.1.7", 404, "");
+                // An older fallback must not end a watch that has worked.
+                String why = at.address + ": a serving list needs a member of 0.1.7";
+                throw last.has("version") ? new Unavailable(why, "") : new GmsException(why, 404, "");
             }
             next = at.call("/v1/view", null, at.timeout);
             next.remove("version");
@@ -84,6 +88,9 @@ final class MemberWatch {
         if (Text.string(next, "cluster_id").equals(Text.string(last, "cluster_id"))
                 && Text.number(next, "token", 0) < Text.number(last, "token", 0)) {
             throw new Unavailable(at.address + ": the member's list is older than the last one", "");
+        }
+        if (Text.flag(next, "awaited")) {
+            throw new Unavailable(at.address + ": " + Text.string(next, "warning"), "");
         }
         source = at;
         mustLookAround = Text.flag(next, "stale");
