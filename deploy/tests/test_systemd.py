@@ -105,9 +105,17 @@ class Units(Systemd):
         self.check_a_job_that_would_lose_its_schedule_fails()
         self.check_a_job_can_write_to_its_home()
         self.check_a_crontab_runs_as_its_users()
+        self.check_a_follower_gets_the_list()
         self.assertEqual(self.host.show("gms", "LimitNICE"), "40")  # 20 minus the nice value
         # The port is open for Prometheus, so it refuses writes.
         self.host.sh("gms lock x true; gms drain")
+
+    def check_a_follower_gets_the_list(self) -> None:
+        settings = "FLAGS='--serving --resync 1s'\nCOMMAND='cat >/run/serving'"
+        self.host.sh(f"mkdir -p /etc/gms/followers; cat >/etc/gms/followers/all.conf <<EOF\n{settings}\nEOF")
+        self.host.sh("systemctl start gms-follow@all")
+        self.until(self.host.can, "grep -q serving /run/serving")
+        self.host.sh("systemctl stop gms-follow@all")
 
     def check_a_job_without_a_command_fails(self) -> None:
         self.host.sh("cd /etc/gms/jobs; touch empty.conf; echo COMMAND= >blank.conf")

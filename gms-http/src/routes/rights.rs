@@ -24,6 +24,7 @@ const OPEN: &[Spec] = &[
     r::INBOUND.spec,
     r::VIEW.spec,
     r::MEMBERS.spec,
+    r::SERVING.spec,
     r::MEMBER.spec,
     r::EXPLAIN.spec,
     r::HISTORY.spec,
