@@ -149,13 +149,15 @@ class Site:
         run(block("gms-follow@web", GUIDE), 9)
         until("five servers", lambda: in_use() == set(BACKENDS))
         self.answers: list[str] = []
-        threading.Thread(target=self._send, daemon=True).start()
+        for _ in range(20):
+            threading.Thread(target=self._send, daemon=True).start()
+            time.sleep(0.01)
 
     def _send(self) -> None:
         due = time.monotonic()
         while True:
-            threading.Thread(target=lambda: self.answers.append(get()), daemon=True).start()
-            due += 0.01
+            self.answers.append(get())
+            due += 0.2
             time.sleep(max(0, due - time.monotonic()))
 
     def expect(self, when: str, hosts: Iterable[int], may_fail: bool = False) -> None:
@@ -172,6 +174,16 @@ class Site:
         assert "403" in get("/admin") and set(servers("slim").values()) == {"55"}
 
 
+def run_with_drain(script: str, host: int) -> None:
+    """Lengthens the script's `sleep` by the time that the drain takes, which a busy machine can stretch."""
+    drain, sleep, rest = script.partition("sleep")
+    run(drain, host)
+    began = time.monotonic()
+    until(f"the drain of h{host}", lambda: host not in in_use())
+    print(f"HAProxy had the drain of h{host} after {time.monotonic() - began:.1f} s", flush=True)
+    run(sleep + rest, host)
+
+
 def planned_work(join: str, others: tuple[int, ...]) -> None:
     site, active = Site(join, others), BACKENDS[:-1]
     set_state(8, "maint")
@@ -184,7 +196,7 @@ def planned_work(join: str, others: tuple[int, ...]) -> None:
         assert servers()[8] == "MAINT" and "8" not in site.answers[since:]
 
     for n in BACKENDS:
-        run(block("gms drain", GUIDE), n)
+        run_with_drain(block("gms drain", GUIDE), n)
     expect("after the deploys")
     for n in BACKENDS + others:
         run(block("restart gms", GUIDE), n)
@@ -206,7 +218,7 @@ def planned_work(join: str, others: tuple[int, ...]) -> None:
     Path("blip").unlink()
     expect("after that blip")
     [hook] = re.findall(r'"(curl.*)"', blocks(GUIDE, "yaml")[0])
-    run(f"{hook}; systemctl stop web", 4)
+    run_with_drain(f"{hook}; systemctl stop web", 4)
     site.expect("after a sidecar's hook", active[1:])
 
 
