@@ -33,11 +33,15 @@ const HOLD: u32 = 6;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// How many such addresses, and how many reported clusters, a replica remembers.
 const REMEMBERED_MAX: usize = 32;
+/// How many earlier clusters' lists it keeps. One side of a partition may found several in a row.
+const EARLIER_MAX: usize = 4;
 
 /// The member list that this process showed last, over all its incarnations.
 #[derive(Debug, Default)]
 pub(crate) struct LastList {
     view: Option<Arc<View>>,
+    /// The last lists of a few clusters before that one. The newest comes first.
+    earlier: VecDeque<Arc<View>>,
     /// When its cluster was last known to work.
     worked_at: Timestamp,
     /// The former members that the present cluster lacks, and until when to wait for them.
@@ -55,6 +59,10 @@ impl LastList {
     pub(crate) fn show(&mut self, facts: &Facts) {
         self.worked_at = facts.now;
         let old = self.view.replace(Arc::clone(&facts.view));
+        if let Some(old) = old.as_ref().filter(|old| old.cluster() != facts.view.cluster()) {
+            self.earlier.truncate(EARLIER_MAX - 1);
+            self.earlier.push_front(Arc::clone(old));
+        }
         let Some(old) = old.filter(|old| facts.is_members_only && !Arc::ptr_eq(old, &facts.view)) else {
             return;
         };
@@ -105,7 +113,10 @@ impl LastList {
 
     /// Notes who has arrived.
     pub(crate) fn handle_view(&mut self, view: &View) {
-        self.awaited.0 = &self.awaited.0 - &addresses_of(view);
+        // After a short partition, the older cluster still lists the incarnations that left it.
+        for member in view.records().filter(|m| !self.earlier.iter().any(|list| list.contains(&m.id))) {
+            self.awaited.0.remove(&canonical(member.endpoint.addr));
+        }
     }
 
     /// Notes whether the last list's cluster still answers.
