@@ -11,7 +11,7 @@
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 
-PARTS="manual builds peers api programs clients networks owners replicas kubernetes fuzz nemesis sweeps artifacts releases models"
+PARTS="manual builds peers api programs clients networks owners replicas manifests kubernetes fuzz nemesis sweeps artifacts releases models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -128,8 +128,12 @@ replicas() {
     together
 }
 
-# The manifests and the chart on a real cluster. Few machines still have its cgroup v1, so the others skip it.
-kubernetes() {
+# Together, these could take over 20 minutes.
+manifests() { on_kubernetes manifests one-node dns-0; }
+kubernetes() { on_kubernetes kubernetes dns-30; }
+
+# on_kubernetes PART RUN…: each run has a real cluster. That needs cgroup v1, so many machines skip it.
+on_kubernetes() {
     local why="needs root and a Docker engine" run
     export KUBELAB_TOOLS=${KUBELAB_TOOLS:-$cache/kubernetes-1.34}
     has_docker && why=$(deploy/tests/kubelab.py check 2>&1) || { echo "skipped: $why" >"$result" && exit 0; }
@@ -138,8 +142,8 @@ kubernetes() {
     # That script makes the image before it runs any test.
     python_step 10m "install the base image" \
         env GMS_DOCKER=required scripts/deploy.sh "$(python_tools deploy)" "$gms" only_when_dns_knows_it
-    for run in dns-30 dns-0 one-node; do
-        step 20m "kubernetes: $run" env GMS_TEST_PROGRAM="$gms" KUBELAB="$target/long/kubelab-$run" \
+    for run in "${@:2}"; do
+        step 20m "$1: $run" env GMS_TEST_PROGRAM="$gms" KUBELAB="$target/long/kubelab-$run" \
             python3 -B deploy/tests/on_kubernetes.py "$run"
     done
 }
