@@ -35,7 +35,8 @@ fn each_planted_fault_fails_its_test() {
 /// Returns replicas that all want a role, and of which the first three vote.
 fn replicas(seed: u64, members: usize, mut settings: Vec<Fault>) -> World {
     settings.insert(0, BY_COMMAND);
-    let mut world = World::new(Scenario { roles: 1, ..site(seed, 3, settings) }, Vec::new()).unwrap();
+    let mut world =
+        World::new(Scenario { roles: 1, ..site(seed, 3, settings) }, Vec::new()).expect("a valid scenario");
     world.each(3..members, |host| Fault::Start { host });
     world.pass(T * 3);
     world
@@ -49,7 +50,7 @@ fn split(world: &mut World, sides: &[&[Host]]) -> Token {
     world.each(sides.iter().map(|side| side[0]), |host| Fault::FalseBootstrap { host });
     world.wait(T * 14, |world| turns(world).len() == sides.len() + 1);
     world.pass(T);
-    turns(world).into_iter().max().unwrap()
+    turns(world).into_iter().max().expect("each side has an owner")
 }
 
 fn turns(world: &World) -> Vec<Token> {
@@ -71,7 +72,7 @@ fn all_show(world: &World, hosts: std::ops::Range<Host>) -> bool {
 }
 
 fn report(world: &mut World, host: Host) -> ReplicaReport {
-    world.with_engine(host, |engine, now| engine.replica_report(now)).unwrap()
+    world.with_engine(host, |engine, now| engine.replica_report(now)).expect("it is a replica")
 }
 
 //= docs/protocol.md#rp-23
