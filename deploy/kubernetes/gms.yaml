@@ -43,12 +43,11 @@ spec:
         runAsUser: 65532
         fsGroup: 65532
         seccompProfile: { type: RuntimeDefault }
-      # Two seeds on one node would be lost together, so the seed of a drained node waits for a free one.
-      # A cluster of one node gets all three. Tainted nodes count too, unless a nodeSelector leaves them out.
+      # Two seeds on one node would be lost together. With three nodes or more, prefer DoNotSchedule.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: DoNotSchedule
+          whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: { app: gms }
       containers:

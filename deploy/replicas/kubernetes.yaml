@@ -39,12 +39,11 @@ spec:
         runAsUser: 65532
         fsGroup: 65532
         seccompProfile: { type: RuntimeDefault }
-      # Two voters on one node would be lost together. Tainted nodes count as empty, so for more pods
-      # than nodes, add a nodeSelector that leaves those out.
+      # Two voters on one node would be lost together. With a node for each pod, prefer DoNotSchedule.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: DoNotSchedule
+          whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: { app: web }
           # Old pods don't count, or an update could leave the new ones on one node.

@@ -31,6 +31,13 @@ spec:
         runAsUser: 65532
         fsGroup: 65532
         seccompProfile: { type: RuntimeDefault }
+      # If a node takes half of the pods with it, the others keep their last list for a minute.
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app: shop }
       initContainers:
         - name: gms
           image: gms:0.1.7
