@@ -138,14 +138,14 @@ func (c *Client) CloseIdleConnections() {
 	}
 }
 
-// askAny calls ask with one member after another, until one is available.
-func (c *Client) askAny(ctx context.Context, ask func(*endpoint) error) error {
+// askAny calls ask with one member after another, until one is available. It begins with first, if any.
+func (c *Client) askAny(ctx context.Context, first *endpoint, ask func(*endpoint) error) error {
 	if len(c.endpoints) == 0 {
 		return &Error{Detail: "make the client with New"}
 	}
 	var refusal, untrusted, outage *Error
 	var details []string
-	for _, e := range c.byHealth() {
+	for _, e := range c.byHealth(first) {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -195,13 +195,18 @@ func (e *endpoint) avoid(failure *Error) {
 	}
 }
 
-func (c *Client) byHealth() []*endpoint {
+func (c *Client) byHealth(first *endpoint) []*endpoint {
 	if len(c.endpoints) == 1 {
 		return c.endpoints
 	}
 	sorted := append([]*endpoint(nil), c.endpoints...)
 	present := now()
-	rank := func(i int) time.Duration { return longer(present, time.Duration(sorted[i].avoidUntil.Load())) }
+	rank := func(i int) time.Duration {
+		if sorted[i] == first {
+			return present - 1
+		}
+		return longer(present, time.Duration(sorted[i].avoidUntil.Load()))
+	}
 	sort.SliceStable(sorted, func(i, j int) bool { return rank(i) < rank(j) })
 	return sorted
 }
@@ -214,12 +219,12 @@ func (c *Client) warnOfOutage(failure *Error, isNewToCaller bool) {
 }
 
 // retry repeats askAny through outages. It tells note of each one.
-func (c *Client) retry(ctx context.Context, note func(error), ask func(*endpoint) error) error {
+func (c *Client) retry(ctx context.Context, first *endpoint, note func(error), ask func(*endpoint) error) error {
 	// Before Go 1.20, the global generator gives every process the same numbers.
 	var jitter *rand.Rand
 	for pause := pauseMin; ; pause = shorter(2*pause, pauseMax) {
 		began := now()
-		err := c.askAny(ctx, ask)
+		err := c.askAny(ctx, first, ask)
 		if !errors.Is(err, ErrUnavailable) {
 			return err
 		}

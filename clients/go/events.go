@@ -43,7 +43,7 @@ func (c *Client) Events(ctx context.Context) (*Events, error) {
 	s := &Events{client: c}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	// The first message is an id that marks the present. Without it, a gap could not be noticed.
-	err := c.askAny(s.ctx, func(e *endpoint) error {
+	err := c.askAny(s.ctx, nil, func(e *endpoint) error {
 		if err := s.connect(e); err != nil {
 			return err
 		}
@@ -64,7 +64,7 @@ func (s *Events) Next() (Event, error) {
 			return *event, nil
 		}
 		if s.lines == nil {
-			if err := s.client.retry(s.ctx, func(error) {}, s.connect); err != nil {
+			if err := s.client.retry(s.ctx, nil, func(error) {}, s.connect); err != nil {
 				return Event{}, err
 			}
 		} else if err := s.read(); err != nil {

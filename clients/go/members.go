@@ -61,7 +61,9 @@ func (c *Client) watch(ctx context.Context, pool *string, use func(ServingList) 
 			}
 			isNew = false
 		}
-		if err := c.retry(ctx, warn, func(e *endpoint) error { return list.renew(ctx, e, pool) }); err != nil {
+		renew := func(e *endpoint) error { return list.renew(ctx, e, pool) }
+		// Stay with the member, because an earlier address may lead to another cluster.
+		if err := c.retry(ctx, list.source, warn, renew); err != nil {
 			return err
 		}
 		news := list.ServingList

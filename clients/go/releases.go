@@ -67,7 +67,7 @@ func (r *releases) next(unsent []stoppedTurn) (turns []stoppedTurn, tried chan s
 // offerReleases reports whether one member took the turns, or all refused them for good.
 func (c *Client) offerReleases(turns []stoppedTurn) (isSettled bool) {
 	isSettled = true
-	for _, e := range c.byHealth() {
+	for _, e := range c.byHealth(nil) {
 		err := e.call(context.Background(), c.config.Timeout, "/v1/releases", map[string]any{"turns": turns}, &struct{}{})
 		if err == nil {
 			return true

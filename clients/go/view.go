@@ -73,7 +73,7 @@ func ShardOf(key string, count int) int {
 }
 
 func (c *Client) look(ctx context.Context, path string) (found lookup, err error) {
-	err = c.askAny(ctx, func(e *endpoint) error {
+	err = c.askAny(ctx, nil, func(e *endpoint) error {
 		var answer lookup
 		err := e.call(ctx, e.config.Timeout, path, nil, &answer)
 		// A member that is cut off has not heard of new roles, so check that this one is up to date.

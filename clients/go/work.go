@@ -228,9 +228,9 @@ func (c *candidacy) await(ctx, wait context.Context) (held *claim, turns []*Turn
 		return err
 	}
 	if c.request.Try {
-		err = c.client.askAny(wait, ask)
+		err = c.client.askAny(wait, nil, ask)
 	} else {
-		err = c.client.retry(wait, c.note, ask)
+		err = c.client.retry(wait, nil, c.note, ask)
 	}
 	switch {
 	case err == nil:

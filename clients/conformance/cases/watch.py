@@ -1,7 +1,7 @@
 """Following the list of members."""
 
 from members import GMS, RELEASED_0_1_5, Member, eventually
-from proxy import reset
+from proxy import Exchange, forward, reset
 from world import Job, World, needs
 
 
@@ -51,6 +51,28 @@ def test_a_lagging_member_revives_nobody(w: World) -> None:
     assert not job.has("members")
     second.after = first.after
     wait_for(job, m1, w.member("--join", m1.addr))
+
+
+@needs("watch")
+def test_a_follower_stays_until_its_list_is_stale(w: World) -> None:
+    other, own = w.member(), w.member()
+    # A socket that has failed keeps its rank, which another address regains only after 30 s.
+    first, second = w.proxy(other, w.folder / "first"), w.proxy(own)
+    answer = own.call("members")
+
+    def answer_at_once(exchange: Exchange) -> None:
+        exchange.status, exchange.answer = 200, dict(answer)
+
+    first.before, second.before = reset, answer_at_once
+    job = w.client(first, second).start("watch")
+    wait_for(job, own)
+    left, asked = len(first.log), len(second.log)
+    eventually(lambda: len(second.log) > asked + 10)
+    # A stall of the machine can time a request out.
+    assert len(first.log) - left < 5, "the follower keeps returning to its first address"
+    first.before = forward
+    answer.update(stale=True, warning="no majority")
+    wait_for(job, other)
 
 
 @needs("serving")

@@ -49,6 +49,10 @@ class MemberWatch(Worker):
         self._taken = current
         return ServingList(list(current.members), current.warning)
 
+    def _first_choice(self) -> Endpoint | None:
+        # Stay with the member, because an earlier address may lead to another cluster.
+        return self._source
+
     def _use_member(self, endpoint: Endpoint) -> None:
         if endpoint is self._source and self._must_look_around:
             # A stale list brings the early warnings, but another member may have a current one.

@@ -69,6 +69,9 @@ class Worker(ABC):
     def _outlasts_outages(self) -> bool:
         """Whether to keep trying after all members have failed."""
 
+    def _first_choice(self) -> Endpoint | None:
+        return self._parked_at
+
     def _time_left(self, is_ready: bool, deadline: float = math.inf) -> float:
         """How long the application should still wait for a result. Raises what stopped the thread."""
         if self._process != process():
@@ -107,7 +110,7 @@ class Worker(ABC):
                 self._use_member(endpoint)
 
         try:
-            ask_any(self._endpoints, use, first=self._parked_at)
+            ask_any(self._endpoints, use, first=self._first_choice())
         except Unavailable as outage:
             if not self._outlasts_outages():
                 raise

@@ -32,7 +32,8 @@ final class MemberWatch {
         T given = null;
         for (long pause = Claim.PAUSE_MIN; !isClosed.getAsBoolean(); ) {
             try {
-                last = client.askAny(this::ask);
+                // Stay with the member, because an earlier address may lead to another cluster.
+                last = client.askAny(source, this::ask);
                 pause = Claim.PAUSE_MIN;
             } catch (Unavailable e) {
                 client.warnOfOutage(e, pause == Claim.PAUSE_MIN);
