@@ -300,6 +300,13 @@ fn a_malformed_event_id_is_refused() {
 }
 
 #[test]
+fn only_prometheus_waits_for_a_new_cluster_to_fill() {
+    let running = serve(State::Resting, Writes::Anyone);
+    assert_eq!(running.ask("GET /v1/sd", "", "").0, 200);
+    assert_eq!(running.ask("GET /v1/sd", "X-Prometheus-Refresh-Interval-Seconds: 60\r\n", "").0, 503);
+}
+
+#[test]
 fn only_a_current_list_is_served() {
     for state in [State::Joining, State::Resting, State::Isolated, State::Excluded, State::Leaving] {
         let (status, answer) = serve(state, Writes::Anyone).ask("GET /v1/members", "", "");

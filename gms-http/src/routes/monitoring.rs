@@ -16,6 +16,8 @@ use crate::problem::Problem;
 
 /// The text format that all versions of Prometheus read.
 const TEXT_FORMAT: &str = "text/plain; version=0.0.4; charset=utf-8";
+/// Marks each request of the service discovery: <https://prometheus.io/docs/prometheus/latest/http_sd/>.
+const DISCOVERY_HEADER: &str = "x-prometheus-refresh-interval-seconds";
 
 pub(super) async fn healthy(call: Call) -> Result<Healthy, Problem> {
     call.app.status().await.map(|_| convert::healthy())
@@ -105,7 +107,9 @@ pub(super) async fn targets(call: Call) -> Result<Vec<Target>, Problem> {
         // No request may have come while that list was current.
         *last = Some(view);
     }
-    if last.is_none() && status.state != State::Isolated {
+    // Programs read the targets as soon as their member has joined. Only Prometheus waits for a new cluster to fill.
+    let takes_partial = status.state == State::Resting && !head.headers.contains_key(DISCOVERY_HEADER);
+    if last.is_none() && status.state != State::Isolated && !takes_partial {
         // Prometheus keeps its targets after an error, but would drop those that a partial list lacks.
         return Err(unknown("this member has no current list"));
     }
