@@ -49,7 +49,7 @@ pub(crate) struct Dns {
     /// How long a lookup takes that starts now.
     pub(crate) takes: Duration,
     /// The longest that any lookup has taken, or still takes.
-    slowest: Duration,
+    pub(crate) slowest: Duration,
     /// The sorted addresses of all processes, from each time on.
     history: Vec<(Timestamp, Vec<SocketAddr>)>,
 }

@@ -60,9 +60,11 @@ impl World {
         self.raise_wire(if self.truth.jobs.daemons.is_empty() { in_use } else { in_use.max(MEMOS_SINCE) });
         core.iter().for_each(|host| self.revive(*host));
         if needs_command && !trusts_dns {
-            // The command does nothing while a lease of the old cluster lasts.
-            let (at, until) =
-                (self.now + self.scenario.member_timeout * 4, self.now + self.scenario.heal_for);
+            // The command does nothing while a lease of the old cluster lasts. And it fails while a
+            // lookup from before the healing keeps the name unresolved.
+            let lookup = self.truth.replicas.as_ref().map(|it| it.dns.slowest).unwrap_or_default();
+            let at = self.now + lookup.max(self.scenario.member_timeout * 4);
+            let until = self.now + self.scenario.heal_for;
             self.queue.push(at, Item::Bootstrap { host: core[0], until });
         }
         core
