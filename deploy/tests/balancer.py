@@ -15,7 +15,8 @@ from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from followers import DEADLINE, ODD, ROOT, block, blocks, main, make_hosts, sh, start, until
+from followers import ODD, ROOT, block, blocks, main, make_hosts, start
+from lab import DEADLINE, sh, until
 
 GUIDE = "docs/guide/haproxy.md"
 BACKENDS = (4, 5, 6, 7, 8)

@@ -2,21 +2,18 @@
 """Runs the blocks of the README and of docs/guide/members.md on hosts in network namespaces.
 
 Usage: deploy/tests/followers.py GMS [CHECK...]    Needs root, promtool and jq.
-Each check is process 1 of its own namespaces, so nothing outlives it.
 """
 
 import json
-import os
 import re
 import subprocess
-import sys
-import time
 from collections.abc import Callable
 from pathlib import Path
 
+from lab import DEADLINE, add_host, run_scenarios, sh, until
+
 ROOT = Path(__file__).resolve().parents[2]
 GUIDE = "docs/guide/members.md"
-DEADLINE = 60
 MEMBER = "gms run --key gms.key --join 10.0.0.1,10.0.0.2,10.0.0.3"
 # Members can publish this, and it must stay data.
 ODD = '80; shutdown frontend www $(touch ran) "'
@@ -33,10 +30,6 @@ def block(word: str, page: str = GUIDE) -> str:
     return found.strip()
 
 
-def sh(script: str) -> str:
-    return subprocess.check_output(["bash", "-ec", script], text=True, timeout=DEADLINE)
-
-
 def start(host: int, script: str) -> "subprocess.Popen[bytes]":
     """Runs a script on the host 10.0.0.HOST, whose log is in its folder."""
     enter = ["ip", "netns", "exec", f"h{host}", "unshare", "--uts"]
@@ -49,21 +42,11 @@ def log(host: int) -> str:
     return Path(f"h{host}/log").read_text()
 
 
-def until(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + DEADLINE
-    while not condition():
-        assert time.monotonic() < deadline, f"waited in vain for {what}"
-        time.sleep(0.1)
-
-
 def make_hosts(count: int, with_key: bool = True) -> None:
-    sh("ip link add hub up type bridge; ip address add 10.0.0.254/24 dev hub; gms keygen --out gms.key")
+    sh("gms keygen --out gms.key")
     for n in range(1, count + 1):
-        sh(f"""ip netns add h{n}; ip link add v{n} up master hub type veth peer name eth0 netns h{n}
-            ip -n h{n} address add 10.0.0.{n}/24 dev eth0
-            ip -n h{n} link set eth0 up; ip -n h{n} link set lo up; mkdir h{n}""")
-        if with_key:
-            sh(f"cp gms.key h{n}")
+        add_host(n)
+        sh(f"mkdir h{n}" + f"; cp gms.key h{n}" * with_key)
 
 
 def prometheus() -> None:
@@ -134,33 +117,18 @@ def replicas() -> None:
         until(f"a successor of h{n}", lambda: len(voters()) == 3)
 
 
-def run_inside(gms: str, check: Callable[[], None]) -> None:
-    # The mount also hides this machine's own member.
-    sh("mount -t tmpfs none /run; [ ! -d /etc/gms ] || mount -t tmpfs none /etc/gms")
-    os.chdir("/run")
-    sh("mkdir -p bin haproxy etc/{gms/followers,prometheus}")
-    Path("bin/gms").symlink_to(gms)
+def play(check: Callable[[], None]) -> None:
+    sh("mkdir -p haproxy etc/{gms/followers,prometheus}")
     Path("recipes").symlink_to(ROOT / "deploy/recipes")
     try:
         check()
     except Exception:
         print(sh("tail -n 30 h*/*log"))
         raise
-    print(f"ok {check.__name__}")
 
 
-def main(usage: object, *all_checks: Callable[[], None]) -> None:
-    checks = {check.__name__: check for check in all_checks}
-    if len(sys.argv) < 2 or set(sys.argv[2:]) - set(checks):
-        sys.exit(str(usage))
-    if os.getpid() == 1 and os.environ["PATH"].startswith("/run/bin:"):
-        run_inside(sys.argv[1], checks[sys.argv[2]])
-    else:
-        again = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", sys.executable, "-B"]
-        again += map(os.path.realpath, sys.argv[:2])
-        variables = {"PATH": f"/run/bin:{os.environ['PATH']}"}
-        codes = [subprocess.call([*again, name], env=variables) for name in sys.argv[2:] or checks]
-        sys.exit(any(codes))
+def main(usage: str, *checks: Callable[[], None]) -> None:
+    run_scenarios(usage, {check.__name__: check for check in checks}, play)
 
 
 if __name__ == "__main__":

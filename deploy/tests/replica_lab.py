@@ -1,7 +1,6 @@
-"""Disposable hosts, a DNS server and a judged service, for the scenarios of replicas.py and reunions.py.
+"""Replicas, a DNS server and a judged service in the network of lab.py, for replicas.py and reunions.py.
 
-The caller has its own namespaces, with an empty /run as its working directory. Each host is a
-network namespace on one bridge. The bridge's own address serves DNS, and both sides of a cut reach it.
+The hub serves DNS, so both sides of a cut reach it.
 """
 
 from __future__ import annotations
@@ -21,14 +20,12 @@ from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import Any
 
-from followers import DEADLINE, sh, until
+from lab import DEADLINE, HUB, add_host, sh, until
 
 # The member timeout, in seconds.
 T = 2
-DNS = "10.0.0.254"
 NETWORK = f"""
-ip link add hub address 02:00:00:00:00:fe up type bridge; ip address add {DNS}/24 dev hub
-echo nameserver {DNS} >resolv.conf; mount --bind resolv.conf /etc/resolv.conf
+echo nameserver {HUB} >resolv.conf; mount --bind resolv.conf /etc/resolv.conf
 nft 'table bridge lab {{
     set cut {{ type ipv4_addr; }}
     set cut2 {{ type ipv4_addr; }}
@@ -102,7 +99,7 @@ class Dns:
         self.private: dict[int, list[int]] = {}
         self._history: list[tuple[float, set[str]]] = [(0, set())]
         self._socket = socket.socket(type=socket.SOCK_DGRAM)
-        self._socket.bind((DNS, 53))
+        self._socket.bind((HUB, 53))
         threading.Thread(target=self._serve, daemon=True).start()
 
     def add(self, *replicas: Replica) -> None:
@@ -163,11 +160,7 @@ class Lab:
         """Makes a host unless it exists, and runs a script there."""
         if host not in self._hosts:
             self._hosts.add(host)
-            # The MAC address follows from the IP address, so a reuse leaves no stale neighbour entry.
-            sh(f"""ip netns add h{host}
-                ip link add v{host} up master hub type veth peer eth0 address 2:0:0:0:0:{host:x} netns h{host}
-                ip -n h{host} -b - <<<$'addr add 10.0.0.{host}/24 dev eth0\nlink set eth0 up\nlink set lo up'
-                """)
+            add_host(host)
         if script:
             subprocess.run(["nsenter", f"--net=netns/h{host}", "bash", "-ec", script], check=True)
 

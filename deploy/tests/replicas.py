@@ -17,11 +17,9 @@ from __future__ import annotations
 import json
 import os
 import re
-import shutil
 import signal
 import subprocess
 import sys
-import tempfile
 import time
 import traceback
 from collections.abc import Callable, Iterator
@@ -30,7 +28,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from followers import DEADLINE, sh, until
+from lab import DEADLINE, run_scenarios, sh, until
 from replica_lab import Lab, Replica, T, names, spawn
 
 DISK = "--state-dir /run/{}.state"
@@ -566,11 +564,7 @@ def old_release(lab: Lab) -> None:
         assert lab.settle() == voters
 
 
-def run_inside(gms: str, play: Callable[[Lab], None]) -> None:
-    # The mounts also hide this machine's own member.
-    sh("mount --bind . /run; [ ! -d /etc/gms ] || mount -t tmpfs none /etc/gms; mkdir bin")
-    os.chdir("/run")
-    Path("bin/gms").symlink_to(gms)
+def judge(play: Callable[[Lab], None]) -> None:
     if release := os.environ.pop("RELEASED", None):
         Path("bin/released").symlink_to(release)
     lab = Lab()
@@ -583,35 +577,14 @@ def run_inside(gms: str, play: Callable[[Lab], None]) -> None:
         sys.exit(traceback.format_exc() + lab.describe())
 
 
-def passes(name: str, released: str | None) -> bool:
-    began, folder = time.monotonic(), tempfile.mkdtemp(prefix=f"gms-{name}-")
-    variables = {it: os.environ[it] for it in ("GMS_PLANTED", "JOINS", "REPLACEMENTS") if it in os.environ}
-    variables["PATH"] = f"/run/bin:{os.environ['PATH']}"
-    if released:
-        variables["RELEASED"] = os.path.realpath(released)
-    # Nothing outlives the shell, which is process 1. It also reaps the children of killed members.
-    command = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", "bash", "-c", '"$@" 2>&1; exit']
-    # As under the nemesis, a compiler on the same machine must not starve the members.
-    command += ["bash", "nice", "-n-10", sys.executable, "-B", *map(os.path.realpath, sys.argv[:2]), name]
-    result = subprocess.run(command, env=variables, cwd=folder, stdout=subprocess.PIPE, text=True)
-    verdict = f"FAIL {name} (logs in {folder})" if result.returncode else f"ok {name}"
-    print(f"{verdict} {time.monotonic() - began:.0f} s\n{result.stdout}", end="", flush=True)
-    if not result.returncode:
-        shutil.rmtree(folder)
-    return not result.returncode
-
-
 def main(usage: str, scenarios: dict[str, Callable[[Lab], None]], release: str, needs_it: str) -> None:
     """Runs the scenarios of the command line. Those that match `needs_it` run the program of `release`."""
     chosen, variable = sys.argv[2:] or list(scenarios), f"GMS_RELEASED_{release.replace('.', '_')}"
-    if len(sys.argv) < 2 or set(chosen) - set(scenarios):
-        sys.exit(f"{usage}\nScenarios: {' '.join(scenarios)}")
-    if os.getppid() == 1 and os.environ["PATH"].startswith("/run/bin:"):
-        return run_inside(sys.argv[1], scenarios[sys.argv[2]])
-    if variable not in os.environ and any(re.search(needs_it, name) for name in chosen):
+    if variable in os.environ:
+        os.environ["RELEASED"] = os.path.realpath(os.environ[variable])
+    if sys.argv[1:] and "RELEASED" not in os.environ and any(re.search(needs_it, name) for name in chosen):
         sys.exit(f"set {variable} to the path that `scripts/released.sh build {release}` prints")
-    with ThreadPoolExecutor(int(os.environ.get("AT_ONCE", 4))) as pool:
-        sys.exit(False in list(pool.map(lambda name: passes(name, os.environ.get(variable)), chosen)))
+    run_scenarios(usage, scenarios, judge, int(os.environ.get("AT_ONCE", 4)))
 
 
 if __name__ == "__main__":

@@ -19,7 +19,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from followers import sh, until
+from lab import sh, until
 from replica_lab import Lab, Replica, T, names, spawn
 from replicas import DISK, LAG, TRUST, main, one_turn, use_quic
 

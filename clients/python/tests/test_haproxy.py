@@ -13,9 +13,11 @@ from select import select
 from gms_client import Client, Unavailable
 from support import DEADLINE, ROOT, Case, Member, Process, T, eventually, gms
 
+sys.path.append(str(ROOT / "deploy/tests"))
+import lab
+
 HOSTS = (1, 2, 3)
-# With its own PID namespace, nothing outlives the test.
-UNSHARE = ["unshare", "--map-root-user", "--net", "--pid", "--mount-proc", "--kill-child"]
+UNSHARE = [*lab.UNSHARE, "--map-root-user"]
 
 # It answers with or without a turn, so only HAProxy decides where connections go.
 SERVICE = """
@@ -47,11 +49,13 @@ class HAProxy(Case):
         self.assertEqual(done.returncode, 0, done.stderr)
 
     def run_in_namespace(self):
-        make_network()
+        lab.sh("mount -t tmpfs tmpfs /run")
+        lab.make_hub()
         gms("keygen", "--out", self.folder / "key")
         flags = ("--key", self.folder / "key", "--join", "10.0.0.1,10.0.0.2,10.0.0.3")
         members, services = {}, {}
         for n in HOSTS:
+            lab.add_host(n)
             on_host = ("ip", "netns", "exec", f"h{n}")
             addresses = {"bind": f"10.0.0.{n}:7790", "http": f"10.0.0.{n}:7780"}
             members[n] = Member(self, str(n), *flags, timeout=T, prefix=on_host, **addresses)
@@ -90,23 +94,6 @@ def who_answers(*address):
         return int(connection.recv(1))
 
 
-def ip(*commands):
-    for command in commands:
-        subprocess.run(["ip", *command.split()], check=True)
-
-
-def make_network():
-    subprocess.run(["mount", "-t", "tmpfs", "tmpfs", "/run"], check=True)
-    ip("link set lo up", "link add hub up type bridge", "address add 10.0.0.254/24 dev hub")
-    for n in HOSTS:
-        ip(f"netns add h{n}", f"link add v{n} up master hub type veth peer name eth0 netns h{n}")
-        ip(
-            f"-n h{n} address add 10.0.0.{n}/24 dev eth0",
-            f"-n h{n} link set eth0 up",
-            f"-n h{n} link set lo up",
-        )
-
-
 def lose_one_check(host):
     """Drops the next SYN to this host's member, and waits until two more have come."""
     nft = ["ip", "netns", "exec", f"h{host}", "nft"]
@@ -124,7 +111,7 @@ def cut_off(host):
     """Silently drops packets between this host and the other two, by sending them to an unused MAC."""
     for other in set(HOSTS) - {host}:
         for source, target in ((host, other), (other, host)):
-            ip(f"-n h{source} neighbour replace 10.0.0.{target} lladdr 02:00:00:00:00:99 dev eth0")
+            lab.sh(f"ip -n h{source} neighbour replace 10.0.0.{target} lladdr 02:00:00:00:00:99 dev eth0")
 
 
 if __name__ == "__main__":
