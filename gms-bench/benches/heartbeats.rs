@@ -2,7 +2,8 @@
 //!
 //! - `core`: the protocol's state machine alone. A `Stage` holds one real node and fakes its peers.
 //! - `sockets`: the same node behind real sockets on loopback.
-//! - `transports`: from encoding at the sender to decoding at each peer, over UDP and QUIC.
+//! - `transports`: from encoding at the sender to decoding at 1000 peers, over UDP and QUIC.
+//!   `--bench transports` has the smaller sizes.
 //!
 //! Run it with `cargo bench -p gms-bench --bench heartbeats`. `gms-bench limits` compares such
 //! rates with the most that the machine can do.
@@ -11,13 +12,13 @@
 
 mod common;
 
-use std::cell::LazyCell;
 use std::time::Duration;
 
-use criterion::{BenchmarkId, Criterion, SamplingMode, Throughput, criterion_group, criterion_main};
-use gms_bench::harness::{Carrier, raise_descriptors};
-use gms_bench::measurements::limits::{FanOut, Rate, Receiver, Sender};
+use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
+use gms_bench::harness::raise_descriptors;
+use gms_bench::measurements::limits::{Rate, Receiver, Sender};
 use gms_bench::measurements::stage::{FIRST_NUMBER, Stage};
+use gms_bench::measurements::summary::Summary;
 
 const SIZES: [usize; 3] = [10, 100, 1_000];
 /// How long each sample of `sockets` counts heartbeats.
@@ -80,21 +81,7 @@ fn sockets(criterion: &mut Criterion) {
 }
 
 fn transports(criterion: &mut Criterion) {
-    raise_descriptors().expect("the limit can be raised");
-    let mut group = criterion.benchmark_group("encoded, sent, received and decoded");
-    group.sample_size(10).sampling_mode(SamplingMode::Flat).measurement_time(Duration::from_secs(1));
-    for peers in SIZES {
-        group.throughput(Throughput::Elements(peers as u64));
-        for carrier in Carrier::ALL {
-            // Lazy, so that a benchmark that is filtered out opens no sockets or threads.
-            let fan_out = LazyCell::new(|| FanOut::over(carrier, peers).expect("ulimit -Hn allows 8000"));
-            group.bench_function(BenchmarkId::new(carrier.name(), peers), |bencher| {
-                let fan_out = &*fan_out;
-                bencher.iter(|| fan_out.round().expect("heartbeats arrive"));
-            });
-        }
-    }
-    group.finish();
+    common::cases::heartbeats(criterion, &[1_000], &mut Summary::default());
 }
 
 criterion_group!(name = benches; config = common::brief(); targets = core, sockets, transports);

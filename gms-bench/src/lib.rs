@@ -13,12 +13,11 @@ pub mod measurements;
 pub mod nemesis;
 
 use std::ffi::OsString;
-use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-use crate::harness::{GMS, lend, member, tell};
+use crate::harness::{lend, member, tell};
 use crate::measurements::{
     clients, compare, cron, floating_ip, flood, followers, headline, kills, late_writes, limits, replicas,
     scale, takeover,
@@ -117,10 +116,6 @@ enum Command {
 
 /// Runs the program with the arguments of this process.
 pub fn main() -> ExitCode {
-    let name = std::env::args_os().next().unwrap_or_default();
-    if Path::new(&name).file_name().is_some_and(|name| name == GMS) {
-        return gms_cli::main();
-    }
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(error) => error.exit(),

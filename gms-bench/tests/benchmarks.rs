@@ -12,7 +12,7 @@ use std::io::Write as _;
 use std::process::Command;
 use std::time::Duration;
 
-use gms_bench::harness::{Carrier, Tuning};
+use gms_bench::harness::{Carrier, Tuning, default_gms};
 use gms_bench::measurements::compare::measure::time_freeze;
 use serde_json::Value;
 
@@ -20,14 +20,19 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_gms-bench");
 /// A member's plausible memory use. Any build fits, but a figure in the wrong unit does not.
 const MEMBER_MIB: std::ops::Range<f64> = 0.5..250.0;
 
-/// A working directory, in which `./gms` is this build.
+/// A working directory.
 struct Folder(tempfile::TempDir);
 
 impl Folder {
     fn new() -> Self {
-        let dir = tempfile::tempdir().expect("a temporary folder");
-        std::os::unix::fs::symlink(PROGRAM, dir.path().join("gms")).expect("a link");
-        Self(dir)
+        Self(tempfile::tempdir().expect("a temporary folder"))
+    }
+
+    /// One in which `./gms` is this checkout's.
+    fn with_gms() -> Self {
+        let (dir, gms) = (Self::new(), default_gms(PROGRAM.as_ref()).expect("gms builds"));
+        std::os::unix::fs::symlink(gms, dir.0.path().join("gms")).expect("a link");
+        dir
     }
 
     /// Runs `gms-bench`, checks its exit code, and returns its standard output and its standard
@@ -53,7 +58,7 @@ impl Folder {
 /// Runs a command that must succeed, and returns its standard output.
 #[track_caller]
 fn measure(line: &str) -> String {
-    Folder::new().run(line, 0).0
+    Folder::with_gms().run(line, 0).0
 }
 
 /// Whether this machine has network namespaces and these programs. If not, it says what is skipped.
@@ -116,7 +121,7 @@ fn a_job_is_never_done_twice_at_once() {
 #[ignore = "a benchmark, left to scripts/long.sh; add --ignored to run it"]
 fn two_builds_are_measured_in_pairs() {
     let line = "takeover --faults=kill --repeats=2 --member-timeout=1s --loopback --gms gms --baseline gms";
-    let (said, complained) = Folder::new().run(line, 0);
+    let (said, complained) = Folder::with_gms().run(line, 0);
     assert!(said.contains(" of 2 pairs |"), "{said}");
     let order: Vec<bool> = complained.lines().map(|line| line.contains("baseline")).collect();
     assert_eq!(order, [false, true, true, false], "{complained}");
@@ -141,6 +146,32 @@ fn a_crowd_is_measured_beside_a_fan_out() {
         }
         assert!(MEMBER_MIB.contains(&gms["member"]["private_mib"].as_f64().unwrap()), "{gms}");
     }
+}
+
+#[test]
+fn the_default_gms_is_built_or_named() {
+    // Unlike a symbolic link, a hard link moves the folder in which the program looks for `gms`.
+    let dir = tempfile::tempdir_in(std::path::Path::new(PROGRAM).with_file_name("")).unwrap();
+    let bench = dir.path().join("gms-bench");
+    std::fs::hard_link(PROGRAM, &bench).unwrap();
+    let complaint = |line: &str| {
+        let run = Command::new(&bench).args(line.split(' ')).env("CARGO", "false").output().unwrap();
+        assert_eq!(run.status.code(), Some(1), "{line}: {run:?}");
+        String::from_utf8(run.stderr).unwrap()
+    };
+    for command in ["kills", "flood", "followers"] {
+        let said = complaint(command);
+        assert!(said.contains("gms-cli could not be built: see above, or use --gms"), "{said}");
+        let said = complaint(&format!("{command} --gms /bin/false"));
+        assert!(said.starts_with("gms-bench: gms keygen"), "{said}");
+    }
+    // Only an unoptimised build takes the program that it finds.
+    std::os::unix::fs::symlink("/bin/false", dir.path().join("gms")).unwrap();
+    let (said, start) = (
+        complaint("kills"),
+        if cfg!(debug_assertions) { "using the unoptimised" } else { "building gms-cli" },
+    );
+    assert!(said.starts_with(start), "{said}");
 }
 
 #[test]
@@ -196,7 +227,7 @@ fn a_follower_hears_of_a_kill_soonest() {
 #[test]
 #[ignore = "a benchmark, left to scripts/long.sh; add --ignored to run it"]
 fn a_voter_is_replaced_after_its_removal() {
-    let dir = Folder::new();
+    let dir = Folder::with_gms();
     dir.run("replicas --members=4 --pairs=1 --baseline gms --out .", 0);
     let run = &dir.json("replicas.json")[0];
     let seconds = |side: &str, what: &str| run[side][what][0].as_f64().unwrap();
@@ -312,7 +343,7 @@ fn a_small_flood_hides_no_death() {
 #[test]
 #[ignore = "a benchmark, left to scripts/long.sh; add --ignored to run it"]
 fn the_headline_goes_on_after_a_failed_part() {
-    let dir = Folder::new();
+    let dir = Folder::with_gms();
     let out = dir.0.path().to_str().unwrap();
     // Of these two parts, only the first runs the broken baseline.
     let line = format!("headline --quick --only=leave,quic --baseline=/bin/true --gms {out}/gms --out {out}");

@@ -1,5 +1,7 @@
 //! The settings that all criterion benchmarks share.
 
+pub(crate) mod cases;
+
 use std::time::Duration;
 
 use criterion::Criterion;

@@ -19,8 +19,8 @@ use serde_json::Value;
 use super::folder::{BENCH, Folder, LINES};
 use super::turns::{Excuse, Turns};
 use super::{
-    Carrier, Failure, GMS, Hit, Interrupt, Net, Process, ROLE, Running, Service, myself, name, nanos, now,
-    write_file,
+    Carrier, Failure, GMS, Hit, Interrupt, Net, Process, ROLE, Running, Service, gms_or_default, myself,
+    name, nanos, now, write_file,
 };
 
 /// How often to read the programs' lines. They have timestamps, so polling loses no precision.
@@ -41,7 +41,7 @@ pub(crate) const SECRET: &str = "http-secret";
 pub(crate) struct Setup {
     /// The program `gms-bench`.
     pub(crate) bench: PathBuf,
-    /// The build under test, unless it is the one inside `bench`.
+    /// The build under test, if the hosts run `gms`.
     pub(crate) gms: Option<PathBuf>,
     /// Where the cluster makes its folder.
     pub(crate) out: PathBuf,
@@ -57,14 +57,19 @@ pub(crate) struct Setup {
 }
 
 impl Setup {
-    /// Returns a setup with `hosts` hosts on loopback, over UDP.
+    /// Returns a setup with `hosts` hosts on loopback, over UDP. `gms` defaults to this checkout's.
     pub(crate) fn on_loopback(
         gms: Option<PathBuf>,
         hosts: usize,
         timeout: Duration,
     ) -> Result<Self, Failure> {
+        Ok(Self { gms: Some(gms_or_default(gms)?), ..Self::without_gms(hosts, timeout)? })
+    }
+
+    /// The same for hosts that run a library or another system, so that `gms` need not be built.
+    pub(crate) fn without_gms(hosts: usize, timeout: Duration) -> Result<Self, Failure> {
         let (bench, out, transport) = (myself()?, std::env::temp_dir(), Carrier::Udp);
-        Ok(Self { bench, gms, out, hosts, in_lab: false, has_clients: false, transport, timeout })
+        Ok(Self { bench, gms: None, out, hosts, in_lab: false, has_clients: false, transport, timeout })
     }
 }
 
@@ -100,7 +105,7 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Makes the hosts. No member runs yet.
     pub(crate) fn new(setup: Setup, interrupt: Interrupt) -> Result<Self, Failure> {
-        let folder = Folder::new(&setup.out, &setup.bench, setup.gms.as_ref().unwrap_or(&setup.bench));
+        let folder = Folder::new(&setup.out, &setup.bench, setup.gms.as_deref());
         let folder = folder.map_err(|error| {
             Failure::fault(format!("the cluster can't be set up in {}: {error}", setup.out.display()))
         })?;

@@ -1,12 +1,16 @@
 //! Builds `gms` and the drivers with Cargo when a benchmark needs them.
 //!
+//! They are not dependencies of this crate, because `cargo bench` would then compile them too.
+//!
 //! A *driver* is a small program in `gms-bench/peers` that runs one member of a membership library.
 //! The *peers* are the systems that GMS is compared with.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::OnceLock;
+use std::time::Duration;
 
-use super::{Failure, Peer, tell};
+use super::{Failure, GMS, Peer, myself, tell};
 
 /// The environment variable that names a folder of prebuilt drivers.
 const PREBUILT: &str = "GMS_BENCH_PEERS";
@@ -21,31 +25,69 @@ pub(crate) fn build(peers: &[Peer]) -> Result<Option<PathBuf>, Failure> {
         return std::fs::canonicalize(&dir).map(Some).map_err(failed);
     }
     // Build inside the workspace's target folder, so that `cargo clean` removes the drivers too.
-    release("gms-bench/peers", &target().join("peers"), "--peers none").map(Some)
+    let target = target().join("peers");
+    cargo_build("gms-bench/peers", "release", &target, "--peers none")?;
+    Ok(Some(target.join("release")))
 }
 
-/// Builds `gms` as users do. The copy embedded in `gms-bench` is larger, and its dependencies have
-/// more features.
+/// Returns the build that `--gms` has named, or else [`default_gms`].
+pub(crate) fn gms_or_default(named: Option<PathBuf>) -> Result<PathBuf, Failure> {
+    named.map_or_else(|| default_gms(&myself()?), Ok)
+}
+
+/// Returns this checkout's `gms`, which is optimised if `bench`, the program `gms-bench`, is.
+///
+/// # Errors
+///
+/// Cargo can't build it.
+pub fn default_gms(bench: &Path) -> Result<PathBuf, Failure> {
+    // Cargo must not run again between two samples.
+    static FOUND: OnceLock<Result<PathBuf, Failure>> = OnceLock::new();
+    FOUND.get_or_init(|| if cfg!(debug_assertions) { debug_gms(bench) } else { build_gms() }).clone()
+}
+
+/// Builds `gms` as users do. Cargo runs even if the file exists, because it may be out of date.
 pub(crate) fn build_gms() -> Result<PathBuf, Failure> {
-    Ok(release("gms-cli", &target(), "--gms")?.join(super::GMS))
+    cargo_build("gms-cli", "release", &target(), "--gms")?;
+    Ok(target().join("release").join(GMS))
 }
 
-/// Builds `package` and returns the folder of its binaries. `way_out` is the flag to suggest if the
-/// build fails.
-fn release(package: &str, target: &Path, way_out: &str) -> Result<PathBuf, Failure> {
+/// Finds the unoptimised `gms` for tests, and warns that it is unfit for measurements.
+fn debug_gms(bench: &Path) -> Result<PathBuf, Failure> {
+    let mut gms = bench.with_file_name(GMS);
+    // Another build would pick other features than `cargo test --workspace`, and replace the program
+    // under running tests.
+    if !gms.exists() {
+        cargo_build("gms-cli", "dev", &target(), "--gms")?;
+        gms = target().join("debug").join(GMS);
+    }
+    let built = gms.metadata().and_then(|file| file.modified()).ok();
+    let age = built.and_then(|built| gms_core::clock::wall().duration_since(built).ok()).unwrap_or_default();
+    tell(&format!(
+        "using the unoptimised {}, built {} ago: for figures, use cargo run --release -p gms-bench",
+        gms.display(),
+        humantime::format_duration(Duration::from_secs(age.as_secs())),
+    ));
+    Ok(gms)
+}
+
+/// Builds `package`. `way_out` is the flag to suggest if the build fails.
+fn cargo_build(package: &str, profile: &str, target: &Path, way_out: &str) -> Result<(), Failure> {
     tell(&format!("building {package}; the first time takes some minutes"));
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let status = Command::new(cargo)
-        .args(["build", "--release", "--locked", "--quiet", "--manifest-path"])
+        .args(["build", "--profile", profile, "--locked", "--quiet", "--manifest-path"])
         .arg(workspace().join(package).join("Cargo.toml"))
         .arg("--target-dir")
         .arg(target)
         .status()
-        .map_err(|error| Failure::fault(format!("cargo can't be run: {error}")))?;
+        .map_err(|error| {
+            Failure::fault(format!("cargo can't be run ({error}): put it on the PATH, or use {way_out}"))
+        })?;
     if !status.success() {
         return Err(Failure::fault(format!("{package} could not be built: see above, or use {way_out}")));
     }
-    Ok(target.join("release"))
+    Ok(())
 }
 
 fn workspace() -> &'static Path {

@@ -36,11 +36,11 @@ pub(crate) struct Folder {
 }
 
 impl Folder {
-    pub(crate) fn new(parent: &Path, bench: &Path, gms: &Path) -> io::Result<Self> {
+    pub(crate) fn new(parent: &Path, bench: &Path, gms: Option<&Path>) -> io::Result<Self> {
         std::fs::create_dir_all(parent)?;
         let dir = tempfile::Builder::new().prefix("gms-bench-").tempdir_in(parent.canonicalize()?)?;
         let mut programs = Vec::new();
-        for (name, path) in [(BENCH, bench), (GMS, gms)] {
+        for (name, path) in [(BENCH, bench)].into_iter().chain(gms.map(|gms| (GMS, gms))) {
             let (link, file) = (dir.path().join(name), File::open(path)?);
             symlink(format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd()), &link)?;
             programs.push((link, file));

@@ -41,6 +41,8 @@ use std::time::Duration;
 
 pub(crate) use cluster::{Cluster, Launch, SECRET, SELDOM, Setup};
 pub(crate) use cost::{Used, process_cpu, thread_cpu};
+pub use drivers::default_gms;
+pub(crate) use drivers::gms_or_default;
 pub use failure::Failure;
 pub(crate) use folder::{BENCH, Folder, LINES, RUNS, Tail};
 pub use interrupt::Interrupt;
@@ -67,7 +69,7 @@ pub(crate) use turns::{Excuse, Stint, Writes};
 pub(crate) use workers::WORKERS;
 pub use workers::{Language, Workers};
 
-/// When started under this name, `gms-bench` acts as `gms`. So measurements need no second build.
+/// The file name of the program under test.
 pub(crate) const GMS: &str = "gms";
 /// The name of the *role*, a job with one owner at a time, that all members compete for.
 pub(crate) const ROLE: &str = "job";

@@ -3,8 +3,6 @@
 //! Each part is another command of this program, in a process of its own, so a failure ends only
 //! that part. The part `criterion` runs `cargo bench` instead.
 
-mod criterion;
-
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::process::CommandExt as _;
@@ -16,6 +14,7 @@ use gms_core::clock;
 use gms_lab::Lab;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
+use super::summary;
 use crate::harness::args::program;
 use crate::harness::rivals::{printed, version_of};
 use crate::harness::{
@@ -24,7 +23,7 @@ use crate::harness::{
 };
 
 /// A part that takes longer is stuck. The slowest needs half as long.
-const PATIENCE: Duration = Duration::from_secs(25 * 60);
+const PATIENCE: Duration = Duration::from_secs(35 * 60);
 /// How long a part may take to clean up after SIGTERM.
 const GRACE: Duration = Duration::from_secs(30);
 
@@ -40,13 +39,13 @@ struct Part {
     quick: &'static str,
 }
 
-const CARGO_BENCH: &str = "cargo bench -p gms-bench";
+const CARGO_BENCH: &str = "cargo bench -p gms-bench --bench transports";
 const QUICK_COMPARE: &str =
     "--peers none --members 3 --repeats 1 --member-timeout 2s --settle 0s --idle-for 1s";
 const QUICK_SCALE: &str = "--members 10 --kills 1 --member-timeout 2s --idle-for 1s";
 
 /// The largest clusters come last, because the kernel stays busy for a while after them.
-const PARTS: [Part; 14] = [
+const PARTS: [Part; 16] = [
     Part {
         name: "criterion",
         title: "Criterion: UDP beside QUIC",
@@ -72,8 +71,22 @@ const PARTS: [Part; 14] = [
         name: "detection",
         title: "Detection beside gossip libraries",
         command: "compare --strict --scenarios crash,host-loss",
-        full: "--repeats 3 --settle 3s",
+        full: "--repeats 5",
         quick: QUICK_COMPARE,
+    },
+    Part {
+        name: "hundred",
+        title: "A lost host among 100",
+        command: "compare --strict --scenarios host-loss",
+        full: "--members 100 --repeats 5",
+        quick: QUICK_COMPARE,
+    },
+    Part {
+        name: "warning",
+        title: "The early warning",
+        command: "accuracy --systems lan,quic --conditions loss0",
+        full: "--clusters 8 --for 5s",
+        quick: "--clusters 1 --for 1s",
     },
     Part {
         name: "reaction",
@@ -164,7 +177,7 @@ impl Part {
     /// Returns why it is skipped, if it is.
     fn obstacle(&self, is_quick: bool) -> Option<String> {
         match self.name {
-            "takeover" | "reaction" | "recovery" | "accuracy" => Lab::obstacle(),
+            "takeover" | "hundred" | "warning" | "reaction" | "recovery" | "accuracy" => Lab::obstacle(),
             "criterion" if is_quick => Some("it needs an optimised build, and has no tiny sizes".into()),
             _ => None,
         }
@@ -202,12 +215,12 @@ pub(crate) fn command(args: &HeadlineArgs) -> Result<(), Failure> {
     };
     let myself = myself()?;
     // Builds must not count against a part's time. If one fails, so do the parts that need it.
-    if !args.quick && parts.iter().any(|part| part.runs("compare") || part.runs("accuracy")) {
+    if !args.quick && parts.iter().any(|part| part.runs("compare") || part.name == "accuracy") {
         drop(drivers::build(&Peer::ALL));
     }
     if !args.quick && parts.iter().any(|part| part.runs(CARGO_BENCH)) {
         tell("building the criterion benchmarks; the first time takes some minutes");
-        drop(criterion::cargo_bench().arg("--no-run").status());
+        drop(cargo_bench().arg("--no-run").status());
     }
     let bench = Bench { args, myself, gms, commit: commit(), interrupt: Interrupt::on_signals()? };
     let mut failed = Vec::new();
@@ -266,13 +279,11 @@ impl Bench<'_> {
         });
         let note = fault.as_ref().map(|why| format!("**This run failed:** {why}.\n\n"));
         let [busy, note] = [busy, note].map(Option::unwrap_or_default);
-        let text = if part.runs(CARGO_BENCH) {
-            criterion::tables(scratch.path())
-        } else {
-            fs::read_to_string(stdout)?
-        };
+        let output = fs::read_to_string(stdout)?;
+        // Criterion's own lines come before the summary.
+        let text = &output[output.find(summary::INTRODUCTION).unwrap_or(0)..];
         // Drop the report's own title and machine description, because the page has both.
-        let tables = text.strip_prefix("# ").and_then(|rest| rest.splitn(3, "\n\n").nth(2)).unwrap_or(&text);
+        let tables = text.strip_prefix("# ").and_then(|rest| rest.splitn(3, "\n\n").nth(2)).unwrap_or(text);
         let page = format!(
             "# {}\n\n`gms-bench headline` wrote this page at {}, on {machine}.{busy}{versions} This command \
              took {took} s, not counting its build:\n\n```sh\n{line}\n```\n\n{note}{tables}",
@@ -288,10 +299,13 @@ impl Bench<'_> {
     fn prepare(&self, part: &Part, out: &Path) -> (Command, String, String) {
         let mut versions = String::new();
         if part.runs(CARGO_BENCH) {
-            let mut command = criterion::cargo_bench();
+            let mut command = cargo_bench();
             // Cargo does not pass SIGTERM on to a benchmark, so its whole group gets the signal.
             command.env("CRITERION_HOME", out).process_group(0);
             return (command, CARGO_BENCH.into(), versions);
+        }
+        if cfg!(debug_assertions) {
+            versions += " `gms-bench` itself was unoptimised.";
         }
         let mut line = format!("{} {}", part.command, if self.args.quick { part.quick } else { part.full });
         let mut command = Command::new(&self.myself);
@@ -335,6 +349,20 @@ impl Bench<'_> {
             std::thread::sleep(Duration::from_millis(250));
         }
     }
+}
+
+/// [`CARGO_BENCH`], from any working directory.
+fn cargo_bench() -> Command {
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
+    // This is the same profile with a folder of its own, so Cargo leaves the running program alone.
+    cargo.args(CARGO_BENCH.split(' ').skip(1)).args([
+        "--profile=measure",
+        "--locked",
+        "--manifest-path",
+        manifest,
+    ]);
+    cargo
 }
 
 /// Copies a part's raw results, its own chart, and the charts that its tables show.

@@ -13,7 +13,7 @@ use gms_core::clock;
 use rustix::process::Signal;
 
 use crate::harness::args::program;
-use crate::harness::{Cluster, Failure, Interrupt, Setup, Spread, myself, now, print, tell};
+use crate::harness::{Cluster, Failure, Interrupt, Setup, Spread, gms_or_default, now, print, tell};
 
 const MEMBERS: usize = 10;
 /// The number of voting members. They are the first ones.
@@ -29,7 +29,7 @@ pub(crate) struct KillsArgs {
     /// How often each is measured
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=1000))]
     repeats: u16,
-    /// The build of gms to measure. Default: the one inside this program
+    /// The build of gms to measure. Default: this checkout's
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
     /// Another build of gms; the two are measured in interleaved pairs
@@ -39,7 +39,7 @@ pub(crate) struct KillsArgs {
 
 pub(crate) fn command(args: &KillsArgs) -> Result<(), Failure> {
     let interrupt = Interrupt::on_signals()?;
-    let mut builds = vec![("this build", args.gms.clone().map_or_else(myself, Ok)?)];
+    let mut builds = vec![("this build", gms_or_default(args.gms.clone())?)];
     builds.extend(args.baseline.clone().map(|old| ("baseline", old)));
     let mut chance = fastrand::Rng::with_seed(now());
     let mut times: BTreeMap<_, Vec<f64>> = BTreeMap::new();

@@ -17,8 +17,8 @@
 //! - `followers`: whether subscribers to a member's events delay its heartbeats.
 //! - [`limits`]: heartbeat throughput, compared with a plain socket loop and with quinn alone.
 //!
-//! Two modules are fixtures for `cargo bench -p gms-bench`. [`stage`] has one real node among fake
-//! peers, and [`together`] has a whole cluster in one process.
+//! Three modules serve `cargo bench -p gms-bench`. [`stage`] has one real node among fake
+//! peers, [`together`] has a whole cluster in one process, and [`summary`] prints the final table.
 
 pub(crate) mod clients;
 pub mod compare;
@@ -33,5 +33,6 @@ pub mod limits;
 pub(crate) mod replicas;
 pub mod scale;
 pub mod stage;
+pub mod summary;
 pub mod takeover;
 pub mod together;

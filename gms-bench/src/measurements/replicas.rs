@@ -37,7 +37,7 @@ pub(crate) struct ReplicasArgs {
     /// Number of kills in each cluster
     #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u16).range(1..=1000))]
     pairs: u16,
-    /// The build of gms to measure. Default: the one inside this program
+    /// The build of gms to measure. Default: this checkout's
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
     /// Another build of gms, whose replicas take turns with the other two clusters

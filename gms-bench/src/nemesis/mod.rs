@@ -56,7 +56,8 @@ use self::replicas::Replicas;
 use self::secrets::Secrets;
 use crate::harness::args::{check_timeout, duration, program};
 use crate::harness::{
-    Carrier, Cluster, Failure, Interrupt, Language, Python, Setup, Workers, myself, now, print, tell,
+    Carrier, Cluster, Failure, Interrupt, Language, Python, Setup, Workers, default_gms, myself, now, print,
+    tell,
 };
 
 /// How many hosts there are.
@@ -86,7 +87,7 @@ const NETWORKS: [Network; 6] = [
 pub struct Options {
     /// The program `gms-bench`.
     pub bench: PathBuf,
-    /// The build under test, unless it is the one inside `bench`.
+    /// The build under test. The default is this checkout's.
     pub gms: Option<PathBuf>,
     /// If set, the members serve clients, and each round needs a workload.
     pub clients: Option<Python>,
@@ -115,10 +116,11 @@ impl Options {
 
     /// Creates `hosts` hosts with their network and keys. No member runs yet.
     fn set_up(&self, hosts: usize, interrupt: Interrupt) -> Result<(Cluster, Secrets, Journal), Failure> {
+        let gms = Some(self.gms.clone().map_or_else(|| default_gms(&self.bench), Ok)?);
         // Threads and processes inherit the priority. If it is refused, the run just sees more
         // stalls.
         let _ = rustix::process::setpriority_process(None, NICENESS);
-        let Self { bench, gms, out, transport, member_timeout: timeout, .. } = self.clone();
+        let Self { bench, out, transport, member_timeout: timeout, .. } = self.clone();
         let has_clients = self.clients.is_some();
         let setup = Setup { bench, gms, out, hosts, in_lab: true, has_clients, transport, timeout };
         let mut cluster = Cluster::new(setup, interrupt)?;
@@ -160,7 +162,7 @@ pub(crate) struct NemesisArgs {
     /// The round to begin with, to repeat one that had a finding
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     first_round: u32,
-    /// The build of gms to test. Default: the one inside this program
+    /// The build of gms to test. Default: this checkout's
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
     /// Run gms run on the hosts, and leave the work to client libraries, gms lead --at and gms lock

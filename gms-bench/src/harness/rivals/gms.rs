@@ -4,14 +4,13 @@
 //! program while it owns the job. Otherwise the member is a server (`gms run`), and a client takes
 //! the job through its Unix socket. A *place* is a host's index.
 
-use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::Value;
 
 use super::{HOSTS, Leader, Recipe, Settings, printed, version_of};
-use crate::harness::{Cluster, Failure, GMS, ROLE, Running, name};
+use crate::harness::{Cluster, Failure, ROLE, Running, name};
 
 /// The user and group id of `nobody`.
 const NOBODY: u32 = 65534;
@@ -46,7 +45,7 @@ impl Gms {
         // A bare name must not be looked up in PATH.
         let build = Path::new(".").join(build);
         // An older build may not have `--profile`.
-        let has_profile = printed(Command::new(&build).arg0(GMS).args(["lead", "--profile=fast", "--help"]));
+        let has_profile = printed(Command::new(&build).args(["lead", "--profile=fast", "--help"]));
         let tight = if has_profile.is_some() { "--profile fast" } else { "--member-timeout 100ms" };
         Self {
             name,
@@ -75,7 +74,7 @@ impl Recipe for Gms {
     }
 
     fn version(&self) -> Result<String, &'static str> {
-        version_of(Command::new(&self.build).arg0(GMS).arg("--version")).ok_or("a build of gms")
+        version_of(Command::new(&self.build).arg("--version")).ok_or("a build of gms")
     }
 
     fn timeouts(&self) -> String {

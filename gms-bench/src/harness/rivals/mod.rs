@@ -24,8 +24,8 @@ pub(crate) const HOSTS: usize = 3;
 
 /// A namespace for each host, and a spare one at place [`HOSTS`]. Nothing runs yet.
 pub(crate) fn hosts(gms: Option<&Path>, interrupt: &Interrupt) -> Result<Cluster, Failure> {
-    let setup = Setup::on_loopback(gms.map(Into::into), HOSTS + 1, Timing::default().member_timeout)?;
-    Cluster::new(Setup { in_lab: true, ..setup }, interrupt.clone())
+    let setup = Setup::without_gms(HOSTS + 1, Timing::default().member_timeout)?;
+    Cluster::new(Setup { gms: gms.map(Into::into), in_lab: true, ..setup }, interrupt.clone())
 }
 
 /// A system that GMS is compared with.

@@ -46,7 +46,7 @@ pub(crate) struct ClientsArgs {
     /// Number of roles that the client holds in the part idle
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u16).range(1..=2048))]
     roles: u16,
-    /// The build of gms to measure. Default: the one inside this program
+    /// The build of gms to measure. Default: this checkout's
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
     /// The folder that has the package gms_client. Default: the one of this checkout

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::Bench;
 use crate::harness::rivals::{Gms, HOSTS, Holder, Recipe, Rival, Settings, hosts};
-use crate::harness::{Cluster, Failure, Process, Running, SELDOM, Used, name};
+use crate::harness::{Cluster, Failure, Process, Running, SELDOM, Used, gms_or_default, name};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, strum::Display)]
 #[strum(serialize_all = "lowercase")]
@@ -29,7 +29,7 @@ impl Servers {
     /// Starts `members` GMS members. The three voters have a host each, and the rest share a
     /// fourth.
     pub(super) fn gms(bench: &Bench<'_>, members: usize) -> Result<Self, Failure> {
-        let build = bench.args.gms.clone().map_or_else(crate::harness::myself, Ok)?;
+        let build = gms_or_default(bench.args.gms.clone())?;
         let mut recipe = Gms::new("GMS", &build, Settings::Default, Holder::LeadAt);
         (recipe.members, recipe.flags) = (members, "--http off".into());
         let mut servers = Self::start(bench, System::Gms, &recipe)?;
@@ -61,7 +61,7 @@ impl Servers {
     }
 
     fn start(bench: &Bench<'_>, system: System, recipe: &dyn Recipe) -> Result<Self, Failure> {
-        let cluster = hosts(bench.args.gms.as_deref(), &bench.interrupt)?;
+        let cluster = hosts(Some(&gms_or_default(bench.args.gms.clone())?), &bench.interrupt)?;
         bench.python.install(&cluster.folder)?;
         bench.workers.install(&cluster.folder)?;
         cluster.write("lockers.py", include_str!("lockers.py"))?;

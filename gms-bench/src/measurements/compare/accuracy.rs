@@ -23,8 +23,8 @@ use super::plan::require_lab;
 use super::running::side_by_side;
 use crate::harness::args::{duration, program};
 use crate::harness::{
-    Burden, Failure, Interrupt, Machine, Peer, Process, System, Ticks, Tools, create_out, drivers, myself,
-    nanos, now, print, tell, write_file, write_json,
+    Burden, Failure, Interrupt, Machine, Peer, Process, System, Ticks, Tools, create_out, drivers,
+    gms_or_default, myself, now, print, tell, write_file, write_json,
 };
 
 const MEMBERS: usize = 10;
@@ -32,8 +32,8 @@ const MEMBERS: usize = 10;
 const WORKERS: [usize; 2] = [1, 6];
 /// The places whose hosts are lost, one after the other. None of them votes.
 const VICTIMS: [usize; 3] = [9, 8, 7];
-/// After this time, a trial loses no further host. That keeps slow systems from holding up the rest.
-const LOSING: Duration = Duration::from_secs(12);
+/// Two clusters give a system six samples of each time.
+const FEW_CLUSTERS: u8 = 2;
 /// How long the survivors get to remove a lost host.
 const PATIENCE: Duration = Duration::from_secs(40);
 /// The time between the starts of two clusters. All at once would starve each other.
@@ -101,10 +101,10 @@ pub(crate) struct AccuracyArgs {
     /// How long mistakes are counted under each condition. fast runs alone, for a tenth of that
     #[arg(long = "for", default_value = "100s", value_parser = duration)]
     time: Duration,
-    /// Number of clusters for each of lan and local. The other systems get one
+    /// Number of clusters for each of lan and local. The other systems get at most two
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u8).range(1..=50))]
     clusters: u8,
-    /// The build of gms to measure. Default: the one inside this program
+    /// The build of gms to measure. Default: this checkout's
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
     /// Where the table, the chart and the raw results go
@@ -140,13 +140,23 @@ pub(crate) fn command(args: &AccuracyArgs) -> Result<(), Failure> {
     create_out(&args.out)?;
     require_lab(&peers)?;
     crate::harness::raise_descriptors()?;
+    let gms = (peers.len() < systems.len()).then(|| gms_or_default(args.gms.clone())).transpose()?;
     let tools = Tools { drivers: drivers::build(&peers)?, bench: myself()? };
     let (interrupt, machine) = (Interrupt::on_signals()?, Machine::here());
-    let copies = |system| if matches!(system, Detector::Lan | Detector::Local) { args.clusters } else { 1 };
+    let copies = |system| {
+        if matches!(system, Detector::Lan | Detector::Local) {
+            args.clusters
+        } else {
+            args.clusters.min(FEW_CLUSTERS)
+        }
+    };
     // `fast` sends 50 times as many heartbeats, at real-time priority. It would starve the others.
     let (fast, others): (Vec<Detector>, Vec<Detector>) =
         systems.iter().flat_map(|it| vec![*it; copies(*it).into()]).partition(|it| *it == Detector::Fast);
-    let batches = conditions.iter().flat_map(|it| [(*it, &others, args.time), (*it, &fast, args.time / 10)]);
+    let batches = conditions.iter().flat_map(|condition| {
+        let alone = fast.chunks(1).map(|one| (*condition, one, args.time / 10));
+        [(*condition, &others[..], args.time)].into_iter().chain(alone)
+    });
     let (mut trials, mut chance) = (Vec::new(), Rng::with_seed(now()));
     for (condition, clusters, time) in batches.filter(|(_, clusters, _)| !clusters.is_empty()) {
         tell(&format!("{condition}: {} clusters", clusters.len()));
@@ -155,7 +165,7 @@ pub(crate) fn command(args: &AccuracyArgs) -> Result<(), Failure> {
             &mut chance,
             |(index, system)| {
                 std::thread::sleep(STAGGER * *index);
-                system.start(args.gms.clone(), &tools, &interrupt)
+                system.start(gms.clone(), &tools, &interrupt)
             },
             |(_, system), cluster, chance| {
                 let measured = measure(cluster, condition, time, chance)?;
@@ -205,12 +215,13 @@ fn measure(
         detections: Vec::new(),
         busy_percent: ticks.percent_since(|ticks| ticks.busy),
     };
-    let end = now() + nanos(LOSING);
-    for victim in VICTIMS.into_iter().take_while(|_| now() < end) {
+    for victim in VICTIMS {
+        let is_listed = |cluster: &Members| healthy.iter().all(|observer| cluster.lists(*observer, victim));
+        injector.run(cluster, PATIENCE, is_listed)?;
         // All systems probe periodically, so a fixed moment would bias the result.
         injector.run(cluster, Duration::from_millis(chance.u64(500..1500)), |_| false)?;
         // A member that was removed by mistake would seem to be detected at once.
-        if !healthy.iter().all(|observer| cluster.lists(*observer, victim)) {
+        if !is_listed(cluster) {
             continue;
         }
         healthy.retain(|place| *place != victim);

@@ -19,7 +19,7 @@ use super::members::{Format, Members, seeds_among};
 use super::outcome::{Idle, Noticed, Outcome, Watched};
 use super::scenario::Scenario;
 use crate::harness::{
-    Burden, Cluster, Failure, Interrupt, Line, Setup, System, Tools, Tuning, Used, name, now,
+    Burden, Cluster, Failure, Interrupt, Line, Peer, Setup, System, Tools, Tuning, Used, name, now,
 };
 
 /// The parameters that all runs share.
@@ -35,6 +35,8 @@ pub(super) struct Manner {
     pub(super) in_lab: bool,
     /// How long a new cluster runs undisturbed before the measurement.
     pub(super) settle: Duration,
+    /// The same for chitchat.
+    pub(super) settle_chitchat: Duration,
     /// How long an idle cluster is measured.
     pub(super) idle_for: Duration,
     /// The percentage of packets to drop in the loss scenarios.
@@ -42,6 +44,15 @@ pub(super) struct Manner {
     /// How long the packet loss lasts.
     pub(super) loss_for: Duration,
 }
+
+impl Manner {
+    pub(super) fn settle_of(&self, system: &System) -> Duration {
+        if *system == System::Peer(Peer::Chitchat) { self.settle_chitchat } else { self.settle }
+    }
+}
+
+/// The rest before a cluster's next fault, in which gossip about the last one dies down.
+const BETWEEN_FAULTS: Duration = Duration::from_secs(3);
 
 /// How long to wait for a removal. This exceeds the slowest one seen in any system.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -70,7 +81,7 @@ pub(super) fn set_up(
         hang_timeout: (scenario == Scenario::HangKilled).then_some(HANG_TIMEOUT),
     };
     let mut cluster = Members::start(tools, system, manner.members, burden, manner.in_lab, interrupt)?;
-    cluster.watch(manner.settle)?;
+    cluster.watch(manner.settle_of(system))?;
     Ok(cluster)
 }
 
@@ -84,6 +95,9 @@ pub(super) fn inflict(
     manner: &Manner,
     chance: &mut fastrand::Rng,
 ) -> Result<Outcome, Failure> {
+    if !cluster.victims.is_empty() {
+        cluster.watch(BETWEEN_FAULTS)?;
+    }
     cluster.watch(Duration::from_millis(chance.u64(0..1000)))?;
     match scenario {
         Scenario::Idle => idle(cluster, manner).map(Outcome::Idle),
@@ -109,12 +123,10 @@ pub(super) fn inflict(
 pub fn time_kills(tools: &Tools, system: &System, members: usize) -> Result<Vec<Duration>, Failure> {
     let mut cluster =
         Members::start(tools, system, members, Burden::default(), false, &Interrupt::default())?;
-    let (in_charge, mut dead, mut times) = (coordinator(&cluster), Vec::new(), Vec::new());
+    let (in_charge, mut times) = (coordinator(&cluster), Vec::new());
     for victim in (0..members).rev().filter(|place| *place != in_charge).take(members.div_ceil(10)) {
-        cluster.watch(if dead.is_empty() { FIRST_REST } else { REST })?;
-        // The earlier victims stay in the list, so that they don't count as survivors.
-        dead.insert(0, victim);
-        let last_s = fault(&mut cluster, Scenario::Crash, &dead)?.last_s;
+        cluster.watch(if times.is_empty() { FIRST_REST } else { REST })?;
+        let last_s = fault(&mut cluster, Scenario::Crash, &[victim])?.last_s;
         times.push(Duration::from_secs_f64(last_s.ok_or_else(|| Failure::fault("a kill was not noticed"))?));
     }
     Ok(times)
@@ -130,7 +142,7 @@ pub fn time_kills(tools: &Tools, system: &System, members: usize) -> Result<Vec<
 pub fn time_freeze(bench: &Path, tuning: Tuning, size: usize) -> Result<[Duration; 2], Failure> {
     let (tools, system) = (Tools { bench: bench.into(), drivers: None }, System::Gms(tuning));
     let timeout = Duration::from_millis(tuning.member_timeout_ms);
-    let setup = Setup { bench: bench.into(), ..Setup::on_loopback(None, size, timeout)? };
+    let setup = Setup { bench: bench.into(), ..Setup::without_gms(size, timeout)? };
     let hosts = Cluster::new(setup, Interrupt::default())?;
     let seeds = Vec::from_iter((0..seeds_among(size)).map(|seed| hosts.net.address(seed)));
     let mut cluster = Members::launch(hosts, size, seeds.len(), Format::Lines, |hosts, place| {
@@ -139,7 +151,8 @@ pub fn time_freeze(bench: &Path, tuning: Tuning, size: usize) -> Result<[Duratio
         Ok([words, vec!["--warnings".into()]].concat())
     })?;
     // The freeze comes at a random moment of a heartbeat interval, which is T/5.
-    cluster.watch(timeout.mul_f64(1.0 + fastrand::Rng::with_seed(now()).f64() / 5.0))?;
+    cluster
+        .watch(timeout.min(2 * FIRST_REST) + timeout.mul_f64(fastrand::Rng::with_seed(now()).f64() / 5.0))?;
     let (victim, survivors, begun) = (size - 1, Vec::from_iter(0..size - 1), now());
     cluster.signal(&[victim], Signal::STOP)?;
     cluster.reaches(PATIENCE, |cluster| cluster.detection(&survivors, victim, begun).is_some())?;
@@ -148,17 +161,17 @@ pub fn time_freeze(bench: &Path, tuning: Tuning, size: usize) -> Result<[Duratio
 
 /// Injects the fault into `victims`, and waits until every survivor has dropped them.
 fn fault(cluster: &mut Members, scenario: Scenario, victims: &[usize]) -> Result<Noticed, Failure> {
-    let survivors: Vec<usize> = (0..cluster.size()).filter(|place| !victims.contains(place)).collect();
+    cluster.victims.extend(victims);
+    let survivors = cluster.survivors();
     let gone: BTreeSet<_> = victims.iter().map(|place| cluster.address(*place)).collect();
+    // The switch is ready beforehand. Starting a program for the fault would count as detection time.
+    let mut switch = if scenario.needs_lab() { Some(cluster.hosts.net.lab()?.switch()?) } else { None };
     let begun = now();
-    match scenario {
-        Scenario::HostLoss | Scenario::HostLossSeveral => {
-            let hosts: Vec<usize> = victims.iter().map(|place| place + 1).collect();
-            cluster.hosts.net.lab()?.lose_hosts(&hosts)?;
-        }
-        Scenario::Hang | Scenario::HangKilled => cluster.signal(victims, Signal::STOP)?,
-        Scenario::CrashDump => cluster.signal(victims, Signal::ABORT)?,
-        _ => cluster.signal(victims, Signal::KILL)?,
+    match (&mut switch, scenario) {
+        (Some(switch), _) => victims.iter().try_for_each(|place| switch.disconnect(place + 1))?,
+        (None, Scenario::Hang | Scenario::HangKilled) => cluster.signal(victims, Signal::STOP)?,
+        (None, Scenario::CrashDump) => cluster.signal(victims, Signal::ABORT)?,
+        (None, _) => cluster.signal(victims, Signal::KILL)?,
     }
     let took = Duration::from_nanos(now() - begun);
     if took > FAULT_MAX {
@@ -191,30 +204,36 @@ fn views(history: &[Line], begun: u64, ends: impl Fn(&Line) -> bool) -> Option<u
     Some(last.saturating_sub(before))
 }
 
+fn newest_list(cluster: &Members) -> Option<&Line> {
+    cluster.history(*cluster.survivors().first()?).last()
+}
+
 /// The place of the coordinator, or of the first member in a system that has none.
 fn coordinator(cluster: &Members) -> usize {
-    cluster.history(0).last().and_then(|line| cluster.place(line.coordinator?)).unwrap_or(0)
+    newest_list(cluster).and_then(|line| cluster.place(line.coordinator?)).unwrap_or(0)
 }
 
 /// Chooses the victims of a scenario. A majority of the seeds always survives.
 fn victims(cluster: &Members, scenario: Scenario, manner: &Manner, chance: &mut fastrand::Rng) -> Vec<usize> {
-    let (last, in_charge) = (cluster.history(0).last(), coordinator(cluster));
+    let (last, in_charge) = (newest_list(cluster), coordinator(cluster));
     // Choose neighbours, the harder case when members watch each other in a ring. Use the view's
     // order if there is one, and the order of joining otherwise.
     let order: Vec<usize> = match last {
         Some(line) if line.view.is_some() => {
             line.members.iter().filter_map(|address| cluster.place(*address)).collect()
         }
-        _ => (0..cluster.size()).collect(),
+        _ => cluster.survivors(),
     };
-    let others: Vec<usize> = order.into_iter().filter(|place| *place != in_charge).collect();
+    let others: Vec<usize> =
+        order.into_iter().filter(|place| *place != in_charge && !cluster.victims.contains(place)).collect();
     match scenario {
         Scenario::CrashCoordinator => vec![in_charge],
         Scenario::CrashHeavy | Scenario::CrashDump => vec![cluster.size() - 1],
         _ => {
             let count = if scenario.is_several() { manner.victims } else { 1 };
             let is_seed = |place: &usize| *place < seeds_among(cluster.size());
-            let seeds_may_go = seeds_among(cluster.size()) / 2;
+            let seeds_may_go =
+                seeds_among(cluster.size()) / 2 - cluster.victims.iter().copied().filter(is_seed).count();
             let groups = others.windows(count.clamp(1, others.len()));
             let survivable: Vec<&[usize]> = groups
                 .filter(|group| group.iter().copied().filter(is_seed).count() <= seeds_may_go)
@@ -285,7 +304,7 @@ fn lost_from_sight(cluster: &Members, observers: &[usize], living: &[usize], beg
     lost
 }
 
-/// Estimates how long a run takes.
+/// Estimates how long a run takes in a settled cluster.
 pub(super) fn expected(scenario: Scenario, manner: &Manner) -> Duration {
     let waits = match scenario {
         Scenario::Idle => manner.idle_for,
@@ -293,7 +312,7 @@ pub(super) fn expected(scenario: Scenario, manner: &Manner) -> Duration {
         Scenario::Curve => manner.idle_for + Duration::from_secs(5),
         _ => Duration::from_secs(5),
     };
-    manner.settle + waits + Duration::from_secs(4)
+    waits + Duration::from_secs(4)
 }
 
 #[cfg(test)]

@@ -56,6 +56,8 @@ pub struct Members {
     warnings: Vec<(usize, SocketAddr, u64)>,
     /// The places of the members that have ended.
     ended: Vec<usize>,
+    /// The places that earlier faults have hit.
+    pub(super) victims: Vec<usize>,
     inbox: Receiver<Report>,
 }
 
@@ -70,8 +72,7 @@ impl Members {
         interrupt: &Interrupt,
     ) -> Result<Self, Failure> {
         // The zero timeout is unused: these members get theirs from `system`.
-        let setup =
-            Setup { bench: tools.bench.clone(), in_lab, ..Setup::on_loopback(None, size, Duration::ZERO)? };
+        let setup = Setup { bench: tools.bench.clone(), in_lab, ..Setup::without_gms(size, Duration::ZERO)? };
         // GMS's seeds are its voters, and start the cluster together. In other systems, all members
         // join the first one.
         let seeds = if system.is_gms() { seeds_among(size) } else { 1 };
@@ -128,6 +129,7 @@ impl Members {
             histories: vec![Vec::new(); size],
             warnings: Vec::new(),
             ended: Vec::new(),
+            victims: Vec::new(),
             inbox,
         };
         for place in 0..size {
@@ -182,6 +184,11 @@ impl Members {
     /// How many members it has, dead ones included.
     pub(super) fn size(&self) -> usize {
         self.histories.len()
+    }
+
+    /// The places that no fault has hit.
+    pub(super) fn survivors(&self) -> Vec<usize> {
+        (0..self.size()).filter(|place| !self.victims.contains(place)).collect()
     }
 
     /// The address of the member at this place, which identifies it in the others' reports.

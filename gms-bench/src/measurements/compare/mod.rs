@@ -1,7 +1,7 @@
 //! `gms-bench compare`: runs GMS and other membership systems through the same faults.
 //!
 //! It measures how fast each detects a failed member, how often it drops a healthy one, and what an
-//! idle member costs. A *run* tests one system in one scenario, on a new cluster of real processes.
+//! idle member costs. A *run* tests one system in one scenario, on a cluster of real processes.
 //! The systems' runs are interleaved on one machine, so that background load affects all alike.
 //!
 //! `plan` chooses the runs, `running` schedules them, `measure` performs each, and `report`
@@ -27,8 +27,8 @@ use std::time::Duration;
 
 use crate::harness::args::duration;
 use crate::harness::{
-    Carrier, Failure, Interrupt, Peer, Tools, create_out, drivers, myself, print, tell, write_file,
-    write_json,
+    Carrier, Failure, Interrupt, Peer, Tools, create_out, drivers, myself, print, raise_descriptors, tell,
+    write_file, write_json,
 };
 use outcome::{Outcome, Run};
 use scenario::Scenario;
@@ -74,9 +74,10 @@ pub(crate) struct CompareArgs {
     /// Member timeout of GMS
     #[arg(long, default_value = "5s", value_parser = duration)]
     pub(crate) member_timeout: Duration,
-    /// How long a new cluster runs undisturbed before it is measured
-    #[arg(long, default_value = "10s", value_parser = duration)]
-    pub(crate) settle: Duration,
+    /// How long a new cluster runs undisturbed before it is measured. Default: 10s, and 2m for
+    /// chitchat, which learns its timeout
+    #[arg(long, value_parser = duration)]
+    pub(crate) settle: Option<Duration>,
     /// How long idle clusters are measured
     #[arg(long, default_value = "30s", value_parser = duration)]
     pub(crate) idle_for: Duration,
@@ -118,6 +119,7 @@ pub(crate) fn command(args: &CompareArgs) -> Result<(), Failure> {
     for note in &plan.notes {
         tell(note);
     }
+    raise_descriptors()?;
     let tools = Tools { drivers: drivers::build(&plan.peers)?, bench: myself()? };
     let interrupt = Interrupt::on_signals()?;
     let mut report = Report::new(&plan);

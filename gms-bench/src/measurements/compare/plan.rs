@@ -6,6 +6,7 @@
 //! The scenario `curve` plots traffic against detection time. It runs GMS at several values of T,
 //! the member timeout: how long a member may be silent.
 
+use std::ops::Range;
 use std::process::Command;
 use std::time::Duration;
 
@@ -20,9 +21,19 @@ const CURVE: [f64; 5] = [1.0, 2.0, 3.0, 5.0, 8.0];
 /// The curve's values of T with the fewest heartbeats that GMS allows.
 const CURVE_LEAN: [f64; 5] = [1.0, 1.5, 2.0, 3.0, 5.0];
 
-/// The most members to run at once across concurrent clusters. This many barely load two
-/// processors.
-const MEMBERS_AT_ONCE: usize = 200;
+/// The most members to run at once across concurrent clusters. Two processors suffice for them.
+const MEMBERS_AT_ONCE: usize = 300;
+/// A large cluster is slow to form and to settle, so it serves one run for each this many members.
+const MEMBERS_PER_RUN: usize = 20;
+
+/// How long a new cluster rests by default.
+const SETTLE: Duration = Duration::from_secs(10);
+/// chitchat first assumes 5 s between heartbeats, and only gradually learns the true interval. A new
+/// cluster takes twice as long to notice a death as one of this age.
+const SETTLE_CHITCHAT: Duration = Duration::from_secs(120);
+
+/// One cluster: its system, and the numbers of the repetitions that it serves.
+pub(super) type Series = (System, Range<usize>);
 
 /// A checked plan.
 #[derive(Debug)]
@@ -41,7 +52,7 @@ pub(super) struct Plan {
     pub(super) member_timeout: Duration,
     /// The random seed for the timing of faults and the choice of members to fail.
     pub(super) seed: u64,
-    /// What is left out, and why.
+    /// What is left out and why, and how the clusters share the machine.
     pub(super) notes: Vec<String>,
 }
 
@@ -82,12 +93,13 @@ impl Plan {
             victims: args.victims.into(),
             ballast: args.ballast,
             in_lab: obstacle.is_none(),
-            settle: quick(args.settle, 2),
+            settle: quick(args.settle.unwrap_or(SETTLE), 2),
+            settle_chitchat: quick(args.settle.unwrap_or(SETTLE_CHITCHAT), 2),
             idle_for: quick(args.idle_for, 5),
             loss_percent: args.loss,
             loss_for: quick(args.loss_for, 15),
         };
-        Ok(Self {
+        let mut plan = Self {
             peers,
             carriers: args.transports.clone(),
             scenarios,
@@ -96,7 +108,31 @@ impl Plan {
             member_timeout: args.member_timeout,
             seed: crate::harness::now(),
             notes,
-        })
+        };
+        plan.note_method();
+        Ok(plan)
+    }
+
+    /// Notes what a reader must know to judge whether the comparison is fair.
+    fn note_method(&mut self) {
+        let rest = SETTLE_CHITCHAT.as_secs();
+        if self.peers.contains(&Peer::Chitchat) {
+            if self.manner.settle_chitchat > self.manner.settle {
+                self.notes.push(format!("chitchat rests for {rest} s, and so do the clusters beside it"));
+            } else if self.manner.settle_chitchat < SETTLE_CHITCHAT {
+                self.notes
+                    .push(format!("chitchat has not settled: it detects failures sooner after {rest} s"));
+            }
+        }
+        let groups = Vec::from_iter(self.scenarios.iter().flat_map(|scenario| self.groups(*scenario)));
+        if let Some(most @ 2..) = groups.iter().map(Vec::len).max() {
+            self.notes.push(format!(
+                "up to {most} clusters run side by side, unless a result takes only milliseconds"
+            ));
+        }
+        if let Some(most @ 2..) = groups.iter().flatten().map(|(_, repeats)| repeats.len()).max() {
+            self.notes.push(format!("a cluster serves up to {most} runs, and loses one member in each"));
+        }
     }
 
     /// The systems that a scenario is run for.
@@ -113,19 +149,24 @@ impl Plan {
         distinct(tunings.into_iter().map(System::Gms).chain(peers.map(System::Peer)))
     }
 
-    /// Which systems run at once in a repetition.
-    pub(super) fn groups(&self, scenario: Scenario, repeat: usize) -> Vec<Vec<System>> {
-        let mut systems = self.systems(scenario);
-        // Rotate, so that no system is always first.
-        let first = repeat % systems.len();
-        systems.rotate_left(first);
+    /// The clusters of a scenario, in groups that run at once.
+    pub(super) fn groups(&self, scenario: Scenario) -> Vec<Vec<Series>> {
+        let is_repeatable = matches!(scenario, Scenario::Crash | Scenario::Hang | Scenario::HostLoss);
+        let runs = if is_repeatable { (self.manner.members / MEMBERS_PER_RUN).max(1) } else { 1 };
+        let (mut systems, mut clusters) = (self.systems(scenario), Vec::new());
+        for first in (1..=self.repeats).step_by(runs) {
+            // Rotate, so that no system is always first.
+            systems.rotate_left(1);
+            let end = (first + runs).min(self.repeats + 1);
+            clusters.extend(systems.iter().map(|system| (system.clone(), first..end)));
+        }
         // A run gets the machine to itself if its result is in milliseconds, if it needs much
         // memory, or if clusters would share an interface.
-        let (alone, others): (Vec<_>, Vec<_>) = systems.into_iter().partition(|system| {
+        let (alone, others): (Vec<_>, Vec<_>) = clusters.into_iter().partition(|(system, _)| {
             !self.manner.in_lab || scenario.is_heavy() || (scenario.is_crash() && system.is_gms())
         });
-        let others = others.chunks((MEMBERS_AT_ONCE / self.manner.members).max(1)).map(<[System]>::to_vec);
-        alone.into_iter().map(|system| vec![system]).chain(others).collect()
+        let others = others.chunks((MEMBERS_AT_ONCE / self.manner.members).max(1)).map(<[Series]>::to_vec);
+        alone.into_iter().map(|series| vec![series]).chain(others).collect()
     }
 
     /// How many runs there are.
@@ -136,11 +177,14 @@ impl Plan {
 
     /// How long all of it takes, roughly.
     pub(super) fn expected(&self) -> Duration {
-        let times = self.scenarios.iter().map(|scenario| {
-            let turns = self.groups(*scenario, 0).len();
-            measure::expected(*scenario, &self.manner) * u32::try_from(turns).unwrap_or(u32::MAX)
+        let times = self.scenarios.iter().flat_map(|scenario| {
+            let run = measure::expected(*scenario, &self.manner);
+            let time = move |(system, repeats): &Series| {
+                self.manner.settle_of(system) + run.mul_f64(repeats.len() as f64)
+            };
+            self.groups(*scenario).into_iter().filter_map(move |group| group.iter().map(time).max())
         });
-        times.sum::<Duration>() * u32::try_from(self.repeats).unwrap_or(u32::MAX)
+        times.sum()
     }
 }
 
@@ -193,4 +237,52 @@ pub(super) fn require_lab(peers: &[Peer]) -> Result<(), Failure> {
 
 fn lacks_serf(peers: &[Peer]) -> bool {
     peers.contains(&Peer::Serf) && Command::new("serf").arg("version").output().is_err()
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+
+    use super::*;
+
+    fn plan(flags: &str) -> Plan {
+        let line = format!("gms-bench compare --loopback --peers foca,chitchat {flags}");
+        let crate::Command::Compare(args) = crate::Cli::parse_from(line.split_whitespace()).command else {
+            panic!("{line}")
+        };
+        let mut plan = Plan::of(&args).unwrap();
+        plan.manner.in_lab = true;
+        plan
+    }
+
+    #[test]
+    fn chitchat_settles_or_the_report_warns() {
+        for (flags, seconds, warns) in
+            [("", [10, 120], false), ("--settle 3s", [3, 3], true), ("--quick", [2, 2], true)]
+        {
+            let plan = plan(flags);
+            let rest = |peer| plan.manner.settle_of(&System::Peer(peer)).as_secs();
+            assert_eq!([Peer::Foca, Peer::Chitchat].map(rest), seconds, "{flags}");
+            assert_eq!(plan.notes.iter().any(|note| note.contains("has not settled")), warns, "{flags}");
+        }
+    }
+
+    #[test]
+    fn only_large_clusters_serve_several_runs() {
+        let repeats = |flags, scenario| {
+            let clusters = plan(flags).groups(scenario).into_iter().flatten();
+            Vec::from_iter(clusters.filter(|it| it.0 == System::Peer(Peer::Foca)).map(|it| it.1))
+        };
+        assert_eq!(repeats("--repeats 2", Scenario::HostLoss), [1..2, 2..3]);
+        assert_eq!(repeats("--repeats 7 --members 100", Scenario::HostLoss), [1..6, 6..8]);
+        assert_eq!(repeats("--repeats 2 --members 100", Scenario::CrashCoordinator), [1..2, 2..3]);
+    }
+
+    #[test]
+    fn only_waiting_clusters_share_the_machine() {
+        let sizes = |flags, scenario| Vec::from_iter(plan(flags).groups(scenario).iter().map(Vec::len));
+        assert_eq!(sizes("--repeats 2", Scenario::Crash), [1, 1, 1, 1, 4]);
+        assert_eq!(sizes("", Scenario::HostLoss), [20]);
+        assert_eq!(sizes("--members 100", Scenario::HostLoss), [3, 1]);
+    }
 }

@@ -16,7 +16,7 @@ use super::running::side_by_side;
 use crate::harness::args::program;
 use crate::harness::{
     Burden, Cluster, Failure, Interrupt, Machine, Peer, Spread, System, Tools, create_out, myself, name, now,
-    print, table, tell, time, write_json,
+    print, raise_descriptors, table, tell, time, write_json,
 };
 
 /// The index of the host that runs the script. Neither it nor a victim votes: they are the last two.
@@ -36,7 +36,7 @@ pub(crate) struct ReactionArgs {
     /// Number of members in each cluster
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u8).range(10..=128))]
     members: u8,
-    /// The build of gms to measure. Default: the one inside this program
+    /// The build of gms to measure. Default: this checkout's
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
     /// Where the raw results go
@@ -47,10 +47,11 @@ pub(crate) struct ReactionArgs {
 pub(crate) fn command(args: &ReactionArgs) -> Result<(), Failure> {
     create_out(&args.out)?;
     require_lab(&[Peer::Serf])?;
+    raise_descriptors()?;
     let (interrupt, machine) = (Interrupt::on_signals()?, Machine::here());
     let size = usize::from(args.members);
     let start = |format: &Format| match format {
-        Format::Serf => start_serf(Members::lab(None, size, &interrupt)?, size, Some(FOLLOWER)),
+        Format::Serf => start_serf(Members::lab(args.gms.clone(), size, &interrupt)?, size, Some(FOLLOWER)),
         _ => Members::start_gms(args.gms.clone(), size, &interrupt, |_, common| format!("run {common}")),
     };
     let (mut samples, mut chance) = ([Vec::new(), Vec::new()], Rng::with_seed(now()));

@@ -19,8 +19,8 @@ use super::reaction::start_serf;
 use super::running::side_by_side;
 use crate::harness::args::{duration, program};
 use crate::harness::{
-    DASH, Failure, Interrupt, Line, Machine, Peer, SELDOM, Spread, create_out, name, now, print,
-    raise_descriptors, table, tell, time, write_json,
+    DASH, Failure, Interrupt, Line, Machine, Peer, SELDOM, Spread, create_out, gms_or_default, name, now,
+    print, raise_descriptors, table, tell, time, write_json,
 };
 
 const MEMBERS: usize = 10;
@@ -49,7 +49,7 @@ pub(crate) struct RecoveryArgs {
     /// How long the partition lasts
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = duration)]
     partition: Duration,
-    /// The build of gms to measure. Default: the one inside this program
+    /// The build of gms to measure. Default: this checkout's
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
     /// Where the raw results go
@@ -70,6 +70,8 @@ pub(crate) fn command(args: &RecoveryArgs) -> Result<(), Failure> {
     create_out(&args.out)?;
     require_lab(&[Peer::Serf])?;
     raise_descriptors()?;
+    // A build at the first cluster's start would undo the delays between the clusters.
+    gms_or_default(args.gms.clone())?;
     let (interrupt, machine, mut chance) = (Interrupt::on_signals()?, Machine::here(), Rng::with_seed(now()));
     let mut seconds = BTreeMap::<&str, BTreeMap<&str, Vec<f64>>>::new();
     // A kill takes milliseconds, so no recovery may run beside it.

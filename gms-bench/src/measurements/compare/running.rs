@@ -1,9 +1,8 @@
 //! Schedules the runs of `gms-bench compare`. A run tests one membership system in one scenario.
 //!
-//! Every system runs a scenario before the next scenario or repetition starts, so that background
-//! load affects all alike. A run whose result is in milliseconds gets the machine to itself. The
-//! others mostly wait for timeouts, so their clusters run concurrently, in separate network
-//! namespaces.
+//! Every system runs a scenario before the next one starts, so that background load affects all
+//! alike. A run whose result is in milliseconds gets the machine to itself. The others mostly wait
+//! for timeouts, so their clusters run concurrently, in separate network namespaces.
 //!
 //! Starting or stopping hundreds of processes and namespaces would disturb a measurement. So
 //! concurrent runs meet at a barrier twice: after setup, and before teardown.
@@ -16,11 +15,14 @@ use indicatif::ProgressBar;
 
 use super::members::Members;
 use super::outcome::{Outcome, Run};
-use super::plan::Plan;
+use super::plan::{Plan, Series};
 use super::report::Report;
 use super::scenario::Scenario;
 use super::{markdown, measure};
 use crate::harness::{Failure, Interrupt, System, Tools, progress_bar, tell};
+
+/// The time between the starts of two clusters, for each member. All at once would starve each other.
+const STAGGER: Duration = Duration::from_millis(25);
 
 /// Performs all runs. Even after an error, `report` has the completed ones.
 pub(super) fn run_all(
@@ -31,16 +33,19 @@ pub(super) fn run_all(
 ) -> Result<(), Failure> {
     let bar = progress(plan);
     let mut chance = fastrand::Rng::with_seed(plan.seed);
-    for repeat in 1..=plan.repeats {
-        for scenario in &plan.scenarios {
-            for group in plan.groups(*scenario, repeat) {
-                let named: Vec<String> = group.iter().map(System::name).collect();
-                bar.set_message(format!("{} · {}", scenario.name(), named.join(", ")));
-                let runs = run_group(plan, tools, interrupt, *scenario, &group, &mut chance)?;
-                for (system, outcome) in group.into_iter().zip(runs) {
-                    bar.suspend(|| tell(&line(*scenario, &system, repeat, &outcome)));
+    for &scenario in &plan.scenarios {
+        bar.set_message(scenario.name());
+        for group in plan.groups(scenario) {
+            let results = run_group(plan, tools, interrupt, scenario, &group, &mut chance);
+            interrupt.check()?;
+            for ((system, repeats), outcomes) in group.into_iter().zip(results) {
+                // A cluster that did not form fails all its runs.
+                let outcomes = outcomes.unwrap_or_else(|failure| vec![Err(failure); repeats.len()]);
+                for (repeat, outcome) in repeats.zip(outcomes) {
+                    let outcome = outcome.unwrap_or_else(|failure| Outcome::Failed(failure.to_string()));
+                    bar.suspend(|| tell(&line(scenario, &system, repeat, &outcome)));
                     bar.inc(1);
-                    let (scenario, members) = (*scenario, plan.manner.members);
+                    let (system, members) = (system.clone(), plan.manner.members);
                     report.runs.push(Run { scenario, system, members, repeat, outcome });
                 }
             }
@@ -49,26 +54,27 @@ pub(super) fn run_all(
     Ok(())
 }
 
-/// Runs a scenario for all these systems at once.
+/// Runs a scenario on all these clusters at once, and returns the runs of each.
 fn run_group(
     plan: &Plan,
     tools: &Tools,
     interrupt: &Interrupt,
     scenario: Scenario,
-    systems: &[System],
+    group: &[Series],
     chance: &mut fastrand::Rng,
-) -> Result<Vec<Outcome>, Failure> {
-    let results = side_by_side(
-        systems,
+) -> Vec<Result<Vec<Result<Outcome, Failure>>, Failure>> {
+    side_by_side(
+        &Vec::from_iter(group.iter().enumerate()),
         chance,
-        |system| measure::set_up(scenario, system, &plan.manner, tools, interrupt),
-        |_, cluster, chance| measure::inflict(scenario, cluster, &plan.manner, chance),
-    );
-    let outcome = |result| match result {
-        Err(Failure::Fault(why) | Failure::Usage(why)) => Ok(Outcome::Failed(why)),
-        other => other,
-    };
-    results.into_iter().map(outcome).collect()
+        |(index, (system, _))| {
+            thread::sleep(STAGGER.mul_f64((index * plan.manner.members) as f64));
+            interrupt.check()?;
+            measure::set_up(scenario, system, &plan.manner, tools, interrupt)
+        },
+        |(_, (_, repeats)), cluster, chance| {
+            Ok(repeats.clone().map(|_| measure::inflict(scenario, cluster, &plan.manner, chance)).collect())
+        },
+    )
 }
 
 /// Starts a cluster for each of `systems`, and measures them all at once.

@@ -19,7 +19,9 @@ use gms_lab::Lab;
 use serde_json::Value;
 
 use crate::harness::args::{check_timeout, duration, measured, program};
-use crate::harness::{Failure, Folder, Interrupt, Process, Running, Used, myself, print, tell};
+use crate::harness::{
+    Failure, Folder, Interrupt, Process, Running, Used, gms_or_default, myself, print, tell,
+};
 
 /// The timeout of each step. It is long because the next scheduled time may be a minute away.
 const PATIENCE: Duration = Duration::from_secs(180);
@@ -51,7 +53,7 @@ pub(crate) struct CronArgs {
     /// How many jobs are due at once; 0 leaves that out
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u16).range(..=1000))]
     due: u16,
-    /// The build of gms to measure. Default: the one inside this program
+    /// The build of gms to measure. Default: this checkout's
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
     /// Another build of gms, which is measured right after it each time
@@ -103,7 +105,7 @@ type Subject<'a> = (Runner, &'a Build);
 pub(crate) fn command(args: &CronArgs) -> Result<(), Failure> {
     check_timeout(args.member_timeout)?;
     let interrupt = Interrupt::on_signals()?;
-    let mut builds = vec![Build { program: args.gms.clone().map_or_else(myself, Ok)?, label: "" }];
+    let mut builds = vec![Build { program: gms_or_default(args.gms.clone())?, label: "" }];
     builds.extend(args.baseline.clone().map(|program| Build { program, label: " (baseline)" }));
     let runners = args.runners.iter().filter(|runner| **runner != Runner::Cron);
     let subjects: Vec<Subject<'_>> =
@@ -208,7 +210,7 @@ impl<'a> Host<'a> {
     ) -> Result<Self, Failure> {
         let failed = |error: io::Error| Failure::fault(format!("the crontab can't be written: {error}"));
         let member = format!("{MEMBER} --member-timeout {}ms", args.member_timeout.as_millis());
-        let folder = Folder::new(&std::env::temp_dir(), &myself()?, &build.program).map_err(failed)?;
+        let folder = Folder::new(&std::env::temp_dir(), &myself()?, Some(&build.program)).map_err(failed)?;
         let (home, user) = (folder.path().display(), if runner == Runner::Cron { "root" } else { "" });
         let lines: String =
             (0..jobs).map(|n| format!("{times} {user} date +\\%s.\\%N >> starts # {n}\n")).collect();

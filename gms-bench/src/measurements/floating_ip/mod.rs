@@ -20,7 +20,9 @@ use gms_lab::Lab;
 
 use crate::harness::args::program;
 use crate::harness::rivals::{HOSTS, hosts};
-use crate::harness::{BENCH, Cluster, Failure, Interrupt, Service, Spread, nanos, now, print, tell};
+use crate::harness::{
+    BENCH, Cluster, Failure, Interrupt, Service, Spread, gms_or_default, nanos, now, print, tell,
+};
 use setup::{ADDRESS, BACKUP, INTERVAL, Keeper, PREFERRED};
 
 const KEEPERS: [Keeper; 4] = [
@@ -37,7 +39,7 @@ pub(crate) struct FloatingIpArgs {
     /// How often nginx stops and recovers
     #[arg(long, default_value_t = 7, value_parser = clap::value_parser!(u16).range(1..=1000))]
     repeats: u16,
-    /// The build of gms to measure. Default: the one inside this program
+    /// The build of gms to measure. Default: this checkout's
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
 }
@@ -49,7 +51,8 @@ pub(crate) fn command(args: &FloatingIpArgs) -> Result<(), Failure> {
         return Err(Failure::Usage(format!("floating-ip can't run here: {why}")));
     }
     let interrupt = Interrupt::on_signals()?;
-    let start = |keeper| Pair::start(keeper, hosts(args.gms.as_deref(), &interrupt)?);
+    let gms = gms_or_default(args.gms.clone())?;
+    let start = |keeper| Pair::start(keeper, hosts(Some(&gms), &interrupt)?);
     let mut pairs = KEEPERS.into_iter().map(start).collect::<Result<Vec<_>, _>>()?;
     let mut outages: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for repeat in 1..=args.repeats {

@@ -7,6 +7,7 @@
 
 mod attack;
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use gms_api::client::{Blocking, Client};
@@ -14,7 +15,7 @@ use gms_core::clock;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::harness::args::{check_timeout, duration};
+use crate::harness::args::{check_timeout, duration, program};
 use crate::harness::{Cluster, Failure, Interrupt, Setup, Used, name, nanos, now, print, tell};
 use attack::Attack;
 
@@ -50,6 +51,9 @@ pub(crate) struct FloodArgs {
     /// Member timeout of GMS
     #[arg(long, default_value = "5s", value_parser = duration)]
     member_timeout: Duration,
+    /// The build of gms to measure. Default: this checkout's
+    #[arg(long, value_name = "PATH", value_parser = program)]
+    gms: Option<PathBuf>,
 }
 
 /// `gms-bench flood`
@@ -57,8 +61,12 @@ pub(crate) fn command(args: &FloodArgs) -> Result<(), Failure> {
     check_timeout(args.member_timeout)?;
     let t = args.member_timeout;
     let flags = |cluster: &Cluster, place| format!("--key=gms.key --log=warn --http={}", cluster.http(place));
-    let mut cluster =
-        Cluster::of_members(Setup::on_loopback(None, SIZE, t)?, SIZE, flags, Interrupt::on_signals()?)?;
+    let mut cluster = Cluster::of_members(
+        Setup::on_loopback(args.gms.clone(), SIZE, t)?,
+        SIZE,
+        flags,
+        Interrupt::on_signals()?,
+    )?;
     let survivors: Vec<usize> = (0..SIZE).filter(|place| *place != KILLED).collect();
     until_calm(&mut cluster, &(0..SIZE).collect::<Vec<_>>())?;
     let (begun, before) = (clock::wall(), memory(&cluster));

@@ -8,12 +8,13 @@
 mod http;
 
 use std::fs::read_to_string;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use gms_api::client::{Blocking, Client};
 use serde_json::Value;
 
-use crate::harness::args::duration;
+use crate::harness::args::{duration, program};
 use crate::harness::{Cluster, Failure, Interrupt, Setup, Spread, name, nanos, now, print, tell};
 use http::Follower;
 
@@ -39,12 +40,15 @@ pub(crate) struct FollowersArgs {
     /// How long each measurement takes
     #[arg(long, default_value = "10s", value_parser = duration)]
     time: Duration,
+    /// The build of gms to measure. Default: this checkout's
+    #[arg(long, value_name = "PATH", value_parser = program)]
+    gms: Option<PathBuf>,
 }
 
 /// `gms-bench followers`
 pub(crate) fn command(args: &FollowersArgs) -> Result<(), Failure> {
     let flags = |cluster: &Cluster, place| format!("--http={} --trace={}", cluster.http(place), name(place));
-    let setup = Setup::on_loopback(None, SIZE, MEMBER_TIMEOUT)?;
+    let setup = Setup::on_loopback(args.gms.clone(), SIZE, MEMBER_TIMEOUT)?;
     let mut cluster = Cluster::of_members(setup, SIZE, flags, Interrupt::on_signals()?)?;
     let member = cluster.http(0).parse().expect("the harness gives an IP address and a port");
     let (mut alone, mut followed, mut events) = (Vec::new(), Vec::new(), 0);

@@ -22,7 +22,7 @@ use gms_lab::Lab;
 use crate::harness::args::{check_timeout, duration, program};
 use crate::harness::cgroup::{Cgroup, Version};
 use crate::harness::rivals::{Gms, Holder, Recipe, Rival, Settings};
-use crate::harness::{Failure, Interrupt, myself, print, tell};
+use crate::harness::{Failure, Interrupt, gms_or_default, print, tell};
 use rounds::Rounds;
 
 /// A raised priority. The timeouts are so short that other load could otherwise make leases expire.
@@ -60,7 +60,7 @@ pub(crate) struct LateWritesArgs {
     /// Member timeout of GMS
     #[arg(long, default_value = "500ms", value_parser = duration)]
     member_timeout: Duration,
-    /// The build of gms to judge. Default: the one inside this program
+    /// The build of gms to judge. Default: this checkout's
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
     /// Another build of gms. Its late writes are reported, but don't fail the run
@@ -192,8 +192,7 @@ fn entries(args: &LateWritesArgs, ways: &[Way]) -> Result<Vec<Entry>, Failure> {
         let rounds = rounds.filter(|(way, _)| gms.is_some() || *way != Way::Kill).collect();
         Entry { name, gms, is_under_test, rounds: Mutex::new(rounds), late: Mutex::default() }
     };
-    let builds =
-        [(Some(args.gms.clone().map_or_else(myself, Ok)?), ""), (args.baseline.clone(), ", baseline")];
+    let builds = [(Some(gms_or_default(args.gms.clone())?), ""), (args.baseline.clone(), ", baseline")];
     let mut entries = Vec::new();
     for (build, note) in builds.into_iter().filter_map(|(build, note)| Some((build?, note))) {
         for holder in &args.holders {

@@ -78,9 +78,11 @@ impl<'a> Crowd<'a> {
         let args = &setup.args;
         let gms = if contender == Contender::Baseline { &args.baseline } else { &args.gms };
         let hosts = LONER + 1 + usize::from(args.hosts);
-        let hosts = harness::Setup::on_loopback(gms.clone(), hosts, args.member_timeout)?;
-        let cluster =
-            Cluster::new(harness::Setup { in_lab: setup.in_lab, ..hosts }, setup.interrupt.clone())?;
+        let hosts = harness::Setup::without_gms(hosts, args.member_timeout)?;
+        let cluster = Cluster::new(
+            harness::Setup { gms: gms.clone(), in_lab: setup.in_lab, ..hosts },
+            setup.interrupt.clone(),
+        )?;
         for (name, text) in credentials().map_err(|error| Failure::fault(error.to_string()))? {
             cluster.write(name, &text)?;
             fs::set_permissions(cluster.folder.path().join(name), PermissionsExt::from_mode(0o600))

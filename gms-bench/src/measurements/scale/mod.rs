@@ -21,8 +21,8 @@ use std::time::Duration;
 
 use crate::harness::args::{check_timeout, duration, program};
 use crate::harness::{
-    Carrier, Failure, Interrupt, Machine, Peer, Tools, create_out, drivers, lab_obstacle, myself, print,
-    raise_descriptors, tell, write_file,
+    Carrier, Failure, Interrupt, Machine, Peer, Tools, create_out, drivers, gms_or_default, lab_obstacle,
+    myself, print, raise_descriptors, tell, write_file,
 };
 use forming::Try;
 use run::{Fault, Run};
@@ -47,7 +47,7 @@ pub(crate) struct ScaleArgs {
     /// Transport of GMS: udp with a key, or quic with certificates
     #[arg(long, value_enum, default_value = "udp", hide_possible_values = true)]
     transport: Carrier,
-    /// The build whose gms run is measured. Default: the one inside this program
+    /// The build whose gms run is measured. Default: this checkout's
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
     /// Another build, whose gms run is measured too
@@ -158,8 +158,14 @@ pub(crate) fn command(args: &ScaleArgs) -> Result<(), Failure> {
     raise_descriptors()?;
     let foca = (args.peers == "foca" && args.tries.is_none()).then_some(Peer::Foca);
     let tools = Tools { bench: myself()?, drivers: drivers::build(foca.as_slice())? };
-    let setup =
-        Setup { args: args.clone(), tools, in_lab: obstacle.is_none(), interrupt: Interrupt::on_signals()? };
+    let gms =
+        args.systems.contains(&Contender::Program).then(|| gms_or_default(args.gms.clone())).transpose()?;
+    let setup = Setup {
+        args: ScaleArgs { gms, ..args.clone() },
+        tools,
+        in_lab: obstacle.is_none(),
+        interrupt: Interrupt::on_signals()?,
+    };
     let baseline = args.baseline.as_ref().map(|_| Contender::Baseline);
     let systems = args.systems.iter().copied().chain(baseline);
     let systems = systems.chain(foca.map(|_| Contender::Foca));

@@ -23,7 +23,7 @@ use gms_lab::Lab;
 use super::TakeoverArgs;
 use crate::harness::args::duration;
 use crate::harness::rivals::{Gms, Holder, Recipe, Rival, Settings, hosts};
-use crate::harness::{Failure, Interrupt, Machine, create_out, myself, print, tell, write_file};
+use crate::harness::{Failure, Interrupt, Machine, create_out, gms_or_default, print, tell, write_file};
 use entrant::Entrant;
 use report::{Case, Report, Row};
 
@@ -46,7 +46,7 @@ pub(crate) struct ContestArgs {
     /// The timeouts of all systems, separated by commas. Default: both, or tight with --soak
     #[arg(long, value_delimiter = ',', value_enum, requires = "contest")]
     settings: Vec<Settings>,
-    /// Stop repeating a case after this time, once it has three results
+    /// Stop repeating a case after this time, once it has five results
     #[arg(long, value_name = "TIME", default_value = "35s", value_parser = duration, requires = "peers")]
     case_time: Duration,
     /// Write takeover.md, takeover.json and takeover.svg to this folder
@@ -139,7 +139,7 @@ fn start(
     interrupt: &Interrupt,
 ) -> Result<Vec<Entrant>, Failure> {
     let mut recipes: Vec<(Box<dyn Recipe>, Option<PathBuf>)> = Vec::new();
-    let ours = args.gms.clone().map_or_else(myself, Ok)?;
+    let ours = gms_or_default(args.gms.clone())?;
     for holder in or_all(&args.contest.holders, &[Holder::Lead]) {
         let names = match holder {
             Holder::Lead => [OURS, "baseline"],

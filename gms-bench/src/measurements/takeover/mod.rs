@@ -60,7 +60,7 @@ pub(crate) struct TakeoverArgs {
     /// Run all members on loopback, even if network namespaces are available
     #[arg(long)]
     loopback: bool,
-    /// The build of gms to measure. Default: the one inside this program
+    /// The build of gms to measure. Default: this checkout's
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
     /// Another build of gms; the two are measured in interleaved pairs
@@ -87,11 +87,11 @@ pub(crate) fn command(args: &TakeoverArgs) -> Result<(), Failure> {
         tell(&format!("left out: partition: {why}"));
         faults.retain(|fault| *fault != Fault::Partition);
     }
-    let mut setup = Setup::on_loopback(None, SIZE, args.member_timeout)?;
+    let mut setup = Setup::on_loopback(args.gms.clone(), SIZE, args.member_timeout)?;
     (setup.in_lab, setup.transport) = (obstacle.is_none(), args.transport);
     let interrupt = Interrupt::on_signals()?;
     let mut clusters = Vec::new();
-    for gms in std::iter::once(args.gms.clone()).chain(args.baseline.clone().map(Some)) {
+    for gms in std::iter::once(setup.gms.clone()).chain(args.baseline.clone().map(Some)) {
         let mut cluster = Cluster::new(Setup { gms, ..setup.clone() }, interrupt.clone())?;
         until_ready(&mut cluster)?;
         clusters.push(cluster);

@@ -58,17 +58,21 @@ pub(super) fn markdown(trials: &[Trial]) -> String {
         "healthy members removed",
         "healthy jobs stopped",
     ];
-    let conditions = Condition::value_variants().iter().copied().map(Some).chain([None]);
+    let sum = trials.iter().any(|trial| trial.condition != trials[0].condition).then_some(None);
+    let conditions = Condition::value_variants().iter().copied().map(Some).chain(sum);
     let rows = conditions.flat_map(|condition| {
         Detector::value_variants().iter().filter_map(move |system| row(trials, *system, condition))
     });
     let busy = trials.iter().flat_map(|trial| &trial.outcome).map(|it| it.busy_percent).max().unwrap_or(0);
     let failed = trials.iter().filter(|trial| trial.outcome.is_err()).count();
+    // A few rows of GMS alone need no picture.
+    let has_peers = trials.iter().any(|trial| trial.system.peer().is_some());
+    let chart = if has_peers { format!("![{TITLE}](accuracy.svg)\n\n") } else { String::new() };
     format!(
         "Each cluster has {MEMBERS} members. Times are medians, from the loss of a host until the last healthy \
          member knows. They cover the losses that all of those noticed within {} s. Only GMS reports \
          warnings and runs jobs. The machine was up to {busy} % busy, and {failed} of {} trials failed.\n\n\
-         ![{TITLE}](accuracy.svg)\n\n{}",
+         {chart}{}",
         PATIENCE.as_secs(),
         trials.len(),
         table(&head, rows),

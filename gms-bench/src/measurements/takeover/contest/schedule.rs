@@ -24,7 +24,7 @@ const QUIET: Duration = Duration::from_millis(200);
 /// How long the thread waits for a repaired system to be healthy, before it serves the others.
 const START: Duration = Duration::from_millis(600);
 /// The number of rounds that a system gets even after the deadline, unless a takeover timed out.
-const ROUNDS_MIN: usize = 3;
+const ROUNDS_MIN: usize = 5;
 
 /// What a system is waiting for: to be healthy (`Recovering`), for its next fault (`Resting`), or
 /// for a takeover (`Hit`).
