@@ -11,7 +11,7 @@
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 
-PARTS="manual builds peers api programs clients networks owners replicas manifests kubernetes fuzz nemesis sweeps artifacts releases models"
+PARTS="manual builds peers api portable programs clients networks owners replicas manifests kubernetes fuzz nemesis sweeps artifacts releases models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -63,6 +63,30 @@ api() {
     from_cargo semver-checks 0.51.0
     step 40m "compile the releases' Rust APIs" scripts/released.sh describe
     step 20m "api: Rust" scripts/released.sh api
+}
+
+# The code for macOS: it runs here, and links for Apple silicon.
+portable() {
+    local cross=(scripts/portable/cross.sh "$(python_tools cross)") mixed=scripts/portable/mixed.py
+    local suites=(--workspace --locked --test udp --test quic)
+    # The common build folder has the dependencies already.
+    local cargo=(env "RUSTC_WORKSPACE_WRAPPER=$PWD/scripts/portable/rustc.sh" "CARGO_BUILD_BUILD_DIR=$target"
+        "CARGO_TARGET_DIR=$target/portable" cargo --config=profile.dev.package.gms-{core,sim}.opt-level=0)
+    compile
+    step 30m "compile the portable code" "${cargo[@]}" build --bin gms "${suites[@]}"
+    # The examples in that folder are those for Linux.
+    step 10m "portable: UDP" "${cargo[@]}" test --workspace --locked --test udp -- --skip examples::
+    # Without an error queue, a QUIC connection to a closed port times out. Three cases demand a refusal.
+    step 10m "portable: QUIC" "${cargo[@]}" test --workspace --locked --test quic -- --skip example:: \
+        --skip=conformance::{frames::refusal,strict::refusals,whole::giving_up_loses_nothing}
+    python_step 10m "portable: the demo and a mixed cluster" python3 -B $mixed "$gms" "$target/portable/debug/gms"
+    from_pypi ruff 0.17.8
+    from_pypi mypy 2.5.0
+    python_step 5m "portable: lints" \
+        sh -ec 'ruff check --no-cache $0; ruff format --no-cache --check $0; mypy --strict --cache-dir /dev/null $0' $mixed
+    python_step 20m "install the cross compiler" "${cross[@]}" install
+    python_step 5m "portable: the error on Windows" "${cross[@]}" windows
+    python_step 20m "portable: link for Apple silicon" "${cross[@]}" macos
 }
 
 # GMS with other programs. The steps run one at a time, because each needs the whole machine.

@@ -100,7 +100,7 @@ describe() {
         [ ! -d "$crate" ] || packages+=("--package=$crate")
     done
     RUSTC_BOOTSTRAP=1 \
-        RUSTDOCFLAGS="-Z unstable-options --output-format json --document-private-items --document-hidden-items --cap-lints allow" \
+        RUSTDOCFLAGS="-Z unstable-options --output-format json --document-private-items --document-hidden-items --cap-lints allow --cfg gms_old_paths" \
         cargo doc --locked --no-deps --lib --features "$features" "${packages[@]}"
     mkdir -p "$1"
     mv "$CARGO_TARGET_DIR"/doc/gms_*.json "$1"

@@ -11,3 +11,14 @@ jobs:
     with:
       script: .ci/run
       minutes: 40
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - uses: Swatinem/rust-cache@v2
+      - run: cargo run --locked --profile quick -p gms-cli -- demo
+      - run: target/quick/gms demo --transport quic
+      - run: target/quick/gms simulate

@@ -1,4 +1,7 @@
-//! A client for a member's HTTP API. It keeps its connections for the requests about claims.
+//! A client for a member's HTTP API: encodes requests, fails over between addresses, and parses the answers.
+//!
+//! Most requests use a new connection. Those about *claims*, a program's requests for jobs and locks, are
+//! frequent. They reuse connections, and go to the claim's *home*, the IP address that opened it.
 
 mod blocking;
 pub(crate) mod changes;
@@ -9,6 +12,7 @@ mod events;
 mod failover;
 mod homes;
 mod members;
+mod platform;
 mod pool;
 mod requests;
 mod sse;
@@ -114,7 +118,7 @@ impl Client {
         input: In,
     ) -> Result<Out, Error> {
         let input = serde_json::to_value(input).expect("all keys are text");
-        // A task that only waits between its requests then needs no room for one.
+        // Boxed, so that the caller's future stays small.
         let (asked, body) = Box::pin(self.exchange(route.spec, name, input)).await?;
         parse(&body).map_err(|kind| asked.error(kind))
     }

@@ -15,6 +15,7 @@ mod files;
 mod network;
 mod output;
 mod package;
+mod platform;
 mod printable;
 mod remote;
 mod render;
@@ -25,33 +26,44 @@ mod trace;
 
 use std::process::ExitCode;
 
+use gms_core::internal::IS_LINUX;
+
 use crate::args::{Cli, Command, Misread};
 use crate::daemon::{cron, guard, jobs, run};
 use crate::tools::{demo, diagram, simulate};
 
 /// Runs the program with the arguments of this process.
 pub fn main() -> ExitCode {
-    // Runs have guardians, but a hook would outlive its timeout, and run beside the next owner's.
+    // Helper processes stop a job's program if gms dies. Hooks have none, so a panic must kill them.
     exit::at_any_panic(guard::kill_all_hooks);
     if let Some(failure) = guard::become_hook() {
         return output::failure(&failure);
     }
-    if let Some(args) = guard::own_args() {
+    if let Some(args) = guard::own_args().filter(|_| IS_LINUX) {
         return guard::command(&args).map_or_else(|failure| output::failure(&failure), ExitCode::from);
     }
-    let cli = match Cli::read() {
+    let mut cli = match Cli::read() {
         Ok(cli) => cli,
         Err(Misread::Args(error)) => return output::usage(error),
         Err(Misread::File(failure)) => return output::failure(&failure),
     };
+    if let Some(what) = needs_linux(&cli.command).filter(|_| !IS_LINUX) {
+        let sentence = format!("{what} needs Linux: run it in a Linux container or virtual machine");
+        return output::failure(&exit::Failure::usage(sentence));
+    }
     signals::exit_at_signals(&cli.command);
+    if cli.has_default_timeout
+        && let Err(failure) = commands::timeout::scale_default(&mut cli.command)
+    {
+        return output::failure(&args::environment::blame(failure));
+    }
     let result = match cli.command {
         Command::Demo(args) => demo::command(&args),
         Command::Run(args) => run::command(*args),
         Command::Doctor(args) => run::doctor(&args.run),
         Command::Status(args) => commands::status::command(&args),
         Command::Top(args) => commands::top::command(&args),
-        Command::Wait(args) => commands::wait::command(&args),
+        Command::Wait(args) => commands::wait::command(&args, cli.has_default_timeout),
         Command::Why(args) => commands::past::why(&args),
         Command::History(args) => commands::past::history(&args),
         Command::Members(args) => commands::members::command(&args),
@@ -89,5 +101,16 @@ pub fn main() -> ExitCode {
     match result {
         Ok(code) => code.into(),
         Err(failure) => output::failure(&args::environment::blame(failure)),
+    }
+}
+
+/// Names a command that relies on Linux to kill a process in time.
+fn needs_linux(command: &Command) -> Option<&'static str> {
+    match command {
+        Command::Lead(_) | Command::Guard(_) => Some("gms lead"),
+        Command::Lock(_) => Some("gms lock"),
+        Command::Cron(args) if !args.check => Some("gms cron"),
+        Command::Demo(args) if args.fault == args::Fault::Hang => Some("gms demo --fault hang"),
+        _ => None,
     }
 }

@@ -8,16 +8,9 @@ use crate::time::Timestamp;
 /// The current time. It does not jump when the wall clock is set. All members of one machine share
 /// its origin.
 ///
-/// Read from `CLOCK_BOOTTIME` on Linux, and from the system's monotonic clock elsewhere.
+/// Read from `CLOCK_BOOTTIME` on Linux, and from `CLOCK_MONOTONIC_RAW` on macOS.
 pub fn now() -> Timestamp {
-    #[cfg(any(target_os = "linux", target_os = "android"))]
-    let clock = rustix::time::ClockId::Boottime;
-    #[cfg(not(any(target_os = "linux", target_os = "android")))]
-    let clock = rustix::time::ClockId::Monotonic;
-    let time = rustix::time::clock_gettime(clock);
-    let seconds = u64::try_from(time.tv_sec).unwrap_or(0);
-    let nanos = u64::try_from(time.tv_nsec).unwrap_or(0);
-    Timestamp::from_nanos(seconds.saturating_mul(1_000_000_000).saturating_add(nanos))
+    Timestamp::from_nanos(u64::try_from(crate::platform::uptime().as_nanos()).unwrap_or(u64::MAX))
 }
 
 /// The wall clock, for stamps of events and traces. No timeout depends on it.

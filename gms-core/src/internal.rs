@@ -19,6 +19,8 @@ pub use crate::membership::replicas::voters::choice::Electorate;
 pub use crate::membership::replicas::{ReplicaSetup, Reunite, VOTERS_DEFAULT, VOTERS_MAX, members_only_name};
 pub use crate::model::candidacy::Findings;
 #[cfg(feature = "runtime")]
+pub use crate::platform::IS_LINUX;
+#[cfg(feature = "runtime")]
 pub use crate::runtime::sources::TwoSources;
 pub use crate::seeds::join::{Join, parse_join};
 pub use crate::seeds::personal::{Mode, Origin};
@@ -152,4 +154,9 @@ pub fn order_bootstrap(
     request: OrderRequest,
 ) -> impl Future<Output = Result<BootstrapProgress, BootstrapError>> {
     gms.order_bootstrap(request)
+}
+
+/// Returns the name by which the runtime's warnings call a seat.
+pub fn shown_seat(seat: &crate::event::SeedRow) -> SeedName {
+    seat.name.shown(seat.member.as_deref())
 }

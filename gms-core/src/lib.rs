@@ -62,11 +62,6 @@
 //! With [members only](Builder::members_only), it starts by itself. For jobs, start it once with
 //! [`Gms::bootstrap`], or let it [trust DNS](Builder::trust_dns).
 //!
-//! # Old paths
-//!
-//! The modules `codec`, `input`, `message`, `node`, `output`, `quorum`, `ring`, `runtime`, `time`
-//! and `timer` keep old code compiling. New code finds their items at the root or in [`protocol`].
-//!
 //! # Features
 //!
 //! - `runtime` (default): everything that needs threads and a clock. Without it, only the state
@@ -107,16 +102,22 @@ mod io;
 mod membership;
 mod memo;
 mod model;
+#[cfg(feature = "runtime")]
+mod platform;
 #[cfg_attr(not(feature = "runtime"), allow(dead_code, reason = "only the runtime keeps a ledger"))]
 mod serving;
 
 // Public only because an earlier release exported these paths. `#[deprecated]` on a module would
-// also mark its items under their current paths, and with `#[doc(hidden)]` cargo-semver-checks
-// takes `Transport` for sealed.
+// also mark its items under their current paths. The checks of the API and of links skip hidden
+// items, so they pass `--cfg gms_old_paths`.
+#[cfg_attr(all(doc, not(gms_old_paths)), doc(hidden))]
 pub mod message;
+#[cfg_attr(all(doc, not(gms_old_paths)), doc(hidden))]
 pub mod node;
 #[cfg(feature = "runtime")]
+#[cfg_attr(all(doc, not(gms_old_paths)), doc(hidden))]
 pub mod runtime;
+#[cfg_attr(all(doc, not(gms_old_paths)), doc(hidden))]
 pub mod time;
 
 #[cfg(test)]
@@ -129,7 +130,9 @@ struct Driving;
 
 #[doc(inline)]
 pub use clients::ClaimError;
+#[cfg_attr(all(doc, not(gms_old_paths)), doc(hidden))]
 pub use compat::root::*;
+#[cfg_attr(all(doc, not(gms_old_paths)), doc(hidden))]
 pub use compat::{input, output};
 #[doc(inline)]
 pub use event::Event;

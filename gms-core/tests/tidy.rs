@@ -475,7 +475,9 @@ fn is_module(name: &str, folder: &str, module: &str) -> bool {
 /// it exists with the feature `planted` only, and `planted_faults_are_used_and_never_shipped` looks who turns that on.
 fn is_outside_the_pure_part(name: &str) -> bool {
     name == PLANTED
-        || ["clock", "runtime", "transport"].iter().any(|module| is_module(name, "gms-core/src", module))
+        || ["clock", "platform", "runtime", "transport"]
+            .iter()
+            .any(|module| is_module(name, "gms-core/src", module))
 }
 
 fn is_transport_crate(name: &str) -> bool {

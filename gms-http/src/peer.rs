@@ -1,13 +1,13 @@
 //! A connection to the Unix socket. Unlike tokio's stream, it keeps a descriptor that the client sends.
+//!
+//! A client sends its pidfd that way, to open a *proof*: the member then watches both for the client's death.
 
-use std::io::{self, ErrorKind, IoSliceMut};
-use std::mem::MaybeUninit;
+use std::io::{self, ErrorKind};
 use std::os::fd::OwnedFd;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 
-use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg};
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::UnixStream;
 
@@ -31,13 +31,10 @@ impl Peer {
         // Zeroing hyper's buffer instead would make all its pages resident, for each client.
         let mut bytes = [0; 4096];
         let room = into.remaining().min(bytes.len());
-        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
-        let mut control = RecvAncillaryBuffer::new(&mut space);
-        let slice = IoSliceMut::new(&mut bytes[..room]);
-        let count = recvmsg(&self.socket, &mut [slice], &mut control, RecvFlags::CMSG_CLOEXEC)?.bytes;
+        let (count, sent) = crate::platform::receive(&self.socket, &mut bytes[..room])?;
         into.put_slice(&bytes[..count]);
-        if let Some(RecvAncillaryMessage::ScmRights(mut sent)) = control.drain().next() {
-            *self.descriptor.lock().unwrap_or_else(PoisonError::into_inner) = sent.next();
+        if sent.is_some() {
+            *self.descriptor.lock().unwrap_or_else(PoisonError::into_inner) = sent;
         }
         Ok(())
     }

@@ -134,7 +134,7 @@ fn listen(listener: TcpListener, app: Arc<App>, options: Options) -> Result<Serv
     if !addr.ip().to_canonical().is_loopback() {
         // Clients may come through a tunnel that drops large packets silently. The members'
         // transports set the same limit.
-        let _ = nix::sys::socket::setsockopt(&listener, nix::sys::socket::sockopt::TcpMaxSeg, &1024);
+        crate::platform::cap_segments(&listener, 1024);
     }
     let access = Access::new(Some(addr), options.secret);
     let limits = Limits::of(&access);

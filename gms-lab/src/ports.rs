@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::os::linux::net::SocketAddrExt as _;
-use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::os::fd::OwnedFd;
 use std::sync::{Mutex, PoisonError};
 
 /// Below this lie the ports of well-known programs, and those in recorded files.
@@ -13,8 +12,8 @@ const BLOCK: u16 = 100;
 
 struct Ports {
     free: Vec<u16>,
-    /// An abstract socket names each block. The kernel gives a name to one process, and frees it at its end.
-    blocks: Vec<UnixDatagram>,
+    /// A lock for each block. The kernel gives it to one process, and frees it at its end.
+    blocks: Vec<OwnedFd>,
 }
 
 /// An address of loopback at which nobody listens, and which no other caller gets while this process lives.
@@ -38,17 +37,29 @@ pub fn free_addr() -> String {
 }
 
 /// Takes a block of ports that the kernel never hands out for port 0.
-fn reserve() -> Option<(u16, UnixDatagram)> {
+fn reserve() -> Option<(u16, OwnedFd)> {
     let range = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
     let mut bounds = range.split_whitespace().filter_map(|bound| bound.parse::<u16>().ok());
     let (low, high) = bounds.next().zip(bounds.next()).unwrap_or((32_768, 60_999));
     let mut firsts: Vec<_> = (FIRST..u16::MAX - BLOCK).step_by(BLOCK.into()).collect();
     // A machine that hands out all ports leaves no better ones.
     firsts.sort_by_key(|first| first + BLOCK > low && *first <= high);
-    firsts.into_iter().find_map(|first| {
-        let name = SocketAddr::from_abstract_name(format!("gms-test-ports-{first}")).ok()?;
-        Some((first, UnixDatagram::bind_addr(&name).ok()?))
-    })
+    firsts.into_iter().find_map(|first| Some((first, lock(&format!("gms-test-ports-{first}"))?)))
+}
+
+#[cfg(target_os = "linux")]
+fn lock(name: &str) -> Option<OwnedFd> {
+    use std::os::linux::net::SocketAddrExt as _;
+    use std::os::unix::net::{SocketAddr, UnixDatagram};
+
+    Some(UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(name).ok()?).ok()?.into())
+}
+
+/// The examples compile this crate on macOS too, which has no abstract sockets.
+#[cfg(not(target_os = "linux"))]
+fn lock(name: &str) -> Option<OwnedFd> {
+    let file = fs::File::create(std::env::temp_dir().join(name)).ok()?;
+    file.try_lock().ok().map(|()| file.into())
 }
 
 /// The local ports of all sockets, such as those that a killed test left behind.

@@ -2,19 +2,12 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::os::fd::{AsFd, BorrowedFd};
+use std::os::fd::AsFd;
 
-use rustix::net::{SendFlags, sendto};
-
+pub use crate::platform::BATCH;
+use crate::platform::{Receiver, send_some};
 use crate::socket::send_past_errors;
 use crate::source::serves;
-
-#[cfg(target_os = "linux")]
-mod linux;
-
-/// Maximum number of datagrams per system call. Each datagram needs its own buffer, and 32 already
-/// save up to 97 % of the calls.
-pub const BATCH: usize = 32;
 
 /// Reads the datagrams of one socket, which must not block.
 #[derive(Debug)]
@@ -24,21 +17,17 @@ pub struct Reader {
     slot_bytes: usize,
     /// The source and length of each datagram in the last batch.
     arrived: Vec<(Option<SocketAddr>, usize)>,
-    #[cfg(target_os = "linux")]
-    kernel: linux::Receiver,
+    kernel: Receiver,
 }
 
 impl Reader {
     /// Creates a reader for `socket` that cuts datagrams to `slot_bytes`.
     pub fn new(socket: &impl AsFd, slot_bytes: usize) -> Self {
-        #[cfg(not(target_os = "linux"))]
-        let _ = socket;
         Self {
             buffer: vec![0; BATCH * slot_bytes].into_boxed_slice(),
             slot_bytes,
             arrived: Vec::with_capacity(BATCH),
-            #[cfg(target_os = "linux")]
-            kernel: linux::Receiver::new(socket.as_fd()),
+            kernel: Receiver::new(socket.as_fd()),
         }
     }
 
@@ -50,28 +39,7 @@ impl Reader {
     /// `WouldBlock` if no datagram waits, or the operating system's error. The batch is then empty.
     pub fn read(&mut self, socket: &impl AsFd) -> io::Result<bool> {
         self.arrived.clear();
-        #[cfg(target_os = "linux")]
-        {
-            let slots = self.buffer.chunks_exact_mut(self.slot_bytes);
-            self.kernel.read(socket.as_fd(), slots, &mut self.arrived)?;
-            // A short batch means that the socket is empty, or that an ICMP error interrupted the
-            // call. That error raises a new event, so the caller can wait in both cases.
-            Ok(self.arrived.len() == BATCH)
-        }
-        #[cfg(not(target_os = "linux"))]
-        self.read_one_by_one(socket.as_fd())
-    }
-
-    #[cfg(any(test, not(target_os = "linux")))]
-    fn read_one_by_one(&mut self, socket: BorrowedFd<'_>) -> io::Result<bool> {
-        for slot in self.buffer.chunks_exact_mut(self.slot_bytes) {
-            match rustix::net::recvfrom(socket, slot, rustix::net::RecvFlags::empty()) {
-                Ok((length, _, from)) => self.arrived.push((from.and_then(|it| it.try_into().ok()), length)),
-                Err(error) if self.arrived.is_empty() => return Err(error.into()),
-                Err(error) => return Ok(error != rustix::io::Errno::WOULDBLOCK),
-            }
-        }
-        Ok(true)
+        self.kernel.read(socket.as_fd(), self.buffer.chunks_exact_mut(self.slot_bytes), &mut self.arrived)
     }
 
     /// The source and bytes of each datagram in the last batch.
@@ -82,8 +50,7 @@ impl Reader {
     }
 
     /// How many datagrams the kernel has reported as lost since the last call. It reports them with
-    /// later datagrams.
-    #[cfg(target_os = "linux")]
+    /// later datagrams, and only on Linux.
     pub fn take_overflows(&mut self) -> usize {
         std::mem::take(&mut self.kernel.overflows)
     }
@@ -123,28 +90,6 @@ pub fn send_from<'a>(
         next += taken.max(1);
     }
     (sent, bytes)
-}
-
-/// Makes one system call, and returns how many datagrams it took.
-fn send_some<'a>(
-    socket: BorrowedFd<'_>,
-    from: Option<IpAddr>,
-    mut datagrams: impl ExactSizeIterator<Item = (SocketAddr, &'a [u8])>,
-) -> io::Result<usize> {
-    #[cfg(target_os = "linux")]
-    if let Some(from) = from {
-        return linux::send_from(socket, from, datagrams);
-    }
-    #[cfg(not(target_os = "linux"))]
-    let _ = from;
-    // For a single datagram, `sendto` is cheaper than building `sendmmsg` headers.
-    #[cfg(target_os = "linux")]
-    if datagrams.len() > 1 {
-        return linux::send(socket, datagrams);
-    }
-    let Some((to, bytes)) = datagrams.next() else { return Ok(0) };
-    sendto(socket, bytes, SendFlags::empty(), &to)?;
-    Ok(1)
 }
 
 #[cfg(test)]

@@ -18,11 +18,17 @@ pub mod batch;
 pub mod counters;
 pub mod drops;
 pub mod ended;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(gms_portable)))]
 pub mod error_queue;
+/// Only Linux reports ICMP errors to an unconnected socket.
+#[cfg(any(not(target_os = "linux"), gms_portable))]
+pub mod error_queue {
+    pub use crate::platform::portable::ErrorReader;
+}
 pub mod fault;
 pub mod frames;
 pub mod inbox;
+mod platform;
 pub mod socket;
 #[doc(hidden)]
 pub mod source;

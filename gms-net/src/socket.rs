@@ -130,7 +130,6 @@ pub fn for_socket(to: SocketAddr, mapped: bool) -> SocketAddr {
 /// Caps a limit on incoming connections at half of the process's file descriptors. A flood then
 /// can't take the descriptors that outgoing liveness checks need.
 pub fn incoming_max(asked: usize) -> usize {
-    #[cfg(target_os = "linux")]
     if let Ok((soft, _)) = nix::sys::resource::getrlimit(nix::sys::resource::Resource::RLIMIT_NOFILE) {
         let half = usize::try_from(soft / 2).unwrap_or(usize::MAX).max(1);
         return asked.min(half);

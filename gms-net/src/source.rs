@@ -62,8 +62,7 @@ impl Source {
         let socket = Socket::new(Domain::for_address(to), Type::STREAM, None)?;
         // Let `connect` pick the port. A port that `bind` picks is closed to all other
         // destinations, also during TIME_WAIT, so many short connections would use them up.
-        #[cfg(target_os = "linux")]
-        let _ = nix::sys::socket::setsockopt(&socket, nix::sys::socket::sockopt::IpBindAddressNoPort, &true);
+        crate::platform::defer_port(&socket);
         self.start(socket, to)
     }
 

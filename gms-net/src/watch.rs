@@ -13,6 +13,9 @@
 //!
 //! After the handshake, a live process ends the connection only with a goodbye message or a reset.
 //! So a bare FIN must come from its kernel, after the process has died.
+//!
+//! This rests on how Linux closes sockets. Elsewhere both ends let the handshake fail. The watch
+//! then still reveals a crash, but roles wait for the timeout.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
 use std::panic::AssertUnwindSafe;
@@ -21,6 +24,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use gms_core::MemberId;
+use gms_core::internal::IS_LINUX;
 use gms_core::transport::{NoProof, WatchEnd, WatchReport};
 use socket2::{Domain, Socket, TcpKeepalive, Type};
 
@@ -34,8 +38,8 @@ const KEEPALIVE: Duration = Duration::from_secs(15);
 
 /// Status: the request named this member, which now holds the connection open.
 const HELD: u8 = 0;
-/// Status: the request named a member id that this process does not have.
-const OTHER_INCARNATION: u8 = 1;
+/// Status: the request named a member id that this process does not have, or this is not Linux.
+const UNCONFIRMED: u8 = 1;
 /// Status: the connection could not be duplicated, or passed to the member's other processes. It
 /// might close while the member's work still runs, so its end proves nothing.
 const NOT_SHARED: u8 = 2;
@@ -83,6 +87,7 @@ pub fn question(member: MemberId) -> Handshake {
 //= docs/protocol.md#fd-34
 pub fn check_answer(socket: &Socket, answer: &[u8]) -> Result<(), NoProof> {
     match (answer.first(), crate::socket::local_addr(socket)) {
+        _ if !IS_LINUX => Err(NoProof::NoHandshake),
         (Some(&HELD), Ok(own)) if answer == encode_answer(HELD, own) => Ok(()),
         (Some(&HELD), Ok(_)) => Err(NoProof::NotDirect),
         (Some(&NOT_SHARED), _) => Err(NoProof::NotShared),
@@ -165,9 +170,13 @@ impl Responder {
     ) -> (Handshake, Option<ResetOnDrop>) {
         let member = *self.member.lock().unwrap_or_else(PoisonError::into_inner);
         if member.is_none_or(|member| asked != question(member)) {
-            return (encode_answer(OTHER_INCARNATION, peer), None);
+            return (encode_answer(UNCONFIRMED, peer), None);
         }
         let guard = socket.try_clone().ok().map(ResetOnDrop);
+        if !IS_LINUX {
+            // `NOT_SHARED` would make the watcher reconnect again and again.
+            return (encode_answer(UNCONFIRMED, peer), guard);
+        }
         let is_held =
             guard.is_some() && self.sharing.0.as_ref().is_none_or(|share| (share.0)(socket).is_ok());
         (encode_answer(if is_held { HELD } else { NOT_SHARED }, peer), guard)
@@ -185,12 +194,11 @@ impl Drop for ResetOnDrop {
         // Linger 0 is portable, but resets only when the last copy of the socket closes. On Linux,
         // disconnecting resets at once. Other processes see a hang-up, and can drop their copy.
         let _ = self.0.set_linger(Some(Duration::ZERO));
-        #[cfg(target_os = "linux")]
-        let _ = rustix::net::connect_unspec(&self.0);
+        crate::platform::disconnect(&self.0);
     }
 }
 
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(gms_portable)))]
 #[cfg(test)]
 mod tests {
     use std::io::Read as _;

@@ -58,7 +58,6 @@ pub(crate) fn start(startup: Startup) -> io::Result<Arc<Shared>> {
     let entered = runtime.enter();
     let Startup { socket, listener, mapped, own, keys, tls, limits, sharing } = startup;
     let socket = Arc::new(SharedSocket::new(socket, Answers::new(limits.answers_per_second))?);
-    #[cfg(target_os = "linux")]
     let io = socket.io();
     let source = Arc::clone(&socket.source);
     let server = Some(tls.server.clone());
@@ -69,7 +68,6 @@ pub(crate) fn start(startup: Startup) -> io::Result<Arc<Shared>> {
     let shared = Arc::new(Shared::new(endpoint.clone(), source, mapped, own, tls, limits, sharing));
     runtime.spawn(accept::accept(Arc::clone(&shared), endpoint));
     runtime.spawn(warn_of_expiry(Arc::clone(&shared)));
-    #[cfg(target_os = "linux")]
     runtime.spawn(crate::error_queue::read(Arc::clone(&shared), io));
     if let Some(listener) = listener {
         let listener = tokio::net::TcpListener::from_std(listener)?;

@@ -58,7 +58,6 @@ mod connections;
 mod dates;
 mod end;
 mod error;
-#[cfg(target_os = "linux")]
 mod error_queue;
 mod event_loop;
 mod expiry;

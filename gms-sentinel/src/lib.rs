@@ -42,24 +42,24 @@
 //! - It belongs to the process that called [`start`], not to forks of it. A daemon must call it after
 //!   it has moved to the background.
 
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(gms_portable)))]
 mod closer;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(gms_portable)))]
 mod fatal;
 // Only for the guardians of `gms lead`.
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(gms_portable)))]
 #[doc(hidden)]
 pub mod kill;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(gms_portable)))]
 mod peer;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(gms_portable)))]
 mod priority;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(gms_portable)))]
 mod process;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(gms_portable)))]
 mod sandbox;
 
-#[cfg(not(target_os = "linux"))]
+#[cfg(any(not(target_os = "linux"), gms_portable))]
 mod process {
     use std::{io, time::Duration};
 
@@ -73,10 +73,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 // Only for the socket of `gms run`.
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(gms_portable)))]
 #[doc(hidden)]
 pub use peer::peer_groups;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(gms_portable)))]
 pub use priority::set_realtime_priority;
 
 /// Counts signs of life; 0 while none are expected. The sentinel reads it in the shared memory.
@@ -93,7 +93,7 @@ static BEATS: AtomicU32 = AtomicU32::new(0);
 /// the process has one already. The program can go on without it.
 pub fn start(hang_timeout: Option<Duration>) -> io::Result<()> {
     process::start(hang_timeout)?;
-    #[cfg(target_os = "linux")]
+    #[cfg(all(target_os = "linux", not(gms_portable)))]
     fatal::catch_signals();
     Ok(())
 }

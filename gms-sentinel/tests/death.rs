@@ -2,7 +2,7 @@
 //!
 //! Each test starts this program again. There, only the test [`process`] runs: it is the process that dies.
 
-#![cfg(target_os = "linux")]
+#![cfg(all(target_os = "linux", not(gms_portable)))]
 #![allow(clippy::disallowed_methods, reason = "tests wait with deadlines of the real clock")]
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail the test")]
 

@@ -3,6 +3,10 @@
 //!
 //! This crate serves the other GMS crates, and may change in any release.
 
+// The runtime and the program need this crate, and it has no dependencies, so the build stops early.
+#[cfg(windows)]
+compile_error!("GMS does not run on Windows: build it in WSL 2, which `wsl --install` sets up");
+
 mod encoding;
 mod escape;
 mod file;

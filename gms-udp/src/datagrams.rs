@@ -19,9 +19,7 @@ use mio::net::UdpSocket;
 
 use crate::crypto::datagrams::{DropCause, Opened, WIRE_BYTES_MAX};
 use crate::iteration::Iteration;
-#[cfg(target_os = "linux")]
-use crate::limits::ERRORS_PER_ITERATION;
-use crate::limits::{DATAGRAMS_PER_ITERATION, Limits};
+use crate::limits::{DATAGRAMS_PER_ITERATION, ERRORS_PER_ITERATION, Limits};
 use crate::shared::{SealedBatch, Shared};
 use crate::socket;
 
@@ -36,7 +34,6 @@ const CHUNK_BYTES: usize = 4096;
 pub(crate) struct DatagramReader {
     batch: batch::Reader,
     opener: Opener,
-    #[cfg(target_os = "linux")]
     errors: crate::error_queue::ErrorReader,
 }
 
@@ -45,7 +42,6 @@ impl DatagramReader {
         Self {
             batch: batch::Reader::new(socket, BUFFER_BYTES),
             opener: Opener { chunk: BytesMut::new(), answers: Answers::new(limits.answers_per_second) },
-            #[cfg(target_os = "linux")]
             errors: crate::error_queue::ErrorReader::new(
                 socket,
                 socket.local_addr().is_ok_and(|addr| addr.is_ipv6()),
@@ -62,7 +58,6 @@ impl DatagramReader {
             match self.batch.read(socket) {
                 Ok(has_more) => {
                     let received_at = clock::now();
-                    #[cfg(target_os = "linux")]
                     shared.counters.receive_overflows.add(self.batch.take_overflows());
                     for (from, bytes) in self.batch.datagrams() {
                         self.opener.take(received_at, from, bytes, iteration, shared, socket);
@@ -93,7 +88,6 @@ impl DatagramReader {
     /// Delivers ICMP "port unreachable" errors, which hint at a crash. Returns whether more may be
     /// waiting.
     //= docs/protocol.md#fd-30
-    #[cfg(target_os = "linux")]
     pub(crate) fn read_errors(&mut self, iteration: &mut Iteration, shared: &Shared) -> bool {
         let socket = shared.udp.read().unwrap_or_else(PoisonError::into_inner);
         let Some(socket) = socket.as_ref() else { return false };
@@ -108,12 +102,6 @@ impl DatagramReader {
             }
         }
         true
-    }
-
-    /// Does nothing, because only Linux has an error queue.
-    #[cfg(not(target_os = "linux"))]
-    pub(crate) const fn read_errors(&mut self, _turn: &mut Iteration, _shared: &Shared) -> bool {
-        false
     }
 }
 

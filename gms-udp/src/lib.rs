@@ -47,6 +47,7 @@ mod keys;
 mod limits;
 mod mismatches;
 mod outbox;
+mod platform;
 mod purpose;
 mod shared;
 mod socket;
@@ -54,9 +55,7 @@ mod stall;
 mod streams;
 mod transport;
 
-#[cfg(target_os = "linux")]
-use gms_net::error_queue;
-use gms_net::{admission, counters, fault, frames, inbox};
+use gms_net::{admission, counters, error_queue, fault, frames, inbox};
 
 pub use error::{BindError, Protocol};
 pub use keys::{Fingerprint, Key, KeyError, KeyFault, KeyRing, NotAKey, Protection};

@@ -22,7 +22,6 @@ pub(crate) const DATAGRAMS_PER_ITERATION: usize = 256;
 pub(crate) const ITERATIONS_IN_A_ROW: usize = 8;
 
 /// ICMP errors read per iteration. Losing 128 members at once takes two iterations.
-#[cfg(target_os = "linux")]
 pub(crate) const ERRORS_PER_ITERATION: usize = 64;
 
 /// Bytes moved over all connections per iteration. Copying them takes about 0.3 ms, so large frames

@@ -11,6 +11,7 @@ use mio::net::{TcpListener, TcpStream, UdpSocket};
 use socket2::{SockRef, TcpKeepalive};
 
 use crate::error::{BindError, Protocol};
+pub(crate) use crate::platform::set_cork;
 
 /// Attempts to find a port that is free for both protocols, if the caller asked for port 0. Even
 /// with half of all ports taken, they all fail only once in four billion.
@@ -67,21 +68,10 @@ pub(crate) fn set_nodelay(stream: &TcpStream) {
     let _ = stream.set_nodelay(true);
 }
 
-/// Sets `TCP_CORK` where it exists: the kernel sends only full segments until it is cleared.
-pub(crate) fn set_cork(stream: &TcpStream, is_on: bool) {
-    #[cfg(any(target_os = "linux", target_os = "android"))]
-    let _ = SockRef::from(stream).set_tcp_cork(is_on);
-    #[cfg(not(any(target_os = "linux", target_os = "android")))]
-    let _ = (stream, is_on);
-}
-
 /// Sets `TCP_USER_TIMEOUT` where it exists. Outgoing liveness probes don't use it, because their
 /// caller sets the deadline.
 pub(crate) fn set_user_timeout(stream: &TcpStream) {
-    #[cfg(any(target_os = "linux", target_os = "android"))]
-    let _ = SockRef::from(stream).set_tcp_user_timeout(Some(UNACKNOWLEDGED_MAX));
-    #[cfg(not(any(target_os = "linux", target_os = "android")))]
-    let _ = (SockRef::from(stream), UNACKNOWLEDGED_MAX);
+    crate::platform::set_user_timeout(stream, UNACKNOWLEDGED_MAX);
 }
 
 /// Makes the close of this connection discard all that the kernel has not delivered.

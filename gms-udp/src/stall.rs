@@ -7,6 +7,8 @@
 
 use mio::net::TcpStream;
 
+use crate::platform::timeouts_in_a_row;
+
 /// Retransmission timeouts in a row after which a connection is stalled. One is common on a lossy
 /// link. Two take about 0.8 s on a LAN, and grow with the round trip.
 const TIMEOUTS_MAX: u8 = 2;
@@ -14,20 +16,4 @@ const TIMEOUTS_MAX: u8 = 2;
 /// Returns whether a new connection would probably deliver sooner than this established one.
 pub(crate) fn is_stalled(stream: &TcpStream) -> bool {
     timeouts_in_a_row(stream).is_some_and(|timeouts| timeouts >= TIMEOUTS_MAX)
-}
-
-#[cfg(target_os = "linux")]
-fn timeouts_in_a_row(stream: &TcpStream) -> Option<u8> {
-    use nix::sys::socket::getsockopt;
-    use nix::{getsockopt_impl, libc, sockopt_impl};
-
-    // `struct tcp_info` grows with the kernel, which fills in only as much as the caller asks for.
-    sockopt_impl!(TcpInfoStart, GetOnly, libc::IPPROTO_TCP, libc::TCP_INFO, [u8; 4]);
-    let [_state, _congestion_state, retransmits, _probes] = getsockopt(stream, TcpInfoStart).ok()?;
-    Some(retransmits)
-}
-
-#[cfg(not(target_os = "linux"))]
-fn timeouts_in_a_row(_: &TcpStream) -> Option<u8> {
-    None
 }

@@ -1,15 +1,16 @@
-//! The requests of the client protocol. `docs/reference/clients.md` has the rules for their callers.
+//! The client's methods for taking jobs and locks. `docs/reference/clients.md` has the rules for their
+//! callers.
+//!
+//! A *claim* is a standing request for a job, lock or shards. It gets *turns*, periods of exclusive
+//! ownership, which last only while they are renewed. A *session* renews many claims together.
 
-use std::io::{self, IoSlice};
-use std::mem::MaybeUninit;
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::time::Duration;
 
 use hyper::header;
-use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
-use rustix::process::{PidfdFlags, getpid, pidfd_open};
 use tokio::net::UnixStream;
 
+use super::platform::send_pidfd;
 use super::{Client, Error, ErrorKind, endpoint, parse, read, successful};
 use crate::routes::{self, JSON};
 use crate::values::whole_millis;
@@ -113,15 +114,4 @@ impl Client {
         })
         .await
     }
-}
-
-fn send_pidfd(stream: &UnixStream) -> io::Result<()> {
-    let pidfd = pidfd_open(getpid(), PidfdFlags::empty())?;
-    let attached = [pidfd.as_fd()];
-    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
-    let mut control = SendAncillaryBuffer::new(&mut space);
-    control.push(SendAncillaryMessage::ScmRights(&attached));
-    // hyper can't attach descriptors, and servers skip an empty line before a request (RFC 9112, 2.2).
-    sendmsg(stream, &[IoSlice::new(b"\r\n")], &mut control, SendFlags::NOSIGNAL)?;
-    Ok(())
 }

@@ -1,14 +1,11 @@
-//! What a program would inherit from the caller of `gms`, but loses on the way through it.
+//! Saves the nice value and the environment that `gms` was started with, to restore them for its children.
 
 use std::ffi::{OsStr, OsString};
+use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::sync::LazyLock;
-use std::{fs, io};
 
-use rustix::process::{
-    DumpableBehavior, dumpable_behavior, getegid, geteuid, getgid, getpriority_process, getuid,
-    set_dumpable_behavior, setpriority_process,
-};
+use rustix::process::{getegid, geteuid, getgid, getpriority_process, getuid, setpriority_process};
 
 /// The children of a real-time thread start with nice 0.
 static NICE: LazyLock<i32> = LazyLock::new(|| getpriority_process(None).unwrap_or(0));
@@ -50,13 +47,5 @@ fn original_environment() -> Option<Vec<u8>> {
     if getuid() != geteuid() || getgid() != getegid() {
         return None;
     }
-    let read = || fs::read("/proc/self/environ").ok();
-    if dumpable_behavior() != Ok(DumpableBehavior::NotDumpable) {
-        return read();
-    }
-    // Only a dumpable process owns its files in `/proc`. Its capabilities still keep debuggers out.
-    set_dumpable_behavior(DumpableBehavior::Dumpable).ok()?;
-    let original = read();
-    let _ = set_dumpable_behavior(DumpableBehavior::NotDumpable);
-    original
+    crate::platform::initial_environment()
 }

@@ -1,4 +1,6 @@
-//! Who on this host may command the member: `--operators`, and what holds without it.
+//! Resolves `--operators`, the Unix group that may give a member commands, such as to run or pause a job.
+//!
+//! Without that flag, every local user may be able to. This module also works out when that is so, and warns.
 
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -35,7 +37,7 @@ pub(crate) fn group(args: &OutsideArgs) -> Result<Option<(String, u32)>, Failure
 
 pub(super) fn accounts(group: Option<(String, u32)>) -> Accounts {
     let name_of = |uid: u32| entry("passwd", &uid.to_string(), 2)?.into_iter().next();
-    Accounts::new(group, name_of, gms_sentinel::peer_groups)
+    Accounts::new(group, name_of, crate::platform::peer_groups)
 }
 
 pub(crate) fn is_this_user(name: &str) -> bool {

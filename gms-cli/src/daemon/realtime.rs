@@ -8,10 +8,9 @@ mod governor;
 use std::time::Duration;
 use std::{fs, io};
 
-use gms_sentinel::set_realtime_priority;
-use rustix::mm::{MlockAllFlags, mlockall};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use gms_core::internal::IS_LINUX;
 
+use crate::platform::{self, set_realtime_priority};
 use governor::Thread;
 pub(crate) use governor::report_to;
 
@@ -47,6 +46,7 @@ pub(crate) enum Denied {
 impl Denied {
     pub(crate) fn remedy(&self) -> String {
         match self {
+            _ if !IS_LINUX => "this needs Linux, so set --realtime=false".to_owned(),
             Self::Priority(_) => {
                 format!(
                     "set LimitRTPRIO={} in the systemd unit, or grant CAP_SYS_NICE",
@@ -69,7 +69,7 @@ pub(crate) fn raise_this_thread(priority: Priority) -> Result<(), Denied> {
     if matches!(priority, Priority::Guardian) {
         return set_realtime_priority(0, priority as u8).map_err(Denied::Priority);
     }
-    let id = rustix::thread::gettid().as_raw_nonzero().get();
+    let id = platform::thread_id().map_err(Denied::Priority)?;
     let folder = fs::canonicalize("/proc/thread-self").map_err(Denied::Priority)?;
     governor::raise(Thread { id, priority, folder }).map_err(Denied::Priority)
 }
@@ -100,20 +100,10 @@ fn member_threads() -> io::Result<Vec<Thread>> {
 
 /// Locks each page from its first use. Locking them ahead would fill every thread's whole stack.
 pub(crate) fn lock_used_memory() -> Result<(), Denied> {
-    lock(MlockAllFlags::CURRENT | MlockAllFlags::FUTURE | MlockAllFlags::ONFAULT)
+    platform::lock_used_memory().map_err(|error| Denied::Memory(error.into()))
 }
 
 /// Also loads all code, since that for a takeover has never run before it is needed. Call it before threads start.
 pub(crate) fn lock_all_memory() -> Result<(), Denied> {
-    lock(MlockAllFlags::CURRENT)?;
-    lock(MlockAllFlags::FUTURE | MlockAllFlags::ONFAULT)
-}
-
-fn lock(flags: MlockAllFlags) -> Result<(), Denied> {
-    let limit = getrlimit(Resource::Memlock);
-    // Under a finite limit, some later allocation would fail and end the process. With a limit of 0, the call
-    // succeeds only if no limit binds this process.
-    let all_or_nothing = Rlimit { current: limit.current.map(|_| 0), ..limit };
-    let locked = setrlimit(Resource::Memlock, all_or_nothing).and_then(|()| mlockall(flags));
-    setrlimit(Resource::Memlock, limit).and(locked).map_err(|error| Denied::Memory(error.into()))
+    platform::lock_all_memory().map_err(|error| Denied::Memory(error.into()))
 }

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::thread;
 use std::time::Duration;
 
+#[cfg(target_os = "linux")]
 use gms_core::Timestamp;
 use gms_core::evidence::ProbeOutcome;
 use gms_core::protocol::input::{CheckHandle, ReplyHandle, SendFailure, WatchEnd};
@@ -229,7 +230,12 @@ fn read(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
+// rustix lacks the right clock for macOS, so there the example needs the default features.
+#[cfg(not(target_os = "linux"))]
+pub(crate) use gms_core::clock::now;
+
 /// The time since the machine started, sleep included.
+#[cfg(target_os = "linux")]
 pub(crate) fn now() -> Timestamp {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
     let [seconds, nanos] = [time.tv_sec, time.tv_nsec].map(|part| u64::try_from(part).unwrap_or(0));

@@ -123,7 +123,7 @@ impl KillTimer {
             return Ok(());
         }
         let (inner, (sender, created)) = (Arc::clone(&self.0), mpsc::channel());
-        let run = move || match kernel_timer() {
+        let run = move || match crate::platform::kill_timer() {
             Ok(set) => sender.send(Ok(())).map(|()| inner.serve(set)),
             Err(why) => sender.send(Err(why)),
         };
@@ -198,39 +198,4 @@ impl Drop for Guard {
         state.ended.remove(&self.number);
         self.timer.arm(state);
     }
-}
-
-/// Creates a timer that kills this process, and returns the function that sets or clears it.
-#[cfg(target_os = "linux")]
-fn kernel_timer() -> Result<impl FnMut(Option<Timestamp>), String> {
-    use nix::sys::signal::{SigEvent, SigevNotify, Signal};
-    use nix::sys::timer::{Expiration, Timer, TimerSetTimeFlags};
-    use nix::time::ClockId;
-
-    if std::process::id() == 1 {
-        return Err(
-            "process 1 survives its own SIGKILL: start it under an init, as with `docker run --init`".into(),
-        );
-    }
-    let event = SigEvent::new(SigevNotify::SigevSignal { signal: Signal::SIGKILL, si_value: 0 });
-    let mut timer = Timer::new(ClockId::CLOCK_BOOTTIME, event)
-        .map_err(|error| format!("timer_create failed ({error}): check `ulimit -i` and the sandbox"))?;
-    let mut set = move |deadline: Option<Timestamp>| {
-        // Zero clears the timer.
-        let since_boot = deadline.map_or(Duration::ZERO, |at| at.since(Timestamp::ZERO));
-        timer.set(Expiration::OneShot(since_boot.into()), TimerSetTimeFlags::TFD_TIMER_ABSTIME)
-    };
-    set(None).map_err(|error| format!("timer_settime failed ({error}): check the sandbox"))?;
-    Ok(move |deadline| {
-        if set(deadline).is_err() {
-            // This fails only if a sandbox was tightened after the start. The process must not
-            // continue unguarded.
-            std::process::abort();
-        }
-    })
-}
-
-#[cfg(not(target_os = "linux"))]
-fn kernel_timer() -> Result<fn(Option<Timestamp>), String> {
-    Err("it needs Linux".into())
 }

@@ -53,7 +53,7 @@ impl SeedPriority {
         {
             tracing::warn!(
                 target: "gms::warning",
-                "this seed of a large cluster lacks the highest priority ({error}), so a busy host can cost all members \
+                "this voter of a large cluster lacks the highest priority ({error}), so a busy host can cost all members \
                  their leases: set LimitNICE={NICE} in the systemd unit, or grant CAP_SYS_NICE"
             );
         }
@@ -88,7 +88,7 @@ impl SeedPriority {
 
 fn raise_this_thread() -> io::Result<()> {
     // Elsewhere the nice value belongs to the whole process.
-    if !cfg!(target_os = "linux") {
+    if !crate::platform::IS_LINUX {
         return Err(io::ErrorKind::Unsupported.into());
     }
     // Any other value is the operator's choice.
@@ -109,7 +109,7 @@ fn is_real_time() -> bool {
     stat.rsplit_once(") ").and_then(|(_, rest)| rest.split(' ').nth(15)).is_some_and(|it| it.starts_with('-'))
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(all(test, target_os = "linux", not(gms_portable)))]
 mod tests {
     use std::thread;
 

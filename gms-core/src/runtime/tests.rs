@@ -4,7 +4,7 @@ mod candidates;
 mod clients;
 mod cluster;
 mod jobs;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(gms_portable)))]
 mod kill_if_late;
 mod locks;
 mod members;

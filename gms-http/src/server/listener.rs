@@ -5,7 +5,6 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustix::net::{SocketFlags, accept_with};
 use tokio::io::unix::AsyncFd;
 use tokio::io::{AsyncRead, AsyncWrite, Interest};
 use tokio::net::{TcpStream, UnixStream};
@@ -26,8 +25,7 @@ pub(crate) enum Kind {
 }
 
 pub(super) async fn accept(listener: &AsyncFd<OwnedFd>) -> io::Result<OwnedFd> {
-    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-    listener.async_io(Interest::READABLE, |listener| Ok(accept_with(listener, flags)?)).await
+    listener.async_io(Interest::READABLE, crate::platform::accept).await
 }
 
 impl Kind {

@@ -31,7 +31,10 @@ fn receive(reader: &mut Reader, socket: &UdpSocket, read: Read, count: usize) ->
 
 #[test]
 fn datagrams_keep_their_order_source_and_length() {
-    let reads: [Read; 2] = [Reader::read, |reader, socket| reader.read_one_by_one(socket.as_fd())];
+    let reads: [Read; 2] = [Reader::read, |reader, socket| {
+        let slots = reader.buffer.chunks_exact_mut(reader.slot_bytes);
+        crate::platform::read_one_by_one(socket.as_fd(), slots, &mut reader.arrived)
+    }];
     // IPv6 comes second, because its addresses don't fit where those of IPv4 were.
     for (host, read) in ["127.0.0.1:0", "[::1]:0"].into_iter().flat_map(|host| reads.map(|read| (host, read)))
     {
@@ -49,7 +52,6 @@ fn datagrams_keep_their_order_source_and_length() {
 #[test]
 fn a_failing_recipient_costs_the_others_nothing() {
     let ((sender, from), (socket, living)) = (bind("127.0.0.1:0", 1 << 20), bind("127.0.0.1:0", 1 << 20));
-    #[cfg(target_os = "linux")]
     crate::error_queue::ErrorReader::new(&sender, false);
     // A socket that is connected elsewhere refuses datagrams, and keeps other tests from its port.
     let (refuser, dead) = bind("127.0.0.1:0", 4096);
@@ -68,7 +70,7 @@ fn a_failing_recipient_costs_the_others_nothing() {
     }
 }
 
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(gms_portable)))]
 #[test]
 fn what_the_kernel_drops_is_counted() {
     let ((sender, _), (socket, to)) = (bind("127.0.0.1:0", 4096), bind("127.0.0.1:0", 4096));
@@ -101,7 +103,7 @@ fn batches_allocate_nothing() {
     assert_eq!(allocation_counter::measure(|| [1, 2, 100].into_iter().for_each(exchange)).count_total, 0);
 }
 
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(gms_portable)))]
 #[test]
 //= docs/protocol.md#wr-23
 fn a_wildcard_socket_names_its_source() {

@@ -25,7 +25,7 @@ impl Kind for Quic {
     }
 
     fn proves_deaths(&self) -> bool {
-        true
+        cfg!(all(target_os = "linux", not(gms_portable)))
     }
 
     async fn open_sharing(&self, share: Share) -> Option<QuicTransport> {
@@ -35,11 +35,6 @@ impl Kind for Quic {
 
     fn victim(&self) -> Option<Victim> {
         Some(Victim::start("conformance::the_victim_of_the_suite", "quic"))
-    }
-
-    fn sees_crashes(&self) -> bool {
-        // There are error queues on Linux only.
-        cfg!(target_os = "linux")
     }
 
     async fn babblers(&self) -> Vec<Babbler> {

@@ -8,11 +8,11 @@ mod hostile;
 mod identity;
 mod own_certificates;
 mod paths;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(gms_portable)))]
 mod priority;
 #[path = "../../../gms-conformance/tests/support/processes.rs"]
 mod processes;
 mod support;
 mod transport;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(gms_portable)))]
 mod watches;

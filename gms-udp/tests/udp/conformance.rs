@@ -52,7 +52,7 @@ impl Kind for Udp {
     }
 
     fn proves_deaths(&self) -> bool {
-        true
+        cfg!(all(target_os = "linux", not(gms_portable)))
     }
 
     async fn open_sharing(&self, share: Share) -> Option<UdpTransport> {
@@ -146,7 +146,7 @@ mod lazy {
         }
 
         fn proves_deaths(&self) -> bool {
-            true
+            cfg!(all(target_os = "linux", not(gms_portable)))
         }
 
         async fn open_sharing(&self, share: Share) -> Option<LazyTransport> {

@@ -130,7 +130,7 @@ async fn giving_up_on_receiving_loses_nothing() {
 }
 
 /// Its loop runs on the test's thread, as on that of a member.
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(gms_portable)))]
 //= docs/protocol.md#fd-30
 #[gms_lab::test]
 async fn a_members_thread_reads_backlogs_and_errors() {

@@ -36,7 +36,7 @@ async fn a_killed_process_breaks_the_watch() {
 }
 
 //= docs/protocol.md#fd-30
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", not(gms_portable)))]
 #[gms_lab::test]
 async fn a_datagram_to_a_killed_process_is_reported_as_unreachable() {
     let victim = Victim::start("watches::the_victim_of_another_test", "serve");

@@ -1,4 +1,8 @@
-//! The kernel's part in stopping the program, for when no process of `gms` can run.
+//! Makes the kernel kill a job's program if every process of `gms` is dead or frozen.
+//!
+//! The program must end before this host's ownership of the job, its *turn*. Two helper processes, the
+//! *guardians*, normally see to that. Peers take the close of their connections to this member, the
+//! *watches*, as proof that it has ended. A [`Shelf`] keeps descriptors open while any holder lives.
 //!
 //! ```text
 //!   timers ──kill──► guardians ──hold──► shelf ──holds──► tripwires ──hold──► port, watches
@@ -21,7 +25,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use gms_core::{Timestamp, clock};
-use gms_sentinel::kill::{KillTimer, signal_on_hangup};
 use rustix::io::Errno;
 use rustix::process::{Pid, geteuid, getpid, getuid, test_kill_process, test_kill_process_group};
 use rustix::time::{ClockId, clock_gettime};
@@ -32,9 +35,10 @@ use super::gate::Waiting;
 use super::link::{Notice, ToMember};
 use super::procfs::{self, Stat};
 use super::tree::Roots;
-use super::watches::Meaning;
+use super::watches::CloseProves;
+use crate::platform::{KillTimer, signal_on_hangup};
 
-/// Most tripwires beside the first ones. They must fit on one shelf.
+/// The most tripwires for *strays*, processes that have left the program's group. All must fit on one shelf.
 pub(super) const STRAYS_MAX: usize = descriptors::MAX - 3;
 /// Programs make most of their groups as they start, so the first looks come soon.
 const FIRST_PAUSE: Duration = Duration::from_millis(4);
@@ -155,8 +159,8 @@ impl Backstop {
         }
     }
 
-    fn give_watches(&self, meaning: Meaning) {
-        self.first.first().into_iter().for_each(|watches| meaning.give_to_all(watches));
+    fn mark_watches(&self, meaning: CloseProves) {
+        self.first.first().into_iter().for_each(|watches| meaning.apply_to_all(watches));
     }
 
     pub(super) fn set(&mut self, deadline: Timestamp) {
@@ -177,7 +181,7 @@ impl Backstop {
         if found.may_stray {
             self.tell(Notice::Stray, member);
         }
-        if self.cover(&found.strays).is_err() || found.is_out_of_reach {
+        if self.lay_tripwires_for(&found.strays).is_err() || found.is_out_of_reach {
             self.tell(Notice::OutOfReach, member);
         }
         self.pause = (self.pause * 2).min(PAUSE_MAX);
@@ -185,7 +189,7 @@ impl Backstop {
         self.next_look
     }
 
-    fn cover(&mut self, strays: &BTreeSet<Target>) -> io::Result<()> {
+    fn lay_tripwires_for(&mut self, strays: &BTreeSet<Target>) -> io::Result<()> {
         // At each look, because a later process with the same number needs a tripwire of its own.
         self.strays.retain(|target, _| strays.contains(target) || !target.is_gone());
         let new: Vec<_> = strays.iter().filter(|target| !self.strays.contains_key(target)).collect();
@@ -215,7 +219,7 @@ impl Backstop {
         if !self.told.contains(&notice) {
             self.told.push(notice);
             // The member sees to later connections, but it may be frozen.
-            self.give_watches(Meaning::NoProof);
+            self.mark_watches(CloseProves::Nothing);
             member.notify(notice);
         }
     }
@@ -225,7 +229,7 @@ impl Backstop {
     pub(super) fn release(mut self, are_shared: bool) {
         self.stop_timer();
         if !self.told.is_empty() && !are_shared {
-            self.give_watches(Meaning::Proof);
+            self.mark_watches(CloseProves::ProgramEnded);
         }
         self.shelf.clear();
     }

@@ -1,4 +1,4 @@
-//! Passes descriptors over a Unix socket: all of them, or an error.
+//! Passes file descriptors between `gms` and its helper processes, over Unix sockets (`SCM_RIGHTS`).
 
 use std::io::{self, IoSlice, IoSliceMut, Read as _};
 use std::mem::MaybeUninit;
@@ -34,7 +34,7 @@ pub(super) fn peek(socket: impl AsFd) -> io::Result<Vec<OwnedFd>> {
 }
 
 fn read(socket: impl AsFd, flags: RecvFlags) -> io::Result<Vec<OwnedFd>> {
-    let flags = flags | RecvFlags::CMSG_CLOEXEC;
+    let flags = flags | crate::platform::CMSG_CLOEXEC;
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(MAX))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
     let message = recvmsg(socket, &mut [IoSliceMut::new(&mut [0])], &mut control, flags)?;
@@ -83,7 +83,7 @@ impl Shelf {
         (&self.queue).read_exact(&mut [0])
     }
 
-    /// Closes what is on it, for all holders and for good.
+    /// Closes what is on it, for all holders.
     pub(super) fn clear(&self) {
         while (&self.queue).read_exact(&mut [0]).is_ok() {}
     }

@@ -1,11 +1,11 @@
-//! The inner guardian's word that the program and all its descendants have ended.
+//! An eventfd that reports the exit code of a job's program, once all its descendants have ended too.
 //!
-//! The exits of the guardians say the same, but the next owner would wait for the kernel to tear both down in turn.
+//! The program runs below two nested helper processes, the *guardians*. Their exits would report the same,
+//! but the job's next owner would then wait for the kernel to tear down both. So the inner one writes here.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
-use rustix::event::{EventfdFlags, eventfd};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::unix::pipe::Receiver;
 
@@ -15,7 +15,7 @@ pub(super) struct ExitNotice(Receiver);
 
 impl ExitNotice {
     pub(super) fn new() -> io::Result<Self> {
-        Self::from_descriptor(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?)
+        Self::from_descriptor(crate::platform::eventfd()?)
     }
 
     pub(super) fn from_descriptor(counter: OwnedFd) -> io::Result<Self> {

@@ -1,4 +1,7 @@
-//! Holds back the process that will become the program, until the turn begins.
+//! Holds back a pre-started process until this host owns the job, and then lets it `exec` the job's program.
+//!
+//! Starting it in advance makes a takeover fast. It blocks on a Unix socket, the *gate*, until `gms` sends a
+//! [`Start`]. Its parent and grandparent are the *guardians*, which stop the program when its time is over.
 
 use std::ffi::OsString;
 use std::io::{self, PipeWriter, Read as _, Write as _};
@@ -7,7 +10,7 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
 
 use gms_core::clock;
-use rustix::process::{Pid, Signal, getpid, getppid, set_parent_process_death_signal};
+use rustix::process::{Pid, Signal, getpid, getppid};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
@@ -16,6 +19,7 @@ use super::descriptors;
 use super::launch::Launch;
 use super::link::Permission;
 use crate::daemon::inherited;
+use crate::platform::set_parent_process_death_signal;
 
 /// The process that stands at the gate.
 #[derive(Clone, Copy, Debug)]
@@ -28,7 +32,9 @@ pub(super) struct Waiting {
 /// What opens the gate.
 #[derive(Serialize, Deserialize)]
 struct Start {
+    /// When SIGTERM is due, in nanoseconds. From then on, the program must not start.
     term_at: u64,
+    /// Whether the kernel will kill the program once both guardians are dead.
     has_tripwire: bool,
     group: Option<i32>,
     nice: i32,

@@ -1,4 +1,9 @@
-//! A guardian: ends the program when its time is over, when the member says so, or when the member is gone.
+//! `gms guard`: a *guardian*, the helper process that stops a job's program before another host takes over.
+//!
+//! The supervising `gms`, here "the member", keeps sending a [`Permission`] with the times for SIGTERM and
+//! SIGKILL. The guardian acts on the last one, so it works even if the member freezes. If the member dies, it
+//! stops the program at once. Guardians run as a nested pair, so that either may fail: member, outer
+//! guardian, inner guardian, program. If both fail, the kernel kills the program: see [`Backstop`].
 
 use std::ffi::OsString;
 use std::io;
@@ -11,8 +16,8 @@ use std::time::Duration;
 use gms_core::{Timestamp, clock};
 use rustix::io::Errno;
 use rustix::process::{
-    Pid, Signal, WaitOptions, getpid, getppid, kill_process, kill_process_group,
-    set_parent_process_death_signal, setpgid, test_kill_process, test_kill_process_group, wait,
+    Pid, Signal, WaitOptions, getpid, getppid, kill_process, kill_process_group, setpgid, test_kill_process,
+    test_kill_process_group, wait,
 };
 use signal_hook::consts::{SIGINT, SIGKILL, SIGTERM};
 use tokio::signal::unix::{self, SignalKind, signal};
@@ -29,6 +34,7 @@ use super::{caller, descriptors, gate};
 use crate::args::GuardArgs;
 use crate::daemon::{executable, realtime};
 use crate::exit::{Code, Failure};
+use crate::platform::set_parent_process_death_signal;
 
 /// How long a program may take to end after its member is gone, unless the lease ends first. If the member was a majority by itself, its
 /// lease has no end, but the next start needs the port.
@@ -78,9 +84,9 @@ pub(crate) fn command(args: &GuardArgs) -> Result<Code, Failure> {
     std::process::exit(code)
 }
 
-/// Turns this process into the program once the gate opens. The kernel kills it when the guardian is gone.
+/// Turns this process into the program once the member says so, through the *gate* socket. The kernel kills
+/// it when the guardian is gone.
 fn become_program(args: &GuardArgs, guardian: i32) -> Failure {
-    #[cfg(target_os = "linux")]
     let _ = set_parent_process_death_signal(Some(Signal::KILL));
     if getppid() != Pid::from_raw(guardian) {
         return Failure::fault("the guardian is gone already");
@@ -108,7 +114,7 @@ async fn watch_over(args: &GuardArgs) -> io::Result<i32> {
     let exit_notice = ExitNotice::from_descriptor(links.pop().ok_or(io::ErrorKind::UnexpectedEof)?)?;
     let member = ToMember::new(links.pop().ok_or(io::ErrorKind::UnexpectedEof)?)?;
     tree::adopt_orphans();
-    // Nothing runs unless it is allowed.
+    // Start no child without a valid permission.
     let (now, mut permission) = (clock::now(), Permission::NONE);
     if member.update(|newer| permission = newer).is_err() || now >= permission.term_at {
         member.notify(Notice::Stop);
@@ -134,7 +140,7 @@ async fn watch_over(args: &GuardArgs) -> io::Result<i32> {
             exit_notice.give(code);
             Ok(code)
         }
-        // The inner guardian took the code with it.
+        // The inner guardian died before it could report the program's code.
         (None, None) => Ok(KILLED),
     }
 }
@@ -154,7 +160,7 @@ struct Guardian {
 
 struct Inner {
     pid: Pid,
-    /// Its end of its link.
+    /// Its socket to the member. An unread permission there shows that it was frozen.
     link: OwnedFd,
     code: Option<i32>,
 }
@@ -169,7 +175,7 @@ impl Guardian {
             .map_or(Duration::ZERO, Duration::from_millis);
         let mut lingers_until = Timestamp::FAR_FUTURE;
         loop {
-            // The clock comes first: after a freeze, what has happened meanwhile counts before the time does.
+            // Read the clock first. After a freeze, we then see all renewals that were sent before this time.
             let now = clock::now();
             if !is_alone && member.update(|newer| permission = self.follow(newer, member)).is_err() {
                 is_alone = true;
@@ -297,7 +303,7 @@ impl Guardian {
                         _ if self.program == Some(pid) => _ = self.code.get_or_insert(code),
                         _ => {}
                     }
-                    // Without a process or a group to hold it, a number can go to a stranger.
+                    // Without a process or a group to hold it, the kernel may reuse a pid.
                     let is_held = |group: &Pid| {
                         test_kill_process(*group) != Err(Errno::SRCH)
                             || test_kill_process_group(*group) != Err(Errno::SRCH)

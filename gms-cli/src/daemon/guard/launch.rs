@@ -1,18 +1,18 @@
-//! How the process at the gate becomes the shell of a crontab's line.
+//! Starts the command of a crontab's line as cron would: with its user, home, shell, environment and stdin.
 
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Seek as _, Write as _};
 use std::process::Command;
 
-use rustix::fs::{MemfdFlags, memfd_create};
 use serde::{Deserialize, Serialize};
 
 use super::user::{self, Identity};
 
 const DAY_US: u64 = 24 * 3600 * 1_000_000;
 
-/// What the process at the gate needs to become a task's shell. It comes with each run, so an edit needs no new turn.
+/// What a pre-started process needs to become that shell. It is sent with each run, so an edit applies at
+/// once.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Launch {
     pub(crate) command: String,
@@ -22,7 +22,8 @@ pub(crate) struct Launch {
 }
 
 impl Launch {
-    /// Takes the user and the folder, and returns what to `exec`. Call it only in a process with one thread.
+    /// Switches to the job's user and home, and returns what to `exec`. Call it only in a process with one
+    /// thread.
     pub(super) fn enter(self) -> io::Result<Command> {
         let variable = |name| self.variables.get(name).map_or("", String::as_str);
         // As under cron, `kill -- -$$` then reaches the job, and no job can type on the terminal of `gms`.
@@ -57,7 +58,7 @@ impl Launch {
 
 /// A file with these bytes. Unlike a pipe, it needs no writer that waits for the reader.
 pub(crate) fn in_memory(bytes: &[u8]) -> io::Result<File> {
-    let mut file = File::from(memfd_create("gms-input", MemfdFlags::CLOEXEC)?);
+    let mut file = File::from(crate::platform::memfd("gms-input")?);
     file.write_all(bytes)?;
     file.rewind()?;
     Ok(file)

@@ -1,4 +1,8 @@
-//! Whatever the program has started, however it tried to get away from its process group.
+//! Finds and kills all processes of a job's program, including those that have left its process group.
+//!
+//! None may survive, because another host starts the job next. The supervising `gms` ("the member") and its
+//! two helper processes (the *guardians*) are subreapers, so every such process stays below them in `/proc`.
+//! The hard case is the member, whose other children must be spared: [`Roots`] tells them apart.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -8,13 +12,13 @@ use std::{fs, io};
 use gms_core::{Timestamp, clock};
 use rustix::io::Errno;
 use rustix::process::{
-    Pid, Signal, WaitId, WaitIdOptions, WaitOptions, getpid, kill_process, set_child_subreaper, waitid,
-    waitpid,
+    Pid, Signal, WaitId, WaitIdOptions, WaitOptions, getpid, kill_process, waitid, waitpid,
 };
 use tokio::time::sleep;
 
 use super::cgroup::Cgroup;
 use super::procfs::{Children, Stat, has_ended};
+use crate::platform::set_child_subreaper;
 
 /// How the command line of a guardian begins.
 const GUARDIAN: &[u8] = b"gms\0guard\0--\0";
@@ -150,7 +154,7 @@ impl Tree {
         self.roots
     }
 
-    /// Kills them, and waits until they are gone, however long that takes: somebody else begins after it.
+    /// Kills them, and waits until they are gone, however long that takes: another host starts the job next.
     pub(super) async fn end(&mut self) {
         // An earlier kill may be long over.
         self.first_kill = None;
@@ -227,7 +231,7 @@ fn is_of_run(pid: Pid, began: Timestamp) -> bool {
 fn is_of_program(pid: Pid) -> Option<bool> {
     let look = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
     if waitid(WaitId::Pid(pid), look).is_err() {
-        // The sentinel of the member: the only child for which it can't wait.
+        // The sentinel, which closes a dead member's sockets. It is the only child for which it can't wait.
         return Some(false);
     }
     let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();

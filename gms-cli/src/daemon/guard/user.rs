@@ -1,4 +1,4 @@
-//! Makes a process that of another user, for a job or one of its hooks.
+//! Switches a process to the Unix user of a crontab's job, to run the job or a hook such as `sendmail`.
 //!
 //! `std` can't give a child its supplementary groups, so a hook starts through this program once more.
 
@@ -9,8 +9,6 @@ use std::io;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
-use rustix::process::{Gid, Uid};
-use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 use serde::{Deserialize, Serialize};
 
 use crate::exit::Failure;
@@ -30,10 +28,7 @@ pub(crate) struct Identity {
 impl Identity {
     /// Call it only in a process with one thread.
     pub(super) fn assume(&self) -> io::Result<()> {
-        let (uid, gid) = (Uid::from_raw(self.uid), Gid::from_raw(self.gid));
-        set_thread_groups(&self.groups.iter().copied().map(Gid::from_raw).collect::<Vec<_>>())?;
-        set_thread_res_gid(gid, gid, gid)?;
-        Ok(set_thread_res_uid(uid, uid, uid)?)
+        crate::platform::become_user(self.uid, self.gid, &self.groups)
     }
 
     /// Runs `program` as this user. Arguments and variables that the caller adds reach it too.

@@ -1,8 +1,11 @@
-//! Keeps the connections through which others watch this member open for as long as a guardian lives.
+//! Keeps peers from seeing this member's death before its job's program has ended.
 //!
-//! The end of such a connection proves to the watcher that the program has stopped. The member keeps them all on a
-//! [`Shelf`], so a guardian has every connection at once, even if it is frozen or starts later. A client does the same
-//! with its proofs of death.
+//! Peers hold idle connections to this member, the *watches*. They take an orderly close as proof that the
+//! program has ended, and take its job over at once. So the *guardians*, the helper processes that kill the
+//! program, must keep those connections open if the member dies.
+//!
+//! The member puts them all on a shared [`Shelf`], so a guardian holds each one even if it is frozen or
+//! starts later. A client, such as `gms lead --at`, does the same with its connection to its member.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -10,37 +13,38 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::net::sockopt::{set_socket_linger, socket_domain};
+use rustix::net::sockopt::set_socket_linger;
 use rustix::net::{AddressFamily, SendFlags, send};
 
 use super::descriptors::{self, Shelf};
+use crate::platform::{NOSIGNAL, socket_domain};
 
 /// What the end of a connection tells the other side.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(super) enum Meaning {
+pub(super) enum CloseProves {
     /// The program can't write any more.
     #[default]
-    Proof,
+    ProgramEnded,
     /// Nothing: a process of the program may outlive the guardians.
-    NoProof,
+    Nothing,
 }
 
-impl Meaning {
+impl CloseProves {
     /// Sets it for all connections in the `queue` of [`Watches`], from another process.
-    pub(super) fn give_to_all(self, queue: impl AsFd) {
-        descriptors::peek(queue).iter().flatten().for_each(|connection| self.give_to(connection));
+    pub(super) fn apply_to_all(self, queue: impl AsFd) {
+        descriptors::peek(queue).iter().flatten().for_each(|connection| self.apply_to(connection));
     }
 
     /// Errors say that the connection has ended already.
     //= docs/protocol.md#fd-35
     //= docs/protocol.md#cl-4
-    fn give_to(self, connection: &OwnedFd) {
+    fn apply_to(self, connection: &OwnedFd) {
         let _ = if socket_domain(connection) == Ok(AddressFamily::UNIX) {
-            let byte = if self == Self::Proof { b"+" } else { b"-" };
-            send(connection, byte, SendFlags::DONTWAIT | SendFlags::NOSIGNAL).map(drop)
+            let byte = if self == Self::ProgramEnded { b"+" } else { b"-" };
+            send(connection, byte, SendFlags::DONTWAIT | NOSIGNAL).map(drop)
         } else {
             // The last holder's kernel then sends a reset in place of FIN.
-            set_socket_linger(connection, (self == Self::NoProof).then_some(Duration::ZERO))
+            set_socket_linger(connection, (self == Self::Nothing).then_some(Duration::ZERO))
         };
     }
 }
@@ -56,7 +60,7 @@ pub(crate) struct Watches {
 struct State {
     /// Copies of what is on the shelf.
     connections: Vec<OwnedFd>,
-    meaning: Meaning,
+    meaning: CloseProves,
     /// How many programs run.
     runs: usize,
 }
@@ -71,19 +75,19 @@ impl Watches {
         let mut state = self.state();
         state.connections.retain(|connection| !has_hung_up(connection));
         let copy = connection.try_clone_to_owned()?;
-        if state.meaning == Meaning::NoProof {
-            state.meaning.give_to(&copy);
+        if state.meaning == CloseProves::Nothing {
+            state.meaning.apply_to(&copy);
         }
         self.shelf.put(&state.connections.iter().chain([&copy]).map(AsFd::as_fd).collect::<Vec<_>>())?;
         state.connections.push(copy);
         Ok(())
     }
 
-    /// Sets the meaning of these and all later connections.
-    pub(super) fn mean(&self, meaning: Meaning) {
+    /// Sets what the close of these and all later connections proves.
+    pub(super) fn mark(&self, meaning: CloseProves) {
         let mut state = self.state();
         if std::mem::replace(&mut state.meaning, meaning) != meaning {
-            state.connections.iter().for_each(|connection| meaning.give_to(connection));
+            state.connections.iter().for_each(|connection| meaning.apply_to(connection));
         }
     }
 
@@ -92,14 +96,14 @@ impl Watches {
         self.state().runs += 1;
     }
 
-    /// Call it when a program and all its descendants have ended. Another one may have strays that only its guardian
-    /// knows of yet, so the connections count as proof again only after the last.
+    /// Call it when a program and all its descendants have ended. Another one may have escaped processes that
+    /// only its guardian knows of yet, so the connections count as proof again only after the last.
     pub(super) fn end_run(&self) {
         let mut state = self.state();
         state.runs -= 1;
         if state.runs == 0 {
             drop(state);
-            self.mean(Meaning::Proof);
+            self.mark(CloseProves::ProgramEnded);
         }
     }
 
@@ -154,8 +158,8 @@ mod tests {
     fn the_end_of_one_run_proves_nothing_about_another() {
         let watches = Watches::new().unwrap();
         (0..2).for_each(|_| watches.begin_run());
-        watches.mean(Meaning::NoProof);
-        for expected in [Meaning::NoProof, Meaning::Proof] {
+        watches.mark(CloseProves::Nothing);
+        for expected in [CloseProves::Nothing, CloseProves::ProgramEnded] {
             watches.end_run();
             assert_eq!(watches.state().meaning, expected);
         }
@@ -195,10 +199,10 @@ mod tests {
                 watcher
             };
             let earlier = watcher();
-            watches.mean(Meaning::NoProof);
+            watches.mark(CloseProves::Nothing);
             let both = [earlier, watcher()];
             if is_lifted {
-                Meaning::Proof.give_to_all(&watches);
+                CloseProves::ProgramEnded.apply_to_all(&watches);
             }
             drop(watches);
             for mut watcher in both {

@@ -16,10 +16,10 @@ use std::{fs, io, thread};
 use gms_api::convert::{PRIORITY_LOWERED, warning};
 use gms_core::clock;
 use gms_http::daemon::Remarks;
-use gms_sentinel::set_realtime_priority;
 use tokio::sync::watch;
 
 use super::Priority;
+use crate::platform::set_realtime_priority;
 
 const PERIOD: Duration = Duration::from_secs(1);
 /// Busy periods in a row that cost the priority. A single one may be a burst or a paused machine.

@@ -1,4 +1,7 @@
-//! `gms run`: one member until it is told to end.
+//! `gms run`: starts one cluster member, and runs it until it stops or a signal tells it to leave.
+//!
+//! `prepare` opens the ports and files. `run` starts the member, its HTTP interface and, for `gms lead` and
+//! `gms cron`, the job. `follow` then prints events. At SIGTERM it stops the job, and leaves the cluster.
 
 mod access;
 mod binding;
@@ -130,7 +133,7 @@ async fn prepare(args: &RunArgs, watches: Option<Arc<Watches>>) -> Result<Prepar
     let mut options = http::options(&args.outside)?;
     let operators = operators::group(&args.outside)?;
     let http = match http::listen(&args.outside) {
-        Err(busy) if is_busy(&busy) => {
+        Err(busy) if busy.code == Code::PortInUse => {
             return Err(http::blame_neighbour(&args.outside, watches.is_some()).await.unwrap_or(busy));
         }
         opened => opened?,
@@ -151,7 +154,7 @@ async fn prepare(args: &RunArgs, watches: Option<Arc<Watches>>) -> Result<Prepar
     let bind = binding::choose(&settings::with_stored_seeds(args)?).await?;
     let has_job = watches.is_some();
     let transport = Opened::open_sharing(args, bind, watches).await.map_err(|mut failure| {
-        if has_job && is_busy(&failure) {
+        if has_job && failure.code == Code::PortInUse {
             failure.sentence.push_str(
                 "\n  If a member has it, start one `gms run` on this host, and give each job --at.",
             );
@@ -179,12 +182,8 @@ async fn prepare(args: &RunArgs, watches: Option<Arc<Watches>>) -> Result<Prepar
     Ok(Prepared { http, socket, bind, transport, builder, trace, options, files, operators })
 }
 
-fn is_busy(port: &Failure) -> bool {
-    port.sentence.contains(" is in use")
-}
-
-/// What `prepare` gives, unless `told` to end before.
-async fn unless_told<T: Send + 'static>(
+/// Runs `prepare` on another thread, and gives up if `told` completes first.
+async fn unless_stopped<T: Send + 'static>(
     prepare: impl Future<Output = Result<T, Failure>> + Send + 'static,
     told: impl Future<Output = ()>,
 ) -> Result<T, Failure> {
@@ -214,7 +213,7 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
     let watches = job.as_ref().map(|job| Arc::clone(&job.program.watches));
     let prepare = async move { prepare(&opening, watches).await };
     let Prepared { http, socket, bind, mut transport, builder, trace, options, files, operators } =
-        unless_told(prepare, signals.next()).await?;
+        unless_stopped(prepare, signals.next()).await?;
     let sockets = transport.take_spare_sockets();
     let keys = transport.keys();
     let has_quic = matches!(transport, Opened::Quic(_));
@@ -341,7 +340,7 @@ async fn follow(
             },
             () = signals.next() => {
                 match leaving.signalled(clock::now()) {
-                    Wish::Leave => {
+                    SignalAction::Leave => {
                         tracing::info!("leaving; another signal, 1 s from now or later, quits at once");
                         let (gms, lead) = (gms.clone(), lead.cloned());
                         tokio::spawn(async move {
@@ -351,8 +350,8 @@ async fn follow(
                             leave(&gms).await;
                         });
                     }
-                    Wish::Nothing => {}
-                    Wish::Quit => {
+                    SignalAction::Nothing => {}
+                    SignalAction::Quit => {
                         gms.abort();
                         pump.close(Duration::ZERO).await;
                         return None;
@@ -414,11 +413,11 @@ fn end(reason: &StopReason, own_key: &OwnKey) -> Result<Code, Failure> {
 }
 
 /// Service managers and shells may send two signals in a row that mean one.
-const ONE_WISH: Duration = Duration::from_secs(1);
+const SIGNAL_DEBOUNCE: Duration = Duration::from_secs(1);
 
 /// What a signal asks for: the first one leaves, and a later one quits at once.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Wish {
+enum SignalAction {
     /// Leave the cluster.
     Leave,
     /// Nothing new.
@@ -433,14 +432,14 @@ struct Leaving(Option<Timestamp>);
 
 impl Leaving {
     /// A signal came.
-    fn signalled(&mut self, now: Timestamp) -> Wish {
+    fn signalled(&mut self, now: Timestamp) -> SignalAction {
         match self.0 {
             None => {
                 self.0 = Some(now);
-                Wish::Leave
+                SignalAction::Leave
             }
-            Some(since) if now.since(since) < ONE_WISH => Wish::Nothing,
-            Some(_) => Wish::Quit,
+            Some(since) if now.since(since) < SIGNAL_DEBOUNCE => SignalAction::Nothing,
+            Some(_) => SignalAction::Quit,
         }
     }
 }
@@ -448,8 +447,7 @@ impl Leaving {
 /// Ends this process at once when its stdin closes, so that a killed demo leaves nothing behind. On Linux also when its
 /// parent ends, which works for a stopped process too.
 fn end_with_parent() {
-    #[cfg(target_os = "linux")]
-    let _ = rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL));
+    let _ = crate::platform::set_parent_process_death_signal(Some(rustix::process::Signal::KILL));
     let watch = || {
         let mut stdin = std::io::stdin().lock();
         let mut buffer = [0; 64];
@@ -470,10 +468,10 @@ mod tests {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         let (free, hang) = mpsc::channel::<()>();
         let prepare = async move { hang.recv().map_err(|_| Failure::fault("freed")) };
-        let told = runtime.block_on(unless_told(prepare, async {})).unwrap_err();
+        let told = runtime.block_on(unless_stopped(prepare, async {})).unwrap_err();
         assert!(told.sentence.starts_with("told to end before the member had started"), "{told}");
         drop(free);
-        let opened = runtime.block_on(unless_told(async { Ok(7) }, std::future::pending()));
+        let opened = runtime.block_on(unless_stopped(async { Ok(7) }, std::future::pending()));
         assert_eq!(opened.unwrap(), 7);
     }
 
@@ -486,7 +484,7 @@ mod tests {
             let _sleeps = sleeps;
             std::future::pending::<Result<(), Failure>>().await
         };
-        runtime.block_on(unless_told(prepare, async {})).unwrap_err();
+        runtime.block_on(unless_stopped(prepare, async {})).unwrap_err();
         assert_eq!(is_over.try_recv(), Err(mpsc::TryRecvError::Disconnected));
     }
 
@@ -494,6 +492,9 @@ mod tests {
     fn a_second_signal_counts_after_a_second() {
         let mut leaving = Leaving::default();
         let wishes = [5, 6, 1004, 1005].map(|ms| leaving.signalled(Timestamp::from_millis(ms)));
-        assert_eq!(wishes, [Wish::Leave, Wish::Nothing, Wish::Nothing, Wish::Quit]);
+        assert_eq!(
+            wishes,
+            [SignalAction::Leave, SignalAction::Nothing, SignalAction::Nothing, SignalAction::Quit]
+        );
     }
 }

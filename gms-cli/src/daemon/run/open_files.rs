@@ -19,6 +19,6 @@ pub(super) fn raise() -> u64 {
 pub(super) fn raise_to(wanted: u64) -> u64 {
     let limit = getrlimit(Resource::Nofile);
     let [soft, hard] = [limit.current, limit.maximum].map(|limit| limit.unwrap_or(u64::MAX));
-    let raised = soft.max(wanted.min(hard));
+    let raised = soft.max(wanted.min(hard).min(crate::platform::OPEN_FILES_MAX));
     setrlimit(Resource::Nofile, Rlimit { current: Some(raised), ..limit }).map_or(soft, |()| raised)
 }

@@ -1,12 +1,13 @@
-//! What the service manager is told: when the member is ready, what it does, and that it still works. The sentinel, which
-//! closes its sockets at the moment it dies and kills it if it hangs, hears the last of these too.
+//! Reports the member's readiness, status and liveness to systemd, if `NOTIFY_SOCKET` is set.
 //!
-//! Without a service manager (`NOTIFY_SOCKET`) nothing is sent.
+//! It also starts and feeds the *sentinel*, a helper process that closes the member's sockets the moment it
+//! dies, and kills it if it hangs.
 
 use std::time::Duration;
 
 use gms_api::{Event, EventKind};
 use gms_core::Gms;
+use gms_core::internal::IS_LINUX;
 use gms_sentinel::Pulse;
 use sd_notify::NotifyState;
 
@@ -60,7 +61,8 @@ const BEATS: u32 = 5;
 
 /// Starts the sentinel, if it is wanted. The member can do without.
 pub(super) fn start_sentinel(args: &SentinelArgs) {
-    if args.no_sentinel {
+    // Only Linux has one. Elsewhere, warn only a user who relies on it.
+    if args.no_sentinel || !IS_LINUX && args.hang_timeout.is_none() {
         return;
     }
     if let Err(error) = gms_sentinel::start(args.hang_timeout) {

@@ -6,11 +6,12 @@ use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{Mode, XattrFlags, lsetxattr};
-use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, bind, listen, socket_with};
+use rustix::fs::{Mode, RawMode};
+use rustix::net::{SocketAddrUnix, bind, listen};
 use rustix::process::umask;
 
 use crate::exit::Failure;
+use crate::platform::{self, SOCKET_PATH_MAX};
 
 /// The socket's file. Dropping this removes it.
 pub(super) struct SocketFile {
@@ -45,7 +46,9 @@ fn explain(path: &Path, error: &io::Error) -> Failure {
     let why = match error.kind() {
         ErrorKind::AddrInUse if is_socket(path) => "is in use: stop the other member, or choose another path",
         ErrorKind::AddrInUse => "exists and is not a socket: choose another path",
-        ErrorKind::InvalidFilename => "is too long for a socket: use at most 107 bytes",
+        ErrorKind::InvalidFilename => {
+            &format!("is too long for a socket: use at most {SOCKET_PATH_MAX} bytes")
+        }
         _ => &format!("can't be opened ({error}): choose a path in a writable folder"),
     };
     Failure::fault(format!("--socket {} {why}", path.display()))
@@ -60,9 +63,9 @@ fn try_open(path: &Path, mode: u32) -> io::Result<(UnixListener, SocketFile)> {
     {
         fs::remove_file(path)?;
     }
-    let socket = socket_with(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
+    let socket = platform::unix_socket()?;
     // A client that met the file with a narrower mode would give up. No other thread creates files yet.
-    let usual = umask(Mode::from_raw_mode(!mode & 0o777));
+    let usual = umask(Mode::from_raw_mode((!mode & 0o777) as RawMode));
     let bound = bind(&socket, &address);
     umask(usual);
     bound?;
@@ -93,7 +96,7 @@ pub(super) fn admit(path: &Path, mode: u32, (name, group): &(String, u32)) {
     }
     let is_its_own = path.symlink_metadata().is_ok_and(|file| file.gid() == *group);
     let is_open = mode & if is_its_own { 0o020 } else { 0o002 } != 0;
-    if !is_open && let Err(error) = lsetxattr(path, "system.posix_acl_access", &acl, XattrFlags::empty()) {
+    if !is_open && let Err(error) = platform::set_acl(path, &acl) {
         tracing::warn!(
             "the group {name} can't reach --socket {}, which takes no ACL ({error}): add the operators to the \
              socket's group, or put it on another file system",

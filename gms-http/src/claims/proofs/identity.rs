@@ -1,4 +1,4 @@
-//! Finds the pidfd of the client that asks for a proof.
+//! Finds the pidfd of a local client that wants the member to watch for its death (a *proof*).
 //!
 //! The process that connected may be a proxy, whose death says nothing about the client. So the
 //! client sends its pidfd or names itself, and either must match that process.
@@ -7,13 +7,16 @@ use std::fs;
 use std::os::fd::{AsRawFd as _, OwnedFd};
 
 use gms_api::ProofRequest;
-use nix::sys::socket::{getsockopt, sockopt::PeerPidfd};
+use gms_core::internal::IS_LINUX;
 
 use crate::peer::Peer;
 
 /// Returns the client's pidfd, or why there is none.
 //= docs/protocol.md#cl-4
 pub(super) fn pidfd(peer: &Peer, body: &[u8]) -> Result<OwnedFd, String> {
+    if !IS_LINUX {
+        return Err("a proof needs a member on Linux".into());
+    }
     if let Some(sent) = peer.take_descriptor() {
         let wrong = "the attached descriptor is not a pidfd of the process that connected";
         return is_pidfd_of(&sent, peer).then_some(sent).ok_or_else(|| wrong.into());
@@ -29,7 +32,7 @@ pub(super) fn pidfd(peer: &Peer, body: &[u8]) -> Result<OwnedFd, String> {
     {
         return Err("the client's boot_id is not that of the member's host".into());
     }
-    let pidfd = getsockopt(&peer.socket, PeerPidfd).map_err(|error| {
+    let pidfd = crate::platform::peer_pidfd(&peer.socket).map_err(|error| {
         format!("the kernel gives no pidfd for the connection, which needs Linux 6.5 ({error})")
     })?;
     let (found_pid, found_namespace) = identify(&pidfd)?;

@@ -1,9 +1,10 @@
-//! What this machine gives a member: buffers, descriptors, a deadline for programs, and files that are secret.
+//! `gms doctor`: checks this host's socket buffers, file limit, key file modes and kernel features.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use gms_core::config::MEMBERS_MAX;
+use gms_core::internal::IS_LINUX;
 
 use super::{Finding, Grade};
 use crate::args::RunArgs;
@@ -16,20 +17,24 @@ const BUFFER_BYTES: u64 = 4 << 20;
 const DESCRIPTORS_MIN: u64 = 1024;
 
 /// Looks at everything.
-pub(super) fn look(args: &RunArgs) -> Vec<Finding> {
+pub(super) fn look(args: &RunArgs, has_jobs: bool) -> Vec<Finding> {
     let limit = std::fs::read_to_string("/proc/sys/net/core/rmem_max");
     let buffer = limit.ok().and_then(|text| text.trim().parse().ok()).map(buffer);
     let descriptors = descriptors(open_files::raise());
     let files = [(&args.key, "key"), (&args.quic.tls_key, "TLS key")];
     let secrets = files.into_iter().filter_map(|(file, about)| secret(about, file.as_deref()?));
     let realtime = args.wants_realtime().then(try_realtime).into_iter().flatten();
-    secrets.chain(buffer).chain([descriptors]).chain(realtime).chain(deadline()).collect()
+    secrets.chain(buffer).chain([descriptors]).chain(realtime).chain(deadline(has_jobs)).collect()
 }
 
-/// What the kernel does about a program whose supervisor can't run.
-fn deadline() -> Vec<Finding> {
+/// Tests whether the kernel can kill a job's program on time while `gms` itself is frozen.
+fn deadline(has_jobs: bool) -> Vec<Finding> {
     const ABOUT: &str = "deadline";
     const TOKENS: &str = "have your storage check the fencing token";
+    if !IS_LINUX {
+        let what = "outside Linux, gms supervises no jobs, and roles wait for a timeout after a crash";
+        return vec![Finding::new(Grade::Note, "system", what, "use Linux in production")];
+    }
     if let Err(why) = guard::try_backstop() {
         let what = format!("{why}, so a program that freezes together with gms can write after its turn");
         let next = format!("allow timer_create and F_SETSIG in the sandbox, raise `ulimit -i`, or {TOKENS}");
@@ -42,7 +47,7 @@ fn deadline() -> Vec<Finding> {
         let what = "this host has the freezer of cgroup v1, so a program can write after `docker unpause`";
         Finding::new(Grade::Note, ABOUT, what, format!("boot with cgroup v2 alone, or {TOKENS}"))
     });
-    [Finding::ok(ABOUT, what)].into_iter().chain(old_freezer).collect()
+    [Finding::ok(ABOUT, what)].into_iter().chain(old_freezer.filter(|_| has_jobs)).collect()
 }
 
 /// Limits, capabilities and cgroups all have a say, so only an attempt tells.

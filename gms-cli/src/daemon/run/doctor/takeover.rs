@@ -1,9 +1,13 @@
-//! Whether this host could prove the death of a seed. Without proof, takeovers are slow.
+//! `gms doctor`: checks whether jobs would move at once after a peer's crash.
+//!
+//! Members hold idle TCP connections (*watches*), whose close proves that the peer's process has died. That
+//! fails through a proxy or a closed port, and the cluster must then wait for a timeout.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use gms_core::internal::IS_LINUX;
 use gms_core::transport::{NoProof, Transport};
 use tokio::time::timeout;
 
@@ -34,6 +38,7 @@ pub(super) async fn look(transport: &dyn Transport, seeds: &[SocketAddr], heard:
 
 fn slow(at: SocketAddr, why: NoProof) -> Finding {
     let next = match why {
+        _ if !IS_LINUX => "use Linux in production",
         NoProof::NotDirect => "connect the members directly, or forward the port with DNAT alone",
         NoProof::NotShared => "look for frozen guardians or a lack of file descriptors there",
         _ => "open its port for TCP, and upgrade it if it speaks only wire version 1 (gms versions)",

@@ -1,4 +1,4 @@
-//! Receives and sends batches of datagrams on Linux, and counts receive buffer overflows.
+//! Linux's socket calls: above all, batches of datagrams and the count of receive buffer overflows.
 //!
 //! It uses two crates, because only nix has `recvmmsg` and can name a source address, and only
 //! rustix has a `sendmmsg` that needs no headers on the heap.
@@ -17,6 +17,7 @@ use nix::sys::socket::{
 };
 use rustix::net::addr::SocketAddrArg as _;
 use rustix::net::{MMsgHdr, SendAncillaryBuffer, SendFlags, sendmmsg};
+use socket2::Socket;
 
 use super::BATCH;
 use crate::error_queue::socket_addr;
@@ -40,16 +41,16 @@ thread_local! {
 /// Reads datagrams together with the count of those that did not fit into the receive buffer
 /// (`SO_RXQ_OVFL`).
 #[derive(Debug)]
-pub(super) struct Receiver {
+pub(crate) struct Receiver {
     id: u64,
     /// The last value of the kernel's drop counter, which wraps around.
     seen: u32,
     /// Drops that the caller has not collected yet.
-    pub(super) overflows: usize,
+    pub(crate) overflows: usize,
 }
 
 impl Receiver {
-    pub(super) fn new(socket: BorrowedFd<'_>) -> Self {
+    pub(crate) fn new(socket: BorrowedFd<'_>) -> Self {
         static IDS: AtomicU64 = AtomicU64::new(0);
         if let Err(error) = setsockopt(&socket, sockopt::RxqOvfl, &1) {
             tracing::debug!(%error, "the kernel does not tell how many datagrams it drops");
@@ -58,13 +59,13 @@ impl Receiver {
     }
 
     /// Reads a datagram into each slot while there are any, and appends their sources and lengths
-    /// to `arrived`.
-    pub(super) fn read<'a>(
+    /// to `arrived`. Returns whether more may be waiting.
+    pub(crate) fn read<'a>(
         &mut self,
         socket: BorrowedFd<'_>,
         slots: impl Iterator<Item = &'a mut [u8]>,
         arrived: &mut Vec<(Option<SocketAddr>, usize)>,
-    ) -> io::Result<()> {
+    ) -> io::Result<bool> {
         HEADERS.with_borrow_mut(|kept| {
             kept.take_if(|(id, _)| *id != self.id);
             let (_, headers) = kept.get_or_insert_with(|| {
@@ -86,7 +87,9 @@ impl Receiver {
             if lacks_room {
                 *kept = None;
             }
-            Ok(())
+            // A short batch means that the socket is empty, or that an ICMP error interrupted the
+            // call. That error raises a new event, so the caller can wait in both cases.
+            Ok(arrived.len() == BATCH)
         })
     }
 
@@ -101,9 +104,23 @@ impl Receiver {
     }
 }
 
+/// Makes one system call, and returns how many datagrams it took.
+pub(crate) fn send_some<'a>(
+    socket: BorrowedFd<'_>,
+    from: Option<IpAddr>,
+    datagrams: impl ExactSizeIterator<Item = (SocketAddr, &'a [u8])>,
+) -> io::Result<usize> {
+    match from {
+        Some(from) => send_from(socket, from, datagrams),
+        None if datagrams.len() > 1 => send(socket, datagrams),
+        // For a single datagram, `sendto` is cheaper than building `sendmmsg` headers.
+        None => super::send_first(socket, datagrams),
+    }
+}
+
 /// Sends up to a batch of datagrams, and returns how many the kernel took.
 #[inline(never)] // A single datagram would pay for the pages of this stack frame.
-pub(super) fn send<'a>(
+fn send<'a>(
     socket: BorrowedFd<'_>,
     datagrams: impl Iterator<Item = (SocketAddr, &'a [u8])>,
 ) -> io::Result<usize> {
@@ -120,7 +137,7 @@ pub(super) fn send<'a>(
 
 /// Like [`send`], from the local address `from` (`IP_PKTINFO`).
 #[inline(never)]
-pub(super) fn send_from<'a>(
+fn send_from<'a>(
     socket: BorrowedFd<'_>,
     from: IpAddr,
     datagrams: impl Iterator<Item = (SocketAddr, &'a [u8])>,
@@ -147,4 +164,14 @@ pub(super) fn send_from<'a>(
         let (fd, headers) = (socket.as_raw_fd(), &mut headers[usize::from(from.is_ipv6())]);
         Ok(nix::sys::socket::sendmmsg(fd, headers, &slices, &addresses, [source], MsgFlags::empty())?.count())
     })
+}
+
+/// Lets `connect` pick the port of a socket that binds to port 0.
+pub(crate) fn defer_port(socket: &Socket) {
+    let _ = setsockopt(socket, sockopt::IpBindAddressNoPort, &true);
+}
+
+/// Resets a connection, even if copies of the socket are open.
+pub(crate) fn disconnect(socket: &Socket) {
+    let _ = rustix::net::connect_unspec(socket);
 }
