@@ -73,7 +73,7 @@ impl SeatClocks {
             earliest: WallClock::default(),
             latest: WallClock::new(u64::MAX, Timestamp::ZERO),
         };
-        Self(view.office().filter_map(|m| Some((m.seat.clone()?, reading(m.id)))).collect())
+        Self(view.voters().filter_map(|m| Some((m.seat.clone()?, reading(m.id)))).collect())
     }
 
     pub(crate) fn get(&self, seat: &SeedName) -> Option<&Reading> {

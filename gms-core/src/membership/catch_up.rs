@@ -109,10 +109,10 @@ impl CatchUp {
         };
         if wanted.awaits_response && !is_far {
             // The last request got no response, perhaps because that connection is cut. Our lease
-            // would expire before we had tried the members one by one. So ask all voters (`office`)
+            // would expire before we had tried the members one by one. So ask all voters
             // that have shown a newer view. `repeat_to` sends the request by datagram as well.
             let is_ahead = |id: &MemberId| facts.contacts.get(id).is_some_and(|r| r.newest_view() > held);
-            for voter in facts.view.office().filter(|m| Some(m.id) != to && is_ahead(&m.id)) {
+            for voter in facts.view.voters().filter(|m| Some(m.id) != to && is_ahead(&m.id)) {
                 out.repeat_to(voter.id);
                 out.frame(voter.id, FrameBody::ViewRequest { held });
             }

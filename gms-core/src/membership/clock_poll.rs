@@ -193,5 +193,5 @@ fn awaits_correction(facts: &Facts) -> bool {
 }
 
 fn other_voters(facts: &Facts) -> impl Iterator<Item = &Member> {
-    facts.view.office().filter(|voter| !facts.is_me(&voter.id))
+    facts.view.voters().filter(|voter| !facts.is_me(&voter.id))
 }

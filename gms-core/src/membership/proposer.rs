@@ -6,7 +6,7 @@
 //! outbid, first collects promises. A ballot's value is never replaced.
 //!
 //! Two proposers could outbid each other forever. So each backs off by its rank (`place`) in the
-//! coordinator succession, the order in which `View::office` lists the voters.
+//! coordinator succession, the order in which `View::voters` lists the voters.
 //!
 //! The wire names differ from the Paxos paper: `FrameBody::Promise` is the request of phase 1, and
 //! `FrameBody::Prepare` is the request of phase 2.
@@ -188,7 +188,7 @@ impl Proposer {
 
     /// Who has not voted in the ballot under way.
     pub(crate) fn silent_voters(&self, view: &View) -> Vec<MemberId> {
-        let ids = view.office().map(|m| m.id);
+        let ids = view.voters().map(|m| m.id);
         match &self.stage {
             Stage::Idle | Stage::Promised { .. } => Vec::new(),
             Stage::Preparing { promised, .. } => ids.filter(|id| !promised.contains_key(id)).collect(),
@@ -283,7 +283,7 @@ impl Proposer {
     fn send(&mut self, facts: &Facts, out: &mut Outbox) {
         self.retry_at = Some(facts.now + facts.timing().retry_interval());
         let (base, base_digest) = (facts.view.id(), facts.view.digest());
-        let ids = facts.view.office().map(|m| m.id);
+        let ids = facts.view.voters().map(|m| m.id);
         match &self.stage {
             Stage::Idle | Stage::Promised { .. } => {}
             Stage::Preparing { ballot, promised } => {

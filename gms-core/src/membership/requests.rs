@@ -173,7 +173,7 @@ pub(crate) struct OwnRequests {
     open: OpenRequests,
     /// When to ask next.
     retry_at: Option<Timestamp>,
-    /// When to send to all voters (`View::office`). A new view does not reset this timer. Busy
+    /// When to send to all voters (`View::voters`). A new view does not reset this timer. Busy
     /// locks cause a stream of views, which would keep it from ever firing.
     all_at: Option<Timestamp>,
 }
@@ -242,7 +242,7 @@ impl OwnRequests {
             self.all_at = self.retry_at;
         }
         self.retry_at = self.retry_at.min(self.all_at);
-        for to in facts.view.office().map(|m| m.id).filter(|id| sends_to_all || *id == coordinator) {
+        for to in facts.view.voters().map(|m| m.id).filter(|id| sends_to_all || *id == coordinator) {
             self.send_request(facts, to, out);
         }
     }

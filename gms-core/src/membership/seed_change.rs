@@ -38,7 +38,7 @@ pub(crate) fn next_list(
     if view.seeds().has_personal_seat() {
         check_majority(facts, &next)?;
         // `planted!` lets a test inject a bug here.
-        planted!(SeatsAreSwapped => if let Some(seat) = view.office().find(|m| m.drains).and_then(|m| m.seat.clone()) {
+        planted!(SeatsAreSwapped => if let Some(seat) = view.voters().find(|m| m.drains).and_then(|m| m.seat.clone()) {
             return Ok(next.changed(&SeedChange::Remove(seat)).unwrap_or(next));
         });
         return check_voters_stored(view).map(|()| next);
@@ -93,7 +93,7 @@ fn check_voters_stored(view: &View) -> Result<(), SeedChangeRefusal> {
     if view.is_majority(|id| view.member(id).is_some_and(has_stored)) {
         return Ok(());
     }
-    let behind = view.office().filter(|voter| !has_stored(voter));
+    let behind = view.voters().filter(|voter| !has_stored(voter));
     Err(SeedChangeRefusal::Unstored(behind.map(|voter| voter.name.clone()).collect()))
 }
 

@@ -1,6 +1,6 @@
 //! Decides when a voter takes over from a coordinator that is dead, cut off or idle.
 //!
-//! There is no election. The succession order (`View::office`) is the coordinator, then the other
+//! There is no election. The succession order (`View::voters`) is the coordinator, then the other
 //! voters, oldest first. A voter may propose the next view (member list) once each predecessor has
 //! a verdict, or reports that it is cut off from the majority. A suspect gets a verdict when it
 //! fails the "final check", the failure detector's last direct test.
@@ -47,7 +47,7 @@ pub(super) fn may_propose(
     }
     let is_isolated = |id: &MemberId| facts.contacts.get(id).is_some_and(|record| record.flags().isolated);
     let predecessors =
-        || facts.view.office().take(rank).map(|m| m.id).filter(|id| !has_verdict(id) && !is_isolated(id));
+        || facts.view.voters().take(rank).map(|m| m.id).filter(|id| !has_verdict(id) && !is_isolated(id));
     let able = predecessors().count();
     let stagger = facts.timing().member_timeout / 20 * u32::try_from(able).expect("seats are few");
     // If datagrams or streams to the coordinator seem broken, wait only half as long. Such a

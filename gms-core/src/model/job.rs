@@ -288,6 +288,9 @@ pub struct Gap {
 }
 
 /// A failed attempt that is to be repeated.
+///
+/// The owner requests a delay, in an [`Action`]. The cluster adds its own time, and stores the due time
+/// in the job's [`Progress`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Retry {
@@ -303,6 +306,16 @@ impl Retry {
     /// delay.
     pub const fn new(at_ms: u64, outcome: Outcome) -> Self {
         Self { at_ms, outcome }
+    }
+
+    /// Creates the retry of an [`Action`], which asks to wait for `delay_ms`.
+    pub(crate) const fn after(delay_ms: u64, outcome: Outcome) -> Self {
+        Self::new(delay_ms, outcome)
+    }
+
+    /// Turns the retry of an [`Action`] into that of a [`Progress`], whose delay starts at `now_ms`.
+    const fn scheduled_from(self, now_ms: u64) -> Self {
+        Self::new(now_ms.saturating_add(self.delay_ms()), self.outcome)
     }
 
     /// Returns when the next attempt is due, for the retry of a [`Progress`].
@@ -332,7 +345,7 @@ pub struct Notice {
     /// The outcome to report.
     pub outcome: Outcome,
     /// How many scheduled times the notice covers: those that were missed, and those that found the
-    /// queue full.
+    /// queue full. It is 0 only in a warning that a long run delays the next.
     pub count: u32,
     /// Set for a gap, and for runs dropped by a pause or a change of schedule. The notice then
     /// covers all runs from `slot_ms` to this time. The cluster can't parse schedules, so it counts
@@ -345,6 +358,11 @@ impl Notice {
     /// Creates the notice with this sequence number, about the run scheduled for `slot_ms`.
     pub const fn new(number: u32, slot_ms: u64, attempt: u32, outcome: Outcome, count: u32) -> Self {
         Self { number, slot_ms, attempt, outcome, count, until_ms: None }
+    }
+
+    /// Creates a warning that a long run delays the run of `slot_ms`. Nothing is missed yet.
+    pub(crate) const fn overdue(slot_ms: u64) -> Self {
+        Self { number: 0, slot_ms, attempt: 0, outcome: Outcome::Missed, count: 0, until_ms: None }
     }
 
     /// Returns whether this only warns that a long run delays the next one. The worker creates such

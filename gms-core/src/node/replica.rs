@@ -454,19 +454,27 @@ impl Node {
                     Some(Wait::NoCluster | Wait::LostMajority { .. } | Wait::TooFew { .. } | Wait::Silent(_))
                 );
                 let census = needs_operator.then(|| replica.census());
-                let misfits = replica.discovery.misfits();
-                return Some(ReplicaReport { waits_for, census, misfits, ..ReplicaReport::default() });
+                let (misfits, refused) = (replica.discovery.misfits(), replica.discovery.refused());
+                return Some(ReplicaReport {
+                    waits_for,
+                    census,
+                    misfits,
+                    refused,
+                    ..ReplicaReport::default()
+                });
             }
         };
         let is_overdue = |(since, lag): (Timestamp, Duration)| {
             now >= since + lag + member.facts.timing().member_timeout * 2
         };
         let lag = || if replica.setup.uses_dns() { USUAL_DNS_LAG } else { Duration::ZERO };
-        let second = other_cluster(member, replica.discovery.working_or_stray())
-            .or_else(|| replica.meetings.acting_twin());
+        let second =
+            other_cluster(member, replica.discovery.all_working()).or_else(|| replica.meetings.acting_twin());
         Some(ReplicaReport {
             waits_for: None,
             census: None,
+            refused: Vec::new(),
+            unresolved: Vec::new(),
             is_dead_end: replica.discovery.is_dead_end(now, member.facts.timing().member_timeout, lag),
             is_unlisted: replica.unlisted_since.zip(replica.setup.trust_dns).is_some_and(is_overdue),
             second_cluster: second.map(|(addr, _)| addr),

@@ -130,9 +130,9 @@ fn is_missed_here(facts: &Facts, owner: &MemberId) -> bool {
     !facts.isolated && !is_heard(facts, owner, span)
 }
 
-/// Reports a silent owner to the other voters, which `office` lists.
+/// Reports a silent owner to the other voters.
 fn report(facts: &Facts, suspect: MemberId, out: &mut Outbox) {
-    for holder in facts.view.office().filter(|m| !facts.is_me(&m.id) && m.id != suspect) {
+    for holder in facts.view.voters().filter(|m| !facts.is_me(&m.id) && m.id != suspect) {
         out.datagram(holder.id, DatagramBody::absence_report(suspect));
     }
 }

@@ -355,7 +355,7 @@ impl<'a> Assigner<'a> {
         let is_blocked = role.is_some_and(|role| role.owner == Owner::Blocked);
         let may_renew = |id: &MemberId| is_blocked || self.tracker.voters_behind_cuts.contains(id);
         let is_shaky =
-            self.facts.view.office().any(|voter| self.change.evicts(&voter.id) && may_renew(&voter.id));
+            self.facts.view.voters().any(|voter| self.change.evicts(&voter.id) && may_renew(&voter.id));
         let is_late = last.is_some() && (is_shaky || waited > Some(self.facts.timing().reaction_time()));
         let preference = |m: &Member| {
             let (shards, roles) = loads.of(name, m.id);

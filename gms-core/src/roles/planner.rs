@@ -272,7 +272,7 @@ impl Planner {
         self.proposed = Some(if has_failed && run.failures < retries && self.progress.has_orders {
             let delay =
                 first_delay.saturating_mul(1 << run.failures.min(32)).min(DELAY_MAX_MS.max(first_delay));
-            Action::Retry(Retry::new(delay, outcome))
+            Action::Retry(Retry::after(delay, outcome))
         } else {
             Action::End(outcome)
         });

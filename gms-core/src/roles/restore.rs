@@ -106,9 +106,9 @@ impl Restorer {
     fn missing<'a>(&self, view: &'a View) -> impl Iterator<Item = &'a Member> {
         let token = |m: &Member| Summary::of(m).filter(|it| it.has_schedules).map(|it| it.token);
         // The `witness` is the member with the newest schedules, if it is not a voter. It is asked
-        // in addition to the voters, which `office` lists.
+        // in addition to the voters.
         let witness = view.records().max_by_key(|m| token(m)).filter(|m| !view.is_holder(&m.id));
-        let sources = view.office().filter(|m| Summary::of(m).is_some()).chain(witness);
+        let sources = view.voters().filter(|m| Summary::of(m).is_some()).chain(witness);
         sources.filter(|m| !self.snapshots.contains_key(&m.id))
     }
 
@@ -124,7 +124,7 @@ impl Restorer {
             let snapshot = self.snapshots.get(&holder.id).and_then(Option::as_ref);
             snapshot.is_some_and(|snapshot| snapshot.is_intact(holder, view, is_durable))
         };
-        let intact = view.office().filter(is_intact).count();
+        let intact = view.voters().filter(is_intact).count();
         // `planted!` lets a test inject a bug here.
         planted!(OneMemoIsEnough => if intact > 0 { return Some(true) });
         let (waited, is_urgent) = (facts.now.since(self.since?), holds_up_handover(view));
@@ -270,7 +270,7 @@ impl Restorer {
 fn holds_up_handover(view: &View) -> bool {
     view.seeds().has_personal_seat()
         && view.has_first_list()
-        && view.office().filter_map(Member::replica).any(|it| it.leaves)
+        && view.voters().filter_map(Member::replica).any(|it| it.leaves)
         && view.records().filter_map(Member::replica).any(|it| it.voters > 0 && !it.leaves)
 }
 

@@ -159,7 +159,7 @@ impl Scheduler {
         let overdue_ms = slot_ms.saturating_add(timeout.as_millis() as u64);
         if cx.now_ms(member) < overdue_ms {
             cx.alarm = Some((member, cx.alarm.map_or(overdue_ms, |(_, ms)| ms.min(overdue_ms))));
-        } else if self.notices.queue(Notice::new(0, slot_ms, 0, Outcome::Missed, 0)) {
+        } else if self.notices.queue(Notice::overdue(slot_ms)) {
             self.warned_of = Some(self.run);
         }
     }

@@ -63,15 +63,16 @@ pub(crate) struct Response {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Peer {
     pub(super) response: Option<Response>,
-    /// When we last sent a request there that arrived at this very process.
-    pub(super) led_here: Option<Timestamp>,
+    /// When we last sent a request there and received it ourselves. The address is then another one of
+    /// this host's, or belongs to a load balancer.
+    pub(super) reached_self_at: Option<Timestamp>,
     pub(super) is_silent: bool,
-    /// Why there is no response, if the transport or a stranger said so.
+    /// Why there is no response: the connection failed, or the process there has other settings.
     failure: Option<SeedAnswer>,
     /// Whether a member of our last cluster was there.
     is_remembered: bool,
     /// Whether a lone fixed seed responds there, or a cluster that has ended. This replica joins neither.
-    is_stray: bool,
+    is_unjoinable: bool,
     pub(super) asked_at: Option<Timestamp>,
     /// The requests since the last response, and when the first of them went out.
     misses: u32,
@@ -106,10 +107,12 @@ pub(crate) struct Discovery {
     /// The working clusters that this process does not join for now.
     passed_over: Vec<ClusterId>,
     last_nonce: Option<Asked>,
-    /// The cluster whose end this process has seen decided, and where the older one is.
+    /// Our cluster, if it has decided to end in favour of an older one, and an address of the older
+    /// one.
     pub(crate) yielded: Option<(ClusterId, SocketAddr)>,
-    /// Of the last addresses that two lookups in a row have found, or else of the first.
+    /// A hash of the addresses in DNS. It changes only once two lookups in a row agree.
     pub(super) digest: Option<JoinDigest>,
+    /// Searches behind load balancers and in the other IP family.
     scout: Scout,
 }
 
@@ -188,7 +191,7 @@ impl Discovery {
         let (own, listed) = (self.own, self.listed().to_vec());
         self.peers.retain(|addr, peer| {
             if peer.misses >= MISSES_FOR_SILENCE && now.since(peer.missed_since) >= member_timeout {
-                (peer.is_silent, peer.response, peer.led_here) = (true, None, None);
+                (peer.is_silent, peer.response, peer.reached_self_at) = (true, None, None);
             }
             *addr != own && (!peer.is_silent || peer.is_remembered || listed.binary_search(addr).is_ok())
         });
@@ -294,7 +297,7 @@ impl Discovery {
             peer.response.take().filter(|it| it.info.sender == info.sender && it.info.seeds == info.seeds);
         let same_since = same.map_or(now, |known| known.same_since);
         peer.response = Some(Response { info: info.clone(), asked_at: request.at, same_since });
-        (peer.misses, peer.is_silent, peer.failure, peer.led_here) = (0, false, None, None);
+        (peer.misses, peer.is_silent, peer.failure, peer.reached_self_at) = (0, false, None, None);
         Some(request.to)
     }
 
@@ -305,7 +308,7 @@ impl Discovery {
         if let Some(request) = self.request(nonce)
             && let Some(peer) = self.peers.get_mut(&request.to)
         {
-            *peer = Peer { led_here: Some(request.at), asked_at: peer.asked_at, ..Peer::default() };
+            *peer = Peer { reached_self_at: Some(request.at), asked_at: peer.asked_at, ..Peer::default() };
         }
     }
 
@@ -336,11 +339,11 @@ impl Discovery {
 
     /// Returns the members of the working clusters that this replica could join.
     pub(crate) fn working(&self) -> impl Iterator<Item = (SocketAddr, &Response)> {
-        self.working_or_stray().filter(|(addr, _)| !self.peers[addr].is_stray)
+        self.all_working().filter(|(addr, _)| !self.peers[addr].is_unjoinable)
     }
 
     /// Returns the members that still respond, and say that their cluster has a majority.
-    pub(crate) fn working_or_stray(&self) -> impl Iterator<Item = (SocketAddr, &Response)> {
+    pub(crate) fn all_working(&self) -> impl Iterator<Item = (SocketAddr, &Response)> {
         self.responses().filter(|(addr, response)| response.info.is_working() && self.peers[addr].misses <= 2)
     }
 
@@ -352,6 +355,12 @@ impl Discovery {
     /// Whether `addr` has ignored or refused our last requests. That is less sure than silence, but sooner known.
     pub(super) fn seems_dead(&self, addr: &SocketAddr) -> bool {
         self.peers.get(addr).is_some_and(|peer| peer.misses >= 2 || peer.failure.is_some())
+    }
+
+    /// Returns the addresses that have refused our last connection.
+    pub(crate) fn refused(&self) -> Vec<SocketAddr> {
+        let refusing = self.peers.iter().filter(|(_, peer)| peer.failure == Some(SeedAnswer::Refused));
+        refusing.map(|(addr, _)| *addr).collect()
     }
 
     /// Returns a few listed processes with another key, transport or cluster name.
@@ -366,7 +375,7 @@ impl Discovery {
     /// Returns the addresses without a response, even those that don't count as silent yet.
     pub(crate) fn unanswered(&self) -> Vec<SocketAddr> {
         let lacking =
-            self.peers.iter().filter(|(_, peer)| peer.response.is_none() && peer.led_here.is_none());
+            self.peers.iter().filter(|(_, peer)| peer.response.is_none() && peer.reached_self_at.is_none());
         lacking.map(|(addr, _)| *addr).collect()
     }
 
@@ -383,7 +392,7 @@ impl Discovery {
     pub(crate) fn summary(&self) -> Vec<(SeedName, SeedAnswer)> {
         let answer = |peer: &Peer| match &peer.response {
             Some(response) => seed_table::answer_of(&response.info),
-            None if peer.led_here.is_some() => SeedAnswer::ThisProcess,
+            None if peer.reached_self_at.is_some() => SeedAnswer::ThisProcess,
             None => peer.failure.clone().unwrap_or(SeedAnswer::NoAnswer),
         };
         let rows =

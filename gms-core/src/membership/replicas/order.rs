@@ -168,7 +168,8 @@ impl Order {
         let is_fresh = discovery.listing.as_ref().is_some_and(|(it, _)| it.started_at >= since);
         let resolves = !discovery.listed().is_empty();
         self.was_listed |= is_fresh && discovery.leads_here();
-        let mut others = discovery.peers.values().filter(|peer| !peer.is_silent && peer.led_here.is_none());
+        let mut others =
+            discovery.peers.values().filter(|peer| !peer.is_silent && peer.reached_self_at.is_none());
         self.survey = if !is_fresh {
             Survey::Asking
         } else if setup.uses_dns() && now < self.dns_until && !(self.was_listed && resolves) {

@@ -280,7 +280,7 @@ impl Other {
                     ..Probe::default()
                 };
             }
-            view.office().for_each(|voter| table.ask(voter.endpoint.addr, self.probe.nonce, out));
+            view.voters().for_each(|voter| table.ask(voter.endpoint.addr, self.probe.nonce, out));
             table.ask_on_stream(to, self.probe.nonce, out);
         }
     }

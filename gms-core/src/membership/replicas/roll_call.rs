@@ -68,7 +68,8 @@ impl RollCall {
         discovery: &Discovery,
     ) -> bool {
         let twice = |it: &Response| self.agrees(it) && it.asked_at >= it.same_since + span;
-        let mut others = discovery.peers.values().filter(|peer| !peer.is_silent && peer.led_here.is_none());
+        let mut others =
+            discovery.peers.values().filter(|peer| !peer.is_silent && peer.reached_self_at.is_none());
         now >= self.since + span && others.all(|peer| peer.response.as_ref().is_some_and(twice))
     }
 
@@ -90,7 +91,7 @@ impl RollCall {
         // listing that was late enough, until the addresses change.
         self.roll.take_if(|(addresses, _)| *addresses != listing.addresses);
         let (addresses, from) = self.roll.get_or_insert_with(|| (listing.addresses.clone(), *arrived_at));
-        let own = addresses.iter().filter_map(|addr| discovery.peers.get(addr)?.led_here);
+        let own = addresses.iter().filter_map(|addr| discovery.peers.get(addr)?.reached_self_at);
         others.iter().map(|it| it.asked_at).chain(own).all(|asked_at| asked_at >= *from)
     }
 }
@@ -105,7 +106,7 @@ pub(super) fn listed_replicas(discovery: &Discovery) -> Result<Vec<&Response>, W
         return Err(Wait::Unlisted);
     }
     let is_own = |addr: &SocketAddr| {
-        *addr == discovery.own || discovery.peers.get(addr).is_some_and(|peer| peer.led_here.is_some())
+        *addr == discovery.own || discovery.peers.get(addr).is_some_and(|peer| peer.reached_self_at.is_some())
     };
     let others = || listing.addresses.iter().filter(|addr| !is_own(addr));
     let responses = others().filter_map(|addr| discovery.response_at(addr)).collect();

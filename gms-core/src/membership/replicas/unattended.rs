@@ -28,7 +28,8 @@ pub(super) fn founds_at(since: Timestamp, t: Duration, size: usize, discovery: &
         Some(_) => t / 2,
     };
     let lower = discovery.peers.range(..discovery.own);
-    let rank = lower.filter(|(addr, peer)| peer.led_here.is_none() && !discovery.seems_dead(addr)).count();
+    let rank =
+        lower.filter(|(addr, peer)| peer.reached_self_at.is_none() && !discovery.seems_dead(addr)).count();
     // Some of those never vote, or have not been asked yet. So hundreds must not delay us for long.
     since + wait + t * u32::try_from((rank * 256).isqrt()).expect("peers are limited") / 64
 }

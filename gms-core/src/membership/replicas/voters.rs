@@ -84,14 +84,14 @@ pub(crate) fn are_automatic(view: &View) -> bool {
 pub(crate) fn awaits_handover(facts: &Facts) -> bool {
     // `planted!` lets a test inject a bug here.
     planted!(NoHandover => return false);
-    !facts.isolated && are_automatic(&facts.view) && Electorate::of(&facts.view).has_heir()
+    !facts.isolated && are_automatic(&facts.view) && Electorate::of(&facts.view).has_lasting_voter_or_spare()
 }
 
 /// Whether all replicas that could vote are shutting down. The last voters stop at once, and repeat
 /// no lost message, so a leaver could wait in vain for the view that lets it go.
 //= docs/protocol.md#rp-8
 pub(crate) fn is_left_behind(facts: &Facts) -> bool {
-    are_automatic(&facts.view) && !Electorate::of(&facts.view).has_heir()
+    are_automatic(&facts.view) && !Electorate::of(&facts.view).has_lasting_voter_or_spare()
 }
 
 impl Voters {
@@ -118,7 +118,7 @@ impl Voters {
         self.named = view.records_having(Having::Seat).map(since).collect();
         let changed = old.filter(|old| old.seeds() != view.seeds());
         // On the way back to fixed seeds, an operator removes a seat to offer its holder another.
-        for voter in changed.into_iter().flat_map(View::office).filter(|voter| !view.is_holder(&voter.id)) {
+        for voter in changed.into_iter().flat_map(View::voters).filter(|voter| !view.is_holder(&voter.id)) {
             self.skipped.insert(voter.id, now + t);
         }
         // The first step waits a moment. The news of a death goes first, and replicas that were
@@ -178,7 +178,7 @@ impl Voters {
         self.send_offers(facts, if findings.is_acting { &incoming } else { &[] }, out);
 
         //= docs/protocol.md#rp-8
-        let has_leavers = view.office().any(leaves);
+        let has_leavers = view.voters().any(leaves);
         let lacks_successor = has_leavers && incoming.is_empty();
         let can_do_without = view.is_majority(|id| view.member(id).is_some_and(|m| !leaves(m) && is_up(m)));
         let must_shrink = lacks_successor && !can_do_without && !chosen.is_empty();
@@ -217,7 +217,7 @@ impl Voters {
         self.ready_since = self.step.as_ref().map(|_| self.ready_since.unwrap_or(now));
         let (Some(since), Some((_, joined_at))) = (self.ready_since, self.arrivals.back()) else { return };
         // Any majority of an even list is still one after a step, and a vacant seat gave no ack.
-        let is_harmless = view.seats() % 2 == 0 || view.office().count() < view.seats();
+        let is_harmless = view.seats() % 2 == 0 || view.voters().count() < view.seats();
         // A stream of joins must not hold up a handover.
         let until = (*joined_at + t / 100).min(since + t / 10);
         if now < until && !is_harmless {
@@ -256,9 +256,9 @@ impl Voters {
         let waited = heard_since.map_or(Duration::MAX, |since| facts.now.since(since));
         // No lease needs the acks of a spare that only fills a vacancy, and one more death would end
         // the cluster while it waits.
-        let staying = view.office().filter(|voter| !leaves(voter)).count();
+        let staying = view.voters().filter(|voter| !leaves(voter)).count();
         let is_extra =
-            view.office().count() < wanted && quorum::is_majority(staying, wanted.min(view.seats() + 1));
+            view.voters().count() < wanted && quorum::is_majority(staying, wanted.min(view.seats() + 1));
         has_accepted(view, spare)
             && (was_heard_by_all && is_extra || waited >= facts.timing().short_silence())
     }
@@ -276,5 +276,5 @@ fn awaits_old_voters(facts: &Facts) -> bool {
     let view = &facts.view;
     // A leaver speeds the restore up. But a gap needs clocks that agree, which may never happen.
     let is_stuck = facts.now >= facts.startup_grace_ends && facts.schedules_start_ms().is_none();
-    view.has_first_list() && !(is_stuck && view.office().any(leaves))
+    view.has_first_list() && !(is_stuck && view.voters().any(leaves))
 }

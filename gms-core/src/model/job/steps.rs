@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use crate::model::token::Token;
 
-use super::{Action, AnyOrder, Entry, Gap, Notice, Outcome, Progress, Retry, Run};
+use super::{Action, AnyOrder, Entry, Gap, Notice, Outcome, Progress, Run};
 
 impl Progress {
     /// Returns whether the cluster takes an [`Order`](super::Order) and every [`Action`], as it
@@ -134,7 +134,7 @@ impl Progress {
             Action::Retry(retry) if self.has_orders => {
                 // The run stays open, but belongs to no turn until its next attempt starts.
                 (run.turn, run.failures) = (Token::NONE, run.failures.saturating_add(1));
-                self.retry = Some(Retry::new(now_ms.saturating_add(retry.delay_ms()), retry.outcome));
+                self.retry = Some(retry.scheduled_from(now_ms));
             }
             Action::Stop if self.has_orders => {
                 (run.turn, run.stops) = (Token::NONE, run.stops.saturating_add(1))

@@ -274,7 +274,7 @@ impl InView {
         }
         let health = &self.health;
         self.roles.voters_behind_cuts =
-            self.facts.view.office().map(|voter| voter.id).filter(|id| health.is_doubtful(id)).collect();
+            self.facts.view.voters().map(|voter| voter.id).filter(|id| health.is_doubtful(id)).collect();
         let verdicts = health.verdicts().filter(|(_, verdict)| !verdict.is_outdated(&self.facts));
         let agenda = Agenda {
             requests: &self.requests,

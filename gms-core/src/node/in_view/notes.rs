@@ -20,7 +20,7 @@ impl InView {
     /// Forwards clients' reports that they have stopped working in `turns`. A client is a program
     /// that owns a role through a member, and a turn is one term of ownership.
     ///
-    /// The voters (`office`) get the reports so that they can reassign the roles. The members
+    /// The voters get the reports so that they can reassign the roles. The members
     /// through which the clients owned them get a copy, as they may still be alive.
     //= docs/protocol.md#cl-10
     pub(in crate::node) fn report_stopped(&mut self, turns: &[StoppedTurn], out: &mut Outbox) {
@@ -28,7 +28,7 @@ impl InView {
         let view = &self.facts.view;
         for turns in turns.chunks(STOPPED_PER_NOTE) {
             let owners = turns.iter().filter_map(|turn| view.role(&turn.role)?.member());
-            for to in view.office().map(|voter| voter.id).chain(owners).collect::<BTreeSet<_>>() {
+            for to in view.voters().map(|voter| voter.id).chain(owners).collect::<BTreeSet<_>>() {
                 out.note(to, NoteBody::Stopped(turns.to_vec()));
             }
         }

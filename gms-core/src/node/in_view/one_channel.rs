@@ -1,7 +1,7 @@
 //! Keeps roles (jobs and locks) moving when a member has datagrams but no streams.
 //!
 //! A role has one owner, named in the *view*, the agreed member list. Each member asks for roles in
-//! its *record*, its entry in the view. The voters (`is_holder`, listed by `office`) decide views.
+//! its *record*, its entry in the view. The voters (`is_holder`) decide views.
 //!
 //! Stream messages normally fall back on datagrams. That fails below protocol version 3
 //! (`Feature::Notes`), and for some very long messages. The member then looks healthy and keeps its
@@ -65,7 +65,7 @@ impl InView {
         if held < header.view && self.facts.view.id() == header.view {
             // If this view gives us a role, our regular heartbeat could confirm too late to keep
             // it.
-            for voter in self.facts.view.office().filter(|m| !self.facts.is_me(&m.id)) {
+            for voter in self.facts.view.voters().filter(|m| !self.facts.is_me(&m.id)) {
                 out.datagram(voter.id, DatagramBody::Heartbeat { answers: Answers::Nothing });
             }
         }
@@ -76,7 +76,7 @@ impl InView {
     pub(super) fn report_stuck_roles(&mut self, out: &mut Outbox) {
         let facts = &self.facts;
         let stuck = self.roles.absences.stuck_roles(facts, self.own_requests.record(facts));
-        for voter in facts.view.office().filter(|m| !stuck.is_empty() && !facts.is_me(&m.id)) {
+        for voter in facts.view.voters().filter(|m| !stuck.is_empty() && !facts.is_me(&m.id)) {
             if facts.view.has(Feature::Notes) {
                 // Mark the reports as retries, so that they also go in datagrams.
                 out.repeat_to(voter.id);

@@ -64,7 +64,7 @@ impl World {
                 && process.service.as_ref().is_some_and(|service| service.is_in_contact(now, &member.id))
         };
         let service = self.processes[who].service.as_ref();
-        let first = service.and_then(|service| service.view.office().find(|m| is_able(m)));
+        let first = service.and_then(|service| service.view.voters().find(|m| is_able(m)));
         first.is_some_and(|m| m.id == self.processes[who].me.id)
     }
 

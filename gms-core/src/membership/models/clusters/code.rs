@@ -126,7 +126,7 @@ impl World {
         let proposed = proposal
             .as_ref()
             .map(|p| (p.ballot, change(&p.change), p.votes.iter().map(number_of).collect::<Vec<_>>()));
-        let office: Vec<_> = view.office().map(|m| number_of(&m.id)).collect();
+        let office: Vec<_> = view.voters().map(|m| number_of(&m.id)).collect();
         let token = names.tokens.binary_search(&view.token());
         let echoes = self.echoes(service, names);
         digest_of(&(token, office, acceptor.promised(), accepted, proposed, echoes))

@@ -31,7 +31,7 @@ fn likeness(own: &SeedList, other: &SeedList) -> usize {
 
 /// Whether `other` belongs to a lone fixed seed that has nothing to do with our last cluster. A
 /// replica without a past may join one, as it must for a conversion.
-fn is_stray(own: &SeedList, other: &SeedList) -> bool {
+fn is_unjoinable(own: &SeedList, other: &SeedList) -> bool {
     own.is_decided() && other.len() == 1 && !other.has_personal_seat() && likeness(own, other) == 0
 }
 
@@ -55,7 +55,7 @@ impl Discovery {
             let foreign = peer.response.as_ref().filter(|it| cluster_of(&it.info) != self.last_cluster);
             let has_ended =
                 |it: &Response| self.yielded.is_some_and(|(ended, _)| cluster_of(&it.info) == Some(ended));
-            peer.is_stray = foreign.is_some_and(|it| is_stray(own, &it.info.seeds))
+            peer.is_unjoinable = foreign.is_some_and(|it| is_unjoinable(own, &it.info.seeds))
                 || peer.response.as_ref().is_some_and(has_ended);
         }
     }
@@ -75,7 +75,10 @@ impl Discovery {
         let has_found = self.working().next().is_some();
         self.found_at = has_found.then_some(found_at);
         let has_result = |peer: &Peer| {
-            peer.response.is_some() || peer.failure.is_some() || peer.is_silent || peer.led_here.is_some()
+            peer.response.is_some()
+                || peer.failure.is_some()
+                || peer.is_silent
+                || peer.reached_self_at.is_some()
         };
         let has_asked_all = self.listing.is_some()
             && self.listed().iter().all(|addr| *addr == self.own || self.peers.contains_key(addr))
@@ -87,7 +90,7 @@ impl Discovery {
         // Of several equally good ones, the joiner takes the newest, which has replaced the others.
         let chosen = self.working().filter(|(_, it)| Some(rank(it)) == best);
         let chosen: BTreeSet<_> = chosen.filter_map(|(_, it)| cluster_of(&it.info)).collect();
-        let all = self.working_or_stray().filter_map(|(_, it)| cluster_of(&it.info)).collect::<BTreeSet<_>>();
+        let all = self.all_working().filter_map(|(_, it)| cluster_of(&it.info)).collect::<BTreeSet<_>>();
         self.passed_over = all.difference(&chosen).copied().collect();
         // An earlier choice outlasts a few lost responses.
         choice.retain(|cluster| chosen.is_empty() && !all.contains(cluster));

@@ -163,7 +163,8 @@ impl Discovery {
 
     /// Whether `--join` leads to this process, at least now and then.
     pub(crate) fn leads_here(&self) -> bool {
-        let aliases = self.peers.iter().filter(|(_, peer)| peer.led_here.is_some()).map(|(addr, _)| *addr);
+        let aliases =
+            self.peers.iter().filter(|(_, peer)| peer.reached_self_at.is_some()).map(|(addr, _)| *addr);
         [self.own].into_iter().chain(self.scout.to_self).chain(aliases).any(|addr| self.is_listed(addr))
     }
 

@@ -106,7 +106,7 @@ pub(super) fn between(older: &View, younger: &View) -> Option<Obstacle> {
     if let Some(obstacle) = within(older).or_else(|| within(younger)) {
         return Some(obstacle);
     }
-    if !older.office().filter_map(|voter| voter.lineage().join_digest).any(is_shared) {
+    if !older.voters().filter_map(|voter| voter.lineage().join_digest).any(is_shared) {
         return Some(Obstacle::Strangers);
     }
     if older.timing() != younger.timing() || !younger.wire_versions().contain(older.wire_version()) {

@@ -28,6 +28,20 @@ pub(super) fn leaves(member: &Member) -> bool {
     member.replica().is_some_and(|replica| replica.leaves)
 }
 
+/// How well a replica suits the next seat. The lowest rank wins, and earlier fields weigh more.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    is_ineligible: bool,
+    is_drained: bool,
+    /// Spreads the voters, so that a lost zone takes few of them.
+    chosen_in_same_zone: usize,
+    /// A voter keeps its seat against an equal spare, even while it seems down.
+    is_spare: bool,
+    is_down: bool,
+    /// A spare whose record already names a seat is closer to voting.
+    names_no_seat: bool,
+}
+
 fn wants_durable(member: &Member) -> bool {
     Storage::of(member).wants_durable
 }
@@ -53,8 +67,8 @@ impl<'a> Electorate<'a> {
     }
 
     /// Whether any replica stays that has a seat, or could get one.
-    pub(crate) fn has_heir(&self) -> bool {
-        !self.spares.is_empty() || self.view.office().any(|voter| !leaves(voter))
+    pub(crate) fn has_lasting_voter_or_spare(&self) -> bool {
+        !self.spares.is_empty() || self.view.voters().any(|voter| !leaves(voter))
     }
 
     /// Returns the replicas that should vote. A spare must be up, and one that `is_new` in the
@@ -66,23 +80,20 @@ impl<'a> Electorate<'a> {
         is_new: &dyn Fn(&Member) -> bool,
     ) -> Vec<&'a Member> {
         // A silent voter stays in the running: a suspicion alone changes nothing.
-        let mut pool: Vec<&Member> = self.view.office().filter(|voter| !leaves(voter)).collect();
+        let mut pool: Vec<&Member> = self.view.voters().filter(|voter| !leaves(voter)).collect();
         let mut openings = self.wanted.saturating_sub(pool.iter().filter(|m| self.is_eligible(m)).count());
         pool.extend(self.spares.iter().filter(|spare| is_up(spare)));
         let needs_opening = |m: &Member| !self.view.is_holder(&m.id) && is_new(m);
         let mut chosen: Vec<&Member> = Vec::new();
         while chosen.len() < self.wanted {
             // The pool's order breaks ties: the coordinator, and then the oldest.
-            let rank = |m: &Member| {
-                let in_zone = chosen.iter().filter(|other| other.tag(ZONE) == m.tag(ZONE)).count();
-                (
-                    !self.is_eligible(m),
-                    m.drains,
-                    in_zone,
-                    !self.view.is_holder(&m.id),
-                    !is_up(m),
-                    m.seat.is_none(),
-                )
+            let rank = |m: &Member| Rank {
+                is_ineligible: !self.is_eligible(m),
+                is_drained: m.drains,
+                chosen_in_same_zone: chosen.iter().filter(|other| other.tag(ZONE) == m.tag(ZONE)).count(),
+                is_spare: !self.view.is_holder(&m.id),
+                is_down: !is_up(m),
+                names_no_seat: m.seat.is_none(),
             };
             let allowed = (0..pool.len()).filter(|index| openings > 0 || !needs_opening(pool[*index]));
             let Some(best) = allowed.min_by_key(|index| rank(pool[*index])) else { break };
@@ -108,7 +119,7 @@ impl<'a> Electorate<'a> {
         let seats = || view.seeds().names().iter().zip(view.holders());
         let vacant = seats().find(|(_, holder)| holder.is_none()).map(|(name, _)| name);
         // Leavers have the least time. The coordinator goes last, so that it finishes the others.
-        let unchosen = view.office().filter(|voter| chosen.iter().all(|m| m.id != voter.id));
+        let unchosen = view.voters().filter(|voter| chosen.iter().all(|m| m.id != voter.id));
         let outgoing = unchosen.min_by_key(|voter| (!leaves(voter), voter.id == view.coordinator().id));
         let surplus = vacant.or_else(|| outgoing?.seat.as_ref());
         // A vacant seat raises the majority and never votes, so it goes before its successor comes.
