@@ -1,4 +1,7 @@
-//! What a candidate for a role says about itself, and how far the role's schedule has come.
+//! The JSON with which a client runs a scheduled job, and reports on its own health.
+//!
+//! A *candidate* is a process that could run a job (a *role*). The one that owns it, for a *turn*, sends an
+//! [`Entry`] to start or end each run. The cluster applies those to the job's replicated [`Progress`].
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

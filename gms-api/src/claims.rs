@@ -1,4 +1,9 @@
-//! The client protocol, with which other programs take roles, locks and shards through a member.
+//! The JSON with which other programs take jobs (*roles*), locks and shards through a member.
+//!
+//! A client opens a *claim*, and waits until it is offered a *turn*: exclusive ownership with a fencing
+//! token. It may work only for the time that each renewal grants. A *session* renews many claims in one
+//! request. With a *proof*, the member watches a local client's process, and passes its turns on as soon as
+//! it dies.
 
 use std::fmt;
 

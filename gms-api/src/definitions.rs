@@ -1,4 +1,6 @@
-//! What each host runs for a job. It is only shown: no host runs what another has sent.
+//! The answer to `gms jobs show`: the command of each *candidate*, a process that could run the job.
+//!
+//! It is only shown. No host runs a command that another has sent.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -1,4 +1,7 @@
 //! Why a member was judged alive or dead.
+//!
+//! Members report a suspect to the *coordinator*, the cluster's leader. That runs a *final check*: it sends
+//! heartbeat requests, opens a new connection, and asks other members to try too.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

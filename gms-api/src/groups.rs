@@ -1,4 +1,4 @@
-//! Operators think of a group of shards as one job.
+//! Folds the shards of each group into one row for display. In the API, each shard is a [`Role`] of its own.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! What a member remembers.
+//! The JSON behind `gms history` and `gms why`: past *views* (versions of the member list), commands and
+//! timelines.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

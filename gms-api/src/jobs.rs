@@ -1,4 +1,6 @@
-//! How jobs are doing, and what happened to them.
+//! The JSON that describes a job's state, results and changes.
+//!
+//! A job is a *role*: a name that the cluster gives to one of its *candidates* at a time, for a *turn*.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -6,7 +8,7 @@ use utoipa::ToSchema;
 use crate::values::{Unknown, words};
 use crate::{PastRun, Progress, Warning};
 
-/// How the role begins for which each `gms cron` asks. Its candidates report the version of their crontab.
+/// The prefix of a role that stands for a whole crontab. Under it, each `gms cron` reports its version.
 #[doc(hidden)]
 pub const CRONTAB_PREFIX: &str = gms_core::worker::CRONTAB_PREFIX;
 

@@ -1,8 +1,9 @@
 //! The member list for programs that act on it, such as load balancers.
 //!
 //! A [`View`] also describes a member that is joining or cut off, whose list is empty or old. A
-//! [`MemberList`] comes only from a member that is in contact with its cluster, unless the follower
-//! asks for a stale one to get the early warnings.
+//! [`MemberList`] comes only from a member that is in contact with its cluster, unless the follower asks for
+//! a stale one to learn which peers are late with heartbeats (*early warnings*). A *serving list* has only
+//! the members that should get requests.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -94,8 +95,7 @@ pub fn current_list(view: &View) -> Result<MemberList, String> {
         State::Excluded => "was removed from its cluster (see gms status)",
         State::Leaving => "is leaving its cluster",
         State::Unknown(_) => "is in a state that this release does not know",
-        _ if view.voters.is_some() => "is cut off from the majority of the voters (see gms status)",
-        _ => "is cut off from the majority of the seeds (see gms status)",
+        _ => "is cut off from the majority of the voters (see gms status)",
     };
     Err(format!("{} {why}", view.me))
 }

@@ -1,4 +1,4 @@
-//! Roles and their owners.
+//! The JSON of `/v1/roles`. A *role* is a job, lock or shard that one member owns at a time, for a *turn*.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -1,4 +1,7 @@
-//! The seeds, and changes to their list.
+//! The JSON that lists the voting members, changes them, and restarts a cluster that has lost its majority.
+//!
+//! Either *seeds* vote, the fixed addresses in `--join`, or *replicas* choose their own voters. An operator
+//! *recovers* a cluster of seeds, and *bootstraps* one of replicas.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -12,7 +15,7 @@ use crate::view::State;
 pub struct Seeds {
     /// Where that member stands.
     pub state: State,
-    /// Seeds that make a majority.
+    /// Voters that make a majority.
     pub needed: usize,
     /// All seeds.
     pub seeds: Vec<Seed>,
@@ -108,7 +111,7 @@ pub struct SeedsRequest {
 pub struct SeedsStepRequest {
     /// Every seed, as `HOST:PORT`. A replica also takes `["auto"]`.
     pub seeds: Vec<String>,
-    /// Seeds that are not running, but are off for good or have a state directory.
+    /// Seeds that are not running, but are permanently off or have a state directory.
     #[serde(default)]
     pub confirm: Vec<String>,
 }
@@ -128,7 +131,7 @@ pub struct SeedsStep {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RecoverRequest {
-    /// Every seed that is off for good, as `HOST:PORT`.
+    /// Every seed that is permanently off, as `HOST:PORT`.
     pub lost: Vec<String>,
 }
 

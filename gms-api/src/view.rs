@@ -1,4 +1,8 @@
-//! The cluster as one member sees it.
+//! The JSON of `/v1/view`: the cluster as one member sees it.
+//!
+//! A *view* is one agreed version of the member list, proposed by the *coordinator*. A majority of the votes
+//! (*seats*) decides it. The fields named `seeds` describe those votes, also where the cluster picks its
+//! voters.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -50,7 +54,7 @@ pub struct View {
     pub wire_version: Option<u8>,
     /// The seeds.
     pub seeds: Vec<Seat>,
-    /// How many seeds are in contact.
+    /// How many voters are in contact.
     pub quorum: Quorum,
     /// Who votes. Only with `--join any:`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -74,7 +78,7 @@ pub struct View {
     /// What needs an operator.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warnings: Option<Vec<Warning>>,
-    /// `durable`, `in_memory`, or `restoring` while a new cluster waits for the seeds' memos. Absent without schedules.
+    /// `durable`, `in_memory`, or `restoring` while a new cluster waits for the voters' memos. Absent without schedules.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schedules: Option<String>,
     /// When the member's certificate expires, in seconds since 1970. Absent if its transport checks none.
@@ -97,7 +101,7 @@ words! {
         Resting = "resting",
         /// It may act for the cluster.
         Member = "member",
-        /// It has no contact with a majority of the seeds.
+        /// It has no contact with a majority of the voters.
         Isolated = "isolated",
         /// It was removed.
         Excluded = "excluded",
@@ -122,13 +126,13 @@ pub struct Seat {
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct Quorum {
-    /// All seeds.
+    /// All voters.
     pub seeds: usize,
-    /// Seeds that make a majority.
+    /// Voters that make a majority.
     pub needed: usize,
-    /// Seeds in contact.
+    /// Voters in contact.
     pub reachable: usize,
-    /// Hosts that may still fail. A seed counts only if its disk, clock and certificate would serve the jobs.
+    /// Hosts that may still fail. A voter counts only if its disk, clock and certificate would serve the jobs.
     /// Only `/v1/status` also counts the links between other members.
     pub may_lose: usize,
 }
@@ -157,11 +161,18 @@ pub struct Warning {
     pub what: String,
     /// What to do.
     pub next: String,
+    /// The members, addresses or protocol that it concerns, where status needs them to find a common cause.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub about: Vec<String>,
 }
 
 impl Warning {
     pub(crate) fn new(kind: &str, what: impl Into<String>, next: impl Into<String>) -> Self {
-        Self { kind: kind.into(), what: what.into(), next: next.into() }
+        Self { kind: kind.into(), what: what.into(), next: next.into(), about: Vec::new() }
+    }
+
+    pub(crate) fn about(self, names: impl IntoIterator<Item: ToString>) -> Self {
+        Self { about: names.into_iter().map(|name| name.to_string()).collect(), ..self }
     }
 }
 

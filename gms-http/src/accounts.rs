@@ -1,4 +1,4 @@
-//! The users and the operators of the member's host.
+//! Holds the Unix group of `--operators`, and caches the names of the users that connect to the Unix socket.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use gms_core::{Timestamp, clock};
 use tokio::sync::oneshot;
 
-/// A directory that hangs must not hold up a request.
+/// A hanging LDAP server must not hold up a request.
 const LOOKUP_MAX: Duration = Duration::from_secs(2);
 /// How long a user's name is remembered. The system may give the number to another.
 const NAME_LASTS: Duration = Duration::from_secs(30);
@@ -19,7 +19,8 @@ const NAMES_MAX: usize = 1024;
 /// What the program `gms` knows of its host's accounts.
 #[derive(Debug)]
 pub struct Accounts {
-    /// The name and the number of the group of operators. Without one, whoever may write is an operator.
+    /// The name and the number of the group of operators. Without one, every client that may write is an
+    /// operator.
     pub(crate) operators: Option<(String, u32)>,
     user_name: fn(u32) -> Option<String>,
     pub(crate) peer_groups: fn(BorrowedFd<'_>) -> io::Result<Vec<u32>>,
@@ -57,7 +58,7 @@ impl Accounts {
         std::thread::Builder::new().name("gms-user".into()).spawn(move || found.send(look_up(uid))).ok()?;
         let name = tokio::time::timeout(LOOKUP_MAX, name).await.ok().and_then(Result::ok).flatten();
         let mut names = names();
-        // If the directory fails, the user must not become another party and lose its jobs.
+        // Keep the old name if the lookup fails. Jobs belong to users by name, so this user would lose them.
         let name = name.or_else(|| names.remove(&uid)?.1);
         if names.len() >= NAMES_MAX {
             names.retain(|_, (at, _)| is_fresh(at));

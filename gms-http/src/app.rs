@@ -1,4 +1,4 @@
-//! What the handlers share, and what each listener allows.
+//! The state that all HTTP handlers share ([`App`]), and each listener's write access and resource limits.
 
 mod survey;
 
@@ -23,7 +23,7 @@ pub(crate) use survey::{Age, Surveys};
 
 /// The largest request body: a reason is a sentence.
 pub(crate) const BODY_BYTES_MAX: usize = 16 << 10;
-/// The largest list of turns: all shards of a group, as the member sent them. A run's output fits too.
+/// The limit for the few large bodies: a client's list of all shards that it owns, or a run's output.
 pub(crate) const TURNS_BYTES_MAX: usize = 1 << 20;
 /// How long the protocol's loop may take to answer.
 const LOOP_ANSWERS_IN: Duration = Duration::from_secs(2);
@@ -58,7 +58,7 @@ impl App {
     }
 }
 
-/// Waits for the protocol's loop, but not for ever.
+/// Waits for the protocol's loop, with a timeout.
 pub(crate) async fn in_time<T>(asked: impl Future<Output = Result<T, CommandError>>) -> Result<T, Problem> {
     Ok(tokio::time::timeout(LOOP_ANSWERS_IN, asked).await.map_err(|_| Problem::stuck())??)
 }
@@ -76,7 +76,7 @@ pub struct Extras {
     pub remarks: Option<watch::Receiver<Remarks>>,
 }
 
-/// What the program has to say beside its member.
+/// The warnings and notes that the program `gms` adds to its member's, such as a failed reload.
 #[derive(Clone, Debug, Default)]
 pub struct Remarks {
     /// What needs an operator.
@@ -97,7 +97,8 @@ pub trait KeySource: std::fmt::Debug + Send + Sync {
 #[derive(Clone)]
 pub(crate) struct Access {
     pub(crate) writes: Writes,
-    /// Its holders are operators, also where writes don't need it. A client that fails over must stay the same party.
+    /// Its holders are operators, also where writes don't need it. A client that fails over must keep its
+    /// rights.
     pub(crate) secret: Option<String>,
     /// Whether the listener is on loopback.
     pub(crate) is_local: bool,
@@ -133,7 +134,7 @@ pub(crate) enum Writes {
 /// What the clients of one listener may use up.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
-    /// Connections at once. One more takes the place of the one that deserves it least.
+    /// Connections at once. One more closes the least useful one.
     pub(crate) connections: usize,
     /// How many of them may have shown neither the secret nor the id of a claim.
     pub(crate) strangers: usize,
@@ -150,8 +151,9 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Where clients may claim, each needs a connection. Two listeners and the proofs leave the
-    /// rest of the process a quarter of its files.
+    /// Sizes the limits. Each *claim*, a client's request for a job or lock, may need a connection. A
+    /// listener gets at most a quarter of the file limit, so two of them and the watched clients leave a
+    /// quarter free.
     pub(crate) fn of(access: &Access) -> Self {
         let usual = Self::default();
         let wanted = if access.writes == Writes::Nobody { usual.strangers } else { CLAIMS_MAX };

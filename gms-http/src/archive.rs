@@ -1,7 +1,9 @@
-//! What a member remembers of the past, so that it can explain members that left long ago.
+//! A member's history of the cluster, for `gms why` and `gms history`.
 //!
-//! Nothing here grows without bound: each member has a short story of its own, which the troubles of others can't push
-//! out. With `--history-file`, the same events are on disk and survive a restart.
+//! It keeps *views* (versions of the member list), suspicions, changes to jobs, and operators' commands.
+//!
+//! Nothing here grows without bound: each member has its own short list of events, its *story*, which other
+//! members' events can't push out. With `--history-file`, the same events are on disk and survive a restart.
 
 mod evidence;
 mod explain;
@@ -38,6 +40,8 @@ const VIEW_JOBS_MAX: usize = 8;
 const OWN_MAX: usize = 256;
 /// Commands that it took.
 const COMMANDS_MAX: usize = 1024;
+/// The most recent deaths whose evidence status gets.
+const EXPLAINED_MAX: usize = 5;
 
 /// What is kept of an event: one line of the history file.
 #[derive(Serialize, Deserialize)]
@@ -160,7 +164,8 @@ impl Archive {
         }
     }
 
-    /// Holds the command back until [`Self::end_bootstrap`], or until another takes its place.
+    /// A bootstrap takes several requests, and a later one may refuse it. So this holds the command back
+    /// until [`Self::end_bootstrap`], or until another takes its place.
     pub(crate) fn begin_bootstrap(&self, command: PastCommand) {
         let earlier = self.memory.lock().unwrap_or_else(PoisonError::into_inner).bootstrap.replace(command);
         if let Some(command) = earlier {
@@ -232,8 +237,14 @@ impl Archive {
     pub(crate) fn turnover(&self) -> History {
         let memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
         let mut history = History::default();
-        let views = memory.views.iter().map(|view| &view.brief);
-        history.views.extend(views.filter(|view| !view.changes.has_same_members()).cloned());
+        let views = memory.views.iter().filter(|view| !view.brief.changes.has_same_members());
+        // Status says how the last few members failed. The evidence of all would take milliseconds.
+        let mut deaths = 0;
+        history.views.extend(views.rev().map(|view| {
+            deaths += view.brief.changes.crashed.len();
+            if deaths <= EXPLAINED_MAX { view.whole() } else { view.brief.clone() }
+        }));
+        history.views.reverse();
         for command in memory.commands.iter().filter(|it| it.command == "remove") {
             if let Some(view) = history.views.iter_mut().rfind(|view| view.at <= command.at) {
                 view.commands.push(command.clone());
@@ -242,12 +253,13 @@ impl Archive {
         history
     }
 
-    /// Notes that an operator at the member `at` has given up a member that had failed.
+    /// Notes that an operator at the member `at` has run `gms remove` for a failed member, so that status
+    /// stops reporting it.
     pub(crate) fn remember_removal(&self, member: &str, at: &str) {
         self.give_up(member, at, "an operator", format!("an operator gave the command: remove {member}"));
     }
 
-    /// Keeps the roster in a file.
+    /// Keeps the roster, the names of the expected members, in a file.
     pub(crate) fn open_roster(&self, path: &std::path::Path) {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner).roster = roster::Roster::open(path);
     }
@@ -269,6 +281,11 @@ impl Archive {
         let (memory, now) = (self.memory.lock().unwrap_or_else(PoisonError::into_inner), unix_seconds());
         let recent = memory.roster.lost.iter().filter(|(_, since)| now.saturating_sub(**since) < MISSED_FOR);
         recent.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// The member that last voted at each seed.
+    pub(crate) fn last_voters(&self) -> BTreeMap<String, String> {
+        self.memory.lock().unwrap_or_else(PoisonError::into_inner).roster.seats.clone()
     }
 
     fn give_up(&self, member: &str, at: &str, by: &str, text: String) {

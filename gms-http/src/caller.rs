@@ -1,4 +1,7 @@
-//! Who has sent a request, and whether that is an operator.
+//! Identifies the sender of an HTTP request, and decides whether it is an *operator*, who may give commands.
+//!
+//! With `--operators GROUP`, that takes the HTTP secret, or a connection to the Unix socket from root, the
+//! member's user or that group. Without the flag, every sender counts as one.
 
 use std::net::SocketAddr;
 use std::os::fd::AsFd as _;
@@ -9,10 +12,10 @@ use axum::http::request::Parts;
 
 use crate::accounts::Accounts;
 use crate::app::App;
+use crate::connection::ConnectionState;
 use crate::peer::Peer;
 use crate::problem::Problem;
 use crate::runs::Party;
-use crate::seat::Seat;
 
 /// The sender of a request.
 #[derive(Clone, Copy, Debug, Default)]
@@ -42,13 +45,14 @@ impl Caller {
         Self {
             uid: user.map(|user| user.uid()),
             pid: user.and_then(|user| user.pid()).filter(|pid| *pid > 0),
-            address: head.extensions.get::<Seat>().and_then(|seat| seat.address),
+            address: head.extensions.get::<ConnectionState>().and_then(|connection| connection.address),
             has_secret,
             is_operator: has_secret || accounts.operators.as_ref().is_none_or(|(_, group)| is_in(*group)),
         }
     }
 
-    /// Its standing as a claimant. A user has the same name on all hosts, but often another number.
+    /// The identity under which it owns jobs. A user has the same name on all hosts, but often another
+    /// number.
     pub(crate) async fn party(&self, app: &App) -> Party {
         match self.uid {
             _ if self.is_operator => Party::Operator,

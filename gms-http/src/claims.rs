@@ -1,4 +1,7 @@
-//! The claims that clients have open, by their ids. The rules for turns are in `gms_core::clients`.
+//! Keeps the open *claims* of HTTP clients under random ids, and limits their request rates.
+//!
+//! A claim is a client's standing request for a job, lock or shards. It is granted *turns*, periods of
+//! exclusive ownership, by the rules in `gms_core::clients`.
 
 mod proofs;
 mod registry;
@@ -20,10 +23,11 @@ use registry::Registry;
 
 /// New claims a second. One member grants fewer locks than that.
 const OPENS_MAX: u32 = 20_000;
-/// Requests a second for one claim. A client needs eight in a member timeout, and two for each offer.
+/// Requests a second for one claim. A client needs eight in a member timeout, and two for each turn that it
+/// is offered.
 const REQUESTS_MAX: u32 = 1_000;
 
-/// Where a candidate for a role says what it runs.
+/// Takes the command that a client runs for its job, for `gms jobs show`.
 pub(crate) type Definer = watch::Sender<Definition>;
 
 #[derive(Default)]
@@ -39,7 +43,8 @@ impl Claims {
         self.opens.count(clock::now(), OPENS_MAX, "new claims")
     }
 
-    /// Keeps a claim until it ends, and returns its id.
+    /// Keeps a claim until it ends, and returns its id. It also ends when the client provably dies (`death`),
+    /// or when a more privileged user takes the job's name (`registration`).
     pub(crate) fn insert(
         &self,
         claim: ClientClaim,

@@ -1,4 +1,7 @@
-//! What the HTTP interface asks of a member.
+//! The trait through which HTTP handlers use the running member, so that tests can substitute a fake.
+//!
+//! Most methods forward to [`Gms`], which documents them. A *role* is a job, lock or shard with one owner at
+//! a time, a *turn* is one period of ownership, and a *claim* is a client's request for a role.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,13 +34,13 @@ pub(crate) trait Control: Send + Sync + 'static {
     async fn status(&self) -> Result<Status, CommandError>;
     /// What needs an operator.
     async fn warnings(&self) -> Result<Vec<Warning>, CommandError>;
-    /// Its newest view, without a word to the protocol's loop.
+    /// Its newest view, without waiting for the protocol's loop.
     fn view(&self) -> Option<Arc<View>>;
     /// Its state, in the same way.
     fn state(&self) -> State;
     /// Its counters.
     fn stats(&self) -> Stats;
-    /// The members that are quiet.
+    /// The members that are late with a heartbeat.
     fn quiet_members(&self) -> Vec<MemberId> {
         Vec::new()
     }
@@ -91,7 +94,7 @@ pub(crate) trait Control: Send + Sync + 'static {
     async fn change_seeds(&self, change: SeedChange, confirmed: Vec<SeedName>) -> Result<(), SeedsError>;
     /// Takes the next step towards a seed list.
     async fn step_seeds(&self, seeds: &SeedList, confirmed: &[SeedName]) -> Result<SeedProgress, SeedsError>;
-    /// Goes on without seeds that are off for good.
+    /// Goes on without seeds that are permanently lost.
     async fn recover(&self, lost: Vec<SeedName>) -> Result<(), SeedsError>;
     /// Starts a cluster of replicas, unless one works.
     async fn bootstrap(&self) -> Result<Bootstrapped, BootstrapError> {
@@ -312,7 +315,7 @@ pub async fn hand_over(gms: &Gms, runs_max: Duration) {
         sleep(HANDOVER_MAX).await;
         if runs_any(&views.borrow()) {
             let _ = timeout(runs_max, views.wait_for(|view| !runs_any(view))).await;
-            // Its owner may have a notice to send.
+            // The run's owner may still have to run `--on-failure`.
             sleep(HANDOVER_MAX).await;
         }
     };

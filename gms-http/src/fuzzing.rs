@@ -1,4 +1,4 @@
-//! Any client of the HTTP interface: the code behind the fuzz target `http`.
+//! The fuzz target `http`: checks that no request causes a panic, a hang or an unauthorised write.
 //!
 //! An input chooses who may write, and then requests. Each of them goes over a connection of its own, in memory, to a member that only
 //! notes what it is asked to do.
@@ -15,8 +15,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::watch;
 
 use crate::app::{Access, Limits, Writes};
+use crate::connection::ConnectionState;
 use crate::routes::standalone;
-use crate::seat::Seat;
 use crate::server::listen::{converse, http as protocol};
 use crate::testing::{app, paused};
 
@@ -98,7 +98,7 @@ pub fn http(input: &[u8]) {
     let state = *choose(input, &[State::Member, State::Isolated, State::Joining, State::Leaving]);
     let (app, asked) = app(state);
     app.backlog.push(&paused(1));
-    // Whoever follows the events is not kept waiting for the next.
+    // Otherwise a request for the event stream would never end.
     app.backlog.close();
     let access = Access { writes: writes.clone(), secret: None, is_local, port: None };
     let router = standalone(Arc::new(app), access, &Limits::default());
@@ -183,7 +183,8 @@ async fn ask(router: &Router, request: &Request) -> Vec<u8> {
             drop(to.shutdown().await);
         }
     };
-    let served = converse(protocol(&Limits::default()), server, router.clone(), Seat::new(), None, stopped);
+    let served =
+        converse(protocol(&Limits::default()), server, router.clone(), ConnectionState::new(), None, stopped);
     let ((), (), read) = tokio::join!(served, send, from.read_to_end(&mut answer));
     read.expect("memory can be read");
     answer

@@ -1,4 +1,4 @@
-//! Collects what the verdict needs, and turns it into metrics.
+//! Gathers this member's own input to `gms status`, and turns the resulting health verdict into metrics.
 
 use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
@@ -19,6 +19,7 @@ impl App {
         let mut local = LocalState::new(&self.cluster, status, warnings, clock::unix_us() / 1000);
         local.history = self.archive.turnover();
         local.lost = self.archive.lost();
+        local.last_voters = self.archive.last_voters();
         local.keys = self.extras.keys.iter().flat_map(|keys| keys.own()).collect();
         local.delays = self.control.delays();
         local.view.members_only = self.control.is_members_only();
@@ -60,7 +61,7 @@ pub fn metrics(stats: &Stats, status: &Status, health: &Health, certificate_expi
     gauge(
         "gms_hosts_spare",
         "",
-        "Hosts that may fail, counting the seeds' links, disks, clocks and certificates.",
+        "Hosts that may fail, counting the voters' links, disks, clocks and certificates.",
         &[("", health.quorum.may_lose as u64)],
     );
     let of_voters = |count: fn(&Voters) -> usize| health.voters.as_ref().map(|it| ("", count(it) as u64));

@@ -1,4 +1,4 @@
-//! Keeps readers from delaying heartbeats.
+//! Limits concurrent status queries, which run on the protocol's thread and could delay its heartbeats.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use tokio::sync::Semaphore;
 /// Each lookup makes the protocol's loop copy all members, with the roles that they ask for.
 const AT_ONCE: usize = 2;
 
-/// The queue of lookups. Claims have their own, so no renewal waits here.
+/// The queue of lookups. Clients' lease renewals have their own, and never wait here.
 pub(crate) struct Lookups(Arc<Semaphore>);
 
 impl Default for Lookups {

@@ -1,4 +1,7 @@
-//! The members of a large view as finished JSON, which the next view only patches. Its event lists them all.
+//! Caches a large cluster's member names as JSON, to make `view_installed` events cheap.
+//!
+//! That event lists all members of each new *view* (version of the member list). So the cached text is
+//! patched with the joins and departures, and spliced into the event.
 
 use gms_api::{Event, EventKind};
 use gms_core::event::ViewChange;

@@ -1,4 +1,4 @@
-//! What a program can choose.
+//! The server's settings: its secret, TLS, and the files that keep its history.
 
 use std::fmt;
 use std::path::Path;
@@ -58,7 +58,8 @@ impl Options {
         Ok(Self { archive: archive::open(path).map_err(|error| Error::History(path.into(), error))?, ..self })
     }
 
-    /// Keeps the members' names in `PATH.gms`, to miss them after a power cut. Call it after `history_file`.
+    /// Keeps the members' names in `PATH.gms`, to notice which are missing after a power cut. Call it after
+    /// `history_file`.
     #[doc(hidden)]
     #[must_use]
     pub fn roster_file(self, path: impl AsRef<Path>) -> Self {

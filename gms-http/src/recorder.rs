@@ -1,4 +1,8 @@
 //! Turns a member's events into those of the API, and keeps them for its readers.
+//!
+//! The core's events name members by id. The recorder adds names, changes to jobs and this host's load. It
+//! stores the result in the `backlog`, for live readers, and in the `archive`, for `gms why` and
+//! `gms history`.
 
 use std::any::Any;
 use std::borrow::Cow;
@@ -122,7 +126,7 @@ impl Recorder {
             {
                 let port = self.gms.me().endpoint.addr.port();
                 *advice = format!(
-                    "the seeds answer over TCP, but not over UDP: open port {port} for UDP, both ways"
+                    "the hosts in --join answer over TCP, but not over UDP: open port {port} for UDP, both ways"
                 );
                 // The sentence shows a refusal in place of the advice.
                 refusal.iter_mut().for_each(|why| why.push_str(&format!("; {advice}")));
@@ -146,7 +150,8 @@ impl Recorder {
         kind
     }
 
-    /// Each question to a seed goes by datagram, and only some on a stream too. So this is no accident.
+    /// Whether answers to this member's attempts to join come only over TCP. Every request also goes out by
+    /// UDP, so that must be blocked.
     fn hears_only_streams(&self) -> bool {
         let ([datagrams, frames], [datagrams_before, frames_before]) =
             (answers(&self.gms), self.answers_before);

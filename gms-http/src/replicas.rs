@@ -1,4 +1,4 @@
-//! What the routes say of a *replica*, whose cluster chooses its own voters.
+//! Helpers for routes whose answer differs at a *replica*, a member whose cluster chooses its own voters.
 
 use gms_api::convert::Survey;
 
@@ -6,7 +6,8 @@ use crate::app::App;
 use crate::problem::Problem;
 
 impl App {
-    /// Whether the replica has changed clusters, and its former members may still follow.
+    /// Whether its member list may be incomplete: it has changed clusters, and its former peers may still
+    /// follow.
     pub(crate) fn withholds_list(&self) -> bool {
         self.control.replica_report().is_some_and(|report| report.awaits_former_members)
     }
@@ -16,7 +17,7 @@ impl App {
         if self.control.replica_report().is_none() {
             return Ok(None);
         }
-        // These problems are the member's own, so they need no survey.
+        // These problems are the member's own, so it need not ask other members.
         let health = self.local_state().await?.health(&Survey::default());
         let advice: Vec<String> = health
             .problems

@@ -1,4 +1,7 @@
-//! The last runs of scheduled jobs. Each member keeps those of its host, and asks the others for theirs.
+//! Collects the results and output of scheduled jobs' runs from the members that have them.
+//!
+//! Output is too large to replicate. So each member stores the runs of its own host, and sends the others a
+//! [`Question`] when a user asks. The HTTP interface's other requests between members use the same channel.
 
 mod definitions;
 mod folder;
@@ -30,7 +33,7 @@ use tokio::time::timeout;
 use crate::archive::Archive;
 use crate::control::Control;
 use crate::problem::Problem;
-use owners::{Standing, has_operators};
+use owners::{Ownership, has_operators};
 use register::Register;
 pub(crate) use register::{Party, Registration};
 pub(crate) use store::Store;
@@ -50,9 +53,9 @@ const CLAIMS_ASKING_MAX: usize = 8;
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "snake_case")]
 pub(crate) enum Question {
-    /// The member's part of the verdict.
+    /// The member's health report, for `gms status`.
     Report,
-    /// All members' parts, from the collector of a large cluster.
+    /// All reports, from the member that collects them in a large cluster.
     Survey,
     /// Whether the member can open a TCP connection to the one that asks.
     ConnectBack,
@@ -60,7 +63,7 @@ pub(crate) enum Question {
     Removed { member: String, at: String },
     Runs {
         role: String,
-        /// An older member would take them for runs that have ended.
+        /// Whether to include runs in progress. An older member would take them for finished.
         #[serde(default)]
         with_running: bool,
     },
@@ -72,7 +75,7 @@ pub(crate) enum Question {
     },
     /// The answer is null if the member that asks may not know.
     Definitions { role: String },
-    /// Whose jobs these are. Each name may come with its owner at the member that asks.
+    /// Which users these jobs belong to. Each name may come with its owner at the member that asks.
     Owners { names: Vec<(String, Option<String>)> },
 }
 
@@ -82,12 +85,12 @@ impl Question {
     }
 }
 
-/// Answers the questions about the verdict.
+/// Answers other members' requests for health reports.
 #[async_trait]
 pub(crate) trait Surveyed: Send + Sync {
     /// This member's report. A member whose loop is stuck has none.
     async fn report(&self) -> Option<Vec<u8>>;
-    /// This member's last survey, or nothing if that is too old.
+    /// This member's last collection of reports, or nothing if that is too old.
     fn share_survey(self: Arc<Self>) -> Vec<u8>;
 }
 
@@ -195,7 +198,7 @@ impl RunKeeper {
                             if let Some(theirs) = theirs.as_deref().and_then(Party::read) {
                                 register.hear(name, &theirs);
                             }
-                            Standing::of(&register, &store, name)
+                            Ownership::of(&register, &store, name)
                         };
                         serde_json::to_vec(&names.iter().map(answer).collect::<Vec<_>>())
                     }

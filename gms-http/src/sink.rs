@@ -1,4 +1,4 @@
-//! Lines that are written by a thread of their own, so that no full pipe or slow disk ever holds who writes them.
+//! Writes lines on a separate thread, so that a full pipe or a slow disk never blocks the caller.
 
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicU64, Ordering};

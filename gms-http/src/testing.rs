@@ -1,4 +1,4 @@
-//! A member that is none, for tests and for the fuzz target `http`.
+//! A fake member that records its commands, for tests and for the fuzz target `http`.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

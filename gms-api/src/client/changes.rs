@@ -28,7 +28,8 @@ impl ChangeSignal {
     /// Returns when the member's state may have changed since the last call.
     pub async fn wait(&mut self, client: &Client) {
         let mut end = Instant::now() + PERIOD;
-        // Each lock makes a view. Those may keep the member busy with us for a twentieth of its time.
+        // Each use of a lock causes events. Pace those, so that our requests take at most a twentieth of the
+        // time.
         let pause = self.woke.map_or(PAUSE, |woke| (woke.elapsed() * 20).max(PAUSE));
         if let Some(events) = &mut self.events {
             // Events that have already arrived share one wake-up, but a flood must not postpone it.

@@ -67,7 +67,7 @@ impl Endpoint {
             .with_safe_default_protocol_versions()
             .expect("ring supports the default versions");
         self.tls = Some(Arc::new(config.with_root_certificates(roots).with_no_client_auth()).into());
-        // Another CA has vouched for those.
+        // The pooled connections were verified against the previous CA.
         self.pool = Pool::default();
         Ok(())
     }
@@ -78,7 +78,8 @@ impl Endpoint {
             .map_or_else(|| format!("{}{}", self.host, self.prefix), |path| format!("unix:{path}"))
     }
 
-    /// Tries `home` before the name. If the host is a name, it also returns the address that it reached.
+    /// Connects to `home`, an address that was reached before, or else resolves the name. If the host is a
+    /// name, it also returns the address that it reached.
     pub(super) async fn connect(
         &self,
         home: Option<SocketAddr>,
@@ -127,7 +128,7 @@ pub(super) async fn send(
 ) -> Result<(Response<Incoming>, http1::SendRequest<Full<Bytes>>), ErrorKind> {
     let broken = |error| ErrorKind::Broken(io::Error::other(error));
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
-    // A shutdown would also end the copy that a proof keeps.
+    // A shutdown would also end the duplicate of the socket that `open_proof` returns.
     tokio::spawn(connection.without_shutdown());
     Ok((sender.send_request(request).await.map_err(broken)?, sender))
 }

@@ -1,4 +1,6 @@
-//! When a request may go to the next address.
+//! Decides whether a failed request may be repeated at the client's next address.
+//!
+//! Only requests about the whole cluster may. A write is repeated only if it could not even connect.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -1,5 +1,7 @@
-//! Where each open claim lives. Its requests go there without a lookup, because a name may stop
-//! resolving, or lead to another member, while the claim's own member is well.
+//! Pins each *claim*, a client's request for a job or lock, to the IP address that opened it: its *home*.
+//!
+//! Only that member knows the claim. A DNS name may stop resolving, or lead to another member, while that one
+//! is well. The same holds for a *session*, which renews many claims together.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;

@@ -41,8 +41,8 @@ struct State {
 
 /// A request under way. If it gets no response, or its caller gives up, the idle connections close.
 ///
-/// A firewall that has dropped one connection has probably dropped them all. Trying each would
-/// cost a timeout, and the client's turns would expire meanwhile.
+/// A firewall that has dropped one connection has probably dropped them all. Trying each would cost a
+/// timeout, and the client's leases on jobs and locks would expire meanwhile.
 pub(super) struct Attempt<'a> {
     pool: &'a Pool,
     path: String,

@@ -1,4 +1,8 @@
-//! Reports and schedules, in both directions: a client in Rust plans with the core's types too.
+//! Converts a job's health reports, schedule state (`Progress`) and updates (`Entry`) between core and API
+//! types.
+//!
+//! Both directions are needed, because `gms` as a client plans with the core's types. A *slot* is a scheduled
+//! time.
 
 use gms_core::Token;
 use gms_core::internal::Findings;
@@ -42,7 +46,9 @@ pub fn read_entry(entry: &Entry) -> Option<roles::Entry> {
     let mut read = roles::Entry::new(Token(entry.token), Token(entry.after), action);
     read.noticed = entry.noticed.unwrap_or(0);
     read.took_ms = entry.took_ms.filter(|_| entry.outcome.is_some());
-    (Entry::from(read) == Entry { noticed: entry.noticed.and_then(given), ..entry.clone() }).then_some(read)
+    // The round trip rejects any field that this action does not use.
+    (Entry::from(read) == Entry { noticed: entry.noticed.and_then(unless_default), ..entry.clone() })
+        .then_some(read)
 }
 
 fn read_outcome(word: &str, exit_code: Option<i32>) -> Option<Outcome> {
@@ -57,7 +63,7 @@ fn read_any_outcome(word: &str, exit_code: Option<i32>) -> Outcome {
 }
 
 /// Leaves a default out. A member of 0.1.2 refuses an entry with a field that it does not know.
-fn given<T: Default + PartialEq>(value: T) -> Option<T> {
+fn unless_default<T: Default + PartialEq>(value: T) -> Option<T> {
     (value != T::default()).then_some(value)
 }
 
@@ -81,7 +87,7 @@ impl From<roles::Report> for Report {
 
 impl From<roles::Entry> for Entry {
     fn from(entry: roles::Entry) -> Self {
-        let (token, after, noticed) = (entry.turn.0, entry.after.0, given(entry.noticed));
+        let (token, after, noticed) = (entry.turn.0, entry.after.0, unless_default(entry.noticed));
         let bare = Self { token, after, noticed, took_ms: entry.took_ms, ..Self::default() };
         let ended = |end: Outcome| Self {
             outcome: Some(end.code().into()),
@@ -131,7 +137,7 @@ impl From<roles::Progress> for Progress {
             requested_ms: progress.requested_ms,
             stop_ms: progress.stop_ms,
             gap: progress.gap.map(|gap| Gap { from_ms: gap.from_ms, until_ms: gap.until_ms }),
-            acknowledged: given(progress.is_acknowledged),
+            acknowledged: unless_default(progress.is_acknowledged),
             earlier: progress.earlier.map(ended),
             retry: progress.retry.map(|it| Retry {
                 at_ms: it.due_ms(),
@@ -139,7 +145,7 @@ impl From<roles::Progress> for Progress {
                 exit_code: it.outcome.exit_code(),
             }),
             succeeded_ms: progress.succeeded_ms,
-            notices: given(notices.collect()),
+            notices: unless_default(notices.collect()),
         }
     }
 }
@@ -184,11 +190,11 @@ fn write_run(run: roles::Run, outcome: Option<Outcome>) -> Run {
         missed: run.missed,
         outcome: outcome.map(|outcome| outcome.code().into()),
         exit_code: outcome.and_then(Outcome::exit_code),
-        manual: given(run.is_manual),
-        failures: given(run.failures),
-        stops: given(run.stops),
-        started_ms: given(run.started_ms),
-        ended_ms: given(run.ended_ms),
+        manual: unless_default(run.is_manual),
+        failures: unless_default(run.failures),
+        stops: unless_default(run.stops),
+        started_ms: unless_default(run.started_ms),
+        ended_ms: unless_default(run.ended_ms),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The events of the core, with names in place of ids.
+//! Converts the core's events into those of the API, with members' names in place of their ids.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -152,7 +152,9 @@ fn summary(view: &View) -> ViewSummary {
 pub fn brief_view(change: &ViewChange) -> Kind {
     let view = &change.view;
     let view = if view.len() > NAMED_MAX { brief_summary(view) } else { summary(view) };
-    Kind::ViewInstalled { view, changes: changes(change, Vec::new()) }
+    let silent = change.crashed.iter().filter(|it| it.evidence.verdict == Verdict::Silent);
+    let silent = silent.map(|it| name(&it.member)).collect();
+    Kind::ViewInstalled { view, changes: Changes { silent, ..changes(change, Vec::new()) } }
 }
 
 fn brief_summary(view: &View) -> ViewSummary {
@@ -182,6 +184,7 @@ fn changes(change: &ViewChange, removals: Vec<Removal>) -> Changes {
         expelled: expelled.clone().map(|it| name(&it.member)).collect(),
         gone: change.gone.iter().map(name).collect(),
         removals,
+        silent: Vec::new(),
         expulsions: expelled
             .map(|it| Expulsion { member: name(&it.member), reason: it.reason.clone(), by: it.by.clone() })
             .collect(),

@@ -1,4 +1,8 @@
-//! The roles of a view, and how their jobs are doing.
+//! Builds the answer of `/v1/roles`, which `gms jobs` prints, from the cluster's replicated state (the
+//! *view*).
+//!
+//! A *role* is a job, lock or shard with one owner at a time. Its *candidates* are the processes that want
+//! it, and its *mark* is what the view keeps of its past. A member that is cut off has a *stale* view.
 
 mod changes;
 mod crontab;
@@ -12,7 +16,8 @@ use gms_core::view::View;
 
 pub use changes::{job_changes, missed_times};
 pub use problems::RUNS_AS;
-pub(super) use words::{argument, some};
+pub(super) use words::argument;
+pub(crate) use words::some;
 
 use super::variant_name;
 use crate::values::Unknown;

@@ -1,4 +1,4 @@
-//! Which name belongs to which incarnation, as far as this process has seen.
+//! Maps member ids to names, for events and traces. Those may mention members that have already left.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The evidence of a view's removals, which becomes text only for a reader.
+//! Keeps the evidence for each removal of a failed member, and converts it to JSON only when a reader asks.
 //!
 //! For a hundred deaths that text takes milliseconds and 90 kB, and most members are never asked for it.
 
@@ -33,6 +33,7 @@ impl Removals {
     pub fn fill(&self, changes: &mut Changes) {
         if let Some((crashed, names)) = self.0.as_deref() {
             changes.removals = removals(crashed, names);
+            changes.silent.clear();
         }
     }
 
@@ -99,6 +100,8 @@ mod tests {
             };
             let (mut brief, removals) = (convert::brief_view(&change), Removals::of(&change, &names));
             let whole = convert::event_kind(&Core::ViewInstalled(change), &names);
+            assert!(brief.sentence().contains("; stopped answering: 1,"));
+            assert_eq!(brief.sentence(), whole.sentence());
             assert!(!json(&brief).contains("removals"));
             assert_eq!(removals.fill_json(&json(&brief)), json(&whole));
             let EventKind::ViewInstalled { changes, .. } = &mut brief else { panic!() };

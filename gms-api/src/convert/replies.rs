@@ -1,4 +1,5 @@
-//! The short answers to writes and probes.
+//! Constructors for the API's short answers. The types are non-exhaustive, so the server can't build them
+//! itself.
 
 use gms_core::clients;
 use gms_core::clients::ClaimState;
@@ -62,6 +63,7 @@ pub fn ready() -> Ready {
 /// A request failed.
 pub fn problem(status: u16, title: &str, detail: String, code: Option<&str>) -> Problem {
     Problem {
+        reason: None,
         r#type: "about:blank".into(),
         title: title.into(),
         status,

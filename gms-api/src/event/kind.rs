@@ -1,4 +1,7 @@
 //! The catalogue of events.
+//!
+//! A *view* is one agreed version of the member list. A member may act for the cluster only with a *lease*,
+//! which a majority of the voters renews. A *role* is a job, lock or shard with one owner at a time.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -70,7 +73,7 @@ pub enum EventKind {
     RoleLost(Turn),
     /// A role is being moved, or the member drains.
     HandoverAsked(Turn),
-    /// Members, roles, tags or seeds changed.
+    /// Members, roles, tags or voters changed.
     #[non_exhaustive]
     ViewInstalled {
         /// The new view.
@@ -80,7 +83,7 @@ pub enum EventKind {
         #[serde(flatten)]
         changes: Changes,
     },
-    /// The member lost contact with the majority of the seeds. Check the network.
+    /// The member lost contact with the majority of the voters. Check the network.
     #[non_exhaustive]
     Isolated {
         /// What contact is left.
@@ -93,7 +96,7 @@ pub enum EventKind {
     },
     /// The member is in contact with the majority again.
     Connected(Contact),
-    /// The majority is missing. Start the seeds in `unreachable`.
+    /// The majority is missing. Start the voters in `unreachable`.
     QuorumLost(QuorumChange),
     /// The majority is back.
     QuorumRegained(QuorumChange),
@@ -138,10 +141,10 @@ pub enum EventKind {
         /// The new one.
         to: String,
     },
-    /// The clock of a seed shows another time. Synchronise the clocks.
+    /// The clock of a voter shows another time. Synchronise the clocks.
     #[non_exhaustive]
     ClockDiffers {
-        /// The seed.
+        /// The voter.
         seed: String,
         /// The difference.
         by_ms: u64,

@@ -1,10 +1,10 @@
-//! Asks the other members for their part of the verdict, at a bounded cost to the seeds.
+//! Collects other members' health reports, a *survey*, for `gms status` and `/metrics`.
 //!
-//! A member takes one survey at a time, and all requests that wait share it. That is enough in a
-//! small cluster. In a large one, a thousand scraped members would still load each seed. So they
-//! fetch the survey from one member that is no seed, the *collector*, which renews it every few
-//! seconds while there is demand. If the collector has none, a member takes its own, and a scrape
-//! reuses that for longer the larger the cluster is.
+//! Some problems, such as a full disk, are known only where they occur. A member takes one survey at a time,
+//! and all waiting requests share it. That is enough in a small cluster. In a large one, a thousand scraped
+//! members would still overload the voters, which every survey asks. So they fetch the survey from one
+//! non-voter, the *collector*, which renews it every few seconds while there is demand. If that fails, a
+//! member takes its own survey, and reuses it for scrapes: the larger the cluster, the longer.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -36,10 +36,10 @@ const REPORT_PER_MEMBER: Duration = Duration::from_millis(2);
 #[derive(Default)]
 pub(crate) struct Surveys {
     /// Held during a survey.
-    turn: tokio::sync::Mutex<()>,
-    /// With the time at which it ended.
+    in_progress: tokio::sync::Mutex<()>,
+    /// The last survey, and when it ended.
     last: Mutex<Option<(Instant, Arc<Survey>)>>,
-    /// With the time until which it may be reused.
+    /// This member's own encoded report, and until when it may be reused.
     report: tokio::sync::Mutex<Option<(Instant, Vec<u8>)>>,
 }
 
@@ -56,11 +56,12 @@ impl Surveys {
 /// How old a survey may be in a large cluster.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Age {
-    /// An operator is about to stop a host.
+    /// Take a new survey, as for an operator who is about to stop a host.
     New,
-    /// The collector's will do.
+    /// Accept the collector's survey, which is a few seconds old.
     Seconds,
-    /// Any that spares the seeds will do. Alerts also read the seeds' own metrics.
+    /// Also accept this member's own last survey, unless it is a voter. That suits metrics, because alerts
+    /// also read the voters' metrics, which are fresh.
     Minutes,
 }
 
@@ -85,7 +86,7 @@ impl App {
     async fn take_survey(self: Arc<Self>, status: Status) -> Arc<Survey> {
         let (wanted_at, (mut survey, asked)) = (Instant::now(), Survey::start(&status));
         drop(status);
-        let _turn = self.surveys.turn.lock().await;
+        let _guard = self.surveys.in_progress.lock().await;
         match self.surveys.last() {
             Some((ended, survey)) if ended >= wanted_at => return survey,
             Some((ended, _)) => sleep_until(ended + PAUSE).await,
@@ -124,7 +125,7 @@ impl Surveyed for App {
 
     fn share_survey(self: Arc<Self>) -> Vec<u8> {
         let survey = self.surveys.younger_than(RENEW_AFTER * 2);
-        if self.surveys.younger_than(RENEW_AFTER).is_none() && self.surveys.turn.try_lock().is_ok() {
+        if self.surveys.younger_than(RENEW_AFTER).is_none() && self.surveys.in_progress.try_lock().is_ok() {
             tokio::spawn(async move { self.survey(Age::New).await.is_ok() });
         }
         // A collector without a majority asks no member. Its survey would make the cluster look healthy.

@@ -1,4 +1,7 @@
-//! The evidence of a check as the steps that it consisted of, each with its time.
+//! Turns the evidence about a suspected member into timed sentences for `gms why`.
+//!
+//! Members report a suspect (*accusations*). The coordinator then runs a *final check*, has other members
+//! (*verifiers*) probe it too, and reaches a verdict.
 
 use std::time::Duration;
 

@@ -1,4 +1,8 @@
-//! Answers "why?": what happened to a member, and what to look at.
+//! Builds the answer of `gms why MEMBER` from the stored events: a summary, a timeline (the *story*) and
+//! advice.
+//!
+//! The story starts shortly before the member's last removal. It includes the pauses and isolation of the
+//! member that answers, since those can make a healthy peer look dead.
 
 use std::sync::{Arc, PoisonError};
 
@@ -189,8 +193,8 @@ fn cut_off(name: &str, me: &str) -> (String, Vec<String>) {
     let unknown =
         if name == me { "the others have removed it".into() } else { format!("{name} is still a member") };
     let summary =
-        format!("{me} is cut off from the majority of the seeds, so it can't know whether {unknown}.");
-    (summary, vec!["gms status names the seeds that it misses. Ask one of them with --at.".into()])
+        format!("{me} is cut off from the majority of the voters, so it can't know whether {unknown}.");
+    (summary, vec!["gms status names the voters that it misses. Ask one of them with --at.".into()])
 }
 
 /// Says why a member should get no requests, and what to do.

@@ -1,4 +1,6 @@
-//! The memory on disk: two files of bounded size, of which the older one is dropped when the newer is full.
+//! `--history-file`: stores a member's past events as JSON lines, and loads them at the start.
+//!
+//! A full file is renamed to `PATH.old`, which replaces the previous one. That bounds the size on disk.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::ErrorKind::{QuotaExceeded, StorageFull};

@@ -1,4 +1,6 @@
-//! What a member remembers of each job. Frequent runs push out neither its moves nor its failures.
+//! A bounded history of each job, for `gms why JOB` and the dashboard.
+//!
+//! Changes of owner (*moves*), failures and routine runs have separate limits, so runs push out only runs.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -31,13 +33,13 @@ impl Jobs {
             }
         }
         let past = self.changes.entry(change.role.clone()).or_default();
-        // A member that joins again may find a turn that it knows.
+        // After a rejoin, the member reports the current owner again. Skip the duplicate.
         let last_move = past.iter().map(|(_, it)| it).rfind(|it| it.is_move());
         let is_same = |last: &JobChange| last.owner == change.owner && last.token == change.token;
         if change.change == JobChangeKind::Found && last_move.is_some_and(is_same) {
             return;
         }
-        // Or a gap.
+        // The same goes for a gap, a span of runs whose results are unknown.
         if change.change == JobChangeKind::Gap && past.iter().any(|(_, it)| it.text == change.text) {
             return;
         }

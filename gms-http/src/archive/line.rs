@@ -1,4 +1,4 @@
-//! A line of a story.
+//! One line of the timeline that `gms why` prints.
 
 use jiff::Timestamp;
 

@@ -1,7 +1,8 @@
 //! Finds the members that died during an outage, and the seeds that another host has replaced.
 //!
-//! When most seeds fail, the cluster can't decide a view, so it records no death. The seeds later
-//! form a new cluster. A member of the old one that is absent from the new one is *lost*.
+//! *Seeds* are the members at the fixed addresses of `--join`, and each has a vote (*seat*). When most of
+//! them fail, the cluster can't change its member list (*view*), so it records no death. The seeds later form
+//! a new cluster. A member of the old one that is absent from the new one is *lost*.
 //!
 //! The hard case is a power cut of all hosts, after which no process remembers the old cluster. So
 //! seeds keep the names in a file. A seed that stops as planned clears them, because it can't know
@@ -30,7 +31,7 @@ pub(super) struct Roster {
     /// The members that are no seeds. Only a seed with a file lists them.
     workers: Vec<String>,
     /// The last holder of each seat, unless it went as planned.
-    seats: BTreeMap<String, String>,
+    pub(super) seats: BTreeMap<String, String>,
     /// The lost members, each with the Unix time in seconds at which it was first missed.
     pub(super) lost: BTreeMap<String, u64>,
     #[serde(skip)]

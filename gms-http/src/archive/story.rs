@@ -1,4 +1,4 @@
-//! Events as a story in plain sentences.
+//! Turns the stored events about one member into the timeline of sentences that `gms why` prints.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
-//! The last early warning about each member, for the readers that ask for those.
+//! Keeps each member's last *early warning*: that it is late with a heartbeat (*quiet*), or was heard again.
 //!
-//! Warnings stay out of the queue, so that they take no ids and displace no events. A reader gets
-//! only the newest word on a member, however slow it is, so it ends up with the true state.
+//! Warnings stay out of the event queue, so that they take no ids and displace no events. A reader gets only
+//! the newest word on a member, however slow it is, so it ends up with the true state.
 
 use gms_api::{Event, EventKind};
 

@@ -1,4 +1,7 @@
-//! Proof that a local client is dead: its process has ended, and nobody holds its connection.
+//! Detects the death of a local client, so that its jobs and locks can move without waiting for a timeout.
+//!
+//! The client opens a *proof*: a connection to the Unix socket, which its children may inherit. It counts as
+//! dead once every holder has closed that connection, and its pidfd shows that the process has ended.
 
 mod identity;
 

@@ -1,4 +1,8 @@
-//! The sessions of clients, by their ids, and the wait for news.
+//! Lets a client renew all its *claims*, its requests for jobs and locks, in one long-polling request.
+//!
+//! A *session* remembers the claims, so requests and answers list only changes. A lost answer would thus lose
+//! a change. So each request names the version of the last answer, and after a mismatch the client starts
+//! over.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

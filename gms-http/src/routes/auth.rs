@@ -1,5 +1,8 @@
-//! Who may ask and write: on loopback every program of this machine, but no page of a browser; elsewhere anyone may ask, and
-//! whoever knows the secret may write.
+//! Decides which HTTP requests may read and write.
+//!
+//! Anyone may read. Writes need the secret, if one is set. Otherwise only local programs may write. A web
+//! page could reach loopback through the user's browser, so `Host`, `Origin` and `Content-Type` are checked
+//! too.
 
 use axum::http::{HeaderMap, StatusCode, header};
 use subtle::ConstantTimeEq as _;
@@ -12,8 +15,8 @@ pub(super) fn check_write(writes: &Writes, headers: &HeaderMap) -> Result<(), Pr
     refusal(writes, headers).or_else(|| not_json(headers)).map_or(Ok(()), Err)
 }
 
-/// Refuses requests for a name that leads here but is none of this machine's. A page elsewhere could otherwise have its
-/// own name resolved to 127.0.0.1, and the browser would take this interface for a part of that page.
+/// Refuses a foreign `Host`, against DNS rebinding. A page elsewhere could otherwise have its own name
+/// resolved to 127.0.0.1, and the browser would take this interface for a part of that page.
 pub(super) fn check_host(access: &Access, headers: &HeaderMap) -> Result<(), Problem> {
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or("localhost");
     if access.is_local && !names_this_host(host) {
@@ -23,7 +26,7 @@ pub(super) fn check_host(access: &Access, headers: &HeaderMap) -> Result<(), Pro
     Ok(())
 }
 
-/// Names that nobody else can let point somewhere: addresses, and `localhost`.
+/// Whether `host` is an IP address or `localhost`, which no attacker's DNS can redirect.
 fn names_this_host(host: &str) -> bool {
     let name = host
         .rsplit_once(':')
@@ -59,7 +62,7 @@ fn refusal(writes: &Writes, headers: &HeaderMap) -> Option<Problem> {
     }
 }
 
-/// Refuses what a page elsewhere could have a browser send without asking: that is never JSON.
+/// Requires JSON, which a browser sends to another origin only after a CORS preflight.
 fn not_json(headers: &HeaderMap) -> Option<Problem> {
     let kind = headers.get(header::CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
     let is_json =
@@ -68,8 +71,7 @@ fn not_json(headers: &HeaderMap) -> Option<Problem> {
     (!is_json).then(|| Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, detail))
 }
 
-/// Whether a browser sent this for some page: no page has business here, and a secret that could tell them apart is
-/// not configured.
+/// Whether a web page sent this. Without a secret, no page may write.
 fn foreign_origin(headers: &HeaderMap) -> bool {
     headers.contains_key(header::ORIGIN)
 }

@@ -1,4 +1,4 @@
-//! A request that has passed the guards.
+//! What a handler receives: an HTTP request that has passed the access checks, with the shared state.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ pub(super) struct Call<In = ()> {
     pub(super) name: String,
     /// The listener's port, if it is ours.
     pub(super) port: Option<u16>,
-    /// On a route that is open to all, nobody.
+    /// The sender. It is left empty on routes that are open to all.
     pub(super) caller: Caller,
     pub(super) head: Parts,
     pub(super) body: Bytes,

@@ -1,4 +1,8 @@
-//! The client protocol, as `docs/reference/clients.md` describes it.
+//! The routes through which other programs take jobs and locks. `docs/reference/clients.md` specifies them.
+//!
+//! A client opens a *claim* for a *role*: a job, a lock or a group of shards. It polls until it is offered a
+//! *turn*, a period of exclusive ownership with a fencing token. It renews the turn while it works, and then
+//! releases it. These handlers parse and authorise the requests, and the core decides.
 
 use std::time::Duration;
 
@@ -15,9 +19,9 @@ use gms_core::{ClaimError, ClientClaim, RoleOptions, Token, roles};
 
 use super::call::Call;
 use crate::claims::Definer;
+use crate::connection::ConnectionState;
 use crate::problem::Problem;
 use crate::runs::Registration;
-use crate::seat::Seat;
 
 const SHAPE: &str = r#"send {"role": "NAME"}, {"lock": "NAME"} or {"shards": "NAME", "count": NUMBER}"#;
 const RENEWAL_SHAPE: &str =
@@ -55,13 +59,13 @@ pub(super) async fn open(call: Call<ClaimRequest>) -> Result<Claim, Problem> {
     Ok(convert::claim(id, state))
 }
 
-/// With operators, only the party whose job a name is may claim it.
+/// With `--operators`, a job's name belongs to one user. This refuses the claims of others.
 async fn register(
     call: &Call<ClaimRequest>,
     request: &ClaimRequest,
 ) -> Result<Option<Registration>, Problem> {
     let name = [&request.role, &request.lock, &request.shards].into_iter().flatten().next();
-    // The member refuses what is no name.
+    // The core rejects an invalid name later.
     let is_guarded = |name: &&String| call.app.extras.accounts.has_operators() && is_name(name);
     let Some(name) = name.filter(is_guarded) else { return Ok(None) };
     let party = call.caller.party(&call.app).await;
@@ -136,7 +140,7 @@ pub(super) async fn propose(call: Call<Entry>) -> Result<Claim, Problem> {
 pub(super) async fn read(call: Call<ClaimQuery>) -> Result<Claim, Problem> {
     let query = call.query("write ?after=VERSION&wait_ms=NUMBER")?;
     let claim = call.app.claims.counted(&call.name)?;
-    call.head.extensions.get().into_iter().for_each(Seat::recognise);
+    call.head.extensions.get().into_iter().for_each(ConnectionState::recognise);
     Ok(convert::claim(call.name, wait(&claim, query.wait_ms, |state| state.version > query.after).await?))
 }
 
@@ -221,6 +225,7 @@ pub(super) async fn close(call: Call) -> Result<Released, Problem> {
 pub(super) async fn open_proof(mut call: Call) -> Result<impl IntoResponse, Problem> {
     let mut proof = Proof::default();
     proof.id = call.app.proofs.open(call.head.extensions.remove(), &call.body)?;
-    // This frees the connection's seat and buffers. The proof keeps its socket open.
+    // This frees the connection's place and buffers. The socket stays open, so that its close shows the
+    // client's death.
     Ok(([(header::CONNECTION, "close")], Json(proof)))
 }

@@ -1,4 +1,4 @@
-//! Notes in the history who has given a command.
+//! The audit trail: records each operator's command with its sender, for `gms history` and `gms why`.
 
 use axum::http::StatusCode;
 use gms_api::routes::{BOOTSTRAP, LEAVE, STEP_BOOTSTRAP, Spec};
@@ -75,20 +75,20 @@ impl Drop for Pending {
 fn arguments(body: &[u8]) -> String {
     let Ok(Value::Object(fields)) = serde_json::from_slice(body) else { return String::new() };
     let all = fields.iter().map(|(key, value)| (key, value.to_string()));
-    // An empty `lost` vouches for no replica, and a missing one for all.
+    // In a bootstrap, an empty `lost` declares no replica dead, and a missing one all that are silent.
     let said =
         all.filter(|(key, value)| *key == "lost" || !["null", "[]", "{}", "\"\""].contains(&value.as_str()));
     said.map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" ")
 }
 
-/// Adds the commands that are `about` its subject to a story.
+/// Inserts the commands that match `about` into a timeline of `gms why`.
 pub(super) fn tell(archive: &Archive, story: &mut Vec<StoryLine>, about: impl Fn(&PastCommand) -> bool) {
-    for command in archive.commands().iter().filter(|it| about(it)) {
+    for command in archive.commands().iter().rev().filter(|it| about(it)) {
         let Ok(at) = command.at.parse::<jiff::Timestamp>() else { continue };
         let mut line = StoryLine::default();
         (line.at, line.text) = (format!("{at:.3}"), format!("At {}, {}.", command.me, command.text));
-        // A command stands before what it caused in the same millisecond.
-        let place = story.iter().position(|it| it.at >= line.at && !it.text.contains(" gave the command: "));
+        // A command stands before what it caused in the same millisecond, and before later commands.
+        let place = story.iter().position(|it| it.at >= line.at);
         story.insert(place.unwrap_or(story.len()), line);
     }
 }

@@ -12,8 +12,8 @@ use tokio::sync::Semaphore;
 
 use super::call::Call;
 use crate::app::Limits;
+use crate::connection::ConnectionState;
 use crate::problem::Problem;
-use crate::seat::Seat;
 
 /// Silence after which a comment is sent, so that both ends notice a dead connection.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
@@ -36,7 +36,7 @@ pub(super) struct Places {
 
 impl Places {
     pub(super) fn new(limits: &Limits) -> Self {
-        // Streams never give way, so both kinds together must leave connections for requests.
+        // A full server closes streams last, so both kinds together must leave connections for requests.
         let watchers = limits.event_readers.min(limits.connections / 4);
         Self {
             readers: Semaphore::new(limits.event_readers).into(),
@@ -56,8 +56,8 @@ pub(super) async fn follow(call: Call, places: Arc<Places>) -> Result<impl IntoR
             "too many follow this member's events already: end some of them, or ask another member",
         )
     })?;
-    // The server of an application that has mounted the routes has no seats.
-    let held = (room, call.head.extensions.get::<Seat>().map(Seat::follow));
+    // The server of an application that has mounted the routes does not track its connections for us.
+    let held = (room, call.head.extensions.get::<ConnectionState>().map(ConnectionState::follow));
     let resume =
         call.head.headers.get("last-event-id").filter(|id| !id.is_empty()).map(event_id).transpose()?;
     let last = resume.unwrap_or_else(|| call.app.backlog.newest());

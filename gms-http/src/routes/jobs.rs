@@ -1,4 +1,4 @@
-//! The past of jobs: where they moved, and why.
+//! The routes behind `gms why JOB` and the dashboard's timeline: which member owns a job, and why it moved.
 
 use gms_api::{JobChange, JobState, JobStory, Role, StoryLine, Timeline, convert};
 use gms_core::clock;
@@ -61,7 +61,7 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<JobStory, Proble
     Ok(story)
 }
 
-/// Where a job is. Without an owner, its problems say it.
+/// Says which member has a job. It is empty without an owner, which the job's problems then explain.
 fn summary(role: &Role) -> String {
     let name = label(&role.role);
     let Some(job) = &role.job else {

@@ -1,7 +1,9 @@
-//! The lists that followers wait for: all members, and those that should get requests.
+//! Long-polling routes for the list of all members, and for the *serving list*: those that should get
+//! requests.
 //!
-//! The member keeps nothing about a follower. The version of a serving list names its members, so
-//! the follower's next request tells the rule what it has, even at another or a restarted member.
+//! A *follower*, such as a load balancer, sends the version that it has, and waits for another. The serving
+//! list depends on the follower's previous one. So its version encodes its members, and the server needs no
+//! state.
 
 use std::time::Duration;
 
@@ -68,5 +70,6 @@ async fn wait(
 }
 
 pub(super) fn unknown(why: &str) -> Problem {
-    Problem::unavailable(format!("{why}: keep your last list, and ask again")).with_code("list_unknown")
+    let problem = Problem::unavailable(format!("{why}: keep your last list, and ask again"));
+    Problem { reason: Some(why.into()), ..problem.with_code("list_unknown") }
 }

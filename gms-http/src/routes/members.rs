@@ -1,4 +1,4 @@
-//! The requests about the members of the cluster.
+//! The routes that show the cluster's members, and that suspect, check or remove one.
 
 use gms_api::{Checked, Member, MemberAccepted, ReasonRequest, View, convert};
 use gms_core::event::{MemberRow, Status};
@@ -52,7 +52,7 @@ pub(super) async fn remove(call: Call<ReasonRequest>) -> Result<MemberAccepted, 
     let has_failed =
         || call.app.archive.turnover().views.iter().any(|it| it.changes.crashed.contains(&call.name));
     if find(&status, &call.name).is_err() && (has_failed() || call.app.archive.lost().contains(&call.name)) {
-        // The history records this command, and status reads it there.
+        // The member is gone already. Recording this command makes status stop reporting it as missing.
         let mut answer = convert::member_accepted(call.name.clone());
         answer.untold = Some(call.app.runs.tell_removal(&status, &call.name).await);
         return Ok(answer);

@@ -1,4 +1,6 @@
-//! What probes and Prometheus read.
+//! The routes for monitoring: liveness, readiness, status, metrics and Prometheus's service discovery.
+//!
+//! Status and metrics combine this member's state with a *survey*, the health reports of other members.
 
 use std::net::SocketAddr;
 use std::sync::PoisonError;
@@ -36,8 +38,10 @@ pub(super) async fn ready(call: Call) -> Result<Ready, Problem> {
         State::Joining | State::Isolated if call.app.control.replica_report().is_some() => {
             "it is in no working cluster: gms status says whether it needs `gms bootstrap --lost`"
         }
-        State::Joining => "it is not in a view yet: see its log for what its seeds answer",
-        State::Isolated => "it has no contact to a majority of the seeds: start them, or look at the network",
+        State::Joining => "it is not in a view yet: see its log for what it waits for",
+        State::Isolated => {
+            "it has no contact with a majority of the voters: start them, or look at the network"
+        }
         State::Resting => "the cluster is new, and nobody may act for it yet: wait a few seconds",
         State::Excluded => "it is out of the view: it joins again by itself unless it runs with --no-rejoin",
         State::Leaving => "it is leaving: ask another member",

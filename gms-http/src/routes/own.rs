@@ -1,4 +1,4 @@
-//! The requests about the member that answers.
+//! The routes that act on this member itself: its settings, tags, wire version, drain and leave.
 
 use axum::http::StatusCode;
 use gms_api::convert::{self, HEALTH_TAG, variant_name};
@@ -11,7 +11,7 @@ use gms_core::wire::WireVersion;
 use super::call::Call;
 use crate::problem::Problem;
 
-/// The first wire version that has pauses.
+/// The first wire version in which jobs can be paused.
 const PAUSES_SINCE: u8 = 3;
 
 pub(super) async fn config(Call { app, .. }: Call) -> Result<Config, Problem> {

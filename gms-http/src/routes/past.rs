@@ -1,4 +1,4 @@
-//! `GET /v1/explain/{name}` and `GET /v1/history`: what the member remembers.
+//! The routes behind `gms why MEMBER` and `gms history`, which answer from this member's stored events.
 
 use gms_api::convert::whole_millis;
 use gms_api::{History, HistoryQuery, Story};

@@ -4,9 +4,9 @@ use gms_api::routes::{self as r, Spec};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Right {
-    /// Whoever reaches the listener, as without operators.
+    /// Any client that reaches the listener, as without operators.
     Open,
-    /// The handler asks whose job it is.
+    /// The user that the job belongs to. The handler checks that.
     Claimant,
     /// Operators alone. The history names who has used it.
     Operator,
@@ -40,7 +40,7 @@ const OPEN: &[Spec] = &[
     r::CERTIFICATES.spec,
     r::CONFIG.spec,
     r::OPEN_PROOF.spec,
-    // These need the id of a claim or session, and act only on its names.
+    // These need the unguessable id of a client's claim on a job, or of its session, and act only on that.
     r::CLAIM.spec,
     r::RENEW.spec,
     r::RENEW_ALL.spec,
@@ -50,7 +50,7 @@ const OPEN: &[Spec] = &[
     r::DEFINE.spec,
     r::RELEASE.spec,
     r::CLOSE_CLAIM.spec,
-    // This needs the secret of a turn, and acts only on that turn.
+    // This needs the secret of a turn (one period of owning a job), and acts only on that turn.
     r::RELEASE_BY_SECRET.spec,
 ];
 const CLAIMANT: &[Spec] = &[r::OPEN_CLAIM.spec, r::REPORT.spec, r::KEEP_RUN.spec, r::RUN_OUTPUT.spec];

@@ -1,4 +1,4 @@
-//! The requests about roles.
+//! The routes that list and command *roles*: jobs, locks and shards, each with one owner at a time.
 
 use gms_api::{
     Accepted, Forgotten, MoveAccepted, MoveRequest, Ordered, Role, Roles, RolesQuery, TurnId, convert,
@@ -40,6 +40,7 @@ pub(super) async fn show(call: Call) -> Result<gms_api::Definitions, Problem> {
     call.app.runs.definitions(&call.name).await
 }
 
+/// Succeeds only while this member or one of its clients owns the role, as a load balancer's check needs.
 pub(super) async fn active(Call { app, name, .. }: Call) -> Result<TurnId, Problem> {
     let Some(token) = in_time(async { Ok(app.control.active_turn(&name).await) }).await? else {
         let detail = format!("no turn in {name:?} runs here now: GET /v1/roles shows the owners");
@@ -69,6 +70,7 @@ pub(super) async fn forget(Call { app, name, .. }: Call) -> Result<Forgotten, Pr
     Ok(answer)
 }
 
+/// Commands a scheduled job. For a manual run, `after_ms` lets the caller recognise it: its time is later.
 pub(super) async fn order(Call { app, name, .. }: Call, order: AnyOrder) -> Result<Ordered, Problem> {
     let progress = app.control.order(name.clone(), order).await?;
     let newest_ms =

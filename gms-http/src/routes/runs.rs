@@ -1,4 +1,7 @@
-//! The last runs of a job, and their output.
+//! The routes that list a scheduled job's last runs, return their output, and store the runs of clients.
+//!
+//! Output may hold secrets. Only operators may read it, and the processes that run this job for the same
+//! user.
 
 use gms_api::{OutputRequest, PastRun, RunOutput, Runs};
 

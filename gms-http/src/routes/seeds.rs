@@ -1,4 +1,8 @@
-//! The requests about seeds.
+//! The routes that change which members vote, and that restart a cluster after it has lost its majority.
+//!
+//! Either the *seeds* vote, a list of fixed addresses, or *replicas* choose their own voters. Seeds
+//! `recover`, and replicas `bootstrap`. A long operation has a `step` route, which the client repeats until
+//! it is done.
 
 use gms_api::internal::lost_address;
 use gms_api::{
@@ -72,7 +76,7 @@ pub(super) async fn step(call: Call<SeedsStepRequest>) -> Result<SeedsStep, Prob
 }
 
 pub(super) async fn recover(call: Call<RecoverRequest>) -> Result<Accepted, Problem> {
-    const SHAPE: &str = r#"send {"lost": ["HOST:PORT", …]} with every seed that is off for good"#;
+    const SHAPE: &str = r#"send {"lost": ["HOST:PORT", …]} with every seed that is permanently off"#;
     let body = call.body(SHAPE)?;
     if body.lost.is_empty() {
         return Err(Problem::invalid(format!("no seed is named: {SHAPE}")));

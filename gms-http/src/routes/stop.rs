@@ -1,4 +1,8 @@
-//! Stops a run, or says why not.
+//! The route behind `gms jobs stop`: cancels a scheduled job's current run, known by its scheduled time
+//! (*slot*).
+//!
+//! The cluster records the stop, and the job's owner carries it out. An older owner would ignore it, so the
+//! route checks the owner first.
 
 use std::time::Duration;
 
@@ -53,9 +57,10 @@ async fn open_slot(app: &App, name: &str, meant: Option<u64>) -> Result<u64, Pro
     }
 }
 
-/// An owner that shows its run to its member also obeys a stop. Any other would go on.
+/// Fails unless the owner supports stops. Those that do also report a run in progress, which gives it an id.
 ///
-/// Returns that member if it is silent. The run itself may have brought it down, and must not move on to the next.
+/// Returns the owner's member if that is silent. The stop then goes ahead. The run itself may have brought it
+/// down, and must not move on to the next.
 async fn check_owner(app: &App, name: &str, slot_ms: u64) -> Result<Option<String>, Problem> {
     let deadline = Instant::now() + SHOWS_WITHIN;
     loop {

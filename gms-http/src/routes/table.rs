@@ -1,4 +1,5 @@
-//! Builds the router. A handler compiles only with its route's types, and no route can skip the guards.
+//! Builds the router. A handler compiles only with its route's types, and no route can skip the access
+//! checks.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -19,8 +20,8 @@ use super::commands::Pending;
 use super::rights::Right;
 use crate::app::{Access, App, BODY_BYTES_MAX, Limits, TURNS_BYTES_MAX};
 use crate::caller::Caller;
+use crate::connection::ConnectionState;
 use crate::problem::Problem;
-use crate::seat::Seat;
 
 /// Handlers are boxed, so that axum is compiled for one type instead of one for each route.
 type Handler = Arc<dyn Fn(Call) -> Pin<Box<dyn Future<Output = Response> + Send>> + Send + Sync>;
@@ -102,7 +103,7 @@ impl Gate {
             Bytes::new()
         } else {
             auth::check_write(&self.access.writes, &head.headers)?;
-            head.extensions.get().into_iter().for_each(Seat::recognise);
+            head.extensions.get().into_iter().for_each(ConnectionState::recognise);
             read_body(spec, body, self.body_takes).await?
         };
         let caller = if right == Right::Open {

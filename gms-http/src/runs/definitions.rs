@@ -1,4 +1,6 @@
-//! What the candidates at this member run. Commands may hold secrets, so they stay out of views and off the disk.
+//! Collects a job's command from each host that could run it (a *candidate*), for `gms jobs show`.
+//!
+//! Commands may hold secrets, so they are neither replicated nor stored. Each member is asked on demand.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

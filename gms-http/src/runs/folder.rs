@@ -1,4 +1,5 @@
-//! The kept runs on disk: one file for each, written by a thread of its own.
+//! Stores the results and output of jobs' runs on disk, one file each. A thread writes them, as a disk may
+//! hang.
 
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{self, Read as _, Write as _};

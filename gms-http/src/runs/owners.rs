@@ -1,4 +1,8 @@
-//! Whose job a name is in the whole cluster. The view doesn't say, so members that have `--operators` ask each other.
+//! Finds out which user a job's name belongs to across the cluster, so that no other user can take the job.
+//!
+//! Here the *owner* is that user (a [`Party`]), and a *claim* is a client's request to run the job. The
+//! replicated state names no users, so members with `--operators` ask each other. The owner is the
+//! highest-ranking party with a claim, or else the party of the job's newest run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,7 +29,7 @@ const NAMES_AT_ONCE: usize = 256;
 
 /// What one member knows of a name's owner, as [codes](Party::code).
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct Standing {
+pub(super) struct Ownership {
     /// Who claims it there.
     claims: Option<String>,
     /// The token and the claimant of the newest run that it keeps.
@@ -99,7 +103,8 @@ impl RunKeeper {
             return Ok(Some(owner));
         }
         answers.retain(Result::is_err);
-        // `gms jobs forget` drops the mark, and so frees the name although its runs are kept.
+        // `gms jobs forget` drops the job's replicated state, and so frees the name although its runs are
+        // kept.
         let has_run =
             |mark: &RoleMark| mark.progress.is_some_and(|it| it.last.is_some() || it.running.is_some());
         let ran = view.role_marks().find(|(job, mark)| key(job) == key(name) && has_run(mark));
@@ -107,7 +112,7 @@ impl RunKeeper {
             others.extend(hosts);
             others.sort_by_key(|member| mark.ran_on.as_ref() != Some(&member.name));
             answers.extend(self.ask_about(job, &others).await);
-            answers.push(Ok(Standing::of(&self.register, &self.store, job)));
+            answers.push(Ok(Ownership::of(&self.register, &self.store, job)));
         }
         let answers: Vec<_> = answers.into_iter().collect::<Result<_, _>>()?;
         Ok(answers.into_iter().filter_map(|it| it.ran).max().and_then(|(_, code)| Party::read(&code)))
@@ -118,12 +123,12 @@ impl RunKeeper {
         view.records().filter(|member| member.name != self.name && has_operators(member))
     }
 
-    async fn ask_about(&self, name: &str, members: &[&Member]) -> Vec<Result<Standing, Problem>> {
+    async fn ask_about(&self, name: &str, members: &[&Member]) -> Vec<Result<Ownership, Problem>> {
         // A flood of claims must not fill the other members' queues of questions.
         let _room = self.asking.acquire().await;
         let question = Question::Owners { names: vec![(name.into(), None)] };
         let ask = async |member: &Member| {
-            let answer = self.ask::<Vec<Standing>>(member.id, &question, ANSWER_MAX).await;
+            let answer = self.ask::<Vec<Ownership>>(member.id, &question, ANSWER_MAX).await;
             answer.ok().and_then(|mut all| all.pop()).ok_or_else(|| {
                 let detail = format!("{} has not said whose job {} is: try again", member.name, label(name));
                 Problem::unavailable(detail).with_code("undecided")
@@ -162,7 +167,7 @@ impl RunKeeper {
     async fn tell(&self, member: MemberId, names: Vec<(String, Party)>) -> Option<()> {
         for some in names.chunks(NAMES_AT_ONCE) {
             let names = some.iter().map(|(name, owner)| (name.clone(), Some(owner.code()))).collect();
-            let answers: Vec<Standing> =
+            let answers: Vec<Ownership> =
                 self.ask(member, &Question::Owners { names }, ANSWER_MAX).await.ok()?;
             for ((name, owner), theirs) in some.iter().zip(answers) {
                 self.register.note_told(name, owner, member);
@@ -175,7 +180,7 @@ impl RunKeeper {
     }
 }
 
-impl Standing {
+impl Ownership {
     pub(super) fn of(register: &super::Register, store: &super::Store, name: &str) -> Self {
         let newest = store.list(name).into_iter().max_by_key(|run| run.token);
         Self {

@@ -1,7 +1,7 @@
-//! Who claims which name at a member that has `--operators`.
+//! Records which user has a *claim*, a request to run a job, on each name at a member with `--operators`.
 //!
-//! A second candidate for a job can take its turns, and so silence it or change its schedule. So a job's name
-//! belongs to one party, and a party of higher rank takes it from a lower one.
+//! Another user with a claim could be given the job, and so suppress it or change its schedule. So a job's
+//! name belongs to one [`Party`]. A party of higher rank takes it from a lower one, whose claims then end.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -13,7 +13,7 @@ use tokio::sync::{Notify, oneshot};
 /// Who stands behind a claim.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Party {
-    /// Whoever reaches the port.
+    /// An anonymous client of the TCP port.
     Anyone,
     /// A user at the socket.
     User(String),
@@ -62,7 +62,7 @@ impl fmt::Display for Party {
     }
 }
 
-/// A shard is the same role as one that is named like it, so both count under the name of the group.
+/// Strips shard numbers. A job called `group/3` would be shard 3 of `group`, so both count under `group`.
 pub(super) fn key(name: &str) -> &str {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let mut name = name;

@@ -1,4 +1,6 @@
-//! Tells the other members that a failed one is given up. Each misses it by its own history.
+//! Tells all members that an operator has run `gms remove` for a member that had already failed.
+//!
+//! Each member's status reports failed members from its own history, so each must record the removal.
 
 use gms_core::event::Status;
 use gms_core::member::is_name;

@@ -1,4 +1,8 @@
-//! The last runs of each job on this host, within fixed bounds.
+//! Keeps the results and output of each scheduled job's last runs on this host, in memory and optionally on
+//! disk.
+//!
+//! The runs per job and the total size are bounded. When space runs out, the largest job loses its oldest
+//! run.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -46,7 +50,7 @@ impl Store {
         let mut jobs = self.lock();
         let known = jobs.find(role, &what.run.id).cloned();
         if let Some(RunOutput { run, .. }) = known.as_ref().map(|known| &known.what)
-            // The name may have passed to another party, which must not inherit the output.
+            // The name may have passed to another user, which must not inherit the output.
             && (!run.is_running() || run.claimant != what.run.claimant)
         {
             return;

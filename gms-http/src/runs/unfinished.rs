@@ -1,4 +1,8 @@
-//! Runs whose host has told no end, and times that never started. The view and the job's history know of them.
+//! Completes a job's list of runs with those that no host has a final record of.
+//!
+//! A host that dies leaves its run marked as running, or takes the record with it. A missed run has no host
+//! at all. The cluster's replicated state (the *view*) and this member's history fill these in. A run is
+//! known by its scheduled time (*slot*), its attempt, and the fencing token of its owner.
 
 use std::cmp::Reverse;
 

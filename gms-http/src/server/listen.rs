@@ -1,6 +1,8 @@
-//! The loop that accepts connections. Their number is bounded, and whoever comes is served: with all seats taken, the
-//! connection that deserves its seat least gives way, so that clients which hold connections without using them can
-//! neither use up the process's descriptors nor keep a health check out.
+//! Accepts HTTP connections, and bounds their number.
+//!
+//! Refusing new ones at the limit would let idle clients lock out a health check. So the server always
+//! accepts, and closes the least useful connection, the oldest idle one first. *Strangers*, which have not
+//! shown that they may write, have a limit of their own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -26,8 +28,8 @@ use tokio::task::{AbortHandle, JoinSet};
 
 use super::listener::{Kind, accept};
 use crate::app::Limits;
+use crate::connection::ConnectionState;
 use crate::peer::Peer;
-use crate::seat::Seat;
 
 /// How long open requests may take to end when the server stops.
 const DRAIN: Duration = Duration::from_millis(500);
@@ -44,7 +46,7 @@ pub(crate) async fn serve(
     limits: &Limits,
     stopped: watch::Receiver<bool>,
 ) {
-    let mut seats = Seats::new(*limits);
+    let mut connections = Connections::new(*limits);
     let http = http(limits);
     let mut stops = pin!(stop(stopped.clone()));
     loop {
@@ -58,21 +60,21 @@ pub(crate) async fn serve(
             },
             () = &mut stops => break,
         };
-        let mut seat = Seat::new();
-        seat.address = rustix::net::getpeername(&stream).ok().flatten().and_then(|it| it.try_into().ok());
+        let mut state = ConnectionState::new();
+        state.address = rustix::net::getpeername(&stream).ok().flatten().and_then(|it| it.try_into().ok());
         let (http, router, stopped) = (http.clone(), router.clone(), stopped.clone());
-        let (kind, patience, own_seat) = (kind.clone(), limits.request_takes, seat.clone());
+        let (kind, patience, own_state) = (kind.clone(), limits.request_takes, state.clone());
         let task = async move {
             if let Some((stream, peer)) = kind.open(stream, patience).await {
-                converse(http, stream, router, own_seat, peer, stopped).await;
+                converse(http, stream, router, own_state, peer, stopped).await;
             }
         };
-        seats.take(seat, task).await;
+        connections.admit(state, task).await;
         // In a burst, each client gets to show its secret before later ones push it out.
         tokio::task::yield_now().await;
     }
     drop(listener);
-    seats.drain().await;
+    connections.drain().await;
 }
 
 /// How HTTP is spoken on each connection.
@@ -82,7 +84,7 @@ pub(crate) fn http(limits: &Limits) -> http1::Builder {
     http
 }
 
-/// A client that gave up before it was accepted is no reason to wait; anything else has to pass first.
+/// Pauses after a failed accept, unless the client merely gave up.
 async fn rest_after(error: &std::io::Error) {
     let of_the_client =
         [ErrorKind::ConnectionRefused, ErrorKind::ConnectionAborted, ErrorKind::ConnectionReset];
@@ -94,30 +96,30 @@ async fn rest_after(error: &std::io::Error) {
 
 /// Returns when the interface is to stop.
 async fn stop(mut stopped: watch::Receiver<bool>) {
-    // An error says that nobody is left who could say so.
+    // An error means that the server was dropped.
     drop(stopped.wait_for(|stop| *stop).await);
 }
 
-/// One connection, to its end.
+/// Serves one connection until it ends.
 pub(crate) async fn converse(
     http: http1::Builder,
     stream: impl AsyncRead + AsyncWrite + Unpin,
     router: Router,
-    seat: Seat,
+    state: ConnectionState,
     peer: Option<Arc<Peer>>,
     stopped: watch::Receiver<bool>,
 ) {
     let router = TowerToHyperService::new(router);
     let service = service_fn(move |mut request: Request<Incoming>| {
-        seat.asked();
-        request.extensions_mut().insert(seat.clone());
+        state.asked();
+        request.extensions_mut().insert(state.clone());
         if let Some(peer) = &peer {
             request.extensions_mut().insert(Arc::clone(peer));
         }
-        let (answer, seat) = (router.call(request), seat.clone());
+        let (answer, state) = (router.call(request), state.clone());
         async move {
             let answer: Result<Response, Infallible> = answer.await;
-            seat.answered();
+            state.answered();
             answer
         }
     });
@@ -133,54 +135,54 @@ pub(crate) async fn converse(
 }
 
 /// The connections that are served.
-struct Seats {
-    /// Each returns its key in `taken`.
+struct Connections {
+    /// Each returns its key in `open`.
     tasks: JoinSet<u64>,
     /// By the order in which they came.
-    taken: BTreeMap<u64, (Seat, AbortHandle)>,
-    came: u64,
+    open: BTreeMap<u64, (ConnectionState, AbortHandle)>,
+    number: u64,
     /// Those that were strangers at the last look.
     strangers: BTreeSet<u64>,
     limits: Limits,
 }
 
-impl Seats {
+impl Connections {
     fn new(limits: Limits) -> Self {
-        Self { tasks: JoinSet::new(), taken: BTreeMap::new(), came: 0, strangers: BTreeSet::new(), limits }
+        Self { tasks: JoinSet::new(), open: BTreeMap::new(), number: 0, strangers: BTreeSet::new(), limits }
     }
 
-    /// Gives a seat to a connection, that of another one where all are taken.
-    async fn take(&mut self, seat: Seat, task: impl Future<Output = ()> + Send + 'static) {
+    /// Starts serving a connection. At a limit, it first closes another.
+    async fn admit(&mut self, state: ConnectionState, task: impl Future<Output = ()> + Send + 'static) {
         while let Some(ended) = self.tasks.try_join_next() {
-            if let Ok(came) = ended {
-                self.taken.remove(&came);
-                self.strangers.remove(&came);
+            if let Ok(number) = ended {
+                self.open.remove(&number);
+                self.strangers.remove(&number);
             }
         }
-        while let Some(came) = self.in_the_way() {
-            self.strangers.remove(&came);
-            if let Some((_, task)) = self.taken.remove(&came) {
+        while let Some(number) = self.next_to_evict() {
+            self.strangers.remove(&number);
+            if let Some((_, task)) = self.open.remove(&number) {
                 task.abort();
                 // Its descriptor is free when the task has had its turn.
                 tokio::task::yield_now().await;
             }
         }
-        self.came += 1;
-        let came = self.came;
-        self.strangers.insert(came);
-        self.taken.insert(came, (seat, self.tasks.spawn(task.map(move |()| came))));
+        self.number += 1;
+        let number = self.number;
+        self.strangers.insert(number);
+        self.open.insert(number, (state, self.tasks.spawn(task.map(move |()| number))));
     }
 
     /// The connection that must give way to a new one.
-    fn in_the_way(&mut self) -> Option<u64> {
+    fn next_to_evict(&mut self) -> Option<u64> {
         if self.strangers.len() >= self.limits.strangers {
-            self.strangers.retain(|came| self.taken[came].0.is_stranger());
+            self.strangers.retain(|number| self.open[number].0.is_stranger());
         }
-        let merit = |came: &u64| (self.taken[came].0.used_for(), *came);
+        let merit = |number: &u64| (self.open[number].0.used_for(), *number);
         if self.strangers.len() >= self.limits.strangers {
             self.strangers.iter().copied().min_by_key(merit)
-        } else if self.taken.len() >= self.limits.connections {
-            self.taken.keys().copied().min_by_key(merit)
+        } else if self.open.len() >= self.limits.connections {
+            self.open.keys().copied().min_by_key(merit)
         } else {
             None
         }
@@ -189,7 +191,7 @@ impl Seats {
     /// Lets open requests end, for a bounded time.
     async fn drain(mut self) {
         let ended = async { while self.tasks.join_next().await.is_some() {} };
-        // Whoever takes longer is cut off.
+        // Slower requests are cut off.
         drop(tokio::time::timeout(DRAIN, ended).await);
     }
 }

@@ -1,4 +1,7 @@
-//! What happened to the jobs between two views.
+//! Compares two *views*, versions of the cluster's replicated state, and lists what happened to each job.
+//!
+//! Views hold only state, so events and `gms why` get their moves, runs and failures from this comparison. A
+//! *turn* is one period of ownership, known by its token. A *mark* is a job's record in the view.
 
 use std::collections::BTreeMap;
 
@@ -17,9 +20,9 @@ pub fn job_changes(before: Option<&View>, change: &ViewChange, at: &str) -> Vec<
     let mut list = Vec::new();
     let Some(before) = before else {
         for role in view.job_names().iter().filter(|role| view.group_of(role).is_none()) {
-            let mut teller = Teller { role, job: view.job(role), at, list: &mut list };
-            teller.found();
-            teller.gap(None);
+            let mut diff = JobDiff { role, job: view.job(role), at, list: &mut list };
+            diff.found();
+            diff.gap(None);
         }
         return list;
     };
@@ -34,15 +37,15 @@ pub fn job_changes(before: Option<&View>, change: &ViewChange, at: &str) -> Vec<
             }
             continue;
         }
-        let mut teller = Teller { role, job: new, at, list: &mut list };
-        teller.reports(&old);
-        teller.schedule(&old, before.is_restoring_schedules());
-        if has_moved && teller.job.token.is_some_and(|token| token != view.token()) {
-            teller.found();
+        let mut diff = JobDiff { role, job: new, at, list: &mut list };
+        diff.reports(&old);
+        diff.schedule(&old, before.is_restoring_schedules());
+        if has_moved && diff.job.token.is_some_and(|token| token != view.token()) {
+            diff.found();
         } else if has_moved {
-            teller.moved(&old, cause);
-        } else if old.owner.is_none() && old.mark.is_some() && teller.job.mark.is_none() {
-            teller.tell(Kind::Forgotten, format!("the cluster forgot {}", label(role)));
+            diff.moved(&old, cause);
+        } else if old.owner.is_none() && old.mark.is_some() && diff.job.mark.is_none() {
+            diff.tell(Kind::Forgotten, format!("the cluster forgot {}", label(role)));
         }
     }
     list.extend(groups.into_iter().map(|(group, moves)| {
@@ -103,15 +106,15 @@ fn entry(at: &str, role: &str, change: Kind, text: String) -> JobChange {
     }
 }
 
-/// Tells what happened to one job.
-struct Teller<'a> {
+/// Appends the changes of one job to `list`.
+struct JobDiff<'a> {
     role: &'a str,
     job: JobStatus<'a>,
     at: &'a str,
     list: &'a mut Vec<JobChange>,
 }
 
-impl Teller<'_> {
+impl JobDiff<'_> {
     fn entry(&self, change: Kind, text: String) -> JobChange {
         let (owner, token) = (self.job.owner.map(|it| it.name.clone()), self.job.token.map(|it| it.0));
         JobChange { owner, token, ..entry(self.at, self.role, change, text) }
@@ -125,6 +128,7 @@ impl Teller<'_> {
         self.list.push(JobChange { missed: Some(missed.into()), ..self.entry(Kind::RunsMissed, text) });
     }
 
+    /// Records the current owner of a job whose last move this member did not see.
     fn found(&mut self) {
         let mark = self.job.mark.as_ref();
         if self.job.owner.is_none() && mark.is_none() {
@@ -181,7 +185,7 @@ impl Teller<'_> {
         let schedule = self.job.mark.as_ref().and_then(|mark| mark.schedule.clone()).unwrap_or_default();
         let follows = format!("{name} follows the schedule {schedule:?} after {from}");
         match before {
-            // The last cluster has told its results.
+            // The state comes from the previous cluster, which has reported these runs already.
             _ if is_restored => {
                 let paused = if now.paused_ms.is_some() { ". It is paused" } else { "" };
                 let text = format!(
@@ -193,9 +197,9 @@ impl Teller<'_> {
             Some(before) => {
                 let is_changed =
                     old.mark.as_ref().is_some_and(|mark| mark.schedule.as_ref() != Some(&schedule));
-                let begins_anew = before.from_ms != now.from_ms && before.version != now.version
+                let restarts = before.from_ms != now.from_ms && before.version != now.version
                     || now.from_ms < before.from_ms;
-                if is_changed || begins_anew && before.paused_ms.is_some() == now.paused_ms.is_some() {
+                if is_changed || restarts && before.paused_ms.is_some() == now.paused_ms.is_some() {
                     self.tell(Kind::Schedule, format!("{follows}. Earlier times start no new run"));
                 }
                 self.orders(&before, &now);
@@ -255,7 +259,7 @@ impl Teller<'_> {
         }
         let Some(run) = now.running else { return };
         if let Some(retry) = now.retry.filter(|_| now.retry != before.retry) {
-            let (outcome, at) = (words::outcome(retry.outcome), words::time(retry.at_ms));
+            let (outcome, at) = (words::outcome(retry.outcome), words::time(retry.due_ms()));
             self.tell(
                 Kind::RunRetries,
                 format!("{name} failed {} ({outcome}), and tries again at {at}", words::run(run)),

@@ -1,4 +1,8 @@
-//! What is wrong with the copies of a crontab. Each `gms cron` reports its version as a candidate for one role.
+//! Finds the problems that `gms status` shows about a crontab: errors in it, and copies that differ between
+//! hosts.
+//!
+//! Each `gms cron` applies for a pseudo-job that stands for the crontab, and for each of its real jobs. These
+//! applications (*candidacies*) carry the checksums and errors of that host's copy.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +39,7 @@ pub(super) fn line_problem(role: &str, job: &JobStatus<'_>) -> Option<Warning> {
             "give one of them its own name, with \"# gms: name=NAME\" above its line".into(),
         )
     };
-    Some(Warning { kind: kind.into(), what: format!("{} {what}.", label(role)), next })
+    Some(Warning::new(kind, format!("{} {what}.", label(role)), next))
 }
 
 /// Names the line that is wrong in every copy, if there is one.
@@ -60,8 +64,7 @@ pub(super) fn problems(name: &str, job: &JobStatus<'_>, now_ms: u64) -> Vec<Warn
         }
     }
     let mut found = Vec::new();
-    let mut add =
-        |kind: &str, what, next: &str| found.push(Warning { kind: kind.into(), what, next: next.into() });
+    let mut add = |kind: &str, what: String, next: &str| found.push(Warning::new(kind, what, next));
     if !refusals.is_empty() {
         let hosts = words::some(refusals.into_iter());
         let what =

@@ -1,4 +1,7 @@
-//! Parts of the sentences about jobs.
+//! Phrases that status, events and `gms why` share when they describe jobs.
+//!
+//! A *candidacy* is one process's application for a job, with its report on any trouble. An *alarm* is the
+//! job's way to report a failure: `on-failure` or mail.
 
 use gms_core::internal::Findings;
 use gms_core::member::Member;
@@ -96,7 +99,7 @@ pub(super) fn run(run: Run) -> String {
 
 pub(super) fn gap(job: &str, gap: Gap) -> String {
     let (from, until) = (time(gap.from_ms), time(gap.until_ms));
-    format!("{job} may not have run from {from} to {until}, because most seeds lost their memory")
+    format!("{job} may not have run from {from} to {until}, because most voters lost their memory")
 }
 
 pub(super) fn passed(job: &str, slot_ms: u64) -> String {
@@ -134,7 +137,7 @@ pub(in crate::convert) fn argument(name: &str) -> String {
 }
 
 /// The first few items, because a job can have a thousand candidates.
-pub(in crate::convert) fn some(mut items: impl Iterator<Item = String>) -> String {
+pub(crate) fn some(mut items: impl Iterator<Item = String>) -> String {
     let first = items.by_ref().take(5).collect::<Vec<_>>().join(", ");
     match items.count() {
         0 => first,

@@ -1,35 +1,35 @@
-//! A connection's seat among the bounded number of them: what it is used for decides who gives way.
+//! Tracks what each HTTP connection is doing, so that a full server can close the least useful one.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
-/// What a connection is used for, from what gives way first to what gives way last.
+/// What a connection is used for. A full server closes them in this order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Use {
     /// No request: its head is unfinished or not begun, or the last answer is not read to its end.
     None,
     /// A request waits for its answer.
     Asking,
-    /// Somebody follows the events.
+    /// The client reads the event stream.
     Following,
 }
 
-/// One connection's use, shared by its task, its requests and the one who assigns seats.
+/// One connection's use, shared by its task, its requests and the accept loop.
 #[derive(Clone, Debug)]
-pub(crate) struct Seat {
+pub(crate) struct ConnectionState {
     usage: Arc<AtomicU8>,
     is_known: Arc<AtomicBool>,
-    /// The client's, unless it came to the socket.
+    /// The client's address, unless it came to the Unix socket.
     pub(crate) address: Option<SocketAddr>,
 }
 
-impl Seat {
+impl ConnectionState {
     pub(crate) fn new() -> Self {
         Self { usage: Arc::new(AtomicU8::new(Use::None as u8)), is_known: Arc::default(), address: None }
     }
 
-    /// The client has shown the secret or the id of a claim.
+    /// Notes that the client may write, or knows the id of a claim on a job. Until then it is a *stranger*.
     pub(crate) fn recognise(&self) {
         self.is_known.store(true, Ordering::Relaxed);
     }
@@ -46,12 +46,12 @@ impl Seat {
         }
     }
 
-    /// A request is there.
+    /// Notes that a request has arrived.
     pub(crate) fn asked(&self) {
         self.usage.store(Use::Asking as u8, Ordering::Relaxed);
     }
 
-    /// Its answer is there, which may be one that goes on.
+    /// Notes that the response is ready. An event stream stays in use.
     pub(crate) fn answered(&self) {
         if self.used_for() == Use::Asking {
             self.usage.store(Use::None as u8, Ordering::Relaxed);
@@ -65,9 +65,9 @@ impl Seat {
     }
 }
 
-/// An answer that goes on.
+/// Marks a connection as streaming events, until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Following(Seat);
+pub(crate) struct Following(ConnectionState);
 
 impl Drop for Following {
     fn drop(&mut self) {
