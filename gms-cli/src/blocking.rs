@@ -1,4 +1,4 @@
-//! Threads that may be refused. At the limit of tasks, Tokio's own would panic.
+//! Runs work on separate threads, and reports it if the system refuses a thread. Tokio's pools would panic.
 
 use std::sync::mpsc;
 use std::time::Duration;
@@ -36,8 +36,8 @@ impl Background {
     }
 }
 
-/// What `read` gives, while all else goes on: a file system or name server that hangs must not keep the member from its signals.
-/// `None` if no thread can be started.
+/// Runs `read` on a new thread: a file system or name server that hangs must not keep the member from its
+/// signals. `None` if no thread can be started.
 pub(crate) async fn off_the_runtime<T: Send + 'static>(
     read: impl FnOnce() -> T + Send + 'static,
 ) -> Option<T> {

@@ -1,6 +1,7 @@
 //! Reads a crontab as `crontab(5)` of Debian's cron and of cronie describes it.
 //!
-//! The result depends only on the text and the flags, so all hosts get the same jobs and names.
+//! The result depends only on the text and the flags, so all hosts get the same jobs and names. A *mistake*
+//! is an error, which drops every job that it could affect. A *doubt* is only a warning.
 
 mod command;
 mod comment;
@@ -272,7 +273,9 @@ impl Reader<'_> {
         let doubts = [
             schedule::step_doubt(&when),
             times::doubt(&when).map(String::from),
-            variables::zone_doubt(&self.variables, &zone),
+            // One variable would cause the same doubt about every job.
+            variables::zone_doubt(&self.variables, &zone)
+                .filter(|doubt| self.found.doubts.last().is_none_or(|it| it.text != *doubt)),
         ];
         for doubt in doubts.into_iter().flatten().chain(command::doubts(rest).map(String::from)) {
             self.found.doubts.push(Remark::new(line, &doubt));
@@ -309,8 +312,6 @@ impl Reader<'_> {
         names::complete(&mut found.entries, self.format.name_in_folder.as_deref(), &mut found.doubts);
         found.mistakes.extend(names::remove_repeated(&mut found.entries));
         found.mistakes.sort_by_key(|mistake| mistake.line);
-        // One variable may cause the same doubt about every job.
-        found.doubts.dedup_by(|one, other| one.text == other.text && one.text.starts_with("TZ "));
         found
     }
 }

@@ -1,4 +1,4 @@
-//! Files that flags name.
+//! Reads the files that flags name, such as keys and secrets, within size limits.
 
 use std::io;
 use std::path::Path;

@@ -1,4 +1,8 @@
-//! The files of the Debian package, for commands that look at its member. A member never reads them unasked.
+//! Finds the settings of the Debian package's systemd service, so that `gms doctor` and `gms config` can
+//! check them.
+//!
+//! It asks systemd for the unit's variables, and reads its environment files. A member never reads them
+//! unasked.
 
 use std::io::ErrorKind::{NotFound, PermissionDenied};
 use std::path::{Path, PathBuf};

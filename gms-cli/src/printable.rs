@@ -1,4 +1,6 @@
-//! Escapes every string of a value before it is rendered, so that no renderer can forget one.
+//! Escapes control characters in every string of a value, so that text from peers can't control the terminal.
+//!
+//! It goes through JSON, so that no renderer can forget a field.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,7 @@
-//! The member that a command asks: a client from the flags, and errors that name the flags.
+//! Builds the HTTP client with which a command reaches the member at `--at`, and explains its errors.
+//!
+//! The Debian package's member also has a Unix socket, where it knows the calling user. Commands fall back to
+//! that if the default port is closed, or if the same member's port refuses a write.
 
 use std::io::ErrorKind::{ConnectionRefused, PermissionDenied};
 use std::net::TcpStream;
@@ -96,7 +99,8 @@ impl LocalSocket {
         self.of_same_member(port).await
     }
 
-    /// Its client for claims, if the member has operators. At the port, even root's claim is a stranger's.
+    /// Its client for taking jobs and locks, if the member has `--operators`. At the port, even root is
+    /// anonymous.
     pub(crate) async fn preferred_to(&self, port: &Client) -> Option<&Client> {
         if self.has_secret || !Path::new(package::SOCKET).exists() {
             return None;
@@ -121,7 +125,7 @@ impl LocalSocket {
     }
 }
 
-/// The same for a command with its own runtime.
+/// An async client, for a command with its own runtime.
 pub(crate) fn client(at: &At, secret: &Secret) -> Result<Client, Failure> {
     let at = &located(at);
     let mut client = Client::new(&at.at).with_timeout(at.timeout);
@@ -192,7 +196,7 @@ impl From<Error> for Failure {
             ErrorKind::TimedOut(time) => format!(
                 "the member at {at} did not answer within {}: it may be stopped or overloaded; look at it, or wait \
                  longer with --timeout",
-                humantime::format_duration(*time)
+                gms_text::millis(time.as_millis().try_into().unwrap_or(u64::MAX))
             ),
             ErrorKind::Broken(why) if at.starts_with("unix:") => {
                 format!("{at} broke the connection ({why}): check that the member still runs")

@@ -53,7 +53,7 @@ impl Interrupt {
         Ok(Self { is_set, _signals: signals })
     }
 
-    /// Whether somebody did.
+    /// Whether a signal has arrived.
     pub(crate) fn is_set(&self) -> bool {
         self.is_set.load(Ordering::Relaxed)
     }

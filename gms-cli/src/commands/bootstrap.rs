@@ -1,4 +1,5 @@
-//! `gms bootstrap`: starts a cluster of replicas, on the operator's word that no other one runs.
+//! `gms bootstrap`: starts a cluster of *replicas*, members that choose their own voters. They can't tell a
+//! first start from a partition, so the operator vouches that no other cluster runs.
 //!
 //! The member decides each step, and goes ahead only while this command keeps asking. So its warnings
 //! appear here while Ctrl-C can still prevent the start.

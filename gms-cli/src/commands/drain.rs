@@ -1,4 +1,7 @@
-//! `gms drain`: makes a member hand its roles over, and may wait for that.
+//! `gms drain`: makes a member hand its jobs, locks and shards (its *roles*) to others, as before
+//! maintenance.
+//!
+//! With `--wait`, it polls until the member owns none.
 
 use std::time::Duration;
 

@@ -1,4 +1,8 @@
 //! `gms members`: prints the member list, or follows it for a script.
+//!
+//! A follower may configure a load balancer, so a wrongly empty list would be an outage. While the member is
+//! cut off or its cluster is still forming, the follower keeps its last list. With `--serving`, the list has
+//! only the members that should get requests.
 
 mod program;
 mod selection;
@@ -12,7 +16,7 @@ use gms_api::{Member, MemberList, View};
 use gms_core::clock;
 
 use super::watch::watch;
-use crate::args::MembersArgs;
+use crate::args::{MembersArgs, StatusFilter};
 use crate::exit::{Code, Failure};
 use crate::render::{members_table, show, stale_note};
 use crate::{output, remote};
@@ -43,6 +47,14 @@ pub(crate) fn command(args: &MembersArgs) -> Result<Code, Failure> {
     if !args.list.watch {
         let view = member.ask(async |client| settled_view(client, args).await)?;
         output::line(&text(args, &view)?)?;
+        if args.list.status == Some(StatusFilter::Alive)
+            && !(json || args.skip_quiet)
+            && select(args, &view.members, &Recent::default()).iter().any(|it| it.quiet == Some(true))
+        {
+            output::complain(
+                "a quiet member counts as alive until it is suspected: --skip-quiet leaves it out",
+            );
+        }
         // Exit code 6 tells scripts not to rely on what was printed.
         return Ok(if current_list(&view).is_ok() { Code::Success } else { Code::Isolated });
     }
@@ -69,7 +81,7 @@ fn watch_lists(client: &Client, args: &MembersArgs) -> MemberWatch {
     let tags: Vec<_> = args.tag.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
     if args.serving {
         client.watch_serving(&tags)
-    } else if args.list.status.is_some() {
+    } else if args.list.status.is_some_and(|status| status != StatusFilter::Quiet) {
         // A stale list has no suspicions.
         client.watch_members()
     } else {

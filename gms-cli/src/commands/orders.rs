@@ -1,4 +1,4 @@
-//! Commands that give a member one order.
+//! The commands that send a member one request: `undrain`, `tag`, `leave`, `suspect`, `check` and `remove`.
 
 use std::time::Duration;
 
@@ -81,7 +81,7 @@ pub(crate) fn remove(args: &RemoveArgs) -> Result<Code, Failure> {
     }
     output::line(&format!("removal of {} is under way (see gms events)", args.member))?;
     output::complain(&format!(
-        "{} will join again as a new member, unless it runs with --no-rejoin; to stop it for good, end its process or use \
+        "{} will join again as a new member, unless it runs with --no-rejoin; to stop it permanently, end its process or use \
          gms leave there",
         args.member
     ));

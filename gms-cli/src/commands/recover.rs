@@ -1,4 +1,7 @@
-//! `gms recover`: continues without a majority of seeds that is lost for good.
+//! `gms recover`: restarts a cluster that has permanently lost most of its *seeds*, the fixed voters in
+//! `--join`.
+//!
+//! If those still run, two clusters result. So without `--lost`, the command only shows what it would need.
 
 use gms_api::client::Client;
 use gms_api::{AnswerKind, Seed, Seeds};
@@ -47,17 +50,17 @@ fn preview(seeds: &Seeds) -> String {
     let silent: Vec<&str> = rows.iter().filter(is_silent).map(|seed| seed.name.as_str()).collect();
     if rows.len() - silent.len() >= needed {
         return String::from(
-            "\nA majority of the seeds is up: there is nothing to recover. If some have just died, ask again in a few seconds.",
+            "\nA majority of the voters is up: there is nothing to recover. If some have just died, ask again in a few seconds.",
         );
     }
     if silent.len() == rows.len() {
         return String::from(
-            "\nNo seed is up. Start a process under the name of one of them, and the cluster recovers by itself.",
+            "\nNo voter is up. Start a process under the name of one of them, and the cluster recovers by itself.",
         );
     }
     let silent = silent.join(",");
     format!(
-        "\nNothing was changed. If these seeds are off for good, and can't come back behind a broken network, run:\n  \
+        "\nNothing was changed. If these seeds are permanently off, and can't come back behind a broken network, run:\n  \
          gms recover --lost {silent}"
     )
 }

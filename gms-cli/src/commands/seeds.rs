@@ -1,4 +1,7 @@
 //! `gms seeds`: lists the seeds, or changes the list.
+//!
+//! *Seeds* are fixed addresses whose members vote. The list can safely change by only one at a time, so `set`
+//! asks for one step after another. `set auto` converts to *replicas*, which choose their own voters.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -79,7 +82,7 @@ fn set(args: &SetSeedsArgs) -> Result<Code, Failure> {
                 (list, _) => format!("{list}, and replicas vote too"),
             };
             Failure::fault(format!(
-                "{why}\n  The seeds are {list}. To go on from there, run this command again."
+                "{why}\n  The voters are {list}. To go on from there, run this command again."
             ))
         };
         let Some(left) = to_change(&seeds) else {

@@ -1,4 +1,4 @@
-//! `gms versions`: lists the builds, or limits the wire version.
+//! `gms versions`: lists the members' releases, or caps the protocol (*wire*) version before a downgrade.
 
 use gms_api::WireVersions;
 use gms_api::client::Client;

@@ -8,8 +8,8 @@ use gms_api::internal::ChangeSignal;
 use crate::exit::{Code, Failure};
 use crate::output;
 
-/// Shows what `ask` gives until interrupted: on a terminal in place and at every turn, elsewhere when the first value, which
-/// says what counts as a change, is another one.
+/// Calls `ask` repeatedly, until interrupted. A terminal is redrawn with its text each time. Elsewhere, the
+/// text is printed only when the `Facts` have changed.
 pub(super) fn watch<Facts: PartialEq>(
     member: &Blocking,
     json: bool,

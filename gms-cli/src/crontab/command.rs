@@ -1,4 +1,4 @@
-//! What follows the times of a line: the user, the command and its input.
+//! Parses what follows the times in a crontab's line: the user, the command, and its stdin after a `%`.
 
 use super::{BLANKS, first_word, shell};
 
@@ -94,7 +94,7 @@ fn is_input_meant(command: &str, input: &str) -> bool {
     reads && !goes_on && !masked.contains('|') && !shell::is_unfinished(command)
 }
 
-/// What cron reads in another way than its author is likely to think.
+/// Returns warnings about text that cron reads differently than its author probably meant.
 pub(super) fn doubts(text: &str) -> impl Iterator<Item = &'static str> {
     let (command, input) = at_percent(text);
     let is_cut = input.as_ref().is_some_and(|input| !is_input_meant(&command, input));

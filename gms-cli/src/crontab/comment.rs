@@ -1,4 +1,4 @@
-//! `# gms: name=backup run-timeout=2h`: the name and the options of the next job.
+//! Parses a crontab comment such as `# gms: name=backup run-timeout=2h`, which sets the next job's options.
 
 use std::collections::BTreeMap;
 

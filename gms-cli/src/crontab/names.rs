@@ -63,7 +63,8 @@ pub(super) fn remove_repeated(entries: &mut Vec<Entry>) -> Vec<Remark> {
     mistakes
 }
 
-/// Unlike [`stem`], it takes nothing from a value, from quotes, or from behind the program.
+/// Guesses the program of a job in a folder. Unlike [`stem`], it skips values and quotes, which may be
+/// secret.
 fn program(command: &str) -> String {
     let masked = shell::masked(command);
     let program = shell::commands(&masked).find_map(|words| {
@@ -81,6 +82,7 @@ fn program(command: &str) -> String {
     shorten(program, command)
 }
 
+/// Guesses the program of a job in a single file.
 fn stem(command: &str) -> String {
     let program = command.split([';', '&', '|']).find_map(|part| {
         let words = part.split_whitespace().map(|word| word.trim_matches(['(', ')', '{', '}', '"', '\'']));

@@ -1,4 +1,4 @@
-//! The times at the start of a line.
+//! Parses the schedule at the start of a crontab's line, including cronie's random ranges such as `0~30`.
 
 use gms_core::roles::key_hash;
 
@@ -52,7 +52,7 @@ pub(super) fn begins(text: &str) -> bool {
 
 /// Returns `None` for a day that never comes, such as 31 February, with which people switch a line off.
 ///
-/// The `salt` stands in for cronie's chance, because all hosts must choose the same times.
+/// A hash of `salt` replaces cronie's random numbers, because all hosts must choose the same times.
 pub(super) fn parse(times: &str, salt: &str) -> Result<Option<Expression>, String> {
     if let Some(months) = schedule::months(times) {
         return Err(months);

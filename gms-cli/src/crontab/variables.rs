@@ -1,4 +1,4 @@
-//! Lines that set a variable for the jobs below them.
+//! Parses a crontab's `NAME=VALUE` lines, and warns about values that probably don't do what was meant.
 
 use std::collections::BTreeMap;
 

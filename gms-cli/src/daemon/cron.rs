@@ -1,4 +1,6 @@
-//! `gms cron`: turns crontabs into the tasks of one worker, and again whenever a file changes.
+//! `gms cron`: runs a crontab that several hosts have, so that only one of them runs each job.
+//!
+//! This module reads the files, and reads them again when they change. `daemon::jobs` runs their lines.
 
 mod accounts;
 mod check;
@@ -37,7 +39,7 @@ pub(crate) fn command(args: CronArgs) -> Result<Code, Failure> {
     }
 }
 
-/// The role through which the hosts of one crontab tell the cluster which version they have.
+/// Returns the crontab's name in the cluster. Under it, each host reports which version of the files it has.
 fn role(args: &CronArgs) -> String {
     let of_file = paths::name(&args.file);
     let role = format!("{CRONTAB_PREFIX}{}", escape(args.crontab_name.as_deref().unwrap_or(&of_file)));

@@ -1,6 +1,8 @@
-//! `gms lead`, `gms lock` and `gms cron`: the core's worker decides, and one [`driver`] acts for it.
+//! Runs jobs on one host at a time, for `gms lead`, `gms lock` and `gms cron`.
 //!
-//! The only fork is the [`member`] that gives the turns: this process's own, or others over HTTP.
+//! The core's *worker*, a state machine without I/O, decides when a program starts and stops. The [`driver`]
+//! does its I/O. The worker opens a *claim* for each job at a [`member`]: this process's own, or another over
+//! HTTP. The cluster grants one claim at a time a *turn*, the right to run the job.
 
 pub(crate) mod client;
 mod crontab;

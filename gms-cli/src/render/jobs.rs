@@ -1,4 +1,4 @@
-//! Jobs and locks as a table.
+//! Formats jobs, locks and shards (together, *roles*) for `gms jobs`, `gms roles` and `gms top`.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What an arrow or a note says.
+//! Turns a line of a protocol trace into a short label, for the arrows and notes of sequence diagrams.
 
 use crate::trace::Line;
 

@@ -1,6 +1,6 @@
-//! Stories and past views for people.
+//! Formats the output of `gms why` (a *story*) and of `gms history` (past *views* of the member list).
 
-use gms_api::{Changes, JobStory, PastView, Story, StoryLine, Verdict};
+use gms_api::{JobStory, PastView, Story, StoryLine, Verdict};
 
 use super::Paint;
 
@@ -42,7 +42,7 @@ pub(crate) fn history_text(views: &[PastView], paint: Paint) -> String {
     for view in views {
         let commands = view.commands.iter().map(|command| (&command.at, command.text.clone()));
         let reunions = view.reunions.iter().map(|event| (&event.at, event.sentence()));
-        let lines = std::iter::once((&view.at, change(&view.changes))).chain(commands).chain(reunions);
+        let lines = std::iter::once((&view.at, change(view))).chain(commands).chain(reunions);
         for (at, text) in lines.filter(|(_, text)| !text.is_empty()) {
             out.push_str(&format!("\n{at:27}  {:>6}  {:>7}  {text}", view.view, view.size));
         }
@@ -51,8 +51,15 @@ pub(crate) fn history_text(views: &[PastView], paint: Paint) -> String {
 }
 
 /// Who came and went, which jobs moved, and why.
-fn change(changes: &Changes) -> String {
-    let mut parts: Vec<String> = changes.joined.iter().map(|name| format!("{name} joined")).collect();
+fn change(PastView { changes, size, .. }: &PastView) -> String {
+    // After a rejoin everybody is listed as joined, although the others have not moved.
+    let is_first = changes.joined.len() == *size;
+    let (back, gone): (Vec<_>, Vec<_>) =
+        changes.gone.iter().partition(|name| is_first && changes.joined.contains(name));
+    let mut parts: Vec<String> = back.iter().map(|name| format!("{name} joined again")).collect();
+    if back.is_empty() {
+        parts.extend(changes.joined.iter().map(|name| format!("{name} joined")));
+    }
     parts.extend(changes.left.iter().map(|name| format!("{name} left")));
     parts.extend(changes.crashed.iter().map(|name| {
         let is_gone = changes.evidence(name).is_some_and(|it| it.verdict == Verdict::Gone);
@@ -63,7 +70,7 @@ fn change(changes: &Changes) -> String {
         let reason = changes.expulsion(name).map_or("no reason", |it| &it.reason);
         format!("{name} was removed by an operator ({reason})")
     }));
-    parts.extend(changes.gone.iter().map(|name| format!("{name} was gone")));
+    parts.extend(gone.iter().map(|name| format!("{name} was gone")));
     parts.extend(changes.retagged.iter().map(ToString::to_string).chain(changes.job_sentences()));
     parts.join("; ")
 }

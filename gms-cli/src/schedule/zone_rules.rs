@@ -1,4 +1,7 @@
-//! Keeps a job to one run for each of its times while the rules of its time zone change.
+//! Keeps a job from running twice when a tzdata update changes its time zone's offset.
+//!
+//! Today's 03:00 may have run already, and by the new rules be due again an hour later. So a time is skipped
+//! if it is closer to the last run than to the announced next one, and the last run no longer fits the rules.
 
 use gms_core::roles::Progress;
 use jiff::tz::TimeZone;

@@ -1,4 +1,5 @@
-//! The fields of each message in a trace: small facts, never whole views.
+//! Picks the JSON fields that `--trace` records for each protocol message. Large payloads are only
+//! summarised.
 
 use gms_api::Millis;
 use gms_api::convert::{Names, variant_name};

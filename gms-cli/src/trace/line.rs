@@ -1,4 +1,4 @@
-//! Reads traces back.
+//! Parses the JSON lines that `--trace` writes, one per protocol step, for diagrams and the demo.
 
 use gms_api::{EventKind, Verifier};
 use serde::Deserialize;
@@ -76,7 +76,7 @@ impl Line {
     }
 }
 
-/// One line, or `None` where it is none: a killed process may leave half a line behind.
+/// Returns `None` for a malformed line: a killed process may leave half a line behind.
 pub(crate) fn parse(text: &str) -> Option<Line> {
     let escaped = crate::printable::json(text);
     let text = escaped.as_deref().unwrap_or(text);

@@ -1,4 +1,7 @@
-//! Writes the trace: steps become lines on the protocol's loop, a thread writes them.
+//! `--trace`: records each message, probe and event of a member as a line of JSON.
+//!
+//! The protocol's thread only formats the lines. Another writes them, so that a slow disk delays no
+//! heartbeat.
 
 use std::fs::File;
 use std::io;

@@ -1,4 +1,7 @@
-//! `--follow`: prints the runs of a job as they go on, from whichever host has them.
+//! `gms jobs logs --follow`: prints the output of a job's runs as it appears, from whichever host has them.
+//!
+//! It polls the list of runs, and fetches each run's output from the last printed offset. A run with an empty
+//! `id` is known to the cluster, but no host has supplied its output.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,6 +27,7 @@ const HIDDEN_ROUNDS: u32 = 10;
 /// It remembers more runs than all hosts keep.
 const DONE_MAX: usize = 4096;
 
+/// Orders runs: the owner's fencing token, the scheduled time and the attempt.
 type Key = (u64, u64, u32);
 
 struct Follower<'a> {

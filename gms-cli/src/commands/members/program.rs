@@ -1,4 +1,7 @@
-//! Runs a follower's program with the newest list, one run at a time, until a run succeeds.
+//! `gms members -- PROGRAM`: runs the program with each new member list on stdin, as to update a load
+//! balancer.
+//!
+//! Runs never overlap. A failed one is repeated with the newest list, until one succeeds.
 
 use std::ffi::OsString;
 use std::path::Path;

@@ -1,4 +1,7 @@
-//! Which members the filters select, and what counts as a change of them.
+//! Applies the filters of `gms members`, and decides which changes are worth passing on to a script.
+//!
+//! The hard case is `--skip-quiet`, which drops members that are late with a heartbeat. If all are, it keeps
+//! the recently listed ones, so that a load balancer is not left with none.
 
 use std::collections::BTreeMap;
 
@@ -87,7 +90,7 @@ mod tests {
                 'c' => json!({ "role": "web", "gms.health": "failing" }),
                 _ => json!({}),
             };
-            sample(json!({ "id": id, "tags": tags, "quiet": id != letter }))
+            sample(json!({ "id": id, "status": "alive", "tags": tags, "quiet": id != letter }))
         };
         letters.chars().map(member).collect()
     }
@@ -103,6 +106,12 @@ mod tests {
         assert_eq!(selected("--tag role=web --tag zone=b", "abcd", ""), "b");
         assert_eq!(selected("--skip-failing --skip-quiet", "Abcd", ""), "bd");
         assert_eq!(selected("--tag role=web --skip-failing --skip-quiet", "cd", "c"), "");
+    }
+
+    #[test]
+    fn quiet_is_a_status_within_alive() {
+        assert_eq!(selected("--status quiet", "aBd", ""), "b");
+        assert_eq!(selected("--status alive", "aBd", ""), "abd");
     }
 
     #[test]

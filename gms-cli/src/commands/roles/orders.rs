@@ -1,4 +1,7 @@
-//! `gms jobs run`, `stop` and `ack`.
+//! `gms jobs run`, `stop` and `ack`: start an extra run of a scheduled job, cancel one, or accept a failure.
+//!
+//! The cluster only records the command, and the host that owns the job carries it out. So `--wait` polls for
+//! the result, which it recognises by the run's scheduled time (`slot_ms`).
 
 use std::time::Duration;
 
@@ -100,7 +103,8 @@ pub(super) fn failure(error: Error) -> Failure {
     remote::failure(error, "operate jobs this way")
 }
 
-/// Waits until an idle owner has started the run. Nothing else tells an old client, which ignores the request.
+/// Waits until an idle owner has started the run. That is the only way to detect an old client, which ignores
+/// the request.
 fn confirm_start(member: &Blocking, role: &str) -> Result<(), Failure> {
     let asked_at = clock::now();
     while let Ok(Role { owner: Some(_), job: Some(job), .. }) =

@@ -26,7 +26,7 @@ pub(super) fn pause(args: &PauseArgs) -> Result<(), Failure> {
                 "{name} was paused already, and gms jobs resume --all ends that pause too"
             ));
         }
-        // Those too, because only the answer to an order shows that the disks have the pause.
+        // Pause even the paused jobs: only the answer confirms that the pause is stored on disk.
         all.into_iter().map(|job| job.role).collect()
     };
     if jobs.is_empty() {
@@ -78,7 +78,7 @@ fn order(
     for batch in jobs.chunks(BATCH) {
         let answers = member.ask(async |client| {
             let mut answers = join_all(batch.iter().map(|job| send(client, job))).await;
-            // Then the cause is hardly the jobs, and each further batch would wait as long.
+            // If a whole batch fails, the cluster is the likely cause, so don't wait for further batches.
             if answers.iter().all(Result::is_err) {
                 answers.swap_remove(0)?;
             }

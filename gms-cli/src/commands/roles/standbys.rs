@@ -1,4 +1,5 @@
-//! `gms jobs forget-standbys`: accepts that jobs have one host.
+//! `gms jobs forget-standbys`: stops status from reporting that a job has no second host left to take it
+//! over.
 
 use gms_api::Job;
 use gms_api::client::Client;

@@ -1,4 +1,6 @@
-//! Looks users up. `getent` and `id` also know those of LDAP and other directories.
+//! Looks up the Unix account that a crontab's job runs as.
+//!
+//! It asks `getent` and `id`, which also know the users of LDAP and other directories.
 
 use std::process::{Command, Stdio};
 
@@ -17,6 +19,7 @@ pub(super) fn own() -> Account {
     Account { name, home, identity: None }
 }
 
+/// Looks up a user. The account has an `identity` only if this process must switch to that user.
 pub(super) fn named(name: &str) -> Result<Account, String> {
     let unknown = || format!("this host has no user {name:?}: add it, or name another");
     // `getent` takes digits for a user's number, which cron does not.

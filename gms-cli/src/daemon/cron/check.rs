@@ -1,4 +1,4 @@
-//! `gms cron --check`: shows how crontabs are read.
+//! `gms cron --check`: validates crontabs, and prints each job with its next runs. It starts no job.
 
 use gms_core::clock;
 use gms_text::escape;

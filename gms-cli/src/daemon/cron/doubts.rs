@@ -10,7 +10,7 @@ use crate::daemon::{executable, outside};
 const HOUSEKEEPING: &str = "cron.hourly cron.daily cron.weekly cron.monthly anacron logrotate e2scrub_all fstrim \
                             checkarray debian-sa1 sa1 sessionclean updatedb unattended-upgrade ntpdate";
 
-/// Those that follow from the text of the command.
+/// Returns the warnings that follow from the command's text alone.
 pub(super) fn of_command(task: &Task) -> impl Iterator<Item = &'static str> {
     let (command, masked) = (&task.entry.command, shell::masked(&task.entry.command));
     let commands: Vec<_> = shell::commands(&masked).collect();
@@ -48,7 +48,7 @@ pub(super) fn of_command(task: &Task) -> impl Iterator<Item = &'static str> {
     rules.into_iter().filter(|(applies, _)| *applies).map(|(_, doubt)| doubt).chain(outside::warning(command))
 }
 
-/// About the job's folder and programs. Only `--check` looks here, because their file system may hang.
+/// Warns of a missing home or program. Only `--check` looks here, because their file system may hang.
 pub(super) fn of_files(task: &Task) -> Option<String> {
     if task.entry.variable("HOME").is_some_and(|home| !Path::new(home).is_dir()) {
         return Some("its HOME is no folder on this host, so it starts in /: correct HOME".into());

@@ -1,4 +1,7 @@
-//! Reads the files and folders, and checks them against this host. A mistake costs only the jobs that it is part of.
+//! Reads the crontab files and folders of `gms cron` into a [`Roster`], this host's list of jobs.
+//!
+//! Each line is parsed, and its user and shell are looked up. A *mistake* is an error: it drops the jobs that
+//! it affects, and the others still load. A *doubt* is only a warning.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -16,13 +19,13 @@ use crate::daemon::executable;
 use crate::daemon::jobs::{Account, CronFile, FileState, Roster, Source, Task};
 use crate::exit::Failure;
 
-/// A wrong file may be no crontab at all.
+/// The limit per file. A file that is not a crontab at all would have a mistake on every line.
 const MISTAKES_SHOWN: usize = 10;
-/// Of all files together.
+/// The size limit of all files together.
 const BYTES_MAX: u64 = 4 * limits::CRONTAB;
 
 pub(super) struct Loaded {
-    /// Its warnings lack the mistakes.
+    /// The jobs that loaded. Its `warnings` don't include the `mistakes`.
     pub(super) roster: Roster,
     pub(super) mistakes: Vec<String>,
 }
@@ -148,13 +151,13 @@ impl Loader<'_> {
         let (about, link) = (file.metadata()?, path.symlink_metadata()?);
         let of_file = paths::other_writers(&about);
         if let Some(why) = of_file.or_else(|| paths::other_writers(&link)).filter(|_| about.is_file()) {
-            // Releases have run the other files, so those only get a warning.
+            // Earlier releases accepted the remaining cases, so those only get a warning.
             let is_refused = is_in_folder
                 || about.mode() & 0o002 != 0
                 || of_file.is_some() && args.system && geteuid().is_root();
             match (is_refused, args.check) {
                 (true, false) => return Err(io::Error::other(why)),
-                // A draft may be checked.
+                // A user may check a draft before giving it the right owner and mode.
                 (true, true) => self.warn(path, &format!("is refused without --check: {why}")),
                 (false, _) => self.warn(path, &format!("is not safe: {why}")),
             }

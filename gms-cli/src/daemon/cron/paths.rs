@@ -9,7 +9,7 @@ use rustix::process::geteuid;
 
 use crate::crontab::{self, shell::is_among};
 
-/// A folder is listed twice a second.
+/// The most entries in a folder. `gms cron` lists it twice a second, which must stay cheap.
 const ENTRIES_MAX: usize = 4000;
 /// What package managers, editors and people add to the name of a copy that is not meant to run.
 const COPY_ENDINGS: &str =
@@ -70,7 +70,8 @@ pub(super) fn name(path: &Path) -> String {
     last(path).or_else(|| last(&path.canonicalize().ok()?)).unwrap_or_default()
 }
 
-/// Says so if another user may write this, and could thereby run commands as this process.
+/// Returns a warning if another user may write this file or folder, and could thereby run commands as this
+/// process.
 pub(super) fn other_writers(about: &Metadata) -> Option<&'static str> {
     // A link's mode means nothing.
     let mode = if about.is_symlink() { 0 } else { about.mode() };

@@ -1,4 +1,7 @@
-//! Follows the files, on a thread of its own: a file system or a directory of users may hang.
+//! Reloads the crontabs of `gms cron` when they change, or at SIGHUP, and publishes the new list of jobs.
+//!
+//! A separate thread polls the files, because a file system or LDAP may hang. If a single file gets an error,
+//! its last good version stays. With folders, several files or `--keep-going`, the valid lines load.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -17,9 +20,9 @@ use crate::args::CronArgs;
 use crate::daemon::jobs::{FileState, Roster, Task, no_thread};
 use crate::exit::Failure;
 
-/// A change counts once two looks agree, so that a file which is being written is not taken for a shorter one.
+/// A change counts once two polls agree, so that a half-written file is not loaded.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// A mistake may pass without an edit, as when the directory of users starts late.
+/// An error may go away without an edit, as when LDAP starts late.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 /// The pause before a retry is at least this many times as long as the last reading took.
 const RETRY_FACTOR: u32 = 10;
@@ -61,7 +64,7 @@ pub(super) fn start(args: &CronArgs) -> Result<watch::Receiver<Roster>, Failure>
     Ok(rosters)
 }
 
-/// It differs after each write, and when a link leads to another file.
+/// A file's inode, size and ctime. They differ after each write, and when a link leads to another file.
 type Stamp = Option<(u64, u64, i64, i64)>;
 
 fn stamps(args: &CronArgs) -> Vec<(Vec<Stamp>, Option<Listing>)> {
@@ -92,7 +95,7 @@ fn tell_how_to_check(args: &CronArgs, mut roster: Roster) -> Roster {
     roster
 }
 
-/// It remembers no earlier version, so a reload and a restart give the same jobs.
+/// Keeps the valid lines. It uses no earlier version, so a reload and a restart give the same jobs.
 fn good_part(Loaded { mut roster, mistakes }: Loaded) -> Roster {
     if roster.sources.iter().all(|source| source.state != FileState::Read) {
         roster.mistake.get_or_insert_with(|| "it is empty".into());
@@ -101,6 +104,7 @@ fn good_part(Loaded { mut roster, mistakes }: Loaded) -> Roster {
     roster
 }
 
+/// Keeps the `old` jobs if the file has an error, or has become empty.
 fn all_or_nothing(Loaded { roster, mistakes }: Loaded, old: &Roster) -> Roster {
     let (mistake, warnings) = match roster.mistake {
         Some(mistake) => (mistake, mistakes),

@@ -1,4 +1,6 @@
-//! The zone in which cron would read the times. Hosts compare its name, so it must have one.
+//! Finds the host's time zone, which applies to crontab lines that name none.
+//!
+//! Hosts compare their schedules as text, so the zone must have an IANA name.
 
 use std::path::Path;
 
@@ -24,7 +26,7 @@ pub(super) fn of_host() -> Result<TimeZone, String> {
     }
 }
 
-/// Says so if [`of_host`] is not what somebody has set.
+/// Returns a warning if [`of_host`] differs from what `TZ` or `/etc/localtime` asks for.
 pub(super) fn doubt() -> Option<String> {
     let zone = of_host().ok()?;
     let why = match std::env::var_os("TZ") {
@@ -50,6 +52,7 @@ fn file_doubt(file: &Path, zone: &TimeZone) -> Option<&'static str> {
     }
 }
 
+/// Whether both zones have the same offset in each of the next four seasons.
 fn agree(one: &TimeZone, other: &TimeZone) -> bool {
     let now_ms = gms_core::clock::unix_us() / 1000;
     let mut seasons = (0..4).map(|n| schedule::timestamp(now_ms + n * SEASON_MS));

@@ -1,5 +1,7 @@
-//! Ties the program to the caller of `gms`, as if the caller had started it: its input, its
-//! terminal and its signals.
+//! Gives a job's program the stdin, terminal and signals of the shell that started `gms`.
+//!
+//! `gms lock NAME -- PROGRAM` should behave like the program alone, although helper processes, the
+//! *guardians*, stand between them. So a thread catches signals, and either forwards each or stops `gms`.
 
 use std::io::{self, IsTerminal as _};
 use std::sync::Arc;
@@ -23,7 +25,8 @@ const STACK_BYTES: usize = 64 * 1024;
 /// The `si_code` of a signal that a terminal sent: see `sigaction(2)`.
 const SI_KERNEL: i32 = 0x80;
 
-/// The signals that end a command. It passes all others on to the program.
+/// The signals that stop `gms` while it waits for the job, and while the program runs. It forwards the
+/// others.
 pub(crate) struct Stops {
     pub(crate) waiting: &'static [i32],
     pub(crate) running: &'static [i32],
@@ -45,13 +48,14 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
+    /// For a process that is not a cluster member itself, and so has no other signal handler.
     pub(crate) fn of_client(stops: Stops) -> io::Result<Arc<Self>> {
         // Without a terminal the program keeps its own group, which guardians can kill in one call.
         let group = own_group(|me| me.has_terminal);
         Self { group, passes_input: true, is_client: true, ..Self::default() }.listen(&SIGNALS, stops)
     }
 
-    /// The member handles all signals but those that are `passed_on`.
+    /// For a process that is a member. That handles all signals but those that are `passed_on`.
     pub(crate) fn of_member(passed_on: &[i32]) -> io::Result<Arc<Self>> {
         // A program that read the terminal from the background would suspend its whole group, the member included.
         let is_typed = io::stdin().is_terminal();

@@ -1,4 +1,4 @@
-//! Passes a scheduled run's output on to that of `gms`, and keeps its end.
+//! Copies a scheduled job's output to the stdout and stderr of `gms`, and keeps its tail for `gms jobs logs`.
 //!
 //! A thread of its own does the writing, which may block. The program then waits, as it would without `gms`.
 
@@ -49,7 +49,8 @@ impl Pipes {
         Ok((Self(readers), writers))
     }
 
-    /// The guardians hold these too. Otherwise SIGPIPE would kill a program that cleans up after `gms` has died.
+    /// The helper processes that stop the program hold these too. Otherwise SIGPIPE would kill a program that
+    /// cleans up after `gms` has died.
     pub(super) fn ends(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
         self.0.iter().map(AsFd::as_fd)
     }
@@ -89,7 +90,7 @@ struct Shared {
 struct Read {
     end: VecDeque<u8>,
     bytes: u64,
-    /// What is not passed on yet, each with the place of its pipe.
+    /// What is not passed on yet, each with the index of its pipe.
     unsent: Vec<(usize, Vec<u8>)>,
     is_writing: bool,
     /// Whether it counts in [`STUCK`].
@@ -169,7 +170,7 @@ impl Shared {
 }
 
 impl Read {
-    /// Reads at most so many bytes. Returns whether more may come.
+    /// Reads at most `bytes_max` bytes. Returns whether more may come.
     fn take(&mut self, place: usize, pipe: &PipeReader, bytes_max: usize) -> bool {
         let mut chunk = Vec::with_capacity(bytes_max);
         match rustix::io::read(pipe, rustix::buffer::spare_capacity(&mut chunk)) {

@@ -1,8 +1,9 @@
-//! Kills processes of other users, which signals do not reach.
+//! Kills a job's processes through a cgroup if they have changed their user, so that signals are refused.
 //!
-//! Whoever has a delegated cgroup may move every process in it to a cgroup below, and `cgroup.kill` asks for no further
-//! permission: <https://docs.kernel.org/admin-guide/cgroup-v2.html>. A move can take 20 ms, which would almost double a
-//! takeover. So the program does not start in a cgroup of its own, and is moved only after a signal was refused.
+//! The owner of a delegated cgroup may move every process in it to a cgroup below, and `cgroup.kill` asks for
+//! no further permission: <https://docs.kernel.org/admin-guide/cgroup-v2.html>. A move can take 20 ms, which
+//! would almost double a takeover. So the program does not start in a cgroup of its own, and is moved only
+//! after a signal was refused.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write as _};
@@ -15,7 +16,7 @@ use rustix::process::{Pid, getpid};
 pub(super) struct Cgroup(PathBuf);
 
 impl Cgroup {
-    /// The member and its guardians share it, so that one cleans up for another that was killed.
+    /// `gms` and its helper processes share it, so that one cleans up for another that was killed.
     pub(super) fn for_killing() -> io::Result<Self> {
         Ok(Self(own_folder()?.join("gms-kill")))
     }

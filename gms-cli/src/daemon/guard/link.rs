@@ -1,5 +1,7 @@
-//! The link between the member and a guardian. The member says again and again until when the program may run, and
-//! the guardian says what becomes of the program.
+//! The socket between the supervising `gms` ("the member") and a *guardian*, which stops a job's program.
+//!
+//! The member keeps sending a [`Permission`], whose deadlines move on while this host owns the job. If the
+//! member freezes, the last one runs out. The guardian sends back one-byte [`Notice`]s.
 
 use std::io::{self, ErrorKind};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -13,7 +15,7 @@ use tokio::io::Interest;
 /// Until when the program may run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Permission {
-    /// `None` while no turn has begun.
+    /// `None` until this host owns the job.
     pub(super) program: Option<Pid>,
     /// When it gets SIGTERM.
     pub(super) term_at: Timestamp,
@@ -29,7 +31,7 @@ type Encoded = [[u8; 8]; 5];
 
 impl Permission {
     pub(super) const NONE: Self = Self::until(Timestamp::ZERO);
-    /// A process at the gate does no work, so it may wait for ever.
+    /// For guardians whose program has not started yet. They may wait without a limit.
     pub(super) const STANDBY: Self = Self::until(Timestamp::FAR_FUTURE);
 
     const fn until(time: Timestamp) -> Self {
@@ -70,7 +72,7 @@ pub(super) enum Notice {
     Stray,
     /// The kernel will not kill one of the program's processes.
     OutOfReach,
-    /// The program's end is not its own doing.
+    /// The guardian is stopping the program, which has not ended by itself.
     Stop,
     /// The program has ended, and the guardian stops or kills what it left behind.
     Leftovers,

@@ -1,6 +1,8 @@
 //! Reaps what health checks and hooks leave behind. `gms lead` adopts all orphans, so they would stay as zombies.
 //!
-//! Waiting for any child would take the exit code of a guardian, a check or a hook from the task that started it.
+//! A plain `wait` would steal the exit code of a child that another task waits for: a hook, or a *guardian*
+//! (the helper process above a job's program). So this module picks the zombies from `/proc`, and skips
+//! those.
 
 use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError, TryLockError};
@@ -14,7 +16,7 @@ use super::tree;
 
 static AWAITED: Mutex<Vec<Pid>> = Mutex::new(Vec::new());
 
-/// A hook, whose exit code nobody else takes.
+/// Registers a running hook, so that the reapers here leave its exit code alone.
 pub(crate) struct Awaited(pub(crate) Pid);
 
 impl Awaited {
@@ -64,7 +66,8 @@ fn awaited() -> MutexGuard<'static, Vec<Pid>> {
     AWAITED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Call it at any time. Of what this process starts, only guardians and hooks have another group.
+/// Reaps orphans in other process groups. That is always safe: of what this process starts, only guardians
+/// and hooks have another group.
 pub(crate) fn reap_detached() {
     reap(|its, ours| its.group != ours.group);
 }
@@ -85,7 +88,7 @@ fn reap(is_orphan: fn(&Stat, &Stat) -> bool) {
     }
 }
 
-/// For a process in which some hook may run at any time. A zombie that is still there at the next sweep is nobody's.
+/// Reaps zombies that two sweeps in a row have seen. A task that waited for one would have reaped it by then.
 #[derive(Default)]
 pub(crate) struct Sweeper {
     seen: Vec<Pid>,

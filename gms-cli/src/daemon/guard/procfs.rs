@@ -1,4 +1,4 @@
-//! What `/proc` says of processes.
+//! Reads the state and the children of processes from `/proc`, so that `gms` can find all that a job started.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,7 +10,8 @@ use rustix::process::{Pid, getpid, test_kill_process};
 /// Some fields of `proc_pid_stat(5)`.
 pub(super) struct Stat {
     pub(super) is_zombie: bool,
-    /// Whether it was started as `/proc/self/exe`, as guardians are. Unlike the arguments, this outlives the process.
+    /// Whether it was started as `/proc/self/exe`, as the helpers of `gms` are. Unlike the arguments, this
+    /// outlives the process.
     pub(super) is_self_exe: bool,
     pub(super) is_suspended: bool,
     parent: u64,

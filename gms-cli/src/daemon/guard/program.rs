@@ -1,4 +1,6 @@
-//! What guardians run, and on which terms.
+//! The inputs for running a job's program: its fixed settings, and the [`Terms`] of one run.
+//!
+//! A program may run only during a *turn*: this host's ownership of the job, which expires unless renewed.
 
 use std::ffi::OsString;
 use std::os::fd::OwnedFd;
@@ -24,7 +26,7 @@ pub(crate) struct Program {
     pub(crate) stop_timeout: Duration,
     /// How long its descendants may run on after it has ended by itself.
     pub(crate) linger: Duration,
-    /// Whether those who stop it ask for real-time priority.
+    /// Whether the threads and helper processes that stop it ask for real-time priority.
     pub(crate) realtime: bool,
     pub(crate) captures_output: bool,
     /// Whether its lines get the job's name. Those of a single program may go into a script's pipe, and get none.
@@ -32,7 +34,8 @@ pub(crate) struct Program {
     /// Whether this process runs other programs beside it.
     pub(crate) is_one_of_many: bool,
     pub(crate) caller: Arc<Caller>,
-    /// Duplicates of the sockets that show others that the member lives.
+    /// Duplicates of the member's sockets. They stay open until the program ends, so no peer takes over
+    /// sooner.
     pub(crate) sockets: Arc<Vec<OwnedFd>>,
     pub(crate) watches: Arc<Watches>,
 }
@@ -48,6 +51,6 @@ pub(crate) struct Terms {
     pub(crate) variables: Vec<(&'static str, String)>,
     pub(crate) launch: Option<Launch>,
     pub(crate) output: Tail,
-    /// Tells the worker what the guard has seen.
+    /// Reports events, such as a suspended program, to the job's state machine.
     pub(crate) tell: Box<dyn Fn(JobInput) + Send + Sync>,
 }

@@ -25,7 +25,7 @@ use super::tree::{Roots, is_guardian};
 
 /// The pause before the first scan. It is short, because a program that changes its user usually does
 /// so as it starts.
-const FIRST_LOOK: Duration = Duration::from_millis(100);
+const FIRST_SCAN: Duration = Duration::from_millis(100);
 
 /// How the program can be stopped, from best to worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,7 +41,7 @@ enum Reach {
 /// Scans the program's processes until the caller drops the future. The pauses double up to `pause_max`.
 /// Tells the job's worker, through `terms`, when the program becomes suspended and when it resumes.
 pub(super) async fn check(roots: Roots, pause_max: Duration, terms: &Terms) -> Infallible {
-    let (mut pause, mut known, mut was_suspended) = (FIRST_LOOK, Reach::Signals, false);
+    let (mut pause, mut known, mut was_suspended) = (FIRST_SCAN, Reach::Signals, false);
     loop {
         sleep(pause).await;
         pause = (pause * 2).min(pause_max);
@@ -53,7 +53,8 @@ pub(super) async fn check(roots: Roots, pause_max: Duration, terms: &Terms) -> I
         let _ = std::thread::Builder::new().name("gms-reach".into()).spawn(move || {
             let processes = roots.processes();
             let suspended = processes.iter().flatten().copied().find(|pid| is_suspended(*pid));
-            let _ = tell.send((if known == Reach::None { known } else { look(processes, known) }, suspended));
+            let _ = tell
+                .send((if known == Reach::None { known } else { worst_reach(processes, known) }, suspended));
         });
         let Ok((reach, suspended)) = looked.await else { continue };
         known = reach;
@@ -74,7 +75,7 @@ fn is_suspended(pid: Pid) -> bool {
 
 /// Returns the worse of `known`, from earlier scans, and the reach over these processes. Logs what has
 /// become worse.
-fn look(processes: io::Result<Vec<Pid>>, mut known: Reach) -> Reach {
+fn worst_reach(processes: io::Result<Vec<Pid>>, mut known: Reach) -> Reach {
     let processes = match processes {
         Ok(processes) => processes,
         Err(error) => {

@@ -25,7 +25,7 @@ use super::gate::Waiting;
 use super::link::{Notice, Permission, ToGuardian};
 use super::program::{Program, Terms};
 use super::standby::{Guardians, Standby};
-use super::watches::Meaning;
+use super::watches::CloseProves;
 use super::{guardian, reach};
 
 /// Shortest pause between two permissions.
@@ -38,25 +38,25 @@ const READY_MIN: Duration = Duration::from_millis(100);
 static NO_BACKSTOP: Once = Once::new();
 static OUT_OF_REACH: Once = Once::new();
 
-/// Runs the program until it exits, the turn runs out, `--run-timeout` passes, or `told` completes to
+/// Runs the program until it exits, the turn runs out, `--run-timeout` passes, or `stop_requested` completes to
 /// request a stop. Returns when the program and all its descendants have ended.
 pub(crate) async fn once(
     job: &Program,
     standby: &mut Standby,
     turn: &Terms,
-    told: impl Future<Output = ()>,
+    stop_requested: impl Future<Output = ()>,
 ) -> io::Result<Ended> {
-    let (t, mut told) = (turn.member_timeout, pin!(told));
+    let (t, mut stop_requested) = (turn.member_timeout, pin!(stop_requested));
     let (mut run, permission) = loop {
         let waiting = tokio::select! {
             biased;
-            () = &mut told => return Ok(Ended::NotStarted),
+            () = &mut stop_requested => return Ok(Ended::NotStarted),
             prepared = standby.prepare(job) => prepared?,
         };
         // SIGTERM is due when T/5 is left. Wait for a renewal, or the program would get it as it starts.
         while (turn.remaining)() <= t / 4 {
             tokio::select! {
-                () = &mut told => return Ok(Ended::NotStarted),
+                () = &mut stop_requested => return Ok(Ended::NotStarted),
                 () = sleep(t / 100) => {}
             }
         }
@@ -74,7 +74,7 @@ pub(crate) async fn once(
         // To use the terminal, the program joins our own process group, which must not be killed whole.
         // A child that no guardian has seen could thus outlive us all. So the cluster must not take the
         // close of our connections as proof that the program has ended.
-        job.watches.mean(Meaning::NoProof);
+        job.watches.mark(CloseProves::Nothing);
     }
     job.watches.begin_run();
     gate.launch = turn.launch.clone();
@@ -87,7 +87,7 @@ pub(crate) async fn once(
         .await
         .ok()
         .map(|()| gate);
-    let ended = run.follow(guardians, permission, told).await;
+    let ended = run.follow(guardians, permission, stop_requested).await;
     job.caller.set_program(None);
     job.watches.end_run();
     if let Some(why) = run.lapse {
@@ -159,7 +159,7 @@ impl<'a> Run<'a> {
         &mut self,
         guardians: &mut Guardians,
         first: Permission,
-        mut told: impl Future<Output = ()> + Unpin,
+        mut stop_requested: impl Future<Output = ()> + Unpin,
     ) -> io::Result<Ended> {
         let (job, t, inner) = (self.job, self.t, self.started.guardian);
         let mut check = pin!(reach::check(guardians.tree.roots(), t, self.turn));
@@ -181,7 +181,7 @@ impl<'a> Run<'a> {
                 status = guardians.outer.wait(), if outer_status.is_none() => {
                     (outer_status, outer_was_frozen) = (Some(status), guardians.missed_renewals()[1]);
                 }
-                () = &mut told, if self.stop_began.is_none() => {
+                () = &mut stop_requested, if self.stop_began.is_none() => {
                     // If the turn is running out, record that as the cause: a guardian's report may come later.
                     if (self.turn.remaining)() <= t / 5 {
                         self.stop_for_lapse();
@@ -295,7 +295,7 @@ impl<'a> Run<'a> {
     fn note(&mut self, notice: Notice) {
         if matches!(notice, Notice::NoTripwire | Notice::Stray | Notice::OutOfReach) {
             // A process might now outlive both guardians, so our death no longer proves the program's end.
-            self.job.watches.mean(Meaning::NoProof);
+            self.job.watches.mark(CloseProves::Nothing);
         }
         self.has_tripwire &= notice != Notice::NoTripwire;
         self.had_leftovers |= notice == Notice::Leftovers;

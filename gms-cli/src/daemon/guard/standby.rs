@@ -1,4 +1,9 @@
-//! Starts the guardians before the turn begins, so that a takeover costs one `exec` instead of four.
+//! Starts a job's processes before this host owns the job, so that a takeover costs one `exec` instead of
+//! four.
+//!
+//! They are two nested *guardians*, which will stop the program when its time is over, and a process that
+//! blocks on a socket, the *gate*, until it may become the program. A run calls `prepare`, then `permit` to
+//! give the guardians their deadlines, and then `take`.
 
 use std::convert::Infallible;
 use std::io;
@@ -23,7 +28,7 @@ use super::tree::{self, Tree};
 use crate::daemon::logging::{Labels, Quota};
 use crate::exit::PANICKED;
 
-/// Guardians start so long after the last run. Its handover needs the processor first.
+/// The pause between a run and the next guardians' start. The handover needs the processor first.
 const START_AFTER: Duration = Duration::from_millis(20);
 /// Pause before guardians are replaced that ended without a run.
 const RESTART_AFTER: Duration = Duration::from_secs(1);
@@ -33,7 +38,8 @@ const EXIT_MAX: Duration = Duration::from_secs(1);
 /// How long guardians that are slow to start keep others waiting.
 const START_MAX: Duration = Duration::from_secs(1);
 
-/// So many runs of a crontab start their guardians at once. Each start blocks the thread that renews all permissions.
+/// Limits how many runs of a crontab start their guardians at once. Each start blocks the thread that renews
+/// all permissions.
 static STARTS: Semaphore = Semaphore::const_new(4);
 
 /// Both guardians of one run, and below them the process that becomes the program.
@@ -43,7 +49,7 @@ pub(super) struct Guardians {
     /// For the inner guardian, and for the outer one.
     pub(super) links: [ToGuardian; 2],
     pub(super) exit_notice: ExitNotice,
-    /// Those of a scheduled run, until it takes them.
+    /// The output pipes of a scheduled run, until it takes them.
     pub(super) pipes: Option<Pipes>,
 }
 
@@ -55,8 +61,8 @@ impl Guardians {
         let (gate, far_gate) =
             Gate::new(job.caller.passes_input, &outputs.unwrap_or_default(), job.caller.group)?;
         let [inner, outer] = links.each_ref().map(ToGuardian::far_end);
-        // The watches lie one shelf deeper, so they close last. A watcher that sees its connection end must find the
-        // port closed.
+        // The guardians keep the member's port and its peers' connections open. Those connections are on a
+        // nested shelf, so they close last: a peer that sees one end must find the port closed.
         let held = pipes.iter().flat_map(Pipes::ends).chain(job.sockets.iter().map(AsFd::as_fd));
         let held: Vec<_> = held.chain([job.watches.as_fd()]).collect();
         let held = Shelf::new(&held)?;
@@ -180,7 +186,7 @@ impl Standby {
             Some(gate) if is_alive => gate,
             _ => {
                 self.dismiss().await;
-                let _seat = STARTS.acquire().await;
+                let _permit = STARTS.acquire().await;
                 let (guardians, gate) = Guardians::start(job)?;
                 self.guardians = Some(guardians);
                 let gate = self.gate.insert(gate);

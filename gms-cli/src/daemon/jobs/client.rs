@@ -1,4 +1,8 @@
-//! `gms lead --at`, `gms cron --at` and `gms lock`: workers that are not members, but take turns through one.
+//! The entry points of `gms lead --at`, `gms cron --at` and `gms lock`.
+//!
+//! These *clients* don't join the cluster. They ask a member over HTTP for a *turn*, the exclusive right to
+//! run a job. Each builds its [`Job`], runs a [`Driver`] until that ends, and turns the result into an exit
+//! code.
 
 use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};

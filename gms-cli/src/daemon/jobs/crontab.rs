@@ -1,4 +1,8 @@
-//! Gives the driver a job for each line of a crontab, and follows the file's versions.
+//! Keeps the running jobs of `gms cron` in step with its crontab.
+//!
+//! Each line is one job. A parent job, which runs no program, stands for the whole crontab. For each reload
+//! (a [`Roster`]), this module adds, updates and removes jobs. It also reports the checksums of this host's
+//! copy to the cluster, which compares the hosts' copies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::ffi::OsStrExt as _;
@@ -105,7 +109,8 @@ impl Crontab {
         self.report_users(driver, roster);
     }
 
-    /// A line that names no user has the same name and checksum for everyone, so only this tells two users' jobs apart.
+    /// Reports which user runs each job. A line that names no user has the same name and checksum for
+    /// everyone, so only this tells two users' jobs apart.
     fn report_users(&self, driver: &mut Driver, roster: &Roster) {
         // A member with more roles publishes no details of them.
         if roster.tasks.len() > gms_core::roles::WISHES_MAX {

@@ -1,4 +1,4 @@
-//! What a job tells operators about itself, for `gms jobs show`.
+//! Describes a job's command, user and crontab line, for `gms jobs show`.
 
 use std::ffi::OsString;
 

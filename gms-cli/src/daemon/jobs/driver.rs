@@ -1,4 +1,8 @@
-//! The one loop: it tells the worker what has happened, and does what the worker says. It decides nothing.
+//! The event loop that does the I/O for all jobs of this process.
+//!
+//! The core's [`Worker`], a pure state machine, decides when each job starts and stops. This loop feeds it
+//! the time, signals and results. It sends the worker's requests to a cluster member, and passes its starts
+//! and stops to one [`Runner`] task per job.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -19,7 +23,7 @@ use super::job::{Job, Kind};
 use super::journal::Journal;
 use super::member::Source;
 use super::no_thread;
-use super::programs::{self, Lookout};
+use super::programs::{self, ProgramChecks};
 use super::runner::{Command, Order, Runner};
 use super::{Inputs, notices};
 use crate::daemon::guard::Standby;
@@ -34,7 +38,7 @@ pub(super) struct Driver {
     worker: Worker,
     source: Source,
     main: Arc<Job>,
-    /// The guardians of the main job, until it is added.
+    /// The pre-started helper processes of the main job, until it is added.
     prepared: Option<Standby>,
     finish: Option<Finish>,
     jobs: BTreeMap<JobId, Handle>,
@@ -45,8 +49,8 @@ pub(super) struct Driver {
     /// The runners and hooks, which end before the process does.
     tasks: JoinSet<()>,
     checker: Checker,
-    /// A lock has none, because its program starts at once.
-    lookout: Option<Lookout>,
+    /// Checks that the jobs' programs exist. A lock has none, because its program starts at once.
+    program_checks: Option<ProgramChecks>,
 }
 
 /// What the driver keeps for one job.
@@ -79,7 +83,7 @@ impl Driver {
             source,
             stops: main.program.caller.stops(),
             checker: Checker::start(MAIN, &main, &inputs).map_err(no_thread)?,
-            lookout: match main.kind {
+            program_checks: match main.kind {
                 Kind::Lock(_) => None,
                 _ => Some(programs::start(inputs.clone()).map_err(no_thread)?),
             },
@@ -124,14 +128,15 @@ impl Driver {
     }
 
     fn look_for_programs(&self, id: JobId) {
-        if let Some((lookout, handle)) = self.lookout.as_ref().zip(self.jobs.get(&id))
+        if let Some((program_checks, handle)) = self.program_checks.as_ref().zip(self.jobs.get(&id))
             && !handle.job.is_crontab()
         {
-            let _ = lookout.send((id, Arc::downgrade(&handle.job)));
+            let _ = program_checks.send((id, Arc::downgrade(&handle.job)));
         }
     }
 
-    /// Forgets a job's failed alarms and looks for its programs, as a restart would.
+    /// Forgets a job's failed `on-failure` and mail deliveries, and looks for its programs, as a restart
+    /// would.
     pub(super) fn refresh(&mut self, id: JobId) {
         for trouble in [Trouble::Notice, Trouble::Mail] {
             self.tell(id, JobInput::Trouble(trouble, None));

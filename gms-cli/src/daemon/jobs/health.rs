@@ -18,8 +18,8 @@ use crate::args::HealthArgs;
 use crate::daemon::hook::{Failed, Hook};
 use crate::daemon::{executable, inherited};
 
-/// Becomes the check `$1`. A watcher kills the group when stdin closes, which also happens if `gms` is killed. The
-/// watcher is an orphan, because a check may wait for all its children.
+/// A shell script that runs the check `$1`. A watcher kills the group when stdin closes, which also happens
+/// if `gms` is killed. The watcher is an orphan, because a check may wait for all its children.
 const WATCHED: &str =
     r#"exec 3<&0 < /dev/null; ( (read -r line <&3; kill -KILL 0) & ); exec /bin/sh -c "$1" 3<&-"#;
 
@@ -90,7 +90,7 @@ async fn keep_checking(
 async fn check(name: &str, text: &str, timeout: Duration) -> Result<(), Failed> {
     let mut command = Command::new("/bin/sh");
     command.args(["-c", WATCHED, "gms-check", text]).envs(inherited::lost_variables());
-    // The guard tells checks from the program's orphans by these variables.
+    // These variables keep the check from being killed as a leftover of the job's program.
     command.env("GMS_CHECK", name).env_remove("GMS_ROLE").process_group(0);
     command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
     Hook { timeout, input: None, kills_leftovers: true }.run(&mut command).await.map_err(|failed| {

@@ -1,4 +1,4 @@
-//! Who holds a lock: `gms lock` says it about itself, and tells it to a person who waits.
+//! Publishes who holds a `gms lock` (user, host, pid and program), and shows that to users who wait for it.
 
 use std::convert::Infallible;
 use std::ffi::OsStr;
@@ -14,14 +14,14 @@ use super::member::Member;
 use crate::output;
 use crate::schedule::timestamp;
 
-/// Publishing costs the cluster a view, which a short hold is not worth.
+/// Publishing costs the cluster a round of consensus, which a short hold is not worth.
 const PUBLISH_AFTER: Duration = Duration::from_millis(500);
 /// How often a waiter looks who holds the lock.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// For the user, the host and the program each, so that the text fits a published address.
 const WORD_BYTES_MAX: usize = 24;
 
-/// Tells the cluster who has this turn.
+/// Publishes this process as the lock's holder. The caller drops the future when the program ends.
 pub(super) async fn introduce(member: &Member, start: Start, program: &OsStr) -> Infallible {
     let since = timestamp(clock::unix_us() / 1_000_000 * 1000);
     sleep(PUBLISH_AFTER).await;

@@ -1,4 +1,8 @@
-//! Carries the worker's calls to a member of `--at`, and its answers back.
+//! Sends the calls of the jobs' state machine (the *worker*) to a member of `--at`, as HTTP requests.
+//!
+//! A *claim* asks for a job (a *role*), and gets a *turn* when this process may run it. Claims expire unless
+//! renewed, singly or together in a *session*. Over a Unix socket, the process also holds a *proof of death*:
+//! a connection whose close tells the member that its programs have ended, so its jobs can move at once.
 
 mod answers;
 mod define;
@@ -27,7 +31,7 @@ use crate::exit::Failure;
 use crate::remote;
 use answers::{drop_newest_field, obstacle, released, status};
 
-/// So many calls of one kind go to a member at once. Each connection costs memory here and there.
+/// The most calls of one kind that go to a member at once. Each connection costs memory here and there.
 const CALLS_MAX: usize = 32;
 
 static NO_PROOF: Once = Once::new();
@@ -36,9 +40,9 @@ static NO_PROOF: Once = Once::new();
 pub(super) struct Remote {
     address: String,
     socket: remote::LocalSocket,
-    /// The guardians hold the connection of the proof through this.
+    /// Shares the proof's connection with the *guardians*, the helper processes that outlive each program.
     watches: Arc<Watches>,
-    /// One for all claims of this process.
+    /// The proof's id. All claims of this process share it.
     proof: tokio::sync::Mutex<Option<String>>,
     /// Renewals have a queue of their own, so that nothing else delays them.
     renewals: Semaphore,
@@ -62,7 +66,7 @@ struct State {
 struct Names {
     id: String,
     role: String,
-    /// Its task ends with the claim.
+    /// The task that sends the job's command to the member. It ends with the claim.
     _definer: Arc<tokio::task::JoinSet<()>>,
 }
 

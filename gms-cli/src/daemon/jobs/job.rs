@@ -1,4 +1,8 @@
-//! A job as the command line or a crontab describes it: for the worker, for the member and for the guard.
+//! Builds a [`Job`] from the flags of `gms lead`, or from a crontab and its lines.
+//!
+//! Its settings have three readers. `spec` tells the core's state machine when to run it. `program` says how
+//! to start and stop the process. The rest goes into the request for its *role*, the name that the cluster
+//! gives to one host at a time.
 
 use std::ffi::OsString;
 use std::os::fd::OwnedFd;
@@ -60,7 +64,7 @@ pub(crate) struct Job {
     pub(crate) program: Program,
     /// Its command is empty for a lock and a whole crontab.
     pub(super) definition: watch::Sender<Definition>,
-    /// What to publish with each turn.
+    /// The address of `--publish`, which the cluster shows while this host owns the job.
     address: Option<String>,
     priority: i32,
     preempt_after: Option<Duration>,
@@ -72,15 +76,15 @@ pub(crate) struct Job {
 pub(super) enum Kind {
     Service,
     Scheduled(Scheduled),
-    /// With the member that tells a waiting person who holds it.
+    /// `gms lock`. The client, if any, asks who holds the lock, to tell a waiting user.
     Lock(Option<Box<Client>>),
-    /// Its program never runs, and is the pattern for those of its lines. Its first path tells it from other copies.
+    /// A whole crontab: its reloads, and its first path. Its `program` is only a template for its lines.
     Crontab(watch::Receiver<Roster>, PathBuf),
 }
 
 pub(super) struct Scheduled {
     pub(super) schedule: Arc<Schedule>,
-    /// The shell command that sends a notice.
+    /// The shell command that reports a failed or missed run.
     pub(super) on_failure: Option<String>,
     pub(super) line: Option<Line>,
 }
@@ -161,7 +165,7 @@ impl Job {
     }
 
     pub(crate) fn of_lead(args: &LeadArgs) -> Result<Self, Failure> {
-        // A wrong name shows now, and not when the turn comes.
+        // Report a missing program now, and not during a takeover.
         executable::check(args.program[0].as_ref()).map_err(Failure::usage)?;
         let caller = match (&args.at, args.forward_hup) {
             (Some(_), _) => {
@@ -286,7 +290,7 @@ impl Job {
         self.scheduled().iter().map(|it| it.schedule.text()).fold(options, RoleOptions::schedule)
     }
 
-    /// How a client does.
+    /// How a client asks for the role, over HTTP.
     pub(super) fn claim_request(&self, report: Option<Report>) -> ClaimRequest {
         let (mut request, name) = (ClaimRequest::default(), Some(self.spec.name.clone()));
         if let JobKind::Lock(lock) = self.spec.kind {

@@ -1,7 +1,10 @@
-//! Logs the events of a job, and what became of each scheduled time, as the view has it.
+//! Logs a job's events, and the result of each scheduled run.
 //!
-//! A new owner repeats what the view still holds, because the last one may have died before it wrote its lines.
-//! A log for people leaves out the lines that have the field `routine`, and has the [`story`] instead.
+//! The cluster replicates a schedule's state as a [`Progress`]. This module compares each with the last, and
+//! logs the differences. A new owner logs all of it, because the last owner may have died before it could.
+//!
+//! Lines with the field `routine` are for scripts. The text log leaves them out, and has the [`story`]
+//! instead.
 
 use std::sync::Arc;
 
@@ -22,7 +25,7 @@ pub(super) struct Journal {
     seen: Option<Progress>,
     announced: Option<u64>,
     turn: Token,
-    /// Whether people have yet to hear of this turn.
+    /// Whether the text log has yet to say that this host has taken the job over.
     is_new_turn: bool,
 }
 
@@ -41,7 +44,7 @@ impl Journal {
     pub(super) fn log(&mut self, event: Event) {
         let role = self.role();
         match event {
-            Event::Progress(progress) => self.note(&progress),
+            Event::Progress(progress) => self.log_progress(&progress),
             Event::TurnBegan(token) => {
                 let who = if self.is_member { "member" } else { "client" };
                 if self.job.scheduled().is_some() || self.job.is_crontab() {
@@ -101,7 +104,7 @@ impl Journal {
         self.announced = slot;
     }
 
-    fn note(&mut self, progress: &Progress) {
+    fn log_progress(&mut self, progress: &Progress) {
         let before = self.seen.replace(*progress);
         match (self.is_new_turn, before, self.job.scheduled()) {
             (true, _, Some(scheduled)) => {
@@ -116,7 +119,8 @@ impl Journal {
         let job = Arc::clone(&self.job);
         let (role, since) = (job.spec.name.as_str(), timestamp(progress.from_ms));
         let seen = before.unwrap_or_default();
-        // A skip during a run begins the schedule at its time. A resume or an edit passes another.
+        // Find a time that a resume or an edit has skipped. One that was skipped during a run equals
+        // `from_ms`.
         let passed = progress.passed_ms.filter(|ms| Some(*ms) != seen.passed_ms && *ms != progress.from_ms);
         if let Some(ms) = passed {
             warn!(target: TARGET, role, run = "skipped", scheduled_at = %timestamp(ms), "a time was missed");
@@ -133,7 +137,7 @@ impl Journal {
         } else if before.is_none_or(|seen| seen.from_ms != progress.from_ms) {
             info!(target: TARGET, role, run = "unknown", until = %since, routine = Empty, "earlier times start no new run, and may be unknown here");
         }
-        self.orders(&seen, progress);
+        self.log_gap_and_pause(&seen, progress);
         if let Some((run, outcome)) = progress.last_result().filter(|last| Some(*last) != seen.last_result())
         {
             self.started(run, seen.running);
@@ -146,7 +150,8 @@ impl Journal {
         if let Some((run, retry)) =
             progress.running.zip(progress.retry).filter(|_| seen.retry != progress.retry)
         {
-            let (scheduled_at, attempt, at) = (timestamp(run.slot_ms), run.attempt, timestamp(retry.at_ms));
+            let (scheduled_at, attempt, at) =
+                (timestamp(run.slot_ms), run.attempt, timestamp(retry.due_ms()));
             let (outcome, code, manual) =
                 (retry.outcome.code(), retry.outcome.exit_code(), flag(run.is_manual));
             warn!(target: TARGET, role, run = "retry", %scheduled_at, attempt, manual, outcome, code, %at, routine = Empty, "a run failed, and will be tried again");
@@ -156,7 +161,7 @@ impl Journal {
     }
 
     /// Logs why times were left out.
-    fn orders(&self, seen: &Progress, progress: &Progress) {
+    fn log_gap_and_pause(&self, seen: &Progress, progress: &Progress) {
         let role = self.role();
         if let Some(gap) = progress.gap.filter(|_| seen.gap != progress.gap) {
             let (from, until) = (timestamp(gap.from_ms), timestamp(gap.until_ms));

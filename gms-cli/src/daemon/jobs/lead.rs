@@ -1,4 +1,4 @@
-//! `gms lead` and `gms cron` with a member of their own.
+//! Runs the jobs of `gms lead` and `gms cron` when the process is itself a cluster member (no `--at`).
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::daemon::guard::{self, Caller, Standby};
 use crate::daemon::realtime;
 use crate::exit::Failure;
 
-/// The thread that runs the program whenever this member owns the role.
+/// The thread that runs the program whenever this member owns the job, which the cluster calls a *role*.
 #[derive(Debug)]
 pub(crate) struct Lead {
     caller: Arc<Caller>,
@@ -31,7 +31,7 @@ impl Lead {
     ///
     /// # Errors
     ///
-    /// The role's name is none, or no thread can start.
+    /// The role's name is invalid, or no thread can start.
     pub(crate) fn start(gms: &Gms, keeper: RunKeeper, job: Job) -> Result<Option<Self>, Failure> {
         let role = match gms.role_with(&job.spec.name, job.role_options(job.spec.first_report())) {
             // A cluster can refuse a member that soon. Its reason must decide the exit code.

@@ -1,6 +1,8 @@
-//! Carries the worker's calls to this process's own member, and its news back.
+//! Connects the jobs' state machine (the *worker*) to the cluster member in this same process.
 //!
-//! The process is no client of itself: the cluster would then wait for its turns after its death.
+//! The worker opens a *claim* for each job. Here, that is a task which asks the member for the job's
+//! [`Role`], and reports each change of its [`Turn`], the period of ownership. This bypasses the API for
+//! clients: a client may outlive its member, so after a crash the cluster would wait for its turns to expire.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -18,7 +20,7 @@ use super::Inputs;
 use super::job::Job;
 use crate::daemon::guard::Remaining;
 
-/// A lower wire version changes a progress without a new revision, which wakes nobody.
+/// A protocol downgrade changes a schedule's state without a wake-up, so the task also polls.
 const LOOK_AGAIN: Duration = Duration::from_secs(5);
 
 pub(super) struct Local {
@@ -84,7 +86,7 @@ impl Local {
             (mpsc::unbounded_channel(), watch::channel(Weak::new()));
         self.claims.insert(id, Handle { requests, turn });
         self.keeper.define(role.name(), job.definition.subscribe());
-        // Keeps others than operators from claiming the name.
+        // Reserves the job's name, so that only operators can claim it over HTTP.
         let registration = self.keeper.own_role(role.name());
         let (gms, inputs, is_scheduled) = (self.gms.clone(), inputs.clone(), job.scheduled().is_some());
         let claim = OwnClaim { id, gms, inputs, is_scheduled, role, turn: None, shared_turn, shown: None };
@@ -95,7 +97,7 @@ impl Local {
         status(&self.gms, None)
     }
 
-    /// The guard reads the member's lease itself.
+    /// Returns a function that reads how long the turn still lasts, straight from the member's lease.
     pub(super) fn remaining(&self, claim: ClaimId) -> Remaining {
         let turn = Weak::clone(&self.claims[&claim].turn.borrow());
         Box::new(move || turn.upgrade().map_or(Duration::ZERO, |turn| turn.remaining()))

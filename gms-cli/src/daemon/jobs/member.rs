@@ -1,4 +1,6 @@
-//! Where turns come from and where runs are kept: this process's own member, or others.
+//! Hides whether a job's cluster member is in this process or behind HTTP.
+//!
+//! That member grants the right to run the job, a *turn*. It also stores each run's result and output.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +18,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) enum Source {
     Own(Box<Local>),
-    /// With the time that each has to open a claim.
+    /// The members of `--at`, and the timeout for registering a job at each.
     Remote(Vec<Arc<Remote>>, Duration),
 }
 
@@ -36,7 +38,7 @@ impl Source {
 }
 
 impl Member {
-    /// Has it keep a run, even if the turn has ended. The run gets its id and the member's name.
+    /// Stores a finished run, even if the turn has ended. The run gets its id and the member's name.
     pub(super) async fn keep(&self, role: &str, kept: &mut RunOutput, timeout: Duration) {
         match self {
             Self::Own(keeper) => kept.run = keeper.keep(role, kept.clone()),
@@ -50,7 +52,7 @@ impl Member {
         }
     }
 
-    /// Gives it new output of a run that is going. Returns whether it is new enough to take that.
+    /// Sends new output of a run in progress. Returns `false` if the member's release does not support that.
     pub(super) async fn show(&self, role: &str, piece: RunOutput) -> Result<bool, Error> {
         let answer = match self {
             Self::Own(keeper) => Ok(keeper.keep(role, piece)),

@@ -1,4 +1,7 @@
-//! Runs `--on-failure` for one notice.
+//! Runs `--on-failure` for one [`Notice`], the report of a failed, missed or overdue run.
+//!
+//! The command gets the details in variables, and the run's output on stdin. If the run was on another host,
+//! the output is fetched first.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -36,7 +39,7 @@ pub(super) async fn deliver(
         outcome => outcome.code(),
     };
     let variables = [
-        // With this one and without `GMS_ROLE`, the guard does not take the command for a part of the program.
+        // With this set and `GMS_ROLE` unset, the command is not killed as a leftover of the job's program.
         ("GMS_EVENT", "run_failed".into()),
         ("GMS_JOB", role),
         ("GMS_SCHEDULED_AT", timestamp(notice.slot_ms).to_string()),

@@ -1,4 +1,7 @@
-//! Tells the end of a run to a member of any release. Up to 0.1.3, members refuse what they don't know.
+//! Reports the result of a job's run to a member that may have an older release.
+//!
+//! Members up to 0.1.3 reject unknown fields and outcomes. After a rejection, the request is sent without
+//! them.
 
 use gms_api::client::{Client, Error, ErrorKind};
 use gms_api::{Entry, PastRun, RunOutput};

@@ -1,7 +1,9 @@
-//! Looks for each job's program and alarms on this host, so that status knows of a missing one before it is needed.
+//! Checks regularly that each job's program exists on this host, and its *alarms*: `on-failure` and
+//! `sendmail`.
 //!
-//! A standby starts nothing, so it would find out only after a takeover. The search has a thread of its own, because a
-//! file system may hang. Its result stops no job: it only goes into the job's report, which names no command.
+//! A host that only waits for the job starts nothing, so it would find out only after a takeover. The search
+//! has a thread of its own, because a file system may hang. Its result stops no job: it only goes into the
+//! job's report, which names no command.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,10 +23,10 @@ use crate::daemon::executable::{check, check_script};
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
 /// Takes the jobs to look after. A new one is checked at once.
-pub(super) type Lookout = mpsc::Sender<(JobId, Weak<Job>)>;
+pub(super) type ProgramChecks = mpsc::Sender<(JobId, Weak<Job>)>;
 
-pub(super) fn start(inputs: Inputs) -> io::Result<Lookout> {
-    let (lookout, added) = mpsc::channel::<(JobId, Weak<Job>)>();
+pub(super) fn start(inputs: Inputs) -> io::Result<ProgramChecks> {
+    let (checks, added) = mpsc::channel::<(JobId, Weak<Job>)>();
     let look = move |id: JobId, job: &Weak<Job>, known: &mut [Option<&'static str>; 2]| {
         let Some(job) = job.upgrade() else { return false };
         for ((trouble, found), known) in missing(&job).into_iter().zip(known) {
@@ -51,7 +53,7 @@ pub(super) fn start(inputs: Inputs) -> io::Result<Lookout> {
         }
     };
     std::thread::Builder::new().name("gms-programs".into()).spawn(follow)?;
-    Ok(lookout)
+    Ok(checks)
 }
 
 /// Each trouble that the search can find, and the end of its detail if the job has it.

@@ -1,4 +1,7 @@
-//! The task that keeps one job's guardians, runs its program when the worker says so, and records each scheduled run.
+//! One task per job: it runs the program on command, and stores each scheduled run's result and output.
+//!
+//! The commands come from the *worker*, the core's state machine for jobs. Between runs, the task keeps the
+//! program's helper processes (the *guardians*) started, so that the next run begins quickly.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -19,9 +22,10 @@ use crate::schedule::timestamp;
 const NOT_RUNNABLE: i32 = 126;
 
 pub(super) enum Command {
+    /// Whether a run is near, so that a crontab's job should start its guardians.
     Standby(bool),
     Start(Box<Order>),
-    /// With the milliseconds that the cluster is told the run took.
+    /// Stores the last run, with the milliseconds that the cluster is told the run took.
     Record(RunEnd, Option<u32>),
 }
 
@@ -38,7 +42,7 @@ pub(super) struct Runner {
     pub(super) job: Arc<Job>,
     pub(super) inputs: Inputs,
     pub(super) standby: Standby,
-    /// The last run that failed, which a notice need not fetch.
+    /// The last run that failed, so that `--on-failure` need not fetch its output.
     pub(super) failed: watch::Sender<Option<RunOutput>>,
 }
 
@@ -60,7 +64,7 @@ impl Runner {
                 command = commands.recv() => command,
                 never = self.idle(is_near, last.is_some()) => match never {},
             };
-            // Most jobs of a crontab are idle, and need no room for a run.
+            // The large futures are boxed, so that the many idle jobs of a crontab take little memory.
             match command {
                 Some(Command::Standby(near)) => is_near = near,
                 Some(Command::Start(order)) => last = Some(Box::pin(self.run(*order)).await),

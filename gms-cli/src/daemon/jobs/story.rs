@@ -1,4 +1,6 @@
-//! What people read of a scheduled job: the start and the end of each run on this host, and the times that were lost.
+//! The plain-text log lines of a scheduled job: its takeover, each run's start and end, and missed runs.
+//!
+//! The field `prose` keeps them out of the JSON log, for which `journal` writes structured lines.
 
 use gms_api::PastRun;
 use gms_core::Token;
@@ -15,7 +17,7 @@ pub(super) fn waits(role: &str, schedule: &Schedule) {
     say(role, &format!("this host waits for the job, whose schedule is {}", schedule.text()));
 }
 
-/// It leaves out the results in `progress`, which are those of earlier turns. Returns whether there was
+/// Logs that this host owns the job, without the results of earlier owners. Returns whether there was
 /// anything to say: a new job has no next run at first.
 pub(super) fn took_over(role: &str, schedule: &Schedule, progress: &Progress) -> bool {
     let next = match (progress.running, progress.next_ms) {
@@ -41,7 +43,7 @@ pub(super) fn ended(role: &str, run: &PastRun) {
     if run.has_succeeded() { say(role, &text) } else { complain(role, &text) }
 }
 
-/// Tells what the cluster has decided during this `turn`.
+/// Logs the misses, interruptions and retries since `before`. `turn` identifies this host's ownership.
 pub(super) fn went_on(role: &str, turn: Token, before: &Progress, now: &Progress) {
     let ended = now.last_result().filter(|last| Some(*last) != before.last_result());
     let passed_ms = now.passed_ms.filter(|ms| Some(*ms) != before.passed_ms);
@@ -69,7 +71,7 @@ pub(super) fn went_on(role: &str, turn: Token, before: &Progress, now: &Progress
     if let Some(retry) = now.retry
         && before.retry.is_none()
     {
-        say(role, &format!("the next attempt is at {:.0}", timestamp(retry.at_ms)));
+        say(role, &format!("the next attempt is at {:.0}", timestamp(retry.due_ms())));
     }
 }
 

@@ -1,4 +1,6 @@
-//! A line of a crontab on this host, and how its command starts: as cron would start it.
+//! The loaded form of this host's crontabs, and the environment in which their commands run.
+//!
+//! A [`Roster`] has a [`Source`] for each path of `gms cron`, which has files, which have a [`Task`] per job.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -55,7 +57,7 @@ pub(crate) struct Source {
     pub(crate) name: String,
     pub(crate) is_folder: bool,
     pub(crate) state: FileState,
-    /// A file has only itself, and so has a missing path.
+    /// The crontabs of a folder. For a file or a missing path, this has one entry.
     pub(crate) files: Vec<CronFile>,
 }
 
@@ -117,10 +119,10 @@ impl Task {
         to.map_or_else(|| self.sendmail != Path::new(CronArgs::SENDMAIL), |to| !to.is_empty())
     }
 
-    /// A hook with the job's user, groups and variables.
+    /// Prepares `sendmail` or the `on-failure` command, with the job's user, groups and variables.
     pub(super) fn hook(&self, program: &Path) -> tokio::process::Command {
         let mut variables = self.variables();
-        // Without it, the guard does not take the hook for a part of a run.
+        // With this variable, the hook could be killed as a leftover of the job's program.
         variables.remove("GMS_ROLE");
         let mut hook;
         if let Some(identity) = &self.account.identity {
@@ -131,7 +133,8 @@ impl Task {
             hook = Command::new(program);
             hook.env_clear().envs(&variables);
         }
-        // The home may hang, or be closed to the user. This thread renews all turns, so it does not look.
+        // The home may hang, or be closed to the user. This thread renews all jobs' leases, so it must not
+        // block.
         hook.current_dir("/");
         hook.into()
     }

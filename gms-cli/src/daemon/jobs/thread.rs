@@ -1,4 +1,4 @@
-//! Threads that have a runtime of their own.
+//! Runs a future on a new thread with its own Tokio runtime.
 
 use std::io;
 use std::sync::mpsc;
@@ -6,7 +6,8 @@ use std::sync::mpsc;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
-/// On a shared thread, the start of a hook or a health check could hold up a permission until the guardians stop the job.
+/// Returns a receiver for the result. Starting a process blocks a thread. If that thread also extended a
+/// job's deadline, the delay could get the job's program stopped.
 pub(super) fn on_own_thread<T: Send + 'static>(
     name: &str,
     task: impl Future<Output = T> + Send + 'static,

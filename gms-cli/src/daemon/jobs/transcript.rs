@@ -1,4 +1,4 @@
-//! A scheduled run and its output as text. Its member gets that piece by piece, so that operators can follow it.
+//! Streams a scheduled run's output to the cluster member as escaped text, so that operators can follow it.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -17,7 +17,7 @@ const PERIOD: Duration = Duration::from_millis(500);
 /// How often a silent run says that it goes on.
 const SILENCE_MAX_MS: u64 = 10_000;
 
-/// So many runs send at once. Their thread also renews all turns.
+/// Limits how many runs send at once, because their thread also renews all jobs' leases.
 static SENDERS: Semaphore = Semaphore::const_new(4);
 
 pub(super) struct Transcript(RunOutput);
@@ -35,7 +35,7 @@ impl Transcript {
         let (mut sent, mut sent_ms) = (0, 0);
         loop {
             sleep(PERIOD).await;
-            let _seat = SENDERS.acquire().await;
+            let _permit = SENDERS.acquire().await;
             let Some((end, bytes)) = output.after(self.0.run.output_bytes) else { continue };
             let held = incomplete(&end);
             self.read(&end[..end.len() - held], bytes - held as u64);
@@ -51,7 +51,7 @@ impl Transcript {
         std::future::pending().await
     }
 
-    /// Takes the `end` of all the output, which has so many `bytes`.
+    /// Completes the record. `end` is the tail of the output, and `bytes` its total length.
     pub(super) fn end(mut self, end: &[u8], bytes: u64) -> RunOutput {
         self.read(end, bytes);
         self.0

@@ -1,4 +1,7 @@
-//! Who may join: holders of a key or a certificate, or anyone who reaches the port, if the user says so.
+//! Keeps a member without a key or certificate off the network, unless the user passes `--insecure`.
+//!
+//! Anyone who reached its port could join. This module also names the key in use, for messages about a
+//! mismatch.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -76,7 +79,7 @@ pub(super) fn how_to_join(args: &RunArgs, addr: SocketAddr) -> String {
             "the cluster stops without it, unless all members list the same three hosts in --join, or use --join any:HOST",
         )
     };
-    format!("this member is the only seed of a new cluster, and others can --join {addr}; {limit}")
+    format!("this member is the only voter of a new cluster, and others can --join {addr}; {limit}")
 }
 
 /// Whether a seed's name says that it is on this host.

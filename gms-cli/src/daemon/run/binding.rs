@@ -1,4 +1,7 @@
-//! Where a member listens. If `--bind` does not say, it is on IPv4, unless its seeds may need IPv6.
+//! Chooses the address at which a member listens, from `--bind`, `--advertise` and the *seeds* in `--join`.
+//!
+//! Without `--bind`, it listens on all IPv4 addresses, and on IPv6 too if the seeds may need that. A member
+//! with neither credentials nor `--insecure` listens only on loopback.
 
 use std::io::ErrorKind::{AddrInUse, AddrNotAvailable, InvalidInput};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
@@ -97,7 +100,7 @@ async fn look_up_seeds(args: &RunArgs) -> Vec<Vec<SocketAddr>> {
     join_all(args.join_hosts().iter().map(|seed| network::look_up(seed, LOOKUP))).await
 }
 
-/// Identical replicas look for each other at the port in `--join`, so they must listen there.
+/// Replicas (`--join any:`) look for each other at the port in `--join`, so they must listen there.
 fn default_port(args: &RunArgs) -> u16 {
     let port = |host: &String| host.rsplit(':').next()?.parse().ok();
     let mut ports: Vec<u16> = args.join_hosts().iter().filter_map(port).collect();

@@ -1,4 +1,4 @@
-//! Opens the HTTP interface of the member.
+//! Sets up the member's HTTP interface from the flags of `gms run`. The crate `gms-http` serves the routes.
 
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
@@ -55,12 +55,10 @@ pub(super) fn listen(args: &OutsideArgs) -> Result<Option<Port>, Failure> {
         .and_then(|listener| Ok((listener.local_addr()?, listener)));
     match listener {
         Ok((addr, listener)) => Ok(Some(Port { listener, addr })),
+        Err(error) if error.kind() == ErrorKind::AddrInUse => Err(Failure::port_in_use(format!(
+            "--http {addr} is in use: choose another port, 0 to pick one, or off for no HTTP interface"
+        ))),
         Err(error) => Err(Failure::fault(match error.kind() {
-            ErrorKind::AddrInUse => {
-                format!(
-                    "--http {addr} is in use: choose another port, 0 to pick one, or off for no HTTP interface"
-                )
-            }
             ErrorKind::AddrNotAvailable => {
                 format!(
                     "--http {addr} is no address of this machine: choose one that is, such as {}",

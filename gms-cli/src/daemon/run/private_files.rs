@@ -1,4 +1,6 @@
-//! The files of the package's service that another user can't check.
+//! Lets users check the settings of the Debian package's service, although they can't read its secrets.
+//!
+//! Such files are taken out of the settings, so that they are reported as unchecked instead of as broken.
 
 use std::fs::{self, File};
 use std::io::ErrorKind::PermissionDenied;

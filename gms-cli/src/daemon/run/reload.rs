@@ -1,4 +1,6 @@
-//! What the member reads again at SIGHUP. The signal has no answer, so `gms status` shows what was refused.
+//! Reloads keys and certificates at SIGHUP, and notes which changes of `gms.toml` need a restart.
+//!
+//! A signal can't return an error, so the results become [`Remarks`], which `gms status` shows.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! From flags to the member's configuration.
+//! Validates the flags of `gms run`, and turns them into the library's [`Builder`] for a member.
 
 use std::time::Duration;
 
@@ -140,7 +140,7 @@ pub(super) fn name(args: &RunArgs) -> Result<String, Failure> {
     }
 }
 
-/// T, where the flags say it.
+/// The member timeout, if `--member-timeout` or `--profile` sets it.
 pub(super) fn member_timeout(args: &RunArgs) -> Option<Duration> {
     args.timing.member_timeout.or_else(|| args.timing.profile.map(ProfileName::member_timeout))
 }

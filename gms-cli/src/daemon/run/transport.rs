@@ -1,4 +1,4 @@
-//! What carries the messages: opened as the flags say, handed to the member, given new keys and certificates.
+//! Opens the transport that the flags name, UDP with TCP or QUIC, and reloads its keys or certificates.
 
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
@@ -28,7 +28,7 @@ impl Opened {
         Self::open_sharing(args, bind, None).await
     }
 
-    /// The same, and gives `watches` every connection through which another member watches this one.
+    /// The same, and shares with `watches` each connection by whose close a peer detects this member's death.
     pub(super) async fn open_sharing(
         args: &RunArgs,
         bind: SocketAddr,
@@ -44,9 +44,11 @@ impl Opened {
                 if let Some(watches) = watches {
                     builder = builder.share_watches(move |connection| watches.keep(connection));
                 }
-                let bound = builder.bind(&bind).await.map_err(|error| fault("--bind", &error))?;
+                let bound = builder.bind(&bind).await.map_err(|error| {
+                    bind_failure(&error, matches!(error, gms_udp::BindError::InUse { .. }))
+                })?;
                 if let Some(file) = &args.key {
-                    tell(file, &bound.keys());
+                    log_keys(file, &bound.keys());
                 }
                 Ok(Self::Udp(bound))
             }
@@ -61,8 +63,8 @@ impl Opened {
                 }
                 match builder.bind(&bind).await {
                     Ok(transport) => Ok(Self::Quic(transport)),
-                    Err(BindError::Tls(error)) => Err(Failure::usage(unfit(&error))),
-                    Err(error) => Err(fault("--bind", &error)),
+                    Err(BindError::Tls(error)) => Err(Failure::usage(explain_tls_error(&error))),
+                    Err(error) => Err(bind_failure(&error, matches!(error, BindError::InUse { .. }))),
                 }
             }
         }
@@ -76,7 +78,7 @@ impl Opened {
         }
     }
 
-    /// What it can read again.
+    /// The keys or certificates that SIGHUP reloads.
     pub(super) fn secrets(&self, args: &RunArgs) -> Option<Secrets> {
         match self {
             Self::Udp(transport) => args.key.clone().map(|file| Secrets::Keys(file, transport.keys())),
@@ -110,12 +112,13 @@ impl Opened {
     }
 }
 
-fn fault(flag: &str, error: &dyn std::fmt::Display) -> Failure {
-    Failure::fault(format!("{flag}: {error}"))
+fn bind_failure(error: &dyn std::fmt::Display, is_in_use: bool) -> Failure {
+    let sentence = format!("--bind: {error}");
+    if is_in_use { Failure::port_in_use(sentence) } else { Failure::fault(sentence) }
 }
 
 /// What is wrong with certificates, under the name of the flag that named the culprit.
-fn unfit(error: &TlsError) -> String {
+fn explain_tls_error(error: &TlsError) -> String {
     let TlsError::File { part, file, fault } = error else { return error.to_string() };
     let flag = match part {
         TlsPart::Cert => "--tls-cert",
@@ -141,19 +144,19 @@ pub(super) enum Secrets {
 }
 
 impl Secrets {
-    /// Reads them; says what became of it.
+    /// Reloads the files, and logs the result.
     pub(super) fn reload(&self) -> Result<(), String> {
         match self {
             Self::Certificates(certificates) => match certificates.reload() {
                 Ok(()) => tracing::info!("certificates were read again, and are in use"),
                 // The transport puts this into the status itself, and takes it out once the files are mended.
-                Err(error) => tracing::error!("{}; the certificates in use stay", unfit(&error)),
+                Err(error) => tracing::error!("{}; the certificates in use stay", explain_tls_error(&error)),
             },
             Self::Keys(file, keys) => {
                 let read = crate::files::read_keys(file)
                     .map_err(|error| format!("{}; the keys in use stay", error.sentence))?;
                 keys.replace(read);
-                tell(file, keys);
+                log_keys(file, keys);
             }
         }
         Ok(())
@@ -161,7 +164,7 @@ impl Secrets {
 }
 
 /// Says which keys are in use.
-fn tell(file: &Path, keys: &Keys) {
+fn log_keys(file: &Path, keys: &Keys) {
     let own = access::OwnKey { file: Some(file.to_owned()), keys: Some(keys.clone()) };
     tracing::info!("{own}");
     if keys.status().own.contains(&Protection::Insecure) {

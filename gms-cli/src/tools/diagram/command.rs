@@ -1,4 +1,7 @@
-//! `gms diagram`: draws the part of some traces that matters.
+//! `gms diagram`: draws a sequence diagram from the files that members wrote with `--trace`.
+//!
+//! Traces can span hours. Unless flags name a time, it draws the last of the most serious *incidents*, such
+//! as a removal, and lists what it left out. Each member gets a vertical *lane*.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! What happened in the traces, so that a diagram of hours can show the minute that matters.
+//! Groups the joins, suspicions and removals in members' traces into *incidents*, so that a diagram can show
+//! one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,10 +7,10 @@ use super::Window;
 use crate::render::words::list;
 use crate::trace::Line;
 
-/// What is further apart is another incident. While something is wrong, members send twice a second or more.
+/// A longer gap starts a new incident. While something is wrong, members send twice a second or more.
 const QUIET_NS: u64 = 2_000_000_000;
 
-/// What happened to a member. The last is what people look for first.
+/// What happened to a member. Later variants are more important.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, strum::Display)]
 #[strum(serialize_all = "snake_case")]
 enum Fact {

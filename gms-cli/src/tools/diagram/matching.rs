@@ -1,4 +1,6 @@
-//! Which received line belongs to which sent line, and in which order the lines of several members happened.
+//! Merges several members' traces into one causal order, for a sequence diagram.
+//!
+//! Their clocks differ. So each received message is paired with its sending, which must come first.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -20,7 +22,7 @@ type Place = (usize, usize);
 enum Key<'a> {
     /// Between members: numbers are counted per recipient and channel.
     Numbered { sender: &'a str, recipient: &'a str, channel: &'a str, number: u64 },
-    /// To or from strangers: the first of a kind is received first.
+    /// To or from non-members. These have no numbers, so they are paired in order.
     Stranger { sender: &'a str, recipient: &'a str, channel: &'a str, message: &'a str },
 }
 

@@ -1,4 +1,6 @@
-//! The diagram itself: lanes, and rows of arrows and notes.
+//! Builds a sequence diagram from members' traces: a *lane* per member, and rows of arrows and notes.
+//!
+//! Equal messages that are close in time share a row, unless that would draw an effect above its cause.
 
 use std::collections::BTreeMap;
 
@@ -110,8 +112,7 @@ struct Builder<'a> {
     addresses: BTreeMap<&'a str, &'a str>,
     window: Window,
     rows: Vec<Row>,
-    /// Of each lane, the first row that may still take a further arrow or note of it: those before lie before one of
-    /// its own rows or of its causes.
+    /// For each lane, the first row that its next arrow or note may join without breaking the causal order.
     open_from: Vec<usize>,
 }
 

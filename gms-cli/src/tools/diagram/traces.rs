@@ -1,4 +1,7 @@
 //! Reads the traces of several members, and puts them on one clock.
+//!
+//! A line's time counts from its machine's boot. Adding the boot's wall-clock time makes the files
+//! comparable.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead};

@@ -1,4 +1,7 @@
-//! An invariant that broke: the small scenario that shows it, the last steps, and how to see it again.
+//! Reports a simulation that violated an invariant.
+//!
+//! It shrinks the scenario, replays it to collect the last protocol steps, and gives the command that repeats
+//! it.
 
 use std::collections::VecDeque;
 use std::io::{self, Write};
@@ -18,11 +21,11 @@ use crate::trace::parse;
 
 use super::trace::{Shared, WorldTrace};
 
-/// Steps that are told.
+/// How many steps the report shows.
 const STEPS: usize = 30;
 /// What the line of a periodic heartbeat contains, and no other does.
 const PERIODIC: &[u8] = br#""answers":"nothing""#;
-/// Options that say what comes out and not what is run: whether a value follows.
+/// The flags that the repeating command leaves out, and whether each takes a value.
 const NOT_REPEATED: [(&str, bool); 6] = [
     ("--seed", true),
     ("--seeds", true),
@@ -32,7 +35,7 @@ const NOT_REPEATED: [(&str, bool); 6] = [
     ("--no-progress", false),
 ];
 
-/// All about it.
+/// The report on one violation.
 #[derive(Debug)]
 pub(super) struct Broken {
     seed: u64,
@@ -41,7 +44,7 @@ pub(super) struct Broken {
     small: Shrunk,
     /// When it broke in the small scenario, from the beginning of the first phase.
     at: Duration,
-    /// Whether making it small, or listening to it, was interrupted.
+    /// Whether Ctrl-C interrupted the shrinking or the replay.
     is_cut: bool,
     steps: Vec<String>,
     command: String,
@@ -50,7 +53,7 @@ pub(super) struct Broken {
 }
 
 impl Broken {
-    /// Makes the scenario small, runs it once more and listens. An interruption ends making it small.
+    /// Shrinks the scenario, and replays it with a trace. Ctrl-C ends the shrinking.
     pub(super) fn study(
         scenario: &Scenario,
         violation: &Violation,
@@ -59,10 +62,10 @@ impl Broken {
     ) -> Self {
         let small = shrink(scenario, violation, &|| !interrupt.is_set());
         let mut listener = Listener { interrupt, tail: Shared::new(Tail::default()), began: Timestamp::ZERO };
-        // It ran before: it forms, and breaks the same invariant.
+        // The replay is deterministic, so its result is known.
         drop(run::run_watched(small.scenario.clone(), &mut listener));
         let is_cut = small.is_cut || interrupt.is_set();
-        // The steps of half a run are none that led to it.
+        // An interrupted replay has not reached the violation.
         let mut steps =
             if is_cut { Vec::new() } else { listener.tail.with(|tail| tail.steps(listener.began)) };
         let at = small.violation.after;
@@ -190,7 +193,7 @@ impl Write for Tail {
     /// Takes one whole line a call.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         if !line.windows(PERIODIC.len()).any(|part| part == PERIODIC) {
-            // Of a message both ends have a line, and some steps are not told.
+            // Keep extra lines, because some are not shown, such as the receipt of a message.
             if self.lines.len() >= 4 * STEPS {
                 self.lines.pop_front();
             }

@@ -1,4 +1,6 @@
-//! Many seeds on all cores. They count in their order, whichever core is done first: the same seeds, the same sum.
+//! `gms simulate --seeds`: runs one simulation per random seed on all cores, until one fails.
+//!
+//! Results are added in the order of their seeds, so the totals don't depend on which thread finishes first.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -21,9 +23,9 @@ use super::progress::Progress;
 /// How often an interruption is looked for while nothing else happens.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// What one seed brought.
+/// The result of one simulation.
 #[derive(Debug)]
-struct Brief {
+struct SeedResult {
     report: Report,
     simulated: Duration,
     healed_after: Option<Duration>,
@@ -33,13 +35,13 @@ struct Brief {
     draws: Draws,
 }
 
-/// What all seeds brought, up to the first that is broken.
+/// The totals of all seeds, up to the first that fails.
 #[derive(Debug, Default)]
 pub(super) struct Sum {
     pub(super) done: u64,
     /// The first seed that breaks an invariant, and how.
     pub(super) broken: Option<(u64, Violation)>,
-    /// The first seed of which something else did not hold, and what.
+    /// The first seed that fails in another way, and how.
     pub(super) failed: Option<(u64, String)>,
     simulated: Duration,
     events: u64,
@@ -61,7 +63,7 @@ impl Sum {
         self.broken.is_some() || self.failed.is_some()
     }
 
-    fn add(&mut self, seed: u64, brief: Result<Brief, String>) {
+    fn add(&mut self, seed: u64, brief: Result<SeedResult, String>) {
         let brief = match brief {
             Ok(brief) => brief,
             Err(text) => {
@@ -70,7 +72,7 @@ impl Sum {
             }
         };
         self.done += 1;
-        let Brief { report, simulated, healed_after, violation, checks, coverage, draws } = brief;
+        let SeedResult { report, simulated, healed_after, violation, checks, coverage, draws } = brief;
         self.draws.add(&draws);
         self.coverage.add(&coverage);
         self.simulated += simulated;
@@ -207,10 +209,10 @@ fn work(
     next: &AtomicU64,
     end: u64,
     is_over: &AtomicBool,
-    briefs: Sender<(u64, Result<Brief, String>)>,
+    briefs: Sender<(u64, Result<SeedResult, String>)>,
 ) {
     while !is_over.load(Ordering::Relaxed) {
-        // Never beyond the end: the number after the last may be none.
+        // Don't count past the end, which could overflow.
         let taken =
             next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |seed| (seed < end).then(|| seed + 1));
         let Ok(seed) = taken else { return };
@@ -228,13 +230,13 @@ impl Spectator for UntilOver<'_> {
     }
 }
 
-fn brief(plan: &Plan, seed: u64, is_over: &AtomicBool) -> Result<Brief, String> {
+fn brief(plan: &Plan, seed: u64, is_over: &AtomicBool) -> Result<SeedResult, String> {
     let scenario = plan.scenario(seed).map_err(|Failure { sentence, .. }| sentence)?;
     let outcome = run::run_watched(scenario, &mut UntilOver(is_over)).map_err(|error| error.to_string())?;
     let checks = plan.checks(seed);
     let failed =
         checks.iter().filter_map(|check| Some(format!("{}: {}", check.says(), check.look(&outcome).err()?)));
-    Ok(Brief {
+    Ok(SeedResult {
         report: Report::new(&outcome),
         simulated: outcome.elapsed,
         healed_after: outcome.healed_after,

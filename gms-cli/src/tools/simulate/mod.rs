@@ -1,4 +1,6 @@
-//! `gms simulate`: clusters in the simulated world, one run or many seeds, and whether the promises held.
+//! `gms simulate`: runs clusters in the deterministic simulator, and reports whether their invariants held.
+//!
+//! `plan` makes a scenario for each random *seed*, `one` or `many` runs them, and `broken` shrinks a failure.
 
 mod broken;
 mod many;
@@ -44,7 +46,7 @@ pub(crate) fn command(args: &SimulateArgs) -> Result<Code, Failure> {
     if let Some(file) = &args.output.save {
         check_writable(file)?;
     }
-    // Opening a pipe waits for its reader; whoever interrupts that must not be asked to wait for the end of a run.
+    // Opening a pipe waits for its reader. Do that before catching Ctrl-C, so that it can be interrupted.
     let trace = args.output.trace.as_deref().map(TraceFile::create).transpose()?;
     let interrupt = Interrupt::watch()?;
     match plan.seeds {
@@ -223,7 +225,7 @@ fn where_is(file: &Path) -> Option<PathBuf> {
     Some(folder.canonicalize().ok()?.join(file.file_name()?))
 }
 
-/// Whether something could be written there, should it come to that after hours. Leaves no file behind.
+/// Checks now that the file can be written, because the run may take hours. Leaves no file behind.
 fn check_writable(file: &Path) -> Result<(), Failure> {
     let is_there = file.exists();
     let opened = std::fs::OpenOptions::new().append(true).create(true).open(file);

@@ -1,4 +1,4 @@
-//! One run, with its trace, its progress and its end.
+//! Runs a single simulation for `gms simulate`, and formats its result as text or JSON.
 
 use std::ops::ControlFlow;
 
@@ -15,12 +15,12 @@ use crate::signals::Interrupt;
 use super::progress::Progress;
 use super::trace::TraceFile;
 
-/// What a run brought.
+/// The result of a simulation.
 #[derive(Debug)]
 pub(super) struct Done {
     pub(super) report: Report,
     pub(super) violation: Option<Violation>,
-    /// What had to hold at the end, and what was found instead where it did not.
+    /// Each final check's description, and what it found if it failed.
     pub(super) checks: Vec<(&'static str, Option<String>)>,
     /// How far it came, where it was interrupted.
     interrupted: Option<String>,
@@ -35,9 +35,9 @@ pub(super) struct Done {
 #[derive(Debug)]
 struct End {
     live: usize,
-    /// The number of the view, where all that live are in one.
+    /// The number of the member list (view), if all living members have the same.
     view: Option<u64>,
-    /// Of those that live: isolated, or with the majority lost.
+    /// How many living members are isolated.
     without_majority: usize,
 }
 
@@ -144,7 +144,7 @@ impl Done {
         let mut text =
             self.interrupted.as_ref().map(|interrupted| format!("{interrupted}\n")).unwrap_or_default();
         // The report's own closing line knows nothing of exemptions.
-        text.push_str(report.to_string().trim_end_matches("no violation\n"));
+        text.push_str(&format!("{report:#}"));
         let (recoveries, deadlines) = self.coverage.recoveries_and_deadlines();
         if recoveries > 0 {
             text.push_str(&format!("judged       recoveries: {recoveries}, exact deadlines: {deadlines}\n"));

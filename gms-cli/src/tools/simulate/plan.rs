@@ -1,4 +1,4 @@
-//! What is going to be run: the scenario of each seed, as the flags and files say.
+//! Turns the flags of `gms simulate` into a *scenario*, a cluster and its faults, for each random seed.
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,9 +12,9 @@ use crate::args::{FaultArgs, SimulateArgs, TransportName, WorldArgs};
 use crate::exit::Failure;
 use crate::{files, output};
 
-/// Members where nothing else is said: enough for a ring that one death does not concern everybody in.
+/// The default cluster size. It is large enough that one death does not involve every member.
 const MEMBERS: usize = 20;
-/// When faults happen where nothing else is said.
+/// The default time of the faults.
 const AT: Duration = Duration::from_secs(10);
 /// Keeps the choice of victims apart from what else is drawn from the seed.
 const VICTIMS: u64 = 0x7669_6374_696d_7300;
@@ -28,9 +28,9 @@ const SHORTEST: f64 = 0.4;
 enum Source {
     /// One that is changed and added to as the flags say.
     Flags(Box<Flags>),
-    /// A generator of random days.
+    /// A generator of random scenarios, which `--days` names.
     Days(fn(u64) -> Scenario),
-    /// A published one, by its name.
+    /// One of the simulator's built-in scenarios, by name.
     Published(String),
 }
 
@@ -155,7 +155,7 @@ pub(super) fn names() -> Vec<(String, &'static str)> {
     published::all(0).into_iter().map(|published| (published.name, published.question)).collect()
 }
 
-/// The one name that begins so, in any case of letters.
+/// Completes a unique prefix of a scenario's name, ignoring case.
 fn full_name(wanted: &str) -> Result<String, Failure> {
     let lower = wanted.to_lowercase();
     let names: Vec<String> = names().into_iter().map(|(name, _)| name).collect();

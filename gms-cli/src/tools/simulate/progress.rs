@@ -1,4 +1,4 @@
-//! The progress bar on stderr: how far, how fast, how much.
+//! The progress bar of `gms simulate`, on stderr.
 
 use std::io::IsTerminal as _;
 use std::time::Duration;
@@ -16,7 +16,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// A bar of so many steps, where somebody is there to see it.
+    /// Creates a bar, which is hidden unless stderr is a terminal.
     pub(super) fn new(steps: u64, is_wanted: bool) -> Self {
         let is_shown = is_wanted && std::io::stderr().is_terminal();
         let target = if is_shown { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() };

@@ -1,4 +1,4 @@
-//! The trace of a whole world: one file with the lines of all members, in the order in which they happened.
+//! `gms simulate --trace`: writes the protocol steps of all simulated members to one file, in order.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -40,7 +40,7 @@ impl<W: Write> Shared<W> {
         Self { target: Arc::new(Mutex::new(Target { writer, failed: None })) }
     }
 
-    /// Does something with the writer; after the first error nothing more.
+    /// Calls `act` with the locked writer.
     pub(super) fn with<T>(&self, act: impl FnOnce(&mut W) -> T) -> T {
         act(&mut self.target.lock().unwrap_or_else(PoisonError::into_inner).writer)
     }

@@ -1,4 +1,7 @@
-//! Puts a member's answers into the worker's terms.
+//! Converts a member's HTTP responses and errors into the input types of the jobs' state machine.
+//!
+//! A *claim* is this client's request for a job, and a *turn* is the granted right to run it. An [`Obstacle`]
+//! says why a request can't succeed now. Its [`Reason`] decides whether the client tries again.
 
 use std::time::Duration;
 
@@ -34,7 +37,7 @@ pub(super) fn status(claim: Claim) -> Status {
     Status { version: claim.version, member_timeout, turn: turn.map(Box::new), obstacle }
 }
 
-/// A member that was restarted has freed nothing.
+/// Converts the response to a release. A restarted member does not know the claim, and has released nothing.
 pub(super) fn released(answer: Result<Released, Error>) -> Result<Answer, Obstacle> {
     match answer.map_err(obstacle)?.unknown_claim {
         Some(true) => Err(ClaimError::Expired.into()),

@@ -1,4 +1,4 @@
-//! Tells a member what the job of a claim runs, and again after each change.
+//! Sends a job's command to the member, and again after each edit, so that `gms jobs show` can print it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use super::{Job, Remote};
 const PATIENCE: Duration = Duration::from_secs(5);
 
 impl Remote {
-    /// Works until the result is dropped.
+    /// Starts the task for `claim`, this client's registration for the job. Dropping the result ends it.
     pub(super) fn define(self: &Arc<Self>, claim: String, job: &Job) -> JoinSet<()> {
         let mut task = JoinSet::new();
         if !job.definition.borrow().command.is_empty() {

@@ -1,4 +1,8 @@
-//! Asks processes who they are, as joiners do. Asking alone joins nothing.
+//! The network probes of `gms doctor`.
+//!
+//! It sends each address `FindCoordinator`, the *question* with which a new member looks for its cluster.
+//! That changes nothing there. It goes out in a small datagram, in a large one, on a connection and in a
+//! burst, so the missing answers reveal a blocked protocol or a small MTU.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -25,15 +29,15 @@ use crate::args::RunArgs;
 pub(super) const PATIENCE: Duration = Duration::from_secs(3);
 /// How often a datagram is sent again.
 pub(super) const AGAIN: Duration = Duration::from_millis(300);
-/// Zeros of the small question. It must be as long as its answer, or nobody answers.
+/// Padding of the small question. A member sends no answer that is longer than the question.
 const SMALL_PADDING: usize = 250;
-/// Further zeros of a replica, whose question lacks the list of voters that the answer has.
+/// Further padding with `--join any:`, whose question lacks the list of voters that the answer has.
 const VOTERS_PADDING: usize = 300;
 /// What is left out of the largest question for its own fields.
 const LENGTHS: usize = 4;
 /// Questions in a burst on a connection. They fill whole packets, and so do their answers.
 const BURST: usize = 48;
-/// The low bits of a question's time say which one it is.
+/// The answer echoes the question's timestamp, whose low bits encode the address and the [`Way`].
 const TAG_BITS: u32 = 8;
 
 /// What came back from an address.

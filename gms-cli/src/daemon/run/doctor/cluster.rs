@@ -1,4 +1,8 @@
-//! Whether the running cluster would take this member: its name, its seat and its timing.
+//! `gms doctor`: checks whether the running cluster would admit this member.
+//!
+//! It compares the settings with the cluster's *view*, the agreed member list. The name must be free, and the
+//! timing must match. If this host is a *seed*, a fixed address in `--join`, its vote (*seat*) must be free
+//! too.
 
 use std::net::SocketAddr;
 
@@ -14,7 +18,7 @@ use super::{Finding, Grade, settings};
 use crate::args::RunArgs;
 use crate::exit::Failure;
 
-/// The member to ask for the view: of those in contact, the one with the newest.
+/// The member to ask for the view: of those in contact with a majority, the one with the newest.
 pub(super) fn witness(
     args: &RunArgs,
     asked: &[SocketAddr],
@@ -42,7 +46,7 @@ pub(super) fn seat(seed: &Seed, view: &View, running: Option<&Running<'_>>) -> O
     let mut seats = view.seeds().names().iter().zip(view.holders());
     Some(match seats.find(|(name, _)| name.as_str() == seed.name)?.1 {
         None => Seat::Vacant,
-        Some(holder) if running.is_some_and(|member| member.hears(&holder.name)) => Seat::Heard,
+        Some(holder) if running.is_some_and(|member| member.hears(&holder.name)) => Seat::HeldAndReachesUs,
         Some(_) => Seat::Held,
     })
 }

@@ -1,4 +1,6 @@
-//! This host: the member's port, and the member that may already run there.
+//! `gms doctor`: works out the addresses that a member would use on this host, and checks its port.
+//!
+//! The doctor often runs beside the member, so a taken port is fine if a member answers there.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -72,7 +74,7 @@ impl<'a> Here<'a> {
         self.bind.ip() == Ipv6Addr::UNSPECIFIED || self.bind.is_ipv4() == addr.is_ipv4()
     }
 
-    /// Whether the member can have its port.
+    /// Judges the port. `taken` is the error from binding it, and `heard` the answer to a probe there.
     pub(super) fn port(self, taken: Option<Failure>, heard: &Heard) -> Finding {
         let Self { args, bind, .. } = self;
         match (taken, &heard.info, heard.failure) {

@@ -1,4 +1,7 @@
 //! `gms doctor`: finds what keeps members apart, before one starts or while it runs.
+//!
+//! It takes the flags of `gms run`, and checks the settings, the network (`path`) and the host (`machine`).
+//! Each check yields a [`Finding`]. The command prints them all, and fails if any is a problem.
 
 mod ask;
 mod cluster;
@@ -99,6 +102,7 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
         private = take_private_files(&mut readable, &mut None);
     }
     findings.extend(operators::group(&args.outside).err().map(|it| Finding::failure("settings", it)));
+    let mut has_jobs = false;
     let looked = settings::validate(args).and_then(|()| {
         // On one thread, the transport can't send a part of a burst before all of it is queued.
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -109,6 +113,8 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
             let why = "the member on this host has settings that gms doctor was not given";
             private = Some((why.into(), "give gms doctor the same flags as gms run"));
         }
+        let owners = runtime.block_on(async { member::client(args)?.owners().await.ok() });
+        has_jobs = owners.is_some_and(|it| !it.roles.is_empty());
         let looked = match &private {
             None if replicas::hosts(args).is_some() => runtime.block_on(path::look(args)),
             None => runtime.block_on(path::look(&settings::with_stored_seeds(args)?)),
@@ -128,7 +134,7 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
         Some(format!("--on-event {}", executable::interpreter_doubt(args.outside.on_event.as_deref()?)?))
     });
     findings.extend(hook.map(|why| Finding::new(Grade::Warning, "settings", why, "repair that program")));
-    findings.extend(machine::look(args));
+    findings.extend(machine::look(args, has_jobs));
     let is_fine = findings.iter().all(|it| it.grade != Grade::Problem);
     if args.outside.json {
         let checks: Vec<Value> = findings.iter().map(Finding::json).collect();
@@ -142,7 +148,7 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
 
 /// Runs the checks that need none of the member's private files.
 async fn look_from_outside(args: &RunArgs, why: &str, next: &str) -> Vec<Finding> {
-    let what = format!("{why}, so ports and seeds were not checked");
+    let what = format!("{why}, so ports and --join were not checked");
     let mut findings = vec![Finding::new(Grade::Note, "settings", what, next)];
     let view = rights::ask_member(args).await;
     findings.push(match &view {

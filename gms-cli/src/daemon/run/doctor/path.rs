@@ -1,4 +1,4 @@
-//! The checks that need the network, in their order.
+//! Runs the network checks of `gms doctor` in order, against the *seeds*, the addresses in `--join`.
 //!
 //! The doctor sends from the member's address, but first from another port. That finds most faults,
 //! and disturbs no member. If it finds none, the member's own port remains to be tested. The doctor
@@ -31,7 +31,7 @@ pub(super) async fn look(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
     let transport = here.open(0).await?;
     let mut addresses: Vec<_> = seeds.iter().filter_map(Seed::address).collect();
     let others = addresses.len();
-    // A name that is this member's only by --seat may lead to another process, which holds that seat.
+    // A name that is this member's only by --seat may lead to another process, which has that seed's vote.
     let claimed = seeds.iter().filter(|seed| seed.is_here).filter_map(|seed| seed.found.first().copied());
     addresses.extend(claimed.filter(|addr| !here.is_at(*addr)));
     addresses.push(here.reachable());

@@ -1,4 +1,6 @@
-//! Who can command the cluster's jobs. One open member is enough, because every member takes orders for all jobs.
+//! `gms doctor`: reports who can run, pause or move the cluster's jobs.
+//!
+//! Every member accepts commands for all jobs, so one member without `--operators` leaves them all open.
 
 use gms_core::member::Access;
 use gms_core::view::View;
@@ -32,7 +34,8 @@ pub(super) fn of_answer(view: gms_api::View) -> Members {
     view.members.into_iter().map(|member| (member.name, member.access.and_then(read))).collect()
 }
 
-/// Names the members that others than operators can command. This one counts by its settings until it has joined.
+/// Names the members that accept commands from non-operators. This one counts by its settings until it has
+/// joined.
 pub(super) fn judge(args: &RunArgs, mut members: Members) -> Vec<Finding> {
     if let Ok(me) = settings::name(args)
         && members.iter().all(|(name, _)| *name != me)
@@ -45,16 +48,21 @@ pub(super) fn judge(args: &RunArgs, mut members: Members) -> Vec<Finding> {
     // Where nobody has set operators, the cluster may be meant to be open.
     let has_operators = members.iter().any(|(_, access)| *access == Some(Access::Operators));
     let grade = if has_operators { Grade::Warning } else { Grade::Note };
+    let (command_all, command) = if args.member.members_only {
+        ("give commands", "give commands")
+    } else {
+        ("command all jobs", "command jobs")
+    };
     let kinds = [
-        (Some(Access::Everyone), "every local user can command all jobs on", NEXT),
-        (Some(Access::Clients), "every client that may take a role can also command all jobs on", NEXT),
+        (Some(Access::Everyone), format!("every local user can {command_all} on"), NEXT),
+        (Some(Access::Clients), format!("every client that may take a role can also {command_all} on"), NEXT),
         (
             None,
-            "every local user may be able to command all jobs on these older or embedded members:",
+            format!("every local user may be able to {command_all} on these older or embedded members:"),
             "upgrade them and set --operators GROUP, or give their HTTP interface a secret",
         ),
     ];
-    let finding = |(kind, what, next): (Option<Access>, &str, &str)| {
+    let finding = |(kind, what, next): (Option<Access>, String, &str)| {
         let names: Vec<_> = members.iter().filter(|it| it.1 == kind).map(|it| it.0.as_str()).collect();
         (!names.is_empty()).then(|| Finding::new(grade, ABOUT, format!("{what} {}", names.join(", ")), next))
     };
@@ -62,12 +70,7 @@ pub(super) fn judge(args: &RunArgs, mut members: Members) -> Vec<Finding> {
     if findings.is_empty() && has_operators {
         let seen =
             if members.len() == 1 { members[0].0.clone() } else { format!("all {} members", members.len()) };
-        findings.push(Finding::ok(ABOUT, format!("only operators can command jobs on {seen}")));
-    }
-    if args.member.members_only {
-        for finding in &mut findings {
-            finding.what = finding.what.replace("all jobs", "jobs").replace("command jobs", "give commands");
-        }
+        findings.push(Finding::ok(ABOUT, format!("only operators can {command} on {seen}")));
     }
     findings
 }

@@ -1,4 +1,9 @@
-//! The seeds: where their names lead, and what they answer.
+//! `gms doctor`: resolves the *seeds*, the fixed addresses in `--join`, and diagnoses their answers to its
+//! probes.
+//!
+//! Each seed has one vote, its *seat*, and a cluster needs a majority of them. The hard case is a silent
+//! seed, which may be down or behind a firewall. If the running cluster still lists it, the network is to
+//! blame.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,14 +21,14 @@ use crate::network;
 
 /// How long a name may take to resolve. The resolver asks the second name server after 5 s.
 const LOOKUP: Duration = Duration::from_secs(6);
-/// Largest difference of two clocks that nobody needs to know of.
+/// The largest clock difference that gets no warning.
 const CLOCKS_DIFFER_US: u64 = 1_000_000;
 
 /// A seed, and where it is.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct Seed {
     pub(super) name: String,
-    /// Of the family that members use.
+    /// Its addresses, in the IP family that the member would use.
     pub(super) found: Vec<SocketAddr>,
     /// Whether it is this host, with the port of this member.
     pub(super) is_here: bool,
@@ -37,13 +42,13 @@ pub(super) struct Seed {
     pub(super) is_replica: bool,
 }
 
-/// A seed's place in the running cluster.
+/// Whether a member of the running cluster has a seed's vote.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Seat {
     Vacant,
     Held,
     /// Held by a member whose packets reach the member on this host.
-    Heard,
+    HeldAndReachesUs,
 }
 
 impl Seed {
@@ -54,7 +59,7 @@ impl Seed {
 
     /// Whether it is a member of the running cluster.
     pub(super) const fn is_held(&self) -> bool {
-        matches!(self.seat, Some(Seat::Held | Seat::Heard))
+        matches!(self.seat, Some(Seat::Held | Seat::HeldAndReachesUs))
     }
 
     /// Where it is asked, unless it is this member itself.
@@ -141,7 +146,7 @@ pub(super) fn outdated_join(args: &RunArgs) -> Option<Finding> {
     })
 }
 
-/// What to think of a seed whose list is more than one step from this member's.
+/// Diagnoses a seed whose list of seeds differs from this member's by more than one change.
 fn other_seeds(args: &RunArgs, own: &SeedList, about: String, info: &ClusterInfo) -> Finding {
     if is_automatic(&info.seeds) {
         return Finding::new(
@@ -173,7 +178,7 @@ fn other_seeds(args: &RunArgs, own: &SeedList, about: String, info: &ClusterInfo
     Finding::new(grade, about, format!("{what}: {}", info.seeds), next)
 }
 
-/// What to think of each seed, and of all together. `heard` has an entry for each that was asked.
+/// Diagnoses each seed, and whether a majority is up. `heard` has an entry for each that was asked.
 pub(super) fn judge(args: &RunArgs, question: &Question, seeds: &[Seed], heard: Vec<Heard>) -> Vec<Finding> {
     let silent = heard.iter().filter(|heard| heard.is_silent()).count();
     let mut heard = heard.into_iter();
@@ -203,7 +208,7 @@ pub(super) fn judge(args: &RunArgs, question: &Question, seeds: &[Seed], heard: 
         findings.push(Finding::new(Grade::Note, "majority", what, next));
     }
     if seeds.len() == 2 {
-        let what = "with two seeds, the cluster stops when either fails";
+        let what = "with two voters, the cluster stops when either fails";
         findings.push(Finding::new(Grade::Note, "seeds", what, "add a third seed on any small host"));
     }
     findings
@@ -240,12 +245,12 @@ pub(super) fn answer(args: &RunArgs, question: &Question, seed: &Seed, heard: &H
     let about = seed.about();
     let problem = |what: String, next: String| Finding::new(Grade::Problem, about.clone(), what, next);
     let port = name.rsplit_once(':').map_or("7790", |(_, port)| port);
-    let protocols = if args.transport == TransportName::Udp { "UDP and TCP" } else { "UDP" };
+    let protocols = ip_protocols(args.transport);
     if let Some(SendFailure::Misfit(misfit)) = heard.failure {
         let (what, next) = explain_misfit(args, misfit);
         return problem(what, next.into());
     }
-    let Some(info) = &heard.info else { return no_answer(seed, heard, port, protocols) };
+    let Some(info) = &heard.info else { return no_answer(seed, heard, port, args.transport) };
     if info.cluster_name != args.cluster_in_messages() {
         let what = format!("belongs to the cluster {}", info.cluster_name);
         if gms_core::internal::plain_name(&info.cluster_name).unwrap_or(&info.cluster_name) == args.cluster {
@@ -294,16 +299,25 @@ pub(super) fn answer(args: &RunArgs, question: &Question, seed: &Seed, heard: &H
     )
 }
 
+/// What a firewall must pass for this transport.
+const fn ip_protocols(transport: TransportName) -> &'static str {
+    match transport {
+        TransportName::Udp => "UDP and TCP",
+        TransportName::Quic => "UDP",
+    }
+}
+
 /// Why a seed has not answered at `port`.
-fn no_answer(seed: &Seed, heard: &Heard, port: &str, protocols: &str) -> Finding {
+fn no_answer(seed: &Seed, heard: &Heard, port: &str, transport: TransportName) -> Finding {
+    let protocols = ip_protocols(transport);
     let name = &seed.name;
     let about = seed.about();
     let problem = |what: String, next: String| Finding::new(Grade::Problem, about.clone(), what, next);
     // QUIC's first packets are large, so to QUIC a narrow path can look like a closed port.
-    let mtu = if protocols == "UDP" { ", or raise the path's MTU to 1280" } else { "" };
+    let mtu = if transport == TransportName::Quic { ", or raise the path's MTU to 1280" } else { "" };
     let open = |way: &str| format!("open port {port} for {protocols} in each firewall {way}{mtu}");
     let is_refused = heard.failure == Some(SendFailure::Refused);
-    if seed.seat == Some(Seat::Heard) {
+    if seed.seat == Some(Seat::HeldAndReachesUs) {
         let what = "its packets arrive here, but this host's packets don't arrive there";
         problem(what.into(), open("from this host to that one"))
     } else if seed.seat == Some(Seat::Held) {
