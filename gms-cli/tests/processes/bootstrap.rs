@@ -2,22 +2,12 @@
 
 use crate::support::*;
 
-/// Starts the replica of host `n`, whose `--join` has the first `listed` hosts.
-fn replica(hosts: &Hosts, n: usize, listed: usize, flags: &str) -> Member {
-    let flags = format!("--join any:{} {flags}", hosts.addrs[..listed].join(","));
-    let mut command = hosts.member(gms(&["run"]), n, &flags);
-    Member::spawn(&format!("m{n}"), command.env("GMS_MEMBER_TIMEOUT", MEMBER_TIMEOUT))
-}
-
-fn ask(member: &Member, line: &str) -> Command {
-    gms(&words(&format!("{line} --at {}", member.http)))
-}
-
 //= docs/protocol.md#rp-19
 #[test]
 fn only_the_named_replicas_may_be_silent() {
-    let hosts = Hosts::new(3);
-    let (member, [one, other]) = (replica(&hosts, 0, 3, ""), [1, 2].map(|n| hosts.addrs[n].as_str()));
+    let cluster = Cluster::new(3);
+    let (member, [one, other]) =
+        (cluster.replica(0, &[0, 1, 2], ""), [1, 2].map(|n| cluster.addrs[n].as_str()));
     let logged = member.wait_log("gms bootstrap");
     for said in [logged, eventually(&mut ask(&member, "status"), 2, "gms bootstrap")] {
         assert_has(&said, &["It asked any:", one, other, "firewall", "gms bootstrap --lost ADDRESS"]);
@@ -36,47 +26,47 @@ fn only_the_named_replicas_may_be_silent() {
 //= docs/protocol.md#rp-19
 #[test]
 fn the_plain_command_warns_and_goes_ahead() {
-    let hosts = Hosts::new(2);
-    let member = replica(&hosts, 1, 1, "");
+    let cluster = Cluster::new(2);
+    let member = cluster.replica(1, &[0], "");
     let (code, out, err) = streams(&mut ask(&member, "bootstrap --json"));
-    assert_has(&err, &[&hosts.addrs[0], "does not lead to this replica", "interrupt this command now"]);
+    assert_has(&err, &[&cluster.addrs[0], "does not lead to this replica", "interrupt this command now"]);
     let result: Value = serde_json::from_str(&out).unwrap();
     assert_eq!(
         (code, result, err.lines().count()),
-        (0, json!({ "founded": true, "silent": [hosts.addrs[0]] }), 1)
+        (0, json!({ "founded": true, "silent": [cluster.addrs[0]] }), 1)
     );
 }
 
 //= docs/protocol.md#rp-19
 #[test]
 fn voters_resume_after_an_interrupted_command() {
-    let hosts = Hosts::new(3);
-    let start = |n| replica(&hosts, n, 3, &format!("--state-dir {n}"));
+    let cluster = Cluster::new(3);
+    let start = |n| cluster.replica(n, &[0, 1, 2], &format!("--state-dir {n}"));
     let [member, second, third] = [0, 1, 2].map(start);
     stdout(&mut ask(&member, "bootstrap"));
-    eventually(&mut ask(&member, "status"), 0, "1 may fail");
-    let list = |n: usize| hosts.dir.read(&format!("{n}/seeds"));
+    eventually(&mut ask(&member, "status -v"), 0, "1 may fail");
+    let list = |n: usize| cluster.dir.read(&format!("{n}/seeds"));
     wait_until("all have stored the list", || (0..3).all(|n| list(n).matches(".invalid").count() == 3));
     drop((second, third));
-    eventually(&mut ask(&member, "status"), 2, "reaches 1 of 3 voters");
+    eventually(&mut ask(&member, "status -v"), 2, "reaches 1 of 3 voters");
 
     let ((reader, writer), before) = (std::io::pipe().unwrap(), list(0));
     let mut command = Guard::start(ask(&member, "bootstrap").stderr(writer));
     let warning = BufReader::new(reader).lines().next().expect("a warning").unwrap();
     command.end_by(Signal::TERM);
-    assert_has(&warning, &[&hosts.addrs[1], &hosts.addrs[2]]);
+    assert_has(&warning, &[&cluster.addrs[1], &cluster.addrs[2]]);
     member.wait_log("about to start, although");
     member.wait_log("reaches 1 of 3 voters");
     assert_eq!(list(0), before);
     member.wait_answer("GET /v1/history", |it| it.to_string().matches("command: bootstrap").count() == 2);
     let _back = [1, 2].map(start);
-    eventually(&mut ask(&member, "status"), 0, "1 may fail");
+    eventually(&mut ask(&member, "status -v"), 0, "1 may fail");
 }
 
 #[test]
 fn bad_lists_of_lost_replicas_are_explained() {
-    let hosts = Hosts::new(1);
-    let member = replica(&hosts, 0, 1, "");
+    let cluster = Cluster::new(1);
+    let member = cluster.replica(0, &[0], "");
     for (lost, hint) in
         [(" ", "or write none"), ("web-1", "IP or IP:PORT"), ("none,127.0.0.1", "either none or")]
     {
@@ -93,8 +83,8 @@ fn bad_lists_of_lost_replicas_are_explained() {
 //= docs/protocol.md#rp-20
 #[test]
 fn a_cluster_notes_that_nobody_could_join() {
-    let hosts = Hosts::new(2);
-    let start = |n| replica(&hosts, n, 1, "--voters 1");
+    let cluster = Cluster::new(2);
+    let start = |n| cluster.replica(n, &[0], "--voters 1");
     let [mut first, mut heir] = [0, 1].map(start);
     stdout(&mut ask(&first, "bootstrap"));
     heir.wait_lease();

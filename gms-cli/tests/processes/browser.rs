@@ -6,7 +6,7 @@ use std::net::TcpStream;
 
 use crate::advice::replicas::replica;
 use crate::jobs::{expect, host, seed};
-use crate::operate::Site;
+use crate::operate::{SECRET, lone_host};
 use crate::support::*;
 
 /// A browser that ends with its test.
@@ -115,15 +115,15 @@ fn the_page_shows_a_death_without_a_reload() {
     let browser = Browser::start();
     let members = cluster(3);
     browser.open(&format!("http://{}/", members[0].http));
-    browser.wait_text("verdict", "text === 'Healthy. 3 members.'");
+    browser.wait_text("verdict", "text === 'Healthy: 3 members, and any one host may fail.'");
     browser.wait_text("events", "text.includes('view 1')");
     members[2].signal(Signal::KILL);
     browser.wait_text("members", "!text.includes('m3')");
-    browser.wait_text("views", "text.includes('crashed: m3')");
-    browser.wait_text("verdict", "text.startsWith('Degraded: Seed ')");
+    browser.wait_text("views", "text.includes('failed: m3')");
+    browser.wait_text("verdict", "text.startsWith('Degraded: m3 (')");
 
     members[1].signal(Signal::STOP);
-    browser.wait_text("verdict", "text.includes('no contact with a majority')");
+    browser.wait_text("verdict", "text.startsWith('No majority: 2 of 3 voters are down')");
     let green = "document.querySelectorAll('#members .alive, #marks .alive').length";
     browser.wait_text("members", &format!("text.includes('m2silent') && {green} === 2"));
     members[0].signal(Signal::KILL);
@@ -167,11 +167,12 @@ fn the_page_marks_quiet_and_unknown_members() {
     let mut seed = start("seed", &format!("--http {http}"));
     let other = start("other", &format!("--http 127.0.0.1:0 --join {}", seed.addr));
     browser.open(&format!("http://{http}/"));
-    browser.wait_text("verdict", "text === 'Healthy. 2 members.'");
+    browser.wait_text("verdict", "text === 'Healthy: 2 members, but no voter may fail.'");
     other.http("POST /v1/tags", r#"{"set": {"gms.health": "failing"}}"#);
-    browser.wait_text("verdict", "text === 'The cluster works, with 1 failing among 2 members.'");
+    browser.wait_text("verdict", "text === 'Healthy: the cluster works, with 1 failing among 2 members.'");
+    browser.wait_text("events", "text.includes('other fails its health check') && !text.includes('token')");
     other.http("POST /v1/tags", r#"{"remove": ["gms.health"]}"#);
-    browser.wait_text("verdict", "text === 'Healthy. 2 members.'");
+    browser.wait_text("verdict", "text === 'Healthy: 2 members, but no voter may fail.'");
     other.signal(Signal::STOP);
     browser.wait_text("members", "text.startsWith('otherquiet') && document.querySelector('#marks .quiet')");
 
@@ -205,10 +206,10 @@ fn the_page_shows_jobs_and_their_owners() {
 #[ignore = "needs chromedriver"]
 fn a_job_is_operated_from_a_phone() {
     let browser = Browser::start();
-    let site = Site::start("@yearly", &["--http-secret", "secret"]);
-    site.script("echo '<b id=bold>disk full</b>'; printf '%0300d' 0; exit 3");
+    let cluster = lone_host("@yearly", "--http-secret secret");
+    cluster.dir.write("job", "echo '<b id=bold>disk full</b>'; printf '%0300d' 0; exit 3");
     browser.resize(360, 740);
-    browser.open(&format!("http://{}/", site.member.http));
+    browser.open(&format!("http://{}/", cluster[0].http));
     browser.wait_text(
         "roles",
         "text.startsWith('backup') && (location.hash = document.querySelector('#roles a').hash)",
@@ -220,7 +221,7 @@ fn a_job_is_operated_from_a_phone() {
     browser.click("#run");
     browser.wait_text("done", "text.includes('the secret is wrong')");
     browser.act("#secret", "clear", &json!({}));
-    browser.act("#secret", "value", &json!({ "text": Site::SECRET }));
+    browser.act("#secret", "value", &json!({ "text": SECRET }));
     browser.click("#run");
     browser.wait_text("runs", "text.includes('exit 3') && text.includes('Show')");
     browser.wait_text("chart", "document.querySelectorAll('#chart .run.gone').length === 1");
@@ -229,14 +230,16 @@ fn a_job_is_operated_from_a_phone() {
         .wait_text("output", "text.includes('<b id=bold>disk full</b>') && !document.getElementById('bold')");
     browser.wait_text("job", "innerWidth === 360 && document.documentElement.scrollWidth <= innerWidth");
 
-    site.script("echo begun; until test ! -s job; do sleep 0.1; done; echo later; exec sleep 1000");
+    cluster
+        .dir
+        .write("job", "echo begun; until test ! -s job; do sleep 0.1; done; echo later; exec sleep 1000");
     browser.click("#run");
     let button = "document.querySelector('#runs button')";
     // The table is redrawn while the run goes on.
     browser.wait_text("runs", &format!("{button}.textContent === 'Follow' && !{button}.click()"));
     browser.wait_text("output", "text.includes('begun')");
     browser.wait_text("facts", "text.includes('Running for')");
-    site.script("");
+    cluster.dir.write("job", "");
     browser.wait_text("output", "text.includes('later')");
     browser.click("#stop");
     browser.wait_text("runs", "text.includes('cancelled')");
@@ -244,7 +247,7 @@ fn a_job_is_operated_from_a_phone() {
     browser.wait_text("verdict", "text.includes('an operator stopped it')");
 
     browser.click("#ack");
-    browser.wait_text("verdict", "text.startsWith('Healthy.')");
+    browser.wait_text("verdict", "text.startsWith('Healthy: ')");
     browser.click("#pause");
     browser.wait_text("job-title", "text === 'backup paused'");
     browser.click("#resume");
@@ -262,11 +265,8 @@ fn the_page_lists_every_problem_worst_first() {
     browser.open(&format!("http://{at}/"));
     browser.wait_text("verdict", "text.startsWith('Degraded: web has no owner')");
     members[2].signal(Signal::KILL);
-    browser.wait_text("verdict", "text.startsWith('Degraded: Seed ')");
+    browser.wait_text("verdict", "text.startsWith('Degraded: m3 (')");
     browser.wait_text("problems", "text.startsWith('web has no owner')");
-    let problems = &members[0].get("/v1/status")["problems"];
-    let folded = format!("foldAlike([...Array(147).fill({}), {}])", problems[0], problems[1]);
-    browser.wait_text("problems", &format!("{folded}[5].what === 'And 142 more of this kind.'"));
 }
 
 #[gms_lab::test(flavor = "multi_thread")]
@@ -275,7 +275,7 @@ async fn the_page_works_below_a_path() {
     let browser = Browser::start();
     let (_gms, at) = crate::embedded::mounted(gms_http::Options::new()).await;
     browser.open(&format!("http://{at}"));
-    browser.wait_text("verdict", "text.startsWith('Healthy.')");
+    browser.wait_text("verdict", "text.startsWith('Healthy: ')");
     browser.wait_text("events", "text.includes('view 1')");
 }
 

@@ -151,17 +151,17 @@ fn the_end_of_a_certificate_is_told_ahead_and_when_it_is_there() {
 #[test]
 fn expired_certificates_show_until_each_is_renewed() {
     let ca = certs::authority("gms CA", day()).unwrap();
-    let (folders, hosts) = ([(); 3].map(|()| Folder::new()), Hosts::new(3));
+    let (folders, cluster) = ([(); 3].map(|()| Folder::new()), Cluster::new(3));
     let issue = |n: usize, valid| folders[n].issue(&ca, valid);
     let start = |n: usize| {
         folders[n].trust(&ca.cert);
         issue(n, day());
         // With the default timeout, a busy machine breaks no connection that could not be made again.
-        Member::spawn("m", hosts.member(gms(&["run"]), n, "--log off").args(folders[n].flags()))
+        Member::spawn("m", cluster.member(gms(&["run"]), n, "--log off").args(folders[n].flags()))
     };
     let [first, _second, third] = [0, 1, 2].map(start);
     let at = &first.http;
-    expect(at, "status", 0, "1 may fail");
+    expect(at, "status -v", 0, "1 may fail");
     assert!(first.http_text("GET /metrics").contains("\ngms_certificate_expiry_timestamp_seconds 1"));
     // Certificates begin an hour ago, so this is less than a tenth.
     issue(1, Validity::for_next(Duration::from_secs(300)));
@@ -169,7 +169,7 @@ fn expired_certificates_show_until_each_is_renewed() {
 
     (0..3).for_each(|n| issue(n, Validity::for_next(Duration::from_secs(15))));
     let issued = std::time::SystemTime::now();
-    assert!(expect(at, "status", 1, "the certificate of m2 has expired").contains("none may fail"));
+    assert!(expect(at, "status -v", 1, "the certificate of m2 has expired").contains("none may fail"));
     expect(at, "status --without m2", 2, "valid certificates");
     // A handshake counts whole seconds, so it accepts a certificate for a moment after status has reported its end.
     wait_until("no handshake works", || issued.elapsed().is_ok_and(|age| age.as_secs() > 15));
@@ -178,7 +178,7 @@ fn expired_certificates_show_until_each_is_renewed() {
     follow(&restarted.http, "seed_misfit", "renew what has expired", || {
         follow(at, "certificate_expired", "renew its files", || (0..2).for_each(|n| issue(n, day())));
     });
-    expect(at, "status", 0, "1 may fail");
+    expect(at, "status -v", 0, "1 may fail");
 }
 
 #[test]
@@ -213,7 +213,7 @@ fn a_member_that_is_left_out_of_a_new_ca_loses_its_rights() {
         folders[n].issue(&old, day());
         Member::start_at(&format!("m{n}"), &addrs[n], &[&addrs.join(",")], &folders[n].flags())
     });
-    members.iter_mut().for_each(Member::wait_lease);
+    settle(&mut members);
 
     (0..2).for_each(|n| folders[n].issue(&new, day()));
     members[0].wait_answer("GET /v1/certificates", |answer| {

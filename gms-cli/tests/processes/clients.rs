@@ -21,7 +21,7 @@ fn members_and_view_show_the_cluster() {
     let view: Value = serde_json::from_str(&printed(&["view", "--at", at, "--json"])).unwrap();
     assert_eq!((&view["me"], &view["state"]), (&"m2".into(), &"member".into()));
     assert_eq!(view["quorum"]["may_lose"], 1, "{view}");
-    assert_has(&printed(&["view", "--at", at]), &["seeds        3 of 3 reachable, 2 needed, 1 may be lost"]);
+    assert_has(&printed(&["view", "--at", at]), &["voters       3 of 3 reachable, 2 needed, 1 may be lost"]);
 }
 
 #[test]
@@ -43,6 +43,7 @@ fn commands_reach_the_cluster() {
     assert_eq!(members[2].wait_event("excluded")["reason"], "scrapped");
     // Without it, the next one to leave would take the majority with it.
     members[0].wait_gone("joined", "m3");
+    settle(&mut members);
     let at = members[1].http.clone();
     assert_eq!(printed(&["leave", "--at", &at]), "left\n");
     members[0].wait_gone("left", "m2");
@@ -156,7 +157,7 @@ fn a_survivor_goes_on_without_seeds_that_are_lost_for_good() {
     let mut members = cluster(3);
     let mut survivor = members.remove(0);
     let at = survivor.http.clone();
-    ends_with(1, &["recover", "--lost", &members[0].addr, "--at", &at], &["a majority of the seeds works"]);
+    ends_with(1, &["recover", "--lost", &members[0].addr, "--at", &at], &["a majority of the voters works"]);
     let lost = seeds(&members);
     drop(members);
     survivor.wait_event("isolated");

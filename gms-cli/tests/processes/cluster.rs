@@ -149,15 +149,7 @@ fn restart(members: &mut [Member], which: &[usize]) {
         let (name, addr) = (members[*n].name.clone(), members[*n].addr.clone());
         members[*n] = Member::start_at(&name, &addr, &[&seeds], &[]);
     }
-    let is_whole = |members: &[Member]| {
-        let views: Vec<_> = members.iter().map(|member| member.get("/v1/view")).collect();
-        let is_one = |key: &str| views.iter().all(|view| view[key] == views[0][key]);
-        let all = views.iter().all(|view| view["members"].as_array().unwrap().len() == members.len());
-        let is_ready = views.iter().all(|view| view["state"] == "member");
-        (all && is_ready && is_one("cluster_id") && is_one("token"))
-            .then(|| views[0]["token"].as_u64().unwrap())
-    };
-    let after = until("one cluster again", || is_whole(members), Option::is_some).unwrap();
+    let after = wait_one_view(members.iter())["token"].as_u64().unwrap();
     assert!(after > token, "the token went from {token} to {after}");
 }
 

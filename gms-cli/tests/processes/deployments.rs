@@ -9,23 +9,23 @@ use crate::support::*;
 #[test]
 fn deployments_by_restart_leave_nothing_behind() {
     let rounds = std::env::var("GMS_DEPLOYMENTS").map_or(3, |rounds| rounds.parse().unwrap());
-    let (mut site, mut sizes) = (Site::start(), Vec::new());
+    let (mut tabs, mut sizes) = (Crontabs::start(), Vec::new());
     for round in 0..rounds {
         let names: Vec<_> = (0..64).map(|n| format!("r{round:03}-{n:02}")).collect();
         let lines: String = names.iter().map(|name| line(name, "@yearly echo output")).collect();
         for n in 0..3 {
-            site.write(n, "app", &lines);
-            site.restart_cron(n);
+            tabs.write(n, "app", &lines);
+            tabs.restart_cron(n);
         }
-        site.wait_jobs(|jobs| jobs.keys().copied().eq(&names) && jobs.values().all(|job| is_ready(job)));
+        tabs.wait_jobs(|jobs| jobs.keys().copied().eq(&names) && jobs.values().all(|job| is_ready(job)));
         // Each run takes several views. Eight in a round still fill the stores before the middle.
         let ran = &names[..if rounds < 100 { 2 } else { 8 }];
-        ran.iter().for_each(|name| site.order(name, "run"));
-        site.wait_jobs(|jobs| ran.iter().all(|name| jobs[name.as_str()]["job"]["last_result"] == "ok"));
-        sizes.push(site.sizes());
+        ran.iter().for_each(|name| tabs.order(name, "run"));
+        tabs.wait_jobs(|jobs| ran.iter().all(|name| jobs[name.as_str()]["job"]["last_result"] == "ok"));
+        sizes.push(tabs.sizes());
     }
-    crate::jobs::expect(&site.members[0].http, "status", 0, "");
-    assert!(!site.members[0].http_text("GET /metrics").contains("r000-"));
+    crate::jobs::expect(&tabs.cluster[0].http, "status", 0, "");
+    assert!(!tabs.cluster[0].http_text("GET /metrics").contains("r000-"));
     if rounds >= 100 {
         // The members' histories are full by the middle.
         let (middle, end) = (sizes[rounds / 2], sizes[rounds - 1]);
@@ -35,49 +35,49 @@ fn deployments_by_restart_leave_nothing_behind() {
 
 #[test]
 fn a_typo_a_reboot_and_a_deletion_spare_other_jobs() {
-    let mut site = Site::start();
+    let mut tabs = Crontabs::start();
     let (kept, doomed) =
         (line("kept", "@every 5s echo $GMS_SCHEDULED_AT >> runs"), line("doomed", "@yearly true"));
     for n in 0..3 {
-        site.write(n, "app", &(kept.clone() + &line("typo", "0 3 * * * true")));
-        site.write(n, "old", &doomed);
-        site.restart_cron(n);
+        tabs.write(n, "app", &(kept.clone() + &line("typo", "0 3 * * * true")));
+        tabs.write(n, "old", &doomed);
+        tabs.restart_cron(n);
     }
-    site.wait_jobs(|jobs| jobs.len() == 3 && jobs.values().all(|job| is_ready(job)));
-    ["typo", "doomed"].iter().for_each(|name| site.order(name, "pause"));
-    (0..3).for_each(|n| site.write(n, "app", &(kept.clone() + &line("typo", "0 25 * * * true"))));
-    site.wait_jobs(|jobs| jobs["typo"]["job"]["state"] == "orphaned");
-    site.reboot();
+    tabs.wait_jobs(|jobs| jobs.len() == 3 && jobs.values().all(|job| is_ready(job)));
+    ["typo", "doomed"].iter().for_each(|name| tabs.order(name, "pause"));
+    (0..3).for_each(|n| tabs.write(n, "app", &(kept.clone() + &line("typo", "0 25 * * * true"))));
+    tabs.wait_jobs(|jobs| jobs["typo"]["job"]["state"] == "orphaned");
+    tabs.reboot();
 
-    site.stop_cron(2);
+    tabs.stop_cron(2);
     for n in 0..2 {
-        site.stop_cron(n);
-        fs::remove_file(site.folder(n).join("old")).unwrap();
-        site.restart_cron(n);
+        tabs.stop_cron(n);
+        fs::remove_file(tabs.folder(n).join("old")).unwrap();
+        tabs.restart_cron(n);
     }
-    site.wait_jobs(|jobs| jobs.keys().eq(&["kept", "typo"]));
-    site.reboot();
-    let at = &site.members[0].http;
-    advice::follow(at, "job_dropped", "gms jobs resume doomed", || site.order("doomed", "resume"));
-    (0..3).for_each(|n| site.write(n, "app", &(kept.clone() + &line("typo", "0 3 * * * true"))));
-    site.wait_jobs(|jobs| {
+    tabs.wait_jobs(|jobs| jobs.keys().eq(&["kept", "typo"]));
+    tabs.reboot();
+    let at = &tabs.cluster[0].http;
+    advice::follow(at, "job_dropped", "gms jobs resume doomed", || tabs.order("doomed", "resume"));
+    (0..3).for_each(|n| tabs.write(n, "app", &(kept.clone() + &line("typo", "0 3 * * * true"))));
+    tabs.wait_jobs(|jobs| {
         jobs["typo"]["job"]["state"] == "paused" && jobs["doomed"]["job"]["state"] == "scheduled"
     });
 
     // A slow reboot may outlast a period, but then the cluster counts that.
-    let runs = site.runs();
-    let progress = site.members[0].get("/v1/roles/kept")["job"]["progress"].take();
+    let runs = tabs.runs();
+    let progress = tabs.cluster[0].get("/v1/roles/kept")["job"]["progress"].take();
     let counted = progress["missed"].as_i64().unwrap() + progress["interrupted"].as_i64().unwrap();
     let due = (runs.last().unwrap() - runs.first().unwrap()) / 5 + 1;
     assert!(progress["gap"].is_null() && runs.len() as i64 + counted >= due, "{runs:?} {progress}");
 
     // The end of all pauses lets no job run that is held back.
-    site.order("doomed", "pause");
+    tabs.order("doomed", "pause");
     for lines in [doomed.as_str(), "# none"] {
-        site.write(0, "old", lines);
-        site.wait_jobs(|jobs| jobs["doomed"]["candidates"][1].is_string() == (lines == doomed));
+        tabs.write(0, "old", lines);
+        tabs.wait_jobs(|jobs| jobs["doomed"]["candidates"][1].is_string() == (lines == doomed));
     }
-    site.wait_jobs(|jobs| jobs["doomed"]["job"]["state"] == "dropped");
+    tabs.wait_jobs(|jobs| jobs["doomed"]["job"]["state"] == "dropped");
     let said = stdout(&mut gms(&["jobs", "resume", "--all", "--at", at]));
     assert!(said.contains("typo") && !said.contains("doomed"), "{said}");
 }
@@ -119,34 +119,30 @@ fn cron(path: &Path, member: &Member) -> Guard {
 }
 
 /// Each host has a durable member, and a `gms cron` that reads a folder.
-struct Site {
+struct Crontabs {
     crons: [Option<Guard>; 3],
-    members: Vec<Member>,
-    hosts: Hosts,
+    cluster: Cluster,
 }
 
-impl Site {
+impl Crontabs {
     fn start() -> Self {
-        let mut site = Self { crons: [None, None, None], members: Vec::new(), hosts: Hosts::new(3) };
-        (0..3).for_each(|n| fs::create_dir_all(site.folder(n)).unwrap());
-        site.start_members();
-        site
+        let flags = "--durable-schedules --member-timeout 3s --log error --state-dir state/m{n}";
+        let mut tabs = Self { crons: [None, None, None], cluster: Cluster::with_flags(3, flags) };
+        (0..3).for_each(|n| fs::create_dir_all(tabs.folder(n)).unwrap());
+        tabs.start_members();
+        tabs
     }
 
     fn start_members(&mut self) {
-        for n in 0..3 {
-            let flags = format!("--durable-schedules --member-timeout 3s --log error --state-dir state/m{n}");
-            self.members.push(Member::spawn(&format!("m{n}"), self.hosts.member(gms(&["run"]), n, &flags)));
-        }
-        self.members.iter_mut().for_each(Member::wait_lease);
+        (0..3).for_each(|n| self.cluster.start(n, self.cluster.member(gms(&["run"]), n, "")));
+        wait_one_view(self.cluster.members());
     }
 
     fn reboot(&mut self) {
         // A run starts only once the disks have all that came before it. The first may have started already.
         let before = self.runs().len();
         until("two more runs", || self.runs(), |runs| runs.len() > before + 1);
-        self.members.iter().for_each(|member| member.signal(Signal::STOP));
-        self.members.clear();
+        self.cluster.kill(&[0, 1, 2]);
         self.crons = [None, None, None];
         self.start_members();
         (0..3).rev().for_each(|n| self.restart_cron(n));
@@ -161,26 +157,26 @@ impl Site {
 
     fn restart_cron(&mut self, n: usize) {
         self.stop_cron(n);
-        self.crons[n] = Some(cron(&self.folder(n), &self.members[n]));
+        self.crons[n] = Some(cron(&self.folder(n), &self.cluster[n]));
     }
 
     fn folder(&self, n: usize) -> PathBuf {
-        self.hosts.dir.path().join(format!("{n}/cron.d"))
+        self.cluster.path(&format!("{n}/cron.d"))
     }
 
     fn write(&self, n: usize, file: &str, lines: &str) {
-        let dir = &self.hosts.dir;
+        let dir = &self.cluster.dir;
         let draft = dir.write("draft", format!("HOME={}\nMAILTO=\"\"\n{lines}", dir.path().display()));
         fs::rename(draft, self.folder(n).join(file)).unwrap();
     }
 
     fn order(&self, job: &str, order: &str) {
-        let post = || self.members[0].http(&format!("POST /v1/roles/{job}/{order}"), "");
+        let post = || self.cluster[0].http(&format!("POST /v1/roles/{job}/{order}"), "");
         until(order, post, |(status, _)| *status < 300);
     }
 
     fn wait_jobs(&self, is: impl Fn(&BTreeMap<&str, &Value>) -> bool) {
-        self.members[0].wait_answer("GET /v1/roles", |all| {
+        self.cluster[0].wait_answer("GET /v1/roles", |all| {
             let roles =
                 all["roles"].as_array().into_iter().flatten().map(|it| (it["role"].as_str().unwrap(), it));
             let jobs: BTreeMap<_, _> = roles.filter(|(name, _)| !name.starts_with("crontab:")).collect();
@@ -190,18 +186,18 @@ impl Site {
 
     /// The scheduled times that have run, in seconds.
     fn runs(&self) -> BTreeSet<i64> {
-        let runs = self.hosts.dir.read("runs");
+        let runs = self.cluster.dir.read("runs");
         runs.lines().map(|time| time.parse::<jiff::Timestamp>().unwrap().as_second()).collect()
     }
 
     /// The memory and the state directories of all members, in KiB.
     fn sizes(&self) -> [u64; 2] {
-        let memory = self.members.iter().map(|member| {
+        let memory = self.cluster.members().map(|member| {
             let status = fs::read_to_string(format!("/proc/{}/status", member.pid())).unwrap();
             let mut words = status.split_whitespace().skip_while(|word| *word != "RssAnon:");
             words.nth(1).unwrap().parse::<u64>().unwrap()
         });
-        [memory.sum(), bytes(&self.hosts.dir.path().join("state")) >> 10]
+        [memory.sum(), bytes(&self.cluster.path("state")) >> 10]
     }
 }
 

@@ -113,15 +113,14 @@ fn a_failover_brings_no_old_news() {
 
 #[test]
 fn a_single_call_waits_for_a_new_cluster() {
-    let hosts = Hosts::new(2);
-    let start = |n| Member::spawn("seed", hosts.member(gms(&["run"]), n, "--member-timeout 3s"));
-    let [mut a, _b] = [0, 1].map(start);
+    let cluster = Cluster::new(2);
+    let [mut a, _b] = [0, 1].map(|n| cluster.run(n, "--member-timeout 3s"));
     a.wait_event("joined");
     let filters = ["--name=db", "--tag=service=db"];
-    let calls = filters.map(|it| follower(&hosts.dir, it, &format!("members --json {it} --at {}", a.http)));
+    let calls = filters.map(|it| follower(&cluster.dir, it, &format!("members --json {it} --at {}", a.http)));
     let status = a.http("GET /v1/members", "").0;
     assert_eq!((status, calls.map(|mut call| call.ended().code())), (503, [Some(0); 2]));
-    assert_eq!(filters.map(|file| hosts.dir.read(file)), ["[]\n"; 2]);
+    assert_eq!(filters.map(|file| cluster.dir.read(file)), ["[]\n"; 2]);
 }
 
 /// Opens `/v1/events` with these headers, and returns the lines of the answer.

@@ -153,8 +153,8 @@ async fn shards_are_summed_up_and_locks_left_out() {
     gms.drain().await.unwrap();
     let _shards = gms.shards("tenants", 8).unwrap();
     // A cluster that is starting names no trouble yet.
-    expect(&at, "status", 1, "A shard of tenants");
-    assert_eq!(expect(&at, "status", 1, "1 drained").matches("A shard of tenants").count(), 1);
+    expect(&at, "status -v", 1, "1 drained");
+    assert_eq!(expect(&at, "status", 1, "A shard of tenants").matches("A shard of tenants").count(), 1);
     gms.undrain().await.unwrap();
     expect(&at, "why tenants/3", 0, "shards of tenants moved: 8 from nobody to app.");
     let _lock = gms.lock("migrate").await.unwrap();
@@ -166,8 +166,8 @@ async fn shards_are_summed_up_and_locks_left_out() {
 
 #[test]
 fn a_new_cluster_is_unlisted_and_starting() {
-    let hosts = Hosts::new(2);
-    let start = |n| Member::spawn("m", hosts.member(gms(&["run"]), n, "--member-timeout 1m"));
+    let cluster = Cluster::new(2);
+    let start = |n| cluster.run(n, "--member-timeout 1m");
     let first = start(0);
     assert_eq!(first.http("GET /v1/sd", "").1["code"], "list_unknown");
     let _second = start(1);

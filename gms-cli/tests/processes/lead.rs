@@ -29,8 +29,6 @@ mod troubles;
 mod users;
 mod watched;
 
-use std::collections::BTreeMap;
-
 use crate::support::*;
 use host::{Host, T, both_ways};
 use scene::{Scene, WORK, expect_end, works};
@@ -42,47 +40,42 @@ const PROGRAM: &str = r#"trap 'exit 0' TERM; while :; do echo "$GMS_TOKEN $WHO" 
 const PASSED_ON: [(Signal, &str); 4] =
     [(Signal::HUP, "HUP"), (Signal::QUIT, "QUIT"), (Signal::USR1, "USR1"), (Signal::USR2, "USR2")];
 
-struct Cluster {
-    members: BTreeMap<usize, Member>,
-    hosts: Hosts,
+fn three_candidates() -> Cluster {
+    let mut cluster = Cluster::with_flags(3, "--member-timeout 1s --log error");
+    add_candidates(&mut cluster, &[0, 1, 2]);
+    cluster
 }
 
-impl Cluster {
-    fn start() -> Self {
-        let mut cluster = Self { members: BTreeMap::new(), hosts: Hosts::new(3) };
-        (0..3).for_each(|n| cluster.add(n));
-        cluster
+fn add_candidates(cluster: &mut Cluster, hosts: &[usize]) {
+    for &n in hosts {
+        let mut lead = cluster.member(gms(&["lead", "job"]), n, "");
+        cluster.start(n, lead.args(["--", "sh", "-c", PROGRAM]).env("WHO", n.to_string()));
     }
+    // Until all three vote, the end of one would take the majority with it.
+    wait_one_view(cluster.members());
+}
 
-    fn add(&mut self, n: usize) {
-        let mut lead = self.hosts.member(gms(&["lead", "job"]), n, "--member-timeout 1s --log error");
-        lead.args(["--", "sh", "-c", PROGRAM]).env("WHO", n.to_string());
-        self.members.insert(n, Member::spawn(&format!("m{n}"), lead));
-    }
+fn assert_no_overlap(cluster: &Cluster) {
+    let turns = cluster.turns();
+    assert!(turns.is_sorted_by_key(|turn| turn.0), "two programs ran at the same time: {turns:?}");
+}
 
-    fn assert_no_overlap(&self) {
-        let turns = self.hosts.turns();
-        assert!(turns.is_sorted_by_key(|turn| turn.0), "two programs ran at the same time: {turns:?}");
-    }
-
-    /// Waits for the turn after the first `known` ones. Returns who has it.
-    fn next_owner(&self, known: usize) -> usize {
-        until("the next turn", || self.hosts.turns(), |turns| turns.len() > known)[known].1
-    }
+/// Waits for the turn after the first `known` ones. Returns who has it.
+fn next_owner(cluster: &Cluster, known: usize) -> usize {
+    until("the next turn", || cluster.turns(), |turns| turns.len() > known)[known].1
 }
 
 #[test]
 fn the_program_runs_on_one_member_at_a_time() {
-    let mut cluster = Cluster::start();
-    let killed = cluster.next_owner(0);
-    cluster.members[&killed].signal(Signal::KILL);
-    let stopped = cluster.next_owner(1);
+    let mut cluster = three_candidates();
+    let killed = next_owner(&cluster, 0);
+    cluster[killed].signal(Signal::KILL);
+    let stopped = next_owner(&cluster, 1);
     assert_ne!(stopped, killed);
-    cluster.add(killed);
-    cluster.members[&stopped].signal(Signal::TERM);
-    assert_eq!(cluster.members.remove(&stopped).unwrap().ended(), Some(0));
-    assert_ne!(cluster.next_owner(2), stopped);
-    cluster.assert_no_overlap();
+    add_candidates(&mut cluster, &[killed]);
+    assert_eq!(cluster[stopped].end_by(Signal::TERM), Some(0));
+    assert_ne!(next_owner(&cluster, 2), stopped);
+    assert_no_overlap(&cluster);
 }
 
 #[test]
@@ -172,15 +165,15 @@ fn is_running(pid: Pid) -> bool {
 
 #[test]
 fn the_program_moves_to_the_member_that_an_operator_names() {
-    let cluster = Cluster::start();
-    let owner = cluster.next_owner(0);
+    let cluster = three_candidates();
+    let owner = next_owner(&cluster, 0);
     let to = (owner + 1) % 3;
-    let at = &cluster.members[&((owner + 2) % 3)].http;
+    let at = &cluster[(owner + 2) % 3].http;
     let order = ["roles", "move", "job", "--to", &format!("m{to}"), "--at", at];
-    // The others may join after the first has begun.
+    // The others may become candidates after the first has begun.
     until("the move", || outcome(&order), |(code, _)| *code == 0);
-    assert_eq!(cluster.next_owner(1), to);
-    cluster.assert_no_overlap();
+    assert_eq!(next_owner(&cluster, 1), to);
+    assert_no_overlap(&cluster);
 }
 
 #[test]

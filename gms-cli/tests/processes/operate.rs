@@ -6,42 +6,24 @@ use crate::advice::follow;
 use crate::jobs::expect;
 use crate::support::*;
 
-/// `gms lead backup` as the member `a`. The flags follow.
-fn lead(schedule: &str) -> Command {
-    let mut lead = gms(&["lead", "backup", "--schedule", schedule]);
-    lead.args(["--name", "a", "--http", "127.0.0.1:0", "--json", "--log", "error"]);
-    lead
+pub(crate) const SECRET: &str = "0123456789abcdef0123456789abcdef";
+const FLAGS: &str = "--member-timeout 1s --log error";
+
+/// A lone host whose job `backup` runs the shell script `job` in its folder.
+pub(crate) fn lone_host(schedule: &str, flags: &str) -> Cluster {
+    let mut cluster = Cluster::with_flags(1, FLAGS);
+    cluster.dir.write("job", "");
+    cluster.dir.write("secret", SECRET);
+    let lead = gms(&["lead", "backup", "--schedule", schedule]);
+    cluster.start(0, cluster.member(lead, 0, &format!("--alone {flags} -- sh job")));
+    cluster[0].wait_answer("GET /v1/roles/backup", |role| role["job"]["next_run"].is_string());
+    cluster
 }
 
-/// A lone host whose job runs the shell script `job` in its folder.
-pub(crate) struct Site {
-    pub(crate) member: Member,
-    dir: TempDir,
-}
-
-impl Site {
-    pub(crate) const SECRET: &str = "0123456789abcdef0123456789abcdef";
-
-    pub(crate) fn start(schedule: &str, flags: &[&str]) -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        dir.write("job", "");
-        dir.write("secret", Self::SECRET);
-        let mut command = lead(schedule);
-        command.args(["--alone", "--bind", "127.0.0.1:0", "--member-timeout", "1s"]).args(flags);
-        let member = Member::spawn("a", command.args(["--", "sh", "job"]).current_dir(&dir));
-        member.wait_answer("GET /v1/roles/backup", |role| role["job"]["next_run"].is_string());
-        Self { member, dir }
-    }
-
-    pub(crate) fn script(&self, text: &str) {
-        self.dir.write("job", text);
-    }
-
-    /// Runs a command once.
-    #[track_caller]
-    fn order(&self, line: &str, code: i32, complaint: &str) {
-        complains(gms(&words(line)).args(["--at", &self.member.http]), code, &[complaint]);
-    }
+/// Runs a command once.
+#[track_caller]
+fn order(member: &Member, line: &str, code: i32, complaint: &str) {
+    complains(&mut ask(member, line), code, &[complaint]);
 }
 
 fn metric(member: &Member, name: &str) -> Option<f64> {
@@ -51,24 +33,24 @@ fn metric(member: &Member, name: &str) -> Option<f64> {
 
 #[test]
 fn a_failure_is_acknowledged_or_run_again() {
-    let site = Site::start("@yearly", &[]);
-    let (member, at) = (&site.member, &site.member.http);
+    let cluster = lone_host("@yearly", "");
+    let (member, at) = (&cluster[0], &cluster[0].http);
     expect(at, "status", 0, "--durable-schedules");
-    site.order("roles run other", 1, "is no scheduled job");
-    site.script("sleep 0.2; exit 3");
-    site.order("roles run backup --wait", 3, "backup exited with 3 after ");
+    order(member, "roles run other", 1, "is no scheduled job");
+    cluster.dir.write("job", "sleep 0.2; exit 3");
+    order(member, "roles run backup --wait", 3, "backup exited with 3 after ");
     assert!(expect(at, "status", 1, " s ago on ").contains("(exit 3)."));
     assert!(metric(member, "last_duration_seconds") >= Some(0.2));
     assert_eq!(metric(member, "last_success_timestamp_seconds"), None);
 
-    follow(at, "job_failing", "ack backup", || site.order("roles ack backup", 0, ""));
-    site.order("status", 0, "");
+    follow(at, "job_failing", "ack backup", || order(member, "roles ack backup", 0, ""));
+    order(member, "status", 0, "");
     expect(at, "roles", 0, "exit 3 (acknowledged)");
-    site.order("roles run backup --wait", 3, "");
+    order(member, "roles run backup --wait", 3, "");
     assert_eq!(metric(member, "failing"), Some(1.0));
-    site.script("true");
-    site.order("roles run backup --wait", 0, "");
-    site.order("status", 0, "");
+    cluster.dir.write("job", "true");
+    order(member, "roles run backup --wait", 0, "");
+    order(member, "status", 0, "");
     let time = |name| metric(member, &format!("{name}_timestamp_seconds"));
     assert!(time("last_success") > time("known_since"));
     assert_eq!(metric(member, "notices_total"), Some(2.0));
@@ -78,12 +60,12 @@ fn a_failure_is_acknowledged_or_run_again() {
 
 #[gms_lab::test]
 async fn a_request_that_the_owner_ignores_is_reported() {
-    let site = Site::start("@yearly", &[]);
-    let (member, at) = (&site.member, &site.member.http);
+    let cluster = lone_host("@yearly", "");
+    let (member, at) = (&cluster[0], &cluster[0].http);
     let schedule = member.get("/v1/roles/backup")["job"]["schedule"].take();
-    let cluster = member.get("/v1/view")["cluster"].take();
+    let name = member.get("/v1/view")["cluster"].take();
     let transport = gms_udp::UdpTransport::bind("127.0.0.1:0").await.unwrap();
-    let builder = gms_core::Gms::builder(cluster.as_str().unwrap()).name("old").join([member.addr.as_str()]);
+    let builder = gms_core::Gms::builder(name.as_str().unwrap()).name("old").join([member.addr.as_str()]);
     let (old, _events) = builder.start(transport).await.unwrap();
     // Like a client of release 0.1.2, it holds its turn and knows no requests.
     let options = gms_core::RoleOptions::new().schedule(schedule.as_str().unwrap()).priority(1);
@@ -97,50 +79,49 @@ async fn a_request_that_the_owner_ignores_is_reported() {
 
 #[test]
 fn a_pause_is_no_problem_and_blocks_downgrades() {
-    let site = Site::start("@every 1s", &[]);
-    let (member, at) = (&site.member, &site.member.http);
-    site.order("roles pause backup", 0, "");
+    let cluster = lone_host("@every 1s", "");
+    let (member, at) = (&cluster[0], &cluster[0].http);
+    order(member, "roles pause backup", 0, "");
     assert!(expect(at, "roles", 0, " paused  ").contains("@every 1s"));
     assert_eq!((metric(member, "paused"), metric(member, "next_run_timestamp_seconds")), (Some(1.0), None));
-    site.order("roles run backup --wait", 0, "");
+    order(member, "roles run backup --wait", 0, "");
     expect(at, "status", 0, "1 paused");
-    site.order("versions limit 2", 1, "these jobs would run again: backup");
+    order(member, "versions limit 2", 1, "these jobs would run again: backup");
 
-    site.order("roles resume backup", 0, "");
+    order(member, "roles resume backup", 0, "");
     assert!(expect(at, "history", 0, "an operator resumed backup").contains("an operator paused backup"));
-    site.order("versions limit 2", 0, "below wire version 3, schedules are not durable");
+    order(member, "versions limit 2", 0, "below wire version 3, schedules are not durable");
     member.wait_answer("GET /v1/view", |view| view["wire_version"] == 2);
-    site.order("roles pause backup", 1, "needs wire version 3");
+    order(member, "roles pause backup", 1, "needs wire version 3");
 }
 
 #[test]
 fn a_durable_order_is_confirmed_only_once_it_is_stored() {
-    let site = Site::start("@yearly", &["--durable-schedules", "--state-dir", "state"]);
-    expect(&site.member.http, "roles pause backup", 0, "is paused");
-    let copies = ["memo.a", "memo.b"].map(|name| site.dir.path().join("state").join(name));
+    let cluster = lone_host("@yearly", "--durable-schedules --state-dir state");
+    expect(&cluster[0].http, "roles pause backup", 0, "is paused");
+    let copies = ["memo.a", "memo.b"].map(|name| cluster.path("state").join(name));
     for copy in &copies {
         // The member may make the file again in between.
         while fs::create_dir(copy).is_err() {
             fs::remove_file(copy).unwrap();
         }
     }
-    site.order("roles resume backup", 1, "has not confirmed");
+    order(&cluster[0], "roles resume backup", 1, "has not confirmed");
     copies.iter().for_each(|copy| fs::remove_dir(copy).unwrap());
-    expect(&site.member.http, "roles pause backup", 0, "is paused");
+    expect(&cluster[0].http, "roles pause backup", 0, "is paused");
 }
 
 #[test]
 fn a_gap_shows_until_it_is_acknowledged() {
-    let addrs = [free_addr(), free_addr(), free_addr()];
-    let join = addrs.join(",");
-    let mut command = lead("@every 1s");
+    let cluster = Cluster::new(3);
+    let mut command = cluster.member(gms(&["lead", "backup", "--schedule", "@every 1s"]), 0, FLAGS);
     let notices = tempfile::NamedTempFile::new().unwrap();
     command.arg("--on-failure").arg(format!("echo $GMS_OUTCOME $GMS_UNTIL >> {}", notices.path().display()));
     // Only failures, because a good run would clear the gap.
-    command.args(["--bind", &addrs[0], "--join", &join, "--member-timeout", MEMBER_TIMEOUT, "--", "false"]);
-    let mut host = Member::spawn("a", command);
-    let others = || [("b", 1), ("c", 2)].map(|(name, n)| Member::start_at(name, &addrs[n], &[&join], &[]));
+    let mut host = Member::spawn("m0", command.args(["--", "false"]));
+    let others = || [1, 2].map(|n| cluster.run(n, "--log warn"));
     let (first, at) = (others(), host.http.clone());
+    host.catch_up(&wait_one_view(first.iter().chain([&host])));
     expect(&at, "history", 0, ": exit 1");
     first.iter().for_each(|seed| seed.signal(Signal::STOP));
     drop(first);

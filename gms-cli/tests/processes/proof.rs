@@ -48,7 +48,7 @@ fn why_names_the_old_wire_version() {
 fn the_doctor_warns_of_a_proxy() {
     let runtime = Runtime::new().unwrap();
     for transport in ["udp", "quic"] {
-        let seed = Member::start_at("seed", &free_addr(), &[], &["--transport", transport]);
+        let seed = cluster_with(1, &["--transport", transport]).remove(0);
         let (published, _proxy) = runtime.block_on(proxy::start(seed.addr.parse().unwrap()));
         for (join, expected) in
             [(seed.addr.clone(), "ok       takeover"), (published.to_string(), "is not direct")]

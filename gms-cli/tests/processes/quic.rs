@@ -18,6 +18,7 @@ fn a_killed_coordinator_and_a_stopped_member_are_found_and_a_leaver_leaves() {
     members[1].signal(Signal::CONT);
     members[1].wait_event("rejoined");
     members[2].wait_gone("joined", "m2");
+    settle(&mut members);
     members[0].signal(Signal::KILL);
     members[2].wait_gone("crashed", "m1");
     assert_eq!(members[1].end_by(Signal::TERM), Some(0));
@@ -49,14 +50,10 @@ fn members_of_different_transports_say_so() {
 
 #[test]
 fn a_cluster_moves_to_the_other_transport_and_back() {
-    let dir = tempfile::tempdir().unwrap();
-    let addrs = [free_addr(), free_addr(), free_addr()];
-    let start = |n: usize, transport: &str| {
-        let flags = ["--transport", transport, "--state-dir", &dir.file(&n.to_string())];
-        Member::start_at(&format!("m{n}"), &addrs[n], &[&addrs.join(",")], &flags)
-    };
+    let cluster = Cluster::with_flags(3, "--log warn --state-dir {n}");
+    let start = |n, transport: &str| cluster.run(n, &format!("--transport {transport}"));
     let mut members = [0, 1, 2].map(|n| start(n, "udp"));
-    members.iter_mut().for_each(Member::wait_lease);
+    settle(&mut members);
     for transport in ["quic", "udp"] {
         let restart = |member: &mut Member, n| {
             member.end_by(Signal::TERM);
@@ -73,8 +70,7 @@ fn a_cluster_moves_to_the_other_transport_and_back() {
         assert!(ended["at"].as_str() < began["at"].as_str(), "{ended} {began}");
         assert!(ended["token"].as_u64() < began["token"].as_u64(), "{ended} {began}");
         restart(&mut members[2], 2);
-        members[2].wait_view(&["m0", "m1", "m2"]);
-        members[2].wait_lease();
+        settle(&mut members);
     }
 }
 

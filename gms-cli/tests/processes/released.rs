@@ -75,8 +75,8 @@ fn wait_ready(member: &Member, size: usize) {
     stdout(&mut command(&format!("wait --ready --members {size} --timeout 50s --at {}", member.http)));
 }
 
-fn wait_wire_version(members: &[Member], version: u64) {
-    for member in members {
+fn wait_wire_version(cluster: &Cluster, version: u64) {
+    for member in cluster.members() {
         member.wait_answer("GET /v1/view", |view| view["wire_version"] == version);
     }
 }

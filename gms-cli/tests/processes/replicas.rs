@@ -7,20 +7,6 @@ use std::net::TcpStream;
 
 use crate::support::*;
 
-/// Starts the replica of host `n`, which knows only host 0.
-fn replica(hosts: &Hosts, n: usize, flags: &str) -> Member {
-    start(hosts, n, &format!("--join any:{} {flags}", hosts.addrs[0]))
-}
-
-fn start(hosts: &Hosts, n: usize, flags: &str) -> Member {
-    let mut command = hosts.member(gms(&["run"]), n, flags);
-    Member::spawn(&format!("m{n}"), command.env("GMS_MEMBER_TIMEOUT", MEMBER_TIMEOUT))
-}
-
-fn ask(member: &Member, line: &str) -> Command {
-    gms(&words(&format!("{line} --at {}", member.http)))
-}
-
 /// Waits until exactly these members vote, and no vote is vacant.
 #[track_caller]
 fn wait_voters(member: &Member, voters: &[&str]) {
@@ -33,17 +19,17 @@ fn wait_voters(member: &Member, voters: &[&str]) {
 
 //= docs/protocol.md#rp-10
 fn outlives_its_founder(transport: &str) {
-    let (hosts, flags) = (Hosts::new(4), format!("--transport {transport}"));
-    let mut first = replica(&hosts, 0, &flags);
+    let (cluster, flags) = (Cluster::new(4), format!("--transport {transport}"));
+    let mut first = cluster.replica(0, &[0], &flags);
     first.wait_log("gms bootstrap");
     assert_eq!(["GET /healthz", "GET /readyz"].map(|it| first.http(it, "").0), [200, 503]);
     assert_has(&first.http_text("GET /readyz"), &["gms bootstrap"]);
     says(&mut ask(&first, "seeds"), 0, "in no cluster");
     says(&mut ask(&first, "recover"), 1, "gms bootstrap");
     says(&mut ask(&first, "bootstrap"), 0, "Started a new cluster");
-    let [second, _third] = [1, 2].map(|n| replica(&hosts, n, &flags));
+    let [second, _third] = [1, 2].map(|n| cluster.replica(n, &[0], &flags));
     wait_voters(&second, &["m0", "m1", "m2"]);
-    let mut spare = replica(&hosts, 3, &flags);
+    let mut spare = cluster.replica(3, &[0], &flags);
     spare.wait_lease();
     says(&mut ask(&spare, "bootstrap"), 0, "nothing was changed");
     first.end_by(Signal::KILL);
@@ -76,15 +62,15 @@ fn a_cluster_outlives_its_founder_over_quic() {
 //= docs/protocol.md#rp-8
 #[test]
 fn the_vote_moves_while_the_job_stops() {
-    let hosts = Hosts::new(2);
-    let flags = format!("--join any:{} --voters 1 --member-timeout 2s --stop-timeout 5m", hosts.addrs[0]);
-    let mut lead = hosts.member(gms(&["lead", "job"]), 0, &flags);
+    let cluster = Cluster::new(2);
+    let flags = format!("--join any:{} --voters 1 --member-timeout 2s --stop-timeout 5m", cluster.addrs[0]);
+    let mut lead = cluster.member(gms(&["lead", "job"]), 0, &flags);
     lead.args(["--", "sh", "-c", "trap '' TERM; echo $$ $GMS_TOKEN >>starts; exec sleep 600"]);
     let mut owner = Member::spawn("m0", lead);
     stdout(&mut ask(&owner, "bootstrap"));
-    let mut spare = replica(&hosts, 1, "--voters 1 --member-timeout 2s");
+    let mut spare = cluster.replica(1, &[0], "--voters 1 --member-timeout 2s");
     spare.wait_lease();
-    let (program, _) = hosts.dir.program(0);
+    let (program, _) = cluster.dir.program(0);
     owner.signal(Signal::TERM);
     wait_voters(&spare, &["m1"]);
     send_signal(program, Signal::KILL).expect("the job is still stopping");
@@ -94,20 +80,20 @@ fn the_vote_moves_while_the_job_stops() {
 
 #[test]
 fn only_an_operator_may_bootstrap() {
-    let hosts = Hosts::new(2);
-    let socket = hosts.dir.file("sock");
-    let member = replica(&hosts, 1, &format!("--operators 64999 --socket {socket}"));
+    let cluster = Cluster::new(2);
+    let socket = cluster.dir.file("sock");
+    let member = cluster.replica(1, &[0], &format!("--operators 64999 --socket {socket}"));
     assert_eq!(member.http("POST /v1/bootstrap", "").0, 403);
     // The roll call alone takes longer than this timeout.
     let said = printed(&["bootstrap", "--json", "--timeout", "1s", "--at", &format!("unix:{socket}")]);
     let result: Value = serde_json::from_str(&said).unwrap();
-    assert_eq!(result, json!({ "founded": true, "silent": [hosts.addrs[0]] }));
+    assert_eq!(result, json!({ "founded": true, "silent": [cluster.addrs[0]] }));
 }
 
 #[test]
 fn a_dropped_bootstrap_starts_no_cluster() {
-    let hosts = Hosts::new(1);
-    let mut member = replica(&hosts, 0, "--member-timeout 6s --join-timeout 10s");
+    let cluster = Cluster::new(1);
+    let mut member = cluster.replica(0, &[0], "--member-timeout 6s --join-timeout 10s");
     let mut stream = TcpStream::connect(&member.http).unwrap();
     let head = "host: localhost\r\ncontent-type: application/json\r\ncontent-length: 0";
     write!(stream, "POST /v1/bootstrap HTTP/1.1\r\n{head}\r\n\r\n").unwrap();
@@ -151,49 +137,49 @@ fn a_bind_without_a_port_takes_that_of_the_join() {
 //= docs/protocol.md#rp-13
 #[test]
 fn seeds_become_automatic_and_fixed_again() {
-    let hosts = Hosts::new(2);
-    let fixed = format!("--join {} --state-dir 0", hosts.addrs[0]);
-    let mut seed = start(&hosts, 0, &fixed);
-    let mut other = replica(&hosts, 1, "--state-dir 1");
+    let cluster = Cluster::new(2);
+    let fixed = format!("--join {} --state-dir 0", cluster.addrs[0]);
+    let mut seed = cluster.run(0, &fixed);
+    let mut other = cluster.replica(1, &[0], "--state-dir 1");
     other.wait_lease();
     says(&mut ask(&seed, "bootstrap"), 1, "Fixed seeds start by themselves");
     says(&mut ask(&other, "seeds set auto"), 1, "`--join any:HOST`: m0");
     seed.end_by(Signal::TERM);
-    let mut seed = replica(&hosts, 0, "--state-dir 0");
+    let mut seed = cluster.replica(0, &[0], "--state-dir 0");
     seed.wait_view(&["m0", "m1"]);
     says(&mut ask(&seed, "seeds set auto"), 0, "choose their own voters");
     wait_voters(&seed, &["m0", "m1"]);
     let said = says(&mut ask(&other, &format!("seeds set {}", seed.addr)), 0, "Now restart the members");
     assert!(!said.contains(".invalid"), "{said}");
     seed.end_by(Signal::TERM);
-    start(&hosts, 0, &fixed).wait_view(&["m0", "m1"]);
+    cluster.run(0, &fixed).wait_view(&["m0", "m1"]);
 }
 
 #[test]
 fn repeating_the_way_back_still_needs_restarts() {
-    let hosts = Hosts::new(3);
-    let all = [0, 1, 2].map(|n| replica(&hosts, n, &format!("--state-dir {n}")));
+    let cluster = Cluster::new(3);
+    let all = [0, 1, 2].map(|n| cluster.replica(n, &[0], &format!("--state-dir {n}")));
     stdout(&mut ask(&all[0], "bootstrap"));
     wait_voters(&all[0], &["m0", "m1", "m2"]);
-    let back = format!("seeds set {}", hosts.addrs.join(","));
+    let back = format!("seeds set {}", cluster.addrs.join(","));
     for _ in 0..2 {
         eventually(&mut ask(&all[0], &back), 0, "Now restart the members");
     }
     let said = eventually(&mut ask(&all[0], "status"), 0, "to keep fixed seeds, restart these with --join");
-    assert!(hosts.addrs.iter().all(|addr| said.contains(addr)), "{said}");
+    assert!(cluster.addrs.iter().all(|addr| said.contains(addr)), "{said}");
 }
 
 #[test]
 fn the_only_voter_becomes_a_seed_beside_a_second_replica() {
-    let hosts = Hosts::new(2);
-    let first = replica(&hosts, 0, "--state-dir 0");
+    let cluster = Cluster::new(2);
+    let first = cluster.replica(0, &[0], "--state-dir 0");
     stdout(&mut ask(&first, "bootstrap"));
     let said =
         eventually(&mut ask(&first, &format!("seeds set {}", first.addr)), 1, "a second running replica");
     assert!(!said.contains(".invalid"), "{said}");
-    let second = replica(&hosts, 1, "--state-dir 1");
+    let second = cluster.replica(1, &[0], "--state-dir 1");
     wait_voters(&first, &["m0", "m1"]);
-    for change in [format!("set {}", hosts.addrs.join(",")), format!("remove {}", second.addr)] {
+    for change in [format!("set {}", cluster.addrs.join(",")), format!("remove {}", second.addr)] {
         eventually(&mut ask(&first, &format!("seeds {change}")), 0, "Now restart the members");
     }
     wait_voters(&first, &["m0"]);
@@ -201,14 +187,14 @@ fn the_only_voter_becomes_a_seed_beside_a_second_replica() {
 
 #[test]
 fn a_survivor_says_what_it_waits_for() {
-    let hosts = Hosts::new(3);
-    let [member, second, third] = [0, 1, 2].map(|n| replica(&hosts, n, ""));
+    let cluster = Cluster::new(3);
+    let [member, second, third] = [0, 1, 2].map(|n| cluster.replica(n, &[0], ""));
     stdout(&mut ask(&member, "bootstrap"));
     wait_voters(&member, &["m0", "m1", "m2"]);
     for mut voter in [second, third] {
         voter.end_by(Signal::KILL);
     }
-    for (command, code) in [("status", 2), ("why m0", 0), ("why m1", 0), ("why m2", 0)] {
+    for (command, code) in [("status -v", 2), ("why m0", 0), ("why m1", 0), ("why m2", 0)] {
         let said = eventually(&mut ask(&member, command), code, "reaches 1 of 3 voters");
         assert_has(&said, &["gms bootstrap", "permanently off"]);
         assert!(["being checked", "may fail"].iter().all(|it| !said.contains(it)), "{said}");
@@ -217,13 +203,13 @@ fn a_survivor_says_what_it_waits_for() {
 
 #[test]
 fn status_names_the_silent_replicas() {
-    let hosts = Hosts::new(3);
-    let join = format!("--join any:{}", hosts.addrs[..2].join(","));
-    let member = start(&hosts, 0, &join);
-    let silent = |n: usize| format!("No replica answers at {}.", hosts.addrs[n]);
+    let cluster = Cluster::new(3);
+    let join = format!("--join any:{}", cluster.addrs[..2].join(","));
+    let member = cluster.run(0, &join);
+    let silent = |n: usize| format!("No replica answers at {}.", cluster.addrs[n]);
     eventually(&mut ask(&member, "status"), 2, &silent(1));
-    let second = start(&hosts, 1, &join);
-    let mut unlisted = start(&hosts, 2, &join);
+    let second = cluster.run(1, &join);
+    let mut unlisted = cluster.run(2, &join);
     stdout(&mut ask(&member, "bootstrap"));
     wait_voters(&member, &["m0", "m1", "m2"]);
     // Frozen first, so that it can't help to remove the other.
@@ -232,18 +218,18 @@ fn status_names_the_silent_replicas() {
     until(
         "both lost voters are named",
         || member.get("/v1/status")["problems"].to_string(),
-        |said| hosts.addrs[1..].iter().all(|addr| said.contains(addr)),
+        |said| cluster.addrs[1..].iter().all(|addr| said.contains(addr)),
     );
 }
 
 #[test]
 fn a_non_voter_advises_a_bootstrap_elsewhere() {
-    let hosts = Hosts::new(2);
-    let member = replica(&hosts, 0, "--voters 0");
+    let cluster = Cluster::new(2);
+    let member = cluster.replica(0, &[0], "--voters 0");
     member.wait_log("at a replica that may vote");
     let elsewhere = "run gms bootstrap --lost none at a replica that may vote";
     eventually(&mut ask(&member, "status"), 2, elsewhere);
-    let (bind, join) = (&hosts.addrs[1], &hosts.addrs[0]);
+    let (bind, join) = (&cluster.addrs[1], &cluster.addrs[0]);
     let doctor = format!("doctor --name m1 --http off --voters 0 --bind {bind} --join any:{join}");
     eventually(&mut gms(&words(&doctor)), 0, elsewhere);
 }

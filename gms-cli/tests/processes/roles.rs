@@ -71,6 +71,8 @@ fn status_reports_a_stuck_move() {
     let (whole, brief) = (listed(""), listed("?candidates=false"));
     assert_eq!((&whole["candidates"], &brief["candidates"]), (&json!(["m1", "m2"]), &json!([])));
     assert_eq!((&brief["owner"], &brief["job"]["candidates"]), (&json!("m1"), &json!([])));
+    // The coordinator passes over a member that has not acked it yet.
+    owner.wait_answer("GET /v1/view", |view| view["members"][1]["rtt_us"].is_number());
     assert_eq!(owner.http("POST /v1/roles/job/move", r#"{"to": "m2"}"#).0, 202);
     owner.wait_warning("the move to m2 is stuck");
     follow(&owner.http, "stuck_handover", "it must end", || send_signal(program, Signal::KILL).unwrap());

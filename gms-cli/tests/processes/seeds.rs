@@ -50,9 +50,9 @@ fn two_processes_in_one_seat_are_noticed() {
 }
 
 /// What the name `svc` resolves to, for members in namespaces of their own.
-struct Hosts(NamedTempFile);
+struct HostsFile(NamedTempFile);
 
-impl Hosts {
+impl HostsFile {
     fn new(addresses: &[&str]) -> Self {
         gms_lab::require(&["unshare", "-rmn", "ip", "link"]);
         let mut hosts = Self(NamedTempFile::new().unwrap());
@@ -94,7 +94,7 @@ fn assert_refuses(mut member: Member, addresses: &str) {
 #[test]
 #[ignore = "needs user namespaces"]
 fn a_name_for_several_hosts_is_refused() {
-    let hosts = Hosts::new(&["10.0.0.1", "10.0.0.3", "10.0.0.4"]);
+    let hosts = HostsFile::new(&["10.0.0.1", "10.0.0.3", "10.0.0.4"]);
     for flags in ["--bind 10.0.0.1:7790", "--bind 0.0.0.0:7790", "--bind 0.0.0.0:7790 --advertise 10.0.0.2"] {
         assert_refuses(hosts.start_on_own_host(flags), "10.0.0.1:7790, 10.0.0.3:7790, 10.0.0.4:7790");
     }
@@ -104,7 +104,7 @@ fn a_name_for_several_hosts_is_refused() {
 #[test]
 #[ignore = "needs user namespaces"]
 fn one_host_may_have_several_addresses() {
-    let hosts = Hosts::new(&["10.0.0.1", "10.0.0.2", "127.0.1.1", "::1"]);
+    let hosts = HostsFile::new(&["10.0.0.1", "10.0.0.2", "127.0.1.1", "::1"]);
     let flags = ["--bind 0.0.0.0:7790", "--bind 10.0.0.1:7790", "--bind 10.0.0.2:7790"];
     flags.map(|flags| hosts.start_on_own_host(flags)).iter_mut().for_each(Member::wait_lease);
 }
@@ -112,7 +112,7 @@ fn one_host_may_have_several_addresses() {
 #[test]
 #[ignore = "needs user namespaces"]
 fn a_name_that_grows_stops_only_newcomers() {
-    let mut hosts = Hosts::new(&["127.0.0.2"]);
+    let mut hosts = HostsFile::new(&["127.0.0.2"]);
     let addr = free_addr();
     let (_, port) = addr.rsplit_once(':').unwrap();
     let mut first = hosts.start_on_loopback("127.0.0.2", port);

@@ -17,10 +17,12 @@ fn a_killed_member_is_missed_and_explained() {
     let at = members[0].http.clone();
     // On a busy machine, datagrams that are read late count as lost for a while.
     let text = expect(&at, "status", 0, "healthy");
-    assert!(text.starts_with("healthy\n"), "{text}");
+    assert!(text.starts_with("healthy: "), "{text}");
     members[2].signal(Signal::KILL);
     members[0].wait_gone("crashed", "m3");
-    assert_has(&expect(&at, "status", 1, "m3 failed"), &["gms why m3"]);
+    assert_has(&expect(&at, "status -v", 1, "m3 failed"), &["gms why m3"]);
+    let text = expect(&at, "status", 1, "m3 is one of 3 voters");
+    assert_has(&text, &[&format!("m3 ({}) was removed", members[2].addr), "its process ended", "gms why m3"]);
     let text = expect(&at, "why m3", 0, "m3 was removed");
     assert!(text.starts_with("m3 was removed because its process had ended."), "{text}");
     expect(&at, "history", 0, "m3 was removed (its process had ended)");
@@ -38,18 +40,30 @@ fn status_has_its_own_exit_codes() {
     members[0].wait_event("isolated");
     let text = ask(2, &["status", "--at", &at]);
     assert!(text.starts_with("no majority"), "{text}");
-    expect(&at, "why m1", 0, "m1 is cut off from the majority of the seeds");
+    expect(&at, "why m1", 0, "m1 is cut off from the majority of the voters");
     expect(&at, "why m2", 0, "can't know whether m2 is still a member");
     members[0].end_by(Signal::KILL);
     ask(3, &["status", "--at", &at]);
 }
 
 #[test]
+fn a_joiner_blames_its_key() {
+    let dir = tempfile::tempdir().unwrap();
+    let start = |name, join: &[&str]| {
+        dir.write_with_mode(name, 0o600, printed(&["keygen"]));
+        Member::start_at(name, "127.0.0.1:0", join, &["--key", &dir.file(name)])
+    };
+    let seed = start("m1", &[]);
+    let joiner = start("m2", &[&seed.addr]);
+    expect(&joiner.http, "status", 2, "no majority: m2 is shut out, because the cluster keys differ.");
+}
+
+#[test]
 fn two_seeds_get_a_note_and_stay_healthy() {
     let members = cluster(2);
-    expect(&members[0].http, "status", 0, "Note: With two seeds, the cluster stops when either fails.");
+    expect(&members[0].http, "status", 0, "Note: With two voters, the cluster stops when either fails.");
     let text = ask(0, &["doctor", "--bind", "127.0.0.1:0", "--join", &seeds(&members)]);
-    assert!(text.contains("note     seeds: with two seeds"), "{text}");
+    assert!(text.contains("note     seeds: with two voters"), "{text}");
 }
 
 #[test]
@@ -87,7 +101,8 @@ fn prometheus_finds_members_and_reads_numbers() {
     let mut third = Member::start_at("m3", "127.0.0.1:0", &[&seeds(&members)], &["--tag", "http=9"]);
     third.wait_event("joined");
     members[0].wait_gone("joined", "m3");
-    let (status, targets) = members[0].http("GET /v1/sd", "");
+    let (status, targets) =
+        until("three targets", || members[0].http("GET /v1/sd", ""), |it| it.1[2].is_object());
     let target = |name: &str| {
         let mut targets = targets.as_array().unwrap().iter();
         targets.find(|it| it["labels"]["member"] == name).unwrap()["targets"][0].clone()
@@ -107,8 +122,8 @@ fn a_first_cluster_gets_advice_that_works() {
     first.wait_event("joined");
     let said = ends_with(1, &["run", "--http", &first.http], &["A second member"]);
     let _second = Guard::piped(gms(&["run"]).args(said.lines().last().unwrap().split_whitespace()));
-    expect(&first.http, "status", 0, "members      2");
-    expect(&first.http, "status", 0, "Note: m1 is the only seed");
+    expect(&first.http, "status -v", 0, "members      2");
+    expect(&first.http, "status", 0, "Note: m1 is the only voter");
     expect(&first.http, "tag set zone=a", 0, "a restart undoes this");
 }
 
@@ -119,7 +134,7 @@ fn the_only_seed_may_have_another_name() {
     let _plain = Member::start_at("m2", "127.0.0.1:0", &[&alias], &[]);
     let stores = Member::start_at("m3", "127.0.0.1:0", &[&alias], &["--state-dir", &dir.file("state")]);
     dir.wait_for("state/seeds", &first.addr);
-    expect(&stores.http, "status", 0, "members      3");
+    expect(&stores.http, "status -v", 0, "members      3");
 }
 
 #[test]
@@ -134,6 +149,7 @@ fn a_stall_shows_in_the_timeout_advice() {
         let advice = &status["timeout_advice"];
         advice["stall_at"] == stalled.name && advice["stall_ms"].as_u64() > Some(500)
     });
-    let text = eventually(&mut gms(&["status", "--at", &asked.http]), 0, "has too little margin");
+    expect(&asked.http, "status", 0, "has too little margin");
+    let text = expect(&asked.http, "status --verbose", 0, "has too little margin");
     assert_has(&text, &["transport    udp\ntimeout      1s; so far, ", "on 3 of 3 members"]);
 }

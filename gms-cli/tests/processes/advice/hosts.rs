@@ -12,7 +12,7 @@ use crate::support::*;
 fn expect_sound(at: &str, text: &str) {
     wait(at, &format!("status says {text:?}"), |health, _| {
         health.problems.iter().all(|it| it.kind == "packet_loss")
-            && shown(&["status", "--at", at]).contains(text)
+            && shown(&["status", "-v", "--at", at]).contains(text)
     });
 }
 
@@ -47,12 +47,9 @@ fn status_says_what_a_host_takes_with_it() {
 
 #[test]
 fn a_dead_seed_is_replaced_and_given_up() {
-    let (dir, addrs) = (tempfile::tempdir().unwrap(), [(); 4].map(|()| free_addr()));
-    let start = |n: usize| {
-        let state = dir.file(&n.to_string());
-        Member::start_at(&format!("m{n}"), &addrs[n], &[&addrs[..3].join(",")], &["--state-dir", &state])
-    };
-    let [dead, first, second, _new] = [0, 1, 2, 3].map(start);
+    let cluster = Cluster::with_flags(4, "--log warn --state-dir {n}");
+    let (addrs, join) = (&cluster.addrs, format!("--join {}", cluster.list(&[0, 1, 2])));
+    let [dead, first, second, _new] = [0, 1, 2, 3].map(|n| cluster.run(n, &join));
     [&first, &second].iter().for_each(|member| expect_sound(&member.http, "members      4"));
     drop(dead);
     follow(&first.http, "seed_missing", "gms seeds set", || {
@@ -99,13 +96,11 @@ fn a_stopped_service_is_missed_through_restarts() {
 #[test]
 //= docs/protocol.md#ro-17
 fn a_returning_seed_revives_no_forgotten_service() {
-    let (dirs, addrs) = ([(); 3].map(|()| tempfile::tempdir().unwrap()), [(); 3].map(|()| free_addr()));
-    let start = |n: usize| {
-        let flags = ["--state-dir", dirs[n].path().to_str().unwrap()];
-        Member::start_at(&format!("m{n}"), &addrs[n], &addrs.each_ref().map(String::as_str), &flags)
-    };
+    let cluster = Cluster::with_flags(3, "--log warn --state-dir {n}");
+    let start = |n| cluster.run(n, "");
     let stop = |mut member: Member| member.end_by(Signal::TERM);
     let [first, second, third] = [0, 1, 2].map(start);
+    wait_one_view([&first, &second, &third].into_iter());
     let at = &first.http;
     let lead =
         |at| Guard(gms(&["lead", "web", "--log", "off", "--at", at, "--", "sleep", "300"]).spawn().unwrap());
@@ -208,7 +203,7 @@ fn a_death_during_an_outage_is_reported() {
     let mut seed = start();
     // The seed knows it from its disk, and the survivor from memory.
     for at in [&seed.http, &survivor.http] {
-        expect(at, "status", 1, "\nw2 failed during an outage");
+        expect(at, "status -v", 1, "\nw2 failed during an outage");
         expect(at, "why w2", 0, "while the cluster was down");
     }
     expect(&seed.http, "remove w2 --reason retired", 0, "no longer misses");

@@ -15,14 +15,14 @@ const MENDS_IN: u32 = 30;
 const RARELY: Duration = Duration::from_secs(60);
 
 /// Three seeds and one more member.
-struct Site {
+struct Simulation {
     world: World,
     asked: Host,
     /// Whether status asks the other members, which takes time if one is silent.
     asks_others: bool,
 }
 
-impl Site {
+impl Simulation {
     fn new(faults: Vec<Fault>) -> Self {
         Self::with(T, faults, invariants::all())
     }
@@ -121,7 +121,7 @@ const fn restart(host: Host) -> Fault {
 //= docs/protocol.md#sc-9
 fn two_durable_hosts_and_a_witness_fail_over() {
     for lost in 0..3 {
-        let mut site = Site::new([disks(&[0, 1]), job(&[0, 1], T * 2)].concat());
+        let mut site = Simulation::new([disks(&[0, 1]), job(&[0, 1], T * 2)].concat());
         site.asked = (lost + 1) % 3;
         assert_eq!((site.health().schedules.as_deref(), site.health().quorum.may_lose), (Some("durable"), 1));
         site.apply([Fault::Crash { host: lost }]);
@@ -141,9 +141,10 @@ fn two_durable_hosts_and_a_witness_fail_over() {
 
 #[test]
 fn a_broken_disk_leaves_no_host_to_spare() {
-    let mut site = Site::new([disks(&[0, 1, 2]), job(&[0, 1], T * 2)].concat());
+    let mut site = Simulation::new([disks(&[0, 1, 2]), job(&[0, 1], T * 2)].concat());
     let hang = |host, sync| [Fault::StateDir { host, sync }];
-    let repair = |site: &mut Site, host| site.apply([Fault::StateDir { host, sync: T / 100 }, restart(host)]);
+    let repair =
+        |site: &mut Simulation, host| site.apply([Fault::StateDir { host, sync: T / 100 }, restart(host)]);
     site.apply(hang(2, T * 1000));
     site.follow("seeds_lag", "repair their --state-dir", |site| {
         assert_eq!(site.health().quorum.may_lose, 0);
@@ -151,7 +152,7 @@ fn a_broken_disk_leaves_no_host_to_spare() {
         assert_eq!((outage.lost_majority.as_deref(), outage.exit_code), (Some("disks"), 1));
         assert_eq!(site.without("m2").exit_code, 0);
         site.apply([Fault::Crash { host: 1 }]);
-        site.follow("schedules_not_stored", "start those seeds", |site| {
+        site.follow("schedules_not_stored", "start those voters", |site| {
             site.apply([Fault::Start { host: 1 }])
         });
         site.expect_runs();
@@ -163,7 +164,7 @@ fn a_broken_disk_leaves_no_host_to_spare() {
 
 #[test]
 fn a_full_disk_is_repaired() {
-    let mut site = Site::new(job(&[0], T * 2));
+    let mut site = Simulation::new(job(&[0], T * 2));
     site.apply([disks(&[2]), vec![Fault::FullDisk { host: 2, on: true }, restart(2)]].concat());
     site.follow("seeds_not_stored", "repair --state-dir", |site| {
         site.follow("memo_not_stored", "repair --state-dir", |site| {
@@ -174,7 +175,7 @@ fn a_full_disk_is_repaired() {
 
 #[test]
 fn a_wrong_clock_leaves_no_host_to_spare() {
-    let mut site = Site::new(job(&[0, 1], T * 2));
+    let mut site = Simulation::new(job(&[0, 1], T * 2));
     site.apply([Fault::JumpWallClock { host: 2, seconds: -3600.0 }]);
     site.follow("wrong_clock", "synchronise", |site| {
         assert_eq!(site.health().quorum.may_lose, 0);
@@ -187,7 +188,7 @@ fn a_wrong_clock_leaves_no_host_to_spare() {
 #[test]
 fn a_schedule_in_the_future_is_resumed() {
     // The invariants forbid going back in a schedule, which this advice does on purpose.
-    let mut site = Site::with(T, job(&[0], T * 2), Vec::new());
+    let mut site = Simulation::with(T, job(&[0], T * 2), Vec::new());
     for seconds in [7200.0, -7200.0] {
         site.apply((0..4).map(|host| Fault::JumpWallClock { host, seconds }));
         site.world.run_for(T * 6);
@@ -200,14 +201,14 @@ fn a_schedule_in_the_future_is_resumed() {
 
 #[test]
 fn a_member_gets_its_majority_back() {
-    let mut site = Site::new(Vec::new());
+    let mut site = Simulation::new(Vec::new());
     site.apply([1, 2].map(|host| Fault::Down { host }));
     site.follow("no_majority", "repair the network", |site| {
         assert_eq!(site.without("m3").exit_code, 2);
         site.apply([1, 2].map(|host| Fault::Up { host }));
     });
     site.apply([Fault::Crash { host: 1 }, Fault::Crash { host: 2 }, restart(0)]);
-    site.follow("not_joined", "start the seeds", |site| {
+    site.follow("not_joined", "start the missing voters", |site| {
         site.apply([Fault::Start { host: 1 }]);
         site.follow("cluster_starting", "wait", |_| ());
     });
@@ -216,7 +217,7 @@ fn a_member_gets_its_majority_back() {
 
 #[test]
 fn members_come_and_go() {
-    let mut site = Site::new(Vec::new());
+    let mut site = Simulation::new(Vec::new());
     site.asked = 3;
     site.apply([Fault::Expel { host: 3, by: 0 }]);
     site.follow("excluded", "wait", |_| ());
@@ -231,7 +232,7 @@ fn members_come_and_go() {
 
 #[test]
 fn a_full_cluster_gets_room() {
-    let mut site = Site::new(Vec::new());
+    let mut site = Simulation::new(Vec::new());
     site.asked = 4;
     site.world.start_changed(4, |setup| setup.members_max = 5);
     site.follow("cluster_full", "stop members", |site| site.apply([Fault::Leave { host: 3 }]));
@@ -240,11 +241,11 @@ fn a_full_cluster_gets_room() {
 #[test]
 fn bad_links_are_repaired() {
     let broken = |fault| {
-        let mut site = Site::new(job(&[0, 3], T * 2));
+        let mut site = Simulation::new(job(&[0, 3], T * 2));
         site.apply([fault]);
         site
     };
-    let heal = |site: &mut Site| site.apply([Fault::Heal]);
+    let heal = |site: &mut Simulation| site.apply([Fault::Heal]);
     let loss = Fault::HostLoss { host: 3, inward: 0.0, outward: 0.3 };
     broken(loss).follow("packet_loss", "repair the network", heal);
     broken(Fault::Cut { from: 3, to: 0 }).follow("member_silent", "packets get lost", heal);
@@ -253,7 +254,7 @@ fn bad_links_are_repaired() {
 
 #[test]
 fn a_cut_between_two_others_leaves_no_spare() {
-    let mut site = Site::new(job(&[0, 1, 2], T * 2));
+    let mut site = Simulation::new(job(&[0, 1, 2], T * 2));
     site.apply([Fault::Cut { from: 1, to: 2 }]);
     site.follow("link_broken", "between m2 and m1", |site| {
         assert_eq!(site.health().quorum.may_lose, 0);
@@ -264,13 +265,13 @@ fn a_cut_between_two_others_leaves_no_spare() {
 
 #[test]
 fn old_settings_are_replaced() {
-    let mut site = Site::with(T * 8, Vec::new(), invariants::all());
+    let mut site = Simulation::with(T * 8, Vec::new(), invariants::all());
     site.apply([Fault::MemberTimeout { host: 0, timeout: None }, restart(0)]);
     site.follow("timing_not_stored", "--state-dir", |site| {
         site.apply([disks(&[0]), vec![restart(0)]].concat())
     });
 
-    let mut site = Site::new(Vec::new());
+    let mut site = Simulation::new(Vec::new());
     site.apply([Fault::AddSeed { host: 4, by: 0 }]);
     site.follow("outdated_seeds", "restart the member", |site| {
         for host in 0..4 {
@@ -282,9 +283,9 @@ fn old_settings_are_replaced() {
 
 #[test]
 fn schedules_wait_for_a_seed() {
-    let mut site = Site::new(job(&[0], RARELY));
+    let mut site = Simulation::new(job(&[0], RARELY));
     site.apply([Fault::Crash { host: 2 }, restart(1)]);
-    site.follow("schedules_wait", "start those seeds", |site| {
+    site.follow("schedules_wait", "start those voters", |site| {
         site.follow("job_starting", "repair the other problems", |site| {
             site.apply([Fault::Start { host: 2 }]);
             site.wait("the schedule is back", 5, |site| site.progress().from_ms > 0);
@@ -294,7 +295,7 @@ fn schedules_wait_for_a_seed() {
 
 #[test]
 fn missed_times_are_accepted() {
-    let mut site = Site::new(job(&[3], RARELY));
+    let mut site = Simulation::new(job(&[3], RARELY));
     site.apply([Fault::Crash { host: 3 }]);
     site.follow("run_overdue", "repair what keeps it waiting", |site| {
         site.world.run_for(RARELY);
@@ -307,8 +308,8 @@ fn missed_times_are_accepted() {
 #[test]
 //= docs/protocol.md#ro-17
 fn a_standby_that_cannot_take_over_is_none() {
-    let mut site = Site::new(job(&[0], RARELY));
-    let expect_one_host = |site: &mut Site| {
+    let mut site = Simulation::new(job(&[0], RARELY));
+    let expect_one_host = |site: &mut Simulation| {
         assert_eq!(site.health().one_host.get("job-0").map(String::as_str), Some("m0"));
         assert_eq!((site.without("m0").exit_code, site.without("m1").exit_code), (1, 0));
     };
@@ -339,7 +340,7 @@ fn a_standby_that_cannot_take_over_is_none() {
 
 #[test]
 fn one_lost_host_is_one_problem() {
-    let mut site = Site::with(T * 5, Vec::new(), invariants::all());
+    let mut site = Simulation::with(T * 5, Vec::new(), invariants::all());
     site.apply([Fault::Down { host: 3 }]);
     let mut most = 0;
     while let health @ Health { members: 4, .. } = site.health() {

@@ -7,23 +7,23 @@ use crate::jobs::{expect, seed};
 use crate::support::*;
 
 /// Three seeds with a key file each. With the default timeout, a stopped one stays in the view for a while.
-fn patient_seeds(hosts: &Hosts, key: &str) -> [Member; 3] {
+fn patient_seeds(cluster: &Cluster, key: &str) -> [Member; 3] {
     let seeds = [0, 1, 2].map(|n| {
         let name = format!("m{n}");
-        hosts.dir.write_with_mode(&name, 0o600, key);
-        Member::spawn(&name, hosts.member(gms(&["run", "--key", &name]), n, ""))
+        cluster.dir.write_with_mode(&name, 0o600, key);
+        Member::spawn(&name, cluster.member(gms(&["run", "--key", &name]), n, ""))
     });
-    expect(&seeds[0].http, "status", 0, "1 may fail");
+    expect(&seeds[0].http, "status -v", 0, "1 may fail");
     seeds
 }
 
 #[test]
 fn one_seed_speaks_for_the_others() {
-    let (hosts, [old, new]) = (Hosts::new(3), [(); 2].map(|()| printed(&["keygen"])));
-    let seeds = patient_seeds(&hosts, &old);
+    let (cluster, [old, new]) = (Cluster::new(3), [(); 2].map(|()| printed(&["keygen"])));
+    let seeds = patient_seeds(&cluster, &old);
     let at = &seeds[0].http;
     let deploy = |n: usize, text: &str| {
-        hosts.dir.write(&seeds[n].name, text);
+        cluster.dir.write(&seeds[n].name, text);
         seeds[n].signal(Signal::HUP);
     };
     let both = format!("{old}\n{new}");
@@ -47,7 +47,7 @@ async fn a_large_cluster_shares_its_surveys() {
         gms(&["run", "--name", name, "--http", http, "--bind", "127.0.0.1:0", "--join", &seed.addr, "--json"])
     };
     let _collector = Guard(member("collector", "off").stdout(Stdio::null()).spawn().unwrap());
-    expect(&seed.http, "status", 0, "members      2");
+    expect(&seed.http, "status -v", 0, "members      2");
     let asked = Member::spawn("asked", member("asked", "127.0.0.1:0"));
     let mut embedded = Vec::new();
     for n in 0..14 {
@@ -56,7 +56,7 @@ async fn a_large_cluster_shares_its_surveys() {
         embedded.push(builder.start(transport).await.unwrap());
     }
     let _role = embedded[0].0.role("app").unwrap();
-    expect(&asked.http, "status", 0, "members      17");
+    expect(&asked.http, "status -v", 0, "members      17");
     // This host takes questions and never answers, until it takes none any more.
     let unread = embedded[0].0.questions();
     follow(&asked.http, "member_unreachable", "give it more CPU", || {

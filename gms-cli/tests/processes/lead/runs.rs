@@ -165,7 +165,7 @@ fn any_member_fetches_output_that_lasts() {
     let host = Host::start();
     host.expect("echo sesame > secret; chmod 600 secret", 0, "");
     let flags = ["--state-dir", "state", "--http-secret", "secret"];
-    let member = host.join("b", &flags);
+    let mut member = host.join("b", &flags);
     host.expect("gms lead x --at unix:b.sock --schedule '@every 1s' --exit -- echo hello", 0, "hello");
     host.once("gms roles logs x", 0, " on b: succeeded after ");
     let over_tcp = format!("gms roles logs x --at {}", member.http);
@@ -174,7 +174,8 @@ fn any_member_fetches_output_that_lasts() {
     host.once(&format!("{over_tcp} --http-secret secret"), 0, "\nhello\n");
     host.once("gms roles logs y", 1, "there is no job y");
     host.expect("gms leave --at unix:b.sock; gms roles logs x", 1, "b had the newest run, but is down");
-    drop(member);
+    // A kill could come before the run is on its disk.
+    member.ended();
     let _member = host.join("b", &flags);
     host.expect("gms roles logs x", 0, "\nhello\n");
 }

@@ -147,6 +147,8 @@ fn the_readmes_backup_runs_each_time_once() {
             .map(|command| host.spawn(&command.replace("gms.sock", &format!("{n}.sock"))))
     });
     let finished = second(journal(&host, "finished")["scheduled_at"].as_str().unwrap());
+    // Without the third seed, the kill would end the cluster and its memory of the runs.
+    host.expect("for n in 0 1 2; do gms wait --ready --members 3 --at unix:$n.sock || exit; done", 0, "");
     for process in &hosts[host.read("owner").lines().last().unwrap().parse::<usize>().unwrap()] {
         process.signal(Signal::KILL);
     }

@@ -207,6 +207,10 @@ fn seeds_that_stop_together_let_a_run_finish() {
     let mut lead = gms(&["lead", "x", "--at", "unix:a.sock", "--schedule", "@every 1s", "--log", "off"]);
     let _job = Guard(lead.args(["--", "sh", "-c", work]).current_dir(&scene.dir).spawn().unwrap());
     let (program, _) = scene.program(0);
+    // The run needs only two seeds, so the third may still be joining.
+    for seed in ["a", "b", "c"] {
+        stdout(&mut scene.command(&format!("wait --ready --members 3 --at unix:{seed}.sock")));
+    }
     scene.members.iter().for_each(|seed| seed.signal(Signal::TERM));
     let asked = Instant::now();
     wait_until("a lease without renewals would have ended", || asked.elapsed() > T * 3 / 2);

@@ -46,29 +46,27 @@ fn replicas_keep_their_schedules_with_release_0_1_6() {
 }
 
 /// `version` is the newest wire version of the release that `variable` names.
-fn there_and_back(variable: &str, version: u64, prefix: &'static str) {
+fn there_and_back(variable: &str, version: u64, prefix: &str) {
     let old = &released(variable);
-    let mut site = Site::start(old, prefix);
-    (0..3).for_each(|n| site.replace(n, CURRENT));
-    wait_wire_version(&site.members, 4);
+    let mut jobs = Jobs::start(old, prefix);
+    (0..3).for_each(|n| jobs.replace(n, CURRENT));
+    wait_wire_version(&jobs.cluster, 4);
     // Nobody remembers anything now, so each build must trust the memos of the other.
-    site.kill_all_and_start(old);
-    site.kill_all_and_start(CURRENT);
-    wait_wire_version(&site.members, 4);
-    stdout(build(CURRENT, &["versions", "limit", &version.to_string(), "--at"]).arg(&site.members[2].http));
-    wait_wire_version(&site.members, version);
-    (0..3).for_each(|n| site.replace(n, old));
+    jobs.kill_all_and_start(old);
+    jobs.kill_all_and_start(CURRENT);
+    wait_wire_version(&jobs.cluster, 4);
+    stdout(build(CURRENT, &["versions", "limit", &version.to_string(), "--at"]).arg(&jobs.cluster[2].http));
+    wait_wire_version(&jobs.cluster, version);
+    (0..3).for_each(|n| jobs.replace(n, old));
 
-    let ticks = site.hosts.lines("ticks");
+    let ticks = jobs.cluster.lines("ticks");
     assert!(ticks.is_sorted_by(|a, b| a < b), "a time ran twice as the same attempt: {ticks:?}");
-    assert!(ticks.iter().all(|tick| tick.ends_with(&site.ticker)), "the job has two names: {ticks:?}");
+    assert!(ticks.iter().all(|tick| tick.ends_with(&jobs.ticker)), "the job has two names: {ticks:?}");
 }
 
-struct Site {
-    members: Vec<Member>,
-    hosts: Hosts,
-    prefix: &'static str,
-    crontab: tempfile::NamedTempFile,
+/// What a cluster has shown of the two jobs so far, and must not lose.
+struct Jobs {
+    cluster: Cluster,
     /// The derived name.
     ticker: String,
     /// The progress of that job, and of `held`, after the last step.
@@ -77,57 +75,54 @@ struct Site {
     runs: BTreeSet<(String, String)>,
 }
 
-impl Site {
-    fn start(program: &str, prefix: &'static str) -> Self {
-        let mut site = Self {
-            members: Vec::new(),
-            hosts: Hosts::new(3),
-            prefix,
-            crontab: tempfile::NamedTempFile::new().unwrap(),
-            ticker: String::new(),
-            progress: [Value::Null, Value::Null],
-            runs: BTreeSet::new(),
-        };
-        fs::write(&site.crontab, format!("HOME={}\n{JOBS}", site.hosts.dir.path().display())).unwrap();
-        site.members = (0..3).map(|n| site.spawn(n, program)).collect();
+impl Jobs {
+    fn start(program: &str, prefix: &str) -> Self {
+        let flags = "--durable-schedules --member-timeout 3s --time-zone UTC --crontab-name all --log error";
+        let mut cluster = Cluster::new(3);
+        cluster.flags = format!("{flags} --join {prefix}{}", cluster.addrs.join(","));
+        cluster.dir.write_with_mode(
+            "crontab",
+            0o600,
+            format!("HOME={}\n{JOBS}", cluster.dir.path().display()),
+        );
+        let (ticker, progress, runs) = Default::default();
+        let mut jobs = Self { cluster, ticker, progress, runs };
+        (0..3).for_each(|n| jobs.spawn(n, program));
         if prefix == REPLICAS {
-            stdout(build(program, &["bootstrap", "--at"]).arg(&site.members[0].http));
+            stdout(build(program, &["bootstrap", "--at"]).arg(&jobs.cluster[0].http));
         }
-        site.members.iter().for_each(|member| wait_ready(member, 3));
-        let ticks = until("a run", || site.hosts.lines("ticks"), |ticks| !ticks.is_empty());
-        site.ticker = ticks[0].rsplit(' ').next().unwrap().into();
-        until("a pause", || site.members[0].http("POST /v1/roles/held/pause", ""), |answer| answer.0 == 200);
-        site.progress =
-            until("both jobs", || site.progress(), |now| now[0].is_object() && now[1]["paused_ms"].is_u64());
-        (0..3).for_each(|n| site.check(n));
-        site
+        jobs.cluster.members().for_each(|member| wait_ready(member, 3));
+        let ticks = until("a run", || jobs.cluster.lines("ticks"), |ticks| !ticks.is_empty());
+        jobs.ticker = ticks[0].rsplit(' ').next().unwrap().into();
+        until("a pause", || jobs.cluster[0].http("POST /v1/roles/held/pause", ""), |answer| answer.0 == 200);
+        jobs.progress =
+            until("both jobs", || jobs.progress(), |now| now[0].is_object() && now[1]["paused_ms"].is_u64());
+        (0..3).for_each(|n| jobs.check(n));
+        jobs
     }
 
-    fn spawn(&self, n: usize, program: &str) -> Member {
-        let flags = "--durable-schedules --member-timeout 3s --time-zone UTC --crontab-name all --log error";
-        let flags = &format!("{flags} --join {}{}", self.prefix, self.hosts.addrs.join(","));
-        let (name, mut cron) = (format!("m{n}"), self.hosts.member(build(program, &["cron"]), n, flags));
-        Member::spawn(&name, cron.arg(self.crontab.path()).arg("--state-dir").arg(self.hosts.path(&name)))
+    fn spawn(&mut self, n: usize, program: &str) {
+        let [crontab, state] = ["crontab", &format!("m{n}")].map(|name| self.cluster.dir.file(name));
+        let cron = build(program, &["cron", &crontab, "--state-dir", &state]);
+        self.cluster.start(n, self.cluster.member(cron, n, ""));
     }
 
     fn replace(&mut self, n: usize, program: &str) {
-        assert_eq!(self.members[n].end_by(Signal::TERM), Some(0));
-        self.members[n] = self.spawn(n, program);
+        assert_eq!(self.cluster[n].end_by(Signal::TERM), Some(0));
+        self.spawn(n, program);
         self.check(n);
     }
 
     fn kill_all_and_start(&mut self, program: &str) {
-        // All stand still first, so that none outlives the others long enough to notice.
-        self.members.iter().for_each(|member| member.signal(Signal::STOP));
-        self.members.clear();
-        self.members = (0..3).map(|n| self.spawn(n, program)).collect();
+        self.cluster.kill(&[0, 1, 2]);
+        (0..3).for_each(|n| self.spawn(n, program));
         self.check(0);
     }
 
     /// Checks that nothing is lost, and leaves one more run with member `n`.
     fn check(&mut self, n: usize) {
-        self.members.iter().for_each(|member| wait_ready(member, 3));
-        self.members.iter().for_each(wait_three_voters);
+        self.cluster.members().for_each(|member| wait_ready(member, 3));
+        self.cluster.members().for_each(wait_three_voters);
         self.run_by_hand(n);
         let finished = |progress: &Value| progress["finished"].as_u64();
         let ticked = finished(&self.progress[0]).max(finished(&self.progress()[0]));
@@ -143,14 +138,14 @@ impl Site {
         let runs = [0, 1, 2].map(|asked| until("the kept runs", || self.kept_runs(asked), is_whole));
         // A member writes a run to its disk a moment later, and a kill would lose it.
         for (member, output) in runs[0].difference(&self.runs) {
-            let folder = self.hosts.path(member).join("runs");
+            let folder = self.cluster.path(member).join("runs");
             let files = || fs::read_dir(&folder).into_iter().flatten().flatten().map(|file| file.path());
             let has_it = |file| fs::read_to_string(file).is_ok_and(|text| text.contains(output.trim()));
             until("the run's file", || files().any(has_it), |is_there| *is_there);
         }
         [self.runs, ..] = runs;
         // Each host reports the checksum of its crontab as a candidate for this role.
-        let hosts = || self.members[n].get("/v1/roles/crontab:all")["job"]["candidates"].take();
+        let hosts = || self.cluster[n].get("/v1/roles/crontab:all")["job"]["candidates"].take();
         let agree = |hosts: &Value| {
             (0..3).all(|n| hosts[n]["detail"].is_string() && hosts[n]["detail"] == hosts[0]["detail"])
         };
@@ -158,7 +153,7 @@ impl Site {
     }
 
     fn run_by_hand(&self, n: usize) {
-        let (member, body) = (&self.members[n], format!(r#"{{"to": "m{n}"}}"#));
+        let (member, body) = (&self.cluster[n], format!(r#"{{"to": "m{n}"}}"#));
         // The move is refused if the member has the job already.
         let ask = || (member.http("POST /v1/roles/held/move", &body), member.get("/v1/roles/held"));
         until("a handover", ask, |(_, role)| {
@@ -168,7 +163,7 @@ impl Site {
     }
 
     fn kept_runs(&self, asked: usize) -> BTreeSet<(String, String)> {
-        let member = &self.members[asked];
+        let member = &self.cluster[asked];
         let mut list = member.get("/v1/roles/held/runs");
         let fetch = |run: &Value| {
             let request = json!({ "member": run["member"], "id": run["id"] }).to_string();
@@ -179,7 +174,7 @@ impl Site {
     }
 
     fn progress(&self) -> [Value; 2] {
-        let job = |name| self.members[0].get(&format!("/v1/roles/{name}"));
+        let job = |name| self.cluster[0].get(&format!("/v1/roles/{name}"));
         [&self.ticker, "held"].map(|name| job(name)["job"]["progress"].take())
     }
 }

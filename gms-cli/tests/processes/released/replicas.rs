@@ -3,20 +3,20 @@
 use super::record::Tour;
 use super::*;
 
-fn replica(hosts: &Hosts, n: usize, flags: &str) -> Member {
-    let flags = format!("--join any:{} --state-dir m{n} --log warn {flags}", hosts.addrs.join(","));
-    Member::spawn(&format!("m{n}"), hosts.member(gms(&["run"]), n, &flags))
+fn replica(cluster: &Cluster, n: usize, flags: &str) -> Member {
+    let flags = format!("--join any:{} --state-dir m{n} --log warn {flags}", cluster.addrs.join(","));
+    Member::spawn(&format!("m{n}"), cluster.member(gms(&["run"]), n, &flags))
 }
 
 #[test]
 fn stored_replicas_resume_without_an_operator() {
     for release in since(V0_1_6) {
-        let hosts = Hosts::new(3);
-        stdout(Command::new("cp").arg("-r").arg(format!("{release}/replicas/.")).arg(hosts.dir.path()));
+        let cluster = Cluster::new(3);
+        stdout(Command::new("cp").arg("-r").arg(format!("{release}/replicas/.")).arg(cluster.dir.path()));
         let mut members = [0, 1, 2].map(|n| {
             // This test does not own those ports. A unit test reads the file.
-            fs::remove_file(hosts.path(&format!("m{n}/addresses"))).unwrap();
-            replica(&hosts, n, "--durable-schedules")
+            fs::remove_file(cluster.path(&format!("m{n}/addresses"))).unwrap();
+            replica(&cluster, n, "--durable-schedules")
         });
         let stored: u64 = recorded(release, "token").trim().parse().unwrap();
         for member in &mut members {
@@ -24,7 +24,7 @@ fn stored_replicas_resume_without_an_operator() {
             wait_ready(member, 3);
             wait_three_voters(member);
             let seat = format!("{}/seat", member.name);
-            assert_eq!(hosts.dir.read(&seat), recorded(release, &format!("replicas/{seat}")));
+            assert_eq!(cluster.dir.read(&seat), recorded(release, &format!("replicas/{seat}")));
         }
         let progress = || members[0].get("/v1/roles/paused")["job"]["progress"].take();
         assert_eq!(until("the schedule", progress, Value::is_object)["gap"], Value::Null);
@@ -36,8 +36,8 @@ fn stored_replicas_resume_without_an_operator() {
 
 #[test]
 fn replicas_and_member_lists_keep_their_fields() {
-    let hosts = Hosts::new(3);
-    let start = |n| replica(&hosts, n, "--member-timeout 3s --tag service=web --health-cmd true");
+    let cluster = Cluster::new(3);
+    let start = |n| replica(&cluster, n, "--member-timeout 3s --tag service=web --health-cmd true");
     let (mut tour, _others) = (Tour::new(start(0)), [1, 2].map(start));
     tour.http("GET /v1/members", &Value::Null, 503);
     tour.ask("members --json", 6);
@@ -45,7 +45,7 @@ fn replicas_and_member_lists_keep_their_fields() {
     wait_ready(&tour.member, 3);
     wait_three_voters(&tour.member);
     tour.http("POST /v1/bootstrap", &Value::Null, 200);
-    tour.http("POST /v1/seeds", &json!({ "remove": hosts.addrs[1] }), 409);
+    tour.http("POST /v1/seeds", &json!({ "remove": cluster.addrs[1] }), 409);
     for line in ["status", "status --without m1", "members --tag service=web --skip-quiet --skip-failing"] {
         tour.ask(&format!("{line} --json"), 0);
     }

@@ -7,7 +7,7 @@ use super::*;
 
 pub(super) const CURRENT: &str = env!("CARGO_BIN_EXE_gms");
 /// Logs its token and its host. It works on for a moment after SIGTERM, so a handover that does not wait overlaps.
-const JOB: &str = r#"work() { echo "$GMS_TOKEN $WHO" >> "$OUT"; sleep 0.02; }
+const JOB: &str = r#"work() { echo "$GMS_TOKEN $WHO" >> out; sleep 0.02; }
     trap 'work; work; work; work; work; exit 0' TERM; while :; do work; done 2>/dev/null"#;
 const UDP: &str = "--key gms.key";
 const QUIC: &str = "--transport quic --tls-ca ca.pem --tls-cert a.pem --tls-key a.key";
@@ -104,72 +104,72 @@ fn in_every_order(seeds: usize) {
 
 /// Upgrades in this order and downgrades in the opposite one, while each host offers a service and a scheduled job.
 fn up_and_down(old: &str, seeds: usize, order: [usize; 3]) {
-    let mut cluster = Cluster::start(old, UDP, true, seeds);
-    let mut schedulers: Vec<Guard> = (0..3).map(|n| cluster.offer_schedule(n, old)).collect();
-    cluster.wait_for_work();
+    let mut cluster = start(old, UDP, true, seeds);
+    let mut schedulers: Vec<Guard> = (0..3).map(|n| offer_schedule(&cluster, n, old)).collect();
+    wait_for_work(&cluster);
     let mut restart = |cluster: &mut Cluster, n: usize, program: &str| {
         assert!(schedulers[n].end_by(Signal::TERM).success());
-        assert_eq!(cluster.members[n].end_by(Signal::TERM), Some(0));
-        cluster.members[n] = cluster.spawn(n, program);
-        cluster.members.iter().for_each(|member| wait_ready(member, 3));
-        schedulers[n] = cluster.offer_schedule(n, program);
-        cluster.wait_for_work();
+        assert_eq!(cluster[n].end_by(Signal::TERM), Some(0));
+        spawn(cluster, n, program);
+        cluster.members().for_each(|member| wait_ready(member, 3));
+        schedulers[n] = offer_schedule(cluster, n, program);
+        wait_for_work(cluster);
     };
     // A founding gives the list another stamp, and a leave that times out on a busy machine can cause one.
     let stored_seeds = |cluster: &Cluster| {
-        cluster.hosts.lines("m0.state/seeds").into_iter().find(|line| line.starts_with("seeds "))
+        cluster.lines("m0.state/seeds").into_iter().find(|line| line.starts_with("seeds "))
     };
     let stored = until("stored seeds", || stored_seeds(&cluster), Option::is_some);
     order.into_iter().for_each(|n| restart(&mut cluster, n, CURRENT));
-    wait_wire_version(&cluster.members, 4);
-    cluster.ask(CURRENT, order[0], "versions limit 2");
-    wait_wire_version(&cluster.members, 2);
+    wait_wire_version(&cluster, 4);
+    ask_with(&cluster, CURRENT, order[0], "versions limit 2");
+    wait_wire_version(&cluster, 2);
     order.into_iter().rev().for_each(|n| restart(&mut cluster, n, old));
 
     assert_eq!(stored_seeds(&cluster), stored, "a build has changed the stored seeds");
-    let (turns, runs) = (cluster.hosts.turns(), cluster.hosts.lines("runs"));
+    let (turns, runs) = (cluster.turns(), cluster.lines("runs"));
     assert!(turns.is_sorted_by(|a, b| a.0 < b.0), "two programs worked at once: {turns:?}");
     assert!(runs.is_sorted_by(|a, b| a < b), "a time ran twice as the same attempt: {runs:?}");
 }
 
 /// `version` is the newest wire version of the release that `variable` names.
-fn there_and_back(variable: &str, version: u64, transport: &'static str) {
+fn there_and_back(variable: &str, version: u64, transport: &str) {
     let old = &released(variable);
     let has_clients = version > 1;
-    let mut cluster = Cluster::start(old, transport, has_clients, 3);
-    let id = cluster.view(0)["cluster_id"].clone();
-    wait_wire_version(&cluster.members, version);
-    let progress = has_clients.then(|| cluster.run_schedule(old, 0));
+    let mut cluster = start(old, transport, has_clients, 3);
+    let id = cluster[0].get("/v1/view")["cluster_id"].clone();
+    wait_wire_version(&cluster, version);
+    let progress = has_clients.then(|| run_schedule(&cluster, old, 0));
 
-    cluster.replace(0, Signal::TERM, CURRENT);
+    replace(&mut cluster, 0, Signal::TERM, CURRENT);
     // In the mixed cluster, each build must take over from a killed owner of the other.
-    cluster.replace(0, Signal::KILL, CURRENT);
-    cluster.replace(1, Signal::TERM, CURRENT);
-    wait_wire_version(&cluster.members, version);
-    cluster.ask(old, 0, "versions");
-    cluster.ask(CURRENT, 2, "versions");
+    replace(&mut cluster, 0, Signal::KILL, CURRENT);
+    replace(&mut cluster, 1, Signal::TERM, CURRENT);
+    wait_wire_version(&cluster, version);
+    ask_with(&cluster, old, 0, "versions");
+    ask_with(&cluster, CURRENT, 2, "versions");
     if has_clients {
-        cluster.ask(old, 0, "lock migrate -c true");
-        cluster.ask(CURRENT, 2, "lock migrate -c true");
+        ask_with(&cluster, old, 0, "lock migrate -c true");
+        ask_with(&cluster, CURRENT, 2, "lock migrate -c true");
     }
-    cluster.replace(2, Signal::KILL, CURRENT);
-    let newest = cluster.view(0)["members"][0]["wire_versions"]["newest"].as_u64().unwrap();
-    wait_wire_version(&cluster.members, newest);
+    replace(&mut cluster, 2, Signal::KILL, CURRENT);
+    let newest = cluster[0].get("/v1/view")["members"][0]["wire_versions"]["newest"].as_u64().unwrap();
+    wait_wire_version(&cluster, newest);
     // Whatever a takeover leaves in the view under the newest version, the old build must read below.
-    cluster.replace(1, Signal::KILL, CURRENT);
+    replace(&mut cluster, 1, Signal::KILL, CURRENT);
 
     // Each build goes on with the schedule that the other one left in the view.
-    let progress = progress.map(|before| cluster.continue_schedule(CURRENT, &before));
+    let progress = progress.map(|before| continue_schedule(&cluster, CURRENT, &before));
 
-    cluster.ask(CURRENT, 2, &format!("versions limit {version}"));
-    wait_wire_version(&cluster.members, version);
-    (0..3).for_each(|n| cluster.replace(n, Signal::TERM, old));
+    ask_with(&cluster, CURRENT, 2, &format!("versions limit {version}"));
+    wait_wire_version(&cluster, version);
+    (0..3).for_each(|n| replace(&mut cluster, n, Signal::TERM, old));
     if let Some(before) = progress {
-        cluster.continue_schedule(old, &before);
+        continue_schedule(&cluster, old, &before);
     }
 
-    assert_eq!(cluster.view(0)["cluster_id"], id, "the cluster was founded again");
-    let turns = cluster.hosts.turns();
+    assert_eq!(cluster[0].get("/v1/view")["cluster_id"], id, "the cluster was founded again");
+    let turns = cluster.turns();
     assert!(turns.is_sorted_by(|a, b| a.0 < b.0), "two programs worked at once: {turns:?}");
 }
 
@@ -180,92 +180,77 @@ fn agree(one: &Value, other: &Value) -> bool {
     older.iter().all(|(name, value)| newer.get(name).is_some_and(|its| agree(value, its)))
 }
 
-struct Cluster {
-    members: Vec<Member>,
-    hosts: Hosts,
-    /// The number of hosts that are seeds.
-    seeds: usize,
-    transport: &'static str,
-    stores_seeds: bool,
+/// Starts three hosts, of which the first `seeds` are seeds.
+fn start(program: &str, transport: &str, stores_seeds: bool, seeds: usize) -> Cluster {
+    // Each build opens the files that the other one left.
+    let flags = "--member-timeout 3s --log error --token-file ./m{n}.token --history-file ./m{n}.history";
+    let state = if stores_seeds { "--state-dir ./m{n}.state" } else { "" };
+    let mut cluster = Cluster::new(3);
+    cluster.flags = format!("{flags} {state} {transport} --join {}", cluster.addrs[..seeds].join(","));
+    for file in ["gms.key", "ca.pem", "a.pem", "a.key"] {
+        cluster.dir.write(file, recorded(V0_1_1, file));
+    }
+    (0..3).for_each(|n| spawn(&mut cluster, n, program));
+    cluster.members().for_each(|member| wait_ready(member, 3));
+    cluster
 }
 
-impl Cluster {
-    fn start(program: &str, transport: &'static str, stores_seeds: bool, seeds: usize) -> Self {
-        let mut cluster = Self { members: Vec::new(), hosts: Hosts::new(3), seeds, transport, stores_seeds };
-        cluster.members = (0..3).map(|n| cluster.spawn(n, program)).collect();
-        cluster.members.iter().for_each(|member| wait_ready(member, 3));
-        cluster
+fn spawn(cluster: &mut Cluster, n: usize, program: &str) {
+    let mut lead = cluster.member(build(program, &["lead", "job"]), n, "");
+    if cluster.flags.contains("--state-dir") {
+        // Release 0.1.2 does not know the variable, and would refuse the flag.
+        lead.env("GMS_DURABLE_SCHEDULES", "true");
     }
+    cluster.start(n, lead.args(["--", "sh", "-c", JOB]).env("WHO", n.to_string()));
+}
 
-    fn spawn(&self, n: usize, program: &str) -> Member {
-        let (name, join) = (format!("m{n}"), self.hosts.addrs[..self.seeds].join(","));
-        let flags = format!("--join {join} --member-timeout 3s --log error {}", self.transport);
-        let mut lead = self.hosts.member(build(program, &["lead", "job"]), n, &flags);
-        // Each build opens the files that the other one left.
-        lead.arg("--token-file").arg(self.hosts.path(&format!("{name}.token")));
-        lead.arg("--history-file").arg(self.hosts.path(&format!("{name}.history")));
-        if self.stores_seeds {
-            lead.arg("--state-dir").arg(self.hosts.path(&format!("{name}.state")));
-            // Release 0.1.2 does not know the variable, and would refuse the flag.
-            lead.env("GMS_DURABLE_SCHEDULES", "true");
-        }
-        lead.current_dir(V0_1_1).env("WHO", n.to_string()).env("OUT", self.hosts.path("out"));
-        Member::spawn(&name, lead.args(["--", "sh", "-c", JOB]))
-    }
+/// Ends member `n` while it runs the job, and starts it again as `program`.
+fn replace(cluster: &mut Cluster, n: usize, signal: Signal, program: &str) {
+    let body = format!(r#"{{"to": "m{n}"}}"#);
+    // The move is refused if the member has the job already.
+    let ask = || (cluster[n].http("POST /v1/roles/job/move", &body), cluster.turns());
+    until("a handover", ask, |(_, turns)| turns.last().is_some_and(|turn| turn.1 == n));
+    assert_eq!(cluster[n].end_by(signal), (signal == Signal::TERM).then_some(0));
+    until("a takeover", || cluster.turns(), |turns| turns.last().is_some_and(|turn| turn.1 != n));
+    spawn(cluster, n, program);
+    cluster.members().for_each(|member| wait_ready(member, 3));
+}
 
-    /// Ends member `n` while it runs the job, and starts it again as `program`.
-    fn replace(&mut self, n: usize, signal: Signal, program: &str) {
-        let body = format!(r#"{{"to": "m{n}"}}"#);
-        // The move is refused if the member has the job already.
-        let ask = || (self.members[n].http("POST /v1/roles/job/move", &body), self.hosts.turns());
-        until("a handover", ask, |(_, turns)| turns.last().is_some_and(|turn| turn.1 == n));
-        assert_eq!(self.members[n].end_by(signal), (signal == Signal::TERM).then_some(0));
-        until("a takeover", || self.hosts.turns(), |turns| turns.last().is_some_and(|turn| turn.1 != n));
-        self.members[n] = self.spawn(n, program);
-        self.members.iter().for_each(|member| wait_ready(member, 3));
-    }
+/// Has `program` run a scheduled job until more than `finished` runs have ended. Returns the job's progress.
+fn run_schedule(cluster: &Cluster, program: &str, finished: u64) -> Value {
+    let mut lead = build(program, &["lead", "report", "--schedule", "@every 1s", "--log", "error", "--at"]);
+    let mut client = Guard(lead.arg(&cluster[0].http).args(["--", "true"]).spawn().unwrap());
+    until("a run", || progress(cluster), |progress| progress["finished"].as_u64() > Some(finished));
+    assert!(client.end_by(Signal::TERM).success());
+    let job = || cluster[0].get("/v1/roles/report");
+    until("a job without an owner", job, |job| job["owner"].is_null() && job["job"].is_object());
+    progress(cluster)
+}
 
-    /// Has `program` run a scheduled job until more than `finished` runs have ended. Returns the job's progress.
-    fn run_schedule(&self, program: &str, finished: u64) -> Value {
-        let mut lead =
-            build(program, &["lead", "report", "--schedule", "@every 1s", "--log", "error", "--at"]);
-        let mut client = Guard(lead.arg(&self.members[0].http).args(["--", "true"]).spawn().unwrap());
-        until("a run", || self.progress(), |progress| progress["finished"].as_u64() > Some(finished));
-        assert!(client.end_by(Signal::TERM).success());
-        let job = || self.members[0].get("/v1/roles/report");
-        until("a job without an owner", job, |job| job["owner"].is_null() && job["job"].is_object());
-        self.progress()
-    }
+fn offer_schedule(cluster: &Cluster, n: usize, program: &str) -> Guard {
+    let mut lead = build(program, &["lead", "tick", "--schedule", "@every 1s", "--log", "error", "--at"]);
+    lead.arg(&cluster[n].http).current_dir(&cluster.dir);
+    Guard(lead.args(["--", "sh", "-c", "echo $GMS_SCHEDULED_AT $GMS_ATTEMPT >> runs"]).spawn().unwrap())
+}
 
-    fn offer_schedule(&self, n: usize, program: &str) -> Guard {
-        let mut lead = build(program, &["lead", "tick", "--schedule", "@every 1s", "--log", "error", "--at"]);
-        lead.arg(&self.members[n].http).current_dir(&self.hosts.dir);
-        Guard(lead.args(["--", "sh", "-c", "echo $GMS_SCHEDULED_AT $GMS_ATTEMPT >> runs"]).spawn().unwrap())
-    }
+/// Waits until the service has worked, and the schedule of [`offer_schedule`] has run.
+fn wait_for_work(cluster: &Cluster) {
+    let sizes = || ["out", "runs"].map(|file| cluster.path(file).metadata().map_or(0, |it| it.len()));
+    let before = sizes();
+    until("work on both jobs", sizes, |now| now[0] > before[0] && now[1] > before[1]);
+    let has_all = |job: &Value| job["candidates"].as_array().is_some_and(|all| all.len() == 3);
+    until("three candidates", || cluster[0].get("/v1/roles/tick"), has_all);
+}
 
-    /// Waits until the service has worked, and the schedule of [`Self::offer_schedule`] has run.
-    fn wait_for_work(&self) {
-        let sizes = || ["out", "runs"].map(|file| self.hosts.path(file).metadata().map_or(0, |it| it.len()));
-        let before = sizes();
-        until("work on both jobs", sizes, |now| now[0] > before[0] && now[1] > before[1]);
-        let has_all = |job: &Value| job["candidates"].as_array().is_some_and(|all| all.len() == 3);
-        until("three candidates", || self.members[0].get("/v1/roles/tick"), has_all);
-    }
+fn continue_schedule(cluster: &Cluster, program: &str, before: &Value) -> Value {
+    until("the same progress", || progress(cluster), |progress| agree(progress, before));
+    run_schedule(cluster, program, before["finished"].as_u64().unwrap())
+}
 
-    fn continue_schedule(&self, program: &str, before: &Value) -> Value {
-        until("the same progress", || self.progress(), |progress| agree(progress, before));
-        self.run_schedule(program, before["finished"].as_u64().unwrap())
-    }
+fn progress(cluster: &Cluster) -> Value {
+    cluster[0].get("/v1/roles/report")["job"]["progress"].take()
+}
 
-    fn progress(&self) -> Value {
-        self.members[0].get("/v1/roles/report")["job"]["progress"].take()
-    }
-
-    fn ask(&self, program: &str, n: usize, line: &str) {
-        stdout(build(program, &[]).args(line.split(' ')).args(["--at", &self.members[n].http]));
-    }
-
-    fn view(&self, n: usize) -> Value {
-        self.members[n].get("/v1/view")
-    }
+fn ask_with(cluster: &Cluster, program: &str, n: usize, line: &str) {
+    stdout(build(program, &[]).args(line.split(' ')).args(["--at", &cluster[n].http]));
 }

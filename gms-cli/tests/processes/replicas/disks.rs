@@ -7,24 +7,24 @@ use super::*;
 #[ignore = "needs user namespaces"]
 fn a_voter_with_a_full_disk_hands_over() {
     gms_lab::require(&["unshare", "-rm", "true"]);
-    let hosts = Hosts::new(4);
-    let first = replica(&hosts, 0, "");
+    let cluster = Cluster::new(4);
+    let first = cluster.replica(0, &[0], "");
     stdout(&mut ask(&first, "bootstrap"));
     let script = r#"mkdir disk; mount -t tmpfs -o size=1m none disk; echo $$ >pid; exec "$0" run "$@""#;
     let mut command = build("unshare", &["-rm", "sh", "-ec", script]);
     command.arg(gms(&[]).get_program());
-    let flags = format!("--join any:{} --state-dir disk", hosts.addrs[0]);
-    let mut full = Member::spawn("m1", hosts.member(command, 1, &flags));
-    let mut killed = replica(&hosts, 2, "");
+    let flags = format!("--join any:{} --state-dir disk", cluster.addrs[0]);
+    let mut full = Member::spawn("m1", cluster.member(command, 1, &flags));
+    let mut killed = cluster.replica(2, &[0], "");
     wait_voters(&first, &["m0", "m1", "m2"]);
 
     // Only the member's own namespace has that file system.
-    let disk = format!("/proc/{}/cwd/disk", hosts.lines("pid")[0]);
+    let disk = format!("/proc/{}/cwd/disk", cluster.lines("pid")[0]);
     fs::write(format!("{disk}/filler"), vec![1; 1 << 20]).expect_err("the disk is too small");
     killed.end_by(Signal::KILL);
-    let _spare = replica(&hosts, 3, "");
+    let _spare = cluster.replica(3, &[0], "");
     wait_voters(&first, &["m0", "m1", "m3"]);
-    let _successor = replica(&hosts, 2, "");
+    let _successor = cluster.replica(2, &[0], "");
     assert_eq!(full.end_by(Signal::TERM), Some(0));
     wait_voters(&first, &["m0", "m2", "m3"]);
 }
@@ -32,11 +32,14 @@ fn a_voter_with_a_full_disk_hands_over() {
 //= docs/protocol.md#rp-12
 #[test]
 fn a_former_voter_keeps_a_pause() {
-    let hosts = Hosts::new(2);
+    let cluster = Cluster::new(2);
     let start = |n| {
-        let (join, disk) = (hosts.addrs.join(","), format!("--state-dir {n} --durable-schedules"));
+        let (join, disk) = (cluster.addrs.join(","), format!("--state-dir {n} --durable-schedules"));
         let flags = format!("--join any:{join} {disk} --member-timeout {MEMBER_TIMEOUT} -- true");
-        Member::spawn(&format!("m{n}"), hosts.member(gms(&["lead", "x", "--schedule", "@yearly"]), n, &flags))
+        Member::spawn(
+            &format!("m{n}"),
+            cluster.member(gms(&["lead", "x", "--schedule", "@yearly"]), n, &flags),
+        )
     };
     let [mut former, mut last] = [0, 1].map(start);
     stdout(&mut ask(&former, "bootstrap"));

@@ -2,7 +2,6 @@
 
 use std::os::unix::net::UnixDatagram;
 
-use super::{ask, replica};
 use crate::advice::follow;
 use crate::support::*;
 
@@ -10,15 +9,16 @@ const ONLY: &str = "--cluster shop --members-only";
 
 #[test]
 fn a_member_is_ready_but_refuses_all_work() {
-    let hosts = Hosts::new(1);
-    let (dir, manager) = (&hosts.dir, UnixDatagram::bind(hosts.path("notify")).unwrap());
+    let cluster = Cluster::new(1);
+    let (dir, manager) = (&cluster.dir, UnixDatagram::bind(cluster.path("notify")).unwrap());
     manager.set_read_timeout(Some(DEADLINE)).unwrap();
-    fs::create_dir(hosts.path("state")).unwrap();
+    fs::create_dir(cluster.path("state")).unwrap();
     dir.write("state/seeds", "not even read");
     dir.write("crontab", "* * * * * true\n");
-    let flags = format!("--join any:{} {ONLY} --state-dir state --socket s --profile local", hosts.addrs[0]);
-    let mut command = hosts.member(gms(&["run"]), 0, &flags);
-    let mut member = Member::spawn("m0", command.env("NOTIFY_SOCKET", hosts.path("notify")));
+    let flags =
+        format!("--join any:{} {ONLY} --state-dir state --socket s --profile local", cluster.addrs[0]);
+    let mut command = cluster.member(gms(&["run"]), 0, &flags);
+    let mut member = Member::spawn("m0", command.env("NOTIFY_SOCKET", cluster.path("notify")));
     let mut text = [0; 4096];
     while !text.starts_with(b"READY=1") {
         manager.recv(&mut text).unwrap();
@@ -52,14 +52,14 @@ fn a_member_is_ready_but_refuses_all_work() {
     }
     assert_eq!(member.end_by(Signal::TERM), Some(0));
     assert_eq!(dir.read("state/seeds"), "not even read");
-    assert_eq!(hosts.path("state").read_dir().unwrap().count(), 1);
+    assert_eq!(cluster.path("state").read_dir().unwrap().count(), 1);
 }
 
 #[test]
 fn status_explains_a_mix_of_modes() {
-    let hosts = Hosts::new(2);
-    let (_first, other) = (replica(&hosts, 0, ONLY), replica(&hosts, 1, "--cluster shop"));
-    let doctor = format!("doctor --http off --bind {} --join any:{}", free_addr(), hosts.addrs[0]);
+    let cluster = Cluster::new(2);
+    let (_first, other) = (cluster.replica(0, &[0], ONLY), cluster.replica(1, &[0], "--cluster shop"));
+    let doctor = format!("doctor --http off --bind {} --join any:{}", free_addr(), cluster.addrs[0]);
     eventually(&mut gms(&words(&format!("{doctor} --cluster shop"))), 1, "--members-only to both");
     eventually(&mut gms(&words(&format!("{doctor} {ONLY}"))), 0, "a cluster works");
     let status = eventually(&mut ask(&other, "status"), 2, "runs with --members-only");
@@ -68,20 +68,21 @@ fn status_explains_a_mix_of_modes() {
 
 #[test]
 fn a_working_cluster_notices_the_other_mode() {
-    let hosts = Hosts::new(2);
-    let member = super::start(&hosts, 0, &format!("--join any:{} {ONLY}", hosts.addrs.join(",")));
+    let cluster = Cluster::new(2);
+    let member = cluster.replica(0, &[0, 1], ONLY);
     stdout(&mut ask(&member, "wait"));
-    let other = replica(&hosts, 1, "--cluster shop");
+    let other = cluster.replica(1, &[0], "--cluster shop");
     follow(&member.http, "modes_differ", "to all members", || {
         drop(other);
-        replica(&hosts, 1, ONLY)
+        cluster.replica(1, &[0], ONLY)
     });
 }
 
 #[test]
 fn a_balancer_withholds_the_list_of_a_newcomer() {
-    let hosts = Hosts::new(4);
-    let start = |n, voters| replica(&hosts, n, &format!("{ONLY} --voters {voters} --member-timeout 2s"));
+    let cluster = Cluster::new(4);
+    let start =
+        |n, voters| cluster.replica(n, &[0], &format!("{ONLY} --voters {voters} --member-timeout 2s"));
     let (backends, balancer) = ([start(0, 1), start(1, 0), start(2, 0)], start(3, 0));
     stdout(&mut ask(&balancer, "wait --ready --members 4"));
     drop(backends);
