@@ -18,4 +18,7 @@ pub struct Problem {
     /// In the client protocol, a word for programs to read, such as `held`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
+    /// With the code `list_unknown`: what is wrong, without the advice to programs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
 }

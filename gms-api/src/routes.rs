@@ -183,7 +183,7 @@ routes! {
     CHANGE_SEEDS: Post "/v1/seeds", SeedsRequest => 202 JSON Accepted;
     /// Takes the next safe step towards a seed list. Repeat it until it is `done`.
     STEP_SEEDS: Post "/v1/seeds/step", SeedsStepRequest => 200 JSON SeedsStep;
-    /// Continues without a majority of seeds that is lost for good.
+    /// Continues without a majority of seeds that is permanently lost.
     RECOVER: Post "/v1/recover", RecoverRequest => 202 JSON Accepted;
     /// Starts a cluster of replicas, unless one works. It can take 12 member timeouts and 3 s.
     BOOTSTRAP: Post "/v1/bootstrap", () => 200 JSON Bootstrapped;

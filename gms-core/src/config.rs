@@ -229,7 +229,7 @@ impl TimingOverrides {
 /// A timing value on which a joiner and the cluster disagree.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 #[error(
-    "{knob} is {cluster} at the seed that was asked, but {joiner} at the joiner: give all members the same value"
+    "{knob} is {cluster} at the member that was asked, but {joiner} at the joiner: give all members the same value"
 )]
 pub struct TimingConflict {
     /// The setting's name as a flag.
@@ -496,14 +496,14 @@ mod tests {
         let other = TimingOverrides { member_timeout: Some(Duration::from_secs(2)), ..Default::default() };
         let conflict = other.conflict(&cluster).unwrap().to_string();
         assert!(
-            conflict.starts_with("member-timeout is 1s at the seed that was asked, but 2s"),
+            conflict.starts_with("member-timeout is 1s at the member that was asked, but 2s"),
             "{conflict}"
         );
         let number = HeartbeatRecipients::Predecessors(3);
         let other = TimingOverrides { heartbeat_recipients: Some(number), ..Default::default() };
         let conflict = other.conflict(&cluster).unwrap().to_string();
         assert!(
-            conflict.starts_with("heartbeat-recipients is auto at the seed that was asked, but 3"),
+            conflict.starts_with("heartbeat-recipients is auto at the member that was asked, but 3"),
             "{conflict}"
         );
     }

@@ -218,11 +218,15 @@ impl Evidence {
                 rounded(a.silent_for)
             ));
         }
+        // The HTTP API exposes the words of `Display`, so those can't change to fit this sentence.
         let probe = match self.probe {
             None => "pending".into(),
-            // `Display` says "sick", which is unclear here. The HTTP API exposes that text, so
-            // it can't change.
             Some(ProbeOutcome::Sick) => "reported a hang".into(),
+            Some(ProbeOutcome::Other(_)) => "reached another process".into(),
+            Some(ProbeOutcome::Elsewhere) => "reached it in another cluster".into(),
+            Some(ProbeOutcome::Joining) => "found it still joining".into(),
+            Some(ProbeOutcome::Garbage) => "got a malformed answer".into(),
+            Some(ProbeOutcome::Unreachable) => "had no route".into(),
             Some(outcome) => outcome.to_string(),
         };
         parts.push(format!(
@@ -235,6 +239,7 @@ impl Evidence {
         for report in &self.verifiers {
             let by = name_of(&report.by);
             parts.push(match report.finding {
+                Some(Finding::Other(_)) => format!("{by} looked: another process answered"),
                 Some(finding) => format!("{by} looked: {finding}"),
                 // A verifier starts after the checker, so its report of silence is usually too late.
                 None => format!("{by} was also asked to probe it"),
@@ -295,5 +300,16 @@ mod tests {
             let said = Evidence { requests_sent, ..evidence(None, Verdict::Gone) }.sentence(&|_| "m2".into());
             assert!(said.contains(&format!("for 10 ms: {requests}, connection refused;")), "{said}");
         }
+    }
+
+    #[test]
+    fn a_restart_reads_as_another_process() {
+        let mut found = evidence(Some(Finding::Other(id(9))), Verdict::Gone);
+        found.probe = Some(ProbeOutcome::Other(id(9)));
+        let said = found.sentence(&|_| "m".into());
+        assert!(
+            said.contains("connection reached another process; m looked: another process answered"),
+            "{said}"
+        );
     }
 }

@@ -481,7 +481,7 @@ pub enum CommandError {
     NotNow,
     /// The member to remove is a seed that the majority needs.
     #[error(
-        "the cluster needs this member for a majority of its seeds: first bring back a seed that is down, or change the seeds"
+        "the cluster needs this member for a majority of its voters: first bring back a voter that is down, or add one"
     )]
     Needed,
     /// The tags are too many or too long.

@@ -13,11 +13,12 @@ pub(crate) struct Problem {
     pub(crate) status: StatusCode,
     pub(crate) detail: String,
     pub(crate) code: Option<&'static str>,
+    pub(crate) reason: Option<String>,
 }
 
 impl Problem {
     pub(crate) fn new(status: StatusCode, detail: impl Into<String>) -> Self {
-        Self { status, detail: detail.into(), code: None }
+        Self { status, detail: detail.into(), code: None, reason: None }
     }
 
     pub(crate) fn invalid(detail: impl Into<String>) -> Self {
@@ -58,7 +59,7 @@ impl From<CommandError> for Problem {
                  members: ask another member, or try again when GET /readyz answers 200",
             ),
             CommandError::Needed => Self::conflict(
-                "the cluster needs this member for a majority of its seeds: first start a seed that is down (gms seeds \
+                "the cluster needs this member for a majority of its voters: first start a voter that is down (gms voters \
                  shows them), or add one with gms seeds add",
             ),
             CommandError::Record(fault) => Self::invalid(fault.to_string()),
@@ -149,7 +150,8 @@ impl From<ClaimError> for Problem {
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let title = self.status.canonical_reason().unwrap_or("Error");
-        let body = axum::Json(convert::problem(self.status.as_u16(), title, self.detail, self.code));
+        let mut body = axum::Json(convert::problem(self.status.as_u16(), title, self.detail, self.code));
+        body.reason = self.reason;
         let kind = HeaderValue::from_static("application/problem+json");
         // RFC 9110 asks for these in 15.5.2 and 15.5.9.
         let extra = match self.status {

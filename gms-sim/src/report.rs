@@ -221,6 +221,8 @@ impl fmt::Display for Report {
         }
         match &self.violation {
             Some(violation) => writeln!(f, "{violation}"),
+            // With `{:#}`, the caller writes its own conclusion.
+            None if f.alternate() => Ok(()),
             None => writeln!(f, "no violation"),
         }
     }

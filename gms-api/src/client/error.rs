@@ -30,7 +30,7 @@ pub enum ErrorKind {
     #[error("the server can't be trusted ({0})")]
     Untrusted(io::Error),
     /// The request took longer than this.
-    #[error("no answer within {0:?}")]
+    #[error("no answer within {}", gms_text::millis(crate::values::whole_millis(*.0)))]
     TimedOut(Duration),
     /// The connection ended before an answer began.
     #[error("the connection broke ({0})")]

@@ -72,8 +72,7 @@ impl Client {
         self.call(routes::SERVING, "", query).await.map_err(|error| {
             let ErrorKind::Refused(mut problem) = error.kind else { return error };
             if problem.code.as_deref() == Some("list_unknown") {
-                let why = problem.detail.rsplit_once(": ").map_or(&*problem.detail, |(why, _advice)| why);
-                return self.error(ErrorKind::NotCurrent(why.into()));
+                return self.error(ErrorKind::NotCurrent(problem.reason.unwrap_or(problem.detail)));
             }
             if problem.status == 404 {
                 problem.detail = "the member has no serving list: upgrade it to 0.1.7 or later".into();

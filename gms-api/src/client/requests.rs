@@ -254,7 +254,7 @@ impl Client {
         self.call(routes::SUSPECT, name, ReasonRequest { reason: reason.into() }).await
     }
 
-    /// Checks a member and returns the verdict.
+    /// Checks a member and returns the verdict. [Allow](Self::with_timeout) two member timeouts for that.
     pub async fn check(&self, name: &str) -> Result<Checked, Error> {
         self.call(routes::CHECK, name, ()).await
     }

@@ -53,6 +53,9 @@ pub struct Changes {
     /// The evidence for `crashed`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removals: Vec<Removal>,
+    /// Those of `crashed` that were removed for silence, until `removals` is filled in.
+    #[serde(skip)]
+    pub(crate) silent: Vec<String>,
     /// The reasons for `expelled`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub expulsions: Vec<Expulsion>,
@@ -162,17 +165,17 @@ pub struct Contact {
     pub heard_by: Vec<String>,
 }
 
-/// The seeds when the majority was lost or regained.
+/// The voters when the majority was lost or regained.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct QuorumChange {
-    /// Seeds in contact.
+    /// Voters in contact.
     pub seeds_reachable: usize,
-    /// Seeds that make a majority.
+    /// Voters that make a majority.
     pub seeds_needed: usize,
-    /// All seeds.
+    /// All voters.
     pub seeds_total: usize,
-    /// The seeds out of contact.
+    /// The voters out of contact.
     pub unreachable: Vec<String>,
 }
 

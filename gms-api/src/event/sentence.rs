@@ -8,7 +8,7 @@ use super::parts::{
     Changes, CheckResult, Contact, ExclusionCause, Link, NAMED_MAX, QuorumChange, SeedReply, Turn,
     ViewSummary, Vitals,
 };
-use crate::evidence::Reason;
+use crate::evidence::{Reason, Verdict};
 
 impl EventKind {
     /// Says what happened. The result is safe to print on a terminal.
@@ -35,7 +35,7 @@ impl EventKind {
             }
             Self::ViewInstalled { view, changes } => installed(view, changes),
             Self::Isolated { contact, vitals } => isolated(contact) + &load(vitals.as_ref()),
-            Self::Connected(_) => "connected: in contact with a majority of the seeds again".into(),
+            Self::Connected(_) => "connected: in contact with a majority of the voters again".into(),
             Self::QuorumLost(seeds) => quorum("lost", seeds),
             Self::QuorumRegained(seeds) => quorum("regained", seeds),
             Self::Excluded { view, cause, evidence, reason, by, .. } => {
@@ -114,16 +114,32 @@ fn installed(view: &ViewSummary, changes: &Changes) -> String {
     let tags = changes.retagged.iter().map(ToString::to_string);
     let news = tags.chain(changes.job_sentences()).collect::<Vec<_>>().join("; ");
     match (news.is_empty(), changes.has_same_members()) {
-        (true, _) => summary(view) + &changed(changes),
+        (true, _) => summary(view) + &changed(view, changes),
         (false, true) => format!("view {}: {news}", view.view),
-        (false, false) => format!("{}{}; {news}", summary(view), changed(changes)),
+        (false, false) => format!("{}{}; {news}", summary(view), changed(view, changes)),
     }
 }
 
-fn changed(Changes { joined, left, crashed, expelled, gone, .. }: &Changes) -> String {
-    let kinds =
-        [("joined", joined), ("left", left), ("crashed", crashed), ("expelled", expelled), ("gone", gone)];
-    kinds.map(|(kind, names)| listed(kind, names)).concat()
+fn changed(view: &ViewSummary, changes: &Changes) -> String {
+    let Changes { joined, left, crashed, expelled, gone, .. } = changes;
+    // A member's first view lists everybody as joined, although the others have not moved.
+    let is_first = joined.len() == view.size();
+    let (back, gone): (Vec<_>, _) = gone.iter().cloned().partition(|name| is_first && joined.contains(name));
+    // A silent member may still run, behind a broken network.
+    let (silent, crashed): (Vec<_>, _) = crashed.iter().cloned().partition(|name| {
+        changes.silent.contains(name)
+            || changes.evidence(name).is_some_and(|it| it.verdict == Verdict::Silent)
+    });
+    let kinds = [
+        if is_first { ("joined again", &back) } else { ("joined", joined) },
+        ("left", left),
+        ("crashed", &crashed),
+        ("stopped answering", &silent),
+        ("expelled", expelled),
+        ("gone", &gone),
+    ];
+    let first = if is_first && back.is_empty() { "; its first view" } else { "" };
+    String::from(first) + &kinds.map(|(kind, names)| listed(kind, names)).concat()
 }
 
 fn listed(kind: &str, names: &[String]) -> String {
@@ -137,7 +153,7 @@ fn isolated(contact: &Contact) -> String {
         (from, "") => format!("it hears {from}, but nobody hears it"),
         (from, by) => format!("it hears only {from}, and is heard only by {by}"),
     };
-    format!("isolated: no contact with a majority of the seeds; {contact}")
+    format!("isolated: no contact with a majority of the voters; {contact}")
 }
 
 fn load(vitals: Option<&Vitals>) -> String {
@@ -154,16 +170,16 @@ fn load(vitals: Option<&Vitals>) -> String {
 
 fn quorum(how: &str, seeds: &QuorumChange) -> String {
     let QuorumChange { seeds_reachable, seeds_needed, seeds_total, unreachable } = seeds;
-    format!("quorum {how}: {seeds_reachable} of {seeds_total} seeds reachable, {seeds_needed} needed")
+    format!("quorum {how}: {seeds_reachable} of {seeds_total} voters reachable, {seeds_needed} needed")
         + &listed("unreachable", unreachable)
 }
 
 const fn excluded(cause: &ExclusionCause) -> &'static str {
     match cause {
-        ExclusionCause::MajorityRestarted => "most seeds were started anew, so this cluster can't go on",
-        ExclusionCause::MajorityElsewhere => "most seeds are up, but not in this cluster",
-        ExclusionCause::OtherCluster => "the seeds have another cluster",
-        ExclusionCause::SeatTaken => "another process answers at this seed's name",
+        ExclusionCause::MajorityRestarted => "most voters have restarted, so this cluster can't go on",
+        ExclusionCause::MajorityElsewhere => "most voters are up, but not in this cluster",
+        ExclusionCause::OtherCluster => "the voters have another cluster",
+        ExclusionCause::SeatTaken => "another process answers in this voter's place",
         ExclusionCause::Recovered => "a new cluster starts without the lost voters",
         _ => "it missed the view that removed it, or its address changed",
     }
@@ -186,13 +202,13 @@ fn lagged(missed: u64, restarted: bool) -> String {
 
 fn clock_differs(seed: &str, ms: u64) -> String {
     format!(
-        "the clock of seed {seed} differs from this one by {ms} ms: synchronise them, or tokens may go back"
+        "the clock of voter {seed} differs from this one by {ms} ms: synchronise them, or tokens may go back"
     )
 }
 
 fn misfit(SeedReply { seed, answer }: &SeedReply) -> String {
     format!(
-        "seed {seed} {answer}: it is no part of this cluster; give both the same --join, --cluster, --transport, and --key or CA"
+        "the process at {seed} {answer}: it is no part of this cluster; give both the same --join, --cluster, --transport, and --key or CA"
     )
 }
 

@@ -1,10 +1,11 @@
 //! Formats an [`Event`] as one line for a log. Long member lists are shortened to a count.
 //!
-//! In these lines, a *view* is the agreed member list, and the *seeds* are the voting members. A
+//! In these lines, a *view* is the agreed member list, which the *voters* decide. A
 //! *role* is a job or lock with one owner at a time, and a *token* is a fencing token.
 
 use std::fmt::{self, Write as _};
 
+use crate::evidence::Verdict;
 use crate::model::label::label;
 
 use super::{Event, ExclusionCause, QuorumReport, Subject, ViewChange, advice};
@@ -43,8 +44,8 @@ fn sentence(event: &Event) -> String {
         E::HeardAgain { member } => format!("{} is heard again", member.name),
         E::QuorumLost(report) => quorum("lost", report),
         E::QuorumRegained(report) => quorum("regained", report),
-        E::Isolated(_) => "isolated: no contact with a majority of the seeds".into(),
-        E::Connected(_) => "connected: in contact with a majority of the seeds again".into(),
+        E::Isolated(_) => "isolated: no contact with a majority of the voters".into(),
+        E::Connected(_) => "connected: in contact with a majority of the voters again".into(),
         E::Excluded { view, cause } => format!("excluded from view {view}: {}", excluded(cause)),
         E::Paused { lasted } => format!("this process stood still for {} ms", lasted.as_millis()),
         E::LinkDegraded(link) => format!("link degraded with {}", link.member.name),
@@ -56,13 +57,13 @@ fn sentence(event: &Event) -> String {
         E::HandoverAsked { role, .. } => format!("is to hand the role {} over", label(role)),
         E::Waiting { refusal: Some(rejection), .. } => format!("waiting to join: {rejection}"),
         E::Waiting { seeds, .. } => format!("waiting to join: {}", advice(seeds)),
-        E::ClockDiffers { seed, by } => format!("the clock of seed {seed} differs by {} ms", by.as_millis()),
-        E::SeedMisfit { seed, answer } => format!("seed {seed} {answer}"),
+        E::ClockDiffers { seed, by } => format!("the clock of voter {seed} differs by {} ms", by.as_millis()),
+        E::SeedMisfit { seed, answer } => format!("the process at {seed} {answer}"),
         E::JoinerRefused { joiner, address, reason } => {
             format!("refused {} at {address}: {reason}", joiner.name)
         }
         E::CoordinatorChanged { from, to } => format!("coordinator is {} after {}", to.name, from.name),
-        E::Stopped { reason } => format!("stopped: {reason}").replace("\n ", ";"),
+        E::Stopped { reason } => format!("stopped: {reason:#}"),
         E::Lagged(missed) => format!("{missed} events are missing here: the reader was too slow"),
         E::TakeoverWaits { member, why, .. } => format!("the roles of {} wait: {why}", member.name),
         E::Reunited(it) => {
@@ -74,13 +75,20 @@ fn sentence(event: &Event) -> String {
 
 fn installed(ViewChange { view, joined, left, crashed, expelled, gone }: &ViewChange) -> String {
     let is_large = view.len() > NAMED_MAX;
+    // A member's first view lists everybody as joined, although the others have not moved.
+    let is_first = joined.len() == view.len();
+    let is_back = |old: &&Subject| is_first && joined.iter().any(|new| new.name == old.name);
+    let removed =
+        |verdict| crashed.iter().filter(move |it| it.evidence.verdict == verdict).map(|it| &it.member);
     [
         if is_large { format!("view {}: {} members", view.id(), view.len()) } else { view.to_string() },
-        listed("joined", joined.iter()),
+        listed("joined", joined.iter().filter(|_| !is_first)),
+        listed("joined again", gone.iter().filter(is_back)),
         listed("left", left.iter()),
-        listed("crashed", crashed.iter().map(|it| &it.member)),
+        listed("crashed", removed(Verdict::Gone)),
+        listed("stopped answering", removed(Verdict::Silent)),
         listed("expelled", expelled.iter().map(|it| &it.member)),
-        listed("gone", gone.iter()),
+        listed("gone", gone.iter().filter(|old| !is_back(old))),
     ]
     .concat()
 }
@@ -98,7 +106,7 @@ fn quorum(
     how: &str,
     QuorumReport { seeds_reachable, seeds_needed, seeds_total, .. }: &QuorumReport,
 ) -> String {
-    format!("quorum {how}: {seeds_reachable} of {seeds_total} seeds reachable, {seeds_needed} needed")
+    format!("quorum {how}: {seeds_reachable} of {seeds_total} voters reachable, {seeds_needed} needed")
 }
 
 fn excluded(cause: &ExclusionCause) -> String {

@@ -1,6 +1,6 @@
 //! Messages that explain why a member has not joined or has stopped, and what the operator can do.
 //!
-//! A joiner polls the seeds (the voting members), and the advice follows from their responses.
+//! A joiner polls the seeds (the addresses in `--join`), and the advice follows from their responses.
 //! A *seat* is one entry of the seed list, with its vote. The *coordinator* is the leader, which
 //! admits joiners. A *misfit* is a peer whose configuration is incompatible with ours.
 
@@ -33,7 +33,7 @@ impl fmt::Display for SeedAnswer {
 }
 
 impl fmt::Display for JoinFailure {
-    /// The reason and what to do in the first line, then a line for each seed.
+    /// The reason and what to do in the first line, then a line for each seed. `{:#}` writes one line.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Round down to tenths of a second.
         let tenths = u64::try_from(self.tried_for.as_millis() / 100).unwrap_or(u64::MAX);
@@ -44,7 +44,8 @@ impl fmt::Display for JoinFailure {
         }
         let search = Search::from_seeds(&self.seeds);
         let (kind, rows) = search.as_ref().map_or(("seed ", &self.seeds), |it| ("", &it.answers));
-        rows.iter().try_for_each(|(seed, response)| write!(f, "\n  {kind}{seed} {response}"))
+        let separator = if f.alternate() { "; " } else { "\n  " };
+        rows.iter().try_for_each(|(seed, response)| write!(f, "{separator}{kind}{seed} {response}"))
     }
 }
 
@@ -135,7 +136,7 @@ fn advice_on_mismatch(seed: &SeedName, response: &SeedAnswer) -> String {
         SeedAnswer::OtherSeeds(_) => {
             return format!(
                 "{seed} {response}: give both the same --join, and grow a running cluster with `gms seeds set` or `gms seeds add`; if that seed is \
-                 off for good, restart this member"
+                 permanently off, restart this member"
             );
         }
         SeedAnswer::Misfit(Misfit::Cluster) => String::from("correct the cluster name"),

@@ -3,7 +3,7 @@
 //!
 //! The *seeds* are the voting members. A *role* is a job or lock with one owner at a time.
 //! A *schedule* records when a cron job is due and which runs are done. If schedules are *durable*,
-//! a run starts only after a majority of the seeds has synced that record to disk.
+//! a run starts only after a majority of the voters has synced that record to disk.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -61,7 +61,7 @@ pub enum Warning {
         /// How far its clock is ahead, or behind if negative.
         ahead_ms: i64,
     },
-    /// A schedule is ahead of the seeds' clocks, so nothing runs until they have caught up.
+    /// A schedule is ahead of the voters' clocks, so nothing runs until they have caught up.
     #[non_exhaustive]
     ScheduleInFuture {
         /// The role's name.
@@ -141,10 +141,10 @@ impl Warning {
             Self::OneChannel { .. } => "let both TCP and UDP pass between the members, in both directions",
             Self::SimilarRoles(..) => "if they are one job, give all members the same role name",
             Self::WrongClock { .. } => {
-                "synchronise the clocks, with chrony for example; runs may wait unless most seeds agree"
+                "synchronise the clocks, with chrony for example; runs may wait unless most voters agree"
             }
             Self::ScheduleInFuture { .. } => {
-                "if the seeds' clocks are right now, go on from the present with `gms jobs resume NAME`"
+                "if the voters' clocks are right now, go on from the present with `gms jobs resume NAME`"
             }
             Self::ReloadRefused(_) => {
                 "fix the file before the next restart; the member reads it again by itself"
@@ -157,16 +157,16 @@ impl Warning {
                 "add a new CA to --tls-ca everywhere, renew the members' certificates with it, then remove the old CA"
             }
             Self::ClusterFull => "stop members that you don't need, or start a second cluster",
-            Self::SeedsNotStored(_) => "repair --state-dir; until then the seeds can't be changed",
+            Self::SeedsNotStored(_) => "repair --state-dir; until then the voters can't be changed",
             Self::MemoNotStored(_) => {
                 "repair --state-dir; until then this member may forget its cluster when it restarts"
             }
-            Self::TimingNotStored(_) => "give this seed --state-dir, or the cluster's --member-timeout",
+            Self::TimingNotStored(_) => "give this voter --state-dir, or the cluster's --member-timeout",
             Self::SchedulesWait(_) => {
-                "start those seeds; without them, the schedules soon begin anew and report a gap"
+                "start those voters; without them, the schedules soon begin anew and report a gap"
             }
             Self::SchedulesNotStored(_) => {
-                "start those seeds or repair their --state-dir; restarting a majority without it lets runs go on, but a time may then repeat"
+                "start those voters or repair their --state-dir; restarting a majority without it lets runs go on, but a time may then repeat"
             }
             Self::UnusedSeeds(_) => {
                 "change the seeds with `gms seeds set`, or correct --join and restart this member"
@@ -196,7 +196,7 @@ impl fmt::Display for Warning {
             }
             Self::ScheduleInFuture { role, ahead } => {
                 let (role, by) = (label(role), rounded(*ahead));
-                write!(f, "the schedule of {role} is {by} ahead of the seeds' clocks, so it does not run")
+                write!(f, "the schedule of {role} is {by} ahead of the voters' clocks, so it does not run")
             }
             Self::OneChannel { member, has_streams } => {
                 let (works, fails) = if *has_streams { ("TCP", "UDP") } else { ("UDP", "TCP") };
@@ -210,7 +210,7 @@ impl fmt::Display for Warning {
             }
             Self::SeedsLag(seeds) => {
                 let seeds = names(seeds);
-                write!(f, "the schedules are not stored at {seeds}, so runs depend on the other seeds")
+                write!(f, "the schedules are not stored at {seeds}, so runs depend on the other voters")
             }
             Self::CertificateExpiring { member, left } => {
                 write!(f, "the certificate of {member} expires in {}", rounded(*left))
@@ -222,20 +222,20 @@ impl fmt::Display for Warning {
                 Some(left) => write!(f, "the CA {subject:?} expires in {}", rounded(*left)),
                 None => write!(f, "the CA {subject:?} has expired, so no member can start with it"),
             },
-            Self::SeedsNotStored(why) => write!(f, "the seed list can't be stored ({why})"),
+            Self::SeedsNotStored(why) => write!(f, "the voter list can't be stored ({why})"),
             Self::MemoNotStored(why) => {
                 write!(f, "the cluster's timing, tokens and schedules can't be stored ({why})")
             }
             Self::TimingNotStored(timeout) => write!(
                 f,
-                "this seed has only adopted the member timeout of {timeout:?}, and would forget it in a restart"
+                "this voter has only adopted the member timeout of {timeout:?}, and would forget it in a restart"
             ),
             Self::SchedulesWait(seeds) => {
                 write!(f, "scheduled runs wait to learn from {} which times have run", names(seeds))
             }
             Self::SchedulesNotStored(seeds) => write!(
                 f,
-                "scheduled runs wait, because a majority of the seeds must store them, and {} did not",
+                "scheduled runs wait, because a majority of the voters must store them, and {} did not",
                 names(seeds)
             ),
             Self::UnusedSeeds(seeds) => {

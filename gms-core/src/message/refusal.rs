@@ -47,7 +47,7 @@ pub enum JoinRefusal {
     #[error("another member has the same short id")]
     IdInUse,
     /// The recipient has no quorum, so it can't admit members now.
-    #[error("the member asked has no contact to a majority of the seeds")]
+    #[error("the member asked has no contact with a majority of the voters")]
     Isolated,
     /// Nothing came back from the address that the joiner advertises.
     #[error("the cluster gets no answer from the advertised address {0}: check --advertise and firewalls")]

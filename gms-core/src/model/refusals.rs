@@ -68,8 +68,8 @@ pub enum ClaimError {
     /// work.
     #[error("the cluster is still starting: try again in a moment")]
     Starting,
-    /// The member can't reach a majority of the seeds, so it can't tell who has the lock.
-    #[error("this member can't reach a majority of the seeds: try again later, or use another member")]
+    /// The member can't reach a majority of the voters, so it can't tell who has the lock.
+    #[error("this member can't reach a majority of the voters: try again later, or use another member")]
     NoMajority,
     /// The member drains or leaves.
     #[error("this member drains or leaves, and takes no roles or locks: use another member")]

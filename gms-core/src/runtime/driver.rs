@@ -675,7 +675,7 @@ impl Driver {
             failure.seeds = search.into_seeds();
         }
         let failure = match &reason {
-            StopReason::JoinFailed(failure) => Some(failure.to_string().replace("\n ", ";")),
+            StopReason::JoinFailed(failure) => Some(format!("{failure:#}")),
             _ => None,
         };
         let Some(wait) = self.engine.plan_rejoin(now, &reason, &mut self.rng) else {

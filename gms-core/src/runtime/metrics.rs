@@ -130,7 +130,7 @@ impl List {
         self.one("gms_ready", "1 if the member may act for the cluster.", flag(is_ready));
         self.one(
             "gms_isolated",
-            "1 if the member has no contact with a majority of the seeds.",
+            "1 if the member has no contact with a majority of the voters.",
             flag(status.state == State::Isolated),
         );
         self.one(
@@ -145,11 +145,15 @@ impl List {
             count(status.members.iter().filter(is_suspect).count()),
         );
         self.one("gms_is_coordinator", "1 if the member is the coordinator.", flag(coordinates));
-        self.one("gms_seeds_in_contact", "Seeds in contact with this member.", count(quorum.seeds_reachable));
-        self.one("gms_seeds_needed", "Seeds that the cluster needs to work.", count(quorum.seeds_needed));
+        self.one(
+            "gms_seeds_in_contact",
+            "Voters in contact with this member.",
+            count(quorum.seeds_reachable),
+        );
+        self.one("gms_seeds_needed", "Voters that the cluster needs to work.", count(quorum.seeds_needed));
         self.one(
             "gms_seeds_spare",
-            "Seeds that may still fail.",
+            "Voters that may still fail.",
             count(quorum.seeds_reachable.saturating_sub(quorum.seeds_needed)),
         );
         self.one(

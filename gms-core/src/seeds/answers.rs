@@ -68,7 +68,7 @@ pub enum SeedChangeRefusal {
     )]
     Outdated(Vec<String>),
     /// These seeds are down, so the operator must confirm that they won't start with an old list.
-    #[error("not running, so nobody sees their configuration: {}. If they are off for good, have a state directory, or will start with the new list, repeat this with --confirm HOST:PORT,…", names(.0))]
+    #[error("not running, so nobody sees their configuration: {}. If they are permanently off, have a state directory, or will start with the new list, repeat this with --confirm HOST:PORT,…", names(.0))]
     Unconfirmed(Vec<SeedName>),
     /// The running seeds would not be a majority of the new list.
     #[error(
@@ -138,7 +138,7 @@ fn same_member(first: &SeedName, second: &SeedName) -> String {
 #[non_exhaustive]
 pub enum RecoveryRefusal {
     /// There is a cluster in contact with a majority of the seeds.
-    #[error("a majority of the seeds works: to change the list, use `gms seeds add` and `gms seeds remove`")]
+    #[error("a majority of the voters works: to change the list, use `gms seeds add` and `gms seeds remove`")]
     NotNeeded,
     /// The list has no such seeds.
     #[error("not in the seed list: {}", names(.0))]

@@ -249,7 +249,7 @@ fn the_majority_founds_with_its_timing() {
             let timeout = if host == odd { T / 2 } else { T };
             world.start_changed(host, |setup| setup.config.timing.member_timeout = Some(timeout));
         }
-        assert!(world.refusal(odd).contains("member-timeout is 1s at the seed that was asked"));
+        assert!(world.refusal(odd).contains("member-timeout is 1s at the member that was asked"));
         recovers(&mut world, 2, T * 5);
     }
 }

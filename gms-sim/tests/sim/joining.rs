@@ -117,7 +117,7 @@ fn a_joiner_adopts_the_timing_or_is_refused() {
     world.inflict(Fault::MemberTimeout { host: 9, timeout: None });
     world.each([8, 9], |host| Fault::Start { host });
     let refusal = world.refusal(8);
-    assert!(refusal.contains("member-timeout is 1s at the seed that was asked, but 2s"), "{refusal}");
+    assert!(refusal.contains("member-timeout is 1s at the member that was asked, but 2s"), "{refusal}");
     world.wait(T * 5, |world| world.is_in_one_view(4));
     assert_eq!(world.view(9).timing().member_timeout, T);
 }

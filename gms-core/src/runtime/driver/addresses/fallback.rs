@@ -90,7 +90,7 @@ impl Driver {
         self.addresses.fallback.is_blocked = is_blocked;
         if is_blocked {
             self.addresses.warn(format!(
-                "{sources}: a seed admits only the second, so the member now sends from there; to start faster, {}",
+                "{sources}: the cluster admits only the second, so the member now sends from there; to start faster, {}",
                 sources.advice()
             ));
         }
