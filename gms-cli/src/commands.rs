@@ -15,6 +15,7 @@ pub(crate) mod recover;
 pub(crate) mod roles;
 pub(crate) mod seeds;
 pub(crate) mod status;
+pub(crate) mod timeout;
 pub(crate) mod top;
 pub(crate) mod versions;
 pub(crate) mod view;

@@ -6,7 +6,7 @@ pub(crate) mod guard;
 pub(crate) mod hook;
 mod inherited;
 pub(crate) mod jobs;
-mod logging;
+pub(crate) mod logging;
 pub(crate) mod operators;
 pub(crate) mod outside;
 mod realtime;

@@ -21,6 +21,10 @@ pub(crate) fn at_any_panic(clean_up: fn()) {
             std::process::exit(PANICKED);
         }));
         clean_up();
+        // Rust's own report has no priority, so `journalctl -p err` would miss it.
+        if crate::daemon::logging::is_journal(std::io::stderr()) {
+            crate::output::failure(&Failure::fault(panic.to_string()));
+        }
         report(panic);
         std::process::exit(PANICKED);
     }));
@@ -31,15 +35,17 @@ pub(crate) fn at_any_panic(clean_up: fn()) {
 pub(crate) enum Code {
     /// Done; a member left gracefully.
     Success,
-    /// A fault: a port in use, a member that can't be reached, a demo that did not go as it must.
+    /// A fault: a member that can't be reached, a demo that did not go as it must.
     Fault,
+    /// Another process has a port that this one needs.
+    PortInUse,
     /// Bad usage or configuration.
     Usage,
     /// The member could not join.
     NotJoined,
     /// The member is excluded and does not rejoin.
     Excluded,
-    /// The member asked is cut off from the majority of the seeds.
+    /// The member asked is cut off from the majority of the voters.
     Isolated,
     /// `gms status`: something is lost, but everything works.
     Degraded,
@@ -68,7 +74,7 @@ impl Code {
     pub(crate) const fn number(self) -> u8 {
         match self {
             Self::Success => 0,
-            Self::Fault | Self::Degraded => 1,
+            Self::Fault | Self::PortInUse | Self::Degraded => 1,
             Self::Usage | Self::NoMajority => 2,
             Self::NotJoined | Self::NoAnswer => 3,
             Self::Excluded | Self::UnknownHost => 4,
@@ -104,6 +110,11 @@ impl Failure {
     /// A fault at run time.
     pub(crate) fn fault(sentence: impl Into<String>) -> Self {
         Self { code: Code::Fault, sentence: sentence.into() }
+    }
+
+    /// A port that another process has.
+    pub(crate) fn port_in_use(sentence: String) -> Self {
+        Self { code: Code::PortInUse, sentence }
     }
 
     /// A wrong flag or value.

@@ -5,7 +5,9 @@ use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue};
 use gms_text::{escape, excerpt};
+use tracing::Level;
 
+use crate::daemon::logging::{is_journal, prioritized};
 use crate::exit::{Code, Failure};
 
 /// The newline, and the codes of `Paint`: reset, dim, red, green and yellow.
@@ -35,13 +37,21 @@ pub(crate) fn one_line(text: &str) -> Result<(), Failure> {
 
 /// Writes a line to stderr; what can't be written is lost.
 pub(crate) fn complain(sentence: &str) {
-    drop(writeln!(io::stderr().lock(), "gms: {}", escape_except(sentence, &[CONTINUATION])));
+    say(Level::WARN, sentence);
+}
+
+fn say(level: Level, sentence: &str) {
+    stderr(level, &format!("gms: {}\n", escape_except(sentence, &[CONTINUATION])));
+}
+
+fn stderr(level: Level, text: &str) {
+    drop(io::stderr().write_all(prioritized(io::stderr(), level, text).as_bytes()));
 }
 
 /// Warns before the log has started, in the format that its reader expects.
 pub(crate) fn warn_as_json(message: &str) {
     let line = serde_json::json!({ "level": "WARN", "fields": { "message": message } }).to_string();
-    drop(writeln!(io::stderr().lock(), "{}", escape(&line)));
+    stderr(Level::WARN, &format!("{}\n", escape(&line)));
 }
 
 /// Warns on stderr.
@@ -61,16 +71,16 @@ fn escape_except(text: &str, kept: &[&str]) -> String {
 /// Says why a command failed, and with what the process ends.
 pub(crate) fn failure(failure: &Failure) -> ExitCode {
     if !failure.sentence.is_empty() {
-        complain(&failure.sentence);
+        say(Level::ERROR, &failure.sentence);
     }
     failure.code.into()
 }
 
 /// Shows help, the version, or what is wrong with the arguments.
 pub(crate) fn usage(mut error: clap::Error) -> ExitCode {
-    if escape_arguments(&mut error) {
+    if escape_arguments(&mut error) || error.use_stderr() && is_journal(io::stderr()) {
         // Tips and causes may quote the argument once more.
-        drop(write!(io::stderr().lock(), "{}", escape_except(&error.to_string(), &["\n"])));
+        stderr(Level::ERROR, &escape_except(&error.to_string(), &["\n"]));
     } else {
         drop(error.print());
     }

@@ -170,7 +170,8 @@ const CHECK_EXAMPLES: &str = "\
 Example:
   gms check orders-2
 
-Prints alive, silent or gone. Exits with code 0 only if the member is alive.";
+Prints alive, silent or gone. Exits with code 0 only if the member is alive.
+Without --timeout, it waits two member timeouts, and at least 10s.";
 
 /// Arguments of `gms check`.
 #[derive(Args, Clone, Debug)]
@@ -213,8 +214,16 @@ pub(crate) struct RemoveArgs {
 #[derive(ValueEnum, Clone, Copy, PartialEq, Eq, Debug, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub(crate) enum StatusFilter {
-    /// No problem is known
+    /// Not suspected; this includes the four that follow
     Alive,
+    /// It has stopped answering: an early warning
+    Quiet,
+    /// It hands its work over, after `gms drain`
+    Draining,
+    /// Its health check fails
+    Failing,
+    /// Its health check has no result yet
+    Unchecked,
     /// Another member suspects it
     Suspect,
     /// It is being checked

@@ -3,6 +3,8 @@
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
 
+use super::settings::Settings;
+use super::values;
 use crate::schedule;
 
 /// About the flags of the chosen command, wherever their values came from.
@@ -14,13 +16,11 @@ pub(super) fn of_flags(root: &Command, matches: &ArgMatches) -> Vec<String> {
     };
     let value = |id: &str| Some(matches.try_get_raw(id).ok()??.next()?.to_string_lossy().into_owned());
     // Certificates do last for months.
-    let mut doubts = if command.get_name() == "certs" { Vec::new() } else { of_flags(command, matches) };
-    for arg in command.get_arguments().filter(|_| command.get_name() != "certs") {
-        let is_time = arg.get_value_names().is_some_and(|names| names == ["TIME"] || names == ["WHEN"]);
-        if let Some((flag, value)) = arg.get_long().filter(|_| is_time).zip(value(arg.get_id().as_str())) {
-            doubts.extend(of_value(&value).iter().map(|doubt| format!("--{flag}: {doubt}")));
-        }
+    if command.get_name() == "certs" {
+        return Vec::new();
     }
+    let mut doubts = of_flags(command, matches);
+    doubts.extend(of_values(command, matches));
     if let Some(schedule) = value("schedule").filter(|_| command.get_name() == "lead") {
         let zone = value("time_zone").unwrap_or_default();
         let is_set = matches.value_source("time_zone") != Some(ValueSource::DefaultValue) || zone != "UTC";
@@ -33,6 +33,63 @@ pub(super) fn of_flags(root: &Command, matches: &ArgMatches) -> Vec<String> {
             _ if is_set => {}
             _ => doubts.extend(of_zone(&schedule, |name| std::env::var(name).ok())),
         }
+    }
+    doubts
+}
+
+/// About each flag's value on its own.
+pub(crate) fn of_values(command: &Command, matches: &ArgMatches) -> Vec<String> {
+    let of_flag = |arg: &clap::Arg| {
+        let value = matches.try_get_raw(arg.get_id().as_str()).ok()??.next()?.to_string_lossy();
+        let (flag, is_zero) = (arg.get_long()?, values::duration(&value).is_ok_and(|it| it.is_zero()));
+        let doubts = match arg.get_value_names()?.first()?.as_str() {
+            _ if flag == "trust-dns" && is_zero => {
+                vec![format!(
+                    "{value} turns it on, and vouches that DNS is never out of date: to turn it off, write off"
+                )]
+            }
+            "TIME" | "WHEN" => of_value(&value),
+            "FILE" | "DIR" | "PATH" if values::is_off(&value) || values::switch(&value).is_ok() => {
+                vec![format!(
+                    "{value} is read as a path, not as a switch: leave the setting out, or write ./{value}"
+                )]
+            }
+            _ => return None,
+        };
+        Some(Vec::from_iter(doubts.iter().map(|doubt| format!("--{flag}: {doubt}"))))
+    };
+    command.get_arguments().filter_map(of_flag).flatten().collect()
+}
+
+/// About settings that `gms run` ignores, although they look like its own. One file serves all commands, so
+/// they are no mistakes.
+pub(crate) fn of_member(settings: &Settings, matches: &ArgMatches) -> Vec<String> {
+    let has = |key: &str| {
+        // clap panics when asked for a flag that this command lacks.
+        let source = matches.ids().find(|id| *id == key).and_then(|_| matches.value_source(key));
+        settings.has(&key.replace('_', "-"))
+            || source == Some(ValueSource::CommandLine)
+            || super::environment::is_set(format!("GMS_{}", key.to_uppercase()))
+    };
+    let mut doubts = Vec::new();
+    let mut ignored = |key: &str, command: &str, own: &str| {
+        if has(key) && !has(own) {
+            doubts.push(format!(
+                "{key} is for gms {command}, and gms run ignores it: for the member, set {own} (GMS_{})",
+                own.to_uppercase()
+            ));
+        }
+    };
+    ignored("health_cmd", "lead", "member_health_cmd");
+    if settings.has("timeout") && !has("profile") {
+        ignored("timeout", "lock", "member_timeout");
+    }
+    let details = ["health_interval", "health_timeout", "health_fall", "health_rise"];
+    if !has("member_health_cmd") {
+        let idle = details.iter().filter(|key| has(&format!("member_{key}")));
+        doubts.extend(idle.map(|key| format!("member_{key} has no effect without member_health_cmd")));
+    } else if !has("health_cmd") {
+        details.iter().for_each(|key| ignored(key, "lead", &format!("member_{key}")));
     }
     doubts
 }

@@ -29,7 +29,7 @@ pub(super) fn with_former_variable(arg: Arg) -> Arg {
     }
 }
 
-fn is_set(variable: impl AsRef<OsStr>) -> bool {
+pub(super) fn is_set(variable: impl AsRef<OsStr>) -> bool {
     std::env::var_os(variable).is_some_and(|value| !value.is_empty())
 }
 

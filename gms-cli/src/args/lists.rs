@@ -3,7 +3,7 @@
 //! clap splits at one character only, and makes one value of each argument. So a parser in `values`
 //! checks the items and joins them with commas, and [`split`] takes them apart after parsing.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
@@ -11,13 +11,15 @@ use gms_text::{excerpt, list};
 
 use super::{CertsArgs, CertsCommand, Command, RunArgs, SeedsArgs, SeedsCommand, TagArgs, TagCommand};
 
+const LAST_COUNTS: &str = "only the last counts";
+
 /// Gives each item of each list a value of its own. Returns warnings about lists that stay whole.
 pub(super) fn split(command: &mut Command) -> Vec<String> {
     if let Some(run) = command.member_mut() {
         return split_member(run);
     }
     match command {
-        Command::Members(args) => return joined_tags(&args.tag, "separate them by commas"),
+        Command::Members(args) => return doubtful_filter(&args.tag),
         Command::Bootstrap(args) => flatten(&mut args.lost),
         Command::Recover(args) => flatten(&mut args.lost),
         Command::Seeds(SeedsArgs {
@@ -30,12 +32,17 @@ pub(super) fn split(command: &mut Command) -> Vec<String> {
         }
         Command::Certs(CertsArgs { what: CertsCommand::Member { hosts, .. } }) => flatten(hosts),
         Command::Tag(TagArgs { command: TagCommand::Set { tags, .. } }) => {
-            return joined_tags(tags, "give each its own argument");
+            return doubtful_tags(tags, LAST_COUNTS, "give each its own argument");
         }
         Command::Tag(TagArgs { command: TagCommand::Remove { keys, .. } }) => {
             let joined = keys.iter().filter(|key| list(key).ne([key.as_str()]));
             return joined
                 .map(|key| format!("{key:?} is one key: for several, give each its own argument"))
+                .chain(
+                    keys.iter()
+                        .filter(|key| key.contains('='))
+                        .map(|key| format!("{key:?} is read as a key: leave the value out")),
+                )
                 .collect();
         }
         _ => {}
@@ -47,7 +54,7 @@ pub(super) fn split(command: &mut Command) -> Vec<String> {
 pub(crate) fn split_member(args: &mut RunArgs) -> Vec<String> {
     flatten(&mut args.join);
     args.member.tag.retain(|(key, _)| !key.is_empty());
-    let mut warnings = joined_tags(&args.member.tag, "separate them by commas");
+    let mut warnings = doubtful_tags(&args.member.tag, LAST_COUNTS, "separate them by commas");
     let mut seen = BTreeSet::new();
     // A typing mistake here leaves a cluster with fewer seeds than its operator counts on.
     let repeated = args.join.extract_if(.., |seed| !seen.insert(seed.clone()));
@@ -59,13 +66,39 @@ fn flatten(lists: &mut Vec<String>) {
     *lists = lists.iter().flat_map(|text| list(text)).map(String::from).collect();
 }
 
-/// A tag's value may contain any separator, so GMS can only point out what looks like a second tag.
-fn joined_tags(tags: &[(String, String)], advice: &str) -> Vec<String> {
-    let joined = tags.iter().filter(|(_, value)| list(value).skip(1).any(|item| item.contains('=')));
-    joined
-        .map(|(key, value)| {
-            excerpt(&format!("the tag {key} has the value {value:?}: for several tags, {advice}"))
+/// A tag may contain any character, so GMS can only point out what looks like a mistake.
+fn doubtful_tags(tags: &[(String, String)], if_repeated: &str, for_several: &str) -> Vec<String> {
+    let mut seen = BTreeMap::new();
+    let doubts = tags.iter().filter_map(|(key, value)| {
+        let is_quoted = |text: &str| text.starts_with(['"', '\'']) || text.ends_with(['"', '\'']);
+        Some(if seen.insert(key, value).is_some_and(|earlier| earlier != value) {
+            format!("the tag {key} has several values, and a member has one for each key: {if_repeated}")
+        } else if list(value).skip(1).any(|item| item.contains('=')) {
+            format!("the tag {key} has the value {value:?}: for several tags, {for_several}")
+        } else if [key, value].iter().any(|text| text.trim() != *text || is_quoted(text)) {
+            format!("the tag {key:?} with the value {value:?} keeps its spaces and quotes: write KEY=VALUE without them")
+        } else {
+            return None;
         })
+    });
+    doubts.map(|doubt| excerpt(&doubt)).collect()
+}
+
+/// The same for a filter, where users of other tools expect operators and patterns.
+fn doubtful_filter(tags: &[(String, String)]) -> Vec<String> {
+    let patterns = tags.iter().filter(|(key, value)| {
+        key.starts_with('!')
+            || key.ends_with(['!', '~', '<', '>'])
+            || value.starts_with(['=', '~', '!', '^'])
+            || value.contains(['*', '|'])
+    });
+    patterns
+        .map(|(key, value)| {
+            excerpt(&format!(
+                "--tag has no operators or patterns, so it looks for the key {key:?} with the value {value:?}"
+            ))
+        })
+        .chain(doubtful_tags(tags, "no member matches", "separate them by commas"))
         .collect()
 }
 

@@ -7,6 +7,7 @@ mod demo;
 mod diagram;
 pub(crate) mod doubts;
 pub(crate) mod environment;
+mod habits;
 mod job;
 mod keys;
 mod lead;
@@ -30,7 +31,8 @@ use clap::parser::ValueSource;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 pub(crate) use client::{
-    At, CheckArgs, EventsArgs, LeaveArgs, Listing, MembersArgs, RemoveArgs, Secret, SuspectArgs, ViewArgs,
+    At, CheckArgs, EventsArgs, LeaveArgs, Listing, MembersArgs, RemoveArgs, Secret, StatusFilter,
+    SuspectArgs, ViewArgs,
 };
 pub(crate) use config::{ConfigArgs, ConfigCommand, ConfigFileArgs};
 pub(crate) use cron::{CronArgs, JobOptions};
@@ -62,6 +64,9 @@ use crate::output;
 pub(crate) struct Cli {
     #[command(subcommand)]
     pub(crate) command: Command,
+    /// Whether the user has left `--timeout` unset.
+    #[arg(skip)]
+    pub(crate) has_default_timeout: bool,
 }
 
 impl Cli {
@@ -71,14 +76,20 @@ impl Cli {
         let command = retired::accept(Self::command());
         let misspelt = environment::misspelt(&command);
         let command = environment::without_empty_variables(polished(only_chosen(command, &args)));
-        let (mut command, mut warnings) = settings::configured(command, &args).map_err(Misread::File)?;
+        let (mut command, settings) = settings::configured(command, &args).map_err(Misread::File)?;
         let mut matches = command
             .try_get_matches_from_mut(&args)
             .map_err(|error| lists::suggest_quotes(error, &args))
+            .map_err(|error| habits::suggest(error, &command, &args))
             .map_err(|error| Misread::Args(environment::blame_usage(error, &command)))?;
         lead::refuse_idle_flags(&mut command, &matches).map_err(Misread::Args)?;
-        if has_default_address(&matches) {
+        if is_default(&matches, "at") {
             crate::package::allow_socket();
+        }
+        let has_default_timeout = is_default(&matches, "timeout");
+        let mut warnings = settings.mistakes.clone();
+        if let Some(("run" | "doctor", matches)) = matches.subcommand() {
+            warnings.extend(doubts::of_member(&settings, matches));
         }
         warnings.extend(retired::warnings(&matches));
         warnings.extend(misspelt);
@@ -95,7 +106,7 @@ impl Cli {
         } else {
             output::warn
         });
-        Ok(cli)
+        Ok(Self { has_default_timeout, ..cli })
     }
 }
 
@@ -108,12 +119,12 @@ fn only_chosen(root: clap::Command, args: &[std::ffi::OsString]) -> clap::Comman
     })
 }
 
-/// Whether the command asks a member, and the user has named none.
-fn has_default_address(matches: &clap::ArgMatches) -> bool {
+/// Whether the command has this flag, and the user has not set it.
+fn is_default(matches: &clap::ArgMatches, flag: &str) -> bool {
     if let Some((_, inner)) = matches.subcommand() {
-        return has_default_address(inner);
+        return is_default(inner, flag);
     }
-    matches.ids().any(|id| id == "at") && matches.value_source("at") == Some(ValueSource::DefaultValue)
+    matches.ids().any(|id| id == flag) && matches.value_source(flag) == Some(ValueSource::DefaultValue)
 }
 
 /// Why a command line can't be understood.
@@ -205,9 +216,10 @@ pub(crate) enum Command {
     Members(MembersArgs),
     /// Show the cluster's state and its members
     View(ViewArgs),
-    /// List the seeds, or change them
+    /// List the voters, or change the seeds (alias: voters)
+    #[command(visible_alias = "voters")]
     Seeds(SeedsArgs),
-    /// Continue after most seeds are lost for good
+    /// Continue after most fixed voters are permanently lost
     Recover(RecoverArgs),
     /// Start a cluster of identical replicas, unless one works
     Bootstrap(BootstrapArgs),

@@ -13,11 +13,11 @@ pub(super) const RETIRED: [(&str, &str); 11] = [
     ("check-timeout", FOLLOWS_TIMEOUT),
     ("final-check-timeout", FOLLOWS_TIMEOUT),
     ("verifiers", "the coordinator chooses the verifiers itself"),
-    ("suspect-recipients", "suspicions go to the seeds in --join"),
+    ("suspect-recipients", "suspicions go to the voters"),
     ("quic-watch", "QUIC members watch over TCP wherever that port is open"),
     ("expect", "--join lists every seed"),
     ("weight", "each seed in --join has one vote, and other members have none"),
-    ("not-coordinator", "only seeds coordinate, so keep this member out of every --join list"),
+    ("not-coordinator", "only voters coordinate, so keep this member out of every --join list"),
     ("quorum-loss", WAITS),
     ("quorum-loss-timeout", WAITS),
 ];

@@ -15,7 +15,7 @@ use gms_core::{Advertise, Reunite};
 
 use super::job::MemberHealthArgs;
 use super::transport::{QuicArgs, TransportName};
-use super::values::{self, BindAddr, HttpAddr, Place};
+use super::values::{self, BindAddr, HttpAddr, OrOff, Place};
 
 const SHORT_END: &str = "\
 Example:
@@ -61,9 +61,9 @@ pub(crate) struct RunArgs {
     /// Each flag can be a key in it: `member_timeout = "5s"`. `gms config init` prints such a file.
     #[arg(long, env = "GMS_CONFIG", value_name = "FILE", hide_short_help = true)]
     pub(crate) config: Option<PathBuf>,
-    /// Seeds: the members that decide; if omitted, this member is the only one
+    /// Seeds: the voters' fixed addresses; if omitted, this member is the only voter
     ///
-    /// Give every member the same list of three or five seeds. A majority of them starts the cluster and
+    /// Give every member the same list of three or five seeds. A majority of the voters starts the cluster and
     /// keeps it running. Separate seeds by commas, or repeat the flag.
     ///
     /// With `any:HOST[:PORT]`, the members are identical replicas, which listen on that port and choose their own
@@ -208,7 +208,7 @@ pub(crate) struct TimingArgs {
     /// Who receives heartbeats: auto, all, or a number from 1 to 32 [default: auto]
     ///
     /// With `all`, each member sends heartbeats to every other. With a number, it sends them only to that
-    /// many neighbors and to the seeds. `auto` means `all` up to 32 members, and 3 beyond 128.
+    /// many neighbors and to the voters. `auto` means `all` up to 32 members, and 3 beyond 128.
     /// In between, the others get every third heartbeat.
     #[arg(long, env = "GMS_HEARTBEAT_RECIPIENTS", value_name = "WHO", value_parser = values::heartbeat_recipients, hide_short_help = true)]
     pub(crate) heartbeat_recipients: Option<HeartbeatRecipients>,
@@ -232,8 +232,8 @@ pub(crate) struct MemberArgs {
     ///
     /// You vouch that each DNS answer lists all running replicas, and is at most this old. Otherwise two
     /// clusters may act.
-    #[arg(long, env = "GMS_TRUST_DNS", value_name = "LAG", value_parser = values::plain_duration, hide_short_help = true)]
-    pub(crate) trust_dns: Option<Duration>,
+    #[arg(long, env = "GMS_TRUST_DNS", value_name = "LAG", default_value = "off", value_parser = values::or_off(values::plain_duration), hide_short_help = true)]
+    pub(crate) trust_dns: OrOff,
     /// When two clusters of replicas that meet become one [default: auto, or always with --members-only]
     ///
     /// The younger cluster ends, and the older one restarts its jobs. Give all replicas the same value.
@@ -251,9 +251,9 @@ pub(crate) struct MemberArgs {
     /// that is no seed yet may name a host after itself, such as `gms-3.gms` for the member `gms-3`.
     #[arg(long, env = "GMS_SEAT", value_name = "HOST:PORT", value_parser = values::seed, hide_short_help = true)]
     pub(crate) seat: Option<String>,
-    /// Give up and exit with code 3 after this time [default: never]
-    #[arg(long, env = "GMS_JOIN_TIMEOUT", value_name = "TIME", value_parser = values::duration, hide_short_help = true)]
-    pub(crate) join_timeout: Option<Duration>,
+    /// Give up and exit with code 3 after this time
+    #[arg(long, env = "GMS_JOIN_TIMEOUT", value_name = "TIME", default_value = "never", value_parser = values::or_off(values::duration), hide_short_help = true)]
+    pub(crate) join_timeout: OrOff,
     /// How long leaving may take [default: member timeout]
     ///
     /// By default, a replica gets up to three timeouts within 8s, to hand over its vote.
@@ -273,7 +273,7 @@ pub(crate) struct MemberArgs {
     /// with their clocks set back.
     #[arg(long, env = "GMS_TOKEN_FILE", value_name = "FILE", hide_short_help = true)]
     pub(crate) token_file: Option<PathBuf>,
-    /// Directory that keeps the cluster's seed list, timing, tokens and schedules
+    /// Directory that keeps the cluster's voter list, timing, tokens and schedules
     ///
     /// The list in it wins over `--join`, so `gms seeds set` needs no restarts. Give each member its own,
     /// on a disk that outlasts a reboot.
@@ -281,7 +281,7 @@ pub(crate) struct MemberArgs {
     pub(crate) state_dir: Option<PathBuf>,
     /// Sync each scheduled run to disk, so that schedules survive a restart of all hosts
     ///
-    /// Needs `--state-dir`, and counts once a majority of the seeds has it. Runs then wait while a
+    /// Needs `--state-dir`, and counts once a majority of the voters has it. Runs then wait while a
     /// majority can't write.
     #[arg(long, env = "GMS_DURABLE_SCHEDULES", value_parser = BoolishValueParser::new(), hide_short_help = true)]
     pub(crate) durable_schedules: bool,
@@ -464,12 +464,12 @@ pub(crate) struct DoctorArgs {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Crashes of this process (Linux)")]
 pub(crate) struct SentinelArgs {
-    /// Kill this process if it hangs or is stopped for this long [default: never]
+    /// Kill this process if it hangs or is stopped for this long
     ///
     /// The others then drop it within milliseconds, instead of after the member timeout. Allow for the
     /// longest pause of a busy machine: 1s is a good start.
-    #[arg(long, env = "GMS_HANG_TIMEOUT", value_name = "TIME", value_parser = values::hang_timeout, hide_short_help = true)]
-    pub(crate) hang_timeout: Option<Duration>,
+    #[arg(long, env = "GMS_HANG_TIMEOUT", value_name = "TIME", default_value = "never", value_parser = values::or_off(values::hang_timeout), hide_short_help = true)]
+    pub(crate) hang_timeout: OrOff,
     /// Run without the sentinel, a tiny second process
     ///
     /// Without it, the others notice a crash only when the system has freed the memory of this process.

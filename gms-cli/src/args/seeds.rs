@@ -8,7 +8,7 @@ use super::values;
 
 const SEEDS_EXAMPLES: &str = "\
 Examples:
-  gms seeds
+  gms voters
   gms seeds set 10.0.0.1,10.0.0.2,10.0.0.3
   gms seeds add 10.0.0.4:7790
   gms seeds remove 10.0.0.1:7790";
@@ -69,7 +69,7 @@ pub(crate) struct SetSeedsArgs {
     /// The whole new list, or `auto` once all members have `--join any:HOST`
     #[arg(value_name = "HOST:PORT,…", required = true, value_parser = values::seeds_or_auto)]
     pub(crate) seeds: Vec<String>,
-    /// Seeds that are not running, but are off for good or have a state directory
+    /// Seeds that are not running, but are permanently off or have a state directory
     #[arg(long, value_name = "HOST:PORT,…", value_parser = values::seeds)]
     pub(crate) confirm: Vec<String>,
     #[command(flatten)]
@@ -107,7 +107,7 @@ That is safer.";
 #[derive(Args, Clone, Debug)]
 #[command(after_help = RECOVER_EXAMPLES)]
 pub(crate) struct RecoverArgs {
-    /// Every seed that is off for good
+    /// Every seed that is permanently off
     ///
     /// Never name a seed that may still run behind a broken network: there would be two clusters.
     #[arg(long, value_name = "HOST:PORT,…", value_parser = values::seeds)]

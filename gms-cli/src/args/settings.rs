@@ -14,6 +14,7 @@ use gms_text::{excerpt, limits};
 use toml::{Spanned, Value};
 
 use super::RunArgs;
+use super::values::OrOff;
 use crate::exit::Failure;
 use crate::package;
 
@@ -244,6 +245,7 @@ fn wrong_kind(arg: &Arg, value: &Value) -> Option<&'static str> {
         || arg.get_long().is_some_and(|flag| LISTS_IN_ONE_VALUE.contains(&flag));
     match value {
         Value::Array(_) if !is_list => Some("a list"),
+        Value::Boolean(false) if arg.get_value_parser().type_id() == TypeId::of::<OrOff>() => None,
         Value::Boolean(_) if arg.get_value_parser().type_id() != TypeId::of::<bool>() => Some("a boolean"),
         _ => None,
     }
@@ -313,33 +315,33 @@ pub(crate) const USUAL_FILE: &str = "gms.toml";
 /// Commands that a file configures.
 const CONFIGURED: [&str; 5] = ["run", "lead", "lock", "doctor", "cron"];
 
-/// `command` with the file that `args` or the environment name, else `gms.toml` where there is one, and its mistakes.
+/// `command` with the file that `args` or the environment name, else `gms.toml` where there is one, and its settings.
 pub(super) fn configured(
     command: Command,
     args: &[std::ffi::OsString],
-) -> Result<(Command, Vec<String>), Failure> {
+) -> Result<(Command, Settings), Failure> {
     if !args.iter().any(|arg| CONFIGURED.iter().any(|name| arg == name)) {
-        return Ok((command, Vec::new()));
+        return Ok((command, Settings::default()));
     }
-    // Whatever else is wrong with the command line is said when it is parsed for good.
+    // Whatever else is wrong with the command line is said by the final parse.
     let Ok(matches) = command.clone().ignore_errors(true).try_get_matches_from(args) else {
-        return Ok((command, Vec::new()));
+        return Ok((command, Settings::default()));
     };
     let Some((name, matches)) = matches.subcommand().filter(|(name, _)| CONFIGURED.contains(name)) else {
-        return Ok((command, Vec::new()));
+        return Ok((command, Settings::default()));
     };
     let named = matches.try_get_one::<PathBuf>("config").ok().flatten().cloned();
     let settings = match named.or_else(usual_file) {
         Some(file) => Settings::read(&file)?,
         None if name == "doctor" && is_packaged() => Settings::of_package()?,
-        None => return Ok((command, Vec::new())),
+        None => return Ok((command, Settings::default())),
     };
     let command = command.mut_subcommand(name, |command| match (name, settings.apply(command)) {
         // A file's `at` is for `gms lock`. It must not turn a member into a client.
         ("lead" | "cron", command) => command.mut_arg("at", |at| at.default_value(None)),
         (_, command) => command,
     });
-    Ok((command, settings.mistakes))
+    Ok((command, settings))
 }
 
 /// Whether a command that was given no file is to use the package's settings.

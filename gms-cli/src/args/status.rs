@@ -13,7 +13,7 @@ const STATUS_EXAMPLES: &str = "\
 Examples:
   gms status
   gms status --at 10.0.0.1:7780 --watch
-  gms status || gms seeds
+  gms status --verbose
   gms status --without orders-2 && echo go ahead
 
 Exit codes:
@@ -36,6 +36,9 @@ pub(crate) struct StatusArgs {
     /// Say what would stop if this member, seed or client's host went down now
     #[arg(long, value_name = "HOST", conflicts_with = "watch", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) without: Option<String>,
+    /// List every problem instead of their causes, with all counts and the measured delays
+    #[arg(long, short, conflicts_with = "without")]
+    pub(crate) verbose: bool,
     /// Print the status again after each change
     #[arg(long)]
     pub(crate) watch: bool,
@@ -82,7 +85,7 @@ pub(crate) struct WaitArgs {
     /// Wait until it is ready, passes its health check and does not drain
     #[arg(long)]
     pub(crate) serving: bool,
-    /// How long to wait
+    /// How long to wait; the default grows with a member timeout above 5s
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = values::duration)]
     pub(crate) timeout: Duration,
     /// HTTP address of the member to ask

@@ -38,6 +38,21 @@ pub(crate) fn boolean(text: &str) -> Result<bool, String> {
     }
 }
 
+/// A duration, or `None` for a feature that is off. The alias keeps clap from unwrapping the option.
+pub(crate) type OrOff = Option<Duration>;
+
+/// Whether the text is a word for switching something off. `0` is not, because releases read it as a duration.
+pub(super) fn is_off(text: &str) -> bool {
+    ["off", "false", "no", "never", "none"].iter().any(|word| text.eq_ignore_ascii_case(word))
+}
+
+/// Makes a parser of durations take such a word too.
+pub(super) fn or_off(
+    parse: fn(&str) -> Result<Duration, String>,
+) -> impl Fn(&str) -> Result<OrOff, String> + Clone {
+    move |text| if is_off(text) { Ok(None) } else { parse(text).map(Some) }
+}
+
 /// Parses a duration, or a number of seconds as `flock` takes it.
 pub(crate) fn seconds_or_duration(text: &str) -> Result<Duration, String> {
     let seconds = text.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
@@ -340,7 +355,13 @@ pub(super) fn join(text: &str) -> Result<String, String> {
         Err(SeedError::Malformed { why, .. }) if item.starts_with("any:") => {
             Err(format!("{why}: write any:HOST or any:HOST:PORT"))
         }
-        _ => seed(item),
+        _ => match item.split_once([':', '+']) {
+            Some(("dns" | "dnssrv", host)) if !host.bytes().all(|it| it.is_ascii_digit()) => Err(format!(
+                "stands for several processes, and a seed is one process: for identical replicas, write any:{}",
+                excerpt(host.trim_start_matches('/'))
+            )),
+            _ => seed(item),
+        },
     })
 }
 

@@ -17,7 +17,7 @@ use crate::args::lists::split_member;
 use crate::args::settings::{
     Settings, USUAL_FILE, all_flags, is_packaged, known, sentence, usual_file, without_effect,
 };
-use crate::args::{ConfigArgs, ConfigCommand, ConfigFileArgs, RunArgs};
+use crate::args::{ConfigArgs, ConfigCommand, ConfigFileArgs, RunArgs, doubts};
 use crate::blocking::Background;
 use crate::daemon::run::{check_access, check_addresses, check_bounds, take_private_files};
 use crate::exit::{Code, Failure};
@@ -80,11 +80,13 @@ fn check(file: &Path, skip_files: bool) -> Result<(), Failure> {
 fn check_settings(file: &str, settings: Settings, skip_files: bool, is_service: bool) -> Result<(), Failure> {
     let in_file = |wrong: &str| format!("{file}: {}", excerpt(wrong));
     // The variables that count are in `settings` already.
-    let all = settings.apply(all_flags()).mut_args(|arg| arg.env(Resettable::Reset));
+    let mut all = settings.apply(all_flags()).mut_args(|arg| arg.env(Resettable::Reset));
     let refused = |error| Failure::usage(in_file(&sentence(error)));
-    let matches = all.try_get_matches_from(["run"]).map_err(refused)?;
+    let matches = all.try_get_matches_from_mut(["run"]).map_err(refused)?;
     let mut args = RunArgs::from_arg_matches(&matches).map_err(refused)?;
-    split_member(&mut args).iter().for_each(|doubt| output::warn(&in_file(doubt)));
+    let doubts =
+        [split_member(&mut args), doubts::of_values(&all, &matches), doubts::of_member(&settings, &matches)];
+    doubts.iter().flatten().for_each(|doubt| output::warn(&in_file(doubt)));
     let mut wrong = without_effect(&args);
     let warn_of_rest = |why: &str| {
         output::warn(&format!("{file} starts only with more flags or variables: {}", excerpt(why)))

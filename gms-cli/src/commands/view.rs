@@ -7,7 +7,7 @@ use gms_api::{Member, State, View};
 use super::watch::watch;
 use crate::args::{Listing, ViewArgs};
 use crate::exit::{Code, Failure};
-use crate::render::{show, view_text};
+use crate::render::{member_status, show, view_text};
 use crate::{output, remote};
 
 pub(crate) fn command(args: &ViewArgs) -> Result<Code, Failure> {
@@ -35,7 +35,9 @@ pub(crate) fn command(args: &ViewArgs) -> Result<Code, Failure> {
 }
 
 pub(super) fn is_selected(args: &Listing, member: &Member) -> bool {
-    args.status.is_none_or(|status| member.status.as_str() == variant_name(status))
+    // The table has finer words than the JSON, whose `alive` scripts rely on. Both select.
+    args.status
+        .is_none_or(|status| [member.status.as_str(), member_status(member)].contains(&variant_name(status)))
         && args.name.as_ref().is_none_or(|name| name.is_match(&member.name))
 }
 

@@ -14,19 +14,23 @@ use crate::remote;
 const PERIOD: Duration = Duration::from_millis(100);
 
 /// `gms wait`
-pub(crate) fn command(args: &WaitArgs) -> Result<Code, Failure> {
-    let end = clock::now() + args.timeout;
+pub(crate) fn command(args: &WaitArgs, has_default_timeout: bool) -> Result<Code, Failure> {
+    let (began, mut timeout) = (clock::now(), args.timeout);
     loop {
-        let left = end.since(clock::now());
+        let left = (began + timeout).since(clock::now());
         let at = At { at: args.at.clone(), timeout: left.max(PERIOD), http_ca: args.http_ca.clone() };
-        let missing = match remote::first_reader(&at)?.ask(Client::view) {
+        let answer = remote::first_reader(&at)?.ask(Client::view);
+        if has_default_timeout && let Ok(view) = &answer {
+            timeout = timeout.max(super::timeout::scaled(args.timeout, view));
+        }
+        let missing = match answer {
             Ok(view) if args.serving => missing(&view, args.members, true).or_else(|| not_serving(&view)),
             Ok(view) => missing(&view, args.members, args.ready),
             Err(error) => Some(Failure::from(error).sentence),
         };
         let Some(missing) = missing else { return Ok(Code::Success) };
-        if clock::now() + PERIOD >= end {
-            let timeout = humantime::format_duration(args.timeout);
+        if clock::now() + PERIOD >= began + timeout {
+            let timeout = humantime::format_duration(timeout);
             return Err(Failure::fault(format!("not ready after {timeout}: {missing}")));
         }
         std::thread::sleep(PERIOD);

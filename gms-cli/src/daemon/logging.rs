@@ -21,7 +21,7 @@ use crate::args::LogFormat;
 use crate::exit::{Failure, no_thread};
 use crate::output;
 use crate::render::Paint;
-pub(super) use journald::{Quota, is_journal};
+pub(crate) use journald::{Quota, is_journal, prioritized};
 pub(super) use labels::Labels;
 pub(super) use text::{line, lost_lines};
 
@@ -31,8 +31,8 @@ const QUEUE_LINES: usize = 1024;
 /// Starts logging.
 pub(super) fn start(filter: &Targets, format: LogFormat) -> Result<LineSink, Failure> {
     let lost: fn(u64) -> String = match format {
-        LogFormat::Text => |count| lost_lines(count, "log lines"),
-        LogFormat::Json => |count| format!("{{\"level\":\"WARN\",\"lost_log_lines\":{count}}}\n"),
+        LogFormat::Text => |count| warning(&lost_lines(count, "log lines")),
+        LogFormat::Json => |count| warning(&format!("{{\"level\":\"WARN\",\"lost_log_lines\":{count}}}\n")),
     };
     let sink = LineSink::spawn("gms-log", QUEUE_LINES, io::stderr(), lost).map_err(no_thread)?;
     let writer = Stderr {
@@ -59,6 +59,10 @@ pub(super) fn start(filter: &Targets, format: LogFormat) -> Result<LineSink, Fai
     // Fails only where a subscriber is set already, as in tests that run commands in one process.
     drop(tracing_subscriber::registry().with(layer).try_init());
     Ok(sink)
+}
+
+fn warning(line: &str) -> String {
+    prioritized(io::stderr(), tracing::Level::WARN, line)
 }
 
 /// Where the log goes, and in which form.

@@ -20,7 +20,9 @@ pub(crate) fn keep_news(kind: &mut Kind) -> bool {
 
 /// Whether the event is good news.
 pub(crate) fn event_tone(event: &Event) -> Tone {
-    match event.kind {
+    match &event.kind {
+        // Most members learn of a death only from this event.
+        Kind::ViewInstalled { changes, .. } if !changes.crashed.is_empty() => Tone::Warn,
         Kind::Waiting { .. }
         | Kind::AddressChanged { .. }
         | Kind::ClockDiffers { .. }

@@ -9,9 +9,9 @@ use super::{Paint, Tone};
 const HEADINGS: [&str; 11] = [
     "NAME",
     "STATUS",
-    "ROLE",
+    "DUTY",
     "ADDRESS",
-    "SEED",
+    "VOTER",
     "JOINED",
     "SILENT",
     "WATCHED BY",
@@ -23,9 +23,7 @@ const HEADINGS: [&str; 11] = [
 /// The table of these members' rows. The column of tags is left out where nobody has any.
 pub(crate) fn members_table(members: &[Member], paint: Paint) -> String {
     let has_tags = members.iter().any(|member| !member.tags.is_empty());
-    let has_replicas = members.iter().any(|member| member.seed.as_deref().is_some_and(is_personal_seat));
-    let mut rows =
-        vec![HEADINGS.map(|it| String::from(if it == "SEED" && has_replicas { "VOTER" } else { it }))];
+    let mut rows = vec![HEADINGS.map(String::from)];
     rows.extend(members.iter().map(row));
     if !has_tags {
         rows.iter_mut().for_each(|row| row[HEADINGS.len() - 1].clear());
@@ -122,10 +120,10 @@ pub(crate) fn view_text(view: &View, paint: Paint) -> String {
     out + "\n" + &members_table(&view.members, paint) + &stale_note(view.stale, paint)
 }
 
-/// The lines on the seeds, or on voters and spares. `contact` says how many are reachable.
+/// The lines on the voters, and on the spares of replicas. `contact` says how many are reachable.
 pub(super) fn vote_lines(voters: Option<&Voters>, contact: &str) -> String {
     let Some(Voters { wanted, members, vacant, spares, .. }) = voters else {
-        return format!("seeds        {contact}\n");
+        return format!("voters       {contact}\n");
     };
     if members.is_empty() {
         return "voters       -\n".into();
@@ -165,7 +163,7 @@ pub(crate) fn seeds_table(seeds: &Seeds, paint: Paint) -> String {
         };
         [if is_personal { "auto".into() } else { seed.name.clone() }, cell(seed.member.as_ref()), status]
     });
-    let mut out = table(["SEED", &format!("{:16}", "MEMBER"), "STATUS"], rows, paint);
+    let mut out = table(["SEED", &format!("{:16}", "VOTER"), "STATUS"], rows, paint);
     if !seeds.outdated.is_empty() {
         let names = seeds.outdated.join(", ");
         out.push_str(&format!("\n\nStarted with another --join: {names}. Restart them with the list above, unless you are about \
@@ -215,7 +213,7 @@ pub(crate) fn certificates_table(
             .map(|why| format!("{me} refuses its changed files, and uses the previous ones: {why}")),
     );
     if members.iter().any(|it| it.certificate.is_none()) {
-        lines.push(format!("-: {me} has no connection to that member; ask a seed, or the member itself"));
+        lines.push(format!("-: {me} has no connection to that member; ask a voter, or the member itself"));
     }
     lines.join("\n")
 }

@@ -23,6 +23,11 @@ fn events_are_sentences() {
             "view 4: a, b (coordinator a); crashed: c",
         ),
         (
+            json!({ "event": "view_installed", "view": 9, "coordinator": "a", "members": ["a", "lb"], "joined": ["a", "lb"],
+                    "left": [], "crashed": [], "expelled": [], "gone": ["c", "lb"] }),
+            "view 9: a, lb (coordinator a); joined again: lb; gone: c",
+        ),
+        (
             json!({ "event": "member_suspected", "member": "c", "by": "b", "reason": "silent", "silent_for_ms": 1250 }),
             "b suspects c: silent for 1.2 s",
         ),
@@ -45,7 +50,7 @@ fn events_are_sentences() {
         (
             json!({ "event": "quorum_lost", "seeds_reachable": 1, "seeds_needed": 2, "seeds_total": 3,
                     "unreachable": ["a", "b"] }),
-            "quorum lost: 1 of 3 seeds reachable, 2 needed; unreachable: a, b",
+            "quorum lost: 1 of 3 voters reachable, 2 needed; unreachable: a, b",
         ),
         (
             json!({ "event": "paused", "for_ms": 900, "cpu_pressure": 0.42, "datagrams_lost": 7 }),
@@ -54,15 +59,15 @@ fn events_are_sentences() {
         ),
         (
             json!({ "event": "isolated", "heard_from": [], "heard_by": [] }),
-            "isolated: no contact with a majority of the seeds; it hears no other member",
+            "isolated: no contact with a majority of the voters; it hears no other member",
         ),
         (
             json!({ "event": "isolated", "heard_from": ["a", "d"], "heard_by": [] }),
-            "isolated: no contact with a majority of the seeds; it hears a, d, but nobody hears it",
+            "isolated: no contact with a majority of the voters; it hears a, d, but nobody hears it",
         ),
         (
             json!({ "event": "isolated", "heard_from": ["a"], "heard_by": ["a", "b"] }),
-            "isolated: no contact with a majority of the seeds; it hears only a, and is heard only by a, b",
+            "isolated: no contact with a majority of the voters; it hears only a, and is heard only by a, b",
         ),
         (
             json!({ "event": "excluded", "view": 9, "cause": "crashed", "evidence": { "sentence": "it was silent" } }),
@@ -103,9 +108,9 @@ fn member(name: &str, status: &str) -> Value {
 fn the_table_of_members_has_a_row_each() {
     let (a, b) = (member("a", "alive"), member("orders-2", "suspect"));
     let expected = "\
-NAME      STATUS   ROLE    ADDRESS         SEED  JOINED  SILENT  WATCHED BY  RTT     LOSS IN/OUT
-a         alive    member  127.0.0.1:7790  yes   view 2  12 ms   -           180 µs  0.0% / 1.5%
-orders-2  suspect  member  127.0.0.1:7790  yes   view 2  12 ms   -           180 µs  0.0% / 1.5%";
+NAME      STATUS   DUTY    ADDRESS         VOTER  JOINED  SILENT  WATCHED BY  RTT     LOSS IN/OUT
+a         alive    member  127.0.0.1:7790  yes    view 2  12 ms   -           180 µs  0.0% / 1.5%
+orders-2  suspect  member  127.0.0.1:7790  yes    view 2  12 ms   -           180 µs  0.0% / 1.5%";
     assert_eq!(members_table(&[a, b].map(sample), Paint(false)), expected);
 }
 
@@ -134,9 +139,9 @@ coordinator  b
 transport    quic
 timeout      1.5s
 asked        a: isolated
-seeds        1 of 3 reachable, 2 needed, 0 may be lost
+voters       1 of 3 reachable, 2 needed, 0 may be lost
 
-NAME  STATUS  ROLE  ADDRESS  SEED  JOINED  SILENT  WATCHED BY  RTT  LOSS IN/OUT";
+NAME  STATUS  DUTY  ADDRESS  VOTER  JOINED  SILENT  WATCHED BY  RTT  LOSS IN/OUT";
     assert_eq!(view_text(&sample(status.clone()), Paint(false)), expected);
     let mut alone = status;
     alone["connected_for_ms"] = json!(null);

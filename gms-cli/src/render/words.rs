@@ -44,20 +44,22 @@ pub(crate) fn took(ms: u64) -> String {
 
 /// Names within a sentence: `m1`, `m1 and m2`, `m1, m2 and m3`.
 pub(crate) fn names(names: &[String]) -> String {
-    let list = list(names);
-    match list.rsplit_once(", ") {
-        Some((first, last)) if !last.contains(" and ") => format!("{first} and {last}"),
-        _ => list,
+    match names {
+        [first @ .., last] if !first.is_empty() && fits(names) => format!("{} and {last}", first.join(", ")),
+        _ => list(names),
     }
 }
 
 /// A list of members in its order: `m1, m2, m3`.
 pub(crate) fn list(names: &[String]) -> String {
-    let whole = names.join(", ");
-    if whole.chars().count() <= LIST_COLUMNS_MAX || names.len() <= NAMES_SHOWN {
-        return whole;
+    if fits(names) {
+        return names.join(", ");
     }
     format!("{} and {} more", names[..NAMES_SHOWN].join(", "), names.len() - NAMES_SHOWN)
+}
+
+fn fits(names: &[String]) -> bool {
+    names.len() <= NAMES_SHOWN || names.join(", ").chars().count() <= LIST_COLUMNS_MAX
 }
 
 #[cfg(test)]

@@ -166,7 +166,7 @@ fn a_joiner_of_another_cluster_or_timing_is_told_both_values() {
     let members = cluster(1);
     let seed = &members[0].addr;
     let flags = ["--name", "x", "--join", seed, "--member-timeout", "2s"];
-    refused(3, &flags, &["member-timeout is 1s at the seed that was asked, but 2s"]);
+    refused(3, &flags, &["member-timeout is 1s at the member that was asked, but 2s"]);
     let line = format!("--name x --cluster other --join {seed} --join-timeout 1s --member-timeout 1s");
     let said = refused(3, &words(&line), &[]);
     let (first, _) = said.split_once('\n').unwrap();

@@ -83,7 +83,10 @@ fn the_story_is_short_and_plain() {
         assert!(text.contains("the same member list") && text.contains("Every survivor dropped"), "{text}");
         assert!(!text.contains("SuspectMembers") && !text.contains('\u{1b}'), "{text}");
         if args.contains(&"stop") {
-            assert_has(&text, &["heartbeat request", "suspect report", "began the final check"]);
+            assert_has(
+                &text,
+                &["member timeout of 2s", "heartbeat request", "suspect report", "began the final check"],
+            );
         }
     }
 }

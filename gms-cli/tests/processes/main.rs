@@ -25,6 +25,7 @@ mod full_disk;
 mod health;
 mod input;
 mod jobs;
+mod journal;
 mod keys;
 mod lead;
 mod operate;

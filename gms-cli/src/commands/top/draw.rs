@@ -1,13 +1,13 @@
 //! Draws the screen of `gms top`: text first, so that it says the same without colours.
 
-use gms_api::{Event, Grade, Member, MemberStatus, Roles, View, Warning};
+use gms_api::{Cause, Event, Member, MemberStatus, Roles, View};
 use ratatui::Frame;
 use ratatui::style::{Color, Modifier, Style};
 use ratatui::text::Line;
 use unicode_width::UnicodeWidthStr as _;
 
 use super::screen::{LISTS, Screen};
-use crate::render::{Tone, aligned, event_tone, member_status, top_rows};
+use crate::render::{Tone, aligned, event_tone, grade_word, member_status, top_rows};
 
 /// Lines of each list that are shown before the chosen one gets the rest: its title, two rows and a gap.
 const LIST_LINES_MIN: usize = 4;
@@ -101,44 +101,42 @@ fn share(room: usize, wanted: [usize; LISTS.len()], chosen: usize) -> [usize; LI
 /// How the cluster is, and what to do.
 fn head(screen: &Screen, width: usize, height: usize) -> Vec<Row> {
     let health = &screen.state.health;
-    let (word, tone) = match health.health {
-        Grade::Healthy => ("healthy", Tone::Good),
-        Grade::Starting => ("starting", Tone::Warn),
-        Grade::NoMajority => ("no majority", Tone::Bad),
-        _ => ("degraded", Tone::Warn),
-    };
+    let ((word, tone), diagnosis) = (grade_word(&health.health), health.to_diagnosis());
     let (coordinator, quorum) = (health.coordinator.as_deref().unwrap_or("-"), &health.quorum);
     let cluster = format!(
-        "{word}: cluster {}, view {}, {} members, coordinator {coordinator}",
+        "cluster {}, view {}, {} members, coordinator {coordinator}",
         health.cluster, health.view, health.members
     );
     let contact =
-        |who| format!("{} of {} {who} in contact, {} needed", quorum.reachable, quorum.seeds, quorum.needed);
+        format!("{} of {} voters in contact, {} needed", diagnosis.voters_up, quorum.seeds, quorum.needed);
     let contact = match &health.voters {
-        None => contact("seeds"),
+        None => contact,
         Some(voters) if voters.members.is_empty() => "no voters known".into(),
-        Some(voters) => format!("{}, {} spare", contact("voters"), voters.spares),
+        Some(voters) => format!("{contact}, {} spare", voters.spares),
     };
-    let seeds = format!("{contact}; asked {} at {}", health.asked, screen.at);
-    let mut rows = vec![(cluster, tone), (seeds, Tone::Plain)];
+    let mut rows = Vec::new();
     if let Some(why) = &screen.silent {
-        rows[0] = (format!("NO ANSWER from {}. What follows is old.", screen.at), Tone::Bad);
+        rows.push((format!("NO ANSWER from {}. What follows is old.", screen.at), Tone::Bad));
         rows.extend(wrapped(&format!("Trying again: {why}"), width, "", Tone::Bad));
     } else {
-        rows.extend(problems(&health.problems, width, height / 4));
+        rows.extend(wrapped(&format!("{word}: {}", diagnosis.headline), width, "", tone));
+        rows.extend(causes(&diagnosis.causes, width, height / 4));
     }
-    rows.push((String::new(), Tone::Plain));
+    let voters = format!("{contact}; asked {} at {}", health.asked, screen.at);
+    rows.extend([cluster, voters, String::new()].map(|line| (line, Tone::Plain)));
     rows
 }
 
-/// The first problems, with what to do about them. Others are counted if there are more than `most` lines.
-fn problems(problems: &[Warning], width: usize, most: usize) -> Vec<Row> {
+/// The first causes, with what to do about them. Others are counted if there are more than `most` lines.
+fn causes(causes: &[Cause], width: usize, most: usize) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (n, problem) in problems.iter().enumerate() {
-        let mut more = wrapped(&problem.what, width, "", Tone::Warn);
-        more.extend(wrapped(&format!("→ {}", problem.next), width, "  ", Tone::Plain));
+    for (n, cause) in causes.iter().enumerate() {
+        // The first summary is the headline.
+        let mut more = if n == 0 { Vec::new() } else { wrapped(&cause.summary, width, "", Tone::Warn) };
+        more.extend(cause.details.iter().flat_map(|line| wrapped(line, width, "", Tone::Plain)));
+        more.extend(wrapped(&format!("→ {}", cause.next), width, "  ", Tone::Plain));
         if n > 0 && rows.len() + more.len() > most {
-            rows.push((format!("{} more: see gms status", problems.len() - n), Tone::Warn));
+            rows.push((format!("{} more: see gms status", causes.len() - n), Tone::Warn));
             break;
         }
         rows.extend(more);
@@ -152,9 +150,8 @@ fn members(view: &View) -> Vec<Row> {
     // A member that is cut off can't judge others.
     let is_unknown = |it: &Member| view.stale == Some(true) && it.name != view.me;
     let percent = |loss: f64| format!("{:.0}%", loss * 100.0);
-    let votes = if view.voters.is_some() { "VOTER" } else { "SEED" };
     let mut cells = vec![
-        ["MEMBER", "STATUS", "ROLE", votes, "SILENT", "RTT", "LOSS IN/OUT", "WATCHES"].map(String::from),
+        ["MEMBER", "STATUS", "DUTY", "VOTER", "SILENT", "RTT", "LOSS IN/OUT", "WATCHES"].map(String::from),
     ];
     cells.extend(members.iter().map(|member| {
         let watched = members.iter().find(|other| other.watched_by.as_ref() == Some(&member.name));

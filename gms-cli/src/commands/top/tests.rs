@@ -67,19 +67,19 @@ fn drawn(screen: &mut Screen, width: u16, height: u16) -> Vec<String> {
 #[test]
 fn everything_fits_a_terminal_of_80_by_24() {
     let expected = "\
-degraded: cluster orders, view 7, 3 members, coordinator a
-3 of 3 seeds in contact, 2 needed; asked a at 127.0.0.1:7780
-b may have failed: it is being checked, after 216 ms of silence.
+degraded: b may have failed: it is being checked, after 216 ms of silence.
 → wait for the result, which gms why b explains
+cluster orders, view 7, 3 members, coordinator a
+3 of 3 voters in contact, 2 needed; asked a at 127.0.0.1:7780
 
 > JOB     OWNER           SINCE  STATE  RESTARTS  LAST RESULT  NEXT RUN
   backup  b (moves to a)  -      owned  -         -            -
   mail    (nobody)        -      free   -         -            -
 
-  MEMBER  STATUS    ROLE         SEED  SILENT  RTT     LOSS IN/OUT  WATCHES
-  a       alive     coordinator  yes   216 ms  1.4 ms  0% / 2%      b
-  b       checking  member       yes   216 ms  1.4 ms  0% / 2%      c
-  c       alive     member       yes   216 ms  1.4 ms  0% / 2%      a
+  MEMBER  STATUS    DUTY         VOTER  SILENT  RTT     LOSS IN/OUT  WATCHES
+  a       alive     coordinator  yes    216 ms  1.4 ms  0% / 2%      b
+  b       checking  member       yes    216 ms  1.4 ms  0% / 2%      c
+  c       alive     member       yes    216 ms  1.4 ms  0% / 2%      a
 
   EVENTS
   03:05:06  a suspects b: silent for 6.2 s
@@ -102,8 +102,8 @@ fn a_hundred_members_scroll() {
         drawn(&mut screen, 80, 24);
     }
     let rows = drawn(&mut screen, 80, 24);
-    assert!(rows[8].starts_with("  m87 ") && rows[19].starts_with("  m98 "), "{rows:#?}");
-    assert_eq!(rows[23], "q quit   arrows scroll, choose a list   ? help   members 88-99 of 100");
+    assert!(rows[9].starts_with("  m88 ") && rows[19].starts_with("  m98 "), "{rows:#?}");
+    assert_eq!(rows[23], "q quit   arrows scroll, choose a list   ? help   members 89-99 of 100");
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn a_member_that_went_away_is_named() {
     assert!(screen.take(News::Silent("connection refused".into())).is_continue());
     let rows = drawn(&mut screen, 80, 24);
     assert_eq!(rows[0], "NO ANSWER from 127.0.0.1:7780. What follows is old.");
-    assert_eq!(rows[2], "Trying again: connection refused");
+    assert_eq!(rows[1], "Trying again: connection refused");
     assert!(screen.take(News::State(large(3).state.into())).is_continue());
     assert!(drawn(&mut screen, 80, 24)[0].starts_with("healthy"));
 }

@@ -30,8 +30,16 @@ pub(super) fn priority(level: Level) -> &'static str {
     match level {
         Level::ERROR => "<3>",
         Level::WARN => "<4>",
-        _ => "",
+        // This is the journal's default.
+        Level::INFO => "",
+        _ => "<7>",
     }
+}
+
+/// Gives each line of `text` its priority, if `stream` leads to the journal.
+pub(crate) fn prioritized(stream: impl AsFd, level: Level, text: &str) -> String {
+    let prefix = if is_journal(stream) { priority(level) } else { "" };
+    text.split_inclusive('\n').flat_map(|line| [prefix, line]).collect()
 }
 
 #[derive(Clone, Copy, Default)]

@@ -7,13 +7,14 @@ use gms_api::{Event, EventKind, JobChangeKind};
 use gms_core::StampedEvent;
 use gms_http::daemon::{LineSink, Lines as _, Recorder, Remarks};
 use tokio::sync::watch;
+use tracing::Level;
 
 use super::access::OwnKey;
 use super::on_event::OnEvent;
 use super::replica_log::{self, ReplicaLog};
 use super::service;
 use crate::args::OutsideArgs;
-use crate::daemon::logging;
+use crate::daemon::logging::{self, lost_lines, prioritized};
 use crate::exit::Failure;
 use crate::output;
 use crate::render::{Paint, Tone, event_tone, json, keep_news};
@@ -45,10 +46,12 @@ impl Pump {
         has_program: bool,
         remarks: watch::Sender<Remarks>,
     ) -> Result<Self, Failure> {
-        let lost: fn(u64) -> String = if args.json {
-            |missed| format!("{{\"event\":\"lagged\",\"missed\":{missed}}}\n")
-        } else {
-            |missed| logging::lost_lines(missed, "events")
+        // The sink takes a plain function, which can't capture the stream.
+        let lost: fn(u64) -> String = match (has_program, args.json) {
+            (true, true) => |missed| prioritized(io::stderr(), Level::WARN, &lagged(missed)),
+            (false, true) => |missed| prioritized(io::stdout(), Level::WARN, &lagged(missed)),
+            (true, false) => |missed| prioritized(io::stderr(), Level::WARN, &lost_lines(missed, "events")),
+            (false, false) => |missed| prioritized(io::stdout(), Level::WARN, &lost_lines(missed, "events")),
         };
         let out: Box<dyn io::Write + Send> =
             if has_program { Box::new(io::stderr()) } else { Box::new(io::stdout()) };
@@ -89,19 +92,25 @@ impl Pump {
     }
 
     fn print(&self, event: &Event, json: &str) {
-        if self.json {
-            let json = if self.no_evidence { json.into() } else { self.recorder.with_evidence(json) };
-            return self.stdout.push(gms_text::escape(&json).into_owned().into_bytes());
-        }
-        let Some(sentence) = sentence(event, self.has_program) else { return };
-        let sentence = self.replica_log.reword(&event.kind, sentence);
         let tone = event_tone(event);
-        // A lease also ends at a planned stop.
-        let is_trouble =
-            matches!(tone, Tone::Warn | Tone::Bad) && !matches!(event.kind, EventKind::LeaseEnded { .. });
-        let at = event.at.parse().unwrap_or_else(|_| jiff::Timestamp::now());
-        let paint = Paint(if self.has_program { output::colour_of_log() } else { output::colour() });
-        let line = logging::line(at, if is_trouble { "WARN" } else { "INFO" }, &sentence, tone, paint);
+        // A lease or a role also ends at a planned stop.
+        let is_trouble = matches!(tone, Tone::Warn | Tone::Bad)
+            && !matches!(event.kind, EventKind::LeaseEnded { .. } | EventKind::RoleLost(_));
+        let level = if is_trouble { Level::WARN } else { Level::INFO };
+        let line = if self.json {
+            let json = if self.no_evidence { json.into() } else { self.recorder.with_evidence(json) };
+            gms_text::escape(&json).into_owned()
+        } else {
+            let Some(sentence) = sentence(event, self.has_program) else { return };
+            let at = event.at.parse().unwrap_or_else(|_| jiff::Timestamp::now());
+            let paint = Paint(if self.has_program { output::colour_of_log() } else { output::colour() });
+            logging::line(at, level.as_str(), &sentence, tone, paint)
+        };
+        let line = if self.has_program {
+            prioritized(io::stderr(), level, &line)
+        } else {
+            prioritized(io::stdout(), level, &line)
+        };
         self.stdout.push(line.into_bytes());
     }
 
@@ -113,6 +122,10 @@ impl Pump {
         }
         self.stdout.flush(timeout);
     }
+}
+
+fn lagged(missed: u64) -> String {
+    format!("{{\"event\":\"lagged\",\"missed\":{missed}}}\n")
 }
 
 /// What people need to know of an event. A process with jobs logs its own runs itself.

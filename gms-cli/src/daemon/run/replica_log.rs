@@ -1,17 +1,15 @@
 //! What the log says differently for a *replica*, a member whose cluster chooses its own voters.
 //!
-//! Events speak of seeds, and don't show who votes. So this module follows the views, and names the
+//! Events don't show who votes. So this module follows the views, and names the
 //! voters when they change. One replacement takes several views, and gets one line at its end.
 
-use gms_api::{EventKind, ExclusionCause};
+use gms_api::EventKind;
 use gms_core::event::{self, Event, SeedAnswer};
 use gms_core::internal::{Mode, Search, electorate, mode};
 
 /// Follows the voters.
 #[derive(Default)]
 pub(super) struct ReplicaLog {
-    /// Whether the last view has no fixed seed.
-    is_automatic: bool,
     /// Who had each vote in the last line.
     logged: Vec<Option<String>>,
 }
@@ -21,8 +19,7 @@ impl ReplicaLog {
     pub(super) fn follow(&mut self, event: &Event) {
         let Event::ViewInstalled(change) = event else { return };
         let view = &change.view;
-        self.is_automatic = mode(view.seeds()) == Mode::Automatic;
-        if !self.is_automatic {
+        if mode(view.seeds()) != Mode::Automatic {
             return self.logged.clear();
         }
         let mut votes: Vec<_> = view.holders().map(|holder| Some(holder?.name.clone())).collect();
@@ -39,25 +36,6 @@ impl ReplicaLog {
         }
         tracing::info!(target: "gms::replica", "voters: {} ({} of {wanted})", names.join(", "), names.len());
         self.logged = votes;
-    }
-
-    /// Returns an event's sentence as it applies to this cluster.
-    pub(super) fn reword(&self, kind: &EventKind, sentence: String) -> String {
-        match kind {
-            _ if !self.is_automatic => sentence,
-            // With --trust-dns, no operator has given anything up.
-            EventKind::Excluded { cause: ExclusionCause::Recovered, .. } => {
-                String::from("excluded: the replicas start a new cluster, without the lost voters")
-            }
-            EventKind::Isolated { .. }
-            | EventKind::Connected(_)
-            | EventKind::QuorumLost(_)
-            | EventKind::QuorumRegained(_)
-            | EventKind::Excluded { evidence: None, reason: None, .. } => {
-                sentence.replacen(" seeds", " voters", 1)
-            }
-            _ => sentence,
-        }
     }
 }
 

@@ -53,7 +53,7 @@ impl Scene<'_> {
         all.iter().map(|(at, text)| said(*at, text)).collect()
     }
 
-    /// The heartbeat request, the suspect report and the start of the final check, if silence gave the first victim away.
+    /// The steps from the early warning to the start of the final check, if silence gave the first victim away.
     fn silence(&self, took: &[(String, Duration)]) -> Option<Vec<(Duration, String)>> {
         let victim = self.victims.first()?;
         let first = |is: &dyn Fn(&Line) -> bool| {
@@ -67,6 +67,9 @@ impl Scene<'_> {
         let (before, after) = self.ring.split_at(self.ring.iter().position(|name| name == victim)?);
         let watcher = after.iter().chain(before).rfind(|name| !self.victims.contains(name))?;
         let mut steps = Vec::new();
+        if let Some((at, by)) = first(&|line| line.event == "member_quiet") {
+            steps.push((at, format!("{by} gave the first early warning: {victim} is quiet")));
+        }
         // The requests for an early warning or a lease are no part of the check.
         let is_check = |line: &Line| is_sent(line, "HeartbeatRequest") && line.reason != "requested";
         if let Some((at, _)) = first(&|line| is_check(line) && line.me == *watcher) {

@@ -1,7 +1,7 @@
 //! The demo in a few sentences that need no knowledge of the protocol.
 
 use super::plan::Plan;
-use crate::args::Fault;
+use crate::args::{Fault, ProfileName};
 use crate::exit::Failure;
 use crate::output;
 use crate::render::Paint;
@@ -43,7 +43,11 @@ impl Story {
                 "Freezing {victims} (SIGSTOP), with a hang timeout of {} ms:",
                 plan.hang_timeout.as_millis()
             ),
-            Fault::Stop => format!("Freezing {victims} (SIGSTOP):"),
+            Fault::Stop => format!(
+                "Freezing {victims} (SIGSTOP), with a member timeout of {:?} (gms run has {:?}):",
+                plan.member_timeout,
+                ProfileName::Lan.member_timeout()
+            ),
             Fault::Leave => format!("Asking {victims} to leave (SIGTERM):"),
         };
         self.say(&self.paint.bad(&text))

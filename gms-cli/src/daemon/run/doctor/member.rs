@@ -107,7 +107,7 @@ impl<'a> Running<'a> {
             sleep(AGAIN).await;
         };
         let lost = lost.iter().map(|seed| {
-            let what = format!("gets no answers from seed {seed}, although other ports of this host do");
+            let what = format!("gets no answers from {seed}, although other ports of this host do");
             Finding::new(Grade::Problem, ABOUT, what, let_in(self.here.advertised, "UDP"))
         });
         let halved = view.warnings.iter().flatten().filter(|it| it.kind == "one_channel");

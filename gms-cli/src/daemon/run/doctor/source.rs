@@ -42,7 +42,7 @@ pub(super) async fn look(
     } else {
         (Grade::Problem, "")
     };
-    let what = format!("{sources}: a seed admits only the second{effect}");
+    let what = format!("{sources}: the cluster admits only the second{effect}");
     Ok(Some(Finding::new(grade, ABOUT, what, sources.advice())))
 }
 

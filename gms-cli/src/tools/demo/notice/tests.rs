@@ -85,6 +85,7 @@ fn a_frozen_member_is_silent() {
 fn a_suspect_report_is_told_only_if_it_was_sent() {
     let request = r#""step":"sent","message":"HeartbeatRequest","member":"m3""#;
     let steps = [
+        (0, "m4", r#""step":"event","event":"member_quiet","member":"m3""#),
         (1, "m1", r#""step":"event","event":"final_check_started","member":"m3","reason":"silent""#),
         (1, "m1", request),
         (2, "m2", request),
@@ -92,14 +93,15 @@ fn a_suspect_report_is_told_only_if_it_was_sent() {
         (8, "m2", r#""step":"sent","message":"SuspectMembers","members":["m3"]"#),
     ];
     let mut expected = [
+        "   +0.0 ms  m4 gave the first early warning: m3 is quiet",
         "   +1.0 ms  m1 noticed the silence itself, and began the final check",
         "   +2.0 ms  m2 watches m3, heard nothing, and sent it a heartbeat request",
         "   +7.0 ms  final check by m1: no answer",
         "   +8.0 ms  m2 got no answer, and sent a suspect report",
     ];
     assert_eq!(sentences(&["m3"], &steps), expected);
-    expected[3] = "    +12 ms  m2 had the new list before it could send a suspect report";
-    assert_eq!(sentences(&["m3"], &steps[..4]), expected);
+    expected[4] = "    +12 ms  m2 had the new list before it could send a suspect report";
+    assert_eq!(sentences(&["m3"], &steps[..5]), expected);
 }
 
 #[test]

@@ -1,0 +1,79 @@
+//! Input that is valid here or in another tool, but does not do what its author meant.
+
+use super::*;
+
+#[test]
+fn a_doubtful_setting_gets_only_a_warning() {
+    let folder = Folder::new();
+    let replica = format!("join = 'any:{}'\ntrust_dns = 0", free_addr());
+    for (text, doubt) in [
+        ("health_cmd = 'true'", "set member_health_cmd"),
+        ("member_health_cmd = 'true'\nhealth_fall = 3", "set member_health_fall"),
+        ("member_health_fall = 3", "no effect without member_health_cmd"),
+        ("timeout = '2s'", "set member_timeout"),
+        (&replica, "to turn it off, write off"),
+        ("history_file = 'off'", "off is read as a path"),
+        ("tag = ['service=web', 'service=api']", "only the last counts"),
+        ("tag = 'service = web'", "keeps its spaces"),
+    ] {
+        folder.write("gms.toml", text);
+        folder.says("config check", 0, doubt);
+        folder.member("").wait_log(doubt);
+    }
+    Member::spawn("a", folder.command(RUN).env("GMS_HEALTH_CMD", "true")).wait_log("GMS_MEMBER_HEALTH_CMD");
+}
+
+#[test]
+fn deliberate_settings_get_no_warning() {
+    let folder = Folder::new();
+    for text in [
+        "health_cmd = 'true'\nhealth_fall = 3\nmember_health_cmd = 'true'",
+        "tag = ['a=x y', 'a=x y']\nhistory_file = './off'",
+        "trust_dns = 'off'\njoin_timeout = 'never'\nhang_timeout = 'OFF'",
+        "trust_dns = false",
+    ] {
+        folder.write("gms.toml", text);
+        assert_eq!(
+            streams(&mut folder.command("config check")),
+            (0, "gms.toml is correct\n".into(), String::new())
+        );
+    }
+}
+
+#[test]
+fn off_wins_over_the_file() {
+    let folder = Folder::new();
+    folder.write("gms.toml", format!("join = 'any:{}'\ntrust_dns = '1s'", free_addr()));
+    for (value, lag) in [("off", json!(null)), ("0", json!(0))] {
+        let member = Member::spawn("a", folder.command(RUN).env("GMS_TRUST_DNS", value));
+        assert_eq!(member.get("/v1/config")["trust_dns_ms"], lag);
+    }
+}
+
+#[test]
+fn a_filter_that_cannot_match_is_explained() {
+    let folder = Folder::new();
+    for (filter, doubt) in [
+        ("a!=b", "no operators"),
+        ("a==b", "no operators"),
+        ("a=b*", "no operators"),
+        ("a=b,a=c", "no member matches"),
+    ] {
+        folder.says(&format!("members --at unix:absent --tag {filter}"), 1, doubt);
+    }
+}
+
+#[test]
+fn habits_from_other_tools_get_our_form() {
+    let folder = Folder::new();
+    for (line, tip) in [
+        ("members --format json", "write --json"),
+        ("voters --format=json", "write --json"),
+        ("jobs logs x -o json", "write --json"),
+        ("run --event-handler ./hook", "write --on-event PROGRAM"),
+        ("run --join dns:web", "write any:web"),
+    ] {
+        let said = complains(&mut folder.command(line), 2, &[tip]);
+        assert!(!said.contains("similar"), "{said}");
+    }
+}
