@@ -4,17 +4,20 @@
 
 pub(crate) mod cluster;
 pub(crate) mod codes;
+pub(crate) mod diagnosis;
 pub(crate) mod replicas;
 pub(crate) mod timeout;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use gms_core::internal::ReplicaReport;
 use gms_core::roles::label;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::values::{Millis, Unknown, words};
 use crate::{CRONTAB_PREFIX, History, Quorum, RoleState, Roles, Seeds, State, View, Voters, Warning, groups};
+use diagnosis::{Diagnosis, Facts};
 use timeout::TimeoutAdvice;
 
 /// Jobs that one problem names.
@@ -64,7 +67,7 @@ pub struct Health {
     pub coordinator: Option<String>,
     /// The members that take no roles.
     pub draining: Vec<String>,
-    /// How many seeds are in contact, and how many hosts may fail.
+    /// How many voters are in contact, and how many hosts may fail.
     pub quorum: Quorum,
     /// Who votes. Only with `--join any:`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -86,6 +89,9 @@ pub struct Health {
     /// The member timeout that the measured delays call for. Absent until a member has had a lease.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout_advice: Option<TimeoutAdvice>,
+    /// The problems by their causes, for people. Absent before 0.1.7.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub diagnosis: Option<Diagnosis>,
     #[serde(flatten)]
     #[schema(ignore)]
     pub(crate) unknown: Unknown,
@@ -101,7 +107,7 @@ pub struct Outage {
     pub exit_code: u8,
     /// Whether that is the name or the seat of a running member.
     pub has_member: bool,
-    /// What too few of the other seeds have: `contact`, `certificates`, `disks` or `clocks`.
+    /// What too few of the other voters have: `contact`, `certificates`, `disks` or `clocks`.
     pub lost_majority: Option<String>,
     /// The jobs that would stop.
     pub stops: Vec<String>,
@@ -121,13 +127,33 @@ impl Health {
     /// Judges by the answers to `/v1/view`, `/v1/seeds`, `/v1/roles` and `/v1/history`, at this Unix time.
     #[doc(hidden)]
     pub fn of(view: &View, seeds: &Seeds, roles: &Roles, history: &History, now_ms: u64) -> Self {
+        let (replica, last_voters) = (&ReplicaReport::default(), &BTreeMap::new());
+        Self::undiagnosed(view, seeds, roles, history, now_ms).diagnosed(&Facts {
+            view,
+            seeds,
+            roles,
+            history,
+            replica,
+            last_voters,
+            now_ms,
+        })
+    }
+
+    /// Finds the problems and the grade.
+    pub(crate) fn undiagnosed(
+        view: &View,
+        seeds: &Seeds,
+        roles: &Roles,
+        history: &History,
+        now_ms: u64,
+    ) -> Self {
         let (mut problems, mut notes) = (Vec::new(), view.notes.clone());
-        let is_stuck = cluster::standing(view, &mut problems);
+        let is_stuck = cluster::standing(view, seeds, &mut problems);
         let is_new = view.state == State::Resting;
         // A missing seed threatens all jobs, so it comes first.
         match &view.voters {
             None => cluster::missing_seeds(view, seeds, history, is_stuck, &mut problems),
-            Some(_) if is_stuck => replicas::reword_standing(view, seeds, &mut problems),
+            Some(_) if is_stuck => {}
             Some(voters) => problems.extend(replicas::missing_voters(view, voters, seeds)),
         }
         if !is_new {
@@ -187,6 +213,7 @@ impl Health {
             // A joiner has yet to learn the cluster's timeout.
             member_timeout_ms: (view.view > 0).then(|| view.timing.member_timeout_ms.clone()),
             timeout_advice: None,
+            diagnosis: None,
             unknown: Unknown::default(),
         }
     }

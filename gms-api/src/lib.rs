@@ -76,6 +76,7 @@ pub use event::parts::{
 pub use evidence::{Accusation, Connection, Evidence, Finding, Reason, Verdict, Verifier};
 #[doc(hidden)]
 pub use health::codes::PROBLEM_CODES;
+pub use health::diagnosis::{Cause, Diagnosis};
 pub use health::timeout::TimeoutAdvice;
 pub use health::{Grade, Health, Outage};
 pub use history::{History, HistoryQuery, JobStory, PastCommand, PastView, Story, StoryLine};

@@ -1,14 +1,17 @@
 //! The verdict on a cluster, and what the loss of a host would stop.
 
+use std::collections::BTreeMap;
+
 use gms_core::event::{self, Status};
-use gms_core::internal::ReplicaReport;
+use gms_core::internal::{ReplicaReport, UNRESOLVED_ADVICE};
 use gms_core::roles::{Failover, Majority};
 
 use super::jobs::owners_by;
-use super::status::{seeds, view};
+use super::status::{is_members_only, seeds, view};
 use super::survey::{Findings, Report, Survey};
 use super::{replicas, variant_name};
 use crate::health::cluster;
+use crate::health::diagnosis::Facts;
 use crate::health::replicas::explain_wait;
 use crate::{CRONTAB_PREFIX, Grade, Health, History, Member, Outage, State, TimeoutAdvice, View, Warning};
 
@@ -43,6 +46,8 @@ pub struct LocalState {
     pub history: History,
     /// The members of the previous cluster that have not joined this one.
     pub lost: Vec<String>,
+    /// The member that last voted at each seed, unless it left as planned.
+    pub last_voters: BTreeMap<String, String>,
     /// The fingerprints of its cluster keys. It sends with the first.
     pub keys: Vec<String>,
     /// Its worst delays of the last day.
@@ -61,6 +66,7 @@ impl LocalState {
             view,
             history: History::default(),
             lost: Vec::new(),
+            last_voters: BTreeMap::new(),
             keys: Vec::new(),
             delays: None,
             replica: ReplicaReport::default(),
@@ -77,6 +83,11 @@ impl LocalState {
         view.warnings.get_or_insert_default().splice(..0, problems);
         view.notes.extend(replicas::dead_end(&report));
         view.notes.extend(report.reunion.as_ref().map(|it| replicas::reunited(it, view.members_only)));
+        // A members-only replica starts a cluster by itself, so a misspelt name would go unnoticed.
+        if let (true, [_], [name, ..]) = (view.members_only, &view.members[..], &report.unresolved[..]) {
+            let what = format!("{name} in --join does not resolve.");
+            view.notes.push(Warning::new("join_unresolved", what, UNRESOLVED_ADVICE));
+        }
         // Followers of every release keep their last list while the view is stale.
         if report.awaits_former_members && view.state == State::Resting {
             view.stale = Some(true);
@@ -103,20 +114,31 @@ impl LocalState {
         // Without contact, the member knows only its own delays, and not yet the longest one.
         let timeout_advice = TimeoutAdvice::of(&found.delays).filter(|_| !self.status.is_stale());
         view.notes.extend(timeout_advice.as_ref().and_then(|it| it.note(self.status.timing.member_timeout)));
-        let mut health = Health::of(&view, &seeds(&self.status), &roles, &self.history, self.now_ms);
+        let (view, seeds, roles, now_ms) = (&view, &seeds(&self.status), &roles, self.now_ms);
+        let Self { history, replica, last_voters, .. } = self;
+        let mut health = Health::undiagnosed(view, seeds, roles, history, now_ms);
         if let (Grade::NoMajority, Some(_)) = (&health.health, &view.voters) {
-            explain_wait(&self.status.me, &self.replica, &mut health.problems);
+            explain_wait(&self.status.me, replica, &mut health.problems);
         }
         // Two owners are worse than none.
         health.problems.sort_by_key(|it| it.kind != "second_cluster");
-        Health { timeout_advice, ..health }
+        Health { timeout_advice, ..health }.diagnosed(&Facts {
+            view,
+            seeds,
+            roles,
+            history,
+            replica,
+            last_voters,
+            now_ms,
+        })
     }
 
     /// What would stop without `host`, if the cluster knows it.
     pub fn outage(&self, survey: &Survey, host: &str) -> Option<Outage> {
         let (failover, Findings { links, unchecked, .. }) = self.analyse(survey);
-        let notes = links.into_iter().chain(unchecked).collect();
-        Some(Outage { notes, ..outage_by(&self.status, &failover, host)? })
+        let mut outage = outage_by(&self.status, &failover, host)?;
+        outage.notes.extend(links.into_iter().chain(unchecked));
+        Some(outage)
     }
 
     fn analyse(&self, survey: &Survey) -> (Failover<'_>, Findings) {
@@ -170,7 +192,7 @@ impl LocalState {
 pub fn health(status: &Status, warnings: &[event::Warning], now_ms: u64) -> Health {
     let view = view(status.view.as_deref().map_or("", |view| view.cluster_name()), status, warnings);
     let roles = owners_by(status, &Failover::of(status, warnings), now_ms);
-    Health::of(&view, &seeds(status), &roles, &History::default(), now_ms)
+    Health::undiagnosed(&view, &seeds(status), &roles, &History::default(), now_ms)
 }
 
 /// What would stop without `host`, if the cluster knows it. Unlike [`LocalState::outage`], it needs no survey.
@@ -179,7 +201,16 @@ pub fn outage(status: &Status, warnings: &[event::Warning], host: &str) -> Optio
 }
 
 fn outage_by(status: &Status, failover: &Failover<'_>, host: &str) -> Option<Outage> {
-    let found = failover.without(host)?;
+    let mut found = failover.without(host)?;
+    let heals =
+        found.lost.take_if(|lost| *lost == Majority::Contact && heals_without(status, host)).map(|_| {
+            let what = "The member list would be stale until the other replicas have started a new cluster.";
+            Warning::new(
+                "list_would_pause",
+                what,
+                "stop that replica with SIGTERM, so that it hands over its vote",
+            )
+        });
     let jobs = |names: &[String]| {
         let jobs = names.iter().filter(|name| !name.starts_with(CRONTAB_PREFIX));
         let view = status.view.as_deref();
@@ -201,8 +232,18 @@ fn outage_by(status: &Status, failover: &Failover<'_>, host: &str) -> Option<Out
         moves: jobs(&found.moves),
         stale: status.is_stale(),
         voters: replicas::voters(status),
-        notes: Vec::new(),
+        notes: heals.into_iter().collect(),
     })
+}
+
+/// Whether the cluster is members-only, and a replica on another host could start it again.
+fn heals_without(status: &Status, host: &str) -> bool {
+    let view = status.view.as_deref().filter(|view| is_members_only(view) && !status.is_stale());
+    let Some((view, lost)) = view.and_then(|view| Some((view, view.by_name(host)?))) else { return false };
+    let ip = lost.endpoint.addr.ip();
+    // On loopback, each member counts as a host.
+    let stays = |it: &gms_core::Member| it.id != lost.id && (ip.is_loopback() || it.endpoint.addr.ip() != ip);
+    view.records().any(|it| stays(it) && replicas::may_vote(view, it))
 }
 
 #[cfg(test)]

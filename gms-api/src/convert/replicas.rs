@@ -30,18 +30,8 @@ pub(super) fn voters(status: &Status) -> Option<Voters> {
     Some(Voters { wanted: electorate.wanted, members, vacant, spares: electorate.spares.len() })
 }
 
-/// Rewords a problem that clusters with fixed seeds have too.
-pub(super) fn reword(problem: &mut Warning) {
-    for text in [&mut problem.what, &mut problem.next] {
-        // Whole phrases, because commands, files and members' names may have the word too.
-        for phrase in ["the seeds", "the other seeds", "those seeds", "most seeds", "this seed "] {
-            *text = text.replace(phrase, &phrase.replace("seed", "voter"));
-        }
-    }
-}
-
 /// Whether a member could be part of a majority, now or later.
-fn may_vote(view: &View, member: &Member) -> bool {
+pub(super) fn may_vote(view: &View, member: &Member) -> bool {
     ReplicaSetup::voters_of(member).is_some_and(|voters| voters > 0) || view.is_holder(&member.id)
 }
 

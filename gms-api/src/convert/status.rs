@@ -2,7 +2,7 @@
 
 use gms_core::config::{self, HeartbeatRecipients};
 use gms_core::event::{self, MemberRow, Misfit, SeedAnswer, SeedRow, Status};
-use gms_core::internal::{Service, plain_name};
+use gms_core::internal::{Service, plain_name, shown_seat};
 use gms_core::member::MemberId;
 use gms_core::roles::{Failover, label};
 use gms_core::{Timestamp, view};
@@ -23,12 +23,13 @@ const WAITS_SHOWN: usize = 5;
 pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View {
     let (view, quorum) = (status.view.as_deref(), &status.quorum);
     let seat = |seed: &SeedRow| Seat { name: seed.name.to_string(), member: seed.member.clone() };
-    let warning = |it: &event::Warning| warning(variant_name(it), &format!("{it}."), &advice(it));
+    let warning = |it: &event::Warning| {
+        warning(variant_name(it), &format!("{it}."), &advice(it)).about(subjects(status, it))
+    };
     let mut problems: Vec<_> =
         warnings.iter().filter(|it| !blames_tcp_for_silence(status, it)).map(warning).collect();
     let voters = replicas::voters(status);
     if voters.is_some() {
-        problems.iter_mut().for_each(replicas::reword);
         problems.extend(view.and_then(replicas::trust_differs));
     }
     View {
@@ -72,7 +73,7 @@ pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View
     }
 }
 
-fn is_members_only(view: &view::View) -> bool {
+pub(super) fn is_members_only(view: &view::View) -> bool {
     plain_name(view.cluster_name()).is_some()
 }
 
@@ -88,6 +89,24 @@ pub fn warning(kind: &str, what: &str, next: &str) -> Warning {
     Warning::new(kind, what, next)
 }
 
+/// Returns what a warning concerns, if it may share its cause with another.
+fn subjects(status: &Status, warning: &event::Warning) -> Vec<String> {
+    let me = status.me.name.clone();
+    match warning {
+        event::Warning::SeedsNotStored(_) | event::Warning::MemoNotStored(_) => vec![me],
+        event::Warning::SeedsLag(lagging) => {
+            let is_named = |it: &&SeedRow| lagging.contains(&it.name) || lagging.contains(&shown_seat(it));
+            status.seeds.iter().filter(is_named).filter_map(|it| it.member.clone()).collect()
+        }
+        event::Warning::OneChannel { member, has_streams, .. } => {
+            vec![me, member.clone(), if *has_streams { "UDP" } else { "TCP" }.into()]
+        }
+        event::Warning::CertificateExpiring { member: name, .. }
+        | event::Warning::AuthorityExpiring { subject: name, .. } => vec![name.clone()],
+        _ => Vec::new(),
+    }
+}
+
 /// The warning's own advice, with the folder or the job that it concerns.
 fn advice(warning: &event::Warning) -> String {
     let general = warning.advice();
@@ -99,9 +118,12 @@ fn advice(warning: &event::Warning) -> String {
             };
             let is_full = why.contains("No space left") || why.contains("uota exceeded");
             let cure = if is_full { "free space in" } else { "let the member write to" };
-            general.replace("repair --state-dir", &format!("{cure} {folder}"))
+            format!("{cure} {folder}")
         }
-        event::Warning::ScheduleInFuture { role, .. } => general.replace("NAME", &argument(role)),
+        event::Warning::ScheduleInFuture { role, .. } => format!(
+            "if the voters' clocks are right now, go on from the present with `gms jobs resume {}`",
+            argument(role)
+        ),
         _ => general.into(),
     }
 }
@@ -124,7 +146,7 @@ fn planned_waits(view: &view::View) -> impl Iterator<Item = Warning> {
 fn single_point(view: &view::View) -> Option<Warning> {
     if view.seats() == 1 && view.len() > 1 {
         let name = &view.holders().flatten().next()?.name;
-        let what = format!("{name} is the only seed, so the cluster stops when it fails.");
+        let what = format!("{name} is the only voter, so the cluster stops when it fails.");
         let next = "stop all members, and start them with the same three hosts in --join, or with \
                     --join any:HOST if no host is permanent; if they have a --state-dir, use gms seeds set instead";
         return Some(warning("one_seed", &what, next));
@@ -134,15 +156,15 @@ fn single_point(view: &view::View) -> Option<Warning> {
     let ip = ips()
         .filter(|ip| view.seats() > 2 && !ip.is_loopback())
         .find(|ip| ips().filter(|it| it == ip).count() * 2 >= view.seats())?;
-    let what = format!("At least half of the seeds run at {ip}, so the cluster stops when that host fails.");
-    Some(warning("seeds_share_host", &what, "give each seed its own host, with gms seeds set"))
+    let what = format!("At least half of the voters run at {ip}, so the cluster stops when that host fails.");
+    Some(warning("seeds_share_host", &what, "give each voter its own host, with gms seeds set"))
 }
 
 fn notes(status: &Status, voters: Option<&Voters>) -> Vec<Warning> {
     let mut notes = Vec::new();
     if status.quorum.seeds_total == 2 && voters.is_none() {
-        let what = "With two seeds, the cluster stops when either fails.";
-        notes.push(warning("two_seeds", what, "add a third seed on any small host, with gms seeds set"));
+        let what = "With two voters, the cluster stops when either fails.";
+        notes.push(warning("two_seeds", what, "add a third voter on any small host, with gms seeds set"));
     }
     if let (Some(view), false) = (status.view.as_deref(), status.is_stale()) {
         match voters {
@@ -155,11 +177,10 @@ fn notes(status: &Status, voters: Option<&Voters>) -> Vec<Warning> {
     let can_be_durable =
         |view: &&view::View| view.role_marks().any(|(_, it)| it.progress.is_some_and(|it| it.has_orders));
     if status.view.as_deref().filter(can_be_durable).and_then(schedules) == Some(IN_MEMORY) {
-        let (most, all) = if voters.is_some() { ("voters", "replicas") } else { ("seeds", "seeds") };
-        let what =
-            format!("Schedules live in memory, so a run can be lost when most {most} restart together.");
+        let all = if voters.is_some() { "replicas" } else { "voters" };
+        let what = "Schedules live in memory, so a run can be lost when most voters restart together.";
         let next = format!("start the {all} with --state-dir and --durable-schedules");
-        notes.push(warning("schedules_in_memory", &what, &next));
+        notes.push(warning("schedules_in_memory", what, &next));
     }
     if !status.is_stale() {
         notes.extend(status.view.iter().flat_map(|view| planned_waits(view)));

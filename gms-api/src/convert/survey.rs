@@ -97,8 +97,6 @@ impl Survey {
     pub(super) fn read(&self, status: &Status, own: &Report, failover: &mut Failover<'_>) -> Findings {
         let (mut found, mut unchecked) = (Findings::default(), Vec::new());
         let (mut reports, mut absent) = (vec![(&status.me, own)], BTreeSet::new());
-        let has_replicas = status.seeds.iter().any(|seed| gms_core::internal::is_personal(&seed.name));
-        let (title, voters) = if has_replicas { ("Voter", "voters") } else { ("Seed", "seeds") };
         // Members that have left since the survey began are not among the subjects.
         for (row, need) in subjects(status).into_iter().filter(|(row, _)| row.member.id != status.me.id) {
             let (member, name) = (&row.member, &row.member.name);
@@ -108,11 +106,9 @@ impl Survey {
                     match report.state {
                         State::Member | State::Resting => continue,
                         State::Isolated => {
-                            Some(format!("{name} has no contact with a majority of the {voters}."))
+                            Some(format!("{name} has no contact with a majority of the voters."))
                         }
-                        State::Joining if need == Need::Seed => {
-                            Some(format!("{title} {name} can't vote yet."))
-                        }
+                        State::Joining if need == Need::Seed => Some(format!("Voter {name} can't vote yet.")),
                         _ => None,
                     }
                 }
@@ -133,7 +129,7 @@ impl Survey {
                 || status.seeds.iter().any(|seed| !seed.is_reachable && seed.member.as_ref() == Some(name));
             if let (Some(what), false) = (trouble, is_missed) {
                 let next = format!("run gms status on {name}; repair its network, or give it more CPU");
-                found.links.push(Warning::new("member_unreachable", what, next));
+                found.links.push(Warning::new("member_unreachable", what, next).about([name]));
             }
         }
         for row in std::mem::take(&mut unchecked) {
@@ -143,7 +139,7 @@ impl Survey {
                 if row.status == MemberStatus::Alive {
                     let what = format!("{name} has gone silent.");
                     let next = "check that its host is up and on the network";
-                    found.links.push(Warning::new("member_unreachable", what, next));
+                    found.links.push(Warning::new("member_unreachable", what, next).about([name]));
                 }
             } else {
                 unchecked.push(row);
@@ -250,7 +246,10 @@ fn broken_links(
             if !absent.contains(one) && !absent.contains(other) {
                 let what = format!("{one} hears little or nothing from {other}.");
                 let next = format!("check that UDP and TCP pass both ways between {one} and {other}");
-                problems.insert((one.min(other), one.max(other)), Warning::new("link_broken", what, next));
+                problems.insert(
+                    (one.min(other), one.max(other)),
+                    Warning::new("link_broken", what, next).about([one, other]),
+                );
             }
         }
     }
@@ -294,16 +293,20 @@ fn carried_notes(others: &[(&Member, &Report)]) -> Vec<Warning> {
 /// Returns the other members' problems, each with its host's name. A problem that several members
 /// can see appears once.
 fn carried(own: &Report, others: &[(&Member, &Report)]) -> Vec<Warning> {
-    // The words that identify such a problem, without the times and shares on which members differ.
+    // Members differ on the times and shares in `what`, so it identifies only a problem without them.
     let subject = |it: &Warning| {
-        let text = match it.kind.as_str() {
-            "member_missing" | "member_flapping" | "packet_loss" => &it.next,
+        let names = match it.kind.as_str() {
+            "packet_loss" | "certificate_expiring" | "authority_expiring" if !it.about.is_empty() => {
+                it.about.iter().cloned().collect()
+            }
+            // The advice names the member, also in the reports of releases without `about`.
+            "member_missing" | "member_flapping" => BTreeSet::from([it.next.clone()]),
             "certificate_expiring" | "certificate_expired" | "authority_expiring" | "other_seeds" => {
-                it.what.split(" expires in ").next()?
+                BTreeSet::from([it.what.clone()])
             }
             _ => return None,
         };
-        Some(text.split(' ').map(String::from).collect::<BTreeSet<_>>())
+        Some((it.kind.clone(), names))
     };
     let mut said: BTreeSet<_> = own.problems.iter().filter_map(subject).collect();
     let all = others.iter().flat_map(|(member, report)| report.problems.iter().map(|it| (&member.name, it)));
@@ -311,7 +314,7 @@ fn carried(own: &Report, others: &[(&Member, &Report)]) -> Vec<Warning> {
         .map(|(host, it)| {
             // Only a member that has seen the failure accepts `gms remove`.
             let place = if it.kind == "member_missing" { format!("on {host}, ") } else { String::new() };
-            Warning::new(&it.kind, format!("On {host}: {}", it.what), place + &it.next)
+            Warning::new(&it.kind, format!("On {host}: {}", it.what), place + &it.next).about(&it.about)
         })
         .collect()
 }

@@ -1,4 +1,4 @@
-//! What is wrong with the members and the seeds.
+//! What is wrong with the members and the voters.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,11 @@ const FLAPS: usize = 3;
 const FLAPS_WITHIN: u32 = 12;
 
 /// Where the member asked stands. Returns whether it can't act for the cluster.
-pub(super) fn standing(view: &View, problems: &mut Vec<Warning>) -> bool {
+pub(super) fn standing(view: &View, seeds: &Seeds, problems: &mut Vec<Warning>) -> bool {
+    if let Some(problem) = super::replicas::standing(view, seeds) {
+        problems.push(problem);
+        return true;
+    }
     let me = &view.me;
     let mut problem = |kind, what: String, next: &str| problems.push(Warning::new(kind, what, next));
     match &view.state {
@@ -26,19 +30,19 @@ pub(super) fn standing(view: &View, problems: &mut Vec<Warning>) -> bool {
         State::Isolated if view.quorum.reachable >= view.quorum.needed => problem(
             "no_majority",
             format!(
-                "{me} hears a majority of the seeds, but they don't renew its lease, so it must not act for the cluster."
+                "{me} hears a majority of the voters, but they don't renew its lease, so it must not act for the cluster."
             ),
-            &check_ports("the seeds", me),
+            &check_ports("the voters", me),
         ),
         State::Isolated => problem(
             "no_majority",
-            format!("{me} has no contact with a majority of the seeds, so it must not act for the cluster."),
-            "start the seeds below, or repair the network between them and this member",
+            format!("{me} has no contact with a majority of the voters, so it must not act for the cluster."),
+            "start the missing voters, or repair the network between them and this member",
         ),
         State::Joining => problem(
             "not_joined",
-            format!("{me} is in no cluster yet: it waits for a majority of the seeds."),
-            "start the seeds below; if they run, this member's log says what keeps it out",
+            format!("{me} is in no cluster yet: it waits for a majority of the voters."),
+            "start the missing voters; if they run, this member's log says what keeps it out",
         ),
         State::Excluded => {
             let when = view.rejoin_in_ms.map_or_else(
@@ -74,8 +78,8 @@ pub(super) fn standing(view: &View, problems: &mut Vec<Warning>) -> bool {
         }
         State::Member if view.quorum.reachable < view.quorum.needed => problem(
             "no_majority",
-            format!("{me} has just lost the majority of the seeds, and may act only for a moment more."),
-            "start the seeds below, or repair the network between them and this member",
+            format!("{me} has just lost the majority of the voters, and may act only for a moment more."),
+            "start the missing voters, or repair the network between them and this member",
         ),
         State::Member => return false,
         other => problem(
@@ -109,9 +113,9 @@ pub(super) fn missing_seeds(
         let answer = seed.answer.as_deref().unwrap_or("is not in contact");
         let left = match may_lose {
             _ if is_stuck => "",
-            0 => " No further seed may fail.",
-            1 => " One more seed may fail.",
-            _ => " More seeds may fail.",
+            0 => " No further voter may fail.",
+            1 => " One more voter may fail.",
+            _ => " More voters may fail.",
         };
         let network = match seed.kind() {
             Some(AnswerKind::OtherFamily) => Misfit::Family.network_advice(),
@@ -132,29 +136,30 @@ pub(super) fn missing_seeds(
             format!("give {name} and this member the same --join, --cluster and --transport")
         } else if seed.answer.is_some() && seed.kind() == Some(AnswerKind::Running) {
             check_ports(name, &view.me)
-        } else if seed.kind() == Some(AnswerKind::Silent) {
-            // A member with another key drops the question.
+        } else if seed.kind() == Some(AnswerKind::Silent) && seed.member.is_none() {
+            // A process with another key drops the question. A member of the view had the right one.
             let secret = if view.certificate_expires.is_some() { "certificate" } else { "--key" };
             let own = if is_stuck { " or this member's" } else { "" };
             format!("start the member at {name}, repair its network, or correct its {secret}{own}")
         } else {
             format!("start the member at {name}, or repair its network")
         };
-        let what = format!("Seed {name}{holder} {answer}.{left}");
-        problems.push(if seed.misfit {
+        let what = format!("Voter {name}{holder} {answer}.{left}");
+        let problem = if seed.misfit {
             Warning::new("seed_misfit", what, next)
         } else if view.state == State::Joining && history.views.is_empty() {
             // This may be the first host of a new cluster, which has nothing to recover.
             Warning::new("seed_missing", what, next)
         } else {
             let way = if is_stuck { way_out(seeds) } else { "use gms seeds set" };
-            Warning::new("seed_missing", what, format!("{next}; if it is gone for good, {way}"))
-        });
+            Warning::new("seed_missing", what, format!("{next}; if it is permanently lost, {way}"))
+        };
+        problems.push(problem.about([name]));
     }
 }
 
 /// Whether some seeds run, but no majority.
-fn is_minority_left(seeds: &Seeds) -> bool {
+pub(super) fn is_minority_left(seeds: &Seeds) -> bool {
     let is_down = |kind| matches!(kind, AnswerKind::Silent | AnswerKind::Refused | AnswerKind::Unresolved);
     let running = seeds.seeds.iter().filter(|seed| !seed.kind().is_some_and(is_down));
     (1..=seeds.seeds.len() / 2).contains(&running.count())
@@ -164,7 +169,7 @@ fn is_minority_left(seeds: &Seeds) -> bool {
 fn way_out(seeds: &Seeds) -> &'static str {
     // Recovery needs a seed to continue with, and refuses while a majority runs.
     if is_minority_left(seeds) {
-        "use gms recover on a seed that is left"
+        "use gms recover on a voter that is left"
     } else {
         "give its name or address to another host, and start the member there"
     }
@@ -192,7 +197,7 @@ pub(crate) fn missing_members(view: &View, history: &History, now_ms: u64, probl
     for (name, count) in flapping(view, history, now_ms) {
         let what = format!("{name} keeps failing and coming back: {count} times in a short while.");
         let next = format!("gms why {name}; then run gms doctor on its host, and repair what that finds");
-        problems.push(Warning::new("member_flapping", what, next));
+        problems.push(Warning::new("member_flapping", what, next).about([name]));
     }
     // A replica's name never returns, so its failure is only a note.
     if view.voters.is_none() {
@@ -224,7 +229,7 @@ pub(super) fn failed<'a>(view: &View, history: &'a History, now_ms: u64) -> Vec<
 pub(crate) fn missing_member(name: &str, when: &str) -> Warning {
     let next =
         format!("gms why {name}; then start it, or give it up with gms remove {name} --reason retired");
-    Warning::new("member_missing", format!("{name} failed {when} and has not come back."), next)
+    Warning::new("member_missing", format!("{name} failed {when} and has not come back."), next).about([name])
 }
 
 pub(crate) fn packet_loss(view: &View, member: &Member) -> Option<Warning> {
@@ -233,6 +238,7 @@ pub(crate) fn packet_loss(view: &View, member: &Member) -> Option<Warning> {
     (member.loss_in >= BAD_LOSS).then(|| {
         let what = format!("Packets get lost: {from:.0} % from {name}, {to:.0} % to {name}.");
         Warning::new("packet_loss", what, format!("repair the network between {} and {name}", view.me))
+            .about([&view.me, name])
     })
 }
 
@@ -249,18 +255,21 @@ pub(super) fn members(view: &View, seeds: &Seeds, problems: &mut Vec<Warning>) {
             problems.push(Warning::new(
                 "member_silent",
                 format!("{name} answers when it is asked, but has been out of contact for {} s.", silent / 1000),
-                format!("see the log of {name}: it can't reach the seeds, its packets get lost, or its key is outdated"),
-            ));
+                format!("see the log of {name}: it can't reach the voters, its packets get lost, or its key is outdated"),
+            ).about([name]));
         }
         if member.status != MemberStatus::Alive {
-            problems.push(Warning::new(
-                "member_suspected",
-                format!(
-                    "{name} may have failed: it is being checked, after {} of silence.",
-                    gms_text::millis(silent)
-                ),
-                format!("wait for the result, which gms why {name} explains"),
-            ));
+            problems.push(
+                Warning::new(
+                    "member_suspected",
+                    format!(
+                        "{name} may have failed: it is being checked, after {} of silence.",
+                        gms_text::millis(silent)
+                    ),
+                    format!("wait for the result, which gms why {name} explains"),
+                )
+                .about([name]),
+            );
         }
         // What another key makes unreadable counts as lost.
         if !is_misfit(name) {

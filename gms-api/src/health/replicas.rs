@@ -15,59 +15,70 @@ use crate::{History, MemberStatus, Seeds, State, View, Voters, Warning};
 
 /// How to finish a conversion, in either direction.
 const CONVERT: &str = "finish with gms seeds set auto, or with gms seeds set and all fixed seeds";
+/// What to do when a members-only cluster has lost its majority.
+pub(super) const HEALS: &str = "wait, because the replicas heal their cluster; if this lasts, run gms doctor";
 
 /// Whether a seed's name stands for a replica's vote. People never need to see such a name.
 pub fn is_personal_seat(name: &str) -> bool {
     SeedName::parse(name).is_ok_and(|name| internal::is_personal(&name))
 }
 
-/// Replaces the words for fixed seeds in the problem of a member that can't act.
-pub(super) fn reword_standing(view: &View, seeds: &Seeds, problems: &mut [Warning]) {
-    let (me, [problem]) = (&view.me, problems) else { return };
+/// Returns the problem of a replica that is joining, or has no majority.
+pub(super) fn standing(view: &View, seeds: &Seeds) -> Option<Warning> {
+    view.voters.as_ref()?;
+    let (me, hears_majority) = (&view.me, view.quorum.reachable >= view.quorum.needed);
     let silent = seeds.seeds.iter().filter(|it| !it.reachable).filter_map(|it| it.member.as_deref());
     let silent = silent.collect::<Vec<_>>().join(", ");
     let missed = if silent.is_empty() { silent } else { format!(" It misses {silent}.") };
-    (problem.what, problem.next) = match view.state {
-        State::Joining => (format!("{me} is in no cluster yet."), "see this member's log".into()),
+    let (what, next) = match view.state {
+        State::Joining => {
+            return Some(Warning::new(
+                "not_joined",
+                format!("{me} is in no cluster yet."),
+                "see this member's log",
+            ));
+        }
+        State::Member if hears_majority => return None,
         State::Member | State::Isolated if view.members_only => (
             format!("{me} has no contact with a majority of the voters, so its list is stale.{missed}"),
-            "wait, because the replicas heal their cluster; if this lasts, run gms doctor".into(),
+            String::from(HEALS),
         ),
         State::Member | State::Isolated => (
             format!("{me} has no contact with a majority of the voters, so its jobs stop.{missed}"),
-            if view.quorum.reachable >= view.quorum.needed {
+            if hears_majority {
                 cluster::check_ports("the voters", me)
             } else {
                 "repair the network, or restart the voters with their state directories".into()
             },
         ),
-        _ => return,
+        _ => return None,
     };
+    Some(Warning::new("no_majority", what, next))
 }
 
 /// Adds what a replica waits for. The first of the `problems` says that it can't act.
 pub(crate) fn explain_wait(me: &Member, report: &ReplicaReport, problems: &mut Vec<Warning>) {
-    let Some(wait) = &report.waits_for else { return };
+    let (Some(wait), Some(why)) = (&report.waits_for, report.explain_wait()) else { return };
     let (me, next) = (&me.name, report.advice(ReplicaSetup::voters_of(me) != Some(0)));
     let next =
         next.unwrap_or_else(|| "wait; if this lasts, read this member's log, and run gms doctor".into());
     if report.census.is_some() || *wait == Wait::Unlisted {
         problems.retain(|it| it.kind != "not_joined");
         let census = report.census.as_ref().map(|census| format!(" {census}")).unwrap_or_default();
-        let what = format!("{me} waits for a cluster to start: {wait}.{census}");
+        let what = format!("{me} waits for a cluster to start: {why}.{census}");
         // A member that had a majority should first try to get it back.
         let place = usize::from(problems.first().is_some_and(|it| it.kind == "no_majority"));
         problems.insert(place, Warning::new("needs_bootstrap", what, next));
     } else if let Some(first) = problems.first_mut() {
         match (first.kind.as_str(), wait) {
             ("not_joined", _) => {
-                (first.what, first.next) = (format!("{me} is in no cluster yet: {wait}."), next)
+                (first.what, first.next) = (format!("{me} is in no cluster yet: {why}."), next)
             }
             (
                 "no_majority",
                 Wait::Unresolved | Wait::Mismatch(_) | Wait::DnsLag | Wait::LastChance(_) | Wait::RollCall(_),
             ) => {
-                (first.what, first.next) = (format!("{} Also, {wait}.", first.what), next);
+                (first.what, first.next) = (format!("{} Also, {why}.", first.what), next);
             }
             _ => {}
         }
@@ -88,7 +99,7 @@ pub(super) fn missing_voters(view: &View, voters: &Voters, seeds: &Seeds) -> Vec
     // Without jobs, a lost majority needs no operator, so any size is fine.
     if able < wanted && !view.members_only {
         let what = format!("The cluster wants {wanted} voters, and has replicas for only {able}.");
-        let mut next = format!("start {} more, or lower --voters on all replicas", wanted - able);
+        let mut next = format!("start {} more of the replicas, or lower --voters on all", wanted - able);
         if view.members.len() > able {
             next += "; a member gets no vote with --voters 0, a broken --state-dir, or without the voters' \
                      --durable-schedules";
@@ -99,7 +110,9 @@ pub(super) fn missing_voters(view: &View, voters: &Voters, seeds: &Seeds) -> Vec
         // A voter that is being checked has its own problem.
         if view.members.iter().any(|it| it.name == *name && it.status == MemberStatus::Alive) {
             let next = cluster::check_ports(name, &view.me) + ", or stop that replica";
-            problems.push(Warning::new("seed_missing", format!("Voter {name} is not in contact."), next));
+            problems.push(
+                Warning::new("seed_missing", format!("Voter {name} is not in contact."), next).about([name]),
+            );
         }
     }
     problems

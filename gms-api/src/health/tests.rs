@@ -28,6 +28,9 @@ fn judged(view: &Value, seeds: &Value, history: &Value) -> (u8, Vec<String>) {
         &sample(history.clone()),
         NOW_MS,
     );
+    let mut explained: Vec<_> = health.to_diagnosis().causes.into_iter().flat_map(|it| it.problems).collect();
+    explained.sort_unstable();
+    assert!(explained.into_iter().eq(0..health.problems.len()), "each problem has one cause: {health:#?}");
     let problems = health.problems.into_iter().map(|it| format!("{} -> {}", it.what, it.next));
     (health.exit_code, problems.collect())
 }
@@ -55,7 +58,7 @@ fn missing_seeds_and_bad_links_degrade_it() {
         json!({ "name": "c:1", "member": null, "reachable": false, "answer": "refused the connection" });
     seeds["outdated"] = json!(["b"]);
     let expected = [
-        "Seed c:1 refused the connection. No further seed may fail. -> start the member at c:1, or repair its network; if it is gone for good, use gms seeds set",
+        "Voter c:1 refused the connection. No further voter may fail. -> start the member at c:1, or repair its network; if it is permanently lost, use gms seeds set",
         "Packets get lost: 25 % from b, 10 % to b. -> repair the network between a and b",
         "c may have failed: it is being checked, after 6.0 s of silence. -> wait for the result, which gms why c explains",
         "b was started with another --join list than the cluster has. -> gms seeds shows the right list: restart the member with it",
@@ -70,7 +73,7 @@ fn a_majority_that_has_just_died_is_missed_before_the_lease_ends() {
     view["quorum"]["reachable"] = json!(1);
     let (code, problems) = judged(&view, &seeds(), &json!({}));
     assert_eq!((code, problems.len()), (2, 1));
-    assert!(problems[0].starts_with("a has just lost the majority of the seeds"), "{problems:?}");
+    assert!(problems[0].starts_with("a has just lost the majority of the voters"), "{problems:?}");
 }
 
 #[test]
@@ -168,6 +171,16 @@ fn old_members_show_jobs_without_an_owner() {
 }
 
 #[test]
+fn a_member_does_not_run_its_clients_jobs() {
+    let mut view = view("member");
+    view["members"][0]["addr"] = json!("10.0.0.1:7790");
+    let job = |role, name| json!({ "role": role, "job": { "only_host": "a", "candidates": [{ "name": name, "member": "a" }] } });
+    let health = with_roles(view, seeds(), json!([job("local", "a"), job("worker", "pod via a")]));
+    let relayed = "worker would stop with a, unless the clients run elsewhere and know another member";
+    assert_eq!(health.to_diagnosis().one_host, ["only a can run local", relayed]);
+}
+
+#[test]
 fn the_role_of_a_crontab_is_no_job() {
     let roles = json!([{ "role": "backup", "state": "owned" }, { "role": "crontab:jobs", "state": "owned" }]);
     assert_eq!(with_roles(view("member"), seeds(), roles).jobs.values().sum::<usize>(), 1);
@@ -177,7 +190,7 @@ fn the_role_of_a_crontab_is_no_job() {
 fn nobody_is_told_to_start_a_seed_that_runs() {
     let (_, problems) = judged(&view("isolated"), &seeds(), &json!({}));
     assert!(
-        problems[0].contains("-> check that UDP and TCP pass both ways between the seeds and a"),
+        problems[0].contains("-> check that UDP and TCP pass both ways between the voters and a"),
         "{problems:?}"
     );
     let mut seeds = seeds();
@@ -217,5 +230,5 @@ fn a_fellow_survivor_is_not_missed() {
     let left = seed("c:1", "is up, in a cluster without a majority");
     let seeds = json!({ "seeds": [seed("a:1", "does not answer"), seed("b:1", "does not answer"), left] });
     let said = judged(&view("isolated"), &seeds, &json!({})).1.concat();
-    assert!(said.contains("Seed b:1") && !said.contains("c:1"), "{said}");
+    assert!(said.contains("Voter b:1") && !said.contains("c:1"), "{said}");
 }

@@ -30,7 +30,7 @@ pub struct TimeoutAdvice {
     pub stall_ms: u64,
     /// That member.
     pub stall_at: String,
-    /// The longest delay between a member and a majority of the seeds.
+    /// The longest delay between a member and a majority of the voters.
     pub delay_ms: u64,
     /// That member.
     pub delay_at: String,
@@ -63,13 +63,19 @@ impl TimeoutAdvice {
         })
     }
 
-    /// Returns a note if `timeout` lacks the margin. An outage that no timeout covers gets none.
+    /// Returns a note if `timeout` lacks the margin.
     pub(crate) fn note(&self, timeout: Duration) -> Option<Warning> {
         let shortest = self.shortest_ms.map(Duration::from_millis).filter(|it| *it > timeout)?;
+        let (kind, ms, at) = if self.stall_ms >= self.delay_ms {
+            ("stall", self.stall_ms, &self.stall_at)
+        } else {
+            ("network delay", self.delay_ms, &self.delay_at)
+        };
         let what = format!(
-            "The member timeout of {timeout:?} has too little margin for the delays of the last day."
+            "The member timeout of {timeout:?} has too little margin: {at} had a {kind} of {} in the last day.",
+            gms_text::millis(ms)
         );
-        let next = format!("remove their cause, or set --member-timeout {shortest:?} if they are normal");
+        let next = format!("remove its cause, or set --member-timeout {shortest:?} if that is normal");
         Some(Warning::new("timeout_tight", what, next))
     }
 }

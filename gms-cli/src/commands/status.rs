@@ -8,7 +8,7 @@ use super::watch::watch;
 use crate::args::StatusArgs;
 use crate::exit::{Code, Failure};
 use crate::remote::is_too_old;
-use crate::render::{health_text, outage_text, show};
+use crate::render::{health_details, health_text, outage_text, show};
 use crate::{output, remote};
 
 /// All past views that a member keeps.
@@ -21,13 +21,20 @@ pub(crate) fn command(args: &StatusArgs) -> Result<Code, Failure> {
         output::line(&show(&outage, args.json, outage_text))?;
         return Ok(code(outage.exit_code));
     }
+    let render = if args.verbose { health_details } else { health_text };
     if args.watch {
         return watch(&member, args.json, || {
             let mut health = ask(&member)?;
-            let text = show(&health, args.json, health_text);
+            let text = show(&health, args.json, render);
             // These sentences contain times, which change all the while.
             health.problems.iter_mut().for_each(|problem| problem.what.clear());
             health.timeout_advice = None;
+            if let Some(diagnosis) = health.diagnosis.as_mut().filter(|it| !it.causes.is_empty()) {
+                diagnosis.headline.clear();
+                for cause in &mut diagnosis.causes {
+                    (cause.summary, cause.details) = Default::default();
+                }
+            }
             // Each lock and each scheduled run changes these.
             health.jobs.clear();
             health.view = 0;
@@ -35,7 +42,7 @@ pub(crate) fn command(args: &StatusArgs) -> Result<Code, Failure> {
         });
     }
     let health = ask(&member)?;
-    output::line(&show(&health, args.json, health_text))?;
+    output::line(&show(&health, args.json, render))?;
     Ok(code(health.exit_code))
 }
 
@@ -43,12 +50,11 @@ pub(crate) fn command(args: &StatusArgs) -> Result<Code, Failure> {
 pub(super) fn ask(member: &Blocking) -> Result<Health, Failure> {
     let health = member.ask(async |client| match client.status().await {
         Err(error) if is_too_old(&error) => {
-            let (view, seeds) = (client.view().await?, client.seeds().await?);
+            let (mut view, seeds) = (client.view().await?, client.seeds().await?);
             let (roles, history) = (client.owners().await?, client.history(VIEWS, 0).await?);
-            let mut health = Health::of(&view, &seeds, &roles, &history, clock::unix_us() / 1000);
             let what = format!("{} is too old to check standbys, disks and certificates.", view.me);
-            health.notes.push(convert::warning("old_member", &what, "upgrade it, or ask another with --at"));
-            Ok(health)
+            view.notes.push(convert::warning("old_member", &what, "upgrade it, or ask another with --at"));
+            Ok(Health::of(&view, &seeds, &roles, &history, clock::unix_us() / 1000))
         }
         answer => answer,
     });

@@ -1,109 +1,112 @@
-//! What `gms status` prints.
+//! What `gms status` prints: the causes of the problems, or with `--verbose` all that the member found.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use gms_api::{Grade, Health, Outage, Warning};
+use gms_api::{Diagnosis, Grade, Health, Outage, Warning};
 use gms_core::roles::label;
 
 use super::table::{MEMBERS_ONLY_LINE, vote_lines};
-use super::{Paint, words};
+use super::{Paint, Tone, words};
 
-/// Most problems of one kind that get their own lines.
-const ALIKE_MAX: usize = 5;
+/// The word that a verdict begins with. Scripts match it.
+pub(crate) const fn grade_word(grade: &Grade) -> (&'static str, Tone) {
+    match grade {
+        Grade::Healthy => ("healthy", Tone::Good),
+        Grade::Starting => ("starting", Tone::Warn),
+        Grade::NoMajority => ("no majority", Tone::Bad),
+        _ => ("degraded", Tone::Warn),
+    }
+}
 
-/// The health of a cluster on one screen.
+/// Each cause with its next step. Only a healthy cluster gets an overview, which would distract from them.
 pub(crate) fn health_text(health: &Health, paint: Paint) -> String {
-    let headline = match health.health {
-        Grade::Healthy => paint.good("healthy"),
-        Grade::Starting => paint.warn("starting: ask again in a few seconds"),
-        Grade::NoMajority if health.members_only => {
-            paint.bad("no majority: the member asked has no current list")
-        }
-        Grade::NoMajority => paint.bad("no majority: the member asked can't act for the cluster"),
-        _ => paint.warn("degraded: the cluster works, but something needs attention"),
+    let diagnosis = health.to_diagnosis();
+    let mut out = headline(health, &diagnosis, paint);
+    for (n, cause) in diagnosis.causes.iter().enumerate() {
+        // The first summary is the headline.
+        let lines: Vec<_> =
+            (n > 0).then_some(&cause.summary).into_iter().chain(&cause.details).cloned().collect();
+        out += &if lines.is_empty() {
+            step(&cause.next, paint)
+        } else {
+            advice(&lines.join("\n"), &cause.next, paint)
+        };
+    }
+    out += &notes(&diagnosis.notes, paint);
+    if !diagnosis.causes.is_empty() {
+        return out;
+    }
+    out += &format!("\n\ncluster      {}, view {}", health.cluster, health.view);
+    out.extend(health.transport.iter().map(|name| format!(", over {}", name.to_uppercase())));
+    out.extend(health.member_timeout_ms.iter().map(|it| format!(", timeout {:?}", it.to_duration())));
+    let titled = |name: &String| match &health.coordinator {
+        Some(coordinator) if coordinator == name => format!("{name} (coordinator)"),
+        _ => name.clone(),
     };
-    let Health { draining, quorum, builds, .. } = health;
+    let voters = match &diagnosis.voters[..] {
+        // An older member only counts them.
+        [] => health.quorum.seeds.to_string(),
+        names => names.iter().map(titled).collect::<Vec<_>>().join(", "),
+    };
+    out += &format!("\nvoters       {voters}\n");
+    out.extend(health.voters.iter().map(|it| format!("spares       {}\n", it.spares)));
+    out + &job_lines(health) + &one_host_lines(&diagnosis) + &release_lines(health)
+}
+
+/// All counts, and each problem with all its cures.
+pub(crate) fn health_details(health: &Health, paint: Paint) -> String {
+    let (Health { draining, quorum, .. }, diagnosis) = (health, health.to_diagnosis());
     let spare = match quorum.may_lose {
-        _ if health.voters.is_some() && health.health == Grade::NoMajority => {
-            String::from("waiting for a majority")
-        }
+        _ if health.health == Grade::NoMajority => String::from("waiting for a majority"),
         0 => String::from("none may fail"),
         n => format!("{n} may fail"),
     };
-    let mut out = format!("{headline}\n\n");
-    out.push_str(&format!("cluster      {}, view {}\n", health.cluster, health.view));
-    out.extend(health.members_only.then_some(MEMBERS_ONLY_LINE));
-    if !health.jobs.is_empty() {
-        let jobs: Vec<_> = health.jobs.iter().map(|(state, count)| format!("{count} {state}")).collect();
-        out.push_str(&format!("jobs         {}\n", jobs.join(", ")));
-    }
-    if let Some(word) = &health.schedules {
-        let kept = if word == "restoring" {
-            format!(
-                "restoring schedules from the {}",
-                if health.voters.is_some() { "voters" } else { "seeds" }
-            )
-        } else {
-            word.replace('_', " ")
-        };
-        out.push_str(&format!("schedules    {kept}\n"));
-    }
-    out.push_str(&format!("members      {}\n", health.members));
-    out.push_str(&format!("coordinator  {}\n", health.coordinator.as_deref().unwrap_or("-")));
+    let mut out = headline(health, &diagnosis, paint);
+    out += &format!("\n\ncluster      {}, view {}\n", health.cluster, health.view);
+    out += &job_lines(health);
+    out += &format!("members      {}\n", health.members);
+    out += &format!("coordinator  {}\n", health.coordinator.as_deref().unwrap_or("-"));
     if !draining.is_empty() {
-        out.push_str(&format!("draining     {}\n", draining.join(", ")));
+        out += &format!("draining     {}\n", draining.join(", "));
     }
     let contact =
-        format!("{} of {} in contact, {} needed, {spare}", quorum.reachable, quorum.seeds, quorum.needed);
-    out.push_str(&vote_lines(health.voters.as_ref(), &contact));
-    let mut lonely = BTreeMap::<_, Vec<_>>::new();
-    for (job, host) in health.one_host.iter().filter(|_| health.members > 1) {
-        lonely.entry(host).or_default().push(label(job).into_owned());
+        format!("{} of {} in contact, {} needed, {spare}", diagnosis.voters_up, quorum.seeds, quorum.needed);
+    out += &vote_lines(health.voters.as_ref(), &contact);
+    out.extend([one_host_lines(&diagnosis), detector_lines(health), release_lines(health)]);
+    out.extend(health.problems.iter().map(|it| advice(&it.what, &it.next, paint)));
+    out + &notes(&health.notes, paint)
+}
+
+fn headline(health: &Health, diagnosis: &Diagnosis, paint: Paint) -> String {
+    let (word, tone) = grade_word(&health.health);
+    paint.tone(tone, &format!("{word}: {}", diagnosis.headline))
+}
+
+fn job_lines(health: &Health) -> String {
+    let mut out = String::from_iter(health.members_only.then_some(MEMBERS_ONLY_LINE));
+    if !health.jobs.is_empty() {
+        let jobs: Vec<_> = health.jobs.iter().map(|(state, count)| format!("{count} {state}")).collect();
+        out += &format!("jobs         {}\n", jobs.join(", "));
     }
-    for (host, jobs) in lonely {
-        out.push_str(&format!("one host     only {host} can run {}\n", words::list(&jobs)));
-    }
-    out.push_str(&detector_lines(health));
-    out.push_str(&format!("asked        {} (gms {})", health.asked, health.version));
-    if builds.len() > 1 {
-        let builds: Vec<String> = builds.iter().map(|(build, count)| format!("{build} ({count})")).collect();
-        out.push_str(&format!("\nbuilds       {}: finish the upgrade (gms versions)", builds.join(", ")));
-    }
-    out.push_str(&problems_text(&health.problems, paint));
-    out.extend(health.notes.iter().map(|it| advice(&format!("Note: {}", it.what), &it.next, paint)));
+    out.extend(health.schedules.as_deref().map(|word| match word {
+        "restoring" => "schedules    restoring schedules from the voters\n".into(),
+        _ => format!("schedules    {}\n", word.replace('_', " ")),
+    }));
     out
 }
 
-/// Lists the problems by kind. A long run of one kind would push the others off the screen.
-fn problems_text(problems: &[Warning], paint: Paint) -> String {
-    let (mut out, mut rest) = (String::new(), Vec::from_iter(problems));
-    while let Some(first) = rest.first().copied() {
-        let alike: Vec<_> = rest.extract_if(.., |it| it.kind == first.kind).collect();
-        let names: Vec<_> = alike.iter().filter_map(|it| missing_name(it)).collect();
-        if names.len() > ALIKE_MAX {
-            let what =
-                format!("{} members failed and have not come back: {}.", names.len(), words::list(&names));
-            out.push_str(&advice(
-                &what,
-                &format!("gms status --json lists all; for the first: {}", first.next),
-                paint,
-            ));
-            continue;
-        }
-        out.extend(alike.iter().take(ALIKE_MAX).map(|it| advice(&it.what, &it.next, paint)));
-        if alike.len() > ALIKE_MAX {
-            let what = format!("And {} more of this kind ({}).", alike.len() - ALIKE_MAX, first.kind);
-            out.push_str(&advice(&what, "gms status --json lists all", paint));
-        }
-    }
-    out
+fn one_host_lines(diagnosis: &Diagnosis) -> String {
+    diagnosis.one_host.iter().map(|phrase| ["one host     ", phrase, "\n"].concat()).collect()
 }
 
-/// The member that a `member_missing` is about. Problems have no field for that.
-fn missing_name(problem: &Warning) -> Option<String> {
-    let (_, command) = problem.next.split_once("gms why ").filter(|_| problem.kind == "member_missing")?;
-    Some(command.split_once("; then ")?.0.into())
+fn release_lines(health: &Health) -> String {
+    let mut out = format!("asked        {} (gms {})", health.asked, health.version);
+    if health.builds.len() > 1 {
+        let builds: Vec<_> =
+            health.builds.iter().map(|(build, count)| format!("{build} ({count})")).collect();
+        out += &format!("\nbuilds       {}: finish the upgrade (gms versions)", builds.join(", "));
+    }
+    out
 }
 
 /// The transport, the member timeout, and the measured advice on it.
@@ -136,7 +139,7 @@ fn detector_lines(health: &Health) -> String {
 
 /// What would happen without a host.
 pub(crate) fn outage_text(outage: &Outage, paint: Paint) -> String {
-    let (host, voters) = (&outage.host, if outage.voters.is_some() { "voters" } else { "seeds" });
+    let host = &outage.host;
     let mut out = match outage.exit_code {
         _ if outage.stale => return paint.bad("no majority: the member asked can't tell; see gms status"),
         0 => paint.good(&format!("without {host}, nothing would stop")),
@@ -161,46 +164,32 @@ pub(crate) fn outage_text(outage: &Outage, paint: Paint) -> String {
             Some(_) => {
                 "repair what gms status names; or stop that replica with SIGTERM, so that it hands over its vote"
             }
-            None => "repair what gms status names, or add seeds on other hosts",
+            None => "repair what gms status names, or add voters on other hosts",
         };
-        out.push_str(&advice(&format!("Too few of the other {voters} {lack}."), next, paint));
+        out.push_str(&advice(&format!("Too few of the other voters {lack}."), next, paint));
     } else if !outage.stops.is_empty() {
         out.push_str(&advice("No other host can run them now.", "start, undrain or repair a standby", paint));
     }
-    out.extend(outage.notes.iter().map(|it| advice(&format!("Note: {}", it.what), &it.next, paint)));
+    out += &notes(&outage.notes, paint);
     if !outage.has_member {
-        let next = format!(
-            "the members that its clients use count as lost {voters}; if one runs there, ask for its name"
-        );
-        out.push_str(&advice(&format!("Note: No running member is called {host}."), &next, paint));
+        let next =
+            "the members that its clients use count as lost voters; if one runs there, ask for its name";
+        out.push_str(&advice(&format!("Note: No running member is called {host}."), next, paint));
     }
     out
 }
 
+fn notes(notes: &[Warning], paint: Paint) -> String {
+    notes.iter().map(|it| advice(&format!("Note: {}", it.what), &it.next, paint)).collect()
+}
+
 fn advice(what: &str, next: &str, paint: Paint) -> String {
-    format!("\n\n{what}\n  {}", paint.dim(&format!("→ {next}")))
+    format!("\n\n{what}{}", step(next, paint))
+}
+
+fn step(next: &str, paint: Paint) -> String {
+    format!("\n  {}", paint.dim(&format!("→ {next}")))
 }
 
 #[cfg(test)]
-mod tests {
-    use gms_api::testing::sample;
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn like_problems_share_a_line() {
-        let names: Vec<_> = (0..147).map(|n| format!("w{n}")).collect();
-        let view = sample(json!({ "state": "member" }));
-        let history = sample(json!({ "views": [{ "at": "1970-01-01T00:00:00Z", "crashed": names }] }));
-        let health =
-            Health::of(&view, &sample(json!({ "outdated": names })), &sample(json!({})), &history, 0);
-        let text = problems_text(&health.problems, Paint(false));
-        assert!(
-            text.contains("147 members failed and have not come back: w0, w1, w2 and 144 more."),
-            "{text}"
-        );
-        assert!(text.contains("And 142 more of this kind (outdated_seeds)."), "{text}");
-        assert_eq!(text.matches('→').count(), 7, "{text}");
-    }
-}
+mod tests;

@@ -34,7 +34,7 @@ async fn operate(gms: &Gms, at: &str, secret: &[&str]) {
     let turn = timeout(DEADLINE, role.next()).await.unwrap().unwrap();
     let mut events = Client::new(at).events(Some("0")).await.unwrap();
     while timeout(DEADLINE, events.next()).await.unwrap().unwrap().unwrap().name() != "role_acquired" {}
-    assert!(ask(&["status"]).starts_with("healthy\n\ncluster      shop,"));
+    assert!(ask(&["status"]).starts_with("healthy: 1 member\n\ncluster      shop,"));
     let story = ask(&["why", "app"]);
     assert!(story.find("app started.").unwrap() < story.find("app joined (view 1).").unwrap(), "{story}");
     assert!(Client::new(at).metrics().await.unwrap().contains("gms_roles_owned 1"));

@@ -6,7 +6,8 @@
 //! part of a delay before the next heartbeat goes unseen.
 //!
 //! The hard case is a restart of the seeds, which no timeout would have bridged. So a delay counts
-//! only once it has ended, and only if the cluster is still the same.
+//! only once it has ended, and only if the cluster is still the same. An *outage*, such as a pulled
+//! cable or a frozen host, does not count either: the timeout is there to detect it.
 
 use std::time::Duration;
 
@@ -21,6 +22,10 @@ use crate::time::Timestamp;
 /// A whole day, and the hour that has begun.
 const HOURS: u64 = 25;
 const DAY: Duration = Duration::from_secs(24 * 3600);
+/// A busy host can stall this long, so a shorter stall is no outage, whatever the timeout.
+const USUAL_STALL_MAX: Duration = Duration::from_secs(5);
+/// For this many member timeouts after an outage, its late acks inflate the smoothed round trips.
+const RECOVERY_TIMEOUTS: u32 = 6;
 
 /// The path to a majority at one moment.
 #[derive(Clone, Copy, Debug)]
@@ -46,6 +51,10 @@ pub(super) struct DelayLog {
     /// When the member first had a lease. Delays during its start say little about its host.
     since: Option<Timestamp>,
     last_run: Timestamp,
+    /// The member timeout of the last view.
+    timeout: Duration,
+    /// When delays count again after an outage.
+    recovered_at: Timestamp,
     /// The peak of a delay that has not ended yet.
     ongoing: Option<Sample>,
     hours: [Hour; HOURS as usize],
@@ -58,6 +67,7 @@ impl DelayLog {
         let state = node.state();
         if self.since.is_some() || state == State::Member {
             let facts = node.facts().filter(|_| matches!(state, State::Member | State::Isolated));
+            self.timeout = facts.map_or(self.timeout, |facts| facts.timing().member_timeout);
             self.record(now, stall, facts.and_then(|facts| Sample::take(facts, now)));
         }
     }
@@ -68,14 +78,18 @@ impl DelayLog {
         if hour.number != number {
             *hour = Hour { number, ..Hour::default() };
         }
-        hour.stall = hour.stall.max(stall);
+        if stall <= self.timeout.max(USUAL_STALL_MAX) {
+            hour.stall = hour.stall.max(stall);
+        }
         let Some(sample) = sample else { return };
         hour.round_trip = Some(hour.round_trip.unwrap_or(Duration::MAX).min(sample.round_trip));
         let before = self.ongoing.take().filter(|it| it.cluster == sample.cluster);
         let delay = before.map_or(sample.delay, |it| it.delay.max(sample.delay));
         if sample.is_overdue {
             self.ongoing = Some(Sample { delay, ..sample });
-        } else {
+        } else if delay > self.timeout {
+            self.recovered_at = now + self.timeout * RECOVERY_TIMEOUTS;
+        } else if now >= self.recovered_at {
             hour.to_majority = hour.to_majority.max(delay);
         }
     }
@@ -154,7 +168,7 @@ mod tests {
     #[test]
     fn a_cluster_restart_is_no_delay() {
         for (last_cluster, expected) in [(1, 9000), (2, 2)] {
-            let mut log = DelayLog::default();
+            let mut log = DelayLog { timeout: MS * 10_000, ..DelayLog::default() };
             let samples = [(1, 2), (1, 2), (1, 4000), (1, 3900), (1, 9000), (last_cluster, 2)];
             for (cluster, delay) in samples {
                 let cluster = ClusterId::from_bytes([cluster; 16]);
@@ -163,6 +177,26 @@ mod tests {
             }
             assert_eq!(log.worst(at(0)).unwrap().to_majority, MS * expected);
         }
+    }
+
+    #[test]
+    fn an_outage_is_neither_stall_nor_delay() {
+        let mut log = DelayLog { timeout: MS * 5000, ..DelayLog::default() };
+        let cluster = ClusterId::from_bytes([1; 16]);
+        for (now, stall, delay, is_overdue) in [
+            (14_000, 14_000, 13_000, true),
+            (14_001, 1, 2, false),
+            (15_000, 1, 1700, false),
+            (60_000, 30, 40, false),
+        ] {
+            log.record(
+                at(now),
+                MS * stall,
+                Some(Sample { cluster, delay: MS * delay, round_trip: MS, is_overdue }),
+            );
+        }
+        let worst = log.worst(at(60_000)).unwrap();
+        assert_eq!((worst.stall, worst.to_majority), (MS * 30, MS * 40));
     }
 
     #[test]

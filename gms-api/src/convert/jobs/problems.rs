@@ -349,5 +349,5 @@ fn serving<'a>(job: &'a JobStatus<'a>) -> impl Iterator<Item = &'a (&'a gms_core
 }
 
 fn warning(kind: &str, what: &str, next: &str) -> Warning {
-    Warning { kind: kind.into(), what: format!("{what}."), next: next.into() }
+    Warning::new(kind, format!("{what}."), next)
 }

@@ -31,12 +31,12 @@ fn only_unreplaced_voters_raise_an_alarm() {
     follow(&at, "needs_bootstrap", "gms bootstrap --lost none", || {
         expect(&at, "bootstrap --lost none", 0, "")
     });
-    expect(&at, "status", 0, "3 of 3 in contact, 2 needed, 1 may fail\nspares       1");
+    expect(&at, "status -v", 0, "3 of 3 in contact, 2 needed, 1 may fail\nspares       1");
     eventually(&mut doctor(&join), 0, "the cluster reaches this host");
     says(&mut doctor(&addrs[0]), 1, "use --join any:HOST");
 
     let dead = kill_voter(&mut all);
-    let said = expect(&at, "status", 0, "1 may fail\nspares       0");
+    let said = expect(&at, "status -v", 0, "1 may fail\nspares       0");
     assert_has(&said, &[&format!("Note: {dead} failed within the last hour.")]);
     assert_has(&all[0].http_text("GET /metrics"), &["\ngms_voters 3\n", "\ngms_replicas_spare 0\n"]);
     assert_eq!(dir.read("0/members.gms"), "", "the names of replicas are not stored");
@@ -44,18 +44,19 @@ fn only_unreplaced_voters_raise_an_alarm() {
     kill_voter(&mut all);
     follow(&at, "too_few_voters", "start 1 more", || {
         expect(&at, "status --without r0", 2, "Too few of the other voters");
-        for (command, code, text) in [("status", 1, "1 vacant"), ("seeds", 0, "vacant"), ("view", 0, "VOTER")]
+        for (command, code, text) in
+            [("status -v", 1, "1 vacant"), ("seeds", 0, "vacant"), ("view", 0, "VOTER")]
         {
             let said = expect(&at, command, code, text);
             assert!(!said.contains(".invalid"), "{said}");
         }
         all.push(start(4));
     });
-    expect(&at, "status", 0, "1 may fail");
+    expect(&at, "status -v", 0, "1 may fail");
 
     all.truncate(1);
     follow(&at, "needs_bootstrap", "jobs run twice", || {
-        let said = expect(&at, "status", 2, "reaches 1 of 3 voters");
+        let said = expect(&at, "status -v", 2, "reaches 1 of 3 voters");
         assert!(["recover", "seed", ".invalid"].iter().all(|word| !said.contains(word)), "{said}");
         eventually(&mut doctor(&join), 0, "bring back the missing voters");
         expect(&at, "bootstrap", 0, "");
@@ -68,7 +69,7 @@ fn a_spare_shows_the_second_cluster() {
     let found = |n, listed| {
         let founder = replica(n, &addrs, listed, "--voters 1");
         expect(&founder.http, "bootstrap", 0, "");
-        expect(&founder.http, "status", 0, &format!("voters       r{n}\n"));
+        expect(&founder.http, "status -v", 0, &format!("voters       r{n}\n"));
         founder
     };
     let first = found(0, &addrs[..2]);
@@ -134,7 +135,7 @@ fn status_shows_each_stage_of_a_conversion() {
         [0, 1, 2].map(|n| replica(n, &addrs, &addrs, &format!("--state-dir {}", dir.file(&n.to_string()))));
     let at = &all[0].http;
     expect(at, "bootstrap", 0, "");
-    expect(at, "status", 0, "1 may fail");
+    expect(at, "status -v", 0, "1 may fail");
     let step = || {
         all[0].http("POST /v1/seeds/step", &json!({ "seeds": addrs }).to_string());
         all[0].get("/v1/seeds").to_string()
@@ -163,6 +164,6 @@ fn a_lone_replica_needs_no_standby() {
     drop(standby);
     expect(at, "status", 1, "lost its last standby");
     drop(second);
-    expect(at, "status", 0, "members      1");
+    expect(at, "status -v", 0, "members      1");
     expect(at, "status --without r0", 2, "start more replicas");
 }

@@ -50,6 +50,17 @@ impl ReplicaReport {
         })
     }
 
+    /// Says what the replica waits for. Unlike [`Wait`] alone, it knows which names don't resolve.
+    pub fn explain_wait(&self) -> Option<String> {
+        Some(match (self.waits_for.as_ref()?, &self.unresolved[..]) {
+            (Wait::Unresolved, [name]) => format!("{name} in --join does not resolve"),
+            (Wait::Unresolved, all @ [_, ..]) => {
+                format!("{} in --join don't resolve", crate::seeds::names(all))
+            }
+            (wait, _) => wait.to_string(),
+        })
+    }
+
     /// Returns what an operator can do, unless the wait should end by itself.
     pub fn advice(&self, may_vote: bool) -> Option<String> {
         let bootstrap = bootstrap_advice(may_vote, self.has_silent());

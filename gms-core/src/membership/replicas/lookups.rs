@@ -95,6 +95,15 @@ impl Lookups {
         self.hosts.iter().filter_map(Host::found).flat_map(|(_, found)| found).copied().collect()
     }
 
+    /// Returns the names whose last lookup failed.
+    pub(crate) fn unresolved(&self) -> Vec<SeedName> {
+        self.hosts
+            .iter()
+            .filter(|it| matches!(it.last, Some((_, Err(_)))))
+            .map(|it| it.name.clone())
+            .collect()
+    }
+
     /// Keeps the answer of a running lookup for the next poll.
     pub(crate) fn handle_answer(&mut self, name: &SeedName, answer: Answer) {
         if let Some(host) = self.hosts.iter_mut().find(|it| it.running_since.is_some() && it.name == *name) {

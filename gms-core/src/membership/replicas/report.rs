@@ -35,6 +35,10 @@ pub struct ReplicaReport {
     pub awaits_former_members: bool,
     /// The listed processes with other settings. In a working cluster, only the coordinator looks.
     pub misfits: Vec<(SocketAddr, SeedAnswer)>,
+    /// The addresses that refuse connections, while it has no working cluster.
+    pub refused: Vec<SocketAddr>,
+    /// The names of `--join` that don't resolve.
+    pub unresolved: Vec<SeedName>,
 }
 
 /// The addresses that a replica has asked, and their answers. It prints as a few sentences.

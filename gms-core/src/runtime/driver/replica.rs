@@ -86,6 +86,7 @@ impl Replica {
         {
             return;
         }
+        let wait = self.report.explain_wait().unwrap_or_default();
         match (self.report.advice(ReplicaSetup::voters_of(me) != Some(0)), &self.report.census) {
             (Some(advice), Some(census)) => {
                 tracing::warn!(target: "gms::replica", "{wait}. {census} Next: {advice}")

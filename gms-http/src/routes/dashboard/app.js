@@ -15,10 +15,8 @@ const ARROWS_MAX = 40;
 const NAMES_MAX = 128;
 // Smallest mark of a member that needs attention, however many there are.
 const DOUBT_SIZE = 7;
-// Jobs with one host that the verdict names.
-const LONELY_SHOWN = 10;
-// Further problems of one kind that it lists.
-const ALIKE_SHOWN = 5;
+// Steps of the protocol. Another event says what each one means for the cluster.
+const UNLISTED = ["lease_started", "lease_ended", "role_acquired", "role_lost", "final_check_started"];
 
 let view = null;
 let roles = { roles: [], stale: true };
@@ -26,6 +24,8 @@ let chosen = null;
 // The places of the ring, each with a member's name and the time when it was last listed.
 let slots = [];
 const deaths = new Map();
+// The last result of each member's health check that an event has shown.
+const checks = new Map();
 
 async function get(path) {
   const answer = await fetch(BASE + path, { signal: AbortSignal.timeout(5000) });
@@ -110,13 +110,10 @@ function distrust(members) {
 const tagsOf = (member) => Object.entries(member.tags).map((tag) => tag.join("="));
 const toneOf = (member) => ({ alive: "alive", unknown: "soft", unchecked: "soft", draining: "soft", leaving: "soft" })[member.status] ?? "doubt";
 
-function foldAlike(problems) {
-  return [...groupBy(problems, (problem) => problem.kind).values()].flatMap((alike) => alike.length <= ALIKE_SHOWN ? alike
-    : [...alike.slice(0, ALIKE_SHOWN), { what: `And ${alike.length - ALIKE_SHOWN} more of this kind.`, next: "see gms status --json" }]);
-}
+const adviceOf = ({ details, next }) => [...details, `Next: ${next}.`].join(" ");
 
 function judge(tone, verdict, advice, others = []) {
-  const lines = foldAlike(others).map(({ what, next }) => node("li", {}, node("span", { class: "doubt" }, what), node("span", { class: "soft" }, ` Next: ${next}.`)));
+  const lines = others.map((cause) => node("li", {}, node("span", { class: "doubt" }, cause.summary), node("span", { class: "soft" }, ` ${adviceOf(cause)}`)));
   const text = lines.map((line) => line.textContent).join("");
   if ($("problems").textContent !== text) $("problems").replaceChildren(...lines);
   $("verdict").className = tone;
@@ -125,24 +122,17 @@ function judge(tone, verdict, advice, others = []) {
   $("advice").textContent = advice;
 }
 
-function showHealth({ health, problems: [worst, ...others], notes, members, quorum, one_host }) {
+function showHealth({ health, diagnosis: { headline, causes: [worst, ...others], notes, one_host } }) {
   if (worst) {
     const [tone, word] = { starting: ["calm", "Starting"], no_majority: ["gone", "No majority"] }[health] ?? ["doubt", "Degraded"];
-    return judge(tone, `${word}: ${worst.what}`, `Next: ${worst.next}.`, others);
+    return judge(tone, `${word}: ${headline}`, adviceOf(worst), others);
   }
-  const lonely = quorum.may_lose > 0 ? Object.keys(one_host) : [];
-  const named = lonely.slice(0, LONELY_SHOWN).join(", ") + (lonely.length > LONELY_SHOWN ? " and more" : "");
   // These don't harm the cluster, so status stays healthy. But a green page would hide them.
-  const troubles = ["failing", "quiet"].flatMap((state) => {
-    const { length } = view.members.filter(({ service }) => service === state);
-    return length ? [`${length} ${state}`] : [];
-  }).join(" and ");
-  const all = count(members, "member");
-  judge(troubles ? "doubt" : "alive", troubles ? `The cluster works, with ${troubles} among ${all}.` : `Healthy. ${all}.`, [
-    quorum.may_lose > 0 ? `${count(quorum.may_lose, "host")} may fail.` : `No ${view.voters ? "voter" : "seed"} may fail.`,
-    ...(lonely.length ? [`With only one host: ${named}.`] : []),
+  const hasTrouble = view.members.some(({ service }) => ["failing", "quiet"].includes(service));
+  judge(hasTrouble ? "doubt" : "alive", `Healthy: ${headline}.`, [
+    ...one_host.map((phrase) => `One host: ${phrase}.`),
     // These two pass by themselves.
-    ...notes.map(({ kind, what, next }) => ["member_missing", "voters_changing"].includes(kind) ? what : `${what} To change that, ${next}.`),
+    ...notes.map(({ kind, what, next }) => ["member_missing", "voters_changing"].includes(kind) ? what : `${what} Next: ${next}.`),
   ].join(" "));
 }
 
@@ -161,7 +151,6 @@ function draw() {
 }
 
 function drawVoters() {
-  $("squares").textContent = view.voters ? "Voters" : "Seeds";
   $("voters").hidden = !view.voters?.members.length;
   if (!view.voters) return;
   const { members, wanted, vacant, spares } = view.voters;
@@ -236,7 +225,7 @@ function arrow(from, to, member, r) {
 
 function drawMembers() {
   const wanted = $("filter").value.trim().toLowerCase();
-  const text = (member) => [member.name, member.addr, member.seed && view.voters ? "voter" : member.seed, member.status, ...tagsOf(member)].join(" ").toLowerCase();
+  const text = (member) => [member.name, member.addr, member.seed && "voter", view.voters ? "" : member.seed, member.status, ...tagsOf(member)].join(" ").toLowerCase();
   const rows = view.members.filter((member) => text(member).includes(wanted));
   // Whoever needs attention comes first.
   rows.sort((one, other) => (one.status === "alive") - (other.status === "alive"));
@@ -286,7 +275,8 @@ function choose(name) {
 function drawChosen() {
   const member = view.members.find((one) => one.name === chosen);
   const facts = member ? { Name: member.name, Id: member.id, "Joined in view": member.joined_in_view,
-    Role: member.role, ...(view.voters ? { Voter: member.seed ? "yes" : "no" } : { Seed: member.seed ?? "no" }),
+    Coordinator: member.role === "coordinator" ? "yes" : "no", Voter: member.seed ? "yes" : "no",
+    ...(member.seed && !view.voters && { Seed: member.seed }),
     "Watched by": member.watched_by ?? "nobody",
     Tags: tagsOf(member).join(", ") || "none" } : {};
   const text = JSON.stringify(facts);
@@ -295,13 +285,36 @@ function drawChosen() {
   $("chosen").replaceChildren(node("dl", {}, ...Object.entries(facts).flatMap(([key, value]) => [node("dt", {}, key), node("dd", {}, String(value))])));
 }
 
+// Returns a phrase for each health check that has a new result.
+function checkChanges({ joined = [], retagged = [] }) {
+  joined.forEach((name) => checks.delete(name));
+  return retagged.flatMap(({ member, tags }) => {
+    const [before, result] = [checks.get(member), "gms.unchecked" in tags ? undefined : tags["gms.health"]];
+    checks.set(member, result);
+    return result && result !== before ? [`${member} ${result === "passing" ? "passes" : "fails"} its health check`] : [];
+  });
+}
+
+// An event's own text has all the evidence, which is too much for a list.
+function briefly({ event, member, evidence, text }) {
+  if (event === "final_check_passed") return `${member} answered its final check`;
+  if (event === "final_check_failed") return `${member} failed its final check. ${causeOf(evidence)}`;
+  if (event === "excluded" && evidence) return `this member was removed. ${causeOf(evidence)}`;
+  return text ?? event.replaceAll("_", " ");
+}
+
 function happened(event) {
-  const parts = ["joined", "left", "crashed", "expelled", "gone"].filter((how) => event[how]?.length).map((how) => `${how}: ${event[how].join(", ")}`);
+  if (UNLISTED.includes(event.event)) return;
+  // A member that was only silent may still run, so "crashed" would say too much.
+  const parts = ["joined", "left", "crashed", "expelled", "gone"].filter((how) => event[how]?.length)
+    .map((how) => `${how === "crashed" ? "failed" : how}: ${event[how].join(", ")}`);
   const jobs = (event.jobs ?? []).filter((job) => !["run_started", "run_succeeded"].includes(job.change) && !isCrontab(job));
+  const isOnlyTags = event.event === "view_installed" && !jobs.length && !parts.length;
+  parts.push(...checkChanges(event));
   // Each run and each lock takes two views or more, which would push out all other events.
-  if (event.event === "view_installed" && !jobs.length && !parts.length) return;
-  const line = node("li", {}, node("time", { datetime: event.at }, clock(event.at)), event.text ?? event.event.replaceAll("_", " "));
-  $("events").prepend(line);
+  if (isOnlyTags && !parts.length) return;
+  const text = isOnlyTags ? parts.join("; ") : briefly(event);
+  $("events").prepend(node("li", { title: event.evidence?.sentence }, node("time", { datetime: event.at }, clock(event.at)), text));
   if ($("events").childElementCount > LINES_MAX) $("events").lastElementChild.remove();
   if (event.event !== "view_installed") return;
   parts.push(...jobs.slice(0, MOVES_SHOWN).map((job) => job.text));

@@ -1,0 +1,244 @@
+//! Groups the problems of a verdict by their causes, for `gms status`, `gms top` and the dashboard.
+//!
+//! One incident has many symptoms. A host that is cut off lacks a majority, misses each voter and
+//! suspects each peer, and every one of these problems lists all its possible cures. An operator
+//! needs the cause, its effect and one step.
+//!
+//! Each *rule* looks for one cause in the facts, and takes the problems that it explains. It knows
+//! a problem by its code and by the names in [`Warning::about`], and never reads a sentence. A
+//! problem that no rule takes is its own cause, so grouping hides nothing.
+
+mod hosts;
+mod majority;
+
+use std::collections::BTreeMap;
+
+use gms_core::internal::ReplicaReport;
+use gms_core::roles::label;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{Health, NAMED_MAX};
+use crate::convert::some;
+use crate::{History, Member, Roles, Seed, Seeds, Service, View, Warning};
+
+/// A verdict as people read it. Its wording may change in any release.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Diagnosis {
+    /// The summary of the first cause, or else of the healthy cluster.
+    pub headline: String,
+    /// The causes, the worst first. Each problem belongs to exactly one.
+    pub causes: Vec<Cause>,
+    /// The notes that no cause covers.
+    pub notes: Vec<Warning>,
+    /// The members that vote.
+    pub voters: Vec<String>,
+    /// The voters in contact. Unlike the quorum, this counts those that wait for a cluster to start.
+    pub voters_up: usize,
+    /// A phrase for each host that jobs depend on.
+    pub one_host: Vec<String>,
+}
+
+/// What is behind one or more problems.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Cause {
+    /// What has happened.
+    pub summary: String,
+    /// Lines with its evidence and effect.
+    pub details: Vec<String>,
+    /// The step that fits the evidence.
+    pub next: String,
+    /// The problems that it explains, as indexes into the verdict's `problems`.
+    pub problems: Vec<usize>,
+}
+
+/// What the member knows besides its problems.
+pub(crate) struct Facts<'a> {
+    pub(crate) view: &'a View,
+    pub(crate) seeds: &'a Seeds,
+    pub(crate) roles: &'a Roles,
+    pub(crate) history: &'a History,
+    pub(crate) replica: &'a ReplicaReport,
+    /// The member that last voted at each seed.
+    pub(crate) last_voters: &'a BTreeMap<String, String>,
+    pub(crate) now_ms: u64,
+}
+
+impl Health {
+    /// Returns the diagnosis. An older member sends none, so each of its problems is its own cause.
+    #[doc(hidden)]
+    pub fn to_diagnosis(&self) -> Diagnosis {
+        self.diagnosis.clone().unwrap_or_else(|| Grouping::new(self).finish(self, None))
+    }
+
+    pub(crate) fn diagnosed(self, facts: &Facts<'_>) -> Self {
+        let mut grouping = Grouping::new(&self);
+        // The widest causes come first, so that they get their symptoms.
+        majority::lost(facts, &mut grouping);
+        majority::not_joined(facts, &mut grouping);
+        hosts::removed(facts, &mut grouping);
+        hosts::unreplaced(facts, &mut grouping);
+        hosts::suspected(facts, &mut grouping);
+        hosts::bad_links(facts, &mut grouping);
+        hosts::bad_disks(&mut grouping);
+        Self { diagnosis: Some(grouping.finish(&self, Some(facts))), ..self }
+    }
+}
+
+/// A cause in words: its summary, its details and the next step.
+type Words = (String, Vec<String>, String);
+
+/// A diagnosis in progress.
+struct Grouping<'a> {
+    /// The problems that no cause explains yet, with their indexes.
+    open: Vec<(usize, &'a Warning)>,
+    causes: Vec<Cause>,
+    notes: Vec<Warning>,
+}
+
+impl<'a> Grouping<'a> {
+    fn new(health: &'a Health) -> Self {
+        Self {
+            open: health.problems.iter().enumerate().collect(),
+            causes: Vec::new(),
+            notes: health.notes.clone(),
+        }
+    }
+
+    /// Returns the open problems with these codes.
+    fn find(&self, codes: &[&str]) -> Vec<&'a Warning> {
+        self.open.iter().map(|(_, it)| *it).filter(|it| it.is(codes)).collect()
+    }
+
+    /// Adds a cause for the open problems that it `explains`, if there are any.
+    fn add(&mut self, (summary, details, next): Words, explains: impl Fn(&Warning) -> bool) {
+        let problems: Vec<_> = self.open.extract_if(.., |(_, it)| explains(it)).map(|(n, _)| n).collect();
+        if !problems.is_empty() {
+            self.causes.push(Cause { summary, details, next, problems });
+        }
+    }
+
+    fn finish(mut self, health: &Health, facts: Option<&Facts<'_>>) -> Diagnosis {
+        while let Some(&(_, first)) = self.open.first() {
+            let alike = self.find(&[&first.kind]);
+            for problem in alike.iter().take(NAMED_MAX) {
+                self.add(problem.words(), |it| it == *problem);
+            }
+            // A long run of one kind would push the others off the screen.
+            let more = format!("And {} more of this kind ({}).", self.find(&[&first.kind]).len(), first.kind);
+            self.add((more, Vec::new(), "gms status --verbose lists all".into()), |it| it.kind == first.kind);
+        }
+        let Self { mut causes, mut notes, .. } = self;
+        causes.sort_by_key(|cause| cause.problems[0]);
+        if !health.draining.is_empty() {
+            let what = format!("A drain keeps new work away from {}.", some(health.draining.iter().cloned()));
+            notes.push(Warning::new("draining", what, "when the maintenance is over, run gms undrain there"));
+        }
+        let members = facts.map_or(&[][..], |it| &it.view.members);
+        let mut voters: Vec<_> =
+            members.iter().filter(|it| it.seed.is_some()).map(|it| it.name.clone()).collect();
+        voters.sort_unstable();
+        Diagnosis {
+            headline: causes.first().map_or_else(|| healthy(health, members), |it| it.summary.clone()),
+            causes,
+            notes,
+            voters,
+            voters_up: health.quorum.reachable + facts.map_or(0, Facts::waiting_voters),
+            one_host: one_host(health, facts),
+        }
+    }
+}
+
+/// The headline of a cluster without problems.
+fn healthy(health: &Health, members: &[Member]) -> String {
+    let all = format!("{} member{}", health.members, if health.members == 1 { "" } else { "s" });
+    // These don't harm the cluster, but "healthy" alone would hide them.
+    let idle = [Service::Failing, Service::Quiet, Service::Draining].into_iter().filter_map(|state| {
+        let count = members.iter().filter(|it| it.service.as_ref() == Some(&state)).count();
+        (count > 0).then(|| format!("{count} {state}"))
+    });
+    match (some(idle), health.quorum.may_lose) {
+        (idle, _) if !idle.is_empty() => format!("the cluster works, with {idle} among {all}"),
+        // A members-only cluster heals itself after any loss.
+        (_, 0) if health.members_only || health.members == 1 => all,
+        (_, 0) => format!("{all}, but no voter may fail"),
+        _ if !health.one_host.is_empty() => format!("{all}, but some jobs depend on one host"),
+        (_, 1) => format!("{all}, and any one host may fail"),
+        (_, hosts) => format!("{all}, and any {hosts} hosts may fail"),
+    }
+}
+
+fn one_host(health: &Health, facts: Option<&Facts<'_>>) -> Vec<String> {
+    let mut jobs = BTreeMap::<_, Vec<_>>::new();
+    for (job, host) in health.one_host.iter().filter(|_| health.members > 1) {
+        let is_relayed = facts.is_some_and(|it| it.only_relays(host, job));
+        jobs.entry((host, is_relayed)).or_default().push(label(job).into_owned());
+    }
+    let phrase = |((host, is_relayed), jobs): (_, Vec<String>)| match some(jobs.into_iter()) {
+        jobs if is_relayed => {
+            format!("{jobs} would stop with {host}, unless the clients run elsewhere and know another member")
+        }
+        jobs => format!("only {host} can run {jobs}"),
+    };
+    jobs.into_iter().map(phrase).collect()
+}
+
+impl Facts<'_> {
+    fn member(&self, name: &str) -> Option<&Member> {
+        self.view.members.iter().find(|it| it.name == name)
+    }
+
+    /// Returns the member that votes at `seed`, or last did.
+    fn voter_at<'s>(&'s self, seed: &'s Seed) -> Option<&'s String> {
+        seed.member.as_ref().or_else(|| self.last_voters.get(&seed.name))
+    }
+
+    /// Returns the seed at which this member votes, or last did.
+    fn seed_of(&self, name: &str) -> Option<&Seed> {
+        self.seeds.seeds.iter().find(|seed| self.voter_at(seed).is_some_and(|it| it == name))
+    }
+
+    /// Counts the seeds that run and wait for a cluster, including this member.
+    fn waiting_voters(&self) -> usize {
+        self.seeds.seeds.iter().filter(|it| it.waits == Some(true) && self.view.voters.is_none()).count()
+    }
+
+    /// Whether the member `host` serves the job only to clients on other hosts, which may change members.
+    fn only_relays(&self, host: &str, job: &str) -> bool {
+        let addr = self.member(host).and_then(|it| it.addr.parse::<std::net::SocketAddr>().ok());
+        let role = self.roles.roles.iter().find(|it| it.shard_of.as_ref().unwrap_or(&it.role) == job);
+        let mut candidates = role.into_iter().flat_map(|it| &it.job).flat_map(|it| &it.candidates);
+        addr.is_some_and(|it| !it.ip().is_loopback())
+            && candidates.all(|it| it.member == host && it.name != host)
+    }
+}
+
+impl Warning {
+    fn is(&self, codes: &[&str]) -> bool {
+        codes.contains(&self.kind.as_str())
+    }
+
+    fn concerns(&self, name: &str) -> bool {
+        self.about.iter().any(|it| it == name)
+    }
+
+    /// The problem as its own cause.
+    fn words(&self) -> Words {
+        (self.what.clone(), Vec::new(), self.next.clone())
+    }
+}
+
+/// A time in whole units: `14 s`, `3 min`.
+fn span(ms: u64) -> String {
+    match ms / 1000 {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds => format!("{} min", seconds / 60),
+    }
+}
+
+/// The port in `HOST:PORT`.
+fn port(address: &str) -> &str {
+    address.rsplit_once(':').map_or(address, |(_, port)| port)
+}

@@ -1,0 +1,192 @@
+//! The causes that lie with one host: it has failed, or its links or its disk have.
+//!
+//! The jobs that suffer from a lost host keep their own problems, because each has its own way out.
+
+use jiff::Timestamp;
+
+use super::{Facts, Grouping, port, span};
+use crate::convert::some;
+use crate::health::{NAMED_MAX, cluster};
+use crate::{AnswerKind, Seed, Verdict, Warning};
+
+/// Members were removed as failed. A voter among them also leaves its seed unanswered.
+pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
+    let mut dead = Vec::new();
+    for problem in grouping.find(&["member_missing"]) {
+        let [name] = &problem.about[..] else { continue };
+        let seed = facts.seed_of(name);
+        let at_seed = grouping.find(&["seed_missing", "seed_misfit"]).into_iter().find(|it| is_at(it, seed));
+        match at_seed.filter(|_| seed.is_some_and(is_running)) {
+            // It has been started again, so the cause is whatever keeps it out.
+            Some(obstacle) => {
+                let words = (obstacle.what.clone(), vec![problem.what.clone()], obstacle.next.clone());
+                grouping.add(words, |it| it == problem || it == obstacle);
+            }
+            None => dead.push((name, seed, problem)),
+        }
+    }
+    let line = |name, problem: &Warning| removal(facts, name).unwrap_or_else(|| problem.what.clone());
+    let voters = facts.view.quorum.seeds;
+    let words = match dead[..] {
+        [] => return,
+        [(name, Some(_), problem)] => (
+            line(name, problem),
+            vec![format!("{name} is one of {voters} voters, so {}.", margin(facts))],
+            format!(
+                "start it again, or run gms status there; gms why {name} has the evidence, and gms seeds set replaces it"
+            ),
+        ),
+        [(name, None, problem)] => (line(name, problem), Vec::new(), problem.next.clone()),
+        [(_, _, first), ..] => {
+            let names = some(dead.iter().map(|it| it.0.clone()));
+            let mut details: Vec<_> = dead.iter().take(NAMED_MAX).map(|it| line(it.0, it.2)).collect();
+            let voting = some(dead.iter().filter(|it| it.1.is_some()).map(|it| it.0.clone()));
+            details.extend((!voting.is_empty()).then(|| format!("Without {voting}, {}.", margin(facts))));
+            let summary = format!("{} members failed and have not come back: {names}.", dead.len());
+            (summary, details, format!("for each, as for the first: {}", first.next))
+        }
+    };
+    grouping.add(words, |it| match it.kind.as_str() {
+        "member_missing" => it.about.len() == 1,
+        "seed_missing" => dead.iter().any(|(_, seed, _)| is_at(it, *seed)),
+        _ => false,
+    });
+}
+
+/// A replica has failed, and no spare can take its vote.
+pub(super) fn unreplaced(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
+    let (Some(voters), [problem]) = (&facts.view.voters, &grouping.find(&["too_few_voters"])[..]) else {
+        return;
+    };
+    let failed = cluster::failed(facts.view, facts.history, facts.now_ms);
+    let Some(summary) =
+        failed.last().filter(|_| voters.vacant > 0).and_then(|(name, _)| removal(facts, name))
+    else {
+        return;
+    };
+    let (left, wanted) = (voters.members.len(), voters.wanted);
+    let mut details = vec![format!("Only {left} of {wanted} voters are left, so {}.", margin(facts))];
+    // Its replacement may run already, with a wrong setting.
+    details.extend(facts.replica.misfits.iter().map(|(at, answer)| format!("{at} {answer}.")));
+    grouping.add((summary, details, problem.next.clone()), |it| it == *problem);
+    grouping.notes.retain(|it| failed.len() > 1 || !it.is(&["member_missing"]));
+}
+
+/// A member is being checked. Meanwhile its peers miss its heartbeats, and perhaps its vote.
+pub(super) fn suspected(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
+    let suspects = grouping.find(&["member_suspected"]);
+    let names: Vec<_> = suspects.iter().flat_map(|it| &it.about).collect();
+    let Some((mut summary, mut details, next)) = suspects.first().map(|it| it.words()) else { return };
+    if names.len() > 1 {
+        let named = some(names.iter().copied().cloned());
+        summary = format!("{} members may have failed, and are being checked: {named}.", names.len());
+    }
+    let seeds: Vec<_> =
+        names.iter().filter_map(|name| facts.seed_of(name)).filter(|it| !is_running(it)).collect();
+    if !seeds.is_empty() && facts.view.stale != Some(true) {
+        details.push(format!(
+            "Without {}, {}.",
+            some(seeds.iter().filter_map(|it| it.member.clone())),
+            margin(facts)
+        ));
+    }
+    grouping.add((summary, details, next), |it| match it.kind.as_str() {
+        "member_suspected" | "link_broken" => names.iter().any(|name| it.concerns(name)),
+        "seed_missing" => seeds.iter().any(|seed| it.concerns(&seed.name)),
+        _ => false,
+    });
+}
+
+/// Several links fail in the same way. The host that they share is the likely cause.
+pub(super) fn bad_links(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
+    for (code, protocol) in [
+        ("one_channel", Some("TCP")),
+        ("one_channel", Some("UDP")),
+        ("link_broken", None),
+        ("packet_loss", None),
+    ] {
+        // A link's problem names its two ends, and then any protocol.
+        let is_alike = |it: &Warning| {
+            it.kind == code && it.about.len() >= 2 && it.about.get(2).map(String::as_str) == protocol
+        };
+        let links: Vec<_> =
+            grouping.find(&[code]).into_iter().filter(|it| is_alike(it)).map(|it| &it.about[..2]).collect();
+        let peers_of = |host: &String| {
+            let ends = links.iter().filter(|ends| ends.contains(host)).copied().flatten();
+            ends.filter(|it| *it != host).cloned().collect::<std::collections::BTreeSet<_>>()
+        };
+        let hosts = links.iter().copied().flatten().map(|host| (host, peers_of(host)));
+        let Some((host, peers)) = hosts.max_by_key(|(_, peers)| peers.len()).filter(|(_, it)| it.len() > 1)
+        else {
+            continue;
+        };
+        let (Some(member), peers) = (facts.member(host), some(peers.into_iter())) else { continue };
+        let words = match protocol {
+            Some(protocol) => (
+                format!("{protocol} does not work between {host} and {peers}."),
+                vec![
+                    "They stay in contact over the other protocol, but a restarted member needs both.".into(),
+                ],
+                format!(
+                    "open port {} for {protocol} on {host}, in both directions; gms doctor there tests it",
+                    port(&member.addr)
+                ),
+            ),
+            None => (
+                format!(
+                    "{host} loses {} packets to or from {peers}.",
+                    if code == "link_broken" { "many or all" } else { "some" }
+                ),
+                Vec::new(),
+                format!("check the network and the load of {host}; gms doctor there tests its links"),
+            ),
+        };
+        grouping.add(words, |it| is_alike(it) && it.concerns(host));
+    }
+}
+
+/// A member can't write its files. The others may also see that it lags.
+pub(super) fn bad_disks(grouping: &mut Grouping<'_>) {
+    const WRITES: [&str; 2] = ["seeds_not_stored", "memo_not_stored"];
+    for problem in grouping.find(&WRITES) {
+        let [host] = &problem.about[..] else { continue };
+        let summary = format!("{host} can't write to its state directory, so a restart may lose its state.");
+        let words = (summary, vec![problem.what.clone()], format!("on {host}, {}", problem.next));
+        grouping.add(words, |it| (it.is(&WRITES) || it.is(&["seeds_lag"])) && it.about == problem.about);
+    }
+}
+
+/// Says how and when a member failed, if this member saw its last removal.
+pub(super) fn removal(facts: &Facts<'_>, name: &str) -> Option<String> {
+    let has = |names: &[String]| names.iter().any(|it| it == name);
+    let past = facts.history.views.iter().rfind(|it| has(&it.changes.crashed) || has(&it.changes.joined));
+    let past = past.filter(|it| !has(&it.changes.joined))?;
+    let ago = facts.now_ms.saturating_add_signed(-past.at.parse::<Timestamp>().ok()?.as_millisecond());
+    let who = facts.seed_of(name).map_or_else(|| name.into(), |seed| format!("{name} ({})", seed.name));
+    Some(match past.changes.evidence(name) {
+        Some(it) if it.verdict == Verdict::Gone => {
+            format!("{who} was removed {} ago, because its process ended.", span(ago))
+        }
+        Some(it) => format!(
+            "{who} stopped answering {} ago, and was removed.",
+            span(ago.saturating_add(it.silent_for_ms))
+        ),
+        None => format!("{who} failed {} ago, and was removed.", span(ago)),
+    })
+}
+
+fn margin(facts: &Facts<'_>) -> String {
+    match facts.view.quorum.may_lose {
+        0 => "no other voter may fail".into(),
+        count => format!("only {count} more may fail"),
+    }
+}
+
+fn is_at(problem: &Warning, seed: Option<&Seed>) -> bool {
+    seed.is_some_and(|seed| problem.concerns(&seed.name))
+}
+
+/// Whether a process answers at a seed that is out of contact.
+fn is_running(seed: &Seed) -> bool {
+    seed.misfit || seed.kind() == Some(AnswerKind::Running)
+}

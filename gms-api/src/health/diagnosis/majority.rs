@@ -1,0 +1,235 @@
+//! Why the member that was asked has no majority.
+//!
+//! Silence looks the same whether the voters are down or this host is cut off. But one broken
+//! network is likelier than several lost hosts. So a member blames itself if it hears nothing from
+//! any peer, not even a refused connection.
+
+use gms_core::event::{Misfit, SeedAnswer};
+use gms_core::internal::Wait;
+
+use super::{Facts, Grouping, Words, hosts, port, span};
+use crate::convert::some;
+use crate::health::{cluster, replicas};
+use crate::{AnswerKind, Member, Seed, State, Warning};
+
+/// Up to this size, every member sends heartbeats to every other.
+const ALL_HEARD_MAX: usize = 32;
+const SAME_KEY: &str =
+    "give all hosts the same --key file, and restart the one that differs; gms key status shows each key";
+
+/// A member of a cluster has lost contact with most voters.
+pub(super) fn lost(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
+    let view = facts.view;
+    // Any other wait, such as a bootstrap under way, has its own advice.
+    let only_misses_voters = matches!(
+        facts.replica.waits_for,
+        None | Some(
+            Wait::LostMajority { .. } | Wait::Looking | Wait::Founding | Wait::NoCluster | Wait::Voters
+        )
+    );
+    let has_view = matches!(view.state, State::Member | State::Isolated);
+    if !has_view || grouping.find(&["no_majority"]).is_empty() || other_settings(facts, grouping) {
+        return;
+    }
+    let down: Vec<_> = facts.seeds.seeds.iter().filter(|seed| is_down(facts, seed)).collect();
+    if view.quorum.seeds.saturating_sub(down.len()) >= view.quorum.needed {
+        return;
+    }
+    let cut_off = cut_off(facts);
+    if cut_off.is_none() && !only_misses_voters {
+        return;
+    }
+    // A member that was removed earlier needs its own step, unless this cause names it.
+    let names_voters = cut_off.is_none();
+    let is_named =
+        |it: &Warning| down.iter().filter_map(|seed| facts.voter_at(seed)).any(|name| it.concerns(name));
+    grouping.add(cut_off.unwrap_or_else(|| voters_down(facts, &down)), |it| match it.kind.as_str() {
+        "no_majority" | "needs_bootstrap" | "seed_missing" => true,
+        // Members without a majority suspect each other, although they hear each other.
+        "member_suspected" => {
+            !names_voters
+                || is_named(it)
+                || !it.about.iter().filter_map(|name| facts.member(name)).any(|it| is_silent(facts, it))
+        }
+        "member_missing" => names_voters && is_named(it),
+        _ => false,
+    });
+}
+
+fn cut_off(facts: &Facts<'_>) -> Option<Words> {
+    let Facts { view, seeds, replica, .. } = facts;
+    // In a large cluster, a member that sends no heartbeats here shows no silence.
+    let is_expected = |it: &&Member| view.members.len() <= ALL_HEARD_MAX || it.silent_for_ms > 0;
+    let peers: Vec<_> = view.members.iter().filter(|it| it.name != view.me).filter(is_expected).collect();
+    let answers = |seed: &Seed| matches!(seed.kind(), Some(AnswerKind::Refused | AnswerKind::Running));
+    // With one peer, either end is as likely to be lost.
+    if peers.len() < 2
+        || !peers.iter().all(|it| is_silent(facts, it))
+        || seeds.seeds.iter().any(answers)
+        || !replica.refused.is_empty()
+    {
+        return None;
+    }
+    let silence = span(peers.iter().map(|it| it.silent_for_ms).min()?);
+    let jobs = if facts.roles.roles.is_empty() { "" } else { ", and it runs no jobs" };
+    let port = port(&facts.member(&view.me)?.addr);
+    Some((
+        format!("{} has heard no other member for {silence}.", view.me),
+        vec![format!("This host is probably cut off. Its member list may be outdated{jobs}.")],
+        format!("check its network, and port {port} for UDP and TCP; gms doctor tests both"),
+    ))
+}
+
+fn voters_down(facts: &Facts<'_>, down: &[&Seed]) -> Words {
+    let (view, all) = (facts.view, facts.view.quorum.seeds);
+    let who = match down.len() {
+        _ if all == 1 => "the only voter is".into(),
+        1 => format!("1 of {all} voters is"),
+        count => format!("{count} of {all} voters are"),
+    };
+    // A partition also silences the voters.
+    let may_run = down.iter().any(|seed| seed.member.is_some() && !refuses(facts, seed));
+    let (state, verb) = if may_run { ("down or cut off", "start or reconnect") } else { ("down", "start") };
+    let effect = if facts.roles.roles.is_empty() { "the member list can't change" } else { "no job can run" };
+    let which = match (view.quorum.needed + down.len()).saturating_sub(all) {
+        _ if down.len() == 1 => "it".into(),
+        1 => String::from("one of them"),
+        count => format!("{count} of them"),
+    };
+    let next = match &view.voters {
+        Some(_) if view.members_only => replicas::HEALS.into(),
+        Some(_) => format!(
+            "{verb} {which}, with the same state directory; only if they are permanently off, see gms bootstrap --help"
+        ),
+        None if cluster::is_minority_left(facts.seeds) => {
+            format!("{verb} {which}; after a permanent loss, see gms recover --help")
+        }
+        None => format!("{verb} {which}; after a permanent loss, give the same address to a new host"),
+    };
+    (format!("{who} {state}, so {effect}."), down.iter().map(|seed| evidence(facts, seed)).collect(), next)
+}
+
+/// One line on a missing voter.
+fn evidence(facts: &Facts<'_>, seed: &Seed) -> String {
+    let name = facts.voter_at(seed);
+    if let Some(Member { name, addr, silent_for_ms, .. }) = name.and_then(|name| facts.member(name)) {
+        return if refuses(facts, seed) {
+            format!("{name} ({addr}) refuses connections: its process has probably ended.")
+        } else {
+            format!("{name} ({addr}) has been silent for {}.", span(*silent_for_ms))
+        };
+    }
+    name.and_then(|name| hosts::removal(facts, name)).unwrap_or_else(|| answer(seed))
+}
+
+fn answer(seed: &Seed) -> String {
+    if replicas::is_personal_seat(&seed.name) {
+        return "One voter was removed earlier, and not replaced.".into();
+    }
+    format!("{} {}.", seed.name, seed.answer.as_deref().unwrap_or("is not in contact"))
+}
+
+fn is_down(facts: &Facts<'_>, seed: &Seed) -> bool {
+    // The lease ends before the quorum counts a silent voter as out of contact.
+    let has_gone_silent =
+        seed.member.as_ref().and_then(|name| facts.member(name)).is_some_and(|it| is_silent(facts, it));
+    (!seed.reachable || has_gone_silent) && seed.kind() != Some(AnswerKind::Running)
+}
+
+fn refuses(facts: &Facts<'_>, seed: &Seed) -> bool {
+    let addr = seed.member.as_ref().and_then(|name| facts.member(name)?.addr.parse().ok());
+    seed.kind() == Some(AnswerKind::Refused) || addr.is_some_and(|addr| facts.replica.refused.contains(&addr))
+}
+
+fn is_silent(Facts { view, .. }: &Facts<'_>, member: &Member) -> bool {
+    // Heartbeats of a peer that also lacks a majority don't end its silence, so prefer the early warning.
+    if view.members.iter().any(|it| it.quiet == Some(true)) {
+        return member.quiet == Some(true);
+    }
+    // Distant members are silent for 0.6 member timeouts even when all is well.
+    u128::from(member.silent_for_ms) > view.timing.member_timeout_ms.to_duration().as_millis() * 65 / 100
+}
+
+/// Voters answer, but with other settings. Returns whether that is so.
+fn other_settings(facts: &Facts<'_>, grouping: &mut Grouping<'_>) -> bool {
+    let (me, problems) = (&facts.view.me, grouping.find(&["seed_misfit"]));
+    let misfits: Vec<_> = facts.seeds.seeds.iter().filter(|it| it.misfit).collect();
+    let seeds = misfits.iter().filter(|it| it.kind() == Some(AnswerKind::OtherKey)).map(|it| it.name.clone());
+    let replicas = facts.replica.misfits.iter().filter(|(_, it)| *it == SeedAnswer::Misfit(Misfit::Key));
+    let other_key: Vec<_> = if facts.view.voters.is_some() {
+        replicas.map(|(at, _)| at.to_string()).collect()
+    } else {
+        seeds.collect()
+    };
+    let (words, named) = if !other_key.is_empty() {
+        let summary = format!("{me} is shut out, because the cluster keys differ.");
+        let details = vec![format!("Another key is in use at {}.", some(other_key.iter().cloned()))];
+        ((summary, details, SAME_KEY.into()), other_key)
+    } else if let (Some(first), Some(problem)) = (misfits.first(), problems.first()) {
+        let alike = misfits.iter().filter(|it| it.kind() == first.kind());
+        let summary = format!("{me} is shut out, because its settings or its network don't fit the voters'.");
+        let (details, named) = alike.map(|it| (answer(it), it.name.clone())).unzip();
+        ((summary, details, problem.next.clone()), named)
+    } else {
+        return false;
+    };
+    grouping.add(words, |it| {
+        it.is(&["no_majority", "not_joined", "member_suspected"])
+            || it.is(&["seed_misfit"]) && named.iter().any(|name| it.concerns(name))
+    });
+    true
+}
+
+/// The member is in no cluster yet.
+pub(super) fn not_joined(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
+    let Facts { view, replica, .. } = facts;
+    if view.state != State::Joining || other_settings(facts, grouping) {
+        return;
+    }
+    if view.voters.is_none() {
+        if let Some(words) = waits_for_seeds(facts) {
+            grouping.add(words, |it| it.is(&["not_joined", "seed_missing"]));
+        }
+    } else if let (Some(why), Some(census), [problem]) =
+        (replica.explain_wait(), &replica.census, &grouping.find(&["needs_bootstrap"])[..])
+    {
+        let summary = format!("{} waits for a cluster to start: {why}.", view.me);
+        // A refused connection shows that the host is up and reachable.
+        let is_early = replica.waits_for == Some(Wait::NoCluster) && !replica.refused.is_empty();
+        let next = format!("{}{}", if is_early { "start the other replicas; or " } else { "" }, problem.next);
+        grouping.add((summary, vec![census.to_string()], next), |it| it == *problem);
+    }
+}
+
+fn waits_for_seeds(facts: &Facts<'_>) -> Option<Words> {
+    let (me, quorum, up) = (&facts.view.me, &facts.view.quorum, facts.waiting_voters());
+    let missing: Vec<_> = facts.seeds.seeds.iter().filter(|it| it.waits != Some(true)).collect();
+    // If a majority waits, something else keeps it from starting.
+    let port = port(&missing.first().filter(|_| up < quorum.needed)?.name);
+    let has = |kind: AnswerKind| missing.iter().any(|it| it.kind().as_ref() == Some(&kind));
+    let mut details: Vec<_> = missing.iter().map(|it| answer(it)).collect();
+    let up = up + missing.iter().filter(|it| it.kind() == Some(AnswerKind::Running)).count();
+    if up >= quorum.needed {
+        details.push(
+            "A firewall probably blocks this member's port, unless its log names another reason.".into(),
+        );
+        let next = "open that port for UDP and TCP; gms doctor tests both".into();
+        return Some((format!("{me} reaches the voters, but can't join them."), details, next));
+    }
+    let mut next = if has(AnswerKind::Refused) {
+        String::from("start gms on those hosts, with the same --join")
+    } else if has(AnswerKind::Silent) {
+        format!("if those hosts are up, open port {port} for UDP and TCP; gms doctor tests both")
+    } else {
+        String::from("correct those names in --join or in DNS")
+    };
+    // The first host of a new cluster has nothing to recover.
+    if !facts.history.views.is_empty() && up > 0 {
+        next += "; after a permanent loss, see gms recover --help";
+    }
+    let summary = format!(
+        "{me} is in no cluster yet: it reaches {up} of {} voters, and needs {}.",
+        quorum.seeds, quorum.needed
+    );
+    Some((summary, details, next))
+}
