@@ -68,8 +68,8 @@ fn votes_itself_out(pending: Option<Pending>) -> bool {
 pub(crate) struct Isolation {
     until: Timestamp,
     updated_at: Timestamp,
-    /// When this member came into its first view.
-    started_at: Timestamp,
+    /// The last moment of contact before the latest update, or else when the first view came.
+    last_contact: Timestamp,
     ever_connected: bool,
     is_reported: bool,
 }
@@ -88,7 +88,7 @@ pub(crate) enum IsolationChange {
 impl Isolation {
     /// The state of a member whose first view was installed at `started_at`.
     pub(crate) fn new(started_at: Timestamp) -> Self {
-        Self { updated_at: started_at, started_at, ..Self::default() }
+        Self { updated_at: started_at, last_contact: started_at, ..Self::default() }
     }
 
     /// Sets when contact lapses. Returns the resulting change of state, if any.
@@ -98,6 +98,9 @@ impl Isolation {
         until: Timestamp,
         timing: &Timing,
     ) -> Option<IsolationChange> {
+        // `until` jumps into the past when a view removes the voter whose acks gave us contact. The
+        // isolation starts only now, so the rules that wait for a long one must not apply yet.
+        self.last_contact = self.last_contact.max(self.until.min(now));
         (self.until, self.updated_at) = (until, now);
         if self.is_reported && self.runs_out(now, timing) {
             // An old ack came late. Stay isolated, or the state would flap with each lost packet.
@@ -125,7 +128,7 @@ impl Isolation {
 
     /// For how long there has been no contact; zero while there is.
     pub(crate) fn lasted(&self, now: Timestamp) -> Duration {
-        now.since(self.until.max(self.started_at))
+        now.since(self.until.max(self.last_contact))
     }
 
     /// Whether contact lapses within T/4, which is the time to request acks explicitly.

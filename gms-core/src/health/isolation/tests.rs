@@ -215,3 +215,15 @@ fn a_leaver_reports_isolation_only_after_silence() {
         assert_eq!(reports, expected, "leaving: {is_leaving}");
     }
 }
+
+/// In a quick rolling restart, one voter can leave before the restarted one has acked anything.
+#[test]
+//= docs/protocol.md#st-6
+fn isolation_counts_from_the_loss_of_contact() {
+    let mut isolation = Isolation::new(at(0));
+    isolation.update(at(9_000), at(10_000), &timing());
+    for (now, lasted) in [(9_100, 0), (9_400, 300), (10_100, 1_000)] {
+        isolation.update(at(now), Timestamp::ZERO, &timing());
+        assert_eq!(isolation.lasted(at(now)), Duration::from_millis(lasted));
+    }
+}
