@@ -202,12 +202,23 @@ impl Joining {
         if self.joiner.seeds.record(now, info) {
             self.compare_clocks(now, info, out);
             self.follow(now, info);
-            // A slow response suggests overload, so back off. A process that is itself a seed never
-            // does, because the cluster may need its vote for a majority.
-            let took = self.joiner.me.seat.is_none().then(|| now.since(time_of(info.asked)));
-            self.back_off = shedding::back_off(took.unwrap_or_default(), &self.joiner.timing);
+            self.adjust_back_off(now, info.asked);
         }
         self.handle_timeout(now, out);
+    }
+
+    /// Backs off after a slow response, which suggests overload, and stops after a quick one.
+    //= docs/protocol.md#lv-9
+    fn adjust_back_off(&mut self, now: Timestamp, asked: Asked) {
+        let Joiner { me, seeds, timing, .. } = &mut self.joiner;
+        // A seed never backs off, because the cluster may need its vote for a majority.
+        let took = if me.seat.is_none() { now.since(time_of(asked)) } else { Duration::ZERO };
+        let before = std::mem::replace(&mut self.back_off, shedding::back_off(took, timing));
+        // Over QUIC, the first responses wait for a handshake. The poll that they postponed would
+        // find a new cluster seconds late.
+        if self.back_off.is_zero() && !before.is_zero() && self.first_cluster_at.is_none() {
+            seeds.poll_by(now + timing.request_interval());
+        }
     }
 
     /// Takes over the list of a cluster that has changed its seeds without this process.

@@ -561,6 +561,16 @@ fn slow_answers_make_a_joiner_back_off() {
 }
 
 #[test]
+//= docs/protocol.md#lv-9
+fn a_quick_answer_ends_the_back_off() {
+    let mut test = Fixture::new(9);
+    test.hears(1_500, &answer(stranger(0), 0, START));
+    assert!(test.joining.joiner.seeds.next_round_at() > at(3_500));
+    test.hears(1_510, &answer(stranger(0), 0, 1_500));
+    assert_eq!(test.joining.joiner.seeds.next_round_at(), at(1_760));
+}
+
+#[test]
 //= docs/protocol.md#st-5
 fn only_a_cluster_ends_a_seed() {
     let (mut test, refusal) = (Fixture::new(1), JoinRefusal::NameInUse("m1".into()));

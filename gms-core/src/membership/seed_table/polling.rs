@@ -56,6 +56,11 @@ impl SeedTable {
         (self.polling.next_at, self.polling.rounds) = (at, 0);
     }
 
+    /// Brings the next round forward to `at`, unless it is due sooner.
+    pub(crate) fn poll_by(&mut self, at: Timestamp) {
+        self.polling.next_at = self.polling.next_at.min(at);
+    }
+
     /// Returns when the next round is due.
     pub(crate) const fn next_round_at(&self) -> Timestamp {
         self.polling.next_at
