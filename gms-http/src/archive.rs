@@ -69,21 +69,23 @@ struct Memory {
     /// When the oldest event happened that was remembered.
     since: String,
     views: VecDeque<Arc<KeptView>>,
+    /// The events about this member itself.
     own: VecDeque<Arc<Event>>,
     commands: VecDeque<PastCommand>,
     /// A bootstrap that a later step may still refuse.
     bootstrap: Option<PastCommand>,
+    /// Numbers the requests of bootstraps, so that only the newest decides about `bootstrap`.
     bootstrap_steps: u64,
     members: BTreeMap<String, Story>,
     jobs: jobs::Jobs,
     roster: roster::Roster,
-    /// The first view of this incarnation.
+    /// The number of the view in which this member last joined.
     entered: Option<u64>,
     /// Counts events, to tell which story is the oldest.
     events: u64,
 }
 
-/// A view, and the evidence that it still lacks.
+/// A view, with the evidence for its removals kept apart. Merging them is slow, so `whole` does it on demand.
 #[derive(Debug)]
 struct KeptView {
     brief: PastView,
@@ -101,8 +103,11 @@ impl KeptView {
 /// What is remembered of one member.
 #[derive(Debug, Default)]
 struct Story {
+    /// The value of `Memory::events` at its last update.
     last: u64,
+    /// The views in which it came or went.
     changes: VecDeque<Arc<KeptView>>,
+    /// Suspicions, checks and bad links.
     doubts: VecDeque<Arc<Event>>,
 }
 
@@ -216,7 +221,8 @@ impl Archive {
         let mut history = History::default();
         history.since.clone_from(&memory.since);
         history.views.extend(memory.views.iter().skip(skipped).map(|view| view.whole()));
-        // What came before all views goes with the first.
+        // Finds the index in `history.views` of the view that held at a time. What came before all views goes with
+        // the first.
         let place = |at: &String| {
             memory.views.iter().rposition(|view| view.brief.at <= *at).unwrap_or(0).checked_sub(skipped)
         };
@@ -339,6 +345,7 @@ impl Memory {
         let changes = &mut view.brief.changes;
         changes.jobs.iter().for_each(|change| self.jobs.take(change));
         if changes.jobs.len() > VIEW_JOBS_MAX {
+            // Routine changes sort last, so they are the first to be cut.
             changes.jobs.sort_by_key(JobChange::is_routine);
             changes.more_jobs = Some(changes.jobs.drain(VIEW_JOBS_MAX..).len());
             changes.jobs.shrink_to_fit();
@@ -366,6 +373,7 @@ impl Memory {
                 let changes = &self.views[*place].brief.changes;
                 (!changes.has_same_members(), !changes.jobs.iter().all(JobChange::is_routine))
             };
+            // Drop the least important view of the older half.
             let dispensable = (0..VIEWS_MAX / 2).min_by_key(worth);
             self.views.remove(dispensable.unwrap_or(0));
         }

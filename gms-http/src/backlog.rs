@@ -4,6 +4,8 @@
 //! gap. The high bits of an id stand for the member's name. That tells a reader that returns after
 //! a restart, to which all events are new, from one that has heard the past from another member.
 //! Up to 0.1.5 all bits were random, so only the name of a member that this one has seen counts.
+//!
+//! A *run* is one lifetime of the member's process. A gap reaches the reader as the event `lagged`.
 
 mod warnings;
 
@@ -26,6 +28,7 @@ pub(crate) fn origin(me: &str, random: u64) -> u64 {
     (name_bits(me) << COUNTER_BITS) | (random % (1 << (COUNTER_BITS - 1)))
 }
 
+/// Hashes a name into 16 bits, never to 0. The modulus is the largest prime that fits.
 fn name_bits(name: &str) -> u64 {
     name.bytes().fold(0, |hash, byte| (hash * 257 + u64::from(byte)) % 65_521) + 1
 }
@@ -45,6 +48,7 @@ struct Ring {
     capacity: usize,
     /// The id before this run's first.
     origin: u64,
+    /// The id of the last event.
     newest: u64,
     is_closed: bool,
 }
@@ -58,6 +62,7 @@ pub(crate) struct Entry {
     json: Arc<str>,
     /// Where the field `text` begins in `json`.
     text_at: usize,
+    /// The evidence of why members were removed. It is added to the JSON on demand.
     removals: Removals,
 }
 
@@ -85,7 +90,7 @@ impl Backlog {
     pub(crate) fn push_json(&self, event: &Event, json: &str, removals: Removals) {
         let entry = Entry::new(self.newest(), event, json);
         self.0.send_modify(|ring| {
-            if ring.warnings.take(event, &entry) {
+            if ring.warnings.observe(event, &entry) {
                 return;
             }
             if ring.entries.len() == ring.capacity {
@@ -101,6 +106,7 @@ impl Backlog {
         self.0.send_if_modified(|ring| {
             let own = name_bits(&ring.me);
             ring.others.extend(names.into_iter().map(name_bits).filter(|bits| *bits != own));
+            // No reader needs to wake up.
             false
         });
     }
@@ -158,8 +164,11 @@ impl Backlog {
 #[derive(Debug)]
 pub struct EventReader {
     backlog: Backlog,
+    /// The id of the last event that it returned.
     last: u64,
+    /// The event to return after the notice of a gap.
     after_gap: Option<Entry>,
+    /// Its position among the early warnings, if it wants them.
     cursor: Option<Cursor>,
 }
 
@@ -181,6 +190,7 @@ impl EventReader {
             // The oldest event is the next to be dropped. A reader that stays slow would get nothing but gaps.
             self.after_gap = self.backlog.0.borrow().after(entry.id);
         }
+        // Cut off the last field, `text`.
         let json = [&entry.json[..entry.text_at], "}"].concat();
         Some(if with_evidence { entry.removals.fill_json(&json).into_owned() } else { json })
     }
@@ -193,6 +203,7 @@ impl Ring {
     }
 
     fn after(&self, last: u64) -> Option<Entry> {
+        // The id just before the oldest event that is still kept.
         let forgotten = self.newest - self.entries.len() as u64;
         let is_of_this_run = (self.origin..=self.newest).contains(&last);
         let (resume, gap) = if !is_of_this_run && self.others.contains(&(last >> COUNTER_BITS)) {

@@ -32,15 +32,18 @@ pub(crate) type Definer = watch::Sender<Definition>;
 
 #[derive(Default)]
 pub(crate) struct Claims {
+    /// Each claim, with the rate of its requests.
     open: Registry<(Arc<ClientClaim>, Arc<Rate>, Option<Definer>)>,
-    opens: Rate,
+    /// The rate of new claims.
+    new_claims: Rate,
+    /// A session renews many claims of one client together.
     sessions: Registry<Arc<sessions::Slot>>,
 }
 
 impl Claims {
     /// Counts a request for a new claim.
     pub(crate) fn admit(&self) -> Result<(), Problem> {
-        self.opens.count(clock::now(), OPENS_MAX, "new claims")
+        self.new_claims.count(clock::now(), OPENS_MAX, "new claims")
     }
 
     /// Keeps a claim until it ends, and returns its id. It also ends when the client provably dies (`death`),
@@ -63,6 +66,7 @@ impl Claims {
                 // Its client may still be at work, so the claim is dropped and its turns run out.
                 Some(()) = async { registration.as_mut()?.evicted().await; Some(()) } => {}
             }
+            // This removes the claim from `self.open`.
             drop(entry);
         });
         Ok(id)

@@ -22,6 +22,7 @@ impl MemberList {
     /// The list of a new view. `before` is the last view that had a list, and that list.
     pub(crate) fn after(before: Option<(&View, Self)>, change: &ViewChange) -> Self {
         let view = &change.view;
+        // Only the list of the directly preceding view can be patched.
         let is_base = |old: &View| old.cluster() == view.cluster() && old.id().next() == view.id();
         let Some((old, mut list)) = before.filter(|(old, _)| is_base(old)) else {
             let mut list = Self::default();
@@ -44,7 +45,8 @@ impl MemberList {
             [&event.at, &event.me, &summary.coordinator, &summary.digest].map(json);
         let (view, token, members) = (summary.view, summary.token, self.json.trim_end_matches(','));
         let (expelled, changes) = (format!(r#""expelled":{}"#, json(&changes.expelled)), json(changes));
-        // No text can contain this key, because its quotes would be escaped.
+        // `digest` belongs right after `expelled`, so split the changes there, without their opening brace. No text
+        // can contain this key, because its quotes would be escaped.
         let (before, after) = changes[1..].split_once(&expelled).expect("it is never left out");
         Some(format!(
             r#"{{"at":{at},"event":"view_installed","me":{me},"view":{view},"token":{token},"coordinator":{coordinator},"members":[{members}],{before}{expelled},"digest":{digest}{after}"#
@@ -59,6 +61,7 @@ impl MemberList {
 
     /// Removes the names at `places`, which are sorted. It adds up each length only once.
     fn remove(&mut self, places: &[usize]) {
+        // Work backwards. `start` is the byte offset of the name with the index `counted_from`.
         let (mut start, mut counted_from) = (self.json.len(), self.lengths.len());
         for &place in places.iter().rev() {
             start -= self.lengths[place..counted_from].iter().sum::<usize>();

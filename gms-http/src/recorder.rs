@@ -47,7 +47,7 @@ pub struct Recorder {
     /// The evidence of the last event, if that was a view.
     removals: Removals,
     load: Gauge,
-    /// What `answers` gave when this member began to join.
+    /// The counts of answers over UDP and over TCP when this member last began to join.
     answers_before: [u64; 2],
 }
 
@@ -109,9 +109,11 @@ impl Recorder {
             other => convert::event_kind(other, &self.names),
         };
         if matches!(kind, EventKind::Excluded { .. }) {
+            // An excluded member joins again, so only later answers count.
             self.answers_before = answers(&self.gms);
         }
         match &mut kind {
+            // It has missed views (versions of the member list), so the next one has none to be compared with.
             EventKind::Rejoined(_) => self.view = None,
             EventKind::ViewInstalled { changes, .. } => {
                 if let Core::ViewInstalled(change) = &stamped.event {
@@ -143,6 +145,7 @@ impl Recorder {
     fn describe_view(&mut self, change: &ViewChange) -> EventKind {
         let before = self.view.as_deref().zip(self.members.take());
         let kind = convert::brief_view(change);
+        // The view is so large that its event lists no members. `record` adds them from this cache.
         if matches!(&kind, EventKind::ViewInstalled { view, .. } if view.members.is_empty()) {
             self.members = Some(MemberList::after(before, change));
         }
@@ -224,6 +227,7 @@ fn found_nobody(event: &Core) -> bool {
 fn answers(gms: &Gms) -> [u64; 2] {
     let stats = gms.stats();
     [stats.datagrams_received, stats.frames_received].map(|counts| {
+        // A seed answers a joiner with the message `Coordinator`.
         counts.iter().filter(|(message, _)| *message == "Coordinator").map(|(_, count)| count).sum()
     })
 }
@@ -231,6 +235,7 @@ fn answers(gms: &Gms) -> [u64; 2] {
 /// Measures the load on this process and its machine.
 #[derive(Debug, Default)]
 struct Gauge {
+    /// How many datagrams the receive buffer had dropped at the last reading.
     overflows: u64,
 }
 
@@ -252,6 +257,7 @@ fn cpu_pressure() -> Option<f64> {
 fn share(pressure: &str) -> Option<f64> {
     let some = pressure.lines().find_map(|line| line.strip_prefix("some "))?;
     let percent: f64 = some.split(' ').find_map(|field| field.strip_prefix("avg10="))?.parse().ok()?;
+    // From percent to a fraction with four decimals.
     Some((percent * 100.0).round() / 1e4)
 }
 

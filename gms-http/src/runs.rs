@@ -101,11 +101,17 @@ pub struct RunKeeper {
     pub(crate) control: Arc<dyn Control>,
     pub(crate) name: String,
     pub(crate) store: Store,
+    /// Whether this member has `--operators`, and so tells its clients apart by user.
     has_operators: bool,
+    /// Which user has asked to run each job here.
     register: Arc<Register>,
+    /// Limits the concurrent questions about which user a job belongs to.
     asking: Arc<Semaphore>,
+    /// The commands of this host's jobs.
     catalog: definitions::Catalog,
+    /// The last test of whether other members can connect to this one.
     inbound: Arc<inbound::LastTest>,
+    /// The source of health reports, once there is one.
     pub(crate) surveyed: Arc<OnceLock<Weak<dyn Surveyed>>>,
 }
 
@@ -164,6 +170,7 @@ impl RunKeeper {
         async move {
             while let Some(question) = questions.recv().await {
                 let view = views.borrow().clone();
+                // A member with `--operators` gives output and commands only to members that have it too.
                 let may_read = !is_guarded
                     || view.is_some_and(|view| view.member(&question.from).is_some_and(has_operators));
                 let app = surveyed.get().and_then(Weak::upgrade);
@@ -213,6 +220,7 @@ impl RunKeeper {
         }
     }
 
+    /// Merges the runs that this member and the others keep of the job `role`.
     pub(crate) async fn list(&self, role: &str) -> Result<Runs, Problem> {
         let (mut all, mut asking) = (Runs::default(), JoinSet::new());
         let view = self.view().await?;
@@ -229,6 +237,7 @@ impl RunKeeper {
                     others.push((!ran_last, member.id, member.name.clone(), is_host));
                 }
             }
+            // The host of the last run sorts first, so the limit never cuts it off.
             others.sort_unstable();
             for (_, id, name, is_host) in others.into_iter().take(ASKED_MAX) {
                 let (keeper, question) =
@@ -243,6 +252,7 @@ impl RunKeeper {
         for (name, is_host, answer) in asking.join_all().await {
             match answer {
                 Ok(runs) => all.runs.extend(runs),
+                // Only the silence of one of the job's hosts is worth reporting.
                 Err(_) => all.silent.extend(is_host.then_some(name)),
             }
         }

@@ -22,6 +22,7 @@ pub struct Events {
     client: Client,
     body: Incoming,
     parser: Parser,
+    /// Messages that are parsed, but not yet returned.
     ready: VecDeque<Message>,
     last_id: Option<String>,
     has_stopped: bool,
@@ -98,6 +99,7 @@ impl Events {
                 continue;
             };
             self.last_id = id.or_else(|| self.last_id.take());
+            // A message without data only moves the position.
             if !data.is_empty() {
                 let event: Event = parse(data.as_bytes())?;
                 self.has_stopped = matches!(event.kind, EventKind::Stopped { .. });

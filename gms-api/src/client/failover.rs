@@ -42,6 +42,7 @@ impl Client {
         (0..=self.fallbacks.len()).map(|place| self.only(place)).collect()
     }
 
+    /// A client for one address: 0 is the main endpoint, and the fallbacks follow.
     fn only(&self, place: usize) -> Self {
         let endpoint = place.checked_sub(1).map_or(&self.endpoint, |place| &self.fallbacks[place]).clone();
         Self { endpoint, fallbacks: Vec::new(), preferred: Arc::default(), ..self.clone() }
@@ -52,6 +53,7 @@ impl Client {
 pub(super) struct Round<'a> {
     all: &'a Client,
     spec: Spec,
+    /// The index of the address to ask now.
     place: usize,
     /// How many other addresses it may still try.
     left: usize,
@@ -85,7 +87,10 @@ impl<'a> Round<'a> {
             // It may have taken effect.
             (Method::Post, _) => false,
         };
-        self.left = self.left.checked_sub(1).filter(|_| may_repeat).ok_or(error)?;
+        if !may_repeat || self.left == 0 {
+            return Err(error);
+        }
+        self.left -= 1;
         self.place = (self.place + 1) % (self.all.fallbacks.len() + 1);
         // A silent address would otherwise cost each request a whole timeout.
         self.all.preferred.store(self.place, Ordering::Relaxed);

@@ -18,6 +18,7 @@ const CLAIMS_MAX: usize = 8192;
 #[derive(Clone, Default)]
 pub(super) struct Homes(Arc<Mutex<VecDeque<(String, SocketAddr)>>>);
 
+/// The part of an answer that names the claim or session.
 #[derive(Deserialize)]
 struct Opened {
     #[serde(alias = "session")]
@@ -25,7 +26,7 @@ struct Opened {
 }
 
 impl Homes {
-    /// The address for a request, if it is about an open claim or a session.
+    /// The address for a request to the route `spec`, if `name` is the id of an open claim or a session.
     pub(super) fn of(&self, spec: Spec, name: &str) -> Option<SocketAddr> {
         if !spec.path.starts_with(CLAIM.spec.path) && !spec.path.starts_with(RENEW_ALL.spec.path) {
             return None;
@@ -39,6 +40,7 @@ impl Homes {
             self.lock().retain(|(id, _)| id != name);
         } else if [OPEN_CLAIM.spec.path, RENEW_ALL.spec.path].contains(&spec.path)
             && let Ok(Opened { id }) = serde_json::from_slice(answer)
+            // A renewal that repeats its session's id has opened nothing.
             && id != name
         {
             let mut homes = self.lock();

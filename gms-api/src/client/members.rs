@@ -3,6 +3,9 @@
 //! A watch stays with one address while that has a current list, and then tries the next. Two current
 //! lists can still mislead. The next member may be a view behind the last. And a cluster that is
 //! founded again lists only its founders, until the others have rejoined. The watch holds both back.
+//!
+//! A *view* is one version of the list, and its *token* orders it. A *stale* list comes from a member without a
+//! majority. A *serving* list has only the members that should get requests.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,11 +25,13 @@ const FIRST_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct MemberWatch {
     /// One for each address. The first is in use.
     clients: Vec<Client>,
+    /// How long one address may take now.
     timeout: Duration,
     /// `None` before the first list is read.
     signal: Option<ChangeSignal>,
     /// The last list, and when a member last confirmed it.
     last: Option<(MemberList, Instant)>,
+    /// Whether the last reading failed. The next list is then returned even if it is unchanged.
     has_failed: bool,
     takes_stale: bool,
     /// The tags, if this follows a serving list.
@@ -124,7 +129,8 @@ impl MemberWatch {
         let (mut failure, mut stale) = (None, None);
         for place in 0..self.clients.len() {
             match self.read(place).await {
-                // News of the first stale member must not wait for addresses that may be silent.
+                // Keep a stale list as a fallback, and search on. But return the first one at once if it has
+                // changed, because the other addresses may be silent.
                 Ok(list) if list.stale && (stale.is_some() || !self.is_news(&list)) => {
                     stale = stale.or(Some(list))
                 }
@@ -164,6 +170,7 @@ impl MemberWatch {
         };
         let not_current = |why| client.error(ErrorKind::NotCurrent(why));
         let last = self.last.as_ref().map(|(last, _)| last);
+        // The cluster whose stale list is acceptable: only that of the last list.
         let stale_of = if self.takes_stale { last.map(|it| it.cluster_id.clone()) } else { None };
         let (list, leases_ended) = if self.pool.is_some() {
             let after = last.map(|it| it.version.clone());
@@ -173,6 +180,8 @@ impl MemberWatch {
         } else {
             let view = client.view().await.inspect_err(&mut note_timeout)?;
             let timeout = view.timing.member_timeout_ms.to_duration();
+            // Leases, the rights to run jobs, have run out after two member timeouts. A members-only cluster has
+            // none.
             let leases_ended = view.members_only
                 || self.last.as_ref().is_some_and(|(_, confirmed)| confirmed.elapsed() / 2 > timeout);
             (list_or_stale(&view, stale_of.as_deref()).map_err(not_current)?, leases_ended)

@@ -58,6 +58,7 @@ impl Attempt<'_> {
 impl Drop for Attempt<'_> {
     fn drop(&mut self) {
         let mut state = self.pool.lock();
+        // Count this request out. The last one for a path leaves no entry.
         if let Some((path, count @ 2..)) = state.pending.remove_entry(&self.path) {
             state.pending.insert(path, count - 1);
         }

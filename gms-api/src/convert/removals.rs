@@ -40,8 +40,8 @@ impl Removals {
     /// Puts the evidence into the JSON of its view's event.
     pub fn fill_json<'a>(&self, event: &'a str) -> Cow<'a, str> {
         let Some((crashed, names)) = self.0.as_deref() else { return event.into() };
-        // No text can contain one of these keys, because its quotes would be escaped. A tag can
-        // have such a key, but only after `retagged`.
+        // Insert `removals` before the first of the fields that follow it, or else before the closing brace. No
+        // text can contain these keys, because its quotes would be escaped. A tag can, but only after `retagged`.
         let keys = [r#","expulsions":"#, r#","jobs":"#, r#","retagged":"#, r#","text":"#];
         let next_field = keys.iter().filter_map(|key| event.find(key)).min();
         let (before, after) = event.split_at(next_field.unwrap_or(event.len() - 1));

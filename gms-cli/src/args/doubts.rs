@@ -1,4 +1,7 @@
-//! Warnings about values that releases have accepted, and that their authors hardly meant.
+//! Finds *doubts*: warnings about settings that are valid, but probably don't do what the user meant.
+//!
+//! Earlier releases accepted these values, so they can't become errors. Each function checks one kind of input, and
+//! returns the sentences to show.
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
@@ -7,7 +10,7 @@ use super::settings::Settings;
 use super::values;
 use crate::schedule;
 
-/// About the flags of the chosen command, wherever their values came from.
+/// Checks the flags of the chosen subcommand of `root`, wherever their values came from.
 pub(super) fn of_flags(root: &Command, matches: &ArgMatches) -> Vec<String> {
     let Some((command, matches)) =
         matches.subcommand().and_then(|(name, it)| Some((root.find_subcommand(name)?, it)))
@@ -15,33 +18,39 @@ pub(super) fn of_flags(root: &Command, matches: &ArgMatches) -> Vec<String> {
         return Vec::new();
     };
     let value = |id: &str| Some(matches.try_get_raw(id).ok()??.next()?.to_string_lossy().into_owned());
-    // Certificates do last for months.
+    // A duration in months is a likely mistake elsewhere, but certificates do last that long.
     if command.get_name() == "certs" {
         return Vec::new();
     }
+    // The subcommand may have a subcommand of its own.
     let mut doubts = of_flags(command, matches);
     doubts.extend(of_values(command, matches));
     if let Some(schedule) = value("schedule").filter(|_| command.get_name() == "lead") {
         let zone = value("time_zone").unwrap_or_default();
-        let is_set = matches.value_source("time_zone") != Some(ValueSource::DefaultValue) || zone != "UTC";
+        // The user chose a zone, unless the flag still has its built-in default.
+        let is_zone_chosen =
+            matches.value_source("time_zone") != Some(ValueSource::DefaultValue) || zone != "UTC";
         match schedule::split_zone(&schedule).0 {
-            Some(own) if is_set && own != zone => {
+            // A zone within the schedule overrides the flag.
+            Some(own) if is_zone_chosen && own != zone => {
                 doubts.push(format!(
                     "the schedule names {own}, so --time-zone {zone} has no effect: remove one"
                 ));
             }
-            _ if is_set => {}
+            _ if is_zone_chosen => {}
+            // Without the flag, the user may expect an environment variable to set the zone.
             _ => doubts.extend(of_zone(&schedule, |name| std::env::var(name).ok())),
         }
     }
     doubts
 }
 
-/// About each flag's value on its own.
+/// Checks each flag's value on its own.
 pub(crate) fn of_values(command: &Command, matches: &ArgMatches) -> Vec<String> {
     let of_flag = |arg: &clap::Arg| {
         let value = matches.try_get_raw(arg.get_id().as_str()).ok()??.next()?.to_string_lossy();
         let (flag, is_zero) = (arg.get_long()?, values::duration(&value).is_ok_and(|it| it.is_zero()));
+        // The placeholder in the flag's help tells the type of its value.
         let doubts = match arg.get_value_names()?.first()?.as_str() {
             _ if flag == "trust-dns" && is_zero => {
                 vec![format!(
@@ -61,9 +70,10 @@ pub(crate) fn of_values(command: &Command, matches: &ArgMatches) -> Vec<String> 
     command.get_arguments().filter_map(of_flag).flatten().collect()
 }
 
-/// About settings that `gms run` ignores, although they look like its own. One file serves all commands, so
-/// they are no mistakes.
+/// Finds settings that `gms run` ignores, although they look like its own. One file serves all commands, so they
+/// are no errors.
 pub(crate) fn of_member(settings: &Settings, matches: &ArgMatches) -> Vec<String> {
+    // Whether the settings, the command line or the environment has this key.
     let has = |key: &str| {
         // clap panics when asked for a flag that this command lacks.
         let source = matches.ids().find(|id| *id == key).and_then(|_| matches.value_source(key));
@@ -72,7 +82,8 @@ pub(crate) fn of_member(settings: &Settings, matches: &ArgMatches) -> Vec<String
             || super::environment::is_set(format!("GMS_{}", key.to_uppercase()))
     };
     let mut doubts = Vec::new();
-    let mut ignored = |key: &str, command: &str, own: &str| {
+    // `key` belongs to another `command`. The user probably meant `own`, the like setting of `gms run`.
+    let mut warn_if_mixed_up = |key: &str, command: &str, own: &str| {
         if has(key) && !has(own) {
             doubts.push(format!(
                 "{key} is for gms {command}, and gms run ignores it: for the member, set {own} (GMS_{})",
@@ -80,28 +91,31 @@ pub(crate) fn of_member(settings: &Settings, matches: &ArgMatches) -> Vec<String
             ));
         }
     };
-    ignored("health_cmd", "lead", "member_health_cmd");
+    warn_if_mixed_up("health_cmd", "lead", "member_health_cmd");
+    // A profile chooses a member timeout too, so `timeout` is then hardly meant as one.
     if settings.has("timeout") && !has("profile") {
-        ignored("timeout", "lock", "member_timeout");
+        warn_if_mixed_up("timeout", "lock", "member_timeout");
     }
     let details = ["health_interval", "health_timeout", "health_fall", "health_rise"];
     if !has("member_health_cmd") {
         let idle = details.iter().filter(|key| has(&format!("member_{key}")));
         doubts.extend(idle.map(|key| format!("member_{key} has no effect without member_health_cmd")));
     } else if !has("health_cmd") {
-        details.iter().for_each(|key| ignored(key, "lead", &format!("member_{key}")));
+        // Only the member has a health check, so these details must be meant for it.
+        details.iter().for_each(|key| warn_if_mixed_up(key, "lead", &format!("member_{key}")));
     }
     doubts
 }
 
-/// About a duration or a schedule.
+/// Checks a duration or a schedule for a unit of months, and for a misleading cron step (`*/N`).
 pub(crate) fn of_value(value: &str) -> Vec<String> {
     let (_, value) = schedule::split_zone(value);
     schedule::months(value).into_iter().chain(schedule::step_doubt(value)).collect()
 }
 
-/// About the variables beside a schedule without `--time-zone`.
+/// Warns if an environment variable names a zone, which a schedule without `--time-zone` ignores.
 pub(crate) fn of_zone(schedule: &str, variable: impl Fn(&str) -> Option<String>) -> Option<String> {
+    // The schedule has its own zone, or is an interval and needs none.
     if schedule::split_zone(schedule).0.is_some() || schedule.trim_start().starts_with("@every") {
         return None;
     }

@@ -59,13 +59,14 @@ fn set(args: &SetSeedsArgs) -> Result<Code, Failure> {
         return Err(Failure::usage(SeedError::TooMany(wanted.len()).to_string()));
     }
     let member = remote::writer(&args.at, &args.secret)?;
-    // Without contact, a member may show an older list or that of its --join.
+    // The seeds still to add or remove. Unknown without contact, when a member may show an outdated list.
     let to_change = |seeds: &Seeds| {
         matches!(seeds.state, State::Member | State::Resting)
             .then(|| &wanted ^ &BTreeSet::from_iter(names(seeds)))
     };
     let first = member.ask(Client::seeds)?;
-    let (mut open, mut votes) = (to_change(&first), votes_of_replicas(&first));
+    let (mut last_left, mut votes) = (to_change(&first), votes_of_replicas(&first));
+    // The timeout is for one step, so all progress restarts it.
     let mut deadline = clock::now() + args.at.timeout;
     loop {
         let step = member
@@ -93,7 +94,7 @@ fn set(args: &SetSeedsArgs) -> Result<Code, Failure> {
             }
             continue;
         };
-        let before = open.replace(left.clone()).unwrap_or_else(|| left.clone());
+        let before = last_left.replace(left.clone()).unwrap_or_else(|| left.clone());
         // Two operators with different lists would undo each other's steps for ever.
         if !left.is_subset(&before) {
             return Err(stop("somebody else is changing the seeds too: agree on one list"));
@@ -166,6 +167,7 @@ pub(super) fn names(seeds: &Seeds) -> Vec<String> {
     seeds.seeds.iter().filter(|seed| !is_vote_of_replica(seed)).map(|seed| seed.name.clone()).collect()
 }
 
+/// Polls the seeds until `done` accepts them.
 fn until(
     member: &remote::Writer,
     patience: Duration,

@@ -14,6 +14,7 @@ use super::guard::{self, Awaited};
 
 /// How much of a hook's error output is kept.
 const STDERR_BYTES_MAX: u64 = 500;
+/// How often to poll for the end of a hook's descendants: of killed ones, and of those that may run on.
 const REAP_KILLED_AGAIN: Duration = Duration::from_millis(20);
 const REAP_LEFTOVERS_AGAIN: Duration = Duration::from_secs(1);
 
@@ -98,9 +99,10 @@ async fn read_start(pipe: Option<ChildStderr>, start: &mut Vec<u8>) -> Infallibl
     std::future::pending().await
 }
 
+/// A started hook. Dropping it kills the hook if it still runs, and reaps its processes in the background.
 struct Running {
     process: Option<(Child, Awaited)>,
-    /// Its end may end the hook, whose descendants must be found first.
+    /// Kept open until after the kill. Closing it may end the hook before its descendants are found.
     stdin: Option<ChildStdin>,
     kills_leftovers: bool,
 }

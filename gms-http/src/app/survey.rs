@@ -75,6 +75,7 @@ impl App {
                 return Ok(Arc::new(survey));
             }
             let reused = self.surveys.younger_than(REUSE_PER_MEMBER * status.members.len() as u32);
+            // A member without a seat is no voter.
             if let (Age::Minutes, None, Some(survey)) = (age, &status.me.seat, reused) {
                 return Ok(survey);
             }
@@ -88,6 +89,7 @@ impl App {
         drop(status);
         let _guard = self.surveys.in_progress.lock().await;
         match self.surveys.last() {
+            // Another request finished a survey while this one waited for the lock.
             Some((ended, survey)) if ended >= wanted_at => return survey,
             Some((ended, _)) => sleep_until(ended + PAUSE).await,
             None => {}

@@ -49,6 +49,7 @@ impl Jobs {
             (_, true) => RUNS_MAX,
             _ => TROUBLES_MAX,
         };
+        // If this class is at its limit, its oldest change makes room.
         let alike = past.iter().enumerate().filter(|(_, (_, it))| class(it) == class(change));
         if let Some(oldest) = alike.map(|(place, _)| place).nth_back(most - 1) {
             past.remove(oldest);

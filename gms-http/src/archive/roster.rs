@@ -30,10 +30,11 @@ const QUEUE: usize = 256;
 pub(super) struct Roster {
     /// The members that are no seeds. Only a seed with a file lists them.
     workers: Vec<String>,
-    /// The last holder of each seat, unless it went as planned.
+    /// The last holder's name by seat, unless it left as planned.
     pub(super) seats: BTreeMap<String, String>,
-    /// The lost members, each with the Unix time in seconds at which it was first missed.
+    /// The lost members, each with the Unix time in seconds at which its absence was noticed.
     pub(super) lost: BTreeMap<String, u64>,
+    /// The last view that this process has seen.
     #[serde(skip)]
     view: Option<Arc<View>>,
     #[serde(skip)]
@@ -70,10 +71,11 @@ impl Roster {
         rewritten.is_ok_and(|it| it == text.trim_end())
     }
 
-    /// Takes the next view of the member `me`. Returns each replaced seed with its successor.
+    /// Updates the roster with the next view of the member `me`. Returns each replaced seed with its successor.
     pub(super) fn follow(&mut self, change: &ViewChange, me: &str, now: u64) -> Vec<(String, String)> {
         let view = &change.view;
-        // The names of replicas never return, so none is missed, and no join costs a sync.
+        // Without fixed seeds, the members are replicas whose names never return. So keep no roster, which also
+        // saves a disk sync at each join.
         if gms_core::internal::mode(view.seeds()) != gms_core::internal::Mode::Fixed {
             let had_names = self.workers.len() + self.seats.len() + self.lost.len() > 0;
             *self = Self { file: self.file.take(), ..Self::default() };
@@ -82,39 +84,55 @@ impl Roster {
             }
             return Vec::new();
         }
+        // The workers of an earlier cluster, which are lost unless this view has them.
         let expected = match self.view.replace(Arc::clone(view)) {
+            // This process has outlived the old cluster, and remembers its members.
             Some(old) if old.cluster() != view.cluster() => workers(&old),
             Some(old) if is_routine(&old, change) => return Vec::new(),
+            // This process has just started, and founds a new cluster. The names come from its file.
             None if view.number() == 1 => std::mem::take(&mut self.workers),
+            // The cluster goes on, or this process has joined one that others founded.
             _ => Vec::new(),
         };
-        let before = (self.seats.clone(), self.lost.len());
+        let (old_seats, had_lost) = (self.seats.clone(), !self.lost.is_empty());
         self.lost.extend(expected.into_iter().map(|name| (name, now)));
         for member in view.records() {
             self.lost.remove(&member.name);
         }
+        // A lost member is reported only for a limited time.
         self.lost.retain(|_, since| now.saturating_sub(*since) < MISSED_FOR);
         let replaced = self.follow_seats(change);
-        let lists = self.file.is_some() && view.holders().flatten().any(|seed| seed.name == me);
-        let listed = std::mem::replace(&mut self.workers, if lists { workers(view) } else { Vec::new() });
-        if listed != self.workers || before.0 != self.seats || before.1 + self.lost.len() > 0 {
+        let keeps_workers = self.file.is_some() && view.holders().flatten().any(|seed| seed.name == me);
+        let new_workers = if keeps_workers { workers(view) } else { Vec::new() };
+        let old_workers = std::mem::replace(&mut self.workers, new_workers);
+        let lost_may_differ = had_lost || !self.lost.is_empty();
+        if old_workers != self.workers || old_seats != self.seats || lost_may_differ {
             self.store();
         }
         replaced
     }
 
+    /// Updates `seats`. Returns each failed holder whose seat another member now has, with that member.
     fn follow_seats(&mut self, change: &ViewChange) -> Vec<(String, String)> {
-        let (view, mut old, mut replaced) = (&change.view, std::mem::take(&mut self.seats), Vec::new());
-        old.retain(|_, name| view.by_name(name).is_none() && change.left.iter().all(|it| it.name != *name));
+        let (view, mut replaced) = (&change.view, Vec::new());
+        // A holder has failed if it is absent from the view, and did not leave as planned.
+        let mut failed = std::mem::take(&mut self.seats);
+        failed
+            .retain(|_, name| view.by_name(name).is_none() && change.left.iter().all(|it| it.name != *name));
         for (seat, holder) in view.seeds().names().iter().zip(view.holders()) {
-            let (missed, holder) = (old.remove(seat.as_str()), holder.map(|it| it.name.clone()));
-            replaced.extend(missed.clone().zip(holder.clone()));
-            self.seats.extend(holder.or(missed).map(|name| (seat.to_string(), name)));
+            let (failed_holder, holder) = (failed.remove(seat.as_str()), holder.map(|it| it.name.clone()));
+            if let (Some(old), Some(new)) = (&failed_holder, &holder) {
+                replaced.push((old.clone(), new.clone()));
+            }
+            // An empty seat keeps the name of its failed holder.
+            if let Some(name) = holder.or(failed_holder) {
+                self.seats.insert(seat.to_string(), name);
+            }
         }
         replaced
     }
 
-    /// Stops missing a member that an operator has given up.
+    /// Stops reporting a member as lost, because an operator has given it up.
     pub(super) fn give_up(&mut self, name: &str) {
         if self.lost.remove(name).is_some() {
             self.store();
@@ -143,7 +161,7 @@ fn is_routine(old: &View, change: &ViewChange) -> bool {
         && old.holders().map(|it| Some(it?.id)).eq(change.view.holders().map(|it| Some(it?.id)))
 }
 
-/// The members without a seat. Status misses the others by their seats.
+/// The members without a seat. Status finds an absent seed by its empty seat.
 fn workers(view: &View) -> Vec<String> {
     view.records().filter(|it| it.seat.is_none()).map(|it| it.name.clone()).collect()
 }
@@ -156,6 +174,7 @@ fn warn(path: &Path, error: &io::Error) {
 /// A file that holds only the last line written to it.
 struct LastLine {
     path: PathBuf,
+    /// Whether the last write failed. A series of failures causes one warning.
     is_failing: bool,
 }
 
@@ -177,7 +196,7 @@ impl Write for LastLine {
             && !self.is_failing
         {
             warn(&self.path, error);
-            // An outdated list would miss members that have left.
+            // An outdated list would report members as lost that have left as planned.
             drop(fs::remove_file(&self.path));
         }
         self.is_failing = result.is_err();

@@ -12,6 +12,7 @@ use super::line::Line;
 pub(super) fn tell(name: &str, events: &[Arc<Event>]) -> Vec<Line> {
     let mut told: Vec<&Event> = Vec::new();
     for event in events {
+        // The evidence of a verdict retells the steps that led to it, so drop those.
         if verdict(name, event).is_some() {
             while told.pop_if(|before| is_repeated_by_evidence(before)).is_some() {}
         }

@@ -2,6 +2,9 @@
 //!
 //! Warnings stay out of the event queue, so that they take no ids and displace no events. A reader gets only
 //! the newest word on a member, however slow it is, so it ends up with the true state.
+//!
+//! There are two numberings. A warning's *number* orders it among the warnings. An *id* belongs to a queued event.
+//! Each warning notes the id of the event before it, so that no reader gets it ahead of that event.
 
 use gms_api::{Event, EventKind};
 
@@ -9,8 +12,9 @@ use super::Entry;
 
 #[derive(Debug, Default)]
 pub(super) struct Warnings {
-    /// Oldest first.
+    /// At most one for each member, oldest first.
     latest: Vec<Warning>,
+    /// The number of the newest warning.
     count: u64,
 }
 
@@ -26,14 +30,16 @@ struct Warning {
 /// How far a reader has read the warnings.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cursor {
+    /// The number of the last warning that it got.
     read: u64,
-    /// Up to this number, the reader needs only the members that are still quiet.
+    /// Warnings up to this number precede the reader's start. Of those, it gets only the members that are still
+    /// quiet.
     past: u64,
 }
 
 impl Warnings {
-    /// Follows any event. Returns whether it was a warning, which must stay out of the queue.
-    pub(super) fn take(&mut self, event: &Event, entry: &Entry) -> bool {
+    /// Stores a warning, or drops those that another event makes obsolete. Returns whether it was a warning.
+    pub(super) fn observe(&mut self, event: &Event, entry: &Entry) -> bool {
         match &event.kind {
             EventKind::MemberQuiet { member, .. } | EventKind::MemberHeard { member, .. } => {
                 let is_quiet = matches!(event.kind, EventKind::MemberQuiet { .. });
@@ -51,6 +57,7 @@ impl Warnings {
                 let departed = [&changes.left, &changes.crashed, &changes.expelled, &changes.gone];
                 self.latest.retain(|it| !departed.iter().any(|names| names.contains(&it.member)));
             }
+            // This member is out of the cluster, and no longer watches the others.
             EventKind::Excluded { .. } | EventKind::Stopped { .. } => self.latest.clear(),
             _ => {}
         }
@@ -68,6 +75,7 @@ impl Warnings {
         let is_news = |it: &&Warning| it.number > cursor.read && (it.is_quiet || it.number > cursor.past);
         let next = self.latest.iter().find(is_news).filter(|it| it.entry.id <= last)?;
         cursor.read = next.number;
+        // Repeat the reader's own id. An older one would move its position in the event queue back.
         Some(Entry { id: last, ..next.entry.clone() })
     }
 }

@@ -46,7 +46,7 @@ impl Proofs {
         let peer = peer.ok_or_else(|| refuse("a proof needs the member's Unix socket".into()))?;
         let pidfd = AsyncFd::with_interest(identity::pidfd(&peer, body).map_err(refuse)?, Interest::READABLE)
             .map_err(|error| refuse(format!("the member can't watch the client's pidfd ({error})")))?;
-        // Each proof holds two files.
+        // Each proof holds two files, so proofs take at most a quarter of the limit.
         let max = CLAIMS_MAX.min(open_files_max() / 8);
         if self.0.len() >= max {
             let detail = format!("this member watches at most {max} clients: claim without a proof");
@@ -85,8 +85,9 @@ async fn dies(socket: &UnixStream, pidfd: &AsyncFd<OwnedFd>) -> bool {
         let mut byte = [0];
         let _ = socket.async_io(Interest::READABLE, || Ok(rustix::io::read(socket, &mut byte)?)).await;
         match &byte {
-            // Some of the client's work may outlive the connection, until the client takes that back.
+            // With `-`, the client says that some of its work may outlive the connection. `+` takes that back.
             b"-" | b"+" => is_suspended = &byte == b"-",
+            // The stream has ended or failed, which leaves the byte 0, or the client has sent an unknown byte.
             _ if is_suspended => return false,
             _ => break,
         }

@@ -3,6 +3,9 @@
 //! A *session* remembers the claims, so requests and answers list only changes. A lost answer would thus lose
 //! a change. So each request names the version of the last answer, and after a mismatch the client starts
 //! over.
+//!
+//! A renewal passes through four types. The HTTP body, `RenewalRequest`, becomes a `clients::Renewal` for the
+//! member's core. The core's result, `clients::Renewed`, becomes the HTTP answer, `Renewal`.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -18,19 +21,28 @@ use tokio::time::{sleep, timeout};
 use super::{Claims, REQUESTS_MAX, Rate};
 use crate::problem::Problem;
 
+/// A session ends after this many of its renewal periods without a successful renewal.
+const IDLE_PERIODS_MAX: u32 = 8;
+
 /// Where a session lies between two renewals.
 #[derive(Default)]
 pub(super) struct Slot {
     /// A renewal takes it out. One that fails or is cancelled may have lost news, and never puts it back.
     session: Mutex<Option<Session>>,
+    /// Ends the long poll early, at the client's request.
     wake: Notify,
+    /// Signals each successful renewal, which restarts the idle timeout.
     used: Notify,
 }
 
 struct Session {
     id: String,
+    /// The same session in the member's core.
     handle: ClientSession,
+    /// The number of answers so far. The client sends it back as `after`.
     version: u64,
+    /// How soon the client must renew, and so the longest poll. It starts at zero, so the first answer is
+    /// immediate.
     renew_within: Duration,
     /// The ids by which the client knows its claims.
     ids: BTreeMap<ClaimId, String>,
@@ -66,9 +78,10 @@ impl Claims {
             rate: Rate::default(),
         };
         let answer = self.renew(&slot, session, request).await?;
-        let patience = Duration::from_millis(answer.renew_within_ms) * 8;
+        let idle_timeout = Duration::from_millis(answer.renew_within_ms) * IDLE_PERIODS_MAX;
         tokio::spawn(async move {
-            while timeout(patience, slot.used.notified()).await.is_ok() {}
+            while timeout(idle_timeout, slot.used.notified()).await.is_ok() {}
+            // This removes the session from `self.sessions`.
             drop(entry);
         });
         Ok(answer)
@@ -98,6 +111,7 @@ impl Claims {
         let (mut renewal, mut gone) = (clients::Renewal::new(clock::now()), Vec::new());
         session.rate.count(renewal.arrived, REQUESTS_MAX, "renewals of one session")?;
         let wait = request.wait_ms.map_or(Duration::MAX, Duration::from_millis).min(session.renew_within);
+        // Only a request without changes waits for news.
         if request.claims.is_empty() && request.forget.is_empty() && !wait.is_zero() {
             tokio::select! {
                 biased;
@@ -115,6 +129,7 @@ impl Claims {
                 gone.push(listed.id);
                 continue;
             };
+            // A turn is one period of owning a job or lock. The client names those that it holds by fencing token.
             let turns = listed.turns.into_iter().map(|turn| (turn.role, Token(turn.token)));
             renewal.claims.push((claim.id(), turns.collect()));
             session.ids.insert(claim.id(), listed.id);
@@ -128,7 +143,7 @@ impl Claims {
 }
 
 impl Session {
-    /// `gone` has the listed ids that name no claim.
+    /// Builds the next HTTP answer. `gone` has the request's ids that name no claim, which count as expired.
     fn answer(&mut self, renewed: clients::Renewed, gone: Vec<String>) -> Renewal {
         (self.version, self.renew_within) = (self.version + 1, renewed.renew_within);
         let mut answer = convert::renewal(self.id.clone(), self.version, &renewed);

@@ -16,6 +16,7 @@ use crate::problem::Problem;
 /// Bounds one answer. A member rarely has more than one candidate for a job.
 const SHOWN_MAX: usize = 4;
 
+/// The job name and the current definition of each candidate at this member.
 type Entries = Vec<(String, watch::Receiver<Definition>)>;
 
 #[derive(Clone, Default)]
@@ -29,6 +30,7 @@ impl Catalog {
         told.into_iter().take(SHOWN_MAX).collect()
     }
 
+    /// Locks the entries, and drops those whose sender is gone.
     fn live(&self) -> MutexGuard<'_, Entries> {
         let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         entries.retain(|(_, it)| it.has_changed().is_ok());
@@ -65,8 +67,11 @@ impl RunKeeper {
         all.role = role.into();
         for (name, answer) in answers {
             match answer {
+                // The member did not answer, or was not asked.
                 None => all.silent.push(name),
+                // It refuses to show commands to this member.
                 Some(None) => all.withheld.push(name),
+                // Its candidates have not told it their commands.
                 Some(Some(told)) if told.is_empty() => all.untold.push(name),
                 Some(Some(mut told)) => {
                     told.iter_mut().for_each(|it| it.member.clone_from(&name));

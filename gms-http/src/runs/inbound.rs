@@ -70,12 +70,12 @@ pub(super) async fn connect_back(
     let view = view?;
     let (from, to) =
         (view.by_name(&me)?.endpoint.addr.ip(), view.member(&question.from)?.endpoint.check_addr);
-    // A member sends from its advertised address if it can, and else from the source of its route.
-    let mut routed = None;
+    // A member sends from its advertised address if it can, and else from the source of its route. So try both.
+    let mut routed_error = None;
     let either = async {
         tokio::select! {
             Ok(()) = connect(Some(from), to) => true,
-            Ok(()) = async { connect(None, to).await.map_err(|error| routed = Some(error.kind())) } => true,
+            Ok(()) = async { connect(None, to).await.map_err(|error| routed_error = Some(error.kind())) } => true,
             else => false,
         }
     };
@@ -83,11 +83,12 @@ pub(super) async fn connect_back(
     // Other errors, such as a lack of descriptors, say nothing about the path.
     let is_known = is_open
         || matches!(
-            routed,
+            routed_error,
             None | Some(
                 ErrorKind::ConnectionRefused | ErrorKind::HostUnreachable | ErrorKind::PermissionDenied
             )
         );
+    // The answer is true, false, or null for unknown.
     question.answer(serde_json::to_vec(&is_known.then_some(is_open)).ok()?).ok()
 }
 

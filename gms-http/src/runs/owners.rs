@@ -95,6 +95,7 @@ impl RunKeeper {
             (State::Joining, _) => return Err(ClaimError::Starting.into()),
             _ => return Err(ClaimError::NoMajority.into()),
         };
+        // First round: ask the members that want to run the job for their live claims.
         let asks = |member: &&Member| member.roles.iter().any(|wish| key(&wish.role) == key(name));
         let (hosts, mut others): (Vec<_>, Vec<_>) = self.peers(&view).partition(asks);
         let mut answers = self.ask_about(name, &hosts).await;
@@ -102,6 +103,7 @@ impl RunKeeper {
         if let Some(owner) = claims.max_by_key(Party::rank) {
             return Ok(Some(owner));
         }
+        // No claim was found. Keep the failures: a silent member may have one, so the result must be an error.
         answers.retain(Result::is_err);
         // `gms jobs forget` drops the job's replicated state, and so frees the name although its runs are
         // kept.
@@ -109,12 +111,14 @@ impl RunKeeper {
             |mark: &RoleMark| mark.progress.is_some_and(|it| it.last.is_some() || it.running.is_some());
         let ran = view.role_marks().find(|(job, mark)| key(job) == key(name) && has_run(mark));
         if let Some((job, mark)) = ran {
+            // Second round: ask for the newest run, starting with the host that had it.
             others.extend(hosts);
             others.sort_by_key(|member| mark.ran_on.as_ref() != Some(&member.name));
             answers.extend(self.ask_about(job, &others).await);
             answers.push(Ok(Ownership::of(&self.register, &self.store, job)));
         }
         let answers: Vec<_> = answers.into_iter().collect::<Result<_, _>>()?;
+        // Fencing tokens only grow, so the highest marks the newest run.
         Ok(answers.into_iter().filter_map(|it| it.ran).max().and_then(|(_, code)| Party::read(&code)))
     }
 
@@ -142,6 +146,7 @@ impl RunKeeper {
     ///
     /// This ends the claims that came before their job did. It never returns, and keeps the member alive.
     pub async fn compare_owners(self) {
+        // The token of the last view (version of the replicated state) for which all members have answered.
         let mut compared = None;
         loop {
             if tokio::time::timeout(LOOK_EVERY, self.register.news.notified()).await.is_ok() {
@@ -164,6 +169,7 @@ impl RunKeeper {
         }
     }
 
+    /// Exchanges the owners of these names with one member. Returns `None` if it does not answer.
     async fn tell(&self, member: MemberId, names: Vec<(String, Party)>) -> Option<()> {
         for some in names.chunks(NAMES_AT_ONCE) {
             let names = some.iter().map(|(name, owner)| (name.clone(), Some(owner.code()))).collect();

@@ -82,6 +82,7 @@ pub(super) struct Register {
 #[derive(Default)]
 struct Names {
     all: BTreeMap<String, Name>,
+    /// Numbers the claims. The numbers are the keys of `Name::jobs` and `Name::locks`.
     last_number: u64,
 }
 
@@ -107,6 +108,7 @@ impl Name {
         self.jobs.values().next().map(|claimant| &claimant.party)
     }
 
+    /// Ends the claims of all parties that rank below `owner`.
     fn evict_below(&mut self, name: &str, owner: &Party) {
         let before = self.jobs.len() + self.locks.len();
         for claims in [&mut self.jobs, &mut self.locks] {
@@ -161,6 +163,7 @@ impl Register {
         if let Some(owner) = entry.owner().filter(|owner| party.yields_to(owner)) {
             return Err(owner.clone());
         }
+        // The name gets a new owner, of which no other member has heard.
         if !is_lock && entry.owner() != Some(&party) {
             entry.evict_below(name, &party);
             entry.told.clear();
@@ -181,7 +184,7 @@ impl Register {
         self.lock().all.get(key(name)).is_some_and(|name| name.jobs.values().any(is_it))
     }
 
-    /// Another member has this owner for the name.
+    /// Learns the name's owner at another member, and ends the local claims of lower rank.
     pub(super) fn hear(&self, name: &str, owner: &Party) {
         self.lock().all.get_mut(key(name)).into_iter().for_each(|entry| entry.evict_below(name, owner));
     }
@@ -203,6 +206,7 @@ impl Register {
         untold
     }
 
+    /// Records that `member` has heard of `owner`, unless the owner has changed since.
     pub(super) fn note_told(&self, name: &str, owner: &Party, member: MemberId) {
         if let Some(entry) = self.lock().all.get_mut(name).filter(|entry| entry.owner() == Some(owner)) {
             entry.told.insert(member);

@@ -28,9 +28,11 @@ pub(crate) struct Store(Arc<Mutex<Jobs>>);
 
 #[derive(Debug, Default)]
 struct Jobs {
-    /// Oldest first.
+    /// By job name (`role`), oldest first. No list is empty.
     runs: BTreeMap<String, Vec<Arc<Kept>>>,
+    /// The sum of all runs' `weight`.
     bytes: usize,
+    /// Each saved version of a run gets the next number, which names its file.
     last_number: u64,
     folder: Option<Folder>,
 }
@@ -61,6 +63,7 @@ impl Store {
             all.run = what.run;
             what = all;
         }
+        // The version on disk, if it is recent enough to stay. A run without `saved` is itself that version.
         let saved = known
             .map(|known| known.saved.clone().unwrap_or(known))
             .filter(|it| !is_outdated(&it.what, &what));
@@ -135,7 +138,7 @@ impl Jobs {
         }
         while self.bytes > BYTES_MAX {
             // A job that prints much must not push out the nightly one.
-            // Nor must a stranger with many jobs.
+            // Nor must a stranger, an anonymous client, with many jobs. So its jobs lose their runs first.
             let anyone = Some(super::Party::Anyone.code());
             let largest = self.runs.iter().max_by_key(|(_, runs)| {
                 let is_strangers = runs.last().is_some_and(|it| it.what.run.claimant == anyone);
@@ -161,6 +164,7 @@ impl Jobs {
             return;
         }
         let has_failed = |it: &Arc<Kept>| !it.what.run.has_succeeded() && !it.what.run.is_running();
+        // If the oldest run is the newest failure, drop the run at index 1 instead.
         let is_spared = runs.len() > 2 && runs.iter().rposition(has_failed) == Some(0);
         let dropped = runs.remove(is_spared.into());
         if runs.is_empty() {
@@ -171,10 +175,12 @@ impl Jobs {
     }
 }
 
+/// The bytes that a run counts for towards `BYTES_MAX`.
 fn weight(kept: &Arc<Kept>) -> usize {
     RUN_BYTES + kept.what.output.len() + kept.saved.as_ref().map_or(0, |saved| saved.what.output.len())
 }
 
+/// Whether the run must be written to disk again.
 fn is_outdated(saved: &RunOutput, newest: &RunOutput) -> bool {
     let has_news = saved.next_offset() != newest.next_offset();
     // Without new output, the file only says how long the run has lasted.

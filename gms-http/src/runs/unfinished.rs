@@ -19,24 +19,26 @@ pub(super) fn settle(view: Option<&View>, role: &str, run: &mut PastRun) {
         return;
     }
     let last = view.and_then(|view| view.role_mark(role)?.progress?.last_result());
+    // Use the cluster's last result if it is this run's. Otherwise the run counts as interrupted.
     let own = last.filter(|(last, _)| (last.slot_ms, last.attempt) == (run.slot_ms, run.attempt));
     let outcome = own.map_or(Outcome::Interrupted, |(_, outcome)| outcome);
     (run.outcome, run.exit_code) = (outcome.code().into(), outcome.exit_code());
 }
 
+/// Whether a run that its host lists as running may still be, according to the view.
 fn is_going(view: &View, role: &str, run: &PastRun) -> bool {
     let job = view.job(role);
     if job.token.is_none_or(|turn| turn.0 != run.token) {
-        // This member may lag.
+        // The run's owner has lost the job, unless its token is too new for this member's view.
         return run.token > view.token().0;
     }
     let newest = job.progress().and_then(|it| it.running.or_else(|| Some(it.last_result()?.0)));
     newest.is_none_or(|newest| {
-        // The result may overtake the last output.
+        // The result may overtake the last output, so a run counts as going for a member timeout after its end.
         let age_ms = (clock::unix_us() / 1000).saturating_sub(newest.ended_ms);
         let is_fresh = newest.ended_ms == 0 || u128::from(age_ms) < view.timing().member_timeout.as_millis();
-        let (known, told) = ((newest.slot_ms, newest.attempt), (run.slot_ms, run.attempt));
-        known < told || known == told && is_fresh
+        let (in_view, at_host) = ((newest.slot_ms, newest.attempt), (run.slot_ms, run.attempt));
+        in_view < at_host || in_view == at_host && is_fresh
     })
 }
 
@@ -60,7 +62,7 @@ pub(crate) fn add_missed(missed: &mut Vec<MissedTimes>, past: &[JobChange]) {
 
 /// Adds the runs that died with their hosts, from a job's history.
 pub(crate) fn add_lost(runs: &mut Vec<PastRun>, past: &[JobChange]) {
-    // A host that is well may have dropped its record of an older one.
+    // If the list is nearly full, add no older runs: a healthy host may just have dropped their records.
     let oldest = runs.get(RUNS_PER_JOB - 3).map(PastRun::key);
     let lost =
         past.iter().filter_map(|change| change.lost_run.as_deref()).filter(|run| Some(run.key()) > oldest);
@@ -74,7 +76,7 @@ pub(crate) fn add_lost(runs: &mut Vec<PastRun>, past: &[JobChange]) {
     add(runs, lost.cloned().map(with_result));
 }
 
-/// The sort is stable, so a host's own record wins.
+/// Merges runs, newest first. Only a host's own record has an id. The sort is stable, so that record wins.
 fn add(runs: &mut Vec<PastRun>, more: impl IntoIterator<Item = PastRun>) {
     runs.extend(more);
     runs.sort_by_key(|run| Reverse(run.key()));

@@ -41,7 +41,9 @@ struct Follower<'a> {
     offsets: BTreeMap<Key, u64>,
     /// Missed times before this one are printed, or too old.
     missed_from_ms: u64,
+    /// Whether the printed output ends without a newline.
     is_within_line: bool,
+    /// Polls in a row in which a run was going, but its host supplied no output.
     hidden_rounds: u32,
 }
 
@@ -87,6 +89,7 @@ fn check(member: &Writer, args: &LogsArgs, all: &Runs) -> Result<(), Failure> {
     if args.list {
         return Ok(());
     }
+    // Probe with a run that doesn't exist. "Not found" shows that the member permits and understands the request.
     let Err(error) = fetch(member, args, &PastRun::default(), 0) else { return Ok(()) };
     match &error.kind {
         ErrorKind::Refused(problem) if problem.status == 404 => Ok(()),
@@ -129,6 +132,7 @@ fn wanted<'a>(args: &LogsArgs, all: &'a Runs) -> impl DoubleEndedIterator<Item =
 }
 
 impl Follower<'_> {
+    /// Prints what is new in one poll's list, oldest first.
     fn round(&mut self, all: &Runs) -> Result<(), Failure> {
         let hidden = all.running.as_ref().filter(|run| run.id.is_empty() && all.silent.is_empty());
         self.hidden_rounds = hidden.map_or(0, |_| self.hidden_rounds.saturating_add(1));
@@ -139,6 +143,7 @@ impl Follower<'_> {
         }
         for run in wanted(self.args, all).rev() {
             let is_hidden = run.is_running() && run.id.is_empty();
+            // A run that ended without its host's record is printed again if that record turns up.
             let is_done = self.done.get(&run.key()).is_some_and(|was_told| *was_told || run.id.is_empty());
             if Some(run.key()) < self.first || is_done || is_hidden {
                 continue;
@@ -168,6 +173,7 @@ impl Follower<'_> {
 
     fn print(&mut self, piece: &RunOutput) -> Result<(), Failure> {
         let run = &piece.run;
+        // How far this run was printed before. `None` for its first piece.
         let known = if run.is_running() {
             self.offsets.insert(run.key(), piece.next_offset())
         } else {

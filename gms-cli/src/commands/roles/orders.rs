@@ -33,7 +33,7 @@ pub(super) fn acknowledge(args: &OrderArgs) -> Result<(), Failure> {
 
 pub(super) fn run(args: &OrderArgs, waits: bool) -> Result<Code, Failure> {
     let member = remote::reader(&args.at)?;
-    // A wrong clock may have left results whose times lie in the future.
+    // A wrong clock may have left results whose times lie in the future. Note them, so that none passes for ours.
     let known = if waits { member.ask(async |client| client.role(&args.role).await).ok() } else { None };
     let known = known.and_then(|role| role.job).map(|job| job.results).unwrap_or_default();
     let (after_ms, name) = (order(args, Client::run_role)?.after_ms.unwrap_or(0), label(&args.role));
@@ -126,6 +126,7 @@ fn confirm_start(member: &Blocking, role: &str) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Whether a run is requested, but none is going.
 fn is_unserved(job: &Job) -> bool {
     job.progress.as_ref().is_some_and(|it| it.requested_ms.is_some() && it.running.is_none())
 }
@@ -135,9 +136,9 @@ fn why_unserved(job: &Job) -> Option<String> {
     Some(format!("{} The request stays. Next: {}", problem.what, problem.next))
 }
 
-/// Waits for the result of the first run after `after_ms`.
+/// Waits for the result of the first run after `after_ms`, ignoring the `known` results.
 fn wait(member: &Blocking, role: &str, after_ms: u64, known: &[JobResult]) -> Result<JobResult, String> {
-    let (mut known_at, mut has_warned) = (clock::now(), false);
+    let (mut last_seen_pending, mut has_warned) = (clock::now(), false);
     loop {
         let answer =
             member.ask(async |client| client.role(role).await).map_err(|it| Failure::from(it).sentence);
@@ -162,15 +163,16 @@ fn wait(member: &Blocking, role: &str, after_ms: u64, known: &[JobResult]) -> Re
             Err(why) => Some(why),
         };
         match trouble {
-            None => known_at = clock::now(),
+            None => last_seen_pending = clock::now(),
             // A new cluster may still restore the request.
-            Some(why) if clock::now().since(known_at) > SILENCE_MAX => return Err(why),
+            Some(why) if clock::now().since(last_seen_pending) > SILENCE_MAX => return Err(why),
             Some(_) => {}
         }
         std::thread::sleep(PERIOD);
     }
 }
 
+/// Whether the awaited run is still requested or going.
 fn is_pending(job: &Job, after_ms: u64) -> bool {
     job.progress.as_ref().is_some_and(|progress| {
         progress.requested_ms.is_some() || progress.running.as_ref().is_some_and(|run| run.slot_ms > after_ms)

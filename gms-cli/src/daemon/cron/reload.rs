@@ -32,6 +32,7 @@ pub(super) fn start(args: &CronArgs) -> Result<watch::Receiver<Roster>, Failure>
     let is_asked = Arc::new(AtomicBool::new(false));
     signal_hook::flag::register(SIGHUP, Arc::clone(&is_asked)).map_err(no_thread)?;
     let (mut seen, loaded) = (stamps(args), load(args));
+    // Whether one mistake rejects the whole crontab.
     let is_strict = !args.keep_going && loaded.roster.is_one_file();
     let is_misnamed =
         !args.keep_going && loaded.roster.sources.iter().any(|it| it.state == FileState::Missing);
@@ -47,6 +48,7 @@ pub(super) fn start(args: &CronArgs) -> Result<watch::Receiver<Roster>, Failure>
             std::thread::sleep(LOOK_EVERY);
             let (before, began) = (std::mem::replace(&mut seen, stamps(&args)), clock::now());
             is_due |= is_asked.swap(false, Ordering::Relaxed) || seen != before;
+            // Load once the files are steady: after a change or SIGHUP, or to retry after a mistake.
             if seen == before && (is_due || !mistakes.is_empty() && began >= retry_at) {
                 zone::forget();
                 let (loaded, old) = (load(&args), sender.borrow().clone());
@@ -67,6 +69,7 @@ pub(super) fn start(args: &CronArgs) -> Result<watch::Receiver<Roster>, Failure>
 /// A file's inode, size and ctime. They differ after each write, and when a link leads to another file.
 type Stamp = Option<(u64, u64, i64, i64)>;
 
+/// A fingerprint of all inputs, which two polls can compare without reading the files.
 fn stamps(args: &CronArgs) -> Vec<(Vec<Stamp>, Option<Listing>)> {
     let stamp =
         |file: &Path| file.metadata().ok().map(|it| (it.ino(), it.size(), it.ctime(), it.ctime_nsec()));
@@ -127,6 +130,7 @@ fn warn_of_loss(old: &Roster, mut new: Roster) -> Roster {
     new
 }
 
+/// Warns if an edit may have renamed a job: one is gone, one is new, and at least one of them has no explicit name.
 fn warn_of_renaming(old: &Roster, mut new: Roster) -> Roster {
     let only_in = |one: &Roster, other: &Roster| -> Vec<_> {
         one.tasks

@@ -65,6 +65,7 @@ impl Target {
         Ok(wire.into())
     }
 
+    /// The target as `F_SETOWN` takes it: a negative number means a group.
     const fn owner(self) -> i32 {
         match self {
             Self::Process(pid) => pid,
@@ -87,7 +88,9 @@ pub(super) struct Backstop {
     /// Both guardians have it. Until the turn begins, the member's port and watches lie directly on it.
     shelf: Shelf,
     timer: Option<KillTimer>,
+    /// Whether tripwires work on this system.
     can_trip: bool,
+    /// The pids of the program and the inner guardian, once the turn has begun.
     started: Option<Waiting>,
     /// The member's `Watches`, the first tripwires, and the tripwires that an earlier guardian has added. Only the
     /// guardian next to the program has these copies, so that it can close the watches alone.
@@ -95,6 +98,7 @@ pub(super) struct Backstop {
     strays: BTreeMap<Target, OwnedFd>,
     /// What the member has been told about the program's processes.
     told: Vec<Notice>,
+    /// The time between two *looks*, the searches of `/proc` for strays. It doubles up to `PAUSE_MAX`.
     pause: Duration,
     next_look: Timestamp,
 }
@@ -122,6 +126,7 @@ impl Backstop {
     /// one user may keep in queues.
     pub(super) fn arm(&mut self, started: Waiting, deadline: Timestamp, member: &ToMember) {
         (self.started, self.next_look) = (Some(started), clock::now() + FIRST_PAUSE);
+        // Only the inner guardian lays them.
         if started.guardian == getpid() && self.lay_first_tripwires(started).is_err() {
             // Without them, the timer could only end a healthy turn.
             (self.timer, self.next_look) = (None, Timestamp::FAR_FUTURE);
@@ -144,6 +149,7 @@ impl Backstop {
         let [program, guardian] = [program, guardian].map(Pid::as_raw_pid);
         // From here on an error must close no tripwire, because that would kill the program.
         self.first.push(Target::Process(program).tripwire(&held)?);
+        // Each new tripwire holds the previous one. So `first[0]` is the watches, and `first[1]` fires all three.
         for group in [program, guardian] {
             self.first[1] = Target::Group(group).tripwire(&self.first[1..])?;
         }
@@ -163,6 +169,7 @@ impl Backstop {
         self.first.first().into_iter().for_each(|watches| meaning.apply_to_all(watches));
     }
 
+    /// Moves the timer, or drops it if that fails.
     pub(super) fn set(&mut self, deadline: Timestamp) {
         self.timer.take_if(|timer| timer.set(Duration::from_nanos(deadline.as_nanos())).is_err());
     }
@@ -198,6 +205,7 @@ impl Backstop {
         }
         let mut laid = Ok(());
         for target in new {
+            // The watches and the first tripwires take two places.
             if self.first.len() + self.strays.len() >= STRAYS_MAX + 2 {
                 laid = Err(io::ErrorKind::QuotaExceeded.into());
                 break;
@@ -242,6 +250,7 @@ struct Found {
     strays: BTreeSet<Target>,
     /// Whether the first tripwires miss a process, or can't kill it at once.
     may_stray: bool,
+    /// Whether a process belongs to a user that no tripwire may signal.
     is_out_of_reach: bool,
 }
 

@@ -86,12 +86,16 @@ struct Shared {
     read: Mutex<Read>,
 }
 
+/// What has been read from the pipes. A pipe's index, its `place`, is 0 for stdout and 1 for stderr.
 #[derive(Default)]
 struct Read {
+    /// The last bytes of the output.
     end: VecDeque<u8>,
+    /// The length of all output so far.
     bytes: u64,
     /// What is not passed on yet, each with the index of its pipe.
     unsent: Vec<(usize, Vec<u8>)>,
+    /// Whether the thread is passing output on, and so may be blocked.
     is_writing: bool,
     /// Whether it counts in [`STUCK`].
     is_stuck: bool,
@@ -115,6 +119,7 @@ impl Capture {
     /// Returns the end of the output, and the length of all of it. Call it when the program has ended.
     pub(crate) fn end(&self) -> (Vec<u8>, u64) {
         let mut read = self.shared.lock();
+        // The thread may be blocked, so read what is left in the pipes here.
         for (place, pipe) in self.shared.pipes.0.iter().enumerate() {
             let waiting = ioctl_fionread(pipe).ok().and_then(|bytes| bytes.try_into().ok());
             waiting.filter(|bytes| *bytes > 0).map(|bytes| read.take(place, pipe, bytes));
@@ -132,7 +137,7 @@ impl Capture {
 }
 
 impl Shared {
-    /// Works until no process has the program's ends any more.
+    /// Reads the pipes until all writers have closed them. If `passes_on`, it copies the output to `outlet`.
     fn relay(&self, passes_on: bool, mut labels: Vec<Option<Labels>>, outlet: &Outlet) {
         let mut open: Vec<_> = self.pipes.0.iter().enumerate().collect();
         while !open.is_empty() {

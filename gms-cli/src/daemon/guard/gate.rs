@@ -2,6 +2,13 @@
 //!
 //! Starting it in advance makes a takeover fast. It blocks on a Unix socket, the *gate*, until `gms` sends a
 //! [`Start`]. Its parent and grandparent are the *guardians*, which stop the program when its time is over.
+//!
+//! The supervising `gms` ("the member") has a `Gate`, and the process calls `wait`. They take these steps:
+//!
+//! 1. The member sends the descriptor for stdin, and then those for the output.
+//! 2. The process answers with its pid and its parent's.
+//! 3. The member sends `Start` as JSON, and shuts its side down to end the message.
+//! 4. The process runs the program. If it is too late for that, it sends one byte instead.
 
 use std::ffi::OsString;
 use std::io::{self, PipeWriter, Read as _, Write as _};
@@ -36,9 +43,12 @@ struct Start {
     term_at: u64,
     /// Whether the kernel will kill the program once both guardians are dead.
     has_tripwire: bool,
+    /// The process group that the program joins.
     group: Option<i32>,
+    /// The nice value that `gms` was started with.
     nice: i32,
     variables: Vec<(OsString, OsString)>,
+    /// The command, user and environment of a crontab's job.
     launch: Option<Launch>,
 }
 
@@ -46,6 +56,7 @@ struct Start {
 #[derive(Debug)]
 pub(super) struct Gate {
     socket: UnixStream,
+    /// The process's answer, once it has arrived.
     waiting: Option<Waiting>,
     group: Option<i32>,
     /// What to start in place of the program that the guardians were given.
@@ -72,7 +83,7 @@ impl Gate {
     pub(super) async fn reached(&mut self) -> io::Result<Waiting> {
         if self.waiting.is_none() {
             let mut pids = [[0; 4]; 2];
-            // After an error they stay 0.
+            // After an error they stay 0, which is no valid pid.
             let _ = self.socket.read_exact(pids.as_flattened_mut()).await;
             let [program, guardian] = pids.map(|pid| Pid::from_raw(i32::from_ne_bytes(pid)));
             self.waiting = program.zip(guardian).map(|(program, guardian)| Waiting { program, guardian });
@@ -93,6 +104,7 @@ impl Gate {
             has_tripwire,
             group: self.group,
             nice: inherited::nice(),
+            // Restore the variables that the dynamic loader hid from `gms`. A crontab's job inherits none.
             variables: inherited::lost_variables().filter(|_| self.launch.is_none()).chain(own).collect(),
             launch: self.launch.take(),
         };
@@ -102,12 +114,12 @@ impl Gate {
 
     /// Whether the process gave up, because its time had run out when it saw the open gate.
     pub(super) fn was_missed(&self) -> bool {
-        // The runtime may not know yet what has arrived.
+        // Ask the kernel, because tokio may not know yet that the byte has arrived.
         rustix::io::read(&self.socket, &mut [0]) == Ok(1)
     }
 }
 
-/// Waits at the gate. Then completes the `program`, or returns `None` if it must not start.
+/// Blocks until the gate opens. Returns the command, ready for `exec`, or `None` if it must not start.
 pub(super) fn wait(socket: OwnedFd, mut program: Command) -> Option<Command> {
     let (mut socket, mut message) = (std::os::unix::net::UnixStream::from(socket), Vec::new());
     program.stdin(descriptors::receive(&socket).ok()?.pop().map_or_else(Stdio::null, Stdio::from));
@@ -139,7 +151,8 @@ pub(super) fn wait(socket: OwnedFd, mut program: Command) -> Option<Command> {
     if let Some((first, last)) = outputs.first().zip(outputs.last()) {
         program.stdout(first.try_clone().ok()?).stderr(last.try_clone().ok()?);
     }
-    // With a tripwire, the program must outlive a frozen guardian that its timer kills. A change of user clears this.
+    // Without a tripwire, have the kernel kill the program when its parent, the inner guardian, dies. With one, the
+    // program may run on under the outer guardian. A change of user resets this setting, so it comes after `enter`.
     let _ = set_parent_process_death_signal((!has_tripwire).then_some(Signal::KILL));
     if let Some(group) = group {
         program.process_group(group);

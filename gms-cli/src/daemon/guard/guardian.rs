@@ -109,6 +109,8 @@ async fn watch_over(args: &GuardArgs) -> io::Result<i32> {
     let _caught: Vec<_> =
         procfs::not_ignored(&caller::SIGNALS).into_iter().map(SignalKind::from_raw).map(signal).collect();
     let deaths = signal(SignalKind::child())?;
+    // `next_in_line` has sent two batches. The first has the gate, the sockets to the member of the inner and
+    // perhaps the outer guardian, and the exit notice. The second keeps the member's port and connections open.
     let mut links = descriptors::receive(io::stdin())?;
     let held = Shelf::from_ends(descriptors::receive(io::stdin())?)?;
     let exit_notice = ExitNotice::from_descriptor(links.pop().ok_or(io::ErrorKind::UnexpectedEof)?)?;
@@ -122,6 +124,7 @@ async fn watch_over(args: &GuardArgs) -> io::Result<i32> {
     }
     let next_links: Vec<_> = links.iter().map(AsFd::as_fd).collect();
     let child = Pid::from_child(&next_in_line(&args.program, &next_links, &exit_notice, &held)?.spawn()?);
+    // The outer guardian still has the gate and the inner one's socket. The inner guardian has only the gate.
     let (inner, program, groups) = if links.len() > 1 {
         (links.pop().map(|link| Inner { pid: child, link, code: None }), None, vec![child])
     } else {
@@ -153,6 +156,7 @@ struct Guardian {
     /// The program's first process group, and the one that it gets if it makes its own. Only groups whose number
     /// can't go to another process are listed.
     groups: Vec<Pid>,
+    /// SIGCHLD.
     deaths: unix::Signal,
     /// The program's exit code, once this guardian has seen it.
     code: Option<i32>,
@@ -173,11 +177,13 @@ impl Guardian {
             .ok()
             .and_then(|ms| ms.parse().ok())
             .map_or(Duration::ZERO, Duration::from_millis);
+        // Until when descendants may run on after the program's own exit.
         let mut lingers_until = Timestamp::FAR_FUTURE;
         loop {
             // Read the clock first. After a freeze, we then see all renewals that were sent before this time.
             let now = clock::now();
             if !is_alone && member.update(|newer| permission = self.follow(newer, member)).is_err() {
+                // The member is gone, so SIGTERM is due at once.
                 is_alone = true;
                 permission.term_at = Timestamp::ZERO;
                 permission.kill_at = permission.kill_at.min(now + LEFT_ALONE);
@@ -186,6 +192,7 @@ impl Guardian {
             if !self.survives_inner() || !has_children {
                 return;
             }
+            // Only the guardian next to the program sends SIGTERM.
             let owes_term = self.inner.is_none() && !has_sent_term;
             // After SIGTERM the whole tree gets its time: a script may end long before its worker.
             if let Some(code) = self.code.filter(|_| owes_term) {
@@ -225,7 +232,7 @@ impl Guardian {
         }
     }
 
-    /// Moves the kernel's deadline, and sets it up when the turn begins.
+    /// Moves the kernel's deadline. The first permission that names a program sets it up.
     fn follow(&mut self, permission: Permission, member: &ToMember) -> Permission {
         let Some(program) = permission.program else { return permission };
         self.program = Some(program);

@@ -2,6 +2,10 @@
 //!
 //! The member keeps sending a [`Permission`], whose deadlines move on while this host owns the job. If the
 //! member freezes, the last one runs out. The guardian sends back one-byte [`Notice`]s.
+//!
+//! A guardian may freeze too. So it sets a kernel *timer* that kills it at the permission's `deadline`. It only
+//! peeks at a permission until it has set that timer. A permission that is still in the socket thus shows that the
+//! guardian has not acted on it.
 
 use std::io::{self, ErrorKind};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -21,15 +25,17 @@ pub(super) struct Permission {
     pub(super) term_at: Timestamp,
     /// When it gets SIGKILL.
     pub(super) kill_at: Timestamp,
-    /// When the kernel steps in, if no guardian has acted.
+    /// When the guardian's timer kills the guardian. Once all guardians are dead, the kernel kills the program.
     pub(super) deadline: Timestamp,
-    /// The previous deadline. It holds for a guardian that has not read this one.
+    /// The `deadline` of the previous permission. The timer stays set to it until the guardian reads this one.
     pub(super) old_deadline: Timestamp,
 }
 
+/// The five fields of a permission, as 64-bit numbers.
 type Encoded = [[u8; 8]; 5];
 
 impl Permission {
+    /// A permission that has run out already.
     pub(super) const NONE: Self = Self::until(Timestamp::ZERO);
     /// For guardians whose program has not started yet. They may wait without a limit.
     pub(super) const STANDBY: Self = Self::until(Timestamp::FAR_FUTURE);
@@ -68,7 +74,7 @@ pub(super) enum Notice {
     NoTimer,
     /// The kernel will not kill the program when the guardians die.
     NoTripwire,
-    /// A process has left the program's group, so others may do that unseen.
+    /// A process has left the program's process group, so killing that group may no longer end the whole program.
     Stray,
     /// The kernel will not kill one of the program's processes.
     OutOfReach,
@@ -93,6 +99,7 @@ impl Notice {
 /// Whether the guardian with this end has let its deadline pass, although a newer one waited. That tells a frozen
 /// guardian, which its timer has killed, from one that somebody else has killed.
 pub(super) fn has_missed_renewal(far_end: impl AsFd) -> bool {
+    // The oldest unread permission names the last deadline that the guardian knew.
     Permission::read(far_end, RecvFlags::PEEK).is_ok_and(|oldest| clock::now() >= oldest.old_deadline)
 }
 
@@ -108,6 +115,7 @@ async fn news(socket: &tokio::net::UnixStream) {
 #[derive(Debug)]
 pub(super) struct ToGuardian {
     near: tokio::net::UnixStream,
+    /// A copy of the guardian's end, through which the member inspects or drops unread permissions.
     far: UnixStream,
 }
 
@@ -158,12 +166,12 @@ impl ToMember {
         tokio::net::UnixStream::from_std(far_end.into()).map(Self)
     }
 
-    /// Gives `follow` each new permission. An error says that the member is gone.
+    /// Passes each new permission to `follow`, which sets the timer. An error says that the member is gone.
     pub(super) fn update(&self, mut follow: impl FnMut(Permission)) -> io::Result<()> {
         loop {
             match Permission::read(&self.0, RecvFlags::PEEK) {
                 Ok(newer) => {
-                    // It counts as unread until the timer is set: see `has_missed_renewal`.
+                    // Remove it from the socket only after the timer is set: see `has_missed_renewal`.
                     follow(newer);
                     let _ = Permission::read(&self.0, RecvFlags::empty());
                 }

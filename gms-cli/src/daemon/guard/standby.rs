@@ -45,9 +45,11 @@ static STARTS: Semaphore = Semaphore::const_new(4);
 /// Both guardians of one run, and below them the process that becomes the program.
 pub(super) struct Guardians {
     pub(super) outer: Child,
+    /// Finds and kills the run's processes if the guardians fail to.
     pub(super) tree: Tree,
-    /// For the inner guardian, and for the outer one.
+    /// The sockets to the inner guardian and to the outer one. They carry *permissions*, the program's deadlines.
     pub(super) links: [ToGuardian; 2],
+    /// Delivers the program's exit code.
     pub(super) exit_notice: ExitNotice,
     /// The output pipes of a scheduled run, until it takes them.
     pub(super) pipes: Option<Pipes>,
@@ -61,8 +63,9 @@ impl Guardians {
         let (gate, far_gate) =
             Gate::new(job.caller.passes_input, &outputs.unwrap_or_default(), job.caller.group)?;
         let [inner, outer] = links.each_ref().map(ToGuardian::far_end);
-        // The guardians keep the member's port and its peers' connections open. Those connections are on a
-        // nested shelf, so they close last: a peer that sees one end must find the port closed.
+        // The guardians keep the member's port and its peers' connections (`watches`) open through a shelf, a
+        // socket queue of descriptors. The connections close last: a peer that sees one end must find the port
+        // closed.
         let held = pipes.iter().flat_map(Pipes::ends).chain(job.sockets.iter().map(AsFd::as_fd));
         let held: Vec<_> = held.chain([job.watches.as_fd()]).collect();
         let held = Shelf::new(&held)?;
@@ -146,7 +149,7 @@ pub(crate) struct Standby {
     gate: Option<Gate>,
     /// The output of the last run, if that was a scheduled one.
     pub(crate) capture: Option<Capture>,
-    /// All runs of the job share it.
+    /// How much output the job may still send to journald. All its runs share it.
     journal_quota: Arc<Mutex<Quota>>,
 }
 
@@ -190,7 +193,7 @@ impl Standby {
                 let (guardians, gate) = Guardians::start(job)?;
                 self.guardians = Some(guardians);
                 let gate = self.gate.insert(gate);
-                // The next call has the same result.
+                // This wait only holds the permit. The call below gets the result.
                 let _ = timeout(START_MAX, gate.reached()).await;
                 gate
             }
@@ -202,6 +205,7 @@ impl Standby {
 
     /// Gives the prepared guardians their first permission, and returns their notices once they have set their timers.
     /// A guardian that froze without a timer would keep the kernel from stepping in, so it is replaced.
+    /// Returns `None` in that case, and the caller prepares new guardians.
     pub(super) async fn permit(
         &mut self,
         permission: Permission,

@@ -100,9 +100,12 @@ fn with_descendants(mut found: Vec<Pid>, mut children: Children) -> Vec<Pid> {
 #[derive(Debug)]
 pub(super) struct Tree {
     roots: Roots,
+    /// Reports processes that don't end.
     complain: fn(&str),
+    /// Kills the processes that `gms` may not signal. It is made on first need.
     cgroup: Option<Cgroup>,
     first_kill: Option<Timestamp>,
+    /// Whether killing has taken longer than `STUCK_AFTER`.
     is_stuck: bool,
 }
 
@@ -194,6 +197,7 @@ impl Tree {
         let (guardians, others): (Vec<_>, Vec<_>) = living.into_iter().partition(|pid| is_guardian(*pid));
         // Guardians come last: if this process is killed meanwhile, they go on.
         let mut left = if others.is_empty() { guardians } else { others };
+        // Signal each, and keep those for which the kernel refuses.
         left.retain(|pid| !matches!(kill_process(*pid, Signal::KILL), Ok(()) | Err(Errno::SRCH)));
         let Some(refused) = left.first() else { return Ok(()) };
         let cgroup = self.cgroup.take().map_or_else(Cgroup::for_killing, Ok);
@@ -236,9 +240,11 @@ fn is_of_program(pid: Pid) -> Option<bool> {
     }
     let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
     let has = |name: &[u8]| environment.split(|byte| *byte == 0).any(|variable| variable.starts_with(name));
+    // A job's program has the first variable. Event hooks and health checks have the other two.
     if has(b"GMS_ROLE=") { Some(true) } else { (has(b"GMS_EVENT=") || has(b"GMS_CHECK=")).then_some(false) }
 }
 
 fn started_before(process: &Stat, time: Timestamp) -> bool {
+    // `/proc` counts in ticks of 10 ms. Round up, so that a doubtful process does not count as older.
     Timestamp::from_millis((process.started + 1) * 10) < time
 }

@@ -40,6 +40,7 @@ impl CloseProves {
     //= docs/protocol.md#cl-4
     fn apply_to(self, connection: &OwnedFd) {
         let _ = if socket_domain(connection) == Ok(AddressFamily::UNIX) {
+            // A client's connection: `-` tells its member that a close proves nothing, and `+` takes that back.
             let byte = if self == Self::ProgramEnded { b"+" } else { b"-" };
             send(connection, byte, SendFlags::DONTWAIT | NOSIGNAL).map(drop)
         } else {
@@ -60,6 +61,7 @@ pub(crate) struct Watches {
 struct State {
     /// Copies of what is on the shelf.
     connections: Vec<OwnedFd>,
+    /// What their close proves at present.
     meaning: CloseProves,
     /// How many programs run.
     runs: usize,

@@ -21,6 +21,7 @@ use super::mail::Mailer;
 use super::task::{CronFile, FileState, Roster};
 use crate::daemon::guard::Sweeper;
 
+/// How often to reap orphans that have become zombies.
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
 /// How long the last mails may hold up the end.
 const MAILS_END: Duration = Duration::from_secs(10);
@@ -29,9 +30,11 @@ struct Crontab {
     parent: Arc<Job>,
     path: PathBuf,
     mailer: Mailer,
+    /// By job name.
     lines: BTreeMap<String, Line>,
-    /// Each file's name and checksum, and how they last changed.
+    /// Each file's name and checksum.
     files: BTreeSet<(String, u32)>,
+    /// The last change to `files`.
     edit: Option<CrontabEdit>,
 }
 
@@ -96,6 +99,7 @@ impl Crontab {
         });
         for (name, report) in reports {
             let task = &tasks[&name];
+            // Update the job in place if it can adopt the new line. Otherwise add a new job.
             if let Some(line) = self.lines.get(&name).filter(|line| line.job.adopt(task)) {
                 driver.tell(line.id, JobInput::Crontab(report));
                 driver.refresh(line.id);
@@ -125,6 +129,7 @@ impl Crontab {
     fn note_edit(&mut self, roster: &Roster) -> Option<CrontabEdit> {
         let files = roster.files().map(|file| (file.name.clone(), file.version)).collect();
         let old = std::mem::replace(&mut self.files, files);
+        // Name one file: a new or changed one, or else a removed one. The first load names none.
         let file = self.files.difference(&old).chain(old.difference(&self.files)).next().cloned();
         if self.edit.is_none() || file.is_some() {
             let at_ms = gms_core::clock::unix_us() / 1_000;

@@ -36,18 +36,23 @@ const SLEEP_MAX: Duration = Duration::from_secs(1);
 
 pub(super) struct Driver {
     worker: Worker,
+    /// The member in this process, or the remote members of which this process is a client.
     source: Source,
     main: Arc<Job>,
     /// The pre-started helper processes of the main job, until it is added.
     prepared: Option<Standby>,
+    /// How the main job ended.
     finish: Option<Finish>,
     jobs: BTreeMap<JobId, Handle>,
     last_id: JobId,
+    /// The sending end of `queue`, through which tasks report to the worker.
     inputs: Inputs,
     queue: mpsc::UnboundedReceiver<Input>,
+    /// Changes when a signal asks this process to stop.
     stops: watch::Receiver<bool>,
     /// The runners and hooks, which end before the process does.
     tasks: JoinSet<()>,
+    /// Runs the main job's health check.
     checker: Checker,
     /// Checks that the jobs' programs exist. A lock has none, because its program starts at once.
     program_checks: Option<ProgramChecks>,
@@ -62,7 +67,9 @@ struct Handle {
     deadline: Option<watch::Sender<Timestamp>>,
     /// Dropping it stops the program.
     keep_running: Option<oneshot::Sender<Infallible>>,
+    /// The last failed run, for `--on-failure`.
     failed: watch::Receiver<Option<RunOutput>>,
+    /// The task that runs `--on-failure`.
     notice: Option<AbortHandle>,
 }
 
@@ -172,6 +179,7 @@ impl Driver {
         self.finish.clone().expect("the main job has finished")
     }
 
+    /// Gives the worker the time and one input, and carries out all that it asks for.
     fn handle(&mut self, input: Input) {
         let cluster_time =
             if let Source::Own(local) = &self.source { local.gms.cluster_time_ms() } else { None };
@@ -204,6 +212,7 @@ impl Driver {
         match output {
             JobOutput::Standby(is_near) => drop(handle.commands.send(Command::Standby(is_near))),
             JobOutput::Start(start) => {
+                // A function that tells how long the program may still run.
                 let remaining = match &self.source {
                     Source::Own(local) => local.remaining(start.claim),
                     Source::Remote(..) => {

@@ -23,7 +23,7 @@ use crate::daemon::{executable, inherited};
 const WATCHED: &str =
     r#"exec 3<&0 < /dev/null; ( (read -r line <&3; kill -KILL 0) & ); exec /bin/sh -c "$1" 3<&-"#;
 
-/// The thread that runs the checks, if there are any. Dropping this ends it.
+/// The thread that runs the checks, if there are any. Dropping the sender stops it, and the receiver tells its end.
 pub(in crate::daemon) struct Checker(Option<(oneshot::Sender<()>, oneshot::Receiver<()>)>);
 
 impl Checker {

@@ -39,6 +39,7 @@ static NO_PROOF: Once = Once::new();
 /// One address of `--at`.
 pub(super) struct Remote {
     address: String,
+    /// Finds the member's Unix socket, to use in place of a TCP address.
     socket: remote::LocalSocket,
     /// Shares the proof's connection with the *guardians*, the helper processes that outlive each program.
     watches: Arc<Watches>,
@@ -54,9 +55,12 @@ pub(super) struct Remote {
 
 struct State {
     client: Client,
+    /// Whether `client` uses a Unix socket.
     is_local: bool,
+    /// When the member last answered any call.
     answered_at: Timestamp,
     claims: BTreeMap<ClaimId, Names>,
+    /// The reverse of `claims`: from the member's id of a claim to the worker's.
     ids: BTreeMap<String, ClaimId>,
     session: Session,
 }
@@ -78,8 +82,11 @@ impl Names {
 
 #[derive(Default)]
 struct Session {
+    /// The worker's number for the session. A new number starts a new session.
     number: u64,
+    /// The member's id for it, known from the first answer.
     id: Option<String>,
+    /// The version of the last answer. The next request names it, so that the member notices a lost answer.
     version: u64,
     /// A claim leaves the session after it was closed.
     claims: BTreeMap<ClaimId, String>,
@@ -209,6 +216,7 @@ impl Remote {
             }
             Call::Report(id, report) => {
                 let (id, mut report) = (self.names(id)?.id, Report::from(report));
+                // An older member refuses fields that it does not know, so retry with fewer.
                 loop {
                     match client.report(&id, report.clone()).await {
                         Err(error) if drop_newest_field(&mut report, &error) => {}
@@ -233,6 +241,7 @@ impl Remote {
         let request = self.state().renewal_request(&renewal);
         let answer = client.renew_all(request).await.map_err(obstacle)?;
         let mut state = self.state();
+        // The worker may have begun another session meanwhile.
         if state.session.number == renewal.session {
             (state.session.id, state.session.version) = (Some(answer.session), answer.version);
         }
@@ -252,6 +261,8 @@ impl Remote {
         Ok(Renewed { valid_for, cluster_time_ms: answer.cluster_time_ms, claims })
     }
 
+    /// Opens a claim. After a refusal it may retry: with fewer fields for an older member, over the Unix socket, or
+    /// once with a new proof.
     async fn open(&self, mut request: ClaimRequest, patience: Duration) -> Result<Claim, Obstacle> {
         // Only the answer tells how long the member may hold a request.
         request.wait_ms = Some(0);

@@ -21,9 +21,13 @@ use crate::schedule::timestamp;
 
 pub(super) struct Journal {
     job: Arc<Job>,
+    /// Whether this process is a cluster member, rather than a client of one.
     is_member: bool,
+    /// The last state that was logged.
     seen: Option<Progress>,
+    /// The scheduled time (*slot*) that was last logged as the next run, in Unix milliseconds.
     announced: Option<u64>,
+    /// The fencing token of this host's last *turn*, its period as the job's owner.
     turn: Token,
     /// Whether the text log has yet to say that this host has taken the job over.
     is_new_turn: bool,
@@ -176,6 +180,7 @@ impl Journal {
         }
     }
 
+    /// Logs a run's start and the times missed before it, unless the run `seen` earlier has covered them.
     fn started(&self, run: Run, seen: Option<Run>) {
         let (role, scheduled_at, attempt, token) =
             (self.role(), timestamp(run.slot_ms), run.attempt, run.turn.0);

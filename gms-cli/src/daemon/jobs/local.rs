@@ -31,8 +31,10 @@ pub(super) struct Local {
     claims: BTreeMap<ClaimId, Handle>,
 }
 
+/// The way to one claim's task.
 struct Handle {
     requests: mpsc::UnboundedSender<Box<Request>>,
+    /// Weak, so that only the task decides when the turn is released.
     turn: watch::Receiver<Weak<Turn>>,
 }
 
@@ -104,6 +106,7 @@ impl Local {
     }
 }
 
+/// The state of one claim's task.
 struct OwnClaim {
     id: ClaimId,
     gms: Gms,
@@ -112,6 +115,7 @@ struct OwnClaim {
     role: Role,
     /// Held until the worker releases it, even if it has ended.
     turn: Option<Arc<Turn>>,
+    /// Publishes `turn` to the `Handle`.
     shared_turn: watch::Sender<Weak<Turn>>,
     /// What the worker was last told of it.
     shown: Option<Box<TurnStatus>>,
@@ -129,6 +133,7 @@ impl OwnClaim {
                         Call::Report(_, report) => self.role.reporter().report(report),
                         Call::Propose(_, entry) => self.turn.iter().for_each(|turn| turn.propose(entry)),
                         Call::Release(..) => (self.turn, self.shown) = (None, None),
+                        // `send` passes on only one other call, `Close`.
                         _ => break request.id,
                     }
                     let _ = self.inputs.send(Input::Answer(request.id, Ok(Answer::Done)));
@@ -152,6 +157,7 @@ impl OwnClaim {
         let _ = self.inputs.send(Input::Answer(closing, Ok(Answer::Done)));
     }
 
+    /// Tells the worker of a new turn. `None` means that the member has stopped.
     fn begin(&mut self, turn: Option<Turn>) {
         let Some(turn) = turn.map(Arc::new) else {
             let _ = self

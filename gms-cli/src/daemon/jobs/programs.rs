@@ -27,6 +27,7 @@ pub(super) type ProgramChecks = mpsc::Sender<(JobId, Weak<Job>)>;
 
 pub(super) fn start(inputs: Inputs) -> io::Result<ProgramChecks> {
     let (checks, added) = mpsc::channel::<(JobId, Weak<Job>)>();
+    // Reports where `missing` differs from its last result, `known`. Returns whether the job still exists.
     let look = move |id: JobId, job: &Weak<Job>, known: &mut [Option<&'static str>; 2]| {
         let Some(job) = job.upgrade() else { return false };
         for ((trouble, found), known) in missing(&job).into_iter().zip(known) {
@@ -56,9 +57,10 @@ pub(super) fn start(inputs: Inputs) -> io::Result<ProgramChecks> {
     Ok(checks)
 }
 
-/// Each trouble that the search can find, and the end of its detail if the job has it.
+/// Checks the program and the alarms. `None` means found. A missing alarm gives its name, a missing program "".
 fn missing(job: &Job) -> [(Trouble, Option<&'static str>); 2] {
     let task = job.task();
+    // Only a crontab's job has a task, which brings its own PATH.
     let path = task.as_ref().map_or_else(|| std::env::var("PATH").ok(), |task| task.search_path());
     let lacks = |script: &str| check_script(script, path.as_deref()).is_err();
     let lacks_program = match (&task, &job.program.words[..]) {

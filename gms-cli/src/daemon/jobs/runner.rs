@@ -31,7 +31,9 @@ pub(super) enum Command {
 
 pub(super) struct Order {
     pub(super) start: Start,
+    /// The cluster member that stores the run's output.
     pub(super) member: Member,
+    /// Tells how long the program may still run.
     pub(super) remaining: Remaining,
     /// Closes when the program is to stop.
     pub(super) stop: oneshot::Receiver<Infallible>,
@@ -41,6 +43,7 @@ pub(super) struct Runner {
     pub(super) id: JobId,
     pub(super) job: Arc<Job>,
     pub(super) inputs: Inputs,
+    /// The guardians, and the captured output of the last run.
     pub(super) standby: Standby,
     /// The last run that failed, so that `--on-failure` need not fetch its output.
     pub(super) failed: watch::Sender<Option<RunOutput>>,
@@ -82,12 +85,15 @@ impl Runner {
         }
     }
 
+    /// What the task does between commands.
     async fn idle(&mut self, is_near: bool, has_run: bool) -> Infallible {
         let program = &self.job.program;
         match &self.job.kind {
+            // `gms lock` still waits, and reports who holds the lock.
             Kind::Lock(member) if !has_run => {
                 Box::pin(holder::follow(member.as_deref(), &program.role)).await
             }
+            // A lock runs only once, and a crontab as a whole has no program. So neither needs guardians.
             Kind::Lock(_) | Kind::Crontab(..) => self.standby.rest().await,
             _ if program.is_one_of_many && !is_near => self.standby.rest().await,
             _ => Box::pin(self.standby.keep_ready(program)).await,
@@ -136,6 +142,7 @@ impl Runner {
             RunEnd::Stopped => ("stopped".into(), None),
             RunEnd::Interrupted => ("interrupted".into(), None),
         };
+        // Keep a nonzero exit code that the job counts as success.
         if let Ended::ByItself(code @ 1..) | Ended::Told(code @ 1..) = ended {
             past.success_code = past.has_succeeded().then_some(code);
         }

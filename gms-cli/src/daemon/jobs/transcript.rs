@@ -20,6 +20,7 @@ const SILENCE_MAX_MS: u64 = 10_000;
 /// Limits how many runs send at once, because their thread also renews all jobs' leases.
 static SENDERS: Semaphore = Semaphore::const_new(4);
 
+/// The record so far. While the run goes on, `ended_ms` is the time of the last reading.
 pub(super) struct Transcript(RunOutput);
 
 impl Transcript {
@@ -32,11 +33,13 @@ impl Transcript {
 
     /// Sends the new output for as long as it is polled.
     pub(super) async fn share(&mut self, role: &str, output: &Tail, member: &Member) -> Infallible {
+        // The offset up to which the member has the text, and when it last got any message.
         let (mut sent, mut sent_ms) = (0, 0);
         loop {
             sleep(PERIOD).await;
             let _permit = SENDERS.acquire().await;
             let Some((end, bytes)) = output.after(self.0.run.output_bytes) else { continue };
+            // An unfinished character waits for the next round.
             let held = incomplete(&end);
             self.read(&end[..end.len() - held], bytes - held as u64);
             if sent == self.0.next_offset() && self.0.run.ended_ms.abs_diff(sent_ms) < SILENCE_MAX_MS {
@@ -57,10 +60,12 @@ impl Transcript {
         self.0
     }
 
+    /// Appends the part of the tail `end` that is new.
     fn read(&mut self, end: &[u8], bytes: u64) {
         let count = bytes - self.0.run.output_bytes;
         let new = &end[end.len().saturating_sub(count.try_into().unwrap_or(usize::MAX))..];
         if count > 0 {
+            // Output that has already dropped out of the tail leaves a gap in the offsets.
             let offset = self.0.next_offset() + (count - new.len() as u64);
             self.0.write_at(offset, &gms_text::escape_lines(&String::from_utf8_lossy(new)));
         }

@@ -63,7 +63,8 @@ pub(crate) fn report_to(remarks: &watch::Sender<Remarks>) {
 fn start() -> io::Result<mpsc::Sender<Thread>> {
     let ((threads, added), (report, result)) = (mpsc::channel(), mpsc::channel());
     thread::Builder::new().name("gms-governor".into()).spawn(move || {
-        // Under a lower limit no thread is raised, or the member would run ahead of its guardians.
+        // Take the priority of the guardians, which stop jobs' programs. If the system refuses, no thread is
+        // raised, or the member would run ahead of them.
         let raised = set_realtime_priority(0, Priority::Guardian as u8);
         let is_raised = raised.is_ok();
         if report.send(raised).is_ok() && is_raised {
@@ -146,8 +147,11 @@ impl Thread {
 /// Decides when to give the priority up, and when to take it again. All counts are periods.
 #[derive(Default)]
 struct Policy {
+    /// Busy periods in a row.
     busy_for: u32,
+    /// The full length of the last wait, which the next one doubles.
     last_wait: u32,
+    /// How long the threads stay lowered.
     wait_left: u32,
 }
 

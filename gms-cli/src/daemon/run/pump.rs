@@ -25,10 +25,14 @@ const QUEUE_LINES: usize = 1024;
 /// Where events go.
 pub(super) struct Pump {
     json: bool,
+    /// Whether JSON lines leave out the evidence of why a member was removed.
     no_evidence: bool,
+    /// Whether to print the early warnings `member_quiet` and `member_heard`.
     with_quiet: bool,
+    /// Whether a job's program has stdout. The sink `stdout` then writes to stderr.
     has_program: bool,
     stdout: LineSink,
+    /// Keeps the backlog.
     recorder: Recorder,
     on_event: Option<OnEvent>,
     own_key: OwnKey,
@@ -36,7 +40,7 @@ pub(super) struct Pump {
 }
 
 impl Pump {
-    /// Starts the far ends and tells `started`.
+    /// Starts the printing thread and the `--on-event` hook, and gives both the event `started`.
     /// Where a program of the user's has stdout, events go to stderr.
     pub(super) fn start(
         args: &OutsideArgs,

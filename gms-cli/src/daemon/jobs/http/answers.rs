@@ -32,7 +32,7 @@ pub(super) fn status(claim: Claim) -> Status {
         cluster_time_ms: turn.cluster_time_ms,
         secret: turn.secret.as_deref().and_then(TurnSecret::from_hex),
     });
-    // All pauses follow from it, so none may be zero, whatever the server says.
+    // Members ask for four renewals per member timeout. All pauses follow from it, so it must not be zero.
     let member_timeout = Duration::from_millis(claim.renew_within_ms.max(1)) * 4;
     Status { version: claim.version, member_timeout, turn: turn.map(Box::new), obstacle }
 }
@@ -72,8 +72,10 @@ pub(super) fn reason(status: u16, code: Option<&str>) -> Reason {
         (_, Some("starting")) => Reason::Starting,
         (_, Some("draining")) => Reason::Draining,
         (_, Some("too_many_claims" | "too_many_roles")) => Reason::Full,
+        // The member no longer knows the claim, or something else that the request names.
         (410, _) => Reason::Lapsed,
         (408 | 500.., _) | (_, Some("too_many_requests")) => Reason::Unavailable,
+        // An old member lacks the route.
         (404, _) => Reason::Unsupported,
         (409, _) | (_, Some(_)) => Reason::Refused,
         (_, None) => Reason::Denied,
