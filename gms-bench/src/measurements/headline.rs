@@ -148,7 +148,7 @@ const PARTS: [Part; 16] = [
         name: "quic",
         title: "A large cluster over QUIC",
         command: "scale --peers none --transport quic --faults kill",
-        full: "--members 300 --kills 3 --patience 1m",
+        full: "--members 300 --patience 1m",
         quick: QUICK_SCALE,
     },
     Part {

@@ -61,7 +61,7 @@ fn how(report: &Report) -> String {
     let [settle, t] = [settings.settle_ms, settings.member_timeout_ms].map(|ms| ms as f64 / 1000.0);
     let notes: String = report.notes.iter().map(|note| format!("\nNote: {note}.\n")).collect();
     format!(
-        "Each member is a process {place}. Each cluster first rests for {settle} s. GMS has a member timeout (T) \
+        "Each member is a process {place}. Each cluster rests for {settle} s or more. GMS has a member timeout (T) \
          of {t} s, and other systems have the defaults that they document for local networks. \
          \"memberlist\" is the Rust crate, not HashiCorp's Go library.\n{notes}"
     )

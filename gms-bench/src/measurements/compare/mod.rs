@@ -2,7 +2,7 @@
 //!
 //! It measures how fast each detects a failed member, how often it drops a healthy one, and what an
 //! idle member costs. A *run* tests one system in one scenario, on a cluster of real processes.
-//! The systems' runs are interleaved on one machine, so that background load affects all alike.
+//! Clusters that wait for timeouts run side by side. A result in milliseconds needs the whole machine.
 //!
 //! `plan` chooses the runs, `running` schedules them, `measure` performs each, and `report`
 //! collects the results. The commands `accuracy`, `reaction` and `recovery` use the same clusters.

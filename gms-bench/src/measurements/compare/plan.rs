@@ -165,7 +165,12 @@ impl Plan {
         let (alone, others): (Vec<_>, Vec<_>) = clusters.into_iter().partition(|(system, _)| {
             !self.manner.in_lab || scenario.is_heavy() || (scenario.is_crash() && system.is_gms())
         });
-        let others = others.chunks((MEMBERS_AT_ONCE / self.manner.members).max(1)).map(<[Series]>::to_vec);
+        let mut at_once = (MEMBERS_AT_ONCE / self.manner.members).max(1);
+        // The CPU time of a wake-up depends on how busy the machine is.
+        if matches!(scenario, Scenario::Idle | Scenario::Curve) {
+            at_once = at_once.min(systems.len());
+        }
+        let others = others.chunks(at_once).map(<[Series]>::to_vec);
         alone.into_iter().map(|series| vec![series]).chain(others).collect()
     }
 
@@ -283,6 +288,7 @@ mod tests {
         let sizes = |flags, scenario| Vec::from_iter(plan(flags).groups(scenario).iter().map(Vec::len));
         assert_eq!(sizes("--repeats 2", Scenario::Crash), [1, 1, 1, 1, 4]);
         assert_eq!(sizes("", Scenario::HostLoss), [20]);
+        assert_eq!(sizes("--repeats 2", Scenario::Idle), [4, 4]);
         assert_eq!(sizes("--members 100", Scenario::HostLoss), [3, 1]);
     }
 }

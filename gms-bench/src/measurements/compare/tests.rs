@@ -73,7 +73,7 @@ fn the_report_names_medians_spread_failures_and_where_others_are_better() {
 
 Measured by gms-bench 0.1.0 on 2 × Some CPU with Linux 6.18, from a load of 0.10.
 
-Each member is a process in its own network namespace. Each cluster first rests for 10 s. \
+Each member is a process in its own network namespace. Each cluster rests for 10 s or more. \
 GMS has a member timeout (T) of 5 s, and other systems have the defaults that they document for local networks. \
 \"memberlist\" is the Rust crate, not HashiCorp's Go library.
 

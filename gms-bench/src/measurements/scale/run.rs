@@ -149,7 +149,7 @@ impl Run {
         // The last tenth to start are mostly neighbours in the ring, so the members that watch them
         // die too.
         let tenth = self.members - self.members / 10;
-        let kills = if self.system == Contender::Foca { 1 } else { setup.args.kills.into() };
+        let kills = setup.args.kills.into();
         // Only `gms run` leaves at SIGTERM.
         let leaves = if self.system.is_program() { kills } else { 0 };
         let mut singles = [vec![Fault::Kill; kills], vec![Fault::Leave; leaves]].concat();
