@@ -44,7 +44,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.role }} may have lost a run in cluster {{ $labels.cluster }}"
-          description: Most seeds lost their memory. Run `gms jobs run {{ $labels.role }}` or `gms jobs ack {{ $labels.role }}`.
+          description: Most voters lost their memory. Run `gms jobs run {{ $labels.role }}` or `gms jobs ack {{ $labels.role }}`.
 
       - alert: GmsJobForgotItsRuns
         # Without any memo, the cluster can't know of a gap. Only Prometheus remembers that the job had a past.
@@ -56,7 +56,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Cluster {{ $labels.cluster }} has forgotten the runs of {{ $labels.role }}
-          description: Check whether a run was due while the seeds were down. Start them with --durable-schedules.
+          description: Check whether a run was due while the voters were down. Start them with --durable-schedules.
 
       - alert: GmsJobNoSuccess
         # A job that runs less than daily is judged only after a run has started, and not during its first.
@@ -101,7 +101,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: No member of {{ with $labels.cluster }}cluster {{ . }}{{ else }}any cluster{{ end }} answers
-          description: Start the seeds or replicas. If they are running, check that Prometheus can reach their --http address.
+          description: Start the voters or replicas. If they are running, check that Prometheus can reach their --http address.
 
       - alert: GmsNoMajority
         expr: max by (cluster) (gms_ready) == 0
@@ -109,7 +109,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: No member of cluster {{ $labels.cluster }} may act
-          description: Most seeds or voters are missing. Run `gms status` on a member that is up, and follow the advice.
+          description: Most voters are missing. Run `gms status` on a member that is up, and follow the advice.
 
       - alert: GmsSecondCluster
         expr: max by (cluster) (gms_problems{code="second_cluster"}) > 0
@@ -144,8 +144,8 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The next seed that fails stops cluster {{ $labels.cluster }}
-          description: Start or repair the seeds that `gms status` names, or start more replicas.
+          summary: The next voter that fails stops cluster {{ $labels.cluster }}
+          description: Start or repair the voters that `gms status` names, or start more replicas.
 
       - alert: GmsViewsDiffer
         # Schedules and locks make new views between the scrapes of two members, so compare with the past.

@@ -27,14 +27,14 @@ tests:
           - exp_labels: { cluster: orders, severity: critical }
             exp_annotations:
               summary: No member of cluster orders may act
-              description: Most seeds or voters are missing. Run `gms status` on a member that is up, and follow the advice.
+              description: Most voters are missing. Run `gms status` on a member that is up, and follow the advice.
       - alertname: GmsNoSpareSeed
         eval_time: 6m
         exp_alerts:
           - exp_labels: { cluster: orders, severity: warning }
             exp_annotations:
-              summary: The next seed that fails stops cluster orders
-              description: Start or repair the seeds that `gms status` names, or start more replicas.
+              summary: The next voter that fails stops cluster orders
+              description: Start or repair the voters that `gms status` names, or start more replicas.
       - alertname: GmsViewsDiffer
         eval_time: 6m
         exp_alerts: []
@@ -60,14 +60,14 @@ tests:
           - exp_labels: { cluster: orders, severity: critical }
             exp_annotations:
               summary: No member of cluster orders answers
-              description: Start the seeds or replicas. If they are running, check that Prometheus can reach their --http address.
+              description: Start the voters or replicas. If they are running, check that Prometheus can reach their --http address.
       - alertname: GmsClusterDown
         eval_time: 70m
         exp_alerts:
           - exp_labels: { cluster: orders, severity: critical }
             exp_annotations:
               summary: No member of cluster orders answers
-              description: Start the seeds or replicas. If they are running, check that Prometheus can reach their --http address.
+              description: Start the voters or replicas. If they are running, check that Prometheus can reach their --http address.
 
   - name: one of two clusters is no longer discovered
     interval: 10s
@@ -83,7 +83,7 @@ tests:
           - exp_labels: { cluster: orders, severity: critical }
             exp_annotations:
               summary: No member of cluster orders answers
-              description: Start the seeds or replicas. If they are running, check that Prometheus can reach their --http address.
+              description: Start the voters or replicas. If they are running, check that Prometheus can reach their --http address.
 
   - name: Prometheus starts while all members are dead
     interval: 10s
@@ -95,7 +95,7 @@ tests:
           - exp_labels: { severity: critical }
             exp_annotations:
               summary: No member of any cluster answers
-              description: Start the seeds or replicas. If they are running, check that Prometheus can reach their --http address.
+              description: Start the voters or replicas. If they are running, check that Prometheus can reach their --http address.
 
   - name: a takeover is quiet, but a lost job is not
     interval: 10s
@@ -179,7 +179,7 @@ tests:
           - exp_labels: { cluster: orders, role: backup, severity: critical }
             exp_annotations:
               summary: backup may have lost a run in cluster orders
-              description: Most seeds lost their memory. Run `gms jobs run backup` or `gms jobs ack backup`.
+              description: Most voters lost their memory. Run `gms jobs run backup` or `gms jobs ack backup`.
 
   - name: a lost past is told from a resumed job and a new one
     interval: 1m
@@ -204,7 +204,7 @@ tests:
           - exp_labels: { cluster: orders, role: backup, severity: warning }
             exp_annotations:
               summary: Cluster orders has forgotten the runs of backup
-              description: Check whether a run was due while the seeds were down. Start them with --durable-schedules.
+              description: Check whether a run was due while the voters were down. Start them with --durable-schedules.
 
   - name: a run hangs
     interval: 1m
@@ -273,8 +273,8 @@ tests:
         exp_alerts:
           - exp_labels: { cluster: orders, severity: warning }
             exp_annotations:
-              summary: The next seed that fails stops cluster orders
-              description: Start or repair the seeds that `gms status` names, or start more replicas.
+              summary: The next voter that fails stops cluster orders
+              description: Start or repair the voters that `gms status` names, or start more replicas.
       - { alertname: GmsDegraded, eval_time: 14m, exp_alerts: [] }
       - { alertname: GmsNoSpareSeed, eval_time: 14m, exp_alerts: [] }
 
@@ -317,7 +317,7 @@ tests:
           - exp_labels: { cluster: orders, severity: critical }
             exp_annotations:
               summary: No member of cluster orders may act
-              description: Most seeds or voters are missing. Run `gms status` on a member that is up, and follow the advice.
+              description: Most voters are missing. Run `gms status` on a member that is up, and follow the advice.
 
   - name: a replaced replica is quiet, but a second cluster is not
     interval: 10s

@@ -23,7 +23,6 @@ pub use certificates::certificates;
 pub use events::{brief_view, event, event_kind, lagged, retagged, stamp, started};
 pub use gms_core::internal::HEALTH_TAG;
 pub use health::{LocalState, PRIORITY_LOWERED, health, outage};
-pub(crate) use jobs::some;
 pub use jobs::{RUNS_AS, job_changes, missed_times, open_run, owners, role, roles};
 pub use names::Names;
 pub use removals::Removals;

@@ -148,7 +148,8 @@ impl Health {
         now_ms: u64,
     ) -> Self {
         let (mut problems, mut notes) = (Vec::new(), view.notes.clone());
-        let is_stuck = cluster::standing(view, seeds, &mut problems);
+        problems.extend(replicas::standing(view, seeds));
+        let is_stuck = !problems.is_empty() || cluster::standing(view, &mut problems);
         let is_new = view.state == State::Resting;
         // A missing seed threatens all jobs, so it comes first.
         match &view.voters {
@@ -170,19 +171,7 @@ impl Health {
             problems.retain(|it| !(is_stuck && it.kind == "member_suspected"));
             notes.extend(replicas::failed_members(view, history, now_ms));
         }
-        let passes = |problem: &Warning| match problem.kind.as_str() {
-            "cluster_starting" | "job_starting" => true,
-            // A majority founds the cluster, so its other seeds may still be on their way.
-            "seed_missing" | "too_few_voters" => is_new,
-            _ => false,
-        };
-        let (health, exit_code) = match &problems[..] {
-            _ if is_stuck => (Grade::NoMajority, 2),
-            [] => (Grade::Healthy, 0),
-            // Scripts wait for success before they use the cluster.
-            all if all.iter().all(passes) => (Grade::Starting, 1),
-            _ => (Grade::Degraded, 1),
-        };
+        let (health, exit_code) = if is_stuck { (Grade::NoMajority, 2) } else { grade(&problems, is_new) };
         let is_job = |role: &&crate::Role| role.lock != Some(true) && !role.role.starts_with(CRONTAB_PREFIX);
         let one_host = roles.roles.iter().filter(is_job).filter_map(|role| {
             let host = role.job.as_ref()?.only_host.clone()?;
@@ -216,6 +205,22 @@ impl Health {
             diagnosis: None,
             unknown: Unknown::default(),
         }
+    }
+}
+
+/// Returns the grade and the exit code of a cluster that has a majority.
+fn grade(problems: &[Warning], is_new: bool) -> (Grade, u8) {
+    let passes = |problem: &Warning| match problem.kind.as_str() {
+        "cluster_starting" | "job_starting" => true,
+        // A majority founds the cluster, so its other seeds may still be on their way.
+        "seed_missing" | "too_few_voters" => is_new,
+        _ => false,
+    };
+    match problems {
+        [] => (Grade::Healthy, 0),
+        // Scripts wait for success before they use the cluster.
+        all if all.iter().all(passes) => (Grade::Starting, 1),
+        _ => (Grade::Degraded, 1),
     }
 }
 

@@ -113,3 +113,12 @@ pub(crate) fn words_schema(doc: &str, words: &[&str]) -> utoipa::openapi::RefOr<
     let string = utoipa::openapi::ObjectBuilder::new().schema_type(utoipa::openapi::Type::String);
     string.description(Some(doc.trim())).examples(words.iter().copied()).into()
 }
+
+/// The first few items, because a job can have a thousand candidates.
+pub(crate) fn some(mut items: impl Iterator<Item = String>) -> String {
+    let first = items.by_ref().take(5).collect::<Vec<_>>().join(", ");
+    match items.count() {
+        0 => first,
+        more => format!("{first} and {more} more"),
+    }
+}

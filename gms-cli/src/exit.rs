@@ -1,9 +1,13 @@
 //! How the program ends: the documented exit codes, and failures as one sentence that says what and what to do.
 
+use std::io::{Write as _, stderr};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use gms_core::config::ConfigError;
+use tracing::Level;
+
+use crate::log_priority::{is_journal, priority};
 
 /// The exit code after a panic, as in any Rust program.
 pub(crate) const PANICKED: i32 = 101;
@@ -22,8 +26,13 @@ pub(crate) fn at_any_panic(clean_up: fn()) {
         }));
         clean_up();
         // Rust's own report has no priority, so `journalctl -p err` would miss it.
-        if crate::daemon::logging::is_journal(std::io::stderr()) {
-            crate::output::failure(&Failure::fault(panic.to_string()));
+        if is_journal(stderr()) {
+            drop(writeln!(
+                stderr(),
+                "{}gms: {}",
+                priority(Level::ERROR),
+                gms_text::escape(&panic.to_string())
+            ));
         }
         report(panic);
         std::process::exit(PANICKED);

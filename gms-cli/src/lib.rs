@@ -12,6 +12,7 @@ mod documented;
 mod environment_file;
 mod exit;
 mod files;
+mod log_priority;
 mod network;
 mod output;
 mod package;

@@ -7,8 +7,8 @@ use clap::error::{ContextKind, ContextValue};
 use gms_text::{escape, excerpt};
 use tracing::Level;
 
-use crate::daemon::logging::{is_journal, prioritized};
 use crate::exit::{Code, Failure};
+use crate::log_priority::{is_journal, prioritized};
 
 /// The newline, and the codes of `Paint`: reset, dim, red, green and yellow.
 const OWN_CODES: &[&str] = &["\n", "\x1b[0m", "\x1b[2m", "\x1b[31m", "\x1b[32m", "\x1b[33m"];

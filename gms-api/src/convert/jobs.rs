@@ -17,7 +17,6 @@ use gms_core::view::View;
 pub use changes::{job_changes, missed_times};
 pub use problems::RUNS_AS;
 pub(super) use words::argument;
-pub(crate) use words::some;
 
 use super::variant_name;
 use crate::values::Unknown;

@@ -11,7 +11,7 @@ use gms_core::internal::{self, ReplicaReport, ReplicaSetup};
 use gms_core::member::Member;
 use gms_core::view::View;
 
-use super::jobs::some;
+use crate::values::some;
 use crate::values::whole_millis;
 use crate::{Voters, Warning};
 

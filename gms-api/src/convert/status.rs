@@ -7,8 +7,9 @@ use gms_core::member::MemberId;
 use gms_core::roles::{Failover, label};
 use gms_core::{Timestamp, view};
 
-use super::jobs::{argument, some};
+use super::jobs::argument;
 use super::{micros, replicas, variant_name};
+use crate::values::some;
 use crate::values::{Unknown, whole_millis};
 use crate::{
     AnswerKind, Member, Office, Quorum, Recipients, Seat, Seed, Seeds, Timing, View, Voters, Warning,

@@ -17,7 +17,7 @@ use gms_core::member::{Member, MemberId};
 use gms_core::roles::Failover;
 use serde::{Deserialize, Serialize};
 
-use super::jobs::some;
+use crate::values::some;
 use crate::{State, Warning};
 
 /// In a larger cluster, a survey covers only the seeds and the hosts of jobs.
@@ -300,7 +300,7 @@ fn carried(own: &Report, others: &[(&Member, &Report)]) -> Vec<Warning> {
                 it.about.iter().cloned().collect()
             }
             // The advice names the member, also in the reports of releases without `about`.
-            "member_missing" | "member_flapping" => BTreeSet::from([it.next.clone()]),
+            "member_missing" | "member_flapping" | "packet_loss" => BTreeSet::from([it.next.clone()]),
             "certificate_expiring" | "certificate_expired" | "authority_expiring" | "other_seeds" => {
                 BTreeSet::from([it.what.clone()])
             }

@@ -18,11 +18,7 @@ const FLAPS: usize = 3;
 const FLAPS_WITHIN: u32 = 12;
 
 /// Where the member asked stands. Returns whether it can't act for the cluster.
-pub(super) fn standing(view: &View, seeds: &Seeds, problems: &mut Vec<Warning>) -> bool {
-    if let Some(problem) = super::replicas::standing(view, seeds) {
-        problems.push(problem);
-        return true;
-    }
+pub(super) fn standing(view: &View, problems: &mut Vec<Warning>) -> bool {
     let me = &view.me;
     let mut problem = |kind, what: String, next: &str| problems.push(Warning::new(kind, what, next));
     match &view.state {

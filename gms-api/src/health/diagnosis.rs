@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{Health, NAMED_MAX};
-use crate::convert::some;
+use crate::values::some;
 use crate::{History, Member, Roles, Seed, Seeds, Service, View, Warning};
 
 /// A verdict as people read it. Its wording may change in any release.
@@ -159,11 +159,12 @@ fn healthy(health: &Health, members: &[Member]) -> String {
         let count = members.iter().filter(|it| it.service.as_ref() == Some(&state)).count();
         (count > 0).then(|| format!("{count} {state}"))
     });
+    // A members-only cluster heals itself after any loss.
+    let is_fragile = health.quorum.may_lose == 0 && !health.members_only && health.members != 1;
+    let risk = if is_fragile { ", but no voter may fail" } else { "" };
     match (some(idle), health.quorum.may_lose) {
-        (idle, _) if !idle.is_empty() => format!("the cluster works, with {idle} among {all}"),
-        // A members-only cluster heals itself after any loss.
-        (_, 0) if health.members_only || health.members == 1 => all,
-        (_, 0) => format!("{all}, but no voter may fail"),
+        (idle, _) if !idle.is_empty() => format!("the cluster works, with {idle} among {all}{risk}"),
+        (_, 0) => all + risk,
         _ if !health.one_host.is_empty() => format!("{all}, but some jobs depend on one host"),
         (_, 1) => format!("{all}, and any one host may fail"),
         (_, hosts) => format!("{all}, and any {hosts} hosts may fail"),

@@ -19,9 +19,10 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::args::LogFormat;
 use crate::exit::{Failure, no_thread};
+use crate::log_priority::{is_journal, prioritized, priority};
 use crate::output;
 use crate::render::Paint;
-pub(crate) use journald::{Quota, is_journal, prioritized};
+pub(crate) use journald::Quota;
 pub(super) use labels::Labels;
 pub(super) use text::{line, lost_lines};
 
@@ -80,7 +81,7 @@ impl MakeWriter<'_> for Stderr {
     }
 
     fn make_writer_for(&self, about: &tracing::Metadata<'_>) -> Entry {
-        let priority = if self.is_journal { journald::priority(*about.level()) } else { "" };
+        let priority = if self.is_journal { priority(*about.level()) } else { "" };
         Entry { priority, ..self.make_writer() }
     }
 }

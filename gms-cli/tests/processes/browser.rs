@@ -169,7 +169,10 @@ fn the_page_marks_quiet_and_unknown_members() {
     browser.open(&format!("http://{http}/"));
     browser.wait_text("verdict", "text === 'Healthy: 2 members, but no voter may fail.'");
     other.http("POST /v1/tags", r#"{"set": {"gms.health": "failing"}}"#);
-    browser.wait_text("verdict", "text === 'Healthy: the cluster works, with 1 failing among 2 members.'");
+    browser.wait_text(
+        "verdict",
+        "text === 'Healthy: the cluster works, with 1 failing among 2 members, but no voter may fail.'",
+    );
     browser.wait_text("events", "text.includes('other fails its health check') && !text.includes('token')");
     other.http("POST /v1/tags", r#"{"remove": ["gms.health"]}"#);
     browser.wait_text("verdict", "text === 'Healthy: 2 members, but no voter may fail.'");

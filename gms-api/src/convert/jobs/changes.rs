@@ -12,6 +12,7 @@ use gms_core::roles::{Cause, JobStatus, Outcome, Progress, Report, Run, Trouble,
 use gms_core::view::View;
 
 use super::words;
+use crate::values::some;
 use crate::{JobChange, JobChangeKind as Kind, MissedTimes, PastRun};
 
 /// Compares a view with the one that this member had `before`, if it had one.
@@ -49,7 +50,7 @@ pub fn job_changes(before: Option<&View>, change: &ViewChange, at: &str) -> Vec<
         }
     }
     list.extend(groups.into_iter().map(|(group, moves)| {
-        let moves = words::some(moves.into_iter().map(|(way, count)| format!("{count} {way}")));
+        let moves = some(moves.into_iter().map(|(way, count)| format!("{count} {way}")));
         entry(at, group, Kind::Shards, format!("shards of {} moved: {moves}", label(group)))
     }));
     list

@@ -12,13 +12,14 @@ use gms_core::worker::CrontabEdit;
 
 use super::words;
 use crate::Warning;
+use crate::values::some;
 
 /// What is wrong between the lines from which hosts have this job.
 pub(super) fn line_problem(role: &str, job: &JobStatus<'_>) -> Option<Warning> {
     let mut lines =
         job.candidacies.iter().filter_map(|(member, it)| Some((*member, it, it.report.crontab.as_ref()?)));
     let (kind, what, next) = if job.state == JobState::Dropped {
-        let hosts = words::some(lines.map(|(member, it, _)| words::host(member, it)));
+        let hosts = some(lines.map(|(member, it, _)| words::host(member, it)));
         (
             "job_dropped",
             format!("does not run: other hosts have removed it, and only the crontab on {hosts} has it"),
@@ -66,7 +67,7 @@ pub(super) fn problems(name: &str, job: &JobStatus<'_>, now_ms: u64) -> Vec<Warn
     let mut found = Vec::new();
     let mut add = |kind: &str, what: String, next: &str| found.push(Warning::new(kind, what, next));
     if !refusals.is_empty() {
-        let hosts = words::some(refusals.into_iter());
+        let hosts = some(refusals.into_iter());
         let what =
             format!("The crontab {name:?} has a mistake on {hosts}, so not all of it is in force there.");
         let next = match job.candidacies.iter().find_map(|(_, it)| Mistake::of(&it.report)?.check) {
@@ -98,7 +99,7 @@ fn difference(name: &str, mut hosts: Vec<Vec<(String, Option<&CrontabEdit>)>>, n
         group.iter().filter_map(|it| it.1).max_by_key(|it| it.at_ms).cloned()
     };
     hosts.sort_by_key(|group| std::cmp::Reverse(newest(group).map(|it| it.at_ms)));
-    let names = |group: &[(String, _)]| words::some(group.iter().map(|it| it.0.clone()));
+    let names = |group: &[(String, _)]| some(group.iter().map(|it| it.0.clone()));
     let have = |group: &[_]| format!("{} {}", names(group), if group.len() == 1 { "has" } else { "have" });
     // A host that has just started may have an old file, and one that made the same edit differs in another.
     if let [first, others] = &hosts[..]

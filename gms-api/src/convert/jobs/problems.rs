@@ -7,7 +7,7 @@ use gms_core::roles::{
 use gms_core::view::View;
 
 use super::{crontab, words};
-use crate::values::whole_millis;
+use crate::values::{some, whole_millis};
 use crate::{CRONTAB_PREFIX, Warning};
 
 /// Member timeouts after which a run is overdue: longer than a takeover.
@@ -110,7 +110,7 @@ impl Problems {
         let Self { name, argument, list, .. } = self;
         let having = |trouble: Trouble| {
             let failing = serving(job).filter(|(_, it)| it.report.failing);
-            words::some(failing.filter_map(|(member, it)| words::host_with(member, it, |it| it == trouble)))
+            some(failing.filter_map(|(member, it)| words::host_with(member, it, |it| it == trouble)))
         };
         let (lacking, lapsing) = (having(Trouble::NoProgram), having(Trouble::Lapse));
         if !lacking.is_empty() {
@@ -124,8 +124,7 @@ impl Problems {
             list.push(warning("turns_lapsing", &format!("{name} keeps being stopped on {lapsing}"), next));
         }
         let staying = job.candidacies.iter().filter(|(member, _)| !member.drains);
-        let broken =
-            words::some(staying.filter_map(|(member, it)| words::host_with(member, it, words::is_alarm)));
+        let broken = some(staying.filter_map(|(member, it)| words::host_with(member, it, words::is_alarm)));
         if !broken.is_empty() {
             let next =
                 "repair that command there; then run systemctl reload gms-cron, or restart the job's gms";
@@ -337,7 +336,7 @@ fn is_unhealthy(candidacy: &Candidacy) -> bool {
 
 /// The candidates in this trouble. It is expected of a host that is drained for maintenance.
 fn hosts(job: &JobStatus<'_>, has_trouble: impl Fn(&Candidacy) -> bool) -> String {
-    words::some(
+    some(
         serving(job).filter(|(_, it)| has_trouble(it)).map(|(member, it)| words::host_in_trouble(member, it)),
     )
 }

@@ -135,12 +135,3 @@ pub(in crate::convert) fn argument(name: &str) -> String {
     let word = if is_plain { name.into() } else { format!("'{}'", name.replace('\'', r"'\''")) };
     if name.starts_with('-') { format!("-- {word}") } else { word }
 }
-
-/// The first few items, because a job can have a thousand candidates.
-pub(crate) fn some(mut items: impl Iterator<Item = String>) -> String {
-    let first = items.by_ref().take(5).collect::<Vec<_>>().join(", ");
-    match items.count() {
-        0 => first,
-        more => format!("{first} and {more} more"),
-    }
-}

@@ -5,9 +5,9 @@
 use jiff::Timestamp;
 
 use super::{Facts, Grouping, port, span};
-use crate::convert::some;
 use crate::health::{NAMED_MAX, cluster};
-use crate::{AnswerKind, Seed, Verdict, Warning};
+use crate::values::some;
+use crate::{AnswerKind, Seed, State, Verdict, Warning};
 
 /// Members were removed as failed. A voter among them also leaves its seed unanswered.
 pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
@@ -26,14 +26,20 @@ pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         }
     }
     let line = |name, problem: &Warning| removal(facts, name).unwrap_or_else(|| problem.what.clone());
-    let voters = facts.view.quorum.seeds;
+    let quorum = &facts.view.quorum;
+    let (voters, has_majority) =
+        (quorum.seeds, facts.view.state != State::Isolated && quorum.reachable >= quorum.needed);
     let words = match dead[..] {
         [] => return,
+        // Without a majority there is no margin, and no voter can be replaced.
+        [(name, Some(_), problem)] if !has_majority => {
+            (line(name, problem), Vec::new(), "start it again".into())
+        }
         [(name, Some(_), problem)] => (
             line(name, problem),
             vec![format!("{name} is one of {voters} voters, so {}.", margin(facts))],
             format!(
-                "start it again, or run gms status there; gms why {name} has the evidence, and gms seeds set replaces it"
+                "start or reconnect it (gms why {name} has the evidence); after a permanent loss, see gms voters set --help"
             ),
         ),
         [(name, None, problem)] => (line(name, problem), Vec::new(), problem.next.clone()),
@@ -41,7 +47,9 @@ pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
             let names = some(dead.iter().map(|it| it.0.clone()));
             let mut details: Vec<_> = dead.iter().take(NAMED_MAX).map(|it| line(it.0, it.2)).collect();
             let voting = some(dead.iter().filter(|it| it.1.is_some()).map(|it| it.0.clone()));
-            details.extend((!voting.is_empty()).then(|| format!("Without {voting}, {}.", margin(facts))));
+            details.extend(
+                (has_majority && !voting.is_empty()).then(|| format!("Without {voting}, {}.", margin(facts))),
+            );
             let summary = format!("{} members failed and have not come back: {names}.", dead.len());
             (summary, details, format!("for each, as for the first: {}", first.next))
         }
@@ -59,17 +67,15 @@ pub(super) fn unreplaced(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         return;
     };
     let failed = cluster::failed(facts.view, facts.history, facts.now_ms);
-    let Some(summary) =
-        failed.last().filter(|_| voters.vacant > 0).and_then(|(name, _)| removal(facts, name))
-    else {
-        return;
-    };
+    // Among several, the history does not show which one had the vote.
+    let ([(name, _)], 1..) = (&failed[..], voters.vacant) else { return };
+    let Some(summary) = removal(facts, name) else { return };
     let (left, wanted) = (voters.members.len(), voters.wanted);
     let mut details = vec![format!("Only {left} of {wanted} voters are left, so {}.", margin(facts))];
     // Its replacement may run already, with a wrong setting.
     details.extend(facts.replica.misfits.iter().map(|(at, answer)| format!("{at} {answer}.")));
     grouping.add((summary, details, problem.next.clone()), |it| it == *problem);
-    grouping.notes.retain(|it| failed.len() > 1 || !it.is(&["member_missing"]));
+    grouping.notes.retain(|it| !it.is(&["member_missing"]));
 }
 
 /// A member is being checked. Meanwhile its peers miss its heartbeats, and perhaps its vote.
@@ -120,6 +126,11 @@ pub(super) fn bad_links(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         else {
             continue;
         };
+        // If another host has as many bad links, neither is the likelier cause.
+        if links.iter().copied().flatten().any(|other| other != host && peers_of(other).len() == peers.len())
+        {
+            continue;
+        }
         let (Some(member), peers) = (facts.member(host), some(peers.into_iter())) else { continue };
         let words = match protocol {
             Some(protocol) => (

@@ -8,25 +8,29 @@ use gms_core::event::{Misfit, SeedAnswer};
 use gms_core::internal::Wait;
 
 use super::{Facts, Grouping, Words, hosts, port, span};
-use crate::convert::some;
 use crate::health::{cluster, replicas};
+use crate::values::some;
 use crate::{AnswerKind, Member, Seed, State, Warning};
 
 /// Up to this size, every member sends heartbeats to every other.
 const ALL_HEARD_MAX: usize = 32;
 const SAME_KEY: &str =
-    "give all hosts the same --key file, and restart the one that differs; gms key status shows each key";
+    "give this host the voters' --key file, and send gms a SIGHUP; gms key status compares the keys";
 
 /// A member of a cluster has lost contact with most voters.
 pub(super) fn lost(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     let view = facts.view;
-    // Any other wait, such as a bootstrap under way, has its own advice.
+    // Any other wait has its own advice.
     let only_misses_voters = matches!(
         facts.replica.waits_for,
         None | Some(
             Wait::LostMajority { .. } | Wait::Looking | Wait::Founding | Wait::NoCluster | Wait::Voters
         )
     );
+    // The operator must see a bootstrap under way, because it could start a second cluster.
+    if matches!(facts.replica.waits_for, Some(Wait::DnsLag | Wait::LastChance(_) | Wait::RollCall(_))) {
+        return;
+    }
     let has_view = matches!(view.state, State::Member | State::Isolated);
     if !has_view || grouping.find(&["no_majority"]).is_empty() || other_settings(facts, grouping) {
         return;
@@ -67,6 +71,8 @@ fn cut_off(facts: &Facts<'_>) -> Option<Words> {
         || !peers.iter().all(|it| is_silent(facts, it))
         || seeds.seeds.iter().any(answers)
         || !replica.refused.is_empty()
+        || !replica.misfits.is_empty()
+        || seeds.seeds.iter().any(|it| it.misfit)
     {
         return None;
     }
@@ -75,7 +81,9 @@ fn cut_off(facts: &Facts<'_>) -> Option<Words> {
     let port = port(&facts.member(&view.me)?.addr);
     Some((
         format!("{} has heard no other member for {silence}.", view.me),
-        vec![format!("This host is probably cut off. Its member list may be outdated{jobs}.")],
+        vec![format!(
+            "This host is probably cut off, unless all others are down. Its member list may be outdated{jobs}."
+        )],
         format!("check its network, and port {port} for UDP and TCP; gms doctor tests both"),
     ))
 }
@@ -93,7 +101,11 @@ fn voters_down(facts: &Facts<'_>, down: &[&Seed]) -> Words {
     let effect = if facts.roles.roles.is_empty() { "the member list can't change" } else { "no job can run" };
     let which = match (view.quorum.needed + down.len()).saturating_sub(all) {
         _ if down.len() == 1 => "it".into(),
-        1 => String::from("one of them"),
+        // The cluster resumes soonest with a voter that it has not removed.
+        1 => match down.iter().filter_map(|seed| seed.member.as_ref()).collect::<Vec<_>>()[..] {
+            [name] => name.clone(),
+            _ => String::from("one of them"),
+        },
         count => format!("{count} of them"),
     };
     let next = match &view.voters {
@@ -154,6 +166,11 @@ fn is_silent(Facts { view, .. }: &Facts<'_>, member: &Member) -> bool {
 fn other_settings(facts: &Facts<'_>, grouping: &mut Grouping<'_>) -> bool {
     let (me, problems) = (&facts.view.me, grouping.find(&["seed_misfit"]));
     let misfits: Vec<_> = facts.seeds.seeds.iter().filter(|it| it.misfit).collect();
+    // This member had a majority. If the voters that still fit could form one, it is not the odd one.
+    let fitting = facts.view.quorum.seeds.saturating_sub(misfits.len().max(facts.replica.misfits.len()));
+    if facts.view.state != State::Joining && fitting >= facts.view.quorum.needed {
+        return false;
+    }
     let seeds = misfits.iter().filter(|it| it.kind() == Some(AnswerKind::OtherKey)).map(|it| it.name.clone());
     let replicas = facts.replica.misfits.iter().filter(|(_, it)| *it == SeedAnswer::Misfit(Misfit::Key));
     let other_key: Vec<_> = if facts.view.voters.is_some() {

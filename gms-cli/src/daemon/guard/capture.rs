@@ -16,7 +16,8 @@ use rustix::fs::{Mode, fchmod, fstat};
 use rustix::io::{Errno, ioctl_fionbio, ioctl_fionread};
 use tokio::sync::oneshot;
 
-use crate::daemon::logging::{Labels, Quota, is_journal};
+use crate::daemon::logging::{Labels, Quota};
+use crate::log_priority::is_journal;
 
 const CHUNK_BYTES: usize = 64 << 10;
 /// `--realtime` locks the whole stack.

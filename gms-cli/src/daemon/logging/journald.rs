@@ -7,40 +7,15 @@
 //! A service or `logger` writes to the journal directly, and can still reach that limit. But the journal counts each
 //! priority apart, so warnings and errors get through if they carry theirs.
 
-use std::os::fd::AsFd;
 use std::time::Duration;
 
 use gms_core::Timestamp;
-use tracing::Level;
 
 const PERIOD: Duration = Duration::from_secs(3600);
 /// Lines count too, because the journal adds a few hundred bytes to each.
 const PER_PERIOD: Amount = Amount { lines: 10_000, bytes: 2 << 20 };
 /// A run that follows a flood can still say why it failed.
 const PER_RUN: Amount = Amount { lines: 20, bytes: 4096 };
-
-/// Whether `stream` leads to the journal. The variable alone does not tell, because it outlives a redirection.
-pub(crate) fn is_journal(stream: impl AsFd) -> bool {
-    let Ok(journal) = std::env::var("JOURNAL_STREAM") else { return false };
-    rustix::fs::fstat(stream).is_ok_and(|it| journal == format!("{}:{}", it.st_dev, it.st_ino))
-}
-
-/// The prefix that gives a line its priority, as in sd-daemon(3). The journal removes it.
-pub(super) fn priority(level: Level) -> &'static str {
-    match level {
-        Level::ERROR => "<3>",
-        Level::WARN => "<4>",
-        // This is the journal's default.
-        Level::INFO => "",
-        _ => "<7>",
-    }
-}
-
-/// Gives each line of `text` its priority, if `stream` leads to the journal.
-pub(crate) fn prioritized(stream: impl AsFd, level: Level, text: &str) -> String {
-    let prefix = if is_journal(stream) { priority(level) } else { "" };
-    text.split_inclusive('\n').flat_map(|line| [prefix, line]).collect()
-}
 
 #[derive(Clone, Copy, Default)]
 struct Amount {

@@ -14,8 +14,9 @@ use super::on_event::OnEvent;
 use super::replica_log::{self, ReplicaLog};
 use super::service;
 use crate::args::OutsideArgs;
-use crate::daemon::logging::{self, lost_lines, prioritized};
+use crate::daemon::logging::{self, lost_lines};
 use crate::exit::Failure;
+use crate::log_priority::prioritized;
 use crate::output;
 use crate::render::{Paint, Tone, event_tone, json, keep_news};
 

@@ -109,11 +109,22 @@ fn separate_causes_stay_separate() {
     assert_causes(&cluster.status(0), &["stopped answering", "m1 can't write"]);
     cluster.suffer([Fault::Down { host: 1 }]);
     assert_causes(&cluster.status(1), &["m1 has heard no other", "stopped answering", "m1 can't write"]);
+    assert!(!health_text(&cluster.status(1), Paint(false)).contains("gms voters set"), "it needs a majority");
+}
+
+#[test]
+fn one_wrong_key_elsewhere_does_not_blame_this_member() {
+    let health = Cluster::after([Fault::Crash { host: 1 }, Fault::Crash { host: 2 }])
+        .status_with(0, |local| local.status.seeds[2].answer = SeedAnswer::Misfit(Misfit::Key));
+    let text = health_text(&health, Paint(false));
+    assert!(text.contains("key") && !text.contains("shut out"), "{text}");
 }
 
 #[test]
 fn bad_links_point_to_their_common_host() {
     let mut cluster = Cluster::after([Fault::Streams { host: 0, mode: StreamMode::Break }]);
+    // Members notice broken streams only when they use them, as for a change of tags.
+    cluster.world.command_on(0, Command::SetTags(vec![("zone".into(), "a".into())]));
     cluster.world.run_for(T * 12);
     assert_causes(&cluster.status(0), &["TCP does not work between m0 and m1, m2"]);
 }
