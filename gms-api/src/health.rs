@@ -149,6 +149,7 @@ impl Health {
     ) -> Self {
         let (mut problems, mut notes) = (Vec::new(), view.notes.clone());
         problems.extend(replicas::standing(view, seeds));
+        // Stuck means without a working majority. The general check runs if that for replicas found nothing.
         let is_stuck = !problems.is_empty() || cluster::standing(view, &mut problems);
         let is_new = view.state == State::Resting;
         // A missing seed threatens all jobs, so it comes first.
@@ -210,7 +211,7 @@ impl Health {
 
 /// Returns the grade and the exit code of a cluster that has a majority.
 fn grade(problems: &[Warning], is_new: bool) -> (Grade, u8) {
-    let passes = |problem: &Warning| match problem.kind.as_str() {
+    let is_transient = |problem: &Warning| match problem.kind.as_str() {
         "cluster_starting" | "job_starting" => true,
         // A majority founds the cluster, so its other seeds may still be on their way.
         "seed_missing" | "too_few_voters" => is_new,
@@ -219,13 +220,13 @@ fn grade(problems: &[Warning], is_new: bool) -> (Grade, u8) {
     match problems {
         [] => (Grade::Healthy, 0),
         // Scripts wait for success before they use the cluster.
-        all if all.iter().all(passes) => (Grade::Starting, 1),
+        all if all.iter().all(is_transient) => (Grade::Starting, 1),
         _ => (Grade::Degraded, 1),
     }
 }
 
 fn job_problems(roles: &Roles) -> Vec<Warning> {
-    let (mut problems, mut said, mut lonely) = (Vec::new(), BTreeSet::new(), Vec::new());
+    let (mut problems, mut said, mut unprotected) = (Vec::new(), BTreeSet::new(), Vec::new());
     for role in roles.roles.iter().filter(|role| role.lock != Some(true)) {
         // Members of release 0.1.1, which send no `stale`, don't judge their jobs.
         if role.stale.is_none() && matches!(role.state, RoleState::Free | RoleState::Blocked) {
@@ -234,19 +235,22 @@ fn job_problems(roles: &Roles) -> Vec<Warning> {
         }
         // The shards of a group repeat each other.
         for found in role.job.iter().flat_map(|job| &job.problems).filter(|it| said.insert(&it.what)) {
-            lonely.extend((found.kind == "standby_lost").then(|| label(&role.role)));
+            if found.kind == "standby_lost" {
+                unprotected.push(label(&role.role));
+            }
             problems.push(found.clone());
         }
     }
     // One dead `gms cron` can leave a thousand jobs without a standby.
-    if lonely.len() > 1 {
+    if unprotected.len() > 1 {
         problems.retain(|it| it.kind != "standby_lost");
-        let more = if lonely.len() > NAMED_MAX { " and others" } else { "" };
-        let named = lonely[..lonely.len().min(NAMED_MAX)].join(", ");
-        let what = format!("{} jobs have lost their last standby: {named}{more}.", lonely.len());
+        let more = if unprotected.len() > NAMED_MAX { " and others" } else { "" };
+        let named = unprotected[..unprotected.len().min(NAMED_MAX)].join(", ");
+        let what = format!("{} jobs have lost their last standby: {named}{more}.", unprotected.len());
         let next = "start them on another host, or accept that with gms jobs forget-standbys --all";
         problems.push(Warning::new("standby_lost", what, next));
     }
+    // Jobs without an owner come first, and those that are only starting last.
     problems.sort_by_key(|it| (it.kind != "job_ownerless", it.kind == "job_starting"));
     problems
 }

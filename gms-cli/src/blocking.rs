@@ -12,7 +12,9 @@ use crate::exit::{Failure, no_thread};
 #[derive(Debug)]
 pub(crate) struct Background {
     pub(crate) handle: Handle,
+    /// Dropping it ends the thread.
     stop: oneshot::Sender<()>,
+    /// Disconnects once the thread has dropped the runtime. Nothing is sent on it.
     has_ended: mpsc::Receiver<()>,
 }
 

@@ -187,11 +187,13 @@ impl Reader<'_> {
             return " (its job can't run until then)";
         }
         match variables::meant_name(text) {
+            // These only affect mail, so the jobs may run without them.
             Some("MAILTO" | "MAILFROM" | "CONTENT_TYPE" | "CONTENT_TRANSFER_ENCODING") => {}
             Some(name) => {
                 self.wrong_variables.insert(name.into());
                 return " (the jobs that would get this variable can't run until then)";
             }
+            // Neither a job nor an assignment. It may be a mistyped variable or line of options.
             None if text.starts_with(char::is_alphabetic) => {
                 self.has_stray_options |= self.comment.take().is_some();
                 self.stray_words.extend(variables::words(text).take(2).map(String::from));
@@ -206,7 +208,9 @@ impl Reader<'_> {
             return self.comment.get_or_insert_with(|| Comment::new(line, &self.format.options)).add(options);
         }
         // The options of a job that is switched off must not pass to the next one.
-        self.dropped = self.comment.take_if(|_| times::begins(text)).map(|it| it.line).or(self.dropped);
+        if let Some(comment) = self.comment.take_if(|_| times::begins(text)) {
+            self.dropped = Some(comment.line);
+        }
         Ok(())
     }
 
@@ -228,6 +232,7 @@ impl Reader<'_> {
             };
         }
         self.found.doubts.extend(variables::doubt(name, value).map(|doubt| Remark::new(line, &doubt)));
+        // The fixed overhead also limits the number of tiny variables.
         let bytes_of = |value: &str| name.len() + value.len() + 32;
         let bytes =
             self.variable_bytes + bytes_of(value) - self.variables.get(name).map_or(0, |old| bytes_of(old));
@@ -264,6 +269,7 @@ impl Reader<'_> {
         let lacks_options = std::mem::take(&mut self.has_stray_options) && comment.name.is_none();
         let parts = command::split(rest, self.format.has_users);
         let words = rest.split_whitespace().collect::<Vec<_>>().join(" ");
+        // The salt decides which time a random range such as `0~30` gets.
         let salt = comment.name.as_deref().unwrap_or(&words);
         let Some(expression) = times::parse(&when, salt)? else {
             self.found.doubts.push(Remark::new(line, "this day never comes, so the line is left out"));

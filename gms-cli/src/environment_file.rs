@@ -22,8 +22,10 @@ pub(crate) fn assignments(bytes: &[u8]) -> Vec<Assignment> {
     let (mut all, mut line, mut text, mut is_continued) = (Vec::new(), 1, &*whole, false);
     let (is_utf8, mut continues_comments) = (str::from_utf8(bytes).is_ok(), None);
     while let Some(first) = text.split_inclusive(LINE_ENDS).next() {
+        // `first` is the next line. `length` grows beyond it if a value spans lines.
         let (mut length, start) = (first.len(), first.trim_start_matches(SPACES));
         let is_comment = is_continued || start.starts_with(['#', ';']);
+        // In an old systemd, an odd number of backslashes at its end continues a comment.
         is_continued = is_comment
             && first
                 .strip_suffix('\n')
@@ -72,6 +74,7 @@ fn is_before_254() -> bool {
 
 /// The value at the start of `text`, and its length there. Quotes and backslashes let it span lines.
 fn value(text: &str) -> (String, usize) {
+    // `is_bare` is set once unquoted text has begun. From then on, quotes and spaces are literal.
     let (mut value, mut quote, mut is_bare) = (String::new(), None, false);
     let mut chars = text.chars();
     while let Some(c) = chars.next() {

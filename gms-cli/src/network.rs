@@ -49,6 +49,7 @@ pub(crate) fn has_route(to: IpAddr) -> bool {
 
 /// Connecting a datagram socket sends nothing. Binding alone would not do, because some hosts allow any address there.
 fn connects(from: IpAddr, to: IpAddr) -> bool {
+    // Any port would do. 9 is that of the discard service.
     UdpSocket::bind((from, 0)).and_then(|socket| socket.connect((to, 9))).is_ok()
 }
 

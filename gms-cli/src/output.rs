@@ -59,6 +59,7 @@ pub(crate) fn warn(message: &str) {
     complain(&format!("warning: {message}"));
 }
 
+/// Escapes control characters, apart from the sequences in `kept`.
 fn escape_except(text: &str, kept: &[&str]) -> String {
     match kept {
         [] => escape(text).into_owned(),
@@ -102,14 +103,14 @@ pub(crate) fn escape_arguments(error: &mut clap::Error) -> bool {
 
 /// Whether text for people may be coloured: stdout is a terminal, and `NO_COLOR` is not set.
 pub(crate) fn colour() -> bool {
-    io::stdout().is_terminal() && allowed()
+    io::stdout().is_terminal() && is_colour_allowed()
 }
 
 /// The same of stderr.
 pub(crate) fn colour_of_log() -> bool {
-    io::stderr().is_terminal() && allowed()
+    io::stderr().is_terminal() && is_colour_allowed()
 }
 
-fn allowed() -> bool {
+fn is_colour_allowed() -> bool {
     std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }

@@ -29,7 +29,8 @@ mod system {
     pub(crate) use rustix::process::{set_child_subreaper, set_parent_process_death_signal};
     use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 
-    pub(crate) const OPEN_FILES_MAX: u64 = u64::MAX;
+    /// A descriptor is an `int`.
+    pub(crate) const OPEN_FILES_MAX: u64 = i32::MAX as u64;
     pub(crate) const NOSIGNAL: SendFlags = SendFlags::NOSIGNAL;
     pub(crate) const CMSG_CLOEXEC: RecvFlags = RecvFlags::CMSG_CLOEXEC;
 
@@ -74,10 +75,12 @@ mod system {
         original
     }
 
+    /// Locks each page into memory once it is touched.
     pub(crate) fn lock_used_memory() -> Result<()> {
         lock(MlockAllFlags::CURRENT | MlockAllFlags::FUTURE | MlockAllFlags::ONFAULT)
     }
 
+    /// Loads and locks all present pages now, and later ones once they are touched.
     pub(crate) fn lock_all_memory() -> Result<()> {
         lock(MlockAllFlags::CURRENT)?;
         lock(MlockAllFlags::FUTURE | MlockAllFlags::ONFAULT)

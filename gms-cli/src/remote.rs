@@ -15,7 +15,7 @@ use crate::args::{At, Secret};
 use crate::exit::Failure;
 use crate::{files, network, package};
 
-/// How long a member may take to say who it is. The timeout of `gms leave` is an hour.
+/// How long a member may take to say who it is. The command's own timeout may be far too long for that.
 const ID_TAKES_MAX: Duration = Duration::from_secs(10);
 
 /// A member of this host that is alive answers at once.
@@ -29,9 +29,10 @@ fn package_socket() -> String {
 pub(crate) fn located(at: &At) -> At {
     let is_closed =
         || at.at.parse().is_ok_and(|port| TcpStream::connect_timeout(&port, LOCAL_TAKES_MAX).is_err());
-    // A member that restarts has closed both. A user who may not use its socket must wait for its port.
-    let may_use_socket = || {
-        UnixStream::connect(package::SOCKET).map_or_else(|error| error.kind() == ConnectionRefused, |_| true)
+    let may_use_socket = || match UnixStream::connect(package::SOCKET) {
+        Ok(_) => true,
+        // A refusal means that this user has permission, and the member is down or restarting.
+        Err(error) => error.kind() == ConnectionRefused,
     };
     let takes_socket = package::is_socket_allowed()
         && at.at == network::default_http()
@@ -69,7 +70,10 @@ impl Writer {
     /// Makes one request. If the member's port refuses it, it goes to that member's socket.
     pub(crate) fn ask<T>(&self, request: impl AsyncFn(&Client) -> Result<T, Error>) -> Result<T, Error> {
         self.member.ask(async |client| match request(client).await {
-            Err(error) => request(self.socket.instead_of(client, &error).await.ok_or(error)?).await,
+            Err(error) => {
+                let socket = self.socket.instead_of(client, &error).await.ok_or(error)?;
+                request(socket).await
+            }
             answer => answer,
         })
     }
@@ -78,6 +82,7 @@ impl Writer {
 /// The package's socket, which takes writes without a secret.
 pub(crate) struct LocalSocket {
     client: Client,
+    /// Whether the user gave `--http-secret`.
     has_secret: bool,
 }
 
@@ -89,37 +94,35 @@ impl LocalSocket {
         }
     }
 
-    /// Its client, if `port` has refused a write for want of a secret, and its first address leads to the same member.
+    /// The socket's client, if `port` has refused a write for want of a secret, and its first address leads to the same member.
     pub(crate) async fn instead_of(&self, port: &Client, error: &Error) -> Option<&Client> {
         let ErrorKind::Refused(problem) = &error.kind else { return None };
         // A wrong secret is a mistake that the user must hear of.
-        if !(problem.status == 403 || (problem.status == 401 && !self.has_secret)) {
+        let lacks_secret = problem.status == 401 && !self.has_secret;
+        let is_forbidden = problem.status == 403;
+        if !(lacks_secret || is_forbidden) {
             return None;
         }
         self.of_same_member(port).await
     }
 
-    /// Its client for taking jobs and locks, if the member has `--operators`. At the port, even root is
+    /// The socket's client for taking jobs and locks, if the member has `--operators`. At the port, even root is
     /// anonymous.
     pub(crate) async fn preferred_to(&self, port: &Client) -> Option<&Client> {
         if self.has_secret || !Path::new(package::SOCKET).exists() {
             return None;
         }
-        // A member that is frozen must not hold up a claim at another.
-        self.client
-            .clone()
-            .with_timeout(LOCAL_TAKES_MAX)
-            .config()
-            .await
-            .ok()?
-            .operators
-            .filter(|group| group != "everyone")?;
-        self.of_same_member(port).await
+        // The timeout is short, so that a frozen local member can't delay a request to another member.
+        let config = self.client.clone().with_timeout(LOCAL_TAKES_MAX).config().await.ok()?;
+        let has_operators = config.operators.is_some_and(|group| group != "everyone");
+        if has_operators { self.of_same_member(port).await } else { None }
     }
 
+    /// The socket's client, if the socket and the first address of `port` lead to the same member.
     async fn of_same_member(&self, port: &Client) -> Option<&Client> {
         let id = async |client: &Client| {
-            Some(client.split().swap_remove(0).with_timeout(ID_TAKES_MAX).view().await.ok()?.id)
+            let first_address = client.split().swap_remove(0);
+            Some(first_address.with_timeout(ID_TAKES_MAX).view().await.ok()?.id)
         };
         (id(&self.client).await? == id(port).await?).then_some(&self.client)
     }

@@ -90,7 +90,8 @@ impl Expression {
                 ));
             }
         }
-        // cron looks only at the first character, so it treats `*/2` like `*` in both rules. croner's defaults differ.
+        // As in cron, a leading star (also `*/2`) decides two things. In the minute or hour, the job has no fixed
+        // time to keep at a clock change. In the day or weekday, both must match instead of either.
         let has_star = |pair: [&str; 2]| pair.iter().any(|field| field.starts_with('*'));
         let on_clock_change =
             if has_star([minute, hour]) { FixedTimeRule::NoWildcard } else { FixedTimeRule::All };
@@ -115,7 +116,7 @@ pub(crate) fn split_zone(text: &str) -> (Option<&str>, &str) {
     (Some(zone), rest.trim_start())
 }
 
-/// Says so if a duration has the unit `M`, which people take for minutes.
+/// Returns a warning if a duration has the unit `M`, which people take for minutes.
 pub(crate) fn months(text: &str) -> Option<String> {
     let time = text.trim().trim_start_matches("@every");
     let has_months = time.split(|c: char| !c.is_ascii_alphabetic()).any(|unit| unit == "M");
@@ -123,8 +124,9 @@ pub(crate) fn months(text: &str) -> Option<String> {
         .then(|| format!("the M in {:?} means months: write m for minutes, or d for days", text.trim()))
 }
 
-/// Says so if a step is longer than its field, as in `*/90`. It then matches only the field's first value.
+/// Returns a warning if a step is longer than its field, as in `*/90`. It then matches only the field's first value.
 pub(crate) fn step_doubt(text: &str) -> Option<String> {
+    // For each field: how many values it has, and its unit in `@every`.
     let limits = [(60, "m"), (24, "h"), (31, "d"), (12, "months"), (7, "d")];
     text.split_whitespace().zip(FIELDS).zip(limits).find_map(|((field, (name, _)), (most, unit))| {
         let steps = field.split(',').filter_map(|item| item.split_once('/')?.1.parse::<u32>().ok());
@@ -204,6 +206,7 @@ fn skipping_change(cron: &Cron, now: &ZonedDateTime, next: Timestamp) -> Option<
     let mut changes = now.time_zone().following(now.timestamp()).take_while(|it| it.timestamp() < next);
     changes.find_map(|change| {
         let (at, before) = (change.timestamp(), std::mem::replace(&mut offset, change.offset()));
+        // The time was skipped if it lies between the clock readings before and after the change.
         let due = cron.find_next_occurrence(&before.to_datetime(at), true).ok()?;
         (due < offset.to_datetime(at)).then_some(at)
     })

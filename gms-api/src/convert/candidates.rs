@@ -57,7 +57,7 @@ fn read_outcome(word: &str, exit_code: Option<i32>) -> Option<Outcome> {
     known.into_iter().chain(exits).find(|outcome| outcome.code() == word)
 }
 
-/// A slot is closed even if a later release has a new word for how.
+/// Reads a later release's unknown outcome as `Interrupted`, so that the run still counts as ended.
 fn read_any_outcome(word: &str, exit_code: Option<i32>) -> Outcome {
     read_outcome(word, exit_code).unwrap_or(Outcome::Interrupted)
 }

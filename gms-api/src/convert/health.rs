@@ -52,6 +52,7 @@ pub struct LocalState {
     pub keys: Vec<String>,
     /// Its worst delays of the last day.
     pub delays: Option<gms_core::internal::Delays>,
+    /// Empty unless it is a *replica*: a member whose cluster chooses its own voters.
     replica: ReplicaReport,
     now_ms: u64,
 }
@@ -79,12 +80,15 @@ impl LocalState {
         let view = &mut self.view;
         let mut problems = replicas::local_problems(&self.status, &report, view.members_only);
         problems.extend(replicas::misfit(view, &report));
-        // In front, because a report is cut short.
+        // In front, because a report keeps only the first `REPORTED_MAX` problems.
         view.warnings.get_or_insert_default().splice(..0, problems);
         view.notes.extend(replicas::dead_end(&report));
         view.notes.extend(report.reunion.as_ref().map(|it| replicas::reunited(it, view.members_only)));
         // A members-only replica starts a cluster by itself, so a misspelt name would go unnoticed.
-        if let (true, [_], [name, ..]) = (view.members_only, &view.members[..], &report.unresolved[..]) {
+        if view.members_only
+            && view.members.len() == 1
+            && let Some(name) = report.unresolved.first()
+        {
             let what = format!("{name} in --join does not resolve.");
             view.notes.push(Warning::new("join_unresolved", what, UNRESOLVED_ADVICE));
         }
@@ -117,10 +121,10 @@ impl LocalState {
         let (view, seeds, roles, now_ms) = (&view, &seeds(&self.status), &roles, self.now_ms);
         let Self { history, replica, last_voters, .. } = self;
         let mut health = Health::undiagnosed(view, seeds, roles, history, now_ms);
-        if let (Grade::NoMajority, Some(_)) = (&health.health, &view.voters) {
+        if health.health == Grade::NoMajority && view.voters.is_some() {
             explain_wait(&self.status.me, replica, &mut health.problems);
         }
-        // Two owners are worse than none.
+        // A second cluster goes first: a job that runs twice is worse than one that stops.
         health.problems.sort_by_key(|it| it.kind != "second_cluster");
         Health { timeout_advice, ..health }.diagnosed(&Facts {
             view,
@@ -141,6 +145,7 @@ impl LocalState {
         Some(outage)
     }
 
+    /// Works out which members could take over, and what the others' reports (the survey) add.
     fn analyse(&self, survey: &Survey) -> (Failover<'_>, Findings) {
         let mut failover = Failover::of(&self.status, &self.warnings);
         // A member that keeps failing is in the view most of the time, but does no work there.
@@ -158,6 +163,7 @@ impl LocalState {
         lost.map(|name| cluster::missing_member(name, "during an outage"))
     }
 
+    /// What only this member knows, for the verdicts of the others.
     fn report(&self) -> Report {
         let view = &self.view;
         let is_local = |it: &&Warning| !KNOWN_TO_ALL.contains(&it.kind.as_str());
@@ -166,12 +172,14 @@ impl LocalState {
         problems.extend(self.lost_members());
         problems.extend(view.members.iter().filter_map(|member| cluster::packet_loss(view, member)));
         problems.truncate(REPORTED_MAX);
-        // Leases need only the links that end at a seed. Three lost heartbeats in a row are no chance.
+        // Leases need only the links that end at a seed. A seed is a member that votes.
         let is_seed = view.members.iter().any(|it| it.name == view.me && it.seed.is_some());
+        // Three missed heartbeats in a row, plus a quarter interval for delay.
         let patience = (self.status.timing.heartbeat_interval * 13 / 4).as_millis();
         let is_unheard = |it: &&Member| {
-            (is_seed || it.seed.is_some())
-                && (u128::from(it.silent_for_ms) > patience || it.loss_in >= USELESS_LOSS)
+            let carries_leases = is_seed || it.seed.is_some();
+            let is_broken = u128::from(it.silent_for_ms) > patience || it.loss_in >= USELESS_LOSS;
+            carries_leases && is_broken
         };
         let mut unheard: Vec<_> = view.members.iter().filter(is_unheard).collect();
         unheard.sort_by_key(|it| it.seed.is_none());
@@ -202,6 +210,7 @@ pub fn outage(status: &Status, warnings: &[event::Warning], host: &str) -> Optio
 
 fn outage_by(status: &Status, failover: &Failover<'_>, host: &str) -> Option<Outage> {
     let mut found = failover.without(host)?;
+    // If the cluster would restart by itself, the lost majority becomes a mere note.
     let heals =
         found.lost.take_if(|lost| *lost == Majority::Contact && heals_without(status, host)).map(|_| {
             let what = "The member list would be stale until the other replicas have started a new cluster.";
@@ -211,6 +220,7 @@ fn outage_by(status: &Status, failover: &Failover<'_>, host: &str) -> Option<Out
                 "stop that replica with SIGTERM, so that it hands over its vote",
             )
         });
+    // Hide the pseudo-jobs of crontabs, and name a group once for all its shards.
     let jobs = |names: &[String]| {
         let jobs = names.iter().filter(|name| !name.starts_with(CRONTAB_PREFIX));
         let view = status.view.as_deref();
@@ -222,6 +232,7 @@ fn outage_by(status: &Status, failover: &Failover<'_>, host: &str) -> Option<Out
     let stops = jobs(&found.stops);
     Some(Outage {
         host: host.into(),
+        // 2 if the cluster would stop, 1 if only jobs would, and otherwise 0.
         exit_code: match found.lost {
             Some(Majority::Contact | Majority::Certificates) => 2,
             _ => u8::from(!stops.is_empty()),

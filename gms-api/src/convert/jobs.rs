@@ -169,6 +169,7 @@ fn last_result(job: &JobStatus<'_>) -> Option<String> {
     }
     // Reports carry no times, but these two hosts ran the program last.
     let last_owner = job.mark.as_ref().and_then(|mark| mark.last_owner.as_ref());
+    // `false` sorts first: the owner, then the last owner, then the rest.
     let age =
         |member: &Member| (job.owner.map(|it| it.id) != Some(member.id), last_owner != Some(&member.name));
     let exits = job.candidacies.iter().filter_map(|(member, it)| Some((*member, it, it.report.last_exit?)));

@@ -60,6 +60,7 @@ impl Names {
         self.known.len() > view.len() + FORMER_MAX
     }
 
+    /// Whether the previous view's names are known, so that only the joiners need adding.
     fn knows_base_of(&self, view: &View) -> bool {
         self.view == Some((view.cluster(), view.number().wrapping_sub(1))) && !self.is_full(view)
     }

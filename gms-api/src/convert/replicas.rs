@@ -114,6 +114,7 @@ pub(super) fn note(view: &View, voters: &Voters) -> Option<Warning> {
             format!("{only} is the only voter, so the cluster stops when it fails."),
             "run three replicas or more with --voters 3",
         ),
+        // Losing half of the voters or more leaves no majority.
         all if let Some(zone) =
             zones().find(|zone| zones().filter(|it| it == zone).count() * 2 >= all.len()) =>
         {

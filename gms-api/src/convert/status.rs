@@ -16,6 +16,7 @@ use crate::{
     WireVersions,
 };
 
+/// The value of `schedules` if they are not stored on disk.
 const IN_MEMORY: &str = "in_memory";
 /// How many waiting handovers get a note.
 const WAITS_SHOWN: usize = 5;
@@ -81,6 +82,7 @@ pub(super) fn is_members_only(view: &view::View) -> bool {
 /// Whether a warning says that only UDP works, although the member sends nothing at all.
 fn blames_tcp_for_silence(status: &Status, warning: &event::Warning) -> bool {
     let event::Warning::OneChannel { member, has_streams: false, .. } = warning else { return false };
+    // Longer than a healthy member is silent, but before its removal.
     let patience = status.timing.member_timeout * 3 / 4;
     status.members.iter().any(|row| row.member.name == *member && row.silent_for > patience)
 }
@@ -117,6 +119,7 @@ fn advice(warning: &event::Warning) -> String {
             let Some((folder, _)) = why.rsplit_once(": ").and_then(|(file, _)| file.rsplit_once('/')) else {
                 return general.into();
             };
+            // Systems differ on the case of the Q in "quota".
             let is_full = why.contains("No space left") || why.contains("uota exceeded");
             let cure = if is_full { "free space in" } else { "let the member write to" };
             format!("{cure} {folder}")
@@ -161,13 +164,16 @@ fn single_point(view: &view::View) -> Option<Warning> {
     Some(warning("seeds_share_host", &what, "give each voter its own host, with gms seeds set"))
 }
 
+/// Advice that changes no grade. `voters` is `None` if the voters are fixed seeds.
 fn notes(status: &Status, voters: Option<&Voters>) -> Vec<Warning> {
     let mut notes = Vec::new();
     if status.quorum.seeds_total == 2 && voters.is_none() {
         let what = "With two voters, the cluster stops when either fails.";
         notes.push(warning("two_seeds", what, "add a third voter on any small host, with gms seeds set"));
     }
-    if let (Some(view), false) = (status.view.as_deref(), status.is_stale()) {
+    if let Some(view) = status.view.as_deref()
+        && !status.is_stale()
+    {
         match voters {
             // No loss of voters stops such a cluster.
             Some(_) if is_members_only(view) => {}
@@ -175,6 +181,7 @@ fn notes(status: &Status, voters: Option<&Voters>) -> Vec<Warning> {
             None => notes.extend(single_point(view).into_iter().chain(replicas::unconverted(view))),
         }
     }
+    // Advise durable schedules only if the cluster is new enough to take operators' orders for jobs.
     let can_be_durable =
         |view: &&view::View| view.role_marks().any(|(_, it)| it.progress.is_some_and(|it| it.has_orders));
     if status.view.as_deref().filter(can_be_durable).and_then(schedules) == Some(IN_MEMORY) {
@@ -209,6 +216,7 @@ fn schedules(view: &view::View) -> Option<&'static str> {
 /// One member's row.
 pub fn member(view: Option<&view::View>, row: &MemberRow) -> Member {
     let member = &row.member;
+    // A seat is a vote. The one that a member names counts only if the view confirms it.
     let seat = member.seat.as_ref().filter(|_| view.is_none_or(|v| v.is_holder(&member.id)));
     let coordinates = view.is_some_and(|v| v.coordinator().id == member.id);
     Member {
@@ -237,13 +245,14 @@ pub fn member(view: Option<&view::View>, row: &MemberRow) -> Member {
     }
 }
 
-/// Fills in which `members` are quiet. A [`Status`] does not say that.
+/// Fills in which `members` are quiet: they have just missed a heartbeat. A [`Status`] does not say that.
 pub fn mark_quiet(members: &mut [Member], quiet: &[MemberId]) {
     let quiet: Vec<String> = quiet.iter().map(ToString::to_string).collect();
     for member in members {
         member.quiet = Some(quiet.contains(&member.id));
-        let has_order = matches!(member.service, Some(crate::Service::Draining | crate::Service::Leaving));
-        if member.quiet == Some(true) && !has_order {
+        let is_withdrawing =
+            matches!(member.service, Some(crate::Service::Draining | crate::Service::Leaving));
+        if member.quiet == Some(true) && !is_withdrawing {
             member.service = Some(crate::Service::Quiet);
         }
     }

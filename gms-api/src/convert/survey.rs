@@ -46,7 +46,9 @@ pub(super) struct Report {
 #[serde(rename_all = "snake_case")]
 enum Reply {
     Report(Report),
+    /// No reply came in time.
     Silent,
+    /// The reply was not a readable report.
     Unchecked,
 }
 
@@ -100,6 +102,7 @@ impl Survey {
         // Members that have left since the survey began are not among the subjects.
         for (row, need) in subjects(status).into_iter().filter(|(row, _)| row.member.id != status.me.id) {
             let (member, name) = (&row.member, &row.member.name);
+            // Each arm without `continue` makes the member absent. `Some` also reports that as a problem.
             let trouble = match self.replies.get(&member.id.to_string()) {
                 Some(Reply::Report(report)) => {
                     reports.push((member, report));
@@ -125,13 +128,16 @@ impl Survey {
             failover.add_absent(member.id);
             absent.insert(name);
             // The member's own checks may have found it already, and can say more.
-            let is_missed = row.status != MemberStatus::Alive
+            let is_reported = row.status != MemberStatus::Alive
                 || status.seeds.iter().any(|seed| !seed.is_reachable && seed.member.as_ref() == Some(name));
-            if let (Some(what), false) = (trouble, is_missed) {
+            if let Some(what) = trouble
+                && !is_reported
+            {
                 let next = format!("run gms status on {name}; repair its network, or give it more CPU");
                 found.links.push(Warning::new("member_unreachable", what, next).about([name]));
             }
         }
+        // With all reports in hand, tell the lost members from those that are merely unchecked.
         for row in std::mem::take(&mut unchecked) {
             if self.is_lost(row, &reports) {
                 let name = &row.member.name;
@@ -146,8 +152,10 @@ impl Survey {
             }
         }
         found.links.extend(broken_links(status, &reports, &absent, failover));
-        found.problems = keys_differ(&reports).into_iter().chain(carried(own, &reports[1..])).collect();
-        found.notes = carried_notes(&reports[1..]);
+        // The first report is this member's own.
+        let others = &reports[1..];
+        found.problems = keys_differ(&reports).into_iter().chain(carried(own, others)).collect();
+        found.notes = carried_notes(others);
         found.delays = reports.iter().filter_map(|(by, it)| Some((by.name.clone(), it.delays?))).collect();
         found.unchecked = (!unchecked.is_empty()).then(|| self.note(status, &unchecked));
         found
@@ -200,8 +208,11 @@ pub(super) struct Findings {
 /// Why the verdict needs a member's report, the best reason first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Need {
+    /// It votes.
     Seed,
+    /// It owns a job.
     Owner,
+    /// It could take over a job.
     Standby,
     Other,
 }
@@ -247,6 +258,7 @@ fn broken_links(
                 let what = format!("{one} hears little or nothing from {other}.");
                 let next = format!("check that UDP and TCP pass both ways between {one} and {other}");
                 problems.insert(
+                    // Both directions of a link share one key.
                     (one.min(other), one.max(other)),
                     Warning::new("link_broken", what, next).about([one, other]),
                 );
@@ -293,7 +305,8 @@ fn carried_notes(others: &[(&Member, &Report)]) -> Vec<Warning> {
 /// Returns the other members' problems, each with its host's name. A problem that several members
 /// can see appears once.
 fn carried(own: &Report, others: &[(&Member, &Report)]) -> Vec<Warning> {
-    // Members differ on the times and shares in `what`, so it identifies only a problem without them.
+    // The key that identifies a shared problem, or `None` for a host's own. The text `what` can serve only
+    // if it has no measurements, because those differ between members.
     let subject = |it: &Warning| {
         let names = match it.kind.as_str() {
             "packet_loss" | "certificate_expiring" | "authority_expiring" if !it.about.is_empty() => {

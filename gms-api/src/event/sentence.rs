@@ -80,7 +80,7 @@ impl EventKind {
     }
 }
 
-/// Strangers choose some of the words, and a terminal must not obey them.
+/// Escapes control characters, because names and reasons come from other hosts.
 pub(super) fn printable(text: &str) -> String {
     gms_text::escape(text).into_owned()
 }
@@ -159,6 +159,7 @@ fn isolated(contact: &Contact) -> String {
 fn load(vitals: Option<&Vitals>) -> String {
     let mut out = String::new();
     let Some(Vitals { cpu_pressure, datagrams_lost }) = vitals else { return out };
+    // CPU pressure below 10 % is not worth a mention.
     if let Some(share) = cpu_pressure.filter(|share| *share >= 0.1) {
         out.push_str(&format!("; the CPU was short {} of the time", percent(share)));
     }

@@ -17,12 +17,12 @@ pub const MISSED_FOR: u64 = 3600;
 const FLAPS: usize = 3;
 const FLAPS_WITHIN: u32 = 12;
 
-/// Where the member asked stands. Returns whether it can't act for the cluster.
+/// Adds any problem with this member's own state. Returns whether it is *stuck*: without a working majority.
 pub(super) fn standing(view: &View, problems: &mut Vec<Warning>) -> bool {
     let me = &view.me;
     let mut problem = |kind, what: String, next: &str| problems.push(Warning::new(kind, what, next));
     match &view.state {
-        // Their datagrams arrive, so they run.
+        // The voters' packets arrive, so the fault is probably in the other direction.
         State::Isolated if view.quorum.reachable >= view.quorum.needed => problem(
             "no_majority",
             format!(
@@ -51,6 +51,7 @@ pub(super) fn standing(view: &View, problems: &mut Vec<Warning>) -> bool {
                 &format!("gms why {me}; then wait, or restart it"),
             );
         }
+        // `Resting` is the wait before a new cluster may act. It is stale until former members follow.
         State::Resting if view.stale == Some(true) => {
             problem(
                 "cluster_starting",
@@ -87,6 +88,8 @@ pub(super) fn standing(view: &View, problems: &mut Vec<Warning>) -> bool {
     true
 }
 
+/// Adds a problem for each fixed voter (seed) that is out of contact, unless it only waits for a cluster.
+/// A *misfit* answers, but its settings or network don't fit. `is_stuck` is the result of `standing`.
 pub(super) fn missing_seeds(
     view: &View,
     seeds: &Seeds,
@@ -107,7 +110,7 @@ pub(super) fn missing_seeds(
         let name = &seed.name;
         let holder = seed.member.as_deref().map_or_else(String::new, |member| format!(" ({member})"));
         let answer = seed.answer.as_deref().unwrap_or("is not in contact");
-        let left = match may_lose {
+        let margin = match may_lose {
             _ if is_stuck => "",
             0 => " No further voter may fail.",
             1 => " One more voter may fail.",
@@ -133,14 +136,14 @@ pub(super) fn missing_seeds(
         } else if seed.answer.is_some() && seed.kind() == Some(AnswerKind::Running) {
             check_ports(name, &view.me)
         } else if seed.kind() == Some(AnswerKind::Silent) && seed.member.is_none() {
-            // A process with another key drops the question. A member of the view had the right one.
+            // A wrong key also causes silence, but only a seed outside the view can have one.
             let secret = if view.certificate_expires.is_some() { "certificate" } else { "--key" };
             let own = if is_stuck { " or this member's" } else { "" };
             format!("start the member at {name}, repair its network, or correct its {secret}{own}")
         } else {
             format!("start the member at {name}, or repair its network")
         };
-        let what = format!("Voter {name}{holder} {answer}.{left}");
+        let what = format!("Voter {name}{holder} {answer}.{margin}");
         let problem = if seed.misfit {
             Warning::new("seed_misfit", what, next)
         } else if view.state == State::Joining && history.views.is_empty() {
@@ -210,9 +213,10 @@ pub(super) fn failed<'a>(view: &View, history: &'a History, now_ms: u64) -> Vec<
     for past in &history.views {
         let Ok(at) = past.at.parse::<Timestamp>() else { continue };
         let (changes, ago) = (&past.changes, now_ms.saturating_add_signed(-at.as_millisecond()) / 1000);
-        // A member that crashed twice is missed from the second time on.
+        // A later join or departure replaces the earlier failure.
         missing.retain(|(name, _)| !changes.joined.iter().chain(changes.departed()).any(|it| it == name));
         missing.extend(changes.crashed.iter().map(|name| (name.as_str(), ago)));
+        // With `gms remove`, an operator has given the member up.
         for removal in past.commands.iter().filter(|it| it.command == "remove") {
             missing.retain(|(name, _)| removal.member.as_deref() != Some(name));
         }
@@ -238,6 +242,7 @@ pub(crate) fn packet_loss(view: &View, member: &Member) -> Option<Warning> {
     })
 }
 
+/// Adds the members that are silent, suspected, lose packets or have an outdated `--join`.
 pub(super) fn members(view: &View, seeds: &Seeds, problems: &mut Vec<Warning>) {
     let is_misfit =
         |name: &str| seeds.seeds.iter().any(|seed| seed.misfit && seed.member.as_deref() == Some(name));
@@ -245,9 +250,10 @@ pub(super) fn members(view: &View, seeds: &Seeds, problems: &mut Vec<Warning>) {
     for member in &view.members {
         let name = &member.name;
         let silent = member.silent_for_ms;
-        // Without a majority, nobody removes a silent member, so its status proves no answer.
-        let would_be_removed = view.quorum.reachable >= view.quorum.needed && view.state != State::Isolated;
-        if would_be_removed && member.status == MemberStatus::Alive && u128::from(silent / 2) > timeout {
+        // A majority removes members that fail a check. One that outlasts two timeouts must have answered.
+        let has_majority = view.quorum.reachable >= view.quorum.needed && view.state != State::Isolated;
+        let is_long_silent = u128::from(silent / 2) > timeout;
+        if has_majority && member.status == MemberStatus::Alive && is_long_silent {
             problems.push(Warning::new(
                 "member_silent",
                 format!("{name} answers when it is asked, but has been out of contact for {} s.", silent / 1000),
@@ -267,7 +273,7 @@ pub(super) fn members(view: &View, seeds: &Seeds, problems: &mut Vec<Warning>) {
                 .about([name]),
             );
         }
-        // What another key makes unreadable counts as lost.
+        // Packets with another key count as lost, although the network is fine.
         if !is_misfit(name) {
             problems.extend(packet_loss(view, member));
         }

@@ -120,6 +120,7 @@ impl<'a> Grouping<'a> {
         }
     }
 
+    /// Makes each remaining problem its own cause. An older member provides no `facts`.
     fn finish(mut self, health: &Health, facts: Option<&Facts<'_>>) -> Diagnosis {
         while let Some(&(_, first)) = self.open.first() {
             let alike = self.find(&[&first.kind]);
@@ -131,6 +132,7 @@ impl<'a> Grouping<'a> {
             self.add((more, Vec::new(), "gms status --verbose lists all".into()), |it| it.kind == first.kind);
         }
         let Self { mut causes, mut notes, .. } = self;
+        // Problems are ordered worst first, and every cause has at least one.
         causes.sort_by_key(|cause| cause.problems[0]);
         if !health.draining.is_empty() {
             let what = format!("A drain keeps new work away from {}.", some(health.draining.iter().cloned()));
@@ -171,6 +173,7 @@ fn healthy(health: &Health, members: &[Member]) -> String {
     }
 }
 
+/// One phrase for each host that some jobs depend on alone.
 fn one_host(health: &Health, facts: Option<&Facts<'_>>) -> Vec<String> {
     let mut jobs = BTreeMap::<_, Vec<_>>::new();
     for (job, host) in health.one_host.iter().filter(|_| health.members > 1) {

@@ -62,6 +62,7 @@ pub(crate) fn explain_wait(me: &Member, report: &ReplicaReport, problems: &mut V
     let (me, next) = (&me.name, report.advice(ReplicaSetup::voters_of(me) != Some(0)));
     let next =
         next.unwrap_or_else(|| "wait; if this lasts, read this member's log, and run gms doctor".into());
+    // The replica waits for a bootstrap, which is a problem of its own. Other waits amend the first problem.
     if report.census.is_some() || *wait == Wait::Unlisted {
         problems.retain(|it| it.kind != "not_joined");
         let census = report.census.as_ref().map(|census| format!(" {census}")).unwrap_or_default();

@@ -12,6 +12,7 @@ use crate::values::whole_millis;
 
 /// The longest stall or cut that a job survives, in percent of T.
 const SURVIVED_PERCENT: u64 = 55;
+/// Jobs should survive this multiple of the worst measured delay.
 const MARGIN: u64 = 2;
 /// Members repeat their requests every T/20, so a round trip should be shorter.
 const ROUND_TRIPS: u64 = 20;

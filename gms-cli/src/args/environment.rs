@@ -51,9 +51,11 @@ pub(crate) fn near_miss(command: &Command, name: &str) -> Option<String> {
     if known.contains(&name) {
         return None;
     }
+    // Only this name is recognized without its prefix.
     let upper = if name == "SCHEDULE" { "GMS_SCHEDULE".into() } else { name.to_ascii_uppercase() };
     // Other programs, and Kubernetes, set variables with this prefix too. So only near misses count.
     let is_near = |known: &&&str| {
+        // Allow one typing mistake, and one more for every 12 characters.
         let edits = known.len() / 12 + 1;
         // The distance is slow to compute, and is at least the difference in length.
         upper.chars().count().abs_diff(known.len()) <= edits

@@ -113,6 +113,7 @@ pub(super) fn refuse_idle_flags(root: &mut Command, matches: &ArgMatches) -> Res
         {
             Some(format!("--{flag} needs --schedule"))
         }
+        // `--check` starts nothing, so it accepts any flags.
         _ if name == "cron" && matches.get_flag("check") => None,
         _ if flag.starts_with("health-") && !matches.contains_id("health_cmd") => {
             Some(format!("--{flag} needs --health-cmd"))
@@ -120,6 +121,7 @@ pub(super) fn refuse_idle_flags(root: &mut Command, matches: &ArgMatches) -> Res
         _ if flag.starts_with("member-health-") && !matches.contains_id("member_health_cmd") => {
             Some(format!("--{flag} needs --member-health-cmd"))
         }
+        // The last rule is about `--at`, which `gms run` lacks.
         _ if name == "run" => None,
         _ if matches.contains_id("at") && is_of_member(flag) && !CLIENT_FLAGS.contains(&flag) => {
             Some(format!("--{flag} sets up a member, but --at uses a running one: leave out one of them"))

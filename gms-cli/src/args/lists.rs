@@ -105,6 +105,7 @@ fn doubtful_filter(tags: &[(String, String)]) -> Vec<String> {
 /// Adds a tip if the shell has split a list, as in `--join a, b`.
 pub(super) fn suggest_quotes(mut error: clap::Error, args: &[OsString]) -> clap::Error {
     const FLAGS: [&str; 7] = ["--at", "--confirm", "--host", "--join", "--log", "--lost", "--tag"];
+    // Look for three arguments in a row: a list flag, its value, and the word that clap rejected.
     if error.kind() == ErrorKind::UnknownArgument
         && let Some(ContextValue::String(stray)) = error.get(ContextKind::InvalidArg)
         && !stray.starts_with('-')

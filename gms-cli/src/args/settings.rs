@@ -91,6 +91,7 @@ impl Settings {
         let last: BTreeMap<_, _> = variables.into_iter().map(|it| (it.name.clone(), it)).collect();
         for package::Variable { name, value, file } in last.into_values().filter(|it| !it.value.is_empty()) {
             let at = |wrong: &str| format!("{}: {}", file.display(), excerpt(wrong));
+            // `--http-secret` has a former and a present variable.
             let is_secret = matches!(name.as_str(), "GMS_HTTP_TOKEN" | "GMS_HTTP_SECRET");
             let is_named = |arg: &&Arg| {
                 arg.get_env().is_some_and(|it| *it == *name)
@@ -121,6 +122,7 @@ impl Settings {
         format!("{}{with}{}", file.display(), others.join(" and "))
     }
 
+    /// An error has the line number, and what is wrong there.
     fn parse(text: &str) -> Result<Self, (usize, String)> {
         check_size(text)?;
         let line = |offset| text[..text.floor_char_boundary(offset)].matches('\n').count() + 1;

@@ -29,6 +29,7 @@ pub(super) fn doubt(matches: &ArgMatches) -> Option<String> {
     // clap panics when asked for a flag that this command lacks.
     let has = |flag: &str| matches.ids().any(|id| id == flag);
     if !has("timeout") || matches.value_source("timeout") != Some(ValueSource::CommandLine) {
+        // The flag may belong to a nested subcommand, as in `gms jobs run`.
         return doubt(matches);
     }
     let is_on = |flag: &str| matches!(matches.try_get_one::<bool>(flag), Ok(Some(true)));

@@ -356,6 +356,7 @@ pub(super) fn join(text: &str) -> Result<String, String> {
             Err(format!("{why}: write any:HOST or any:HOST:PORT"))
         }
         _ => match item.split_once([':', '+']) {
+            // Other tools write `dns+HOST` or `dns:HOST`. But `dns:7790` is a host named dns.
             Some(("dns" | "dnssrv", host)) if !host.bytes().all(|it| it.is_ascii_digit()) => Err(format!(
                 "stands for several processes, and a seed is one process: for identical replicas, write any:{}",
                 excerpt(host.trim_start_matches('/'))
@@ -371,6 +372,7 @@ pub(super) fn voters(text: &str) -> Result<u8, String> {
     count.ok_or_else(|| "choose 1, 3, 5 or 7, or 0 for a member that never votes".into())
 }
 
+/// Parses each item of a list with `host`, and joins the results with commas.
 fn hosts(text: &str, host: fn(&str) -> Result<String, String>) -> Result<String, String> {
     // Skipping the gaps in "$A,$B,$C" could make a member the only seed of a second cluster.
     let trimmed = text.trim();

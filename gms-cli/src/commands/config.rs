@@ -77,6 +77,8 @@ fn check(file: &Path, skip_files: bool) -> Result<(), Failure> {
     check_settings(&settings.sources(file), settings, skip_files, is_service)
 }
 
+/// Fails with all mistakes, and warns of doubtful values. `file` names the settings' sources in messages.
+/// `skip_files` omits checks that depend on this host. `is_service` means that the packaged unit uses them.
 fn check_settings(file: &str, settings: Settings, skip_files: bool, is_service: bool) -> Result<(), Failure> {
     let in_file = |wrong: &str| format!("{file}: {}", excerpt(wrong));
     // The variables that count are in `settings` already.
@@ -88,26 +90,26 @@ fn check_settings(file: &str, settings: Settings, skip_files: bool, is_service: 
         [split_member(&mut args), doubts::of_values(&all, &matches), doubts::of_member(&settings, &matches)];
     doubts.iter().flatten().for_each(|doubt| output::warn(&in_file(doubt)));
     let mut wrong = without_effect(&args);
-    let warn_of_rest = |why: &str| {
+    let warn_incomplete = |why: &str| {
         output::warn(&format!("{file} starts only with more flags or variables: {}", excerpt(why)))
     };
-    let of_variables = settings.check_variables();
-    let is_contradictory = of_variables.is_err()
+    let variable_check = settings.check_variables();
+    let is_contradictory = variable_check.is_err()
         || settings.origin("tls-cert").is_some()
         || settings.has("tls-cert") && settings.has("transport");
-    if let Err(Failure { sentence, .. }) = of_variables.and_then(|()| check_access(&args)) {
+    if let Err(Failure { sentence, .. }) = variable_check.and_then(|()| check_access(&args)) {
         // Many files leave the key or the transport to a flag, but the shipped service has no flags.
         let is_mistake = if is_service { !package::has_hidden_settings() } else { is_contradictory };
         if is_mistake {
             wrong.push(sentence);
         } else {
-            warn_of_rest(&sentence);
+            warn_incomplete(&sentence);
         }
     }
     wrong.extend(check_bounds(&args).err().map(|failure| failure.sentence));
     if !skip_files {
         let runtime = Background::start()?;
-        let of_addresses = runtime.handle.block_on(check_addresses(&args));
+        let address_check = runtime.handle.block_on(check_addresses(&args));
         // A name server that hangs must not hold the end.
         runtime.stop(Duration::ZERO);
         let mut http_ca = matches.get_one("http_ca").cloned();
@@ -122,19 +124,19 @@ fn check_settings(file: &str, settings: Settings, skip_files: bool, is_service: 
                 file.take_if(|file| file.parent() == Some(state_dir));
             }
         }
-        let mut of_host = named_files::check(&args, http_ca.as_ref());
-        if let Err(Failure { sentence, .. }) = of_addresses {
+        let mut host_mistakes = named_files::check(&args, http_ca.as_ref());
+        if let Err(Failure { sentence, .. }) = address_check {
             // The unit may override the address of a file that all hosts share.
             if is_service && package::unit_file().is_some() && package::has_hidden_settings() {
-                warn_of_rest(&sentence);
+                warn_incomplete(&sentence);
             } else {
-                of_host.push(sentence);
+                host_mistakes.push(sentence);
             }
         }
-        if !of_host.is_empty() {
-            of_host.push(String::from("if it is for another host, add --skip-files"));
+        if !host_mistakes.is_empty() {
+            host_mistakes.push(String::from("if it is for another host, add --skip-files"));
         }
-        wrong.extend(of_host);
+        wrong.extend(host_mistakes);
     }
     let mut mistakes = settings.mistakes;
     mistakes.extend(wrong.iter().map(|it| in_file(it)));

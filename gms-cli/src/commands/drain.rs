@@ -31,8 +31,9 @@ pub(crate) fn command(args: &DrainWaitArgs) -> Result<Code, Failure> {
     Ok(Code::Success)
 }
 
+/// Waits until `name` owns no role. The timeout runs only while the drain can't be confirmed.
 fn wait(name: &str, at: &At) -> Result<(), Failure> {
-    let (member, mut known_at, mut told) = (remote::first_reader(at)?, clock::now(), Vec::new());
+    let (member, mut confirmed_at, mut last_printed) = (remote::first_reader(at)?, clock::now(), Vec::new());
     loop {
         // In this order: once a view has the drain, no later one gives the member a role.
         let view = member.ask(Client::view)?;
@@ -46,12 +47,12 @@ fn wait(name: &str, at: &At) -> Result<(), Failure> {
             }
             let left: Vec<_> =
                 groups::fold(&own.cloned().collect::<Vec<_>>()).iter().filter_map(awaited).collect();
-            if left != told && !left.is_empty() {
+            if left != last_printed && !left.is_empty() {
                 output::one_line(&format!("{name} waits for {}", words::names(&left)))?;
-                told = left;
+                last_printed = left;
             }
-            known_at = clock::now();
-        } else if clock::now().since(known_at) > at.timeout {
+            confirmed_at = clock::now();
+        } else if clock::now().since(confirmed_at) > at.timeout {
             return Err(Failure::fault(if is_stale {
                 format!("{name} is not in contact with the cluster, so it can't hand over: see gms status")
             } else {

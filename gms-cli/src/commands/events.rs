@@ -28,7 +28,10 @@ pub(crate) fn command(args: &EventsArgs) -> Result<Code, Failure> {
         return Ok(Code::Success);
     }
     follow(&member, None, args.with_quiet, &|news| match news {
-        News::Told(event) => shown(event.clone()).iter().try_for_each(print),
+        News::Told(event) => match shown(event.clone()) {
+            Some(event) => print(&event),
+            None => Ok(()),
+        },
         News::Broke => {
             output::complain(&format!("the connection to {} broke; trying again", args.at.at));
             Ok(())
@@ -59,9 +62,11 @@ pub(super) fn follow(
         loop {
             match events.next().await {
                 Ok(Some(event)) => {
-                    let is_other_member = reporter
-                        .replace(event.me.clone())
-                        .map_or_else(|| client.split().len() > 1, |last| last != event.me);
+                    let is_other_member = match reporter.replace(event.me.clone()) {
+                        Some(previous) => previous != event.me,
+                        // The first event may come from any of several addresses.
+                        None => client.split().len() > 1,
+                    };
                     if is_other_member && matches!(event.kind, EventKind::Lagged { restarted: true, .. }) {
                         // Members up to 0.1.5 would now replay their whole past.
                         events = reconnect(client, None, with_quiet).await;

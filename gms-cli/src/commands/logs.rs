@@ -21,7 +21,7 @@ pub(crate) fn command(args: &LogsArgs) -> Result<Code, Failure> {
     }
     all.runs.retain(|run| !(args.failed && run.has_succeeded()));
     // Times before the oldest run that is shown belong to those that are left out.
-    let mut missed_from = all.runs.get(args.last).map_or(0, |_| all.runs[args.last - 1].slot_ms);
+    let mut missed_from = if all.runs.len() > args.last { all.runs[args.last - 1].slot_ms } else { 0 };
     all.runs.truncate(args.last);
     let mut is_complete = warn_of_missing(&all);
     if all.runs.is_empty() && is_complete {
@@ -35,6 +35,7 @@ pub(crate) fn command(args: &LogsArgs) -> Result<Code, Failure> {
             output::one_line(&if args.json { json(run) } else { heading(run) })?;
             continue;
         }
+        // The cluster knows of this run, but no host has supplied its output.
         if run.id.is_empty() {
             let lost = RunOutput::new(run.clone(), &[]);
             output::stdout(if args.json { json(&lost) + "\n" } else { text(&lost) }.as_bytes())?;

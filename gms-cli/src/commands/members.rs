@@ -41,7 +41,9 @@ pub(crate) fn command(args: &MembersArgs) -> Result<Code, Failure> {
     }
     if !args.list.watch && args.serving {
         let list = member.ask(async |client| serving_list(client, args).await)?;
-        list.warning.iter().for_each(|why| output::complain(why));
+        if let Some(why) = &list.warning {
+            output::complain(why);
+        }
         return output::line(&show(list.members.as_slice(), json, members_table)).map(|()| Code::Success);
     }
     if !args.list.watch {
@@ -155,7 +157,10 @@ fn text(args: &MembersArgs, view: &View) -> Result<String, Failure> {
 fn is_too_early(args: &MembersArgs, list: &MemberList, selected: &[Member]) -> bool {
     let has_filter = !args.tag.is_empty() || args.list.name.is_some() || args.skip_failing;
     // A program would replace the whole list that it got from an earlier follower.
-    list.awaited || (list.forming && (!args.program.is_empty() || (selected.is_empty() && has_filter)))
+    let feeds_program = !args.program.is_empty();
+    let has_no_match = has_filter && selected.is_empty();
+    let needs_all_members = feeds_program || has_no_match;
+    list.awaited || (list.forming && needs_all_members)
 }
 
 /// Calls `deliver` with the selected members, and again whenever they change. Trouble goes to stderr.
@@ -165,10 +170,11 @@ async fn follow(
     deliver: &dyn Fn(&Delivery) -> Result<(), Failure>,
 ) -> Result<Code, Failure> {
     let (mut lists, mut recent) = (watch_lists(client, args), Recent::default());
+    // The last list delivered, and the last complaint printed. Neither is repeated.
     let (mut last, mut trouble) = (None::<Delivery>, None::<String>);
     loop {
         let meanwhile = if last.is_some() { "keeping the last list" } else { "waiting for the first list" };
-        let news = match lists.next().await {
+        let complaint = match lists.next().await {
             Ok(list) => {
                 let members = recent.select(clock::now(), args, &list.members);
                 let must_wait = last.is_none() && is_too_early(args, &list, &members);
@@ -193,13 +199,14 @@ async fn follow(
                 }
             }
             Err(Error { kind: ErrorKind::NotCurrent(why), .. }) => format!("{meanwhile}: {why}"),
+            // Only the very first request may end the command.
             Err(error) if last.is_none() && trouble.is_none() && !waits_at_start(args, &error) => {
                 return Err(error.into());
             }
             Err(error) => format!("{meanwhile}: {error}"),
         };
-        if trouble.as_ref() != Some(&news) {
-            output::complain(trouble.insert(news));
+        if trouble.as_ref() != Some(&complaint) {
+            output::complain(trouble.insert(complaint));
         }
     }
 }

@@ -65,7 +65,7 @@ fn set(args: &SetSeedsArgs) -> Result<Code, Failure> {
             .then(|| &wanted ^ &BTreeSet::from_iter(names(seeds)))
     };
     let first = member.ask(Client::seeds)?;
-    let (mut last_left, mut votes) = (to_change(&first), votes_of_replicas(&first));
+    let (mut last_remaining, mut votes) = (to_change(&first), votes_of_replicas(&first));
     // The timeout is for one step, so all progress restarts it.
     let mut deadline = clock::now() + args.at.timeout;
     loop {
@@ -86,7 +86,7 @@ fn set(args: &SetSeedsArgs) -> Result<Code, Failure> {
                 "{why}\n  The voters are {list}. To go on from there, run this command again."
             ))
         };
-        let Some(left) = to_change(&seeds) else {
+        let Some(remaining) = to_change(&seeds) else {
             if clock::now() > deadline {
                 return Err(Failure::fault(
                     "this member is joining, isolated or leaving: see `gms status`, or run this command on another member",
@@ -94,17 +94,18 @@ fn set(args: &SetSeedsArgs) -> Result<Code, Failure> {
             }
             continue;
         };
-        let before = last_left.replace(left.clone()).unwrap_or_else(|| left.clone());
+        let before = last_remaining.replace(remaining.clone()).unwrap_or_else(|| remaining.clone());
         // Two operators with different lists would undo each other's steps for ever.
-        if !left.is_subset(&before) {
+        if !remaining.is_subset(&before) {
             return Err(stop("somebody else is changing the seeds too: agree on one list"));
         }
-        for seed in before.difference(&left) {
+        for seed in before.difference(&remaining) {
             output::line(&format!("{} {seed}", if wanted.contains(seed) { "added" } else { "removed" }))?;
             deadline = clock::now() + args.at.timeout;
         }
         // A replica's vote has no name to print, but each one is a step with its own time.
-        if std::mem::replace(&mut votes, votes_of_replicas(&seeds)) != votes {
+        if votes_of_replicas(&seeds) != votes {
+            votes = votes_of_replicas(&seeds);
             deadline = clock::now() + args.at.timeout;
         }
         if step.done {

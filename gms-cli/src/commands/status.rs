@@ -26,6 +26,7 @@ pub(crate) fn command(args: &StatusArgs) -> Result<Code, Failure> {
         return watch(&member, args.json, || {
             let mut health = ask(&member)?;
             let text = show(&health, args.json, render);
+            // `watch` compares `health` to detect a change, so clear the parts that are no news.
             // These sentences contain times, which change all the while.
             health.problems.iter_mut().for_each(|problem| problem.what.clear());
             health.timeout_advice = None;
@@ -50,6 +51,7 @@ pub(crate) fn command(args: &StatusArgs) -> Result<Code, Failure> {
 pub(super) fn ask(member: &Blocking) -> Result<Health, Failure> {
     let health = member.ask(async |client| match client.status().await {
         Err(error) if is_too_old(&error) => {
+            // An old member gives no verdict, so compute one from its other answers.
             let (mut view, seeds) = (client.view().await?, client.seeds().await?);
             let (roles, history) = (client.owners().await?, client.history(VIEWS, 0).await?);
             let what = format!("{} is too old to check standbys, disks and certificates.", view.me);

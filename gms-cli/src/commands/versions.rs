@@ -28,10 +28,13 @@ pub(crate) fn command(args: &VersionsArgs) -> Result<Code, Failure> {
             Some(version) => format!("{me} keeps the cluster at wire version {version}: restart {me} last"),
             None => format!("{me} no longer limits the wire version"),
         })?;
-        let is_lowered_from =
-            |first: u8| version.0.is_some_and(|limit| limit.get() < first) && before >= Some(first);
-        for (first, loss) in LOSSES.into_iter().filter(|(first, _)| is_lowered_from(*first)) {
-            output::warn(&format!("below wire version {first}, {loss}"));
+        let is_lowered_from = |since_version: u8| {
+            version.0.is_some_and(|limit| limit.get() < since_version) && before >= Some(since_version)
+        };
+        for (since_version, loss) in
+            LOSSES.into_iter().filter(|(since_version, _)| is_lowered_from(*since_version))
+        {
+            output::warn(&format!("below wire version {since_version}, {loss}"));
         }
         return Ok(Code::Success);
     }

@@ -43,7 +43,9 @@ fn missing(view: &View, members: Option<usize>, ready: bool) -> Option<String> {
     if let Some(wanted) = members.filter(|wanted| count < *wanted) {
         return Some(format!("the cluster has {count} of {wanted} members (see gms members)"));
     }
-    let is_ready = view.state == State::Member || !(ready || members.is_none());
+    // `--members` alone asks only for a count.
+    let must_be_member = ready || members.is_none();
+    let is_ready = view.state == State::Member || !must_be_member;
     (!is_ready).then(|| format!("{} is {} (see gms status)", view.me, view.state))
 }
 

@@ -6,6 +6,7 @@ pub(super) struct Parts {
     pub(super) user: Option<String>,
     pub(super) command: String,
     pub(super) input: String,
+    /// cronie's `-n` before the command.
     pub(super) mails_only_failures: bool,
 }
 
@@ -14,12 +15,14 @@ const USUAL_USERS: [&str; 4] = ["root", "www-data", "nobody", "apache"];
 /// Programs that people give a letter or a script through `%`.
 const READERS: &str = "mail mailx sendmail mutt wall write psql mysql sqlite3 ftp sftp";
 
+/// `has_user` is set for a system crontab, where a user comes before the command.
 pub(super) fn split(text: &str, has_user: bool) -> Result<Parts, String> {
     let (first, rest) = first_word(text);
     let is_field = |c: char| c.is_ascii_digit() || "*?,-/".contains(c);
     let is_weekday =
         |word: &str| ["sun", "mon", "tue", "wed", "thu", "fri", "sat"].contains(&&*word.to_lowercase());
-    if !rest.is_empty() && (first.chars().all(is_field) || first.split([',', '-']).all(is_weekday)) {
+    let is_sixth_field = first.chars().all(is_field) || first.split([',', '-']).all(is_weekday);
+    if !rest.is_empty() && is_sixth_field {
         return Err(
             "it has more than 5 times: leave out the seconds or the year, or write \"@every 10s\"".into()
         );
@@ -49,16 +52,18 @@ pub(super) fn split(text: &str, has_user: bool) -> Result<Parts, String> {
 
 /// The first `%` ends the command, and each later one is a newline of the input. `\%` is a plain `%`.
 fn at_percent(text: &str) -> (String, Option<String>) {
-    let (mut parts, mut part, mut chars) = ([String::new(), String::new()], 0, text.chars());
+    const COMMAND: usize = 0;
+    const INPUT: usize = 1;
+    let (mut parts, mut part, mut chars) = ([String::new(), String::new()], COMMAND, text.chars());
     while let Some(c) = chars.next() {
         match c {
-            '%' if part == 0 => part = 1,
-            '%' => parts[1].push('\n'),
-            '\\' if part == 1 && !chars.as_str().starts_with('%') => parts[1].push(c),
+            '%' if part == COMMAND => part = INPUT,
+            '%' => parts[INPUT].push('\n'),
+            '\\' if part == INPUT && !chars.as_str().starts_with('%') => parts[INPUT].push(c),
             '\\' => match chars.next() {
                 Some('%') => parts[part].push('%'),
-                // Debian's cron does this, and cronie doesn't.
-                Some('\\') => parts[0].push('\\'),
+                // Debian's cron turns two backslashes into one. cronie keeps both.
+                Some('\\') => parts[COMMAND].push('\\'),
                 next => parts[part].extend([c].into_iter().chain(next)),
             },
             _ => parts[part].push(c),
@@ -72,11 +77,12 @@ fn at_percent(text: &str) -> (String, Option<String>) {
     if !input.is_empty() && !input.ends_with('\n') {
         input.push('\n');
     }
-    (command, (part == 1).then_some(input))
+    (command, (part == INPUT).then_some(input))
 }
 
-/// Whether the author meant the `%` between these two to begin the input. When in doubt, it cuts the command off.
+/// Whether the author meant the `%` between these two to begin the input. If unsure, it says no.
 fn is_input_meant(command: &str, input: &str) -> bool {
+    // Masking hides quoted text, and drops a trailing comment.
     let masked = shell::masked(command);
     if masked.len() < command.len() {
         // It is in a comment, so it cuts nothing off.

@@ -13,13 +13,17 @@ pub(super) struct Comment {
     pub(super) options: JobOptions,
     /// The options as they were written.
     pub(super) written: BTreeMap<String, String>,
+    /// Whether an option has an error. The job then does not run.
     pub(super) is_wrong: bool,
 }
 
 /// The options in the text of a comment, if it is meant to have some.
 pub(super) fn options_in(text: &str) -> Option<&str> {
-    let rest =
-        text.split_at_checked(3).filter(|(start, _)| start.eq_ignore_ascii_case("gms"))?.1.trim_start();
+    let rest = text
+        .split_at_checked("gms".len())
+        .filter(|(start, _)| start.eq_ignore_ascii_case("gms"))?
+        .1
+        .trim_start();
     // A forgotten colon must not cost a job its name.
     rest.strip_prefix(':').or_else(|| rest.split_whitespace().next()?.contains('=').then_some(rest))
 }
@@ -56,6 +60,7 @@ fn is_plain_name(name: &str) -> bool {
 /// Splits at spaces and commas, except in quotes.
 fn words(text: &str) -> Result<Vec<String>, String> {
     let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
+    // The added space ends the last word.
     for c in text.chars().chain([' ']) {
         match quote {
             Some(open) if c == open => quote = None,
@@ -65,11 +70,15 @@ fn words(text: &str) -> Result<Vec<String>, String> {
         }
     }
     words.retain(|word| !word.is_empty());
-    // Numbers continue a list, as in `success-codes=1,2`.
+    // Numbers continue a list, as in `success-codes=1,2`. `dedup_by` passes each word with the one before it,
+    // and drops the word if it was appended there.
     words.dedup_by(|word, list| {
         let continues = list.split_once('=').is_some_and(|(key, _)| key.ends_with("codes"))
             && word.parse::<u32>().is_ok();
-        list.extend(continues.then(|| format!(",{word}")));
+        if continues {
+            list.push(',');
+            list.push_str(word);
+        }
         continues
     });
     quote.map_or(Ok(words), |open| Err(format!("the quote {open} is not closed: close it")))

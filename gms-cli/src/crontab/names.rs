@@ -15,6 +15,7 @@ const PREPARATIONS: &str = "cd test [ [[ sleep . source export command which uma
 /// Commands that start the program which is named after them.
 const STARTERS: &str = "sh bash dash env exec nice ionice nohup timeout time flock chronic cronic sudo then \
                         python php perl ruby node bundle";
+/// The *stem* is the part of a name that comes from the program.
 const STEM_BYTES_MAX: usize = 32;
 /// With a stem, a checksum and a count, a name then has at most 64 bytes.
 const FILE_BYTES_MAX: usize = 19;
@@ -28,6 +29,7 @@ pub(super) fn complete(entries: &mut [Entry], file: Option<&str>, doubts: &mut V
     for entry in unnamed {
         let whole = [entry.user.as_deref().unwrap_or(""), &entry.command, &entry.input].join("\n");
         let program = program(&entry.command);
+        // The checksum is the top 24 bits of the hash, as six hex digits.
         let name = if let Some(file) = file {
             let start = &file[..file.floor_char_boundary(FILE_BYTES_MAX)];
             format!("{start}.{program}-{:06x}", key_hash(format!("{file}\n{whole}")) >> 8)
@@ -41,6 +43,7 @@ pub(super) fn complete(entries: &mut [Entry], file: Option<&str>, doubts: &mut V
             format!("{stem}-{:06x}", key_hash(whole) >> 8)
         };
         let count = *counts.entry(name.clone()).and_modify(|count| *count += 1).or_insert(1);
+        // Warn once, at the first repetition.
         if count == 2 {
             let doubt = "another unnamed line has this command, so an edit can swap their results and pauses: \
                          name each with # gms: name=NAME";
@@ -71,6 +74,7 @@ fn program(command: &str) -> String {
         let (mut before, is_sudo) = ("", words.contains(&"sudo"));
         let is_option =
             |word: &str| word.starts_with(|c: char| c == '-' || c.is_ascii_digit()) || word.contains('=');
+        // Judge each word by the one before: the first always counts, and the user after `sudo -u` never.
         let programs = words.into_iter().filter(|word| match std::mem::replace(&mut before, word) {
             "" => true,
             "-u" if is_sudo => false,
@@ -95,10 +99,12 @@ fn stem(command: &str) -> String {
     shorten(program, command)
 }
 
+/// Ignores a version at the end, as in `python3.12`.
 fn is_starter(file: &str) -> bool {
     is_among(STARTERS, file.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.'))
 }
 
+/// Cuts a program's file name down to a stem, such as `backup` for `backup.sh`.
 fn shorten(program: Option<&str>, command: &str) -> String {
     // The first parts of a Python module are the same for all jobs of a project.
     let is_module = |file: &&str| command.contains(&format!(" -m {file}"));

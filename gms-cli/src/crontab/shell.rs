@@ -7,14 +7,17 @@ const MASK: char = '\0';
 
 /// The command without its comment, and with [`MASK`] for what is quoted, escaped or substituted. Offsets stay.
 pub(crate) fn masked(command: &str) -> String {
+    // `closers` is a stack of the characters that end the open quotes and substitutions.
     let (mut masked, mut closers, mut before) = (String::new(), Vec::new(), ' ');
     for c in command.chars() {
         let (closer, is_escaped) = (closers.last().copied(), before == '\\' && closers.last() != Some(&'\''));
         match c {
             _ if is_escaped => {}
             _ if closer == Some(c) => _ = closers.pop(),
+            // Nothing is special inside single quotes.
             _ if closer == Some('\'') => {}
             '#' if closer.is_none() && before.is_ascii_whitespace() => break,
+            // `$(` opens a substitution, and parentheses nest inside one.
             '(' if before == '$' || closer == Some(')') => closers.push(')'),
             '{' if before == '$' => closers.push('}'),
             '\'' if closer == Some('"') => {}
@@ -26,6 +29,7 @@ pub(crate) fn masked(command: &str) -> String {
         } else {
             masked.push(c);
         }
+        // An escaped character has no effect on the next one.
         before = if is_escaped { MASK } else { c };
     }
     masked
@@ -33,6 +37,7 @@ pub(crate) fn masked(command: &str) -> String {
 
 /// Whether it ends inside quotes or a substitution.
 pub(super) fn is_unfinished(command: &str) -> bool {
+    // An appended word is masked only if something is still open.
     masked(&format!("{command} .")).ends_with(MASK)
 }
 
@@ -62,6 +67,7 @@ pub(super) fn is_in_value(command: &str, text: &str) -> bool {
     })
 }
 
+/// Whether `word` is in the space-separated list `words`.
 pub(crate) fn is_among(words: &str, word: &str) -> bool {
     words.split_whitespace().any(|listed| listed == word)
 }

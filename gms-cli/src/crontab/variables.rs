@@ -18,7 +18,9 @@ pub(super) fn assignment(line: &str) -> Result<Option<(&str, &str)>, String> {
         return Err("a crontab is no shell script: remove \"export\"".into());
     }
     let plain = unquoted(name).unwrap_or(name);
-    if plain.is_empty() || plain == name && name.contains(BLANKS) {
+    // Unquoted blanks before the `=` mean a job, as in `0 3 * * * run --level=2`.
+    let is_job = plain == name && name.contains(BLANKS);
+    if plain.is_empty() || is_job {
         return Ok(None);
     }
     if !plain.is_ascii() {
@@ -51,6 +53,7 @@ fn unquoted(text: &str) -> Option<&str> {
     ['"', '\''].into_iter().find_map(|quote| text.strip_prefix(quote)?.strip_suffix(quote))
 }
 
+/// Returns a warning about an assignment. The first rule that matches wins.
 pub(super) fn doubt(name: &str, value: &str) -> Option<String> {
     let is_expanded = |rest: &str| rest.starts_with(|c: char| c == '{' || c == '(' || c.is_ascii_uppercase());
     let why = match name {
@@ -70,6 +73,7 @@ pub(super) fn doubt(name: &str, value: &str) -> Option<String> {
         COMMAND_ZONE if !is_zone(value) => {
             "is no time zone that this host knows, so commands see UTC: correct it"
         }
+        // A misspelling of one of cron's variables, such as `MAIL_TO`.
         _ if ["CRONTZ", "CRONTIMEZONE", "MAILTO"].contains(&&*name.replace('_', "").to_ascii_uppercase())
             && name != "CRON_TZ" =>
         {
@@ -92,6 +96,7 @@ fn is_zone(value: &str) -> bool {
         || schedule::time_zone(value).is_ok()
 }
 
+/// Warns if `TZ` differs from `zone`, that of the schedule, and no `CRON_TZ` shows that this is meant.
 pub(super) fn zone_doubt(variables: &BTreeMap<String, String>, zone: &TimeZone) -> Option<String> {
     let other = variables.get(COMMAND_ZONE).filter(|_| !variables.contains_key("CRON_TZ"))?;
     let name = zone.iana_name().unwrap_or("UTC");

@@ -8,6 +8,13 @@ use gms_core::roles::label;
 use super::table::{MEMBERS_ONLY_LINE, vote_lines};
 use super::{Paint, Tone, words};
 
+/// The exit code of `gms status --without` if nothing would stop.
+const NOTHING_STOPS: u8 = 0;
+/// Its exit code if jobs would stop, but the cluster would keep its majority.
+const JOBS_STOP: u8 = 1;
+/// Advice on the timeout comes with a caution until all members have measured for an hour.
+const OBSERVED_ENOUGH_MS: u64 = 3_600_000;
+
 /// The word that a verdict begins with. Scripts match it.
 pub(crate) const fn grade_word(grade: &Grade) -> (&'static str, Tone) {
     match grade {
@@ -23,22 +30,28 @@ pub(crate) fn health_text(health: &Health, paint: Paint) -> String {
     let diagnosis = health.to_diagnosis();
     let mut out = headline(health, &diagnosis, paint);
     for (n, cause) in diagnosis.causes.iter().enumerate() {
-        // The first summary is the headline.
-        let lines: Vec<_> =
-            (n > 0).then_some(&cause.summary).into_iter().chain(&cause.details).cloned().collect();
-        out += &if lines.is_empty() {
-            step(&cause.next, paint)
+        let mut lines = cause.details.clone();
+        // The headline has already shown the first cause's summary.
+        if n > 0 {
+            lines.insert(0, cause.summary.clone());
+        }
+        if lines.is_empty() {
+            out += &step(&cause.next, paint);
         } else {
-            advice(&lines.join("\n"), &cause.next, paint)
-        };
+            out += &advice(&lines.join("\n"), &cause.next, paint);
+        }
     }
     out += &notes(&diagnosis.notes, paint);
     if !diagnosis.causes.is_empty() {
         return out;
     }
     out += &format!("\n\ncluster      {}, view {}", health.cluster, health.view);
-    out.extend(health.transport.iter().map(|name| format!(", over {}", name.to_uppercase())));
-    out.extend(health.member_timeout_ms.iter().map(|it| format!(", timeout {:?}", it.to_duration())));
+    if let Some(name) = &health.transport {
+        out += &format!(", over {}", name.to_uppercase());
+    }
+    if let Some(timeout) = &health.member_timeout_ms {
+        out += &format!(", timeout {:?}", timeout.to_duration());
+    }
     let titled = |name: &String| match &health.coordinator {
         Some(coordinator) if coordinator == name => format!("{name} (coordinator)"),
         _ => name.clone(),
@@ -49,14 +62,17 @@ pub(crate) fn health_text(health: &Health, paint: Paint) -> String {
         names => names.iter().map(titled).collect::<Vec<_>>().join(", "),
     };
     out += &format!("\nvoters       {voters}\n");
-    out.extend(health.voters.iter().map(|it| format!("spares       {}\n", it.spares)));
+    // Spares are members that can take over a vote.
+    if let Some(voters) = &health.voters {
+        out += &format!("spares       {}\n", voters.spares);
+    }
     out + &job_lines(health) + &one_host_lines(&diagnosis) + &release_lines(health)
 }
 
 /// All counts, and each problem with all its cures.
 pub(crate) fn health_details(health: &Health, paint: Paint) -> String {
     let (Health { draining, quorum, .. }, diagnosis) = (health, health.to_diagnosis());
-    let spare = match quorum.may_lose {
+    let margin = match quorum.may_lose {
         _ if health.health == Grade::NoMajority => String::from("waiting for a majority"),
         0 => String::from("none may fail"),
         n => format!("{n} may fail"),
@@ -70,10 +86,14 @@ pub(crate) fn health_details(health: &Health, paint: Paint) -> String {
         out += &format!("draining     {}\n", draining.join(", "));
     }
     let contact =
-        format!("{} of {} in contact, {} needed, {spare}", diagnosis.voters_up, quorum.seeds, quorum.needed);
+        format!("{} of {} in contact, {} needed, {margin}", diagnosis.voters_up, quorum.seeds, quorum.needed);
     out += &vote_lines(health.voters.as_ref(), &contact);
-    out.extend([one_host_lines(&diagnosis), detector_lines(health), release_lines(health)]);
-    out.extend(health.problems.iter().map(|it| advice(&it.what, &it.next, paint)));
+    out += &one_host_lines(&diagnosis);
+    out += &detector_lines(health);
+    out += &release_lines(health);
+    for problem in &health.problems {
+        out += &advice(&problem.what, &problem.next, paint);
+    }
     out + &notes(&health.notes, paint)
 }
 
@@ -83,18 +103,23 @@ fn headline(health: &Health, diagnosis: &Diagnosis, paint: Paint) -> String {
 }
 
 fn job_lines(health: &Health) -> String {
-    let mut out = String::from_iter(health.members_only.then_some(MEMBERS_ONLY_LINE));
+    let mut out = String::new();
+    if health.members_only {
+        out += MEMBERS_ONLY_LINE;
+    }
     if !health.jobs.is_empty() {
         let jobs: Vec<_> = health.jobs.iter().map(|(state, count)| format!("{count} {state}")).collect();
         out += &format!("jobs         {}\n", jobs.join(", "));
     }
-    out.extend(health.schedules.as_deref().map(|word| match word {
-        "restoring" => "schedules    restoring schedules from the voters\n".into(),
-        _ => format!("schedules    {}\n", word.replace('_', " ")),
-    }));
+    match health.schedules.as_deref() {
+        Some("restoring") => out += "schedules    restoring schedules from the voters\n",
+        Some(state) => out += &format!("schedules    {}\n", state.replace('_', " ")),
+        None => {}
+    }
     out
 }
 
+/// What depends on a single host.
 fn one_host_lines(diagnosis: &Diagnosis) -> String {
     diagnosis.one_host.iter().map(|phrase| ["one host     ", phrase, "\n"].concat()).collect()
 }
@@ -112,27 +137,30 @@ fn release_lines(health: &Health) -> String {
 /// The transport, the member timeout, and the measured advice on it.
 fn detector_lines(health: &Health) -> String {
     let mut out = String::new();
-    out.extend(health.transport.iter().map(|name| format!("transport    {name}\n")));
+    if let Some(name) = &health.transport {
+        out += &format!("transport    {name}\n");
+    }
     let Some(timeout) = &health.member_timeout_ms else { return out };
-    out.push_str(&format!("timeout      {:?}", timeout.to_duration()));
+    out += &format!("timeout      {:?}", timeout.to_duration());
     let Some(it) = &health.timeout_advice else { return out + "\n" };
-    out.push_str(&match it.shortest_ms.map(Duration::from_millis) {
+    out += &match it.shortest_ms.map(Duration::from_millis) {
         Some(shortest) => format!("; so far, {shortest:?} is the shortest with a margin of two\n"),
         None => "; none would have covered the worst delay\n".into(),
-    });
+    };
     let [stall, delay] =
         [it.stall_ms, it.delay_ms].map(|ms| if ms < 1000 { format!("{ms} ms") } else { words::took(ms) });
-    out.push_str(&format!(
+    out += &format!(
         "worst        stall {stall} on {}, delay to a majority {delay} on {}\n",
         it.stall_at, it.delay_at
-    ));
+    );
+    // Members have measured for different times. The units change at two minutes and at two hours.
     let [least, most] = [it.observed_by_all_ms, it.observed_ms].map(|ms| match ms / 1000 {
         seconds @ ..120 => format!("{seconds} s"),
         seconds @ ..7200 => format!("{} min", seconds / 60),
         seconds => format!("{} h", seconds / 3600),
     });
     let span = if least == most { most } else { format!("{least} to {most}") };
-    let is_brief = it.observed_by_all_ms < 3_600_000;
+    let is_brief = it.observed_by_all_ms < OBSERVED_ENOUGH_MS;
     let caution = if is_brief { "; wait a day before you shorten the timeout" } else { "" };
     out + &format!("observed     {span}, on {} of {} members{caution}\n", it.members, health.members)
 }
@@ -142,17 +170,18 @@ pub(crate) fn outage_text(outage: &Outage, paint: Paint) -> String {
     let host = &outage.host;
     let mut out = match outage.exit_code {
         _ if outage.stale => return paint.bad("no majority: the member asked can't tell; see gms status"),
-        0 => paint.good(&format!("without {host}, nothing would stop")),
-        1 => paint.warn(&format!("without {host}, jobs would stop")),
+        NOTHING_STOPS => paint.good(&format!("without {host}, nothing would stop")),
+        JOBS_STOP => paint.warn(&format!("without {host}, jobs would stop")),
         _ => paint.bad(&format!("without {host}, the cluster would stop")),
     };
     for (heading, jobs) in [("would stop", &outage.stops), ("would move", &outage.moves)] {
         if !jobs.is_empty() {
             let jobs: Vec<_> = jobs.iter().map(|job| label(job)).collect();
-            out.push_str(&format!("\n{heading}   {}", jobs.join(", ")));
+            out += &format!("\n{heading}   {}", jobs.join(", "));
         }
     }
     if let Some(majority) = &outage.lost_majority {
+        // `majority` names the condition that too few voters would meet.
         let lack = match majority.as_str() {
             "certificates" => "have valid certificates",
             "disks" => "store the schedules",
@@ -160,21 +189,23 @@ pub(crate) fn outage_text(outage: &Outage, paint: Paint) -> String {
             _ => "are in contact with each other",
         };
         let next = match &outage.voters {
+            // Only one member may vote, so no other can take over.
             Some(voters) if voters.members.len() + voters.spares == 1 => "start more replicas that may vote",
             Some(_) => {
                 "repair what gms status names; or stop that replica with SIGTERM, so that it hands over its vote"
             }
+            // The voters are the fixed addresses in `--join`.
             None => "repair what gms status names, or add voters on other hosts",
         };
-        out.push_str(&advice(&format!("Too few of the other voters {lack}."), next, paint));
+        out += &advice(&format!("Too few of the other voters {lack}."), next, paint);
     } else if !outage.stops.is_empty() {
-        out.push_str(&advice("No other host can run them now.", "start, undrain or repair a standby", paint));
+        out += &advice("No other host can run them now.", "start, undrain or repair a standby", paint);
     }
     out += &notes(&outage.notes, paint);
     if !outage.has_member {
         let next =
             "the members that its clients use count as lost voters; if one runs there, ask for its name";
-        out.push_str(&advice(&format!("Note: No running member is called {host}."), next, paint));
+        out += &advice(&format!("Note: No running member is called {host}."), next, paint);
     }
     out
 }
@@ -183,6 +214,7 @@ fn notes(notes: &[Warning], paint: Paint) -> String {
     notes.iter().map(|it| advice(&format!("Note: {}", it.what), &it.next, paint)).collect()
 }
 
+/// A new paragraph, with the next step beneath it.
 fn advice(what: &str, next: &str, paint: Paint) -> String {
     format!("\n\n{what}{}", step(next, paint))
 }

@@ -27,11 +27,18 @@ const HEADINGS: [&str; 11] = [
 const JOB_HEADINGS: [&str; 7] = ["JOB", "STATE", "HOST", "LAST RUN", "RESULT", "NEXT RUN", "SCHEDULE"];
 /// The width of `gms jobs`.
 const COLUMNS: usize = 100;
+// Indexes into `JOB_HEADINGS`.
+const JOB: usize = 0;
+const HOST: usize = 2;
+const RESULT: usize = 4;
+const SCHEDULE: usize = 6;
 /// Which column gives way next, and down to what width. The name is last, because people copy it into commands.
-const CUTS: [(usize, usize); 7] = [(6, 16), (2, 16), (4, 12), (6, 8), (2, 8), (4, 9), (0, 16)];
+const CUTS: [(usize, usize); 7] =
+    [(SCHEDULE, 16), (HOST, 16), (RESULT, 12), (SCHEDULE, 8), (HOST, 8), (RESULT, 9), (JOB, 16)];
 
 /// The table of `gms jobs`.
 pub(crate) fn jobs_table(roles: &Roles, now: Timestamp, paint: Paint) -> String {
+    // The shards of a group share a row, which shows the one in the worst state.
     let mut jobs = groups::fold(&roles.roles);
     jobs.retain(|row| row.worst.lock != Some(true));
     if jobs.is_empty() && roles.stale != Some(true) {
@@ -53,6 +60,7 @@ pub(crate) fn job_text(role: &Role, all: &Definitions, now: Timestamp) -> String
     let cells = job_cells(&Row { worst: role, group: None }, now);
     let facts = JOB_HEADINGS.iter().zip(cells).filter(|(_, cell)| cell != "-");
     let mut rows: Vec<_> = facts.map(|(heading, cell)| [heading.to_lowercase(), cell]).collect();
+    // The hosts of each distinct [file, user, command].
     let mut versions = BTreeMap::<_, Vec<&str>>::new();
     for it in &all.definitions {
         let line = it.line.map(|line| format!(", line {line}")).unwrap_or_default();
@@ -95,12 +103,13 @@ fn running_for(role: &Role, now: Timestamp) -> Option<String> {
 fn fit(rows: &mut [[String; JOB_HEADINGS.len()]]) {
     for (column, least) in CUTS {
         let width = |column: usize| rows.iter().map(|row| row[column].width()).max().unwrap_or(0);
+        // Two spaces separate the columns.
         let others: usize = (0..JOB_HEADINGS.len()).filter(|it| *it != column).map(|it| width(it) + 2).sum();
         let room = COLUMNS.saturating_sub(others).max(least);
         for cell in rows.iter_mut().map(|row| &mut row[column]).filter(|cell| cell.width() > room) {
             // Names of hosts and derived names of jobs differ at their ends.
-            let kept = if matches!(column, 0 | 2) { room / 2 } else { 0 };
-            let start = cell.char_indices().map(|(at, _)| at).find(|at| cell[*at..].width() <= kept);
+            let tail_width = if matches!(column, JOB | HOST) { room / 2 } else { 0 };
+            let start = cell.char_indices().map(|(at, _)| at).find(|at| cell[*at..].width() <= tail_width);
             let end = cell.split_off(start.unwrap_or(cell.len()));
             while cell.width() + end.width() >= room {
                 cell.pop();
@@ -131,7 +140,9 @@ pub(crate) fn top_rows(roles: &[Role], now: Timestamp) -> Vec<(String, Tone)> {
     let headings = std::array::from_fn(|n| if n == 0 { JOB_HEADINGS[0] } else { HEADINGS[n] }.into());
     role_rows(roles, headings, |row| {
         let [name, owner, since, mut state, restarts, result, next, ..] = row_cells(row, now);
-        state.extend(running_for(row.worst, now).map(|time| format!(" {time}")));
+        if let Some(time) = running_for(row.worst, now) {
+            state += &format!(" {time}");
+        }
         [name, owner, since, state, restarts, result, next]
     })
 }
@@ -173,6 +184,7 @@ fn shares(shards: &[&Role]) -> String {
     words::list(&counts.iter().map(|(owner, count)| format!("{owner}: {count}")).collect::<Vec<_>>())
 }
 
+/// One role's cells, in the order of `HEADINGS`.
 fn cells(role: &Role, now: Timestamp) -> [String; HEADINGS.len()] {
     let job = role.job.as_ref();
     let seconds_ago = |at: &String| Some(now.duration_since(at.parse().ok()?).as_secs());
@@ -262,6 +274,7 @@ fn span(seconds: i64) -> String {
     match seconds {
         ..60 => format!("{}s", seconds.max(0)),
         60..3600 => format!("{}m", seconds / 60),
+        // Up to two days.
         3600..172_800 => format!("{}h{:02}m", seconds / 3600, seconds / 60 % 60),
         _ => format!("{}d", seconds / 86_400),
     }

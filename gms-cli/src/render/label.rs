@@ -17,13 +17,14 @@ pub(crate) fn label(line: &Line) -> String {
         }
         "NotYet" => format!("NotYet({}, {} ms)", line.member, line.left_ms),
         "VerifyReply" => format!("VerifyReply({}: {})", line.member, line.finding),
-        // It goes both ways: the datagram is fast, the stream arrives.
+        // The report is sent twice: as a datagram for speed, and by stream for reliability.
         "SuspectMembers" if line.channel == "stream" => {
             format!("SuspectMembers({}) by stream", line.members.join(", "))
         }
         "SuspectMembers" | "Fence" => format!("{name}({})", line.members.join(", ")),
         "Prepare" => format!("Prepare({})", change(line)),
         "Install" => format!("Install({})", change(line)),
+        // These messages decide on the view that follows `base`.
         "Promise" => format!("Promise(view {})", line.base.unwrap_or(0) + 1),
         "Promised" | "Accepted" => format!("{name}(view {})", line.base.unwrap_or(0) + 1),
         "Refused" => format!("Refused({})", line.why.replace('_', " ")),

@@ -14,6 +14,7 @@ pub(crate) fn job_story_text(story: &JobStory, paint: Paint) -> String {
     told(&story.summary, &story.story, &story.advice, (&story.asked, &story.since), paint)
 }
 
+/// Lays out a story. `asked` is the member that answered, and `since` is when its records begin.
 fn told(
     summary: &str,
     lines: &[StoryLine],
@@ -53,9 +54,9 @@ pub(crate) fn history_text(views: &[PastView], paint: Paint) -> String {
 /// Who came and went, which jobs moved, and why.
 fn change(PastView { changes, size, .. }: &PastView) -> String {
     // After a rejoin everybody is listed as joined, although the others have not moved.
-    let is_first = changes.joined.len() == *size;
+    let lists_all_as_joined = changes.joined.len() == *size;
     let (back, gone): (Vec<_>, Vec<_>) =
-        changes.gone.iter().partition(|name| is_first && changes.joined.contains(name));
+        changes.gone.iter().partition(|name| lists_all_as_joined && changes.joined.contains(name));
     let mut parts: Vec<String> = back.iter().map(|name| format!("{name} joined again")).collect();
     if back.is_empty() {
         parts.extend(changes.joined.iter().map(|name| format!("{name} joined")));

@@ -102,11 +102,15 @@ pub(crate) fn view_text(view: &View, paint: Paint) -> String {
     };
     let (state, quorum) = (paint.tone(tone, view.state.as_str()), &view.quorum);
     let mut out = format!("cluster      {} ({})\n", view.cluster, cell(view.cluster_id.as_ref()));
-    out.extend(view.members_only.then_some(MEMBERS_ONLY_LINE));
+    if view.members_only {
+        out.push_str(MEMBERS_ONLY_LINE);
+    }
     out.push_str(&format!("view         {} ({})\n", view.view, cell(view.digest.as_ref())));
     out.push_str(&format!("token        {}\n", cell(view.token)));
     out.push_str(&format!("coordinator  {}\n", cell(view.coordinator.as_ref())));
-    out.extend(view.transport.iter().map(|name| format!("transport    {name}\n")));
+    if let Some(name) = &view.transport {
+        out.push_str(&format!("transport    {name}\n"));
+    }
     // A joiner has yet to learn the cluster's timeout.
     if view.view > 0 {
         out.push_str(&format!("timeout      {:?}\n", view.timing.member_timeout_ms.to_duration()));
@@ -142,6 +146,7 @@ pub(crate) fn stale_note(stale: Option<bool>, paint: Paint) -> String {
     if stale == Some(true) { format!("\n\n{}", paint.warn(note)) } else { String::new() }
 }
 
+/// What follows the member's state: the rest of its grace period, or for how long it may act.
 fn connected(view: &View) -> String {
     match view.connected_for_ms {
         _ if view.rest_left_ms > 0 => format!(", {} ms left", view.rest_left_ms),
@@ -154,6 +159,7 @@ fn connected(view: &View) -> String {
 /// The seeds as a table, and the members that have another list.
 pub(crate) fn seeds_table(seeds: &Seeds, paint: Paint) -> String {
     let rows = seeds.seeds.iter().map(|seed| {
+        // A personal seat is a vote that belongs to one process, not to a fixed address.
         let is_personal = is_personal_seat(&seed.name);
         let status = match seed.member {
             _ if seed.reachable => paint.good("in contact"),
@@ -207,11 +213,9 @@ pub(crate) fn certificates_table(
             ca.fingerprint, ca.subject, ca.expires_at
         ));
     }
-    lines.extend(
-        refusal
-            .iter()
-            .map(|why| format!("{me} refuses its changed files, and uses the previous ones: {why}")),
-    );
+    if let Some(why) = refusal {
+        lines.push(format!("{me} refuses its changed files, and uses the previous ones: {why}"));
+    }
     if members.iter().any(|it| it.certificate.is_none()) {
         lines.push(format!("-: {me} has no connection to that member; ask a voter, or the member itself"));
     }

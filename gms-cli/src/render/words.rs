@@ -13,6 +13,7 @@ const NAMES_SHOWN: usize = 3;
 pub(crate) fn time(time: Duration) -> String {
     let millis = time.as_secs_f64() * 1000.0;
     match millis {
+        // The bounds are where rounding would reach 10 ms and 1 s.
         ..9.95 => format!("{millis:.1} ms"),
         ..999.5 => format!("{millis:.0} ms"),
         _ => format!("{:.2} s", time.as_secs_f64()),

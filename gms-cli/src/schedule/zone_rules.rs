@@ -18,10 +18,12 @@ impl Schedule {
     /// Like [`slot_after`](Self::slot_after), but without the time to which new rules have moved the newest run.
     pub(crate) fn slot_after_run(&self, progress: &Progress, ms: u64) -> Option<u64> {
         let slot = self.slot_after(ms)?;
+        // A slot is a scheduled time. This is that of the current run, or else of the last finished one.
         let newest = progress.running.or_else(|| Some(progress.last?.0)).map(|run| run.slot_ms);
         let follows_run = newest == Some(ms) && ms > progress.from_ms;
         // The owner that started the run has told the next time by the same rules.
         let is_early = progress.next_ms.is_some_and(|next_ms| slot < ms.midpoint(next_ms));
+        // The last test holds if `ms` itself is no slot under the present rules.
         let is_moved_run = follows_run && is_early && self.slot_after(ms - 1) != Some(ms);
         if is_moved_run { self.slot_after(slot) } else { Some(slot) }
     }

@@ -72,7 +72,9 @@ impl Line {
     /// Whether this is the periodic heartbeat, or stands in for a late one. The early warning asks
     /// for those with request id 0.
     pub(crate) fn is_periodic(&self) -> bool {
-        self.message == "Heartbeat" && self.answers == "nothing" || self.request == "0000000000000000"
+        let is_unasked = self.message == "Heartbeat" && self.answers == "nothing";
+        let is_for_early_warning = self.request == "0000000000000000";
+        is_unasked || is_for_early_warning
     }
 }
 

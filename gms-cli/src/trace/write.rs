@@ -28,6 +28,7 @@ const QUEUE_LINES: usize = 16_384;
 pub(crate) struct JsonTrace<L = LineSink> {
     sink: L,
     names: Names,
+    /// The id that the trace last introduced. A member that rejoins has a new one: a new *incarnation*.
     me: Option<MemberId>,
 }
 
@@ -119,26 +120,38 @@ impl<L: Lines + Send + 'static> TraceSink for JsonTrace<L> {
 }
 
 impl<L: Lines> JsonTrace<L> {
-    fn datagram(&self, step: &TraceStep<'_>, word: &str, peer: SocketAddr, datagram: &Datagram) -> Object {
-        let mut object = begin(step, word);
+    fn datagram(
+        &self,
+        step: &TraceStep<'_>,
+        step_name: &str,
+        peer: SocketAddr,
+        datagram: &Datagram,
+    ) -> Object {
+        let mut object = begin(step, step_name);
         put(&mut object, "channel", "datagram");
         put(&mut object, "message", datagram.body.name());
-        self.head(&mut object, word, Some(peer), &datagram.head);
+        self.head(&mut object, step_name, Some(peer), &datagram.head);
         datagram_fields(&mut object, &datagram.body, &self.names);
         object
     }
 
-    fn frame(&self, step: &TraceStep<'_>, word: &str, peer: Option<SocketAddr>, frame: &Frame) -> Object {
-        let mut object = begin(step, word);
+    fn frame(
+        &self,
+        step: &TraceStep<'_>,
+        step_name: &str,
+        peer: Option<SocketAddr>,
+        frame: &Frame,
+    ) -> Object {
+        let mut object = begin(step, step_name);
         put(&mut object, "channel", "stream");
         put(&mut object, "message", frame.body.name());
-        self.head(&mut object, word, peer, &frame.head);
+        self.head(&mut object, step_name, peer, &frame.head);
         frame_fields(&mut object, &frame.body, &self.names);
         object
     }
 
-    fn head(&self, object: &mut Object, word: &str, addr: Option<SocketAddr>, head: &Head) {
-        let peer = if word == "sent" { head.recipient } else { head.sender };
+    fn head(&self, object: &mut Object, step_name: &str, addr: Option<SocketAddr>, head: &Head) {
+        let peer = if step_name == "sent" { head.recipient } else { head.sender };
         let known = self.names.find(peer).map(str::to_owned);
         put(object, "peer", known.or_else(|| addr.map(|a| a.to_string())));
         if peer != ShortId::default() {
@@ -171,8 +184,8 @@ impl<L: Lines> JsonTrace<L> {
         object
     }
 
-    fn at_address(&self, step: &TraceStep<'_>, word: &str, address: SocketAddr) -> Object {
-        let mut object = begin(step, word);
+    fn at_address(&self, step: &TraceStep<'_>, step_name: &str, address: SocketAddr) -> Object {
+        let mut object = begin(step, step_name);
         put(&mut object, "peer_addr", address.to_string());
         object
     }
@@ -199,14 +212,15 @@ fn failed(step: &TraceStep<'_>, to: Destination, name: &str, failure: SendFailur
     object
 }
 
-fn begin(step: &TraceStep<'_>, word: &str) -> Object {
+/// The fields that every line starts with.
+fn begin(step: &TraceStep<'_>, step_name: &str) -> Object {
     let mut object = Object::new();
     let me: &Member = step.me;
     put(&mut object, "at_ns", step.at.as_nanos());
     put(&mut object, "wall", stamp(step.wall));
     put(&mut object, "me", me.name.as_str());
     put(&mut object, "id", me.id.short().to_string());
-    put(&mut object, "step", word);
+    put(&mut object, "step", step_name);
     object
 }
 

@@ -49,6 +49,7 @@ impl Call {
         (!path.contains('{')).then(|| path.trim_end_matches('/'))
     }
 
+    /// Sets the type that `body` and `query` parse.
     pub(super) fn taking<In>(self) -> Call<In> {
         let Self { app, name, port, caller, head, body, .. } = self;
         Call { app, name, port, caller, head, body, input: PhantomData }

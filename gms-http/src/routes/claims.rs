@@ -34,6 +34,7 @@ pub(super) async fn open(call: Call<ClaimRequest>) -> Result<Claim, Problem> {
     let (mut request, app) = (call.body(SHAPE)?, &call.app);
     request.report = request.report.take().map(|report| trusted(&call, report));
     app.claims.admit()?;
+    // A *proof* is a socket that the client keeps open. Its close shows that the client has died.
     let death = request.proof.as_ref().map(|id| app.proofs.find(id)).transpose()?;
     let wanted = wanted(&request)?;
     let registration = register(&call, &request).await?;
@@ -42,13 +43,14 @@ pub(super) async fn open(call: Call<ClaimRequest>) -> Result<Claim, Problem> {
     let is_stuck = |state: &ClaimState| !matches!(state.obstacle, None | Some(ClaimError::Undecided));
     // A client that hangs up during this wait drops the claim, and leaves the queue at once.
     let state = wait(&claim, request.wait_ms, |state| !state.turns.is_empty() || is_stuck(state)).await?;
+    // Through this channel, `define` later publishes the job's command.
     let definer = request.role.as_ref().map(|role| {
         let definer = Definer::default();
         app.runs.define(role, definer.subscribe());
         definer
     });
     let id = app.claims.insert(claim, death, registration, definer)?;
-    // Older members ignore a query, but would refuse a field.
+    // `renew=true` accepts the offers at once. It is in the query, because older members refuse unknown fields.
     let renews = call.head.uri.query().is_some_and(|query| query.split('&').any(|it| it == "renew=true"));
     //= docs/protocol.md#cl-6
     if renews && !state.turns.is_empty() {
@@ -90,17 +92,22 @@ fn wanted(request: &ClaimRequest) -> Result<clients::ClaimRequest, Problem> {
 fn options(request: &ClaimRequest) -> Result<RoleOptions, Problem> {
     let report = read_report(request.report.clone().unwrap_or_default())?;
     let mut options = RoleOptions::new().priority(request.priority.unwrap_or(0)).report(report);
-    options = request.address.iter().fold(options, RoleOptions::address);
-    options = request.schedule.iter().fold(options, RoleOptions::schedule);
-    options = request.label.iter().fold(options, RoleOptions::label);
-    Ok(request
-        .preempt_after_ms
-        .map(Duration::from_millis)
-        .into_iter()
-        .fold(options, RoleOptions::preempt_after))
+    if let Some(address) = &request.address {
+        options = options.address(address);
+    }
+    if let Some(schedule) = &request.schedule {
+        options = options.schedule(schedule);
+    }
+    if let Some(label) = &request.label {
+        options = options.label(label);
+    }
+    if let Some(ms) = request.preempt_after_ms {
+        options = options.preempt_after(Duration::from_millis(ms));
+    }
+    Ok(options)
 }
 
-/// The version of a crontab can make the cluster forget jobs, which only operators may do.
+/// Drops the crontab's version unless an operator sent it, because it can make the cluster forget jobs.
 fn trusted<In>(call: &Call<In>, mut report: Report) -> Report {
     report.crontab.take_if(|_| !call.caller.is_operator);
     report
@@ -140,7 +147,10 @@ pub(super) async fn propose(call: Call<Entry>) -> Result<Claim, Problem> {
 pub(super) async fn read(call: Call<ClaimQuery>) -> Result<Claim, Problem> {
     let query = call.query("write ?after=VERSION&wait_ms=NUMBER")?;
     let claim = call.app.claims.counted(&call.name)?;
-    call.head.extensions.get().into_iter().for_each(ConnectionState::recognise);
+    // The client knows a claim's id, so the limit on unknown connections no longer applies.
+    if let Some(connection) = call.head.extensions.get::<ConnectionState>() {
+        connection.recognise();
+    }
     Ok(convert::claim(call.name, wait(&claim, query.wait_ms, |state| state.version > query.after).await?))
 }
 

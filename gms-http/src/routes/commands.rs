@@ -13,6 +13,7 @@ use crate::archive::Archive;
 pub(super) struct Pending(Option<(Archive, PastCommand)>);
 
 impl Pending {
+    /// Describes the request. The result holds `None` if its drop has nothing to record.
     pub(super) async fn of(mut spec: Spec, call: &Call) -> Self {
         // All steps of a bootstrap are one command, which only the first can begin.
         let is_step = spec.path == STEP_BOOTSTRAP.spec.path;
@@ -36,6 +37,7 @@ impl Pending {
             _ if caller.has_secret => format!("a holder of the secret{from}"),
             _ => format!("a local user{from}"),
         };
+        // `/v1/roles/{name}/move` has the kind `roles` and the command `move`. `/v1/drain` has no kind.
         let path = spec.path.trim_start_matches("/v1/");
         let (kind, command) = path.split_once("/{name}/").unwrap_or(("", path));
         it.command = command.into();
@@ -53,7 +55,7 @@ impl Pending {
             return Self(None);
         }
         let pending = Self(Some((app.archive.clone(), it)));
-        // The history file is closed by the time that `leave` is answered.
+        // Dropping `pending` records `leave` now, because the history file closes before the answer.
         if spec.path == LEAVE.spec.path { Self(None) } else { pending }
     }
 

@@ -21,14 +21,15 @@ const KEEP_ALIVE: Duration = Duration::from_secs(5);
 /// Unknown parameters are ignored, as in all releases.
 #[derive(serde::Deserialize)]
 struct Query {
+    /// Whether to add the early warnings about missed heartbeats: `member_quiet` and `member_heard`.
     #[serde(default)]
     quiet: bool,
-    /// Whether events only wake the caller, which polls if it is refused.
+    /// Whether the client is a *watcher*: it uses events only as a cue to read again, and can poll instead.
     #[serde(default)]
     watcher: bool,
 }
 
-/// The free places for streams. Watchers have their own, so that neither use keeps the other out.
+/// One permit for each open stream. Watchers have their own, so they can't crowd out ordinary readers.
 pub(super) struct Places {
     readers: Arc<Semaphore>,
     watchers: Arc<Semaphore>,
@@ -51,29 +52,31 @@ pub(super) async fn follow(call: Call, places: Arc<Places>) -> Result<impl IntoR
     let query =
         call.query("send quiet=true for early warnings and watcher=true for wake-ups, or leave them out")?;
     let places = if query.watcher { &places.watchers } else { &places.readers };
-    let room = Arc::clone(places).try_acquire_owned().map_err(|_| {
+    let permit = Arc::clone(places).try_acquire_owned().map_err(|_| {
         Problem::unavailable(
             "too many follow this member's events already: end some of them, or ask another member",
         )
     })?;
-    // The server of an application that has mounted the routes does not track its connections for us.
-    let held = (room, call.head.extensions.get::<ConnectionState>().map(ConnectionState::follow));
-    let resume =
+    // The stream owns these guards until it ends. An application's own server provides no `ConnectionState`.
+    let guards = (permit, call.head.extensions.get::<ConnectionState>().map(ConnectionState::follow));
+    let requested_id =
         call.head.headers.get("last-event-id").filter(|id| !id.is_empty()).map(event_id).transpose()?;
-    let last = resume.unwrap_or_else(|| call.app.backlog.newest());
-    // An id without data is no event. It lets a reader resume even if it is cut off before its first.
-    let position = resume.is_none().then(|| Event::default().id(last.to_string()));
-    let cursor = query.quiet.then(|| call.app.backlog.cursor(resume));
-    let events = stream::unfold((call.app, last, cursor, held), |(app, last, mut cursor, held)| async move {
-        let entry = app.backlog.next(last, cursor.as_mut()).await?;
+    let last_id = requested_id.unwrap_or_else(|| call.app.backlog.newest());
+    // A new reader first gets an id without data, so that it can resume even before its first event.
+    let greeting = requested_id.is_none().then(|| Event::default().id(last_id.to_string()));
+    // Early warnings are optional, so a separate cursor tracks which of them this reader has had.
+    let warnings = query.quiet.then(|| call.app.backlog.cursor(requested_id));
+    let start = (call.app, last_id, warnings, guards);
+    let events = stream::unfold(start, |(app, last_id, mut warnings, guards)| async move {
+        let entry = app.backlog.next(last_id, warnings.as_mut()).await?;
         let event = Event::default().id(entry.id.to_string()).event(&entry.name).data(entry.json());
-        Some((event, (app, entry.id, cursor, held)))
+        Some((event, (app, entry.id, warnings, guards)))
     });
-    let stream = stream::iter(position).chain(events).map(Ok::<_, Infallible>);
+    let stream = stream::iter(greeting).chain(events).map(Ok::<_, Infallible>);
     Ok(Sse::new(stream).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)))
 }
 
-/// Starting from the present instead would lose events without a word.
+/// Parses `Last-Event-ID`. A bad id is an error, because ignoring it would silently skip events.
 fn event_id(header: &HeaderValue) -> Result<u64, Problem> {
     header.to_str().ok().and_then(|id| id.trim().parse().ok()).ok_or_else(|| {
         let detail = "Last-Event-ID is not a whole number: send the id of the last event, or 0 for all";

@@ -22,6 +22,7 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<JobStory, Proble
     let mut roles = convert::roles(&status, now_ms()).roles;
     roles.retain(|it| it.job.is_some() || it.lock.is_some() || status.is_stale());
     roles.retain(|it| it.role == name || group_of(&it.role).as_ref() == Some(&name));
+    // A shard's history is stored under its group.
     let past = app.archive.job(group_of(&name).as_ref().filter(|_| !roles.is_empty()).unwrap_or(&name));
     let shown = label(&name);
     let mut story = JobStory::default();
@@ -46,7 +47,7 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<JobStory, Proble
     for problem in roles.iter().flat_map(|role| &role.job).flat_map(|job| &job.problems) {
         if !story.summary.contains(&problem.what) {
             story.summary = format!("{} {}", story.summary, problem.what).trim_start().into();
-            // The reader has just followed that advice.
+            // The reader has just run `gms why`, so keep only the step after it.
             let next = match problem.next.strip_prefix("gms why") {
                 Some(rest) => rest.split_once("; then ").map(|(_, then)| then),
                 None => Some(problem.next.as_str()),
@@ -69,11 +70,15 @@ fn summary(role: &Role) -> String {
     };
     let Some(owner) = &role.owner else { return String::new() };
     let mut text = format!("{owner} {} {name}.", if job.state == JobState::Running { "runs" } else { "has" });
-    text.extend(role.moves_to.iter().map(|to| format!(" It is moving to {to}.")));
+    if let Some(to) = &role.moves_to {
+        text.push_str(&format!(" It is moving to {to}."));
+    }
     if job.progress.as_ref().is_some_and(|progress| progress.paused_ms.is_some()) {
         text.push_str(" It is paused.");
     }
-    text.extend(job.next_run.iter().map(|at| format!(" Its next run is due at {at}.")));
+    if let Some(at) = &job.next_run {
+        text.push_str(&format!(" Its next run is due at {at}."));
+    }
     text
 }
 

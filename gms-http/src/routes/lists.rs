@@ -16,8 +16,9 @@ use super::call::Call;
 use crate::app::App;
 use crate::problem::Problem;
 
-/// The default and the longest wait for another list.
-const WAIT_MS: (u64, u64) = (5_000, 60_000);
+/// How long a request waits for another list, unless it sets `wait_ms`.
+const WAIT_DEFAULT_MS: u64 = 5_000;
+const WAIT_MAX_MS: u64 = 60_000;
 /// How often a waiting request looks for suspicions, which the stream of changes lacks.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 /// How many changes share one look at the list. A new stream begins with one for each member.
@@ -46,9 +47,12 @@ async fn wait(
     query: MembersQuery,
     pool: Option<&[(String, String)]>,
 ) -> Result<MemberList, Problem> {
-    let end = Instant::now() + Duration::from_millis(query.wait_ms.unwrap_or(WAIT_MS.0).min(WAIT_MS.1));
+    let end =
+        Instant::now() + Duration::from_millis(query.wait_ms.unwrap_or(WAIT_DEFAULT_MS).min(WAIT_MAX_MS));
+    // The members of the follower's previous list.
     let listed = listed_in(query.after.as_deref().unwrap_or_default());
     let changes = stream::iter(app.control.watch_members()).flatten();
+    // `pending` keeps the loop from spinning once the changes have ended.
     let mut changes = changes.ready_chunks(CHANGES_MAX).chain(stream::pending()).boxed();
     loop {
         let local = app.local_state().await?;
@@ -69,6 +73,7 @@ async fn wait(
     }
 }
 
+/// The 503 answer that tells a follower to keep its last list.
 pub(super) fn unknown(why: &str) -> Problem {
     let problem = Problem::unavailable(format!("{why}: keep your last list, and ask again"));
     Problem { reason: Some(why.into()), ..problem.with_code("list_unknown") }

@@ -104,6 +104,7 @@ pub(super) async fn targets(call: Call) -> Result<Vec<Target>, Problem> {
         );
         target
     };
+    // The last view that was known to be current.
     let mut last = app.last_targets.lock().unwrap_or_else(PoisonError::into_inner);
     if status.state == State::Member {
         last.clone_from(&status.view);

@@ -13,6 +13,8 @@ use crate::problem::Problem;
 
 /// The first wire version in which jobs can be paused.
 const PAUSES_SINCE: u8 = 3;
+/// Most paused jobs that a refusal names.
+const NAMED_MAX: usize = 10;
 
 pub(super) async fn config(Call { app, .. }: Call) -> Result<Config, Problem> {
     let Some(mut config) = app.extras.config.clone() else {
@@ -69,6 +71,7 @@ pub(super) async fn change_tags(call: Call<TagsRequest>) -> Result<TagsAccepted,
 pub(super) async fn limit_wire_version(call: Call<LimitRequest>) -> Result<LimitAccepted, Problem> {
     let limit = call.body(r#"send {"limit": NUMBER} or {"limit": null}"#)?.limit;
     let view = call.app.status().await?.view;
+    // Refuse a downgrade that would silently resume paused jobs.
     if let Some(view) =
         view.filter(|view| limit.is_some_and(|limit| limit < PAUSES_SINCE && limit < view.wire_version().0))
     {
@@ -77,7 +80,7 @@ pub(super) async fn limit_wire_version(call: Call<LimitRequest>) -> Result<Limit
             .role_marks()
             .filter(|(_, mark)| is_paused(mark))
             .map(|(name, _)| label(name))
-            .take(10)
+            .take(NAMED_MAX)
             .collect();
         if !paused.is_empty() {
             let detail = format!(

@@ -100,7 +100,8 @@ pub(super) async fn step_bootstrap(call: Call<BootstrapStepRequest>) -> Result<B
         later.end_bootstrap(number, true);
     });
     let step = take_step(call).await;
-    if !step.as_ref().is_ok_and(|step| step.result.is_none()) {
+    let is_waiting = step.as_ref().is_ok_and(|step| step.result.is_none());
+    if !is_waiting {
         archive.end_bootstrap(number, step.is_ok());
     }
     step

@@ -28,6 +28,7 @@ pub(super) async fn stop(call: Call<StopRequest>) -> Result<Ordered, Problem> {
     let silent = check_owner(&app, &name, slot_ms).await?;
     let progress = app.control.order(name.clone(), AnyOrder::Stop { slot_ms }).await?;
     let result = progress.last_result().map(|(run, outcome)| (run.slot_ms, outcome));
+    // A stop that took effect is either still pending, or has cancelled the run.
     if progress.stop_ms != Some(slot_ms) && result != Some((slot_ms, Outcome::Cancelled)) {
         return Err(no_run(format!("the run of {} has just ended by itself", label(&name))));
     }
@@ -41,6 +42,7 @@ pub(super) async fn stop(call: Call<StopRequest>) -> Result<Ordered, Problem> {
     Ok(answer)
 }
 
+/// Returns the slot of the current run. Fails if the client `meant` another.
 async fn open_slot(app: &App, name: &str, meant: Option<u64>) -> Result<u64, Problem> {
     let (status, shown) = (app.status().await?, label(name));
     let view = status.view.as_ref().filter(|_| !status.is_stale()).ok_or(CommandError::NotNow)?;

@@ -103,7 +103,10 @@ impl Gate {
             Bytes::new()
         } else {
             auth::check_write(&self.access.writes, &head.headers)?;
-            head.extensions.get().into_iter().for_each(ConnectionState::recognise);
+            // The client may write, so the limit on unknown connections no longer applies.
+            if let Some(connection) = head.extensions.get::<ConnectionState>() {
+                connection.recognise();
+            }
             read_body(spec, body, self.body_takes).await?
         };
         let caller = if right == Right::Open {

@@ -140,8 +140,9 @@ struct Connections {
     tasks: JoinSet<u64>,
     /// By the order in which they came.
     open: BTreeMap<u64, (ConnectionState, AbortHandle)>,
+    /// The key of the newest connection.
     number: u64,
-    /// Those that were strangers at the last look.
+    /// The keys of possible strangers. `next_to_evict` drops those that have since shown their rights.
     strangers: BTreeSet<u64>,
     limits: Limits,
 }

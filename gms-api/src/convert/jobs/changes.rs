@@ -27,6 +27,7 @@ pub fn job_changes(before: Option<&View>, change: &ViewChange, at: &str) -> Vec<
         }
         return list;
     };
+    // For each group of shards: how many made each move.
     let mut groups: BTreeMap<&str, BTreeMap<String, usize>> = BTreeMap::new();
     for role in view.jobs_changed(before) {
         let (old, new) = (before.job(role), view.job(role));
@@ -41,6 +42,7 @@ pub fn job_changes(before: Option<&View>, change: &ViewChange, at: &str) -> Vec<
         let mut diff = JobDiff { role, job: new, at, list: &mut list };
         diff.reports(&old);
         diff.schedule(&old, before.is_restoring_schedules());
+        // A turn with an older token began in a view that this member missed.
         if has_moved && diff.job.token.is_some_and(|token| token != view.token()) {
             diff.found();
         } else if has_moved {
@@ -198,9 +200,11 @@ impl JobDiff<'_> {
             Some(before) => {
                 let is_changed =
                     old.mark.as_ref().is_some_and(|mark| mark.schedule.as_ref() != Some(&schedule));
-                let restarts = before.from_ms != now.from_ms && before.version != now.version
-                    || now.from_ms < before.from_ms;
-                if is_changed || restarts && before.paused_ms.is_some() == now.paused_ms.is_some() {
+                let has_new_start = before.from_ms != now.from_ms && before.version != now.version;
+                let restarts = has_new_start || now.from_ms < before.from_ms;
+                // `orders` reports a pause or a resume.
+                let has_same_pause = before.paused_ms.is_some() == now.paused_ms.is_some();
+                if is_changed || (restarts && has_same_pause) {
                     self.tell(Kind::Schedule, format!("{follows}. Earlier times start no new run"));
                 }
                 self.orders(&before, &now);
@@ -210,12 +214,14 @@ impl JobDiff<'_> {
         self.gap(before.and_then(|before| before.gap));
     }
 
+    /// Records a new period in which runs may have been lost.
     fn gap(&mut self, known: Option<gms_core::roles::Gap>) {
         if let Some(gap) = self.job.progress().and_then(|now| now.gap).filter(|gap| Some(*gap) != known) {
             self.tell(Kind::Gap, words::gap(&label(self.role), gap));
         }
     }
 
+    /// Records operators' commands.
     fn orders(&mut self, before: &Progress, now: &Progress) {
         let name = label(self.role);
         let begins = |field: fn(&Progress) -> bool| field(now) && !field(before);
@@ -276,6 +282,7 @@ impl JobDiff<'_> {
         }
     }
 
+    /// Records changes in the health that each candidate reports.
     fn reports(&mut self, old: &JobStatus<'_>) {
         let name = label(self.role);
         let mut known: BTreeMap<_, Vec<&Report>> = BTreeMap::new();

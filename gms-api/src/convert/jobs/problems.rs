@@ -13,7 +13,7 @@ use crate::{CRONTAB_PREFIX, Warning};
 /// Member timeouts after which a run is overdue: longer than a takeover.
 const OVERDUE_TIMEOUTS: u32 = 3;
 const MEND_PROGRAM: &str = "read the program's log there, and repair it";
-/// The least such time for a manual run, because the command that asks for it fails then.
+/// The least time until a manual run is overdue, because the command that asks for it fails then.
 const REQUEST_PATIENCE_MS: u64 = 5_000;
 const REPAIR: &str = "run the --health-cmd there, and repair what it checks";
 /// How `gms cron` begins the detail of a job whose line names no user. The user's name follows.
@@ -47,8 +47,11 @@ pub(super) fn of(view: &View, role: &str, job: &JobStatus<'_>, now_ms: u64) -> V
 }
 
 struct Problems {
+    /// The job as sentences name it.
     name: String,
+    /// Its name, quoted for a shell.
     argument: String,
+    /// The `gms why` command for it.
     why: String,
     list: Vec<Warning>,
 }
@@ -231,13 +234,14 @@ impl Problems {
         }
     }
 
+    /// Adds at most one problem with timing. A run may be `patience` milliseconds late.
     fn schedule(&mut self, job: &JobStatus<'_>, progress: Progress, now_ms: u64, patience: u64) {
         let Self { name, argument, why, list } = self;
         let accept = format!("{why}; then wait for the next run, or accept it with gms jobs ack {argument}");
         let newest = progress.running.or_else(|| Some(progress.last?.0));
         let reached_ms = newest.map_or(0, |run| run.slot_ms).max(progress.from_ms);
         let is_overdue = |due: &u64| due.saturating_add(patience) < now_ms && progress.paused_ms.is_none();
-        // A young schedule begins R ahead, which is less than the patience.
+        // A new schedule may begin slightly in the future, but by less than `patience`.
         if reached_ms > now_ms.saturating_add(patience) {
             let what = format!(
                 "{name} runs nothing until {}, because a clock was or is wrong",

@@ -11,6 +11,7 @@ use crate::{AnswerKind, Seed, State, Verdict, Warning};
 
 /// Members were removed as failed. A voter among them also leaves its seed unanswered.
 pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
+    // Each entry: the name, the seed if the member voted, and its problem.
     let mut dead = Vec::new();
     for problem in grouping.find(&["member_missing"]) {
         let [name] = &problem.about[..] else { continue };
@@ -29,6 +30,7 @@ pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     let quorum = &facts.view.quorum;
     let (voters, has_majority) =
         (quorum.seeds, facts.view.state != State::Isolated && quorum.reachable >= quorum.needed);
+    // The summary, details and next step: for one voter, one other member, or several members.
     let words = match dead[..] {
         [] => return,
         // Without a majority there is no margin, and no voter can be replaced.
@@ -44,12 +46,14 @@ pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         ),
         [(name, None, problem)] => (line(name, problem), Vec::new(), problem.next.clone()),
         [(_, _, first), ..] => {
-            let names = some(dead.iter().map(|it| it.0.clone()));
-            let mut details: Vec<_> = dead.iter().take(NAMED_MAX).map(|it| line(it.0, it.2)).collect();
-            let voting = some(dead.iter().filter(|it| it.1.is_some()).map(|it| it.0.clone()));
-            details.extend(
-                (has_majority && !voting.is_empty()).then(|| format!("Without {voting}, {}.", margin(facts))),
-            );
+            let names = some(dead.iter().map(|&(name, ..)| name.clone()));
+            let mut details: Vec<_> =
+                dead.iter().take(NAMED_MAX).map(|&(name, _, problem)| line(name, problem)).collect();
+            let voting =
+                some(dead.iter().filter(|(_, seed, _)| seed.is_some()).map(|&(name, ..)| name.clone()));
+            if has_majority && !voting.is_empty() {
+                details.push(format!("Without {voting}, {}.", margin(facts)));
+            }
             let summary = format!("{} members failed and have not come back: {names}.", dead.len());
             (summary, details, format!("for each, as for the first: {}", first.next))
         }
@@ -68,7 +72,10 @@ pub(super) fn unreplaced(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     };
     let failed = cluster::failed(facts.view, facts.history, facts.now_ms);
     // Among several, the history does not show which one had the vote.
-    let ([(name, _)], 1..) = (&failed[..], voters.vacant) else { return };
+    let [(name, _)] = &failed[..] else { return };
+    if voters.vacant == 0 {
+        return;
+    }
     let Some(summary) = removal(facts, name) else { return };
     let (left, wanted) = (voters.members.len(), voters.wanted);
     let mut details = vec![format!("Only {left} of {wanted} voters are left, so {}.", margin(facts))];
@@ -121,6 +128,7 @@ pub(super) fn bad_links(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
             let ends = links.iter().filter(|ends| ends.contains(host)).copied().flatten();
             ends.filter(|it| *it != host).cloned().collect::<std::collections::BTreeSet<_>>()
         };
+        // Blame the host with the most bad links, if it has at least two.
         let hosts = links.iter().copied().flatten().map(|host| (host, peers_of(host)));
         let Some((host, peers)) = hosts.max_by_key(|(_, peers)| peers.len()).filter(|(_, it)| it.len() > 1)
         else {
@@ -186,6 +194,7 @@ pub(super) fn removal(facts: &Facts<'_>, name: &str) -> Option<String> {
     })
 }
 
+/// Says how many more voters may fail.
 fn margin(facts: &Facts<'_>) -> String {
     match facts.view.quorum.may_lose {
         0 => "no other voter may fail".into(),

@@ -51,29 +51,27 @@ pub(super) fn lost(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         "no_majority" | "needs_bootstrap" | "seed_missing" => true,
         // Members without a majority suspect each other, although they hear each other.
         "member_suspected" => {
-            !names_voters
-                || is_named(it)
-                || !it.about.iter().filter_map(|name| facts.member(name)).any(|it| is_silent(facts, it))
+            let is_heard =
+                !it.about.iter().filter_map(|name| facts.member(name)).any(|it| is_silent(facts, it));
+            !names_voters || is_named(it) || is_heard
         }
         "member_missing" => names_voters && is_named(it),
         _ => false,
     });
 }
 
+/// Returns the summary, details and next step if this host seems to be the one that is cut off.
 fn cut_off(facts: &Facts<'_>) -> Option<Words> {
     let Facts { view, seeds, replica, .. } = facts;
     // In a large cluster, a member that sends no heartbeats here shows no silence.
     let is_expected = |it: &&Member| view.members.len() <= ALL_HEARD_MAX || it.silent_for_ms > 0;
     let peers: Vec<_> = view.members.iter().filter(|it| it.name != view.me).filter(is_expected).collect();
     let answers = |seed: &Seed| matches!(seed.kind(), Some(AnswerKind::Refused | AnswerKind::Running));
-    // With one peer, either end is as likely to be lost.
-    if peers.len() < 2
-        || !peers.iter().all(|it| is_silent(facts, it))
-        || seeds.seeds.iter().any(answers)
+    let has_any_answer = seeds.seeds.iter().any(|it| answers(it) || it.misfit)
         || !replica.refused.is_empty()
-        || !replica.misfits.is_empty()
-        || seeds.seeds.iter().any(|it| it.misfit)
-    {
+        || !replica.misfits.is_empty();
+    // With one peer, either end is as likely to be lost.
+    if peers.len() < 2 || has_any_answer || !peers.iter().all(|it| is_silent(facts, it)) {
         return None;
     }
     let silence = span(peers.iter().map(|it| it.silent_for_ms).min()?);
@@ -88,6 +86,7 @@ fn cut_off(facts: &Facts<'_>) -> Option<Words> {
     ))
 }
 
+/// Returns the summary, details and next step that blame the voters in `down`.
 fn voters_down(facts: &Facts<'_>, down: &[&Seed]) -> Words {
     let (view, all) = (facts.view, facts.view.quorum.seeds);
     let who = match down.len() {
@@ -99,6 +98,7 @@ fn voters_down(facts: &Facts<'_>, down: &[&Seed]) -> Words {
     let may_run = down.iter().any(|seed| seed.member.is_some() && !refuses(facts, seed));
     let (state, verb) = if may_run { ("down or cut off", "start or reconnect") } else { ("down", "start") };
     let effect = if facts.roles.roles.is_empty() { "the member list can't change" } else { "no job can run" };
+    // How many voters must return for a majority.
     let which = match (view.quorum.needed + down.len()).saturating_sub(all) {
         _ if down.len() == 1 => "it".into(),
         // The cluster resumes soonest with a voter that it has not removed.
@@ -218,15 +218,16 @@ pub(super) fn not_joined(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     }
 }
 
+/// Explains why a member with fixed seeds can't join, from what each seed answered.
 fn waits_for_seeds(facts: &Facts<'_>) -> Option<Words> {
-    let (me, quorum, up) = (&facts.view.me, &facts.view.quorum, facts.waiting_voters());
+    let (me, quorum, waiting) = (&facts.view.me, &facts.view.quorum, facts.waiting_voters());
     let missing: Vec<_> = facts.seeds.seeds.iter().filter(|it| it.waits != Some(true)).collect();
     // If a majority waits, something else keeps it from starting.
-    let port = port(&missing.first().filter(|_| up < quorum.needed)?.name);
+    let port = port(&missing.first().filter(|_| waiting < quorum.needed)?.name);
     let has = |kind: AnswerKind| missing.iter().any(|it| it.kind().as_ref() == Some(&kind));
     let mut details: Vec<_> = missing.iter().map(|it| answer(it)).collect();
-    let up = up + missing.iter().filter(|it| it.kind() == Some(AnswerKind::Running)).count();
-    if up >= quorum.needed {
+    let running = waiting + missing.iter().filter(|it| it.kind() == Some(AnswerKind::Running)).count();
+    if running >= quorum.needed {
         details.push(
             "A firewall probably blocks this member's port, unless its log names another reason.".into(),
         );
@@ -241,11 +242,11 @@ fn waits_for_seeds(facts: &Facts<'_>) -> Option<Words> {
         String::from("correct those names in --join or in DNS")
     };
     // The first host of a new cluster has nothing to recover.
-    if !facts.history.views.is_empty() && up > 0 {
+    if !facts.history.views.is_empty() && running > 0 {
         next += "; after a permanent loss, see gms recover --help";
     }
     let summary = format!(
-        "{me} is in no cluster yet: it reaches {up} of {} voters, and needs {}.",
+        "{me} is in no cluster yet: it reaches {running} of {} voters, and needs {}.",
         quorum.seeds, quorum.needed
     );
     Some((summary, details, next))

@@ -31,6 +31,7 @@ pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
         mistakes.extend(mistake.map(|mistake| at(line, &mistake)));
         set.insert(name, (line, value.unwrap_or_default()));
     }
+    // Find lines that look like assignments, but that the parser did not take for any.
     for (line, text) in (1..).zip(String::from_utf8_lossy(bytes).lines()) {
         let name = text.split_once('=').map_or("", |(name, _)| name.trim());
         if name.starts_with("GMS_") && !set.contains_key(name) && mistakes.is_empty() {

@@ -135,7 +135,7 @@ impl Follower<'_> {
     /// Prints what is new in one poll's list, oldest first.
     fn round(&mut self, all: &Runs) -> Result<(), Failure> {
         let hidden = all.running.as_ref().filter(|run| run.id.is_empty() && all.silent.is_empty());
-        self.hidden_rounds = hidden.map_or(0, |_| self.hidden_rounds.saturating_add(1));
+        self.hidden_rounds = if hidden.is_some() { self.hidden_rounds.saturating_add(1) } else { 0 };
         if let Some(PastRun { member, .. }) = hidden.filter(|_| self.hidden_rounds == HIDDEN_ROUNDS) {
             output::warn(&format!(
                 "a run is going on {member}, but shows no output before its end: upgrade gms there"
@@ -155,6 +155,7 @@ impl Follower<'_> {
             }
             match fetch(self.member, self.args, run, self.offsets.get(&run.key()).copied().unwrap_or(0)) {
                 Ok(piece) => self.print(&piece)?,
+                // Asking again won't cure a lack of permission.
                 Err(error) if matches!(&error.kind, ErrorKind::Refused(it) if matches!(it.status, 401 | 403)) =>
                 {
                     return Err(error.into());

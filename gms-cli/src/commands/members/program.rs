@@ -66,6 +66,7 @@ async fn run_each(
 ) {
     // Nothing runs before the first list.
     let mut pause = Duration::MAX;
+    // Wakes for a new list, or after `resync` to repeat the last. `Ok(Err(_))` means that the sender is gone.
     while !matches!(tokio::time::timeout(pause, lists.changed()).await, Ok(Err(_))) {
         pause = resync.unwrap_or(Duration::MAX);
         let mut wait = RETRY.0;

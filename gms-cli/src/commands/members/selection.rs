@@ -23,6 +23,7 @@ pub(super) struct Recent(BTreeMap<String, Option<Timestamp>>);
 impl Recent {
     /// Applies the filters, and remembers the result.
     pub(super) fn select(&mut self, now: Timestamp, args: &MembersArgs, members: &[Member]) -> Vec<Member> {
+        // `None` marks an id of the last list. It gets a time here, and loses it again if it stays selected.
         self.0.retain(|_, until| now.since(*until.get_or_insert(now)) <= RECENT);
         let selected = select(args, members, self);
         self.0.extend(selected.iter().map(|it| (it.id.clone(), None)));

@@ -68,6 +68,7 @@ fn is_paused(role: &Role) -> bool {
     job.and_then(|job| job.progress.as_ref()?.paused_ms).is_some()
 }
 
+/// Calls `send` for each job, and prints `done` after the name of each that succeeded.
 fn order(
     member: &Writer,
     jobs: &[String],
@@ -84,7 +85,13 @@ fn order(
             }
             Ok(answers)
         });
-        let Ok(answers) = answers.map_err(|error| failures.push((&batch[0], failure(error)))) else { break };
+        let answers = match answers {
+            Ok(answers) => answers,
+            Err(error) => {
+                failures.push((&batch[0], failure(error)));
+                break;
+            }
+        };
         for (job, answer) in batch.iter().zip(answers) {
             match answer {
                 Ok(_) => lines.push(format!("{} {done}", label(job))),

@@ -61,10 +61,12 @@ fn style(tone: Tone, has_colour: bool) -> Style {
 fn rows(screen: &mut Screen, width: usize, height: usize) -> Vec<Row> {
     let mut rows = head(screen, width, height);
     let lists = [roles(&screen.state.roles), members(&screen.state.view), events(screen, width)];
+    // One line is for the footer, and each list wants a blank one after it.
     let room = height.saturating_sub(rows.len() + 1);
     let lines = share(room, lists.each_ref().map(|list| list.len() + 1), screen.chosen);
     let mut foot = String::from("q quit   arrows scroll, choose a list   ? help");
     for (n, mut list) in lists.into_iter().enumerate() {
+        // The title and the blank line take two of a list's lines.
         let Some(shown) = lines[n].checked_sub(2) else { continue };
         let (title, _) = list.remove(0);
         let first = &mut screen.first[n];

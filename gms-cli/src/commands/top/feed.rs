@@ -101,7 +101,7 @@ fn read_keys(news: &Sender<News>) {
     loop {
         let read = match event::read() {
             Ok(Event::Key(key)) if key.kind == KeyEventKind::Release => continue,
-            // Without its signal: the terminal is in raw mode.
+            // In raw mode, Ctrl-C arrives as a key, not as a signal.
             Ok(Event::Key(key))
                 if key.code == KeyCode::Char('c') && key.modifiers.contains(KeyModifiers::CONTROL) =>
             {

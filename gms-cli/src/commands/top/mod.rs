@@ -27,7 +27,7 @@ pub(crate) fn command(args: &TopArgs) -> Result<Code, Failure> {
     if !is_terminal || std::env::var_os("TERM").is_some_and(|term| term == "dumb") {
         let page = args.at.at.split(',').find(|at| !at.starts_with("unix:")).map_or_else(String::new, |at| {
             let scheme = if at.contains("://") { "" } else { "http://" };
-            // A mounted router has no page at its path plus a slash.
+            // Only a bare host gets a slash: under a path, the dashboard is served without one.
             let slash = if at.replace("://", "").contains('/') { "" } else { "/" };
             format!(", or open {scheme}{at}{slash} in a browser")
         });

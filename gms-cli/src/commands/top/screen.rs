@@ -43,7 +43,7 @@ impl Screen {
     pub(super) fn new(at: String, state: State, has_colour: bool) -> Self {
         Self {
             at,
-            // Without jobs, the arrows would have nothing to scroll.
+            // Start at the jobs (0), or at the members (1) if there are no jobs to scroll.
             chosen: usize::from(state.roles.roles.is_empty()),
             state,
             silent: None,
@@ -79,7 +79,7 @@ impl Screen {
         if std::mem::take(&mut self.shows_help) {
             return ControlFlow::Continue(());
         }
-        // The end of a list is known when it is drawn.
+        // Drawing clamps this to the list's length. `End` overshoots, but leaves room to add without overflow.
         let first = &mut self.first[self.chosen];
         match key {
             KeyCode::Char('?') => self.shows_help = true,

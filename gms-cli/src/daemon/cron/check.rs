@@ -44,6 +44,7 @@ pub(super) fn command(args: &CronArgs) -> Result<Code, Failure> {
             escape(&(user + &entry.command)).into(),
         ];
         for ms in times(task) {
+            // Only a job's first row shows these cells: `take` leaves them empty.
             let [line, name, command] = std::mem::take(&mut cells);
             rows.push([line, name, entry.schedule.local(ms).strftime("%a %F %T %Z").to_string(), command]);
         }

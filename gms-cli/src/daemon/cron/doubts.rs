@@ -12,6 +12,7 @@ const HOUSEKEEPING: &str = "cron.hourly cron.daily cron.weekly cron.monthly anac
 
 /// Returns the warnings that follow from the command's text alone.
 pub(super) fn of_command(task: &Task) -> impl Iterator<Item = &'static str> {
+    // `masked` hides quoted text, so signs in it are real shell syntax.
     let (command, masked) = (&task.entry.command, shell::masked(&task.entry.command));
     let commands: Vec<_> = shell::commands(&masked).collect();
     let runs = |program| commands.iter().any(|words| words[0] == program);
@@ -21,6 +22,7 @@ pub(super) fn of_command(task: &Task) -> impl Iterator<Item = &'static str> {
         || ["<(", ">(", "<<<", "|&", ">& /", ">&/"].iter().any(|sign| masked.contains(sign))
         || ["$RANDOM", "{RANDOM}", "(RANDOM", "( RANDOM"].iter().any(|it| command.contains(it))
             && !masked.contains("bash");
+    // Without these operators, any remaining `&` starts a background process.
     let signs = ["&&", ">&", "<&", "|&", "&>"].iter().fold(masked.clone(), |text, it| text.replace(it, " "));
     let leaves_work = signs.contains('&') && !runs("wait");
     let is_housekeeping =
@@ -54,13 +56,14 @@ pub(super) fn of_files(task: &Task) -> Option<String> {
         return Some("its HOME is no folder on this host, so it starts in /: correct HOME".into());
     }
     let path = task.search_path();
-    let of = |script: &str| executable::check_script(script, path.as_deref()).err();
-    let Some(why) = of(&task.entry.command) else {
+    let fault_of = |script: &str| executable::check_script(script, path.as_deref()).err();
+    let Some(why) = fault_of(&task.entry.command) else {
         return Some(format!(
             "on-failure will fail, because {}",
-            of(task.entry.options.on_failure.as_ref()?)?
+            fault_of(task.entry.options.on_failure.as_ref()?)?
         ));
     };
+    // Without --system, the user column of a system crontab looks like a missing program.
     let may_be_user = task.entry.user.is_none() && task.entry.command.contains(' ') && !why.starts_with('/');
     Some(if may_be_user { why + ", or add --system if it is a user" } else { why })
 }

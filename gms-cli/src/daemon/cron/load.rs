@@ -46,6 +46,7 @@ pub(super) fn load(args: &CronArgs) -> Loaded {
         jobs: 0,
     };
     for (place, path) in args.paths().enumerate() {
+        // --crontab-name names only the first path. If a name is taken, the whole path serves.
         let mut name = args.crontab_name.clone().filter(|_| place == 0).unwrap_or_else(|| paths::name(path));
         if loader.loaded.roster.sources.iter().any(|source| source.name == name) {
             name = path.display().to_string();
@@ -61,7 +62,9 @@ struct Loader<'a> {
     loaded: Loaded,
     /// Each wrong file, and its first wrong line or other fault. The whole cluster sees this, so it quotes nothing.
     summaries: Vec<(String, Result<usize, &'static str>)>,
+    /// Caches the lookup of each user. `None` is this process's own.
     accounts: BTreeMap<Option<String>, Result<Arc<Account>, String>>,
+    /// The size of the files read so far.
     bytes: u64,
     /// Also counts those that this host can't run, because looking up a user takes long.
     jobs: usize,
@@ -110,6 +113,7 @@ impl Loader<'_> {
         let (state, text) = match self.read(path, is_in_folder) {
             Ok(text) => (if text.is_empty() { FileState::Empty } else { FileState::Read }, text),
             Err(error) if error.kind() == ErrorKind::NotFound && !path.is_symlink() => {
+                // --keep-going tolerates a missing path, as long as another exists.
                 if !args.keep_going || !args.paths().any(Path::exists) {
                     self.refuse(path, &name, &error);
                 } else if !self.is_optional(path) {
@@ -152,9 +156,9 @@ impl Loader<'_> {
         let of_file = paths::other_writers(&about);
         if let Some(why) = of_file.or_else(|| paths::other_writers(&link)).filter(|_| about.is_file()) {
             // Earlier releases accepted the remaining cases, so those only get a warning.
-            let is_refused = is_in_folder
-                || about.mode() & 0o002 != 0
-                || of_file.is_some() && args.system && geteuid().is_root();
+            let is_world_writable = about.mode() & 0o002 != 0;
+            let can_run_as_anyone = args.system && geteuid().is_root();
+            let is_refused = is_in_folder || is_world_writable || (of_file.is_some() && can_run_as_anyone);
             match (is_refused, args.check) {
                 (true, false) => return Err(io::Error::other(why)),
                 // A user may check a draft before giving it the right owner and mode.

@@ -22,6 +22,7 @@ pub(super) struct Listing {
     pub(super) crontabs: Vec<PathBuf>,
     /// Entries that somebody may have meant to run.
     pub(super) ignored: Vec<PathBuf>,
+    /// Whether the folder has no entry at all, not even a hidden one.
     pub(super) is_empty: bool,
 }
 
@@ -47,7 +48,7 @@ pub(super) fn list(folder: &Path) -> io::Result<Listing> {
 fn is_copy(name: &str) -> bool {
     // A number or a date may follow, as in `app.bak.2` and `app.20261231`.
     let stem = name.trim_end_matches(|c: char| c.is_ascii_digit() || "-_.:".contains(c));
-    let is_dated = name[stem.len()..].split_once('.').is_some_and(|(_, date)| date.len() >= 8);
+    let is_dated = name[stem.len()..].split_once('.').is_some_and(|(_, date)| date.len() >= "YYYYMMDD".len());
     let ending = stem.rsplit_once('.').map_or("", |(_, ending)| ending);
     name.starts_with(['.', '#'])
         || name.ends_with('~')
@@ -78,7 +79,7 @@ pub(super) fn other_writers(about: &Metadata) -> Option<&'static str> {
     if mode & 0o002 != 0 {
         Some("everyone may write it, so run chmod go-w on it")
     } else if [0, geteuid().as_raw()].contains(&about.uid()) {
-        // Most other users have a group of their own.
+        // Root or this user owns it. The group matters only to root: most users have a group of their own.
         (geteuid().is_root() && mode & 0o020 != 0).then_some("its group may write it, so run chmod g-w on it")
     } else if about.is_symlink() {
         Some("another user owns this link, so run chown -h root on it")

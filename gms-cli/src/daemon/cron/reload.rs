@@ -29,14 +29,14 @@ const RETRY_FACTOR: u32 = 10;
 
 /// Reads the files. The receiver gets each later version.
 pub(super) fn start(args: &CronArgs) -> Result<watch::Receiver<Roster>, Failure> {
-    let is_asked = Arc::new(AtomicBool::new(false));
-    signal_hook::flag::register(SIGHUP, Arc::clone(&is_asked)).map_err(no_thread)?;
+    let got_sighup = Arc::new(AtomicBool::new(false));
+    signal_hook::flag::register(SIGHUP, Arc::clone(&got_sighup)).map_err(no_thread)?;
     let (mut seen, loaded) = (stamps(args), load(args));
     // Whether one mistake rejects the whole crontab.
     let is_strict = !args.keep_going && loaded.roster.is_one_file();
-    let is_misnamed =
+    let has_missing_path =
         !args.keep_going && loaded.roster.sources.iter().any(|it| it.state == FileState::Missing);
-    if is_misnamed || is_strict && !loaded.mistakes.is_empty() {
+    if has_missing_path || is_strict && !loaded.mistakes.is_empty() {
         return Err(loaded.failure());
     }
     let mut mistakes = loaded.mistakes.clone();
@@ -47,12 +47,14 @@ pub(super) fn start(args: &CronArgs) -> Result<watch::Receiver<Roster>, Failure>
         while !sender.is_closed() {
             std::thread::sleep(LOOK_EVERY);
             let (before, began) = (std::mem::replace(&mut seen, stamps(&args)), clock::now());
-            is_due |= is_asked.swap(false, Ordering::Relaxed) || seen != before;
+            is_due |= got_sighup.swap(false, Ordering::Relaxed) || seen != before;
             // Load once the files are steady: after a change or SIGHUP, or to retry after a mistake.
-            if seen == before && (is_due || !mistakes.is_empty() && began >= retry_at) {
+            let should_retry = !mistakes.is_empty() && began >= retry_at;
+            if seen == before && (is_due || should_retry) {
                 zone::forget();
                 let (loaded, old) = (load(&args), sender.borrow().clone());
                 retry_at = clock::now() + RETRY_AFTER.max(clock::now().since(began) * RETRY_FACTOR);
+                // Publish nothing if the files changed during the load, or a retry found the same mistakes.
                 if stamps(&args) == seen && (is_due || loaded.mistakes != mistakes) {
                     (is_due, mistakes) = (false, loaded.mistakes.clone());
                     let new = if is_strict { all_or_nothing(loaded, &old) } else { good_part(loaded) };

@@ -31,6 +31,7 @@ pub(super) fn doubt() -> Option<String> {
     let zone = of_host().ok()?;
     let why = match std::env::var_os("TZ") {
         Some(name) if name.to_str().is_some_and(|name| schedule::time_zone(name).is_ok()) => return None,
+        // `TZ` may still be a valid POSIX rule or path, so warn only if the library rejects it.
         Some(name) if !name.to_string_lossy().ends_with(LOCALTIME) => TimeZone::try_system()
             .is_err()
             .then(|| format!("this host knows no zone TZ={}", name.display()))?,

@@ -73,6 +73,7 @@ pub(crate) async fn check_addresses(args: &RunArgs) -> Result<(), Failure> {
         }
     }
     let HttpAddr::At(http) = args.outside.http else { return Ok(()) };
+    // Whether a socket at `one` also occupies `other`. `[::]` covers both families.
     let covers = |one: SocketAddr, other: SocketAddr| {
         one.ip() == other.ip() || one.ip().is_unspecified() && (one.is_ipv6() || other.is_ipv4())
     };
@@ -119,17 +120,18 @@ async fn default_ip(args: &RunArgs, advertised: Option<Advertise>) -> IpAddr {
     let seeds = look_up_seeds(args).await;
     // Only the running replicas know which family of such a name their cluster uses.
     let is_usable = |it: &SocketAddr| it.is_ipv6() && !it.ip().is_loopback() && network::has_route(it.ip());
-    let may_follow = args.is_replica()
+    let cluster_may_use_ipv6 = args.is_replica()
         && !access::is_open(args)
         && advertised.is_none()
         && seeds.iter().flatten().any(is_usable);
     let advertised = advertised.map(|advertise| advertise.ip.to_canonical().is_ipv6());
+    // Whether any seed or the advertised address needs IPv6; `None` if none of them tells.
     let known = seeds.iter().filter_map(|addresses| needs_ipv6(addresses)).chain(advertised).max();
     // A firewall for IPv4 may be all that guards a member without a key, so it opens IPv6 only for lack of IPv4.
     let guess = || !(seeds.is_empty() || args.insecure) || !network::has_route(ANYWHERE);
-    let has_ipv6 = known == Some(true)
-        || (may_follow || known.unwrap_or_else(guess))
-            && !(network::has_route(ANYWHERE) && is_free_only_on_ipv4(default_port(args)));
+    let should_avoid_ipv6 = || network::has_route(ANYWHERE) && is_free_only_on_ipv4(default_port(args));
+    let may_need_ipv6 = cluster_may_use_ipv6 || known.unwrap_or_else(guess);
+    let has_ipv6 = known == Some(true) || (may_need_ipv6 && !should_avoid_ipv6());
     if has_ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() }
 }
 

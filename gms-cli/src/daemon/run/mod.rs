@@ -86,10 +86,11 @@ pub(crate) fn start(args: RunArgs, job: Option<Job>) -> Result<Code, Failure> {
         return Err(Failure::usage(gms_core::ClaimError::MembersOnly.to_string()));
     }
     open_files::raise();
+    // Ballast only makes the process large. Ones, unlike zeros, make the kernel allocate its pages.
     let ballast = vec![1_u8; args.sentinel.ballast];
     let locked = if args.wants_realtime() { realtime::lock_all_memory() } else { Ok(()) };
     let runtime = Background::start()?;
-    // Before anything else: whoever started this process may send a signal at once.
+    // Before anything else: the parent process may send a signal at once.
     let entered = runtime.handle.enter();
     let hangup = catch(SignalKind::hangup())?;
     let signals = Signals::catch()?;
@@ -125,10 +126,12 @@ struct Prepared {
     trace: Option<LineSink>,
     options: gms_http::Options,
     files: reload::Files,
+    /// The name and the id of the group in `--operators`.
     operators: Option<(String, u32)>,
 }
 
 /// Opens everything. That may take for ever: files that are named may be pipes, or on a file system that hangs.
+/// Only a member with a job has `watches`, the connections whose close tells peers of its death.
 async fn prepare(args: &RunArgs, watches: Option<Arc<Watches>>) -> Result<Prepared, Failure> {
     let mut options = http::options(&args.outside)?;
     let operators = operators::group(&args.outside)?;
@@ -141,6 +144,7 @@ async fn prepare(args: &RunArgs, watches: Option<Arc<Watches>>) -> Result<Prepar
     if let Some(file) = &args.outside.history_file {
         options = options.history_file(file)?;
     }
+    // Records of runs and members go into the state directory, or else beside the history file.
     let beside_history = || Some(args.outside.history_file.as_ref()?.with_added_extension("runs"));
     if let Some(folder) = args.member.state_dir.as_ref().map(|dir| dir.join("runs")).or_else(beside_history)
         && !args.member.members_only

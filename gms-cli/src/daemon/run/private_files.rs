@@ -23,6 +23,7 @@ pub(crate) fn take_private_files(
     let sees_credentials = fs::read_dir(CREDENTIALS).is_ok_and(|mut all| all.next().is_some());
     let state_dir =
         if is_other_user && may_not_read_state(args) { args.member.state_dir.take() } else { None };
+    // This flag would be refused without the state directory.
     args.member.durable_schedules &= state_dir.is_none();
     let (quic, outside) = (&mut args.quic, &mut args.outside);
     let named = [
@@ -41,6 +42,7 @@ pub(crate) fn take_private_files(
         Ok(it) => it.is_file() && File::open(file).is_err_and(|error| error.kind() == PermissionDenied),
         Err(error) => error.kind() == PermissionDenied,
     };
+    // File modes keep this user from the `private` files, and systemd from the `hidden` ones.
     let (mut private, mut hidden) = (Vec::new(), Vec::new());
     for file in named {
         private.extend(file.take_if(|file| is_other_user && is_private(file)));

@@ -10,7 +10,7 @@ use gms_core::internal::{Mode, Search, electorate, mode};
 /// Follows the voters.
 #[derive(Default)]
 pub(super) struct ReplicaLog {
-    /// Who had each vote in the last line.
+    /// Who had each vote in the last line. `None` is a vacant vote.
     logged: Vec<Option<String>>,
 }
 
@@ -31,7 +31,10 @@ impl ReplicaLog {
         let Some(electorate) = electorate(view) else { return };
         let names: Vec<&str> = votes.iter().flatten().map(String::as_str).collect();
         let wanted = electorate.wanted;
-        if votes.len() > wanted || names.len() < wanted && !electorate.spares.is_empty() {
+        // A replacement is under way while there are too many votes, or a spare replica can still fill a gap.
+        let has_extra_votes = votes.len() > wanted;
+        let can_fill_gap = names.len() < wanted && !electorate.spares.is_empty();
+        if has_extra_votes || can_fill_gap {
             return;
         }
         tracing::info!(target: "gms::replica", "voters: {} ({} of {wanted})", names.join(", "), names.len());
@@ -44,8 +47,10 @@ pub(super) fn is_logged_already(event: &Event, kind: &EventKind) -> bool {
     let (Event::Waiting { seeds, refusal: None }, EventKind::Waiting { advice, .. }) = (event, kind) else {
         return false;
     };
+    // Only a replica has a search. Its `gist` is one answer that stands for all addresses.
     let Some(Search { gist, .. }) = Search::from_seeds(seeds) else { return false };
-    let has_cause =
-        gist.is_misfit() || matches!(gist, SeedAnswer::Coordinator(_)) || *advice != event::advice(seeds);
-    !has_cause
+    // The event is news if a peer's settings don't fit, a cluster was found, or the advice says more than usual.
+    let has_found_cluster = matches!(gist, SeedAnswer::Coordinator(_));
+    let has_usual_advice = *advice == event::advice(seeds);
+    !gist.is_misfit() && !has_found_cluster && has_usual_advice
 }

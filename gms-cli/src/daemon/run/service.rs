@@ -45,6 +45,7 @@ pub(super) fn keep_awake(gms: Gms) {
     let Some(limit) = sd_notify::watchdog_enabled() else { return };
     tokio::spawn(async move {
         loop {
+            // A third of the limit for the answer and a third for the pause leave a third to spare.
             match tokio::time::timeout(limit / 3, gms.status()).await {
                 Ok(Ok(_)) => drop(sd_notify::notify(&[NotifyState::Watchdog])),
                 Ok(Err(_)) => return,

@@ -81,6 +81,7 @@ pub(super) fn admit(path: &Path, mode: u32, (name, group): &(String, u32)) {
     const READ_WRITE: u32 = 6;
     const NO_ID: u32 = u32::MAX;
     let (owner, own_group, named_group, mask, others) = (0x01, 0x04, 0x08, 0x10, 0x20);
+    // Each entry has a tag, the rights in its low three bits, and a group id.
     let entries: [(u16, u32, u32); 5] = [
         (owner, mode >> 6, NO_ID),
         (own_group, mode >> 3, NO_ID),
@@ -95,6 +96,7 @@ pub(super) fn admit(path: &Path, mode: u32, (name, group): &(String, u32)) {
         );
     }
     let is_its_own = path.symlink_metadata().is_ok_and(|file| file.gid() == *group);
+    // Connecting needs the write bit: the group's if the file belongs to this group, or else that of others.
     let is_open = mode & if is_its_own { 0o020 } else { 0o002 } != 0;
     if !is_open && let Err(error) = platform::set_acl(path, &acl) {
         tracing::warn!(

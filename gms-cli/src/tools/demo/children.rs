@@ -31,6 +31,7 @@ pub(super) struct Member {
 
 impl Member {
     /// Starts member `n` of the plan; what it prints goes to `messages`.
+    /// `seeds` has the ports of the first members, which all others join.
     pub(super) fn start(
         plan: &Plan,
         n: usize,
@@ -63,13 +64,14 @@ impl Member {
                 &local(0),
             ])
             .args(["--name", &name, "--join", &join.join(",")])
+            // Port 0 lets the system choose.
             .args(["--bind", &local(seeds.get(n).copied().unwrap_or(0))])
             .args(["--member-timeout", &humantime::format_duration(plan.member_timeout).to_string()])
             .args(["--transport", plan.transport.into()])
             .arg("--trace")
             .arg(&trace)
             .args(plan.key.iter().flat_map(|file| ["--key".as_ref(), file.as_os_str()]))
-            .args(["--ballast", &format!("{}MiB", plan.ballast >> 20)])
+            .args(["--ballast", &format!("{}MiB", plan.ballast / (1024 * 1024))])
             .args(plan.no_sentinel.then_some("--no-sentinel"))
             .args(
                 (plan.fault == Fault::Hang)
@@ -130,6 +132,7 @@ fn local(port: u16) -> String {
 
 /// Ports of loopback that are free over UDP and TCP at this moment.
 pub(super) fn free_ports(count: usize) -> Result<Vec<u16>, Failure> {
+    // The sockets stay open until the end, so that no port is chosen twice.
     let mut held = Vec::new();
     for _ in 0..PORT_TRIES {
         if held.len() == count {
@@ -139,7 +142,9 @@ pub(super) fn free_ports(count: usize) -> Result<Vec<u16>, Failure> {
             let port = tcp.local_addr()?.port();
             Ok((port, UdpSocket::bind(local(port))?, tcp))
         });
-        held.extend(pair.ok());
+        if let Ok(bound) = pair {
+            held.push(bound);
+        }
     }
     if held.len() < count {
         return Err(Failure::fault("no free ports were found on loopback: end what uses them all"));

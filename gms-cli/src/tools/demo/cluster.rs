@@ -68,8 +68,10 @@ pub(super) struct Cluster {
     /// Every message, with `--verbose`.
     pub(super) transcript: Transcript,
     members: Vec<Member>,
+    /// Each member's reader thread gets a clone, and sends to `inbox`.
     messages: Sender<Message>,
     inbox: Receiver<Message>,
+    /// Holds the members' logs and traces.
     dir: Option<tempfile::TempDir>,
 }
 
@@ -101,7 +103,8 @@ impl Cluster {
                 self.seen.insert(self.members[n].name.clone(), Seen::default());
             }
             self.dir = Some(dir);
-            // On a busy machine, a member may take so long for its first view that its sentinel ends it.
+            // On a busy machine, a member may take so long for its first view that its sentinel, the process
+            // that watches for hangs, kills it. That counts as a failed start.
             let is_up = |s: &Seen| s.started && (plan.fault != Fault::Hang || s.view.is_some());
             self.wait("all members to start", START_TAKES_MAX, |seen| {
                 seen.values().all(is_up) || seen.values().any(|s| s.ended)
@@ -121,6 +124,7 @@ impl Cluster {
 
     /// Ends all processes, and throws away what they still say.
     fn forget(&mut self) {
+        // Each reader thread sends `Ended` last. Wait for all, so that the next cluster gets no old events.
         let readers = self.members.len() - self.seen.values().filter(|s| s.ended).count();
         self.members.clear();
         let (mut ended, mut interrupted) = (0, false);
@@ -181,6 +185,7 @@ impl Cluster {
         Ok(())
     }
 
+    /// Waits up to a tick for one message, then prints what is new in the traces.
     fn turn(&mut self, deadline: Timestamp) -> Result<(), Failure> {
         match self.inbox.recv_timeout(deadline.since(clock::now()).min(TICK)) {
             Ok(Message::Event { member, object }) => self.note(member, &object),
@@ -217,6 +222,7 @@ impl Cluster {
         }
     }
 
+    /// Each member's state, for the error of a wait that timed out.
     fn what_is_seen(&self) -> String {
         let mut text = String::new();
         for (name, seen) in &self.seen {

@@ -26,7 +26,7 @@ const AFTERMATH: Duration = Duration::from_millis(20);
 pub(super) struct Death {
     /// Who died.
     pub(super) victims: Vec<String>,
-    /// Who was first in office before.
+    /// The coordinator before the fault.
     pub(super) coordinator: String,
     /// The survivors' view.
     pub(super) view: Option<ViewSummary>,
@@ -34,7 +34,7 @@ pub(super) struct Death {
     pub(super) took: Vec<(String, Duration)>,
     /// Views from the fault to that one.
     pub(super) views: u64,
-    /// From the continuation of stopped victims until each knew that it is out, and was in again.
+    /// Each frozen victim, with the times from SIGCONT until it learned of its removal, and until it rejoined.
     pub(super) back: Vec<(String, Option<Duration>, Option<Duration>)>,
     /// How the survivors noticed, as lines of the story.
     pub(super) noticed: Vec<String>,
@@ -48,13 +48,13 @@ pub(super) struct Death {
 
 /// Plays the plan.
 pub(super) fn play(plan: &Plan, cluster: &mut Cluster) -> Result<Death, Failure> {
-    let longest = plan.member_timeout * 10 + PATIENCE;
+    let wait_limit = plan.member_timeout * 10 + PATIENCE;
     cluster.start(plan)?;
     cluster.story.started(plan)?;
-    cluster.wait("one view of all members", longest, |seen| {
+    cluster.wait("one view of all members", wait_limit, |seen| {
         agreed(seen, |_| true).is_some_and(|v| v.members.len() == plan.members)
     })?;
-    // Everybody has heard everybody once: a steady cluster.
+    // Leave time for the first heartbeats, so that the fault hits a steady cluster.
     cluster.watch(plan.member_timeout * 2 / 5)?;
     let before = agreed(&cluster.seen, |_| true)
         .ok_or_else(|| Failure::fault("the cluster was not steady before the fault"))?;
@@ -65,16 +65,18 @@ pub(super) fn play(plan: &Plan, cluster: &mut Cluster) -> Result<Death, Failure>
     cluster.story.failed(plan, &victims)?;
     let fault_at = strike(plan, cluster, &victims)?;
     let survives = |name: &String| !victims.contains(name);
-    cluster.wait("all survivors to install one view without the victims", longest, |seen| {
+    cluster.wait("all survivors to install one view without the victims", wait_limit, |seen| {
         agreed(seen, survives).is_some_and(|v| v.members.iter().all(survives))
+            // Only a frozen victim's process lives on.
             && (plan.fault == Fault::Stop || victims.iter().all(|v| seen[v].ended))
     })?;
+    // Watch a little longer, to catch a wrong removal of a survivor.
     cluster.watch(plan.member_timeout / 5 + Duration::from_millis(100))?;
     let view = agreed(&cluster.seen, survives);
     let problem = problem(&cluster.seen, &victims, &before);
     let mut continued_at = None;
     if plan.fault == Fault::Stop {
-        continued_at = Some(revive(cluster, &victims, longest, plan.members)?);
+        continued_at = Some(revive(cluster, &victims, wait_limit, plan.members)?);
     }
     let mut death = Death {
         coordinator,
@@ -116,6 +118,7 @@ fn agreed(seen: &BTreeMap<String, Seen>, of: impl Fn(&String) -> bool) -> Option
     views.all(|view| view == Some(first)).then(|| first.clone())
 }
 
+/// Sends the fault's signal to the victims, and returns when it did.
 fn strike(plan: &Plan, cluster: &mut Cluster, victims: &[String]) -> Result<Timestamp, Failure> {
     let (signal, word) = match plan.fault {
         Fault::Kill => (Signal::KILL, "is killed (SIGKILL)"),
@@ -134,10 +137,11 @@ fn strike(plan: &Plan, cluster: &mut Cluster, victims: &[String]) -> Result<Time
     Ok(at)
 }
 
+/// Wakes frozen victims, and waits for a view of all `members`. Returns when it woke them.
 fn revive(
     cluster: &mut Cluster,
     victims: &[String],
-    longest: Duration,
+    wait_limit: Duration,
     members: usize,
 ) -> Result<Timestamp, Failure> {
     let at = clock::now();
@@ -145,10 +149,14 @@ fn revive(
         cluster.member(victim)?.signal(Signal::CONT)?;
         cluster.transcript.mark(at, victim, "is continued (SIGCONT)");
     }
-    cluster.wait("the continued members to learn that they are out, and to join again", longest, |seen| {
-        victims.iter().all(|v| seen[v].excluded && seen[v].rejoined)
-            && agreed(seen, |_| true).is_some_and(|view| view.members.len() == members)
-    })?;
+    cluster.wait(
+        "the continued members to learn that they are out, and to join again",
+        wait_limit,
+        |seen| {
+            victims.iter().all(|v| seen[v].excluded && seen[v].rejoined)
+                && agreed(seen, |_| true).is_some_and(|view| view.members.len() == members)
+        },
+    )?;
     Ok(at)
 }
 
@@ -158,9 +166,9 @@ fn problem(seen: &BTreeMap<String, Seen>, victims: &[String], before: &ViewSumma
         if let Some(other) = seen.removed.iter().find(|removed| !victims.contains(removed)) {
             return Some(format!("{name} saw {other} removed, to which nothing had happened"));
         }
-        let missing = before.members.len() - victims.len();
-        if seen.view.as_ref().is_none_or(|view| view.members.len() != missing) {
-            return Some(format!("{name} does not have the view of the {missing} survivors"));
+        let survivor_count = before.members.len() - victims.len();
+        if seen.view.as_ref().is_none_or(|view| view.members.len() != survivor_count) {
+            return Some(format!("{name} does not have the view of the {survivor_count} survivors"));
         }
         if seen.ended {
             return Some(format!("{name} ended, to which nothing had happened"));
@@ -177,16 +185,18 @@ fn measure(
     fault_at: Timestamp,
     continued_at: Option<Timestamp>,
 ) {
+    // The time from `since` to the member's first matching event.
     let event_at = |name: &String, since: Timestamp, is: &dyn Fn(&Line) -> bool| {
         let mut lines = traces.get(name)?.iter().filter(|l| l.step == "event" && l.at_ns >= since.as_nanos());
         lines.find(|line| is(line)).map(|line| Duration::from_nanos(line.at_ns - since.as_nanos()))
     };
-    let without = |line: &Line| {
+    let drops_victims = |line: &Line| {
         line.event == "view_installed" && line.members.iter().all(|m| death.victims.iter().all(|v| v != m))
     };
     let survivors = members.iter().filter(|name| !death.victims.contains(name));
-    death.took =
-        survivors.filter_map(|name| Some((name.clone(), event_at(name, fault_at, &without)?))).collect();
+    death.took = survivors
+        .filter_map(|name| Some((name.clone(), event_at(name, fault_at, &drops_victims)?)))
+        .collect();
     if let Some(at) = continued_at {
         let named = |word: &'static str| move |line: &Line| line.event == word;
         death.back = death

@@ -60,7 +60,7 @@ pub(crate) fn command(args: &DemoArgs) -> Result<Code, Failure> {
     let mut inbox = inbox;
     let mut problem = None;
     for round in 1..=args.repeat {
-        let (result, back) = one(&plan, &messages, inbox, verbosity(args));
+        let (result, back) = play_round(&plan, &messages, inbox, verbosity(args));
         inbox = back;
         match result {
             Ok(death) => {
@@ -68,6 +68,7 @@ pub(crate) fn command(args: &DemoArgs) -> Result<Code, Failure> {
                 problem = death.problem.clone();
                 deaths.push(death);
             }
+            // A failure without a sentence, such as a closed stdout, ends the demo without a report.
             Err(failure) if failure.sentence.is_empty() => return Err(failure),
             Err(failure) => problem = Some(failure.sentence),
         }
@@ -97,16 +98,19 @@ fn can_write(file: &Path) -> io::Result<()> {
 }
 
 const fn verbosity(args: &DemoArgs) -> Verbosity {
-    match (args.json, args.verbose, args.repeat) {
-        (true, ..) => Verbosity::Quiet,
-        (_, true, _) => Verbosity::Messages,
-        (_, _, 1) => Verbosity::Story,
-        _ => Verbosity::Quiet,
+    if args.json {
+        Verbosity::Quiet
+    } else if args.verbose {
+        Verbosity::Messages
+    } else if args.repeat == 1 {
+        Verbosity::Story
+    } else {
+        Verbosity::Quiet
     }
 }
 
 /// One cluster from start to end; its processes are gone when this returns.
-fn one(
+fn play_round(
     plan: &Plan,
     messages: &Sender<Message>,
     inbox: mpsc::Receiver<Message>,
@@ -130,6 +134,7 @@ fn show_round(args: &DemoArgs, round: u16, death: &Death) -> Result<(), Failure>
         return output::line(&format!("{round:>4}  {}", death.line()));
     }
     death.tell(&Story::new(true))?;
+    // Only a plain demo that succeeded suggests what to try next.
     if args.verbose || args.fault != Fault::Kill || death.problem.is_some() {
         return Ok(());
     }

@@ -24,8 +24,11 @@ enum Sign {
 /// Who noticed what, and when.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Notice {
+    /// The time since the fault.
     at: Duration,
+    /// The survivors.
     who: Vec<String>,
+    /// The victim that each of them noticed.
     of: Vec<String>,
     sign: Sign,
 }
@@ -46,24 +49,27 @@ pub(super) struct Scene<'a> {
 
 impl Scene<'_> {
     /// The lines that tell how the survivors noticed, and one for the final check, in order of time.
-    pub(super) fn sentences(&self, took: &[(String, Duration)]) -> Vec<String> {
-        let mut all = self.silence(took).unwrap_or_else(|| self.notices(took));
-        all.extend(took.iter().filter_map(|(who, until)| self.last_check(who, *until)).max());
+    /// `dropped_after` has each survivor's time from the fault to its list without the victims.
+    pub(super) fn sentences(&self, dropped_after: &[(String, Duration)]) -> Vec<String> {
+        let mut all = self.silence(dropped_after).unwrap_or_else(|| self.notices(dropped_after));
+        all.extend(dropped_after.iter().filter_map(|(who, until)| self.last_check(who, *until)).max());
         all.sort_by_key(|(at, _)| *at);
         all.iter().map(|(at, text)| said(*at, text)).collect()
     }
 
     /// The steps from the early warning to the start of the final check, if silence gave the first victim away.
-    fn silence(&self, took: &[(String, Duration)]) -> Option<Vec<(Duration, String)>> {
+    fn silence(&self, dropped_after: &[(String, Duration)]) -> Option<Vec<(Duration, String)>> {
         let victim = self.victims.first()?;
+        // The time and the author of the earliest matching line about the victim.
         let first = |is: &dyn Fn(&Line) -> bool| {
-            let lines = took.iter().flat_map(|(who, until)| self.lines(who, *until));
+            let lines = dropped_after.iter().flat_map(|(who, until)| self.lines(who, *until));
             let about_it = lines.filter(|(_, line)| line.member == *victim || line.members.contains(victim));
             about_it.filter(|(_, line)| is(line)).map(|(at, line)| (at, line.me.clone())).min()
         };
         let is_sent = |line: &Line, message: &str| line.step == "sent" && line.message == message;
         let (_, checker) = first(&|line| line.event == "final_check_failed" && line.verdict == "silent")?;
         let (began, _) = first(&|line| line.event == "final_check_started" && line.me == checker)?;
+        // The victim's watcher is the nearest survivor before it in the ring.
         let (before, after) = self.ring.split_at(self.ring.iter().position(|name| name == victim)?);
         let watcher = after.iter().chain(before).rfind(|name| !self.victims.contains(name))?;
         let mut steps = Vec::new();
@@ -85,7 +91,7 @@ impl Scene<'_> {
         steps.push(match report {
             Some((at, by)) => (at, format!("{by} got no answer, and sent a suspect report")),
             None => {
-                let (_, at) = took.iter().find(|(who, _)| who == watcher)?;
+                let (_, at) = dropped_after.iter().find(|(who, _)| who == watcher)?;
                 (*at, format!("{watcher} had the new list before it could send a suspect report"))
             }
         });
@@ -93,9 +99,10 @@ impl Scene<'_> {
     }
 
     /// The first sign of each survivor. Those with the same sign share a line.
-    fn notices(&self, took: &[(String, Duration)]) -> Vec<(Duration, String)> {
+    fn notices(&self, dropped_after: &[(String, Duration)]) -> Vec<(Duration, String)> {
         let mut notices: Vec<Notice> = Vec::new();
-        let mut found: Vec<Notice> = took.iter().filter_map(|(who, until)| self.first(who, *until)).collect();
+        let mut found: Vec<Notice> =
+            dropped_after.iter().filter_map(|(who, until)| self.first(who, *until)).collect();
         found.sort_by_key(|notice| notice.at);
         for notice in found {
             match notices.iter_mut().find(|other| other.is_like(&notice)) {
@@ -165,7 +172,8 @@ impl Scene<'_> {
         let (at, line) = self.lines(who, until).filter(|(_, line)| failed(line)).last()?;
         let verifiers = line.evidence.iter().flat_map(|evidence| &evidence.verifiers);
         let is_gone = line.verdict == "gone";
-        // One that is still looking confirms nothing; one that hears nothing has nothing to report.
+        // Verifiers are members that help with the check. Only those with a finding confirm a refused
+        // connection, but all count for silence, which they don't report.
         let others = verifiers.filter(|verifier| !is_gone || verifier.finding.is_some());
         let mut checkers = vec![who.to_owned()];
         checkers.extend(others.map(|verifier| verifier.by.clone()));
@@ -185,6 +193,7 @@ impl Notice {
     fn join(&mut self, other: Self) {
         self.who.extend(other.who);
         self.of.extend(other.of);
+        // Alike signs differ only if different members sent the reports.
         if self.sign != other.sign {
             self.sign = Sign::Told(String::from("others"));
         }

@@ -18,7 +18,7 @@ const SEEDS_MAX: usize = 5;
 pub(super) struct Plan {
     /// How many members.
     pub(super) members: usize,
-    /// T.
+    /// The silence after which a member is suspected.
     pub(super) member_timeout: Duration,
     /// After how long the sentinel kills a victim that hangs.
     pub(super) hang_timeout: Duration,
@@ -43,7 +43,7 @@ impl Plan {
     ///
     /// # Errors
     ///
-    /// What the survivors could not decide on, or nobody would survive, or T out of bounds, or a bad key.
+    /// No majority would survive, the member timeout is out of bounds, flags conflict, or the key is bad.
     pub(super) fn of(args: &DemoArgs) -> Result<Self, Failure> {
         let plan = Self {
             members: args.members.into(),
@@ -88,7 +88,8 @@ impl Plan {
         (self.members.min(SEEDS_MAX) - 1) / 2 * 2 + 1
     }
 
-    /// Seeds are taken last, so only as many of them as must be, and the coordinator.
+    /// Whether a majority of the seeds, which vote, survives. Apart from the coordinator, seeds become
+    /// victims only when no other member is left.
     fn survivors_decide(&self) -> bool {
         let [coordinator, others] = [usize::from(self.coordinator), self.members - self.seeds()];
         let lost = coordinator + (self.victims - coordinator).saturating_sub(others);
@@ -100,19 +101,22 @@ impl Plan {
     pub(super) fn choose(&self, coordinator: &str, members: &[String]) -> Vec<String> {
         let is_seed = |name: &String| (0..self.seeds()).any(|n| *name == member_name(n));
         let others = members.iter().filter(|name| *name != coordinator);
-        let (seeds, rest): (Vec<_>, Vec<_>) = others.partition(|name| is_seed(name));
+        let (seeds, non_seeds): (Vec<_>, Vec<_>) = others.partition(|name| is_seed(name));
         let count = self.victims - usize::from(self.coordinator);
-        let spare = match rest.len() {
+        // How many candidates survive. Skipping half of them puts the victims in the middle.
+        let spared = match non_seeds.len() {
             _ if self.coordinator => 0,
             0 => seeds.len() - count,
             others => others.saturating_sub(count),
         };
-        let middle = rest.into_iter().chain(seeds).skip(spare / 2).take(count).cloned();
-        self.coordinator.then(|| coordinator.to_owned()).into_iter().chain(middle).collect()
+        let middle = non_seeds.into_iter().chain(seeds).skip(spared / 2).take(count).cloned();
+        let mut victims = if self.coordinator { vec![coordinator.to_owned()] } else { Vec::new() };
+        victims.extend(middle);
+        victims
     }
 }
 
-/// The key file as members can name it, who work in a folder of their own.
+/// Checks the key file, and makes its path absolute, because members run in another directory.
 fn key_file(args: &DemoArgs) -> Result<Option<PathBuf>, Failure> {
     let Some(file) = &args.key else { return Ok(None) };
     if args.transport == TransportName::Quic {

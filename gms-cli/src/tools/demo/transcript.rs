@@ -17,7 +17,7 @@ use crate::trace::{Line, parse};
 const HOLD: Duration = Duration::from_millis(80);
 /// Equal sentences this close together become one.
 const TOGETHER_NS: u64 = 5_000_000;
-/// How far back a sentence is looked for that another joins.
+/// How many recent sentences a new one may merge with.
 const LOOK_BACK: usize = 8;
 
 /// What the line of a periodic heartbeat contains, and no other does.
@@ -31,14 +31,17 @@ pub(super) struct Transcript {
     fault_at: Timestamp,
     tails: Vec<Tail>,
     traces: BTreeMap<String, Vec<Line>>,
+    /// Sentences that are held back for sorting.
     waiting: Vec<Said>,
     paint: Paint,
 }
 
+/// Follows one member's growing trace file.
 struct Tail {
     name: String,
     path: PathBuf,
     file: Option<File>,
+    /// The start of a line whose end is not written yet.
     rest: Vec<u8>,
 }
 
@@ -46,8 +49,10 @@ struct Tail {
 struct Said {
     at_ns: u64,
     who: Vec<String>,
+    /// The recipients of a message; empty for an event.
     to: Vec<String>,
     what: String,
+    /// Whether it tells of a signal that the demo sent.
     is_fault: bool,
 }
 
@@ -171,6 +176,7 @@ impl Tail {
 }
 
 fn sentence(line: &Line, fault_ns: u64) -> Option<Said> {
+    // Events are always shown, messages only after the fault.
     let is_shown = line.step == "event" || (line.at_ns >= fault_ns && !is_chatter(line));
     let (to, what) = step_sentence(line).filter(|_| is_shown)?;
     Some(Said { at_ns: line.at_ns, who: vec![line.me.clone()], to, what, is_fault: false })
@@ -204,5 +210,7 @@ fn joins(other: &Said, said: &Said) -> bool {
     if said.to.is_empty() || other.to.is_empty() {
         return said.to.is_empty() && other.to.is_empty() && new_speaker;
     }
-    (other.to == said.to && new_speaker) || (other.who == said.who && new_listener)
+    let many_to_one = other.to == said.to && new_speaker;
+    let one_to_many = other.who == said.who && new_listener;
+    many_to_one || one_to_many
 }

@@ -116,6 +116,7 @@ fn choose<'a>(traces: &Traces, all: &'a [Incident], args: &DiagramArgs) -> Resul
             None => Ok(Part { window, incident: None }),
         };
     };
+    // Begin early enough to show the first warning, but after the previous incident.
     let before = all.iter().map(|it| it.last_ns).filter(|ended| *ended < incident.first_ns).max();
     let window = Window {
         from_ns: incident
@@ -132,11 +133,13 @@ fn choose<'a>(traces: &Traces, all: &'a [Incident], args: &DiagramArgs) -> Resul
 /// When the first of the early warnings came that led up to an incident.
 fn first_warning(traces: &Traces, incident: &Incident) -> Option<u64> {
     let is_news = |line: &&Line| {
-        matches!(line.event.as_str(), "member_quiet" | "member_heard")
+        let is_warning_or_recovery = matches!(line.event.as_str(), "member_quiet" | "member_heard")
             && line.at_ns <= incident.first_ns
-            && incident.is_about(&line.member)
-            // A member of that name may have been removed and have joined again since.
-            || line.at_ns < incident.first_ns && line.joined.iter().any(|name| incident.is_about(name))
+            && incident.is_about(&line.member);
+        // A join cancels the warnings about an earlier member of that name.
+        let is_join =
+            line.at_ns < incident.first_ns && line.joined.iter().any(|name| incident.is_about(name));
+        is_warning_or_recovery || is_join
     };
     let latest = traces.members.values().filter_map(|lines| lines.iter().rfind(is_news));
     latest.filter(|line| line.event == "member_quiet").map(|line| line.at_ns).min()

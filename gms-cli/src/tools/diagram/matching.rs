@@ -30,6 +30,7 @@ enum Key<'a> {
 pub(super) fn matched(traces: &[Vec<Line>]) -> Matched<'_> {
     let senders = pair(traces);
     let total = traces.iter().map(Vec::len).sum();
+    // Each trace's next line, and each merged line's index in `ordered`.
     let mut next = vec![0; traces.len()];
     let mut placed: BTreeMap<Place, usize> = BTreeMap::new();
     let mut ordered = Vec::with_capacity(total);
@@ -87,6 +88,7 @@ fn key<'a>(line: &'a Line, is_sent: bool, addresses: &BTreeMap<&'a str, &'a str>
         return Key::Numbered { sender, recipient, channel, number: line.number };
     }
     if is_sent {
+        // The sender may know only an address, so both sides identify the recipient by name.
         let addr = line.peer_addr.as_deref().unwrap_or_default();
         let recipient = addresses.get(addr).copied().unwrap_or(addr);
         return Key::Stranger { sender: &line.id, recipient, channel, message };

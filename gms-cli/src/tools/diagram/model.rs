@@ -108,7 +108,9 @@ impl Sequence {
 
 struct Builder<'a> {
     lanes: Vec<String>,
+    /// The lane of each member id.
     ids: BTreeMap<&'a str, usize>,
+    /// The member's name at each address.
     addresses: BTreeMap<&'a str, &'a str>,
     window: Window,
     rows: Vec<Row>,
@@ -254,6 +256,7 @@ const LANES_MAX: usize = 12;
 pub(crate) fn lanes(members: &[String], about: &[String]) -> Vec<String> {
     let count = members.len();
     let is_meant = |n: usize| about.contains(&members[n % count]);
+    // Lower ranks get a lane first. Members 0 and 1 are the oldest.
     let rank = |n: usize| match n {
         n if is_meant(n) => 0,
         0 | 1 => 1,

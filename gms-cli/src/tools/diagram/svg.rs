@@ -3,6 +3,7 @@
 use super::model::{Arrow, Row, RowKind, Sequence};
 use super::text::time;
 
+// Sizes are in pixels. From left to right: the time, a lane for each member, and the label.
 const ROW_HEIGHT: usize = 22;
 const TOP: usize = 50;
 const TIME_WIDTH: usize = 90;
@@ -74,6 +75,7 @@ fn arrow(out: &mut String, arrow: Arrow, y: usize) {
     let class = if arrow.arrived { "arrow" } else { "lost" };
     out.push_str(&format!("<line x1=\"{x1}\" y1=\"{y}\" x2=\"{x2}\" y2=\"{y}\" class=\"{class}\"/>\n"));
     if !arrow.arrived {
+        // A lost message ends in a cross, with these left, right, top and bottom edges.
         let (l, r, t, b) = (x2 - 4, x2 + 4, y - 4, y + 4);
         out.push_str(&format!("<path d=\"M{l} {t}L{r} {b}M{l} {b}L{r} {t}\" class=\"cross\"/>\n"));
     }

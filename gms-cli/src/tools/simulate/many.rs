@@ -30,6 +30,7 @@ struct SeedResult {
     simulated: Duration,
     healed_after: Option<Duration>,
     violation: Option<Violation>,
+    /// The final checks that failed.
     checks: Vec<String>,
     coverage: Coverage,
     draws: Draws,
@@ -53,6 +54,7 @@ pub(super) struct Sum {
     exclusions: u64,
     joins_failed: u64,
     leaves_timed_out: u64,
+    /// The longest time that a cluster took to heal, and its seed.
     slowest_heal: Option<(Duration, u64)>,
     coverage: Coverage,
     draws: Draws,
@@ -63,16 +65,16 @@ impl Sum {
         self.broken.is_some() || self.failed.is_some()
     }
 
-    fn add(&mut self, seed: u64, brief: Result<SeedResult, String>) {
-        let brief = match brief {
-            Ok(brief) => brief,
+    fn add(&mut self, seed: u64, seed_result: Result<SeedResult, String>) {
+        let seed_result = match seed_result {
+            Ok(seed_result) => seed_result,
             Err(text) => {
                 self.failed = Some((seed, text));
                 return;
             }
         };
         self.done += 1;
-        let SeedResult { report, simulated, healed_after, violation, checks, coverage, draws } = brief;
+        let SeedResult { report, simulated, healed_after, violation, checks, coverage, draws } = seed_result;
         self.draws.add(&draws);
         self.coverage.add(&coverage);
         self.simulated += simulated;
@@ -173,26 +175,27 @@ pub(super) fn run(plan: &Plan, interrupt: &Interrupt, progress: &Progress) -> Su
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let mut sum = Sum::default();
     std::thread::scope(|scope| {
-        let (sender, briefs) = mpsc::channel();
+        let (sender, results) = mpsc::channel();
         for nth in 0..threads {
             let sender = sender.clone();
             let work = || work(plan, &next, seeds.end, &is_over, sender);
-            // One thread is enough.
+            // Only a failure to start the first thread is fatal: one can run all seeds.
             if let (0, Err(error)) = (nth, std::thread::Builder::new().spawn_scoped(scope, work)) {
                 sum.add(seeds.start, Err(crate::exit::no_thread(error).sentence));
             }
         }
         drop(sender);
+        // Results wait here until those of all lower seeds are counted.
         let mut waiting = BTreeMap::new();
         let mut counted = seeds.start;
         while !sum.is_over() && !interrupt.is_set() {
-            match briefs.recv_timeout(LOOK) {
-                Ok((seed, brief)) => drop(waiting.insert(seed, brief)),
+            match results.recv_timeout(LOOK) {
+                Ok((seed, seed_result)) => drop(waiting.insert(seed, seed_result)),
                 Err(RecvTimeoutError::Timeout) => continue,
                 Err(RecvTimeoutError::Disconnected) => break,
             }
-            while let Some(brief) = waiting.remove(&counted).filter(|_| !sum.is_over()) {
-                sum.add(counted, brief);
+            while let Some(seed_result) = waiting.remove(&counted).filter(|_| !sum.is_over()) {
+                sum.add(counted, seed_result);
                 counted += 1;
             }
             progress.seeds(sum.done, seeds.end - seeds.start, sum.simulated, sum.events);
@@ -209,19 +212,20 @@ fn work(
     next: &AtomicU64,
     end: u64,
     is_over: &AtomicBool,
-    briefs: Sender<(u64, Result<SeedResult, String>)>,
+    results: Sender<(u64, Result<SeedResult, String>)>,
 ) {
     while !is_over.load(Ordering::Relaxed) {
         // Don't count past the end, which could overflow.
         let taken =
             next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |seed| (seed < end).then(|| seed + 1));
         let Ok(seed) = taken else { return };
-        if briefs.send((seed, brief(plan, seed, is_over))).is_err() {
+        if results.send((seed, seed_result(plan, seed, is_over))).is_err() {
             return;
         }
     }
 }
 
+/// Stops a simulation once the flag is set.
 struct UntilOver<'a>(&'a AtomicBool);
 
 impl Spectator for UntilOver<'_> {
@@ -230,7 +234,7 @@ impl Spectator for UntilOver<'_> {
     }
 }
 
-fn brief(plan: &Plan, seed: u64, is_over: &AtomicBool) -> Result<SeedResult, String> {
+fn seed_result(plan: &Plan, seed: u64, is_over: &AtomicBool) -> Result<SeedResult, String> {
     let scenario = plan.scenario(seed).map_err(|Failure { sentence, .. }| sentence)?;
     let outcome = run::run_watched(scenario, &mut UntilOver(is_over)).map_err(|error| error.to_string())?;
     let checks = plan.checks(seed);

@@ -138,6 +138,7 @@ fn study(
     let scenario = plan.scenario(seed)?;
     let arguments = std::env::args_os().map(|argument| argument.to_string_lossy().into_owned());
     let arguments = arguments.skip_while(|argument| argument != "simulate").skip(1);
+    // `--seeds` may imply `--mixed`, which the command for a single seed has to spell out.
     let command = broken::command(arguments, plan.workload == "mixed" && args.ready.days.is_none(), seed);
     let broken = Broken::study(&scenario, violation, command, interrupt);
     progress.end();

@@ -46,6 +46,7 @@ struct Watcher<'a> {
     progress: &'a Progress,
     trace: Option<&'a TraceFile>,
     has_begun: bool,
+    /// Whether Ctrl-C interrupted the run.
     is_cut: bool,
 }
 
@@ -113,9 +114,10 @@ impl Done {
         let live = outcome.world.up().count();
         let mut views = outcome.world.up().map(|process| process.view().map(|v| (v.cluster(), v.number())));
         let first = views.next().flatten();
-        let lack = |state| matches!(state, State::Isolated);
-        let without_majority = outcome.world.up().filter(|process| lack(process.node().state())).count();
-        let is_one = views.all(|view| view.is_some() && view == first);
+        let is_isolated = |state| matches!(state, State::Isolated);
+        let without_majority =
+            outcome.world.up().filter(|process| is_isolated(process.node().state())).count();
+        let all_agree = views.all(|view| view.is_some() && view == first);
         Self {
             report: Report::new(outcome),
             violation: outcome.violation.clone(),
@@ -124,7 +126,7 @@ impl Done {
             coverage: outcome.world.coverage(),
             draws: outcome.world.draws().clone(),
             refused: outcome.world.refused_commands().to_vec(),
-            end: End { live, view: first.filter(|_| is_one).map(|(_, number)| number), without_majority },
+            end: End { live, view: first.filter(|_| all_agree).map(|(_, number)| number), without_majority },
         }
     }
 

@@ -69,7 +69,10 @@ impl Plan {
     pub(super) fn of(args: &SimulateArgs) -> Result<Self, Failure> {
         let (world, faults) = (&args.world, &args.faults);
         let is_bare = *world == WorldArgs::default() && *faults == FaultArgs::default();
-        if faults.at.is_some() && is_quiet(faults) && (args.ready.scenario.is_some() || world.loss.is_some())
+        // With a scenario file or `--loss`, there is no default crash that `--at` could apply to.
+        if faults.at.is_some()
+            && names_no_fault(faults)
+            && (args.ready.scenario.is_some() || world.loss.is_some())
         {
             return Err(Failure::usage(
                 "--at says when --crash, --stop, --host-loss, --leave and --join happen: give one of them, or leave it out",
@@ -178,12 +181,12 @@ fn full_name(wanted: &str) -> Result<String, Failure> {
 
 /// The faults, or one crash where the flags would leave a world in which nothing happens.
 fn or_one_crash(world: &WorldArgs, faults: &FaultArgs) -> FaultArgs {
-    let crash = if is_quiet(faults) && world.loss.is_none() { Some(1) } else { faults.crash };
+    let crash = if names_no_fault(faults) && world.loss.is_none() { Some(1) } else { faults.crash };
     FaultArgs { crash, ..faults.clone() }
 }
 
 /// Whether the flags name nothing that happens.
-fn is_quiet(faults: &FaultArgs) -> bool {
+fn names_no_fault(faults: &FaultArgs) -> bool {
     let FaultArgs { at: _, crash, stop, host_loss, leave, join } = faults;
     [crash, stop, host_loss, leave, join].iter().all(|count| count.is_none())
 }

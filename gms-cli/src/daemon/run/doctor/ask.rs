@@ -39,6 +39,8 @@ const LENGTHS: usize = 4;
 const BURST: usize = 48;
 /// The answer echoes the question's timestamp, whose low bits encode the address and the [`Way`].
 const TAG_BITS: u32 = 8;
+/// The lowest bits of that tag hold the way. The others hold the index of the address.
+const WAY_BITS: u32 = 2;
 
 /// What came back from an address.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -154,22 +156,25 @@ pub(super) fn is_automatic(list: &SeedList) -> bool {
     internal::mode(list) != internal::Mode::Fixed
 }
 
+/// The current time, with its low bits replaced by the tag.
 fn asked(way: Way, number: usize) -> Asked {
-    let tag = (number as u64) << 2 | way as u64;
+    let tag = (number as u64) << WAY_BITS | way as u64;
     Asked(clock::now().as_nanos() >> TAG_BITS << TAG_BITS | tag)
 }
 
 /// Asks at all addresses, and returns what each answered.
 pub(super) async fn ask(transport: &dyn Transport, question: &Question, to: &[SocketAddr]) -> Vec<Heard> {
     let mut heard = vec![Heard::default(); to.len()];
+    // Sends `count` questions on the connection to address `n`, and tags the final one as `last`.
     let send_frames = async |n: usize, count: usize, last: Way| {
         let frame = |i| question.frame(if i == count { last } else { Way::Stream }, n);
         let sends =
             (1..=count).map(|i| transport.send_frame(Destination::Address(to[n]), frame(i), PATIENCE));
         (n, try_join_all(sends).await.err())
     };
-    let mut quiet: Vec<usize> = (0..to.len()).collect();
-    let mut frames: FuturesUnordered<_> = quiet.iter().map(|n| send_frames(*n, 1, Way::Stream)).collect();
+    let mut awaiting_burst: Vec<usize> = (0..to.len()).collect();
+    let mut frames: FuturesUnordered<_> =
+        awaiting_burst.iter().map(|n| send_frames(*n, 1, Way::Stream)).collect();
     let mut again = tokio::time::interval(AGAIN);
     let end = tokio::time::sleep(PATIENCE);
     tokio::pin!(end);
@@ -189,7 +194,7 @@ pub(super) async fn ask(transport: &dyn Transport, question: &Question, to: &[So
                 }
                 incoming.drain(..).for_each(|it| note(&mut heard, to, it));
                 // A burst waits for the first answer, which could get lost in a large packet with it.
-                for n in quiet.extract_if(.., |n| heard[*n].stream) {
+                for n in awaiting_burst.extract_if(.., |n| heard[*n].stream) {
                     frames.push(send_frames(n, BURST, Way::Burst));
                     end.as_mut().reset(tokio::time::Instant::now() + PATIENCE);
                 }
@@ -231,6 +236,7 @@ pub(super) async fn ask_for_view(
     tokio::time::timeout(PATIENCE, answer).await.ok()?
 }
 
+/// Records an answer in the entry of `heard` for the address that was asked.
 fn note(heard: &mut [Heard], to: &[SocketAddr], incoming: Incoming) {
     let info = match &incoming {
         Incoming::Misfit { at, misfit } => {
@@ -248,12 +254,12 @@ fn note(heard: &mut [Heard], to: &[SocketAddr], incoming: Incoming) {
         _ => return,
     };
     let tag = info.asked.0 & ((1 << TAG_BITS) - 1);
-    let Some(heard) = heard.get_mut((tag >> 2) as usize) else { return };
+    let Some(heard) = heard.get_mut((tag >> WAY_BITS) as usize) else { return };
     let took = clock::now().since(Timestamp::from_nanos(info.asked.0));
     let now = jiff::Timestamp::now().as_microsecond();
     let there = i64::try_from(info.unix_us).unwrap_or(now);
     heard.clock_ahead_us = there - now + i64::try_from(took.as_micros() / 2).unwrap_or_default();
-    match tag & 3 {
+    match tag & ((1 << WAY_BITS) - 1) {
         tag if tag == Way::Small as u64 => heard.small = true,
         tag if tag == Way::Large as u64 => heard.large = true,
         tag if tag == Way::Stream as u64 => heard.stream = true,

@@ -63,10 +63,10 @@ impl<'a> Here<'a> {
     pub(super) fn is_at(self, addr: SocketAddr) -> bool {
         let (ip, port) = (self.bind.ip(), self.bind.port());
         // Many hosts resolve their own name to loopback.
-        let is_this_host = addr.ip() == ip
-            || addr.ip().is_loopback() && !ip.is_loopback()
-            || ip.is_unspecified() && self.speaks(addr) && network::is_own(addr.ip());
-        addr == self.advertised || addr.port() == port && is_this_host
+        let is_loopback_alias = addr.ip().is_loopback() && !ip.is_loopback();
+        let is_under_wildcard = || ip.is_unspecified() && self.speaks(addr) && network::is_own(addr.ip());
+        let is_this_host = addr.ip() == ip || is_loopback_alias || is_under_wildcard();
+        addr == self.advertised || (addr.port() == port && is_this_host)
     }
 
     /// Whether the member's socket speaks the family of `addr`.

@@ -37,7 +37,9 @@ const MEMBER_TAKES_MAX: Duration = Duration::from_secs(10);
 struct Trial {
     /// Whether the coordinator got the request.
     is_sent: bool,
+    /// Whether the coordinator's datagram arrived.
     datagram: bool,
+    /// Whether its new connection arrived.
     connection: bool,
     /// The coordinator's rejection or redirection, which ends its tests.
     response: Option<FrameBody>,
@@ -79,6 +81,7 @@ impl Inbound<'_> {
         blocked(self.args, at, false, trial.is_sent && trial.response.is_none())
     }
 
+    /// Asks to join as a member at `at`. `holds_port` says that the doctor itself listens there.
     async fn ask_to_join(self, at: SocketAddr, patience: Duration, holds_port: bool) -> Trial {
         let mut trial = Trial::default();
         let coordinator = Destination::Address(self.coordinator());

@@ -23,8 +23,14 @@ pub(super) fn look(args: &RunArgs, has_jobs: bool) -> Vec<Finding> {
     let descriptors = descriptors(open_files::raise());
     let files = [(&args.key, "key"), (&args.quic.tls_key, "TLS key")];
     let secrets = files.into_iter().filter_map(|(file, about)| secret(about, file.as_deref()?));
-    let realtime = args.wants_realtime().then(try_realtime).into_iter().flatten();
-    secrets.chain(buffer).chain([descriptors]).chain(realtime).chain(deadline(has_jobs)).collect()
+    let mut findings: Vec<_> = secrets.collect();
+    findings.extend(buffer);
+    findings.push(descriptors);
+    if args.wants_realtime() {
+        findings.extend(try_realtime());
+    }
+    findings.extend(deadline(has_jobs));
+    findings
 }
 
 /// Tests whether the kernel can kill a job's program on time while `gms` itself is frozen.
@@ -43,6 +49,7 @@ fn deadline(has_jobs: bool) -> Vec<Finding> {
     let reach = if guard::is_global_root() { "" } else { ", unless it changes its user" };
     let what = format!("the kernel kills a program whose turn has run out{reach}");
     let cgroups = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    // Each line is `ID:CONTROLLERS:PATH`, and only cgroup v1 names controllers.
     let old_freezer = cgroups.lines().any(|line| line.split(':').nth(1) == Some("freezer")).then(|| {
         let what = "this host has the freezer of cgroup v1, so a program can write after `docker unpause`";
         Finding::new(Grade::Note, ABOUT, what, format!("boot with cgroup v2 alone, or {TOKENS}"))

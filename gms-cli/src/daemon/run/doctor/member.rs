@@ -27,9 +27,10 @@ use crate::args::{At, HttpAddr, RunArgs, Secret};
 use crate::{network, remote};
 
 const ABOUT: &str = "member";
-/// A coordinator gives a joiner a member timeout to answer, but at least the first of these. The
-/// doctor waits for no longer one than the second.
-const JOIN_TAKES: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(10)];
+/// A coordinator gives a joiner a member timeout to answer, but at least this long.
+const JOIN_TAKES_MIN: Duration = Duration::from_secs(2);
+/// The longest member timeout that the doctor waits out.
+const JOIN_TAKES_MAX: Duration = Duration::from_secs(10);
 /// Enough of the member's last events to include the one that says what it waits for.
 const EVENTS: usize = 20;
 
@@ -63,8 +64,10 @@ impl<'a> Running<'a> {
 
     /// Whether it has just received something from the member with this name.
     pub(super) fn hears(&self, name: &str) -> bool {
-        let mut members = self.api.iter().flat_map(|(_, view)| &view.members);
-        members.any(|it| it.name == name && Duration::from_millis(it.silent_for_ms) < PATIENCE / 2)
+        let Some((_, view)) = &self.api else { return false };
+        view.members
+            .iter()
+            .any(|it| it.name == name && Duration::from_millis(it.silent_for_ms) < PATIENCE / 2)
     }
 
     /// Its state, and what the doctor can't check beside it.
@@ -110,8 +113,9 @@ impl<'a> Running<'a> {
             let what = format!("gets no answers from {seed}, although other ports of this host do");
             Finding::new(Grade::Problem, ABOUT, what, let_in(self.here.advertised, "UDP"))
         });
-        let halved = view.warnings.iter().flatten().filter(|it| it.kind == "one_channel");
-        lost.chain(halved.map(|it| Finding::new(Grade::Problem, ABOUT, &it.what, &it.next))).collect()
+        let lacking_udp_or_tcp = view.warnings.iter().flatten().filter(|it| it.kind == "one_channel");
+        lost.chain(lacking_udp_or_tcp.map(|it| Finding::new(Grade::Problem, ABOUT, &it.what, &it.next)))
+            .collect()
     }
 
     /// Tests whether other members can still connect to it.
@@ -128,15 +132,16 @@ impl<'a> Running<'a> {
         inbound: Option<Inbound<'_>>,
         member_timeout: Duration,
     ) -> Option<Finding> {
-        let patience = member_timeout.clamp(JOIN_TAKES[0], JOIN_TAKES[1]) + AGAIN * 3;
+        let patience = member_timeout.clamp(JOIN_TAKES_MIN, JOIN_TAKES_MAX) + AGAIN * 3;
         // The member reports a rejection up to two seconds late.
-        let end = clock::now() + patience + JOIN_TAKES[0];
+        let end = clock::now() + patience + JOIN_TAKES_MIN;
         let waiting = loop {
             if self.info.membership.is_some() {
                 return None;
             }
             let (waiting, unreached) = self.waiting().await.unzip();
             if let (Some(at), Some(inbound)) = (unreached.flatten(), inbound) {
+                // The test needs to outlast the coordinator's timeout. With `None`, it is skipped.
                 return Some(inbound.explain(at, (member_timeout < patience).then_some(patience)).await);
             }
             if clock::now() >= end {

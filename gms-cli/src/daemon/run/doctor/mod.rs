@@ -92,14 +92,15 @@ impl Finding {
 
 /// `gms doctor`
 pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
-    let (mut findings, mut readable, mut private) = (Vec::new(), args.clone(), None);
+    // `readable` lacks the files that this user can't read. `skipped` is why the network is not checked, with advice.
+    let (mut findings, mut readable, mut skipped) = (Vec::new(), args.clone(), None);
     if args.config.is_none() && is_packaged() {
         let settings = Settings::of_package()?;
         let sources = settings.sources(package::SETTINGS.as_ref());
         findings.push(Finding::ok("settings", format!("those of {sources}")));
         let refused = settings.check_variables().err().filter(|_| !package::has_hidden_settings());
         findings.extend(refused.map(|failure| Finding::failure("settings", failure)));
-        private = take_private_files(&mut readable, &mut None);
+        skipped = take_private_files(&mut readable, &mut None);
     }
     findings.extend(operators::group(&args.outside).err().map(|it| Finding::failure("settings", it)));
     let mut has_jobs = false;
@@ -109,13 +110,13 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
         let runtime = runtime.map_err(|error| {
             Failure::fault(format!("no runtime can be started ({error}): raise this process's limits"))
         })?;
-        if private.is_none() && runtime.block_on(member::has_unknown_flags(args)) {
+        if skipped.is_none() && runtime.block_on(member::has_unknown_flags(args)) {
             let why = "the member on this host has settings that gms doctor was not given";
-            private = Some((why.into(), "give gms doctor the same flags as gms run"));
+            skipped = Some((why.into(), "give gms doctor the same flags as gms run"));
         }
         let owners = runtime.block_on(async { member::client(args)?.owners().await.ok() });
         has_jobs = owners.is_some_and(|it| !it.roles.is_empty());
-        let looked = match &private {
+        let looked = match &skipped {
             None if replicas::hosts(args).is_some() => runtime.block_on(path::look(args)),
             None => runtime.block_on(path::look(&settings::with_stored_seeds(args)?)),
             Some((why, next)) => Ok(runtime.block_on(look_from_outside(args, why, next))),

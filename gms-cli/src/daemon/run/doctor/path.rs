@@ -4,6 +4,8 @@
 //! and disturbs no member. If it finds none, the member's own port remains to be tested. The doctor
 //! takes that port if it is free, and otherwise asks the member that holds it.
 
+use std::net::SocketAddr;
+
 use futures_util::future::OptionFuture;
 use gms_core::config::Timing;
 use gms_core::protocol::message::ClusterInfo;
@@ -29,39 +31,37 @@ pub(super) async fn look(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
     let source = source::look(&mut here, &question, &seeds).await?;
 
     let transport = here.open(0).await?;
-    let mut addresses: Vec<_> = seeds.iter().filter_map(Seed::address).collect();
-    let others = addresses.len();
-    // A name that is this member's only by --seat may lead to another process, which has that seed's vote.
-    let claimed = seeds.iter().filter(|seed| seed.is_here).filter_map(|seed| seed.found.first().copied());
-    addresses.extend(claimed.filter(|addr| !here.is_at(*addr)));
-    addresses.push(here.reachable());
-    let mut heard = ask(&*transport, &question, &addresses).await;
-    let witness = cluster::witness(args, &addresses, &heard);
-    let own_port = heard.pop().unwrap_or_default();
-    heard.truncate(others);
-    let running = OptionFuture::from(own_port.info.clone().map(|info| Running::new(here, info))).await;
+    let seed_addresses: Vec<_> = seeds.iter().filter_map(Seed::address).collect();
+    // One round probes all of these. The answers come in the same order.
+    let probed = [seed_addresses.clone(), claimed_addresses(here, &seeds), vec![here.reachable()]].concat();
+    let mut heard = ask(&*transport, &question, &probed).await;
+    // The witness is the member to ask for the view, the cluster's member list.
+    let witness = cluster::witness(args, &probed, &heard);
+    let heard_here = heard.pop().unwrap_or_default();
+    heard.truncate(seed_addresses.len());
+    let running = OptionFuture::from(heard_here.info.clone().map(|info| Running::new(here, info))).await;
     let view = witness.as_ref().map(|(at, info)| ask_for_view(&*transport, &question, *at, info));
     let view = OptionFuture::from(view).await.flatten();
     for seed in &mut seeds {
         seed.seat = view.as_ref().and_then(|view| cluster::seat(seed, view, running.as_ref()));
     }
 
-    let mut findings = vec![here.port(taken, &own_port)];
+    let mut findings = vec![here.port(taken, &heard_here)];
     findings.extend(source);
     findings.extend(if seeds.is_empty() {
-        vec![seeds::none(own_port.info.as_ref())]
+        vec![seeds::none(heard_here.info.as_ref())]
     } else if question.is_from_replica() {
-        replicas::judge(here, &question, &seeds, &heard, own_port.info.as_ref(), view.as_ref())
+        replicas::judge(here, &question, &seeds, &heard, heard_here.info.as_ref(), view.as_ref())
     } else {
         seeds::judge(args, &question, &seeds, heard.clone())
     });
     findings.extend(match (&witness, &view) {
-        (_, Some(view)) => cluster::judge(here, own_port.info.as_ref(), &seeds, view)?,
+        (_, Some(view)) => cluster::judge(here, heard_here.info.as_ref(), &seeds, view)?,
         (Some((at, _)), None) => vec![cluster::unseen(*at)],
         (None, None) => Vec::new(),
     });
     if !args.member.members_only {
-        findings.extend(takeover::look(&*transport, &addresses, &heard).await);
+        findings.extend(takeover::look(&*transport, &seed_addresses, &heard).await);
     }
 
     // A known fault would fail the remaining tests too, under a wrong name.
@@ -71,6 +71,7 @@ pub(super) async fn look(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
     let cluster = if is_sound { witness.as_ref().map(|(_, info)| info) } else { None };
     let port = OwnPort { here, question: &question, answering, cluster, view: view.as_ref() };
     if let Some(member) = running {
+        // These belong right after the first finding, which is about the port.
         findings.splice(1..1, port.ask_holder(member, &*transport, &seeds).await);
     } else if is_free && !port.answering.is_empty() {
         findings.extend(port.take().await);
@@ -84,6 +85,12 @@ pub(super) async fn look(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
     };
     findings.extend(rights::judge(args, members));
     Ok(findings)
+}
+
+/// The addresses of seeds that are this member's only by `--seat`. Another process there may have the vote.
+fn claimed_addresses(here: Here<'_>, seeds: &[Seed]) -> Vec<SocketAddr> {
+    let own = seeds.iter().filter(|seed| seed.is_here).filter_map(|seed| seed.found.first().copied());
+    own.filter(|addr| !here.is_at(*addr)).collect()
 }
 
 /// Resolves `--join`. Returns the member's addresses, and the processes to ask.
@@ -118,7 +125,7 @@ impl OwnPort<'_> {
         let answering: Vec<_> = self.answering.iter().map(|(seed, _)| *seed).collect();
         let mut problems = member.broken_links(&answering).await;
         let up = answering.len() + usize::from(seeds.iter().any(|seed| seed.is_here));
-        // Replicas wait for a bootstrap, however many they are.
+        // A majority of seeds starts a cluster. Replicas (`--join any:`) wait for `gms bootstrap` instead.
         let can_start = !self.question.is_from_replica() && !answering.is_empty() && up > seeds.len() / 2;
         let should_join = self.cluster.is_some() || can_start;
         if problems.is_empty() && should_join {
@@ -156,8 +163,9 @@ impl OwnPort<'_> {
         for ((seed, before), now) in
             self.answering.iter().zip(ask(&*transport, self.question, &addresses).await)
         {
-            // A seed that refuses has stopped meanwhile.
-            if before.small && !now.small && !now.is_refused() {
+            // `small` says that a small datagram was answered. A seed that refuses has stopped meanwhile.
+            let has_lost_udp = before.small && !now.small;
+            if has_lost_udp && !now.is_refused() {
                 let what = format!("its UDP answers arrive at other ports of this host, but not at {at}");
                 findings.push(Finding::new(Grade::Problem, seed.about(), what, let_in(at, "UDP")));
             }

@@ -66,8 +66,9 @@ pub(super) fn judge(
     // A known fault may hide a working cluster, and then a bootstrap is bad advice.
     let verdict = clusters(args, heard, running);
     let has_answers = heard.iter().any(|it| it.info.is_some());
-    if has_answers && verdict.grade == Grade::Problem || findings.iter().all(|it| it.grade != Grade::Problem)
-    {
+    let is_proven_problem = has_answers && verdict.grade == Grade::Problem;
+    let has_no_fault = findings.iter().all(|it| it.grade != Grade::Problem);
+    if is_proven_problem || has_no_fault {
         findings.push(verdict);
     }
     if heard.len() == ASKED_MAX {
@@ -79,6 +80,7 @@ pub(super) fn judge(
         let next = "make DNS list every running replica, or remove --trust-dns from all";
         findings.push(Finding::new(Grade::Warning, ABOUT, what, next));
     }
+    // All replicas that may vote must agree on --trust-dns. One with `--voters 0` never votes.
     let mut others =
         view.iter().flat_map(|view| view.records()).filter(|it| ReplicaSetup::voters_of(it) > Some(0));
     if let Some(other) = others.find(|it| internal::trusts_dns(it) != Some(trusts_dns))

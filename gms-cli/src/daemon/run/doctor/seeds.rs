@@ -92,12 +92,14 @@ pub(super) fn locate_all(here: Here<'_>, names: &[String], found: Vec<Option<Vec
     seeds
 }
 
+/// Makes a seed of a name and its addresses. It keeps those of one IP family.
 pub(super) fn locate(here: Here<'_>, name: &str, mut found: Vec<SocketAddr>) -> Seed {
     if here.args.bind.is_none() {
         // The member prefers IPv4 then.
         found.sort_by_key(SocketAddr::is_ipv6);
     }
     let has_unrouted_ipv4 = found.iter().any(|addr| addr.is_ipv4() && !network::has_route(addr.ip()));
+    // Prefer a family that the socket speaks, and then an address with a route. `false` sorts first.
     let best = found.iter().copied().min_by_key(|addr| (!here.speaks(*addr), !network::has_route(addr.ip())));
     found.retain(|addr| best.is_some_and(|best| best.is_ipv4() == addr.is_ipv4()));
     found.sort_unstable();
@@ -265,6 +267,7 @@ pub(super) fn answer(args: &RunArgs, question: &Question, seed: &Seed, heard: &H
         let what = format!("answers over {works}, but not over {fails}");
         problem(what, format!("open port {port} for {fails} in each firewall between the two, both ways"))
     };
+    // Which probes were answered: a small datagram, a large one, and one on a connection.
     match (heard.small, heard.large, heard.stream) {
         (false, false, true) if args.transport == TransportName::Udp => return closed("TCP", "UDP"),
         (true, _, false) if args.transport == TransportName::Udp => return closed("UDP", "TCP"),

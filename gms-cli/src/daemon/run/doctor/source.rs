@@ -24,13 +24,16 @@ pub(super) async fn look(
 ) -> Result<Option<Finding>, Failure> {
     let addresses: Vec<_> = seeds.iter().filter_map(Seed::address).collect();
     let Some(sources) = TwoSources::find(here.bind, here.advertised, &addresses) else { return Ok(None) };
+    // Without a source, the kernel takes the address of the route.
     let routed = Here { source: None, ..*here };
     let from_own = count_answers(*here, question, &addresses).await?;
+    // The member's own source is fine unless the route's gets more answers.
     if from_own == addresses.len() || count_answers(routed, question, &addresses).await? <= from_own {
         let next = format!("if the network blocks the first, {}", sources.advice());
         return Ok(Some(Finding::new(Grade::Note, ABOUT, sources.to_string(), next)));
     }
     *here = routed;
+    // An address that --advertise or --join spells out stays advertised.
     let is_fixed = matches!(here.args.advertise, Some(Place::At(_)))
         || seeds.iter().any(|seed| seed.name.parse() == Ok(here.advertised));
     if !is_fixed {
