@@ -2,7 +2,7 @@
 //!
 //! A *stall* is the time by which the event loop runs late. The *delay to a majority* is the round
 //! trip to a majority of the voters, or the time by which their heartbeats or acks are overdue. Both
-//! are sampled whenever the loop runs, so they cost no packet and no wake-up. The price is that the
+//! are sampled when the loop runs anyway, so they cost no packet and no wake-up. The price is that the
 //! part of a delay before the next heartbeat goes unseen.
 //!
 //! The hard case is a restart of the seeds, which no timeout would have bridged. So a delay counts
@@ -26,6 +26,8 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 const USUAL_STALL_MAX: Duration = Duration::from_secs(5);
 /// For this many member timeouts after an outage, its late acks inflate the smoothed round trips.
 const RECOVERY_TIMEOUTS: u32 = 6;
+/// The least time between two samples, and so the most by which they miss a delay's peak.
+const SAMPLE_GAP: Duration = Duration::from_millis(5);
 
 /// The path to a majority at one moment.
 #[derive(Clone, Copy, Debug)]
@@ -51,6 +53,7 @@ pub(super) struct DelayLog {
     /// When the member first had a lease. Delays during its start say little about its host.
     since: Option<Timestamp>,
     last_run: Timestamp,
+    next_sample_at: Timestamp,
     /// The member timeout of the last view.
     timeout: Duration,
     /// When delays count again after an outage.
@@ -68,8 +71,18 @@ impl DelayLog {
         if self.since.is_some() || state == State::Member {
             let facts = node.facts().filter(|_| matches!(state, State::Member | State::Isolated));
             self.timeout = facts.map_or(self.timeout, |facts| facts.timing().member_timeout);
-            self.record(now, stall, facts.and_then(|facts| Sample::take(facts, now)));
+            let sample = facts.and_then(|facts| self.sample_if_due(facts, now));
+            self.record(now, stall, sample);
         }
+    }
+
+    fn sample_if_due(&mut self, facts: &Facts, now: Timestamp) -> Option<Sample> {
+        // Heartbeats arrive in bursts, and a sample for each is costly in a large cluster.
+        if now < self.next_sample_at {
+            return None;
+        }
+        self.next_sample_at = now + SAMPLE_GAP;
+        Sample::take(facts, now)
     }
 
     fn record(&mut self, now: Timestamp, stall: Duration, sample: Option<Sample>) {
@@ -197,6 +210,14 @@ mod tests {
         }
         let worst = log.worst(at(60_000)).unwrap();
         assert_eq!((worst.stall, worst.to_majority), (MS * 30, MS * 40));
+    }
+
+    #[test]
+    fn a_burst_is_sampled_once() {
+        let facts = Facts::new(at(0), member(0), Arc::new(large_view(5, 1, 3)));
+        let mut log = DelayLog::default();
+        let sampled = [100, 101, 104, 105].map(|now| log.sample_if_due(&facts, at(now)).is_some());
+        assert_eq!(sampled, [true, false, false, true]);
     }
 
     #[test]
