@@ -15,7 +15,7 @@ use crate::{AnswerKind, Member, Seed, State, Warning};
 /// Up to this size, every member sends heartbeats to every other.
 const ALL_HEARD_MAX: usize = 32;
 const SAME_KEY: &str =
-    "give this host the voters' --key file, and send gms a SIGHUP; gms key status compares the keys";
+    "give all hosts the same --key file, and reload it with SIGHUP; gms key status compares the keys";
 
 /// A member of a cluster has lost contact with most voters.
 pub(super) fn lost(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
