@@ -363,7 +363,10 @@ impl Transport for QuicTransport {
     ) -> Result<(), SendFailure> {
         let (done, result) = oneshot::channel();
         let frame = QueuedFrame::new(frame, clock::now() + deadline, false, done);
-        let frame = frame.filter(|_| !self.shared.shutdown.is_closing()).ok_or(SendFailure::NotQueued)?;
+        let frame = frame.ok_or(SendFailure::NotQueued)?;
+        if self.shared.shutdown.is_closing() {
+            return Err(SendFailure::NotQueued);
+        }
         self.shared.runtime.spawn(single_use::send(Arc::clone(&self.shared), canonical(to), frame));
         result.await.unwrap_or(Err(SendFailure::NotQueued))
     }

@@ -88,7 +88,10 @@ fn check_majority(facts: &Facts, next: &SeedList) -> Result<(), SeedChangeRefusa
 fn check_voters_stored(view: &View) -> Result<(), SeedChangeRefusal> {
     // The snapshot that went with a cluster's first list may be older than the restored schedules.
     //= docs/protocol.md#rp-12
-    let restored_in = view.terms().filter(|_| view.has_first_list()).map_or(Token::NONE, |it| it.since);
+    let restored_in = match view.terms() {
+        Some(terms) if view.has_first_list() => terms.since,
+        _ => Token::NONE,
+    };
     let has_stored = |voter: &Member| has_stored_list(view, voter) && !view.awaits_sync(voter, restored_in);
     if view.is_majority(|id| view.member(id).is_some_and(has_stored)) {
         return Ok(());

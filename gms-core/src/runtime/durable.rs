@@ -17,9 +17,12 @@ pub(super) fn is_full(error: &io::Error) -> bool {
 /// Blanks fill the sector. Fails unless both the old text and the new one fit.
 pub(super) fn overwrite_sector(path: &Path, text: &str) -> io::Result<()> {
     let file = File::options().read(true).write(true).open(path)?;
+    if text.len() > SECTOR {
+        return Err(io::ErrorKind::FileTooLarge.into());
+    }
     let (had, mut sector) = (file.metadata()?.len(), [b' '; SECTOR]);
     let padding = usize::try_from(had).ok().and_then(|had| sector.get(had..));
-    let padding = padding.filter(|_| text.len() <= SECTOR).ok_or(io::ErrorKind::FileTooLarge)?;
+    let padding = padding.ok_or(io::ErrorKind::FileTooLarge)?;
     // The length reaches the disk apart from the data, and the old one could cut the new text short.
     file.write_all_at(padding, had)?;
     file.sync_all()?;

@@ -52,7 +52,10 @@ pub enum Origin {
 impl SeedName {
     /// Returns the random number of a personal seat.
     pub(crate) fn number(&self) -> Option<u64> {
-        u64::from_str_radix(self.0.strip_suffix(SUFFIX).filter(|_| self.is_personal())?, 16).ok()
+        if !self.is_personal() {
+            return None;
+        }
+        u64::from_str_radix(self.0.strip_suffix(SUFFIX)?, 16).ok()
     }
 
     /// Returns the personal seat with this random number.

@@ -115,10 +115,10 @@ pub(super) fn of_name(facts: &Facts, joiner: &Member, since: Timestamp) -> Optio
     let before = since - Duration::from_nanos(1);
     if facts.is_me(&namesake.id) || record.is_some_and(|r| r.is_proved_after(before)) {
         let seat = joiner.seat.clone().or_else(|| joiner.seat_number().map(SeedName::personal));
-        let seat = seat.filter(|_| namesake.name != joiner.name);
-        return Some(
-            seat.map_or_else(|| JoinRefusal::NameInUse(name()), |s| JoinRefusal::SeatTaken(s.to_string())),
-        );
+        return Some(match seat {
+            Some(seat) if namesake.name != joiner.name => JoinRefusal::SeatTaken(seat.to_string()),
+            _ => JoinRefusal::NameInUse(name()),
+        });
     }
     let is_silent = record.is_some_and(|r| r.silence(facts.now) > facts.timing().short_silence());
     is_silent.then(|| JoinRefusal::NameHeldBySilent(name()))
