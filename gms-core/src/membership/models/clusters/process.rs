@@ -50,6 +50,8 @@ impl Service {
         self.heard_until(me, Timestamp::ZERO) > now
     }
 
+    /// A real member also remembers contact through voters that were since removed. Without that
+    /// memory an isolation can only seem longer, so the model may abandon a view sooner.
     pub(super) fn isolation(&self, now: Timestamp, me: &MemberId) -> Isolation {
         let mut isolation = Isolation::new(self.began);
         isolation.update(now, self.heard_until(me, Timestamp::ZERO), self.view.timing());
