@@ -45,9 +45,13 @@ pub(super) fn load(args: &CronArgs) -> Loaded {
         bytes: 0,
         jobs: 0,
     };
-    for (place, path) in args.paths().enumerate() {
-        // --crontab-name names only the first path. If a name is taken, the whole path serves.
-        let mut name = args.crontab_name.clone().filter(|_| place == 0).unwrap_or_else(|| paths::name(path));
+    for (index, path) in args.paths().enumerate() {
+        // --crontab-name names only the first path.
+        let mut name = match &args.crontab_name {
+            Some(name) if index == 0 => name.clone(),
+            _ => paths::name(path),
+        };
+        // If an earlier path has the same name, use the full path instead.
         if loader.loaded.roster.sources.iter().any(|source| source.name == name) {
             name = path.display().to_string();
         }
@@ -60,19 +64,20 @@ pub(super) fn load(args: &CronArgs) -> Loaded {
 struct Loader<'a> {
     args: &'a CronArgs,
     loaded: Loaded,
-    /// Each wrong file, and its first wrong line or other fault. The whole cluster sees this, so it quotes nothing.
+    /// The name of each faulty file, with `Ok(its first bad line)` or `Err(a fault of the whole file)`.
+    /// The whole cluster sees this, so it quotes no content.
     summaries: Vec<(String, Result<usize, &'static str>)>,
     /// Caches the lookup of each user. `None` is this process's own.
     accounts: BTreeMap<Option<String>, Result<Arc<Account>, String>>,
     /// The size of the files read so far.
     bytes: u64,
-    /// Also counts those that this host can't run, because looking up a user takes long.
+    /// The number of jobs so far. It includes those that can't run, so the limit also bounds slow user lookups.
     jobs: usize,
 }
 
 impl Loader<'_> {
     fn source(&mut self, path: &Path, name: String) -> Source {
-        let Some(about) = path.metadata().ok().filter(|about| about.is_dir()) else {
+        let Some(metadata) = path.metadata().ok().filter(|metadata| metadata.is_dir()) else {
             let file = self.file(path, name.clone(), None);
             return Source { name, is_folder: false, state: file.state.clone(), files: vec![file] };
         };
@@ -80,7 +85,7 @@ impl Loader<'_> {
             Ok(listing) => (if listing.is_empty { FileState::Empty } else { FileState::Read }, listing),
             Err(error) => (self.refuse(path, &name, &error), paths::Listing::default()),
         };
-        if let Some(why) = paths::other_writers(&about) {
+        if let Some(why) = paths::other_writers(&metadata) {
             self.warn(path, &format!("is not safe: {why}"));
         }
         if listing.is_empty && !self.is_optional(path) {
@@ -152,13 +157,15 @@ impl Loader<'_> {
         let args = self.args;
         let file =
             if args.check && !is_in_folder { gms_text::open(path)? } else { gms_text::open_plain(path)? };
-        let (about, link) = (file.metadata()?, path.symlink_metadata()?);
-        let of_file = paths::other_writers(&about);
-        if let Some(why) = of_file.or_else(|| paths::other_writers(&link)).filter(|_| about.is_file()) {
+        let (metadata, link) = (file.metadata()?, path.symlink_metadata()?);
+        let file_warning = paths::other_writers(&metadata);
+        if metadata.is_file()
+            && let Some(why) = file_warning.or_else(|| paths::other_writers(&link))
+        {
             // Earlier releases accepted the remaining cases, so those only get a warning.
-            let is_world_writable = about.mode() & 0o002 != 0;
+            let is_world_writable = metadata.mode() & 0o002 != 0;
             let can_run_as_anyone = args.system && geteuid().is_root();
-            let is_refused = is_in_folder || is_world_writable || (of_file.is_some() && can_run_as_anyone);
+            let is_refused = is_in_folder || is_world_writable || (file_warning.is_some() && can_run_as_anyone);
             match (is_refused, args.check) {
                 (true, false) => return Err(io::Error::other(why)),
                 // A user may check a draft before giving it the right owner and mode.
@@ -166,7 +173,7 @@ impl Loader<'_> {
                 (false, _) => self.warn(path, &format!("is not safe: {why}")),
             }
         }
-        if self.bytes + about.len().min(limits::CRONTAB) > BYTES_MAX {
+        if self.bytes + metadata.len().min(limits::CRONTAB) > BYTES_MAX {
             return Err(io::Error::other(format!(
                 "all files together are larger than {}",
                 limits::display(BYTES_MAX)

@@ -181,7 +181,10 @@ impl Backstop {
 
     /// Lays a tripwire for each process that has left the program's group, if a look is due. Returns when the next is.
     pub(super) fn look_for_strays(&mut self, now: Timestamp, member: &ToMember) -> Timestamp {
-        let Some(started) = self.started.filter(|_| now >= self.next_look) else { return self.next_look };
+        if now < self.next_look {
+            return self.next_look;
+        }
+        let Some(started) = self.started else { return self.next_look };
         let began = processor_time();
         let found = Found::below(started);
         // It comes before the tripwires, which fire in no order with the watches.

@@ -153,10 +153,12 @@ impl Shared {
             let unsent = std::mem::take(&mut read.unsent);
             read.is_writing = true;
             drop(read);
-            for (place, bytes) in unsent.iter().filter(|_| passes_on) {
-                match &mut labels[*place] {
-                    Some(labels) => labels.push(bytes, |lines| outlet.pass_on(*place, lines)),
-                    None => outlet.pass_on(*place, bytes),
+            if passes_on {
+                for (place, bytes) in &unsent {
+                    match &mut labels[*place] {
+                        Some(labels) => labels.push(bytes, |lines| outlet.pass_on(*place, lines)),
+                        None => outlet.pass_on(*place, bytes),
+                    }
                 }
             }
             if open.is_empty() {

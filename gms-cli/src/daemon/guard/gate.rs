@@ -99,13 +99,14 @@ impl Gate {
         variables: &[(&str, String)],
     ) -> io::Result<()> {
         let own = variables.iter().map(|(name, value)| (name.into(), value.into()));
+        // Restore the variables that the dynamic loader hid from `gms`. A crontab's job inherits none.
+        let restored = self.launch.is_none().then(inherited::lost_variables);
         let start = Start {
             term_at: permission.term_at.as_nanos(),
             has_tripwire,
             group: self.group,
             nice: inherited::nice(),
-            // Restore the variables that the dynamic loader hid from `gms`. A crontab's job inherits none.
-            variables: inherited::lost_variables().filter(|_| self.launch.is_none()).chain(own).collect(),
+            variables: restored.into_iter().flatten().chain(own).collect(),
             launch: self.launch.take(),
         };
         self.socket.write_all(&serde_json::to_vec(&start)?).await?;

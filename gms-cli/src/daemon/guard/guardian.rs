@@ -195,7 +195,7 @@ impl Guardian {
             // Only the guardian next to the program sends SIGTERM.
             let owes_term = self.inner.is_none() && !has_sent_term;
             // After SIGTERM the whole tree gets its time: a script may end long before its worker.
-            if let Some(code) = self.code.filter(|_| owes_term) {
+            if owes_term && let Some(code) = self.code {
                 // A service manager may have signalled all processes at once. Then the member's stop is on its way.
                 // A script may trap the signal and exit with any code, so only another signal rules that out.
                 let may_stop = code <= 128 || matches!(code - 128, SIGINT | SIGTERM);

@@ -88,8 +88,9 @@ impl Guardians {
             .envs(linger)
             .envs(shared)
             .spawn()?;
-        if let Some(pid) =
-            outer.id().and_then(|id| Pid::from_raw(id.cast_signed())).filter(|_| shared.is_some())
+        // A crontab's jobs share this process, and the cleanup of one must not kill another's guardian.
+        if job.is_one_of_many
+            && let Some(pid) = outer.id().and_then(|id| Pid::from_raw(id.cast_signed()))
         {
             tree.set_apart(pid);
         }
@@ -133,9 +134,11 @@ impl Guardians {
         matches!(waitid(WaitId::Pid(inner), look), Ok(None))
     }
 
-    /// Kills what is left, if the outer guardian ended with `status` before it saw the end of the others.
+    /// Kills the run's remaining processes, unless the outer guardian's `status` shows that it saw them end.
     pub(super) async fn clean_up(&mut self, status: &io::Result<ExitStatus>) {
-        if !status.as_ref().is_ok_and(|status| status.code().is_some_and(|code| code != PANICKED)) {
+        let has_exited_normally =
+            status.as_ref().is_ok_and(|status| status.code().is_some_and(|code| code != PANICKED));
+        if !has_exited_normally {
             self.tree.end().await;
         }
     }
@@ -169,7 +172,7 @@ impl Standby {
         }
     }
 
-    /// Has no guardians for as long as it is polled.
+    /// Ends the guardians, and then waits forever. It is the counterpart of [`Self::keep_ready`].
     pub(crate) async fn rest(&mut self) -> Infallible {
         self.dismiss().await;
         std::future::pending().await

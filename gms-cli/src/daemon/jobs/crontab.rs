@@ -1,8 +1,12 @@
 //! Keeps the running jobs of `gms cron` in step with its crontab.
 //!
-//! Each line is one job. A parent job, which runs no program, stands for the whole crontab. For each reload
-//! (a [`Roster`]), this module adds, updates and removes jobs. It also reports the checksums of this host's
-//! copy to the cluster, which compares the hosts' copies.
+//! Every host has its own copy of the crontab, and the cluster picks one host to run each line. Each
+//! load of this host's files yields a [`Roster`], the list of their jobs. This module compares it with
+//! the current jobs, and adds, updates or removes them in the [`Driver`], the event loop of all jobs.
+//!
+//! The copies may differ, as during a deployment. So each job gives the cluster a [`CrontabReport`],
+//! with checksums to compare. An extra *parent* job, with the id [`MAIN`], runs no program and reports
+//! on the crontab as a whole.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::ffi::OsStrExt as _;
@@ -23,9 +27,10 @@ use crate::daemon::guard::Sweeper;
 
 /// How often to reap orphans that have become zombies.
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
-/// How long the last mails may hold up the end.
-const MAILS_END: Duration = Duration::from_secs(10);
+/// How long shutdown waits for queued mails with job output.
+const MAIL_FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The jobs and files of the roster that was applied last.
 struct Crontab {
     parent: Arc<Job>,
     path: PathBuf,
@@ -34,21 +39,23 @@ struct Crontab {
     lines: BTreeMap<String, Line>,
     /// Each file's name and checksum.
     files: BTreeSet<(String, u32)>,
-    /// The last change to `files`.
+    /// The last change to `files`, or `None` before the first load.
     edit: Option<CrontabEdit>,
 }
 
+/// The job of one crontab line, and its id in the driver.
 struct Line {
     id: JobId,
     job: Arc<Job>,
 }
 
-/// Runs the driver, with the jobs of the crontab if its main job stands for one.
+/// Runs the driver until its main job ends. If that is a crontab's parent job, applies each reload too.
 pub(super) async fn run_with_lines(mut driver: Driver) -> Finish {
     let parent = driver.start();
     let Kind::Crontab(rosters, path) = &parent.kind else { return driver.run().await };
-    let (mut rosters, (mailer, mails)) = (watch::Receiver::clone(rosters), Mailer::new());
-    let mails = tokio::spawn(mails);
+    let mut rosters = watch::Receiver::clone(rosters);
+    let (mailer, send_mails) = Mailer::new();
+    let mails = tokio::spawn(send_mails);
     tokio::spawn(async {
         let mut sweeper = Sweeper::default();
         loop {
@@ -66,41 +73,47 @@ pub(super) async fn run_with_lines(mut driver: Driver) -> Finish {
     };
     let finish = loop {
         let roster = rosters.borrow_and_update().clone();
-        crontab.follow(&mut driver, &roster);
+        crontab.apply(&mut driver, &roster);
         tokio::select! {
             finish = driver.run() => break finish,
             Ok(()) = rosters.changed() => {}
         }
     };
+    // The mail task ends only after every `Mailer` is dropped, and `crontab` holds one.
     drop(crontab);
-    let _ = timeout(MAILS_END, mails).await;
+    let _ = timeout(MAIL_FLUSH_TIMEOUT, mails).await;
     finish
 }
 
 impl Crontab {
-    fn follow(&mut self, driver: &mut Driver, roster: &Roster) {
+    /// Makes the driver's jobs match `roster`, and reports the new checksums.
+    fn apply(&mut self, driver: &mut Driver, roster: &Roster) {
         let Roster { tasks, version, mistake, warnings, .. } = roster;
         warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-        match mistake {
-            Some(_) if roster.is_stale => {
-                tracing::error!("the crontab is refused, and version {version:08x} stays in force")
-            }
-            _ => tracing::info!(jobs = tasks.len(), "version {version:08x} of the crontab is in force"),
+        // After a bad edit, the roster may still hold the last good version.
+        if mistake.is_some() && roster.is_stale {
+            tracing::error!("the crontab is refused, and version {version:08x} stays in force");
+        } else {
+            tracing::info!(jobs = tasks.len(), "version {version:08x} of the crontab is in force");
         }
-        let (mut copy, reports) = self.reports(roster);
-        copy.edit = self.note_edit(roster);
-        driver.tell(MAIN, JobInput::Crontab(copy.clone()));
-        driver.reload(MAIN, Reload::Version(mistake.clone().map_or(Ok(*version), Err)));
+        let (mut parent_report, line_reports) = self.reports(roster);
+        parent_report.edit = self.note_edit(roster);
+        driver.tell(MAIN, JobInput::Crontab(parent_report.clone()));
+        let version_or_mistake = mistake.clone().map_or(Ok(*version), Err);
+        driver.reload(MAIN, Reload::Version(version_or_mistake));
         self.lines.retain(|name, line| {
-            if !tasks.contains_key(name) {
-                driver.reload(line.id, Reload::LineGone(copy.clone()));
+            let is_still_listed = tasks.contains_key(name);
+            if !is_still_listed {
+                driver.reload(line.id, Reload::LineGone(parent_report.clone()));
             }
-            tasks.contains_key(name)
+            is_still_listed
         });
-        for (name, report) in reports {
+        for (name, report) in line_reports {
             let task = &tasks[&name];
-            // Update the job in place if it can adopt the new line. Otherwise add a new job.
-            if let Some(line) = self.lines.get(&name).filter(|line| line.job.adopt(task)) {
+            // `adopt` updates the job in place. It refuses a new schedule or new options, which need a new job.
+            if let Some(line) = self.lines.get(&name)
+                && line.job.adopt(task)
+            {
                 driver.tell(line.id, JobInput::Crontab(report));
                 driver.refresh(line.id);
             } else {
@@ -113,10 +126,12 @@ impl Crontab {
         self.report_users(driver, roster);
     }
 
-    /// Reports which user runs each job. A line that names no user has the same name and checksum for
-    /// everyone, so only this tells two users' jobs apart.
+    /// Reports the user of each line that has no user column.
+    ///
+    /// Such a line runs as the user of `gms cron`. Its name and checksum don't include that user, so
+    /// they would not show that two hosts run it as different users.
     fn report_users(&self, driver: &mut Driver, roster: &Roster) {
-        // A member with more roles publishes no details of them.
+        // With more jobs than this, a host publishes no details about each one.
         if roster.tasks.len() > gms_core::roles::WISHES_MAX {
             return;
         }
@@ -125,25 +140,28 @@ impl Crontab {
         }
     }
 
-    /// Returns the last change to the files, so that status can say which host is ahead.
+    /// Records any change to the files, and returns the latest. Status uses it to name the newest copy.
     fn note_edit(&mut self, roster: &Roster) -> Option<CrontabEdit> {
         let files = roster.files().map(|file| (file.name.clone(), file.version)).collect();
         let old = std::mem::replace(&mut self.files, files);
         // Name one file: a new or changed one, or else a removed one. The first load names none.
-        let file = self.files.difference(&old).chain(old.difference(&self.files)).next().cloned();
-        if self.edit.is_none() || file.is_some() {
+        let changed = self.files.difference(&old).chain(old.difference(&self.files)).next().cloned();
+        let is_first_load = self.edit.is_none();
+        if is_first_load || changed.is_some() {
             let at_ms = gms_core::clock::unix_us() / 1_000;
-            self.edit = Some(CrontabEdit { at_ms, file: self.edit.as_ref().and(file) });
+            self.edit = Some(CrontabEdit { at_ms, file: if is_first_load { None } else { changed } });
         }
         self.edit.clone()
     }
 
-    /// What the cluster is told of the whole copy, and of each job.
+    /// Builds the parent job's report, and the report of each line by its job name.
     fn reports(&self, roster: &Roster) -> (CrontabReport, BTreeMap<String, CrontabReport>) {
         let mut copy = CrontabCopy::default();
         for source in &roster.sources {
             let is_read = source.state == FileState::Read;
-            copy.add_path(is_read && (source.is_folder || source.files.iter().all(CronFile::is_valid)));
+            // A bad file does not invalidate its folder, because `add_file` reports it separately.
+            let is_valid = is_read && (source.is_folder || source.files.iter().all(CronFile::is_valid));
+            copy.add_path(is_valid);
             for file in &source.files {
                 if source.is_folder {
                     copy.add_file(file.path.file_name().unwrap_or_default().as_bytes(), file.is_valid());

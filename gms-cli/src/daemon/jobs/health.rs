@@ -23,8 +23,14 @@ use crate::daemon::{executable, inherited};
 const WATCHED: &str =
     r#"exec 3<&0 < /dev/null; ( (read -r line <&3; kill -KILL 0) & ); exec /bin/sh -c "$1" 3<&-"#;
 
-/// The thread that runs the checks, if there are any. Dropping the sender stops it, and the receiver tells its end.
-pub(in crate::daemon) struct Checker(Option<(oneshot::Sender<()>, oneshot::Receiver<()>)>);
+/// Owns the thread that runs the checks. It has none without `--health-cmd`, or once it is stopped.
+pub(in crate::daemon) struct Checker(Option<CheckThread>);
+
+struct CheckThread {
+    /// Dropping this stops the thread.
+    stop: oneshot::Sender<()>,
+    ended: oneshot::Receiver<()>,
+}
 
 impl Checker {
     pub(super) fn start(id: JobId, job: &Job, inputs: &Inputs) -> io::Result<Self> {
@@ -58,12 +64,12 @@ impl Checker {
                 _ = stopped => {}
             }
         })?;
-        Ok(Self(Some((stop, ended))))
+        Ok(Self(Some(CheckThread { stop, ended })))
     }
 
     /// Kills a check that still runs.
     pub(in crate::daemon) async fn stop(&mut self) {
-        if let Some((stop, ended)) = self.0.take() {
+        if let Some(CheckThread { stop, ended }) = self.0.take() {
             drop(stop);
             let _ = ended.await;
         }
@@ -80,7 +86,8 @@ async fn keep_checking(
     loop {
         let next = sleep(args.health_interval);
         let result = check(name, command, args.health_timeout).await;
-        if verdict.count(result.is_ok(), if result.is_ok() { args.health_rise } else { args.health_fall }) {
+        let needed_in_a_row = if result.is_ok() { args.health_rise } else { args.health_fall };
+        if verdict.count(result.is_ok(), needed_in_a_row) {
             tell(result);
         }
         next.await;
@@ -111,7 +118,7 @@ fn script_mistake(command: &str) -> Option<String> {
 
 #[derive(Default)]
 struct Verdict {
-    /// The first check decides alone.
+    /// `None` until the first check, which sets the verdict at once.
     is_healthy: Option<bool>,
     /// How many checks in a row have said otherwise.
     dissent: u32,

@@ -1,7 +1,8 @@
 //! Logs a job's events, and the result of each scheduled run.
 //!
-//! The cluster replicates a schedule's state as a [`Progress`]. This module compares each with the last, and
-//! logs the differences. A new owner logs all of it, because the last owner may have died before it could.
+//! One host at a time owns a job, which the cluster calls a *role*. The cluster replicates the state of
+//! its schedule as a [`Progress`]. This module logs how each state differs from the previous one. A new
+//! owner logs the whole state, because the last owner may have died before it could.
 //!
 //! Lines with the field `routine` are for scripts. The text log leaves them out, and has the [`story`]
 //! instead.
@@ -97,6 +98,7 @@ impl Journal {
         &self.job.spec.name
     }
 
+    /// Logs the time of the next run, if there is one and it has changed.
     fn announce(&mut self, slot: Option<u64>) {
         if slot != self.announced
             && let Some((ms, scheduled)) = slot.zip(self.job.scheduled())
@@ -114,7 +116,7 @@ impl Journal {
             (true, _, Some(scheduled)) => {
                 self.is_new_turn = !story::took_over(self.role(), &scheduled.schedule, progress)
             }
-            (false, Some(before), _) => story::went_on(self.role(), self.turn, &before, progress),
+            (false, Some(before), _) => story::log_changes(self.role(), self.turn, &before, progress),
             _ => {}
         }
         if before == Some(*progress) {
@@ -123,8 +125,8 @@ impl Journal {
         let job = Arc::clone(&self.job);
         let (role, since) = (job.spec.name.as_str(), timestamp(progress.from_ms));
         let seen = before.unwrap_or_default();
-        // Find a time that a resume or an edit has skipped. One that was skipped during a run equals
-        // `from_ms`.
+        // `passed_ms` is a scheduled time that was skipped. Log it here if a resume or an edit caused
+        // that. If a long run did, it equals `from_ms`, and the next branch counts it.
         let passed = progress.passed_ms.filter(|ms| Some(*ms) != seen.passed_ms && *ms != progress.from_ms);
         if let Some(ms) = passed {
             warn!(target: TARGET, role, run = "skipped", scheduled_at = %timestamp(ms), "a time was missed");
@@ -149,10 +151,11 @@ impl Journal {
         }
         match progress.running {
             Some(run) => self.started(run, seen.running),
-            None => self.announce(progress.next_ms.filter(|_| progress.paused_ms.is_none())),
+            None if progress.paused_ms.is_some() => self.announce(None),
+            None => self.announce(progress.next_ms),
         }
-        if let Some((run, retry)) =
-            progress.running.zip(progress.retry).filter(|_| seen.retry != progress.retry)
+        if seen.retry != progress.retry
+            && let Some((run, retry)) = progress.running.zip(progress.retry)
         {
             let (scheduled_at, attempt, at) =
                 (timestamp(run.slot_ms), run.attempt, timestamp(retry.due_ms()));
@@ -167,7 +170,9 @@ impl Journal {
     /// Logs why times were left out.
     fn log_gap_and_pause(&self, seen: &Progress, progress: &Progress) {
         let role = self.role();
-        if let Some(gap) = progress.gap.filter(|_| seen.gap != progress.gap) {
+        if seen.gap != progress.gap
+            && let Some(gap) = progress.gap
+        {
             let (from, until) = (timestamp(gap.from_ms), timestamp(gap.until_ms));
             warn!(target: TARGET, role, run = "gap", %from, %until, "the cluster does not know whether these times ran, and won't run them");
         }
@@ -187,9 +192,10 @@ impl Journal {
         if run.missed > 0 && seen.is_none_or(|seen| seen.slot_ms != run.slot_ms) {
             warn!(target: TARGET, role, run = "missed", before = %scheduled_at, count = run.missed, routine = Empty, "scheduled times were missed");
         }
-        // A skipped time has no attempt, and a run that waits for the next has no turn.
+        // The attempt is 0 for a skipped time, and the token is 0 while a run waits for its next attempt.
+        let has_started = attempt > 0 && token > 0;
         let is_new = seen.is_none_or(|seen| (seen.slot_ms, seen.attempt) != (run.slot_ms, attempt));
-        if is_new && attempt > 0 && token > 0 {
+        if is_new && has_started {
             info!(target: TARGET, role, run = "started", %scheduled_at, attempt, token, manual = flag(run.is_manual), routine = Empty, "a run started");
         }
     }
@@ -215,7 +221,7 @@ impl Journal {
     }
 }
 
-/// Logs what this host knows, whether or not the cluster will hear of it.
+/// Logs the end of a run on this host, whether or not the cluster will hear of it.
 pub(super) fn ended_here(role: &str, run: &PastRun) {
     let (scheduled_at, attempt, token) = (timestamp(run.slot_ms), run.attempt, run.token);
     let (outcome, code) = (run.outcome.as_str(), run.exit_code);

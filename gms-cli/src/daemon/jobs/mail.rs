@@ -43,7 +43,7 @@ impl Mailer {
     }
 
     pub(super) fn post(&self, task: Arc<Task>, run: &PastRun, output: &[u8], job: (JobId, Inputs)) {
-        if let Some(Err(refused)) = Mail::about(task, run, output, job).map(|mail| self.0.try_send(mail)) {
+        if let Some(Err(refused)) = Mail::compose(task, run, output, job).map(|mail| self.0.try_send(mail)) {
             let task = refused.into_inner().task;
             tracing::error!(
                 role = task.entry.name,
@@ -54,7 +54,8 @@ impl Mailer {
 }
 
 impl Mail {
-    fn about(task: Arc<Task>, run: &PastRun, output: &[u8], job: (JobId, Inputs)) -> Option<Self> {
+    /// Composes the mail about `run`. Returns `None` if it needs none, or there is no recipient.
+    fn compose(task: Arc<Task>, run: &PastRun, output: &[u8], job: (JobId, Inputs)) -> Option<Self> {
         let (entry, user) = (&task.entry, &task.account.name);
         let setting = |name: &str| {
             // cronie expands variables in addresses.
@@ -67,15 +68,17 @@ impl Mail {
         };
         let to = setting("MAILTO")
             .or_else(|| (task.asks_for_mail() || task.sendmail.exists()).then(|| user.clone()))?;
-        if to.is_empty() || output.is_empty() || entry.mails_only_failures && run.has_succeeded() {
+        let is_quiet_success = entry.mails_only_failures && run.has_succeeded();
+        // As in cron, an empty `MAILTO` turns mail off.
+        if to.is_empty() || output.is_empty() || is_quiet_success {
             return None;
         }
         let from = setting("MAILFROM").filter(|from| !from.is_empty());
         let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
-        let result = run
-            .exit_code
-            .filter(|_| run.outcome == "exited")
-            .map_or_else(|| run.outcome.replace('_', " "), |code| format!("exit {code}"));
+        let result = match run.exit_code {
+            Some(code) if run.outcome == "exited" => format!("exit {code}"),
+            _ => run.outcome.replace('_', " "),
+        };
         let command = escape(&entry.command);
         let headers = [
             format!("From: {} (Cron Daemon)", from.as_ref().unwrap_or(user)),
@@ -119,10 +122,10 @@ impl Mail {
 
     async fn send(&self) -> io::Result<()> {
         let path = &self.task.sendmail;
-        // It starts in another folder.
+        // `sendmail` starts in `/`, which would break a relative path. A bare name is looked up in `PATH`.
         let is_bare = path.components().count() == 1;
         let mut sendmail = self.task.hook(&if is_bare { path.clone() } else { std::path::absolute(path)? });
-        // The recipients are in the head, and a line with a dot does not end the text.
+        // `-t` takes the recipients from the headers. With `-i`, a line with one dot does not end the mail.
         sendmail.args(["-i", "-t"]).args(self.from.iter().flat_map(|from| ["-f", from]));
         sendmail.env("GMS_EVENT", "mail");
         sendmail.stdin(in_memory(&self.text)?).stdout(Stdio::null());

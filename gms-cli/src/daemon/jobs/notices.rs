@@ -1,7 +1,8 @@
-//! Runs `--on-failure` for one [`Notice`], the report of a failed, missed or overdue run.
+//! Runs the user's `--on-failure` command when a scheduled run has failed, was missed or is overdue.
 //!
-//! The command gets the details in variables, and the run's output on stdin. If the run was on another host,
-//! the output is fetched first.
+//! A [`Notice`] describes the failure. The command gets its details in environment variables, and the
+//! run's output on stdin. The job may have moved to this host since the failure, so the output may
+//! have to be fetched from the cluster first.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -15,33 +16,43 @@ use super::member::Member;
 use crate::daemon::hook::Hook;
 use crate::schedule::timestamp;
 
-const COMMAND_MAX: Duration = Duration::from_secs(30);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// `failed` is the last run of this host, if that has failed.
+/// Runs the job's `--on-failure` command once for `notice`. An error says why that command failed.
+///
+/// `local_failure` is the job's last run on this host, if it failed. `member` fetches any other run.
 pub(super) async fn deliver(
     job: &Job,
     notice: Notice,
-    failed: Option<RunOutput>,
+    local_failure: Option<RunOutput>,
     member: &Member,
 ) -> Result<(), String> {
-    let text = job.scheduled().and_then(|it| it.on_failure.clone()).expect("only such a job has notices");
-    let (role, task) = (job.spec.name.clone(), job.task());
-    let mut kept =
-        failed.filter(|own| (own.run.slot_ms, own.run.attempt) == (notice.slot_ms, notice.attempt));
-    // A time that never started has no output.
-    if kept.is_none() && notice.attempt > 0 {
-        kept = member.fetch(&role, notice.slot_ms, notice.attempt).await;
+    let script = job.scheduled().and_then(|it| it.on_failure.clone()).expect("only such a job has notices");
+    let crontab_line = job.task();
+    // A run is identified by its scheduled time (`slot_ms`) and its attempt number.
+    let mut failed_run =
+        local_failure.filter(|own| (own.run.slot_ms, own.run.attempt) == (notice.slot_ms, notice.attempt));
+    // Attempts count from 1. A notice with 0 is about no known attempt, so there is no output.
+    let has_started = notice.attempt > 0;
+    if failed_run.is_none() && has_started {
+        failed_run = member.fetch(&job.spec.name, notice.slot_ms, notice.attempt).await;
     }
-    let RunOutput { run, output, .. } = kept.unwrap_or_default();
-    let outcome = match notice.outcome {
-        _ if notice.is_gap() => "gap",
-        _ if notice.is_overdue() => "overdue",
-        outcome => outcome.code(),
+    // If no run is found, the command gets an empty stdin and an empty `GMS_RAN_ON`.
+    let RunOutput { run, output, .. } = failed_run.unwrap_or_default();
+    let outcome = if notice.is_gap() {
+        // The cluster does not know whether the runs from `slot_ms` to `until_ms` took place.
+        "gap"
+    } else if notice.is_overdue() {
+        // The previous run is still going, and delays this one.
+        "overdue"
+    } else {
+        notice.outcome.code()
     };
     let variables = [
-        // With this set and `GMS_ROLE` unset, the command is not killed as a leftover of the job's program.
+        // `gms` kills the processes that a job leaves behind. It spares those that have `GMS_EVENT`
+        // and lack `GMS_ROLE`.
         ("GMS_EVENT", "run_failed".into()),
-        ("GMS_JOB", role),
+        ("GMS_JOB", job.spec.name.clone()),
         ("GMS_SCHEDULED_AT", timestamp(notice.slot_ms).to_string()),
         ("GMS_ATTEMPT", notice.attempt.to_string()),
         ("GMS_UNTIL", notice.until_ms.map(|ms| timestamp(ms).to_string()).unwrap_or_default()),
@@ -50,14 +61,19 @@ pub(super) async fn deliver(
         ("GMS_COUNT", notice.count.to_string()),
         ("GMS_RAN_ON", run.member),
     ];
-    let text = if task.is_some() { format!("cd 2>/dev/null; {text}") } else { text };
-    let mut command = Command::new("/bin/sh");
-    match task {
-        Some(task) => command = task.hook("/bin/sh".as_ref()),
-        None => _ = command.envs(crate::daemon::inherited::lost_variables()),
-    }
-    command.args(["-c", &text]);
+    let mut command = if let Some(line) = crontab_line {
+        // This shell has the line's user and environment, and starts in `/`. It changes to the home
+        // directory itself, so that a hung file system can't block `gms`.
+        let mut shell = line.hook("/bin/sh".as_ref());
+        shell.arg("-c").arg(format!("cd 2>/dev/null; {script}"));
+        shell
+    } else {
+        let mut shell = Command::new("/bin/sh");
+        // Restore the variables that the dynamic loader hid from `gms`.
+        shell.envs(crate::daemon::inherited::lost_variables()).args(["-c", &script]);
+        shell
+    };
     command.envs(variables).env_remove("GMS_ROLE").process_group(0).stdin(Stdio::piped());
-    let hook = Hook { timeout: COMMAND_MAX, input: Some(&output), kills_leftovers: false };
+    let hook = Hook { timeout: COMMAND_TIMEOUT, input: Some(&output), kills_leftovers: false };
     hook.run(&mut command).await.map_err(|failed| failed.logged("on-failure", &job.spec.name))
 }

@@ -6,7 +6,7 @@
 use gms_api::client::{Client, Error, ErrorKind};
 use gms_api::{Entry, PastRun, RunOutput};
 
-/// Those members are told `interrupted`, which is no success either.
+/// Outcomes that old members reject. They get `interrupted` instead, which also counts as unsuccessful.
 const NEWER_OUTCOMES: [&str; 2] = ["killed", "cancelled"];
 
 /// Whether the member lacks the route, or can't read the request.
@@ -14,29 +14,31 @@ pub(super) const fn is_too_new(error: &Error) -> bool {
     matches!(&error.kind, ErrorKind::Refused(problem) if matches!(problem.status, 404 | 422))
 }
 
+/// Asks the cluster to record `entry`, such as a run's result, in the job's replicated state.
 pub(super) async fn propose(client: &Client, claim: &str, entry: Entry) -> Result<(), Error> {
-    let mut plain = entry.clone();
-    plain.took_ms = None;
-    plain.outcome.iter_mut().for_each(|outcome| simplify(outcome, &mut plain.exit_code));
-    let differs = plain != entry;
+    let mut compatible = entry.clone();
+    compatible.took_ms = None;
+    compatible.outcome.iter_mut().for_each(|outcome| downgrade_outcome(outcome, &mut compatible.exit_code));
+    let differs = compatible != entry;
     match client.propose(claim, entry).await {
-        Err(error) if differs && is_too_new(&error) => client.propose(claim, plain).await.map(drop),
+        Err(error) if differs && is_too_new(&error) => client.propose(claim, compatible).await.map(drop),
         answer => answer.map(drop),
     }
 }
 
+/// Stores a run of the job `role` at the member, with its output.
 pub(super) async fn keep_run(client: &Client, role: &str, kept: &RunOutput) -> Result<PastRun, Error> {
     match client.keep_run(role, kept.clone()).await {
         Err(error) if NEWER_OUTCOMES.contains(&kept.run.outcome.as_str()) && is_too_new(&error) => {
-            let mut plain = kept.clone();
-            simplify(&mut plain.run.outcome, &mut plain.run.exit_code);
-            client.keep_run(role, plain).await
+            let mut compatible = kept.clone();
+            downgrade_outcome(&mut compatible.run.outcome, &mut compatible.run.exit_code);
+            client.keep_run(role, compatible).await
         }
         answer => answer,
     }
 }
 
-fn simplify(outcome: &mut String, exit_code: &mut Option<i32>) {
+fn downgrade_outcome(outcome: &mut String, exit_code: &mut Option<i32>) {
     if NEWER_OUTCOMES.contains(&outcome.as_str()) {
         (*outcome, *exit_code) = ("interrupted".into(), None);
     }

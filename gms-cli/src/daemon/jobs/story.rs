@@ -1,6 +1,9 @@
 //! The plain-text log lines of a scheduled job: its takeover, each run's start and end, and missed runs.
 //!
 //! The field `prose` keeps them out of the JSON log, for which `journal` writes structured lines.
+//!
+//! `role` is the job's name, and [`Progress`] is the replicated state of its schedule. A *slot* is a
+//! time at which a run is due.
 
 use gms_api::PastRun;
 use gms_core::Token;
@@ -44,12 +47,13 @@ pub(super) fn ended(role: &str, run: &PastRun) {
 }
 
 /// Logs the misses, interruptions and retries since `before`. `turn` identifies this host's ownership.
-pub(super) fn went_on(role: &str, turn: Token, before: &Progress, now: &Progress) {
+pub(super) fn log_changes(role: &str, turn: Token, before: &Progress, now: &Progress) {
     let ended = now.last_result().filter(|last| Some(*last) != before.last_result());
     let passed_ms = now.passed_ms.filter(|ms| Some(*ms) != before.passed_ms);
-    // The journal names a time that a resume or an edit has passed.
+    // `passed_ms` is a newly skipped slot. If a resume or an edit has skipped it, `journal` logs that.
+    let is_logged_by_journal = passed_ms.is_some_and(|ms| ms != now.from_ms);
     if let count @ 1.. = now.missed.saturating_sub(before.missed)
-        && passed_ms.is_none_or(|ms| ms == now.from_ms)
+        && !is_logged_by_journal
     {
         let times = if count == 1 { "1 time was".into() } else { format!("{count} times were") };
         let which = match (ended, passed_ms, now.running) {

@@ -11,6 +11,7 @@ use crate::args::CronArgs;
 use crate::crontab::{Entry, Remark};
 use crate::daemon::guard::{Identity, Launch};
 
+/// One job of a crontab: its parsed line, and what this host needs to run it.
 #[derive(Debug)]
 pub(crate) struct Task {
     pub(crate) file: PathBuf,
@@ -32,6 +33,7 @@ pub(crate) struct Account {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Roster {
     pub(crate) tasks: Arc<BTreeMap<String, Arc<Task>>>,
+    /// A checksum of all the files.
     pub(crate) version: u32,
     /// What is wrong with the files, for status.
     pub(crate) mistake: Option<String>,
@@ -113,7 +115,7 @@ impl Task {
         if reads_file { None } else { variables.remove("PATH") }
     }
 
-    /// Whether somebody has set up mail for it. If not, a host without `sendmail` is no fault.
+    /// Whether `MAILTO` or `--sendmail` asks for mail. If not, a missing `sendmail` is not an error.
     pub(crate) fn asks_for_mail(&self) -> bool {
         let to = self.entry.variable("MAILTO");
         to.map_or_else(|| self.sendmail != Path::new(CronArgs::SENDMAIL), |to| !to.is_empty())
@@ -127,7 +129,7 @@ impl Task {
         let mut hook;
         if let Some(identity) = &self.account.identity {
             hook = identity.command(program.as_os_str(), &variables);
-            // Those of this process may be root's terminal.
+            // Another user must not inherit our stdout and stderr, which may be root's terminal.
             hook.stdout(Stdio::null()).stderr(Stdio::piped());
         } else {
             hook = Command::new(program);

@@ -269,7 +269,7 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
     if let Some(trace) = trace {
         trace.flush(FLUSH);
     }
-    if let Some(lead) = lead.filter(|_| ended.is_some())
+    if let (Some(lead), Some(_)) = (lead, &ended)
         && let Some(code) = lead.lock().await.stop().await
     {
         return Ok(Code::OfProgram(code.try_into().unwrap_or(u8::MAX)));

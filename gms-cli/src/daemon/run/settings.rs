@@ -17,7 +17,10 @@ pub(super) fn validate(args: &RunArgs) -> Result<(), Failure> {
     access::validate(args)?;
     // A script that exists but can't start is only a warning: such settings have always started a member.
     let is_missing = args.outside.on_event.as_deref().is_some_and(|hook| executable::find(hook).is_none());
-    hook_mistake(args).filter(|_| is_missing).map_or(Ok(()), |why| Err(Failure::usage(why)))
+    match hook_mistake(args) {
+        Some(why) if is_missing => Err(Failure::usage(why)),
+        _ => Ok(()),
+    }
 }
 
 /// Why the program of `--on-event` can't start.

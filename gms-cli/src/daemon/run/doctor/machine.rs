@@ -50,11 +50,12 @@ fn deadline(has_jobs: bool) -> Vec<Finding> {
     let what = format!("the kernel kills a program whose turn has run out{reach}");
     let cgroups = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     // Each line is `ID:CONTROLLERS:PATH`, and only cgroup v1 names controllers.
-    let old_freezer = cgroups.lines().any(|line| line.split(':').nth(1) == Some("freezer")).then(|| {
+    let has_v1_freezer = cgroups.lines().any(|line| line.split(':').nth(1) == Some("freezer"));
+    let freezer_note = (has_jobs && has_v1_freezer).then(|| {
         let what = "this host has the freezer of cgroup v1, so a program can write after `docker unpause`";
         Finding::new(Grade::Note, ABOUT, what, format!("boot with cgroup v2 alone, or {TOKENS}"))
     });
-    [Finding::ok(ABOUT, what)].into_iter().chain(old_freezer.filter(|_| has_jobs)).collect()
+    [Finding::ok(ABOUT, what)].into_iter().chain(freezer_note).collect()
 }
 
 /// Limits, capabilities and cgroups all have a say, so only an attempt tells.

@@ -177,7 +177,10 @@ pub(super) async fn has_unknown_flags(args: &RunArgs) -> bool {
     let has_file = args.config.is_some() || usual_file().is_some() || is_packaged();
     let has_place = !args.join.is_empty() || args.bind.is_some();
     let is_bare = !has_file && !has_place && access::is_open(args);
-    let Some(client) = client(args).filter(|_| is_bare) else { return false };
+    if !is_bare {
+        return false;
+    }
+    let Some(client) = client(args) else { return false };
     // An embedded member shows no flags.
     let Ok(config) = client.config().await else { return client.view().await.is_ok() };
     let is_usual = |at: SocketAddr| at.ip() == network::loopback() && at.port() == DEFAULT_PORT;

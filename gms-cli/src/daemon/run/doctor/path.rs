@@ -1,8 +1,13 @@
-//! Runs the network checks of `gms doctor` in order, against the *seeds*, the addresses in `--join`.
+//! Checks the network path between this host and its cluster, for `gms doctor`.
 //!
-//! The doctor sends from the member's address, but first from another port. That finds most faults,
-//! and disturbs no member. If it finds none, the member's own port remains to be tested. The doctor
-//! takes that port if it is free, and otherwise asks the member that holds it.
+//! The doctor has the settings of a cluster member, which may or may not be running. It probes the
+//! *seeds*, the addresses in `--join`, with the [`Question`] that a new member sends to find its
+//! cluster. Each check adds a [`Finding`] to the report. There are two stages:
+//!
+//! 1. Probe from the member's IP address, but from an ephemeral port. That finds most faults, and
+//!    does not disturb a running member.
+//! 2. Test the member's own port, which a firewall may treat differently. The doctor binds that port
+//!    if it is free, and otherwise asks the member that runs there.
 
 use std::net::SocketAddr;
 
@@ -21,36 +26,42 @@ use super::{Finding, Grade, cluster, replicas, rights, settings, source, takeove
 use crate::args::RunArgs;
 use crate::exit::Failure;
 
-/// Runs them all.
+/// Lets the kernel choose a free port.
+const EPHEMERAL_PORT: u16 = 0;
+
+/// Runs both stages, and then checks who may command the cluster. Returns the findings in report order.
 pub(super) async fn look(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
     let question = Question::new(&args.cluster_in_messages(), &args.join)
         .map_err(|error| Failure::usage(error.to_string()))?;
     let (mut here, mut seeds) = locate(args).await?;
-    let taken = here.try_port().await.err();
-    let is_free = taken.is_none();
-    let source = source::look(&mut here, &question, &seeds).await?;
+    let bind_error = here.try_port().await.err();
+    let is_port_free = bind_error.is_none();
+    let source_finding = source::look(&mut here, &question, &seeds).await?;
 
-    let transport = here.open(0).await?;
+    let transport = here.open(EPHEMERAL_PORT).await?;
     let seed_addresses: Vec<_> = seeds.iter().filter_map(Seed::address).collect();
     // One round probes all of these. The answers come in the same order.
     let probed = [seed_addresses.clone(), claimed_addresses(here, &seeds), vec![here.reachable()]].concat();
     let mut heard = ask(&*transport, &question, &probed).await;
     // The witness is the member to ask for the view, the cluster's member list.
     let witness = cluster::witness(args, &probed, &heard);
+    // The last answer is from the member's own port. Of the others, keep only those of the seeds.
     let heard_here = heard.pop().unwrap_or_default();
     heard.truncate(seed_addresses.len());
     let running = OptionFuture::from(heard_here.info.clone().map(|info| Running::new(here, info))).await;
     let view = witness.as_ref().map(|(at, info)| ask_for_view(&*transport, &question, *at, info));
     let view = OptionFuture::from(view).await.flatten();
+    // Each seed has one vote, its seat. Note whether a member of the view holds it.
     for seed in &mut seeds {
         seed.seat = view.as_ref().and_then(|view| cluster::seat(seed, view, running.as_ref()));
     }
 
-    let mut findings = vec![here.port(taken, &heard_here)];
-    findings.extend(source);
+    let mut findings = vec![here.port(bind_error, &heard_here)];
+    findings.extend(source_finding);
     findings.extend(if seeds.is_empty() {
         vec![seeds::none(heard_here.info.as_ref())]
     } else if question.is_from_replica() {
+        // With `--join any:`, the addresses are interchangeable replicas instead of fixed seeds.
         replicas::judge(here, &question, &seeds, &heard, heard_here.info.as_ref(), view.as_ref())
     } else {
         seeds::judge(args, &question, &seeds, heard.clone())
@@ -64,21 +75,22 @@ pub(super) async fn look(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
         findings.extend(takeover::look(&*transport, &seed_addresses, &heard).await);
     }
 
-    // A known fault would fail the remaining tests too, under a wrong name.
-    let is_sound = findings.iter().all(|it| it.grade != Grade::Problem);
+    // Stage 2. An earlier problem would fail its tests too, and they would blame the port. So in that
+    // case, give them no seed and no cluster to test against.
+    let has_passed = findings.iter().all(|it| it.grade != Grade::Problem);
     let asked = seeds.iter().filter(|seed| seed.address().is_some()).zip(&heard);
-    let answering = asked.filter(|(_, heard)| is_sound && heard.info.is_some()).collect();
-    let cluster = if is_sound { witness.as_ref().map(|(_, info)| info) } else { None };
+    let answering = asked.filter(|(_, heard)| has_passed && heard.info.is_some()).collect();
+    let cluster = if has_passed { witness.as_ref().map(|(_, info)| info) } else { None };
     let port = OwnPort { here, question: &question, answering, cluster, view: view.as_ref() };
     if let Some(member) = running {
         // These belong right after the first finding, which is about the port.
-        findings.splice(1..1, port.ask_holder(member, &*transport, &seeds).await);
-    } else if is_free && !port.answering.is_empty() {
-        findings.extend(port.take().await);
+        findings.splice(1..1, port.test_running_member(member, &*transport, &seeds).await);
+    } else if is_port_free && !port.answering.is_empty() {
+        findings.extend(port.test_free_port().await);
     }
     transport.close().await;
 
-    // Without the key, no member answers over the protocol. These flags then say nothing about the one that runs here.
+    // The probes may get no view, as when the doctor lacks the cluster's key. Then ask over HTTP.
     let members = match &view {
         Some(view) => rights::of_view(view),
         None => rights::ask_member(args).await.map(rights::of_answer).unwrap_or_default(),
@@ -87,7 +99,9 @@ pub(super) async fn look(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
     Ok(findings)
 }
 
-/// The addresses of seeds that are this member's only by `--seat`. Another process there may have the vote.
+/// Returns the address of each seed that this member claims with `--seat`, but does not listen at.
+///
+/// The doctor probes these too, because another process there may already hold that seed's vote.
 fn claimed_addresses(here: Here<'_>, seeds: &[Seed]) -> Vec<SocketAddr> {
     let own = seeds.iter().filter(|seed| seed.is_here).filter_map(|seed| seed.found.first().copied());
     own.filter(|addr| !here.is_at(*addr)).collect()
@@ -103,20 +117,20 @@ async fn locate(args: &RunArgs) -> Result<(Here<'_>, Vec<Seed>), Failure> {
     Ok((here, if hosts.is_some() { replicas::one_per_address(here, seeds) } else { seeds }))
 }
 
-/// Tests the member's own port against what another port has got.
+/// Stage 2: tests whether what worked from the ephemeral port also works at the member's own port.
 struct OwnPort<'a> {
     here: Here<'a>,
     question: &'a Question,
-    /// The seeds that have answered there.
+    /// The seeds that answered in stage 1, each with its answer. Empty if that stage found a problem.
     answering: Vec<(&'a Seed, &'a Heard)>,
-    /// The answer of a member in contact, if a cluster runs.
+    /// The answer of a member that reaches a majority. `None` without one, or after a problem in stage 1.
     cluster: Option<&'a ClusterInfo>,
     view: Option<&'a View>,
 }
 
 impl OwnPort<'_> {
-    /// Asks the member that holds the port.
-    async fn ask_holder(
+    /// Checks that the member on this port reaches the seeds, joins, and can be reached by the cluster.
+    async fn test_running_member(
         &self,
         mut member: Running<'_>,
         transport: &dyn Transport,
@@ -124,9 +138,10 @@ impl OwnPort<'_> {
     ) -> Vec<Finding> {
         let answering: Vec<_> = self.answering.iter().map(|(seed, _)| *seed).collect();
         let mut problems = member.broken_links(&answering).await;
-        let up = answering.len() + usize::from(seeds.iter().any(|seed| seed.is_here));
+        let is_seed_itself = seeds.iter().any(|seed| seed.is_here);
+        let is_majority_up = answering.len() + usize::from(is_seed_itself) > seeds.len() / 2;
         // A majority of seeds starts a cluster. Replicas (`--join any:`) wait for `gms bootstrap` instead.
-        let can_start = !self.question.is_from_replica() && !answering.is_empty() && up > seeds.len() / 2;
+        let can_start = !self.question.is_from_replica() && !answering.is_empty() && is_majority_up;
         let should_join = self.cluster.is_some() || can_start;
         if problems.is_empty() && should_join {
             let timeout = self.view.map(|view| view.timing().member_timeout);
@@ -142,20 +157,20 @@ impl OwnPort<'_> {
         [member.state(), problems].concat()
     }
 
-    /// Repeats the questions from the free port, and lets the cluster contact that port.
+    /// Binds the free port, repeats the probes from it, and asks the cluster to contact it.
     ///
-    /// No member can start meanwhile, so this asks only the seeds that have answered. On a sound
-    /// network it takes a few round trips.
-    async fn take(&self) -> Vec<Finding> {
+    /// The member can't start while the doctor has its port. To be quick, this skips the seeds that
+    /// were silent in stage 1.
+    async fn test_free_port(&self) -> Vec<Finding> {
         let mut at = self.here.advertised;
-        // The cluster needs to find this port closed, to learn that the member has died.
+        // The cluster may still list a dead member here. It must find the port closed to detect that.
         if self.view.is_some_and(|view| view.records().any(|member| member.endpoint.addr == at)) {
             return vec![unchecked(&format!("the cluster lists a member at {at}"), "try again")];
         }
         let Ok(transport) = self.here.open(self.here.bind.port()).await else {
             return vec![unchecked("another process has just taken the port", "try again")];
         };
-        if at.port() == 0 {
+        if at.port() == EPHEMERAL_PORT {
             at.set_port(transport.endpoint().addr.port());
         }
         let addresses: Vec<_> = self.answering.iter().filter_map(|(seed, _)| seed.address()).collect();
@@ -180,6 +195,7 @@ impl OwnPort<'_> {
         findings
     }
 
+    /// Prepares the test in which the cluster contacts this host. Returns `None` without a cluster.
     fn inbound<'a>(&'a self, transport: &'a dyn Transport) -> Option<Inbound<'a>> {
         Some(Inbound { args: self.here.args, transport, question: self.question, cluster: self.cluster? })
     }

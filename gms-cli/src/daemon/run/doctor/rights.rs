@@ -12,14 +12,14 @@ use crate::daemon::operators;
 const ABOUT: &str = "operators";
 const NEXT: &str = "set --operators GROUP there; the package has GMS_OPERATORS=gms-admin in /etc/default/gms";
 
-/// Each member's name, and who can command it if it says so.
+/// Each member's name, and who can command it. Older and embedded members don't say, and have `None`.
 pub(super) type Members = Vec<(String, Option<Access>)>;
 
 pub(super) fn of_view(view: &View) -> Members {
     view.records().map(|member| (member.name.clone(), member.access())).collect()
 }
 
-/// Asks the member of this host, for a user who may not read the key.
+/// Fetches the view, the cluster's member list, over local HTTP. That needs no access to the cluster's key.
 pub(super) async fn ask_member(args: &RunArgs) -> Option<gms_api::View> {
     member::client(args)?.view().await.ok()
 }
@@ -37,10 +37,11 @@ pub(super) fn of_answer(view: gms_api::View) -> Members {
 /// Names the members that accept commands from non-operators. This one counts by its settings until it has
 /// joined.
 pub(super) fn judge(args: &RunArgs, mut members: Members) -> Vec<Finding> {
+    // Without these flags, the user may only be inspecting a cluster that this host will not join.
+    let describes_member = members.is_empty() || args.name.is_some() || args.outside.operators.is_some();
     if let Ok(me) = settings::name(args)
         && members.iter().all(|(name, _)| *name != me)
-        // Without settings of its own, this may be a look at the cluster from outside.
-        && (members.is_empty() || args.name.is_some() || args.outside.operators.is_some())
+        && describes_member
     {
         members.push((me, Some(operators::access(&args.outside))));
     }

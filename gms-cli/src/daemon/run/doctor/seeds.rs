@@ -62,9 +62,9 @@ impl Seed {
         matches!(self.seat, Some(Seat::Held | Seat::HeldAndReachesUs))
     }
 
-    /// Where it is asked, unless it is this member itself.
+    /// The address to probe. `None` if the seed is this member, did not resolve, or has an `obstacle`.
     pub(super) fn address(&self) -> Option<SocketAddr> {
-        self.found.first().copied().filter(|_| !self.is_here && self.obstacle.is_none())
+        if self.is_here || self.obstacle.is_some() { None } else { self.found.first().copied() }
     }
 }
 
@@ -106,7 +106,7 @@ pub(super) fn locate(here: Here<'_>, name: &str, mut found: Vec<SocketAddr>) -> 
     found.dedup();
     let is_here =
         here.args.member.seat.as_deref() == Some(name) || found.iter().any(|addr| here.is_at(*addr));
-    let obstacle = best.filter(|_| !is_here).and_then(|addr| obstacle(here, name, addr));
+    let obstacle = if is_here { None } else { best.and_then(|addr| obstacle(here, name, addr)) };
     Seed { name: name.to_owned(), found, is_here, obstacle, has_unrouted_ipv4, seat: None, is_replica: false }
 }
 

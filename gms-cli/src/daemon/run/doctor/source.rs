@@ -1,4 +1,7 @@
-//! Tests whether the network admits the member's source address, if its host's route has another.
+//! `gms doctor`: tests whether the network blocks the IP address from which the member sends.
+//!
+//! On a host with several addresses, that source may differ from the one that the kernel's route to the
+//! *seeds*, the addresses in `--join`, would use. A firewall may admit only the route's.
 //!
 //! A blocked source makes healthy seeds look silent, and the later checks would blame them. So the
 //! doctor first asks the seeds from both addresses, and goes on from the one that works.
