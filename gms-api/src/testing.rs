@@ -48,7 +48,8 @@ fn fill(value: &mut Value, schema: &'static Value) {
     items(&schema["allOf"]).for_each(|part| fill(value, part));
     let may_be_null = items(&schema["oneOf"]).any(|it| it["type"] == "null");
     let fits = |it: &&Value| it["type"] != "null" && event_name(it) == value["event"].as_str();
-    if let Some(choice) = items(&schema["oneOf"]).find(fits).filter(|_| !(may_be_null && value.is_null())) {
+    let stays_null = may_be_null && value.is_null();
+    if !stays_null && let Some(choice) = items(&schema["oneOf"]).find(fits) {
         fill(value, choice);
     }
     if value.is_null() {

@@ -39,7 +39,10 @@ impl From<Duration> for Millis {
     fn from(duration: Duration) -> Self {
         let has_fraction = !duration.subsec_nanos().is_multiple_of(1_000_000);
         let exact = serde_json::Number::from_f64((duration.as_secs_f64() * 1e6).round() / 1e3);
-        Self(exact.filter(|_| has_fraction).unwrap_or_else(|| whole_millis(duration).into()))
+        match exact {
+            Some(exact) if has_fraction => Self(exact),
+            _ => Self(whole_millis(duration).into()),
+        }
     }
 }
 

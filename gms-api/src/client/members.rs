@@ -1,11 +1,15 @@
-//! Follows the member list through restarts, cuts and failovers.
+//! Follows the cluster's member list over HTTP, through restarts and network partitions.
 //!
-//! A watch stays with one address while that has a current list, and then tries the next. Two current
-//! lists can still mislead. The next member may be a view behind the last. And a cluster that is
-//! founded again lists only its founders, until the others have rejoined. The watch holds both back.
+//! A list is *current* if the member that gives it has contact with a majority, and *stale* otherwise. A
+//! watch reads from one address while that has a current list, and then tries the next.
 //!
-//! A *view* is one version of the list, and its *token* orders it. A *stale* list comes from a member without a
-//! majority. A *serving* list has only the members that should get requests.
+//! The watch rejects two kinds of list that would mislead its caller:
+//!
+//! - A list that is older than the last one, because the next address lags behind. Each list has a *token*, a
+//!   number that grows with every change.
+//! - An incomplete list from a cluster that is *forming* again after an outage, while its members rejoin.
+//!
+//! A *serving* list has only the members that should get requests.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -27,15 +31,22 @@ pub struct MemberWatch {
     clients: Vec<Client>,
     /// How long one address may take now.
     timeout: Duration,
-    /// `None` before the first list is read.
+    /// Wakes the watch when the list may have changed. `None` before the first list is read.
     signal: Option<ChangeSignal>,
-    /// The last list, and when a member last confirmed it.
-    last: Option<(MemberList, Instant)>,
+    last: Option<LastList>,
     /// Whether the last reading failed. The next list is then returned even if it is unchanged.
     has_failed: bool,
-    takes_stale: bool,
-    /// The tags, if this follows a serving list.
-    pool: Option<String>,
+    accepts_stale: bool,
+    /// A serving list's filter, as `key=value,key=value`. `None` follows all members.
+    serving_tags: Option<String>,
+}
+
+/// The last list that the watch accepted.
+#[derive(Debug)]
+struct LastList {
+    list: MemberList,
+    /// When the watch last read a current list.
+    confirmed_at: Instant,
 }
 
 impl Client {
@@ -59,18 +70,18 @@ impl Client {
             signal: None,
             last: None,
             has_failed: false,
-            takes_stale: false,
-            pool: None,
+            accepts_stale: false,
+            serving_tags: None,
         }
     }
 
     /// Follows the members that have all these tags, and should get requests now.
     ///
-    /// The member applies the rule, so it must be of release 0.1.7 or later. A tag can't have a comma.
+    /// The member does the filtering, so it must be of release 0.1.7 or later. A tag can't have a comma.
     /// The watch also gives [stale lists](MemberWatch::with_stale).
     pub fn watch_serving(&self, tags: &[(&str, &str)]) -> MemberWatch {
         let tags: Vec<_> = tags.iter().map(|(key, value)| format!("{key}={value}")).collect();
-        MemberWatch { pool: Some(tags.join(",")), ..self.watch_members().with_stale() }
+        MemberWatch { serving_tags: Some(tags.join(",")), ..self.watch_members().with_stale() }
     }
 
     async fn serving(&self, query: ServingQuery) -> Result<MemberList, Error> {
@@ -89,10 +100,10 @@ impl Client {
 
 impl MemberWatch {
     /// While no address has a current list, gives the [stale](MemberList::stale) one of a member that
-    /// lacks a majority. Its early warnings still work. It is never older than your last list.
+    /// lacks a majority. That member still flags peers that go quiet. The list is never older than your last list.
     #[must_use]
     pub fn with_stale(self) -> Self {
-        Self { takes_stale: true, ..self }
+        Self { accepts_stale: true, ..self }
     }
 
     /// Returns the current list: at once, and then whenever it changes or an error has ended.
@@ -111,14 +122,14 @@ impl MemberWatch {
             let result = self.read_any().await;
             let had_failed = std::mem::replace(&mut self.has_failed, result.is_err());
             let list = result?;
-            let confirmed = match &self.last {
-                Some((_, confirmed)) if list.stale => *confirmed,
+            let confirmed_at = match &self.last {
+                Some(last) if list.stale => last.confirmed_at,
                 _ => Instant::now(),
             };
-            let last = self.last.replace((list.clone(), confirmed));
-            if had_failed
-                || last.is_none_or(|(last, _)| last.version != list.version || last.forming != list.forming)
-            {
+            let has_changed = self.has_new_version(&list)
+                || self.last_list().is_some_and(|last| last.forming != list.forming);
+            self.last = Some(LastList { list: list.clone(), confirmed_at });
+            if had_failed || has_changed {
                 return Ok(list);
             }
         }
@@ -127,21 +138,23 @@ impl MemberWatch {
     /// Tries each address once. If all fail, the same one stays in use.
     async fn read_any(&mut self) -> Result<MemberList, Error> {
         let (mut failure, mut stale) = (None, None);
-        for place in 0..self.clients.len() {
-            match self.read(place).await {
-                // Keep a stale list as a fallback, and search on. But return the first one at once if it has
-                // changed, because the other addresses may be silent.
-                Ok(list) if list.stale && (stale.is_some() || !self.is_news(&list)) => {
-                    stale = stale.or(Some(list))
-                }
+        for index in 0..self.clients.len() {
+            match self.read(index).await {
                 Ok(list) => {
-                    if place > 0 {
-                        self.clients.rotate_left(place);
+                    // Keep the first stale list as a fallback, and look for a current one. But if it has
+                    // changed, return it at once, because the other addresses may take long to time out.
+                    let is_urgent = stale.is_none() && self.has_new_version(&list);
+                    if list.stale && !is_urgent {
+                        stale = stale.or(Some(list));
+                        continue;
+                    }
+                    if index > 0 {
+                        self.clients.rotate_left(index);
                         (self.signal, self.timeout) = (Some(ChangeSignal::default()), FIRST_TIMEOUT);
                     }
                     return Ok(list);
                 }
-                // A member's own account says more than a refused connection.
+                // Report the first error, unless a member explains why it has no current list.
                 Err(error) if failure.is_none() || matches!(error.kind, ErrorKind::NotCurrent(_)) => {
                     failure = Some(error)
                 }
@@ -151,51 +164,63 @@ impl MemberWatch {
         stale.ok_or_else(|| failure.expect("a client has an address"))
     }
 
-    fn is_news(&self, list: &MemberList) -> bool {
-        self.last.as_ref().is_none_or(|(last, _)| last.version != list.version)
+    fn last_list(&self) -> Option<&MemberList> {
+        self.last.as_ref().map(|last| &last.list)
     }
 
-    async fn read(&mut self, place: usize) -> Result<MemberList, Error> {
-        let mut client = self.clients[place].clone();
+    fn has_new_version(&self, list: &MemberList) -> bool {
+        self.last_list().is_none_or(|last| last.version != list.version)
+    }
+
+    /// Reads the list at one address, and checks that it may replace the last one.
+    async fn read(&mut self, index: usize) -> Result<MemberList, Error> {
+        let mut client = self.clients[index].clone();
         if self.clients.len() > 1 && self.last.is_some() {
-            // The search for a current list holds up the warnings of a stale one.
-            let is_search =
-                place > 0 && !self.has_failed && self.last.as_ref().is_some_and(|(last, _)| last.stale);
-            client.timeout = client.timeout.min(if is_search { FIRST_TIMEOUT } else { self.timeout });
+            // While the address in use gives stale lists, waiting for another address delays their updates.
+            // So keep that wait short.
+            let delays_stale_updates =
+                index > 0 && !self.has_failed && self.last_list().is_some_and(|last| last.stale);
+            client.timeout = client.timeout.min(if delays_stale_updates { FIRST_TIMEOUT } else { self.timeout });
         }
-        let mut note_timeout = |error: &Error| {
+        let mut back_off = |error: &Error| {
             if let ErrorKind::TimedOut(time) = error.kind {
                 self.timeout = time.saturating_mul(2);
             }
         };
         let not_current = |why| client.error(ErrorKind::NotCurrent(why));
-        let last = self.last.as_ref().map(|(last, _)| last);
+        let last = self.last.as_ref().map(|last| &last.list);
         // The cluster whose stale list is acceptable: only that of the last list.
-        let stale_of = if self.takes_stale { last.map(|it| it.cluster_id.clone()) } else { None };
-        let (list, leases_ended) = if self.pool.is_some() {
+        let stale_of = if self.accepts_stale { last.map(|it| it.cluster_id.clone()) } else { None };
+        let (list, leases_ended) = if self.serving_tags.is_some() {
             let after = last.map(|it| it.version.clone());
-            let query = ServingQuery { tag: self.pool.clone(), after, wait_ms: Some(0), stale_of };
-            // A new cluster has no serving list before the end of its grace period.
-            (client.serving(query).await.inspect_err(&mut note_timeout)?, true)
+            let query = ServingQuery { tag: self.serving_tags.clone(), after, wait_ms: Some(0), stale_of };
+            // A new cluster gives no serving list until it has waited out the old cluster's leases.
+            let leases_ended = true;
+            (client.serving(query).await.inspect_err(&mut back_off)?, leases_ended)
         } else {
-            let view = client.view().await.inspect_err(&mut note_timeout)?;
+            let view = client.view().await.inspect_err(&mut back_off)?;
             let timeout = view.timing.member_timeout_ms.to_duration();
-            // Leases, the rights to run jobs, have run out after two member timeouts. A members-only cluster has
-            // none.
+            // A lease lasts at most two member timeouts. A members-only cluster runs no jobs, and has no leases.
             let leases_ended = view.members_only
-                || self.last.as_ref().is_some_and(|(_, confirmed)| confirmed.elapsed() / 2 > timeout);
+                || self.last.as_ref().is_some_and(|last| last.confirmed_at.elapsed() / 2 > timeout);
             (list_or_stale(&view, stale_of.as_deref()).map_err(not_current)?, leases_ended)
         };
-        last.map_or(Ok(()), |last| check_successor(last, &list, leases_ended)).map_err(not_current)?;
+        if let Some(last) = last {
+            check_successor(last, &list, leases_ended).map_err(not_current)?;
+        }
         Ok(list)
     }
 }
 
-/// Checks that `new` may replace `last`. `leases_ended` says that no cluster from before `last` can still act.
+/// Checks that `new` may replace `last`.
+///
+/// A *lease* is a time-limited right to run jobs. `leases_ended` says that those of any cluster before `last`
+/// have expired, so that a different cluster must be a newer one.
 fn check_successor(last: &MemberList, new: &MemberList, leases_ended: bool) -> Result<(), String> {
     let is_same_cluster = last.cluster_id == new.cluster_id;
     // A newer cluster has smaller tokens if the clocks went back, and must not be refused for ever.
-    if new.token < last.token && (is_same_cluster || !leases_ended) {
+    let is_newer_cluster = !is_same_cluster && leases_ended;
+    if new.token < last.token && !is_newer_cluster {
         return Err(format!("{} has an older list than {} had", new.me, last.me));
     }
     if new.forming && !is_same_cluster {

@@ -45,10 +45,10 @@ pub fn read_entry(entry: &Entry) -> Option<roles::Entry> {
     };
     let mut read = roles::Entry::new(Token(entry.token), Token(entry.after), action);
     read.noticed = entry.noticed.unwrap_or(0);
-    read.took_ms = entry.took_ms.filter(|_| entry.outcome.is_some());
+    read.took_ms = if entry.outcome.is_some() { entry.took_ms } else { None };
     // The round trip rejects any field that this action does not use.
-    (Entry::from(read) == Entry { noticed: entry.noticed.and_then(unless_default), ..entry.clone() })
-        .then_some(read)
+    let normalized = Entry { noticed: entry.noticed.and_then(unless_default), ..entry.clone() };
+    (Entry::from(read) == normalized).then_some(read)
 }
 
 fn read_outcome(word: &str, exit_code: Option<i32>) -> Option<Outcome> {

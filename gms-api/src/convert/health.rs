@@ -116,7 +116,7 @@ impl LocalState {
         view.notes.extend(found.unchecked);
         let roles = owners_by(&self.status, &failover, self.now_ms);
         // Without contact, the member knows only its own delays, and not yet the longest one.
-        let timeout_advice = TimeoutAdvice::of(&found.delays).filter(|_| !self.status.is_stale());
+        let timeout_advice = if self.status.is_stale() { None } else { TimeoutAdvice::of(&found.delays) };
         view.notes.extend(timeout_advice.as_ref().and_then(|it| it.note(self.status.timing.member_timeout)));
         let (view, seeds, roles, now_ms) = (&view, &seeds(&self.status), &roles, self.now_ms);
         let Self { history, replica, last_voters, .. } = self;
@@ -159,8 +159,8 @@ impl LocalState {
 
     fn lost_members(&self) -> impl Iterator<Item = Warning> {
         // The survivors rejoin during the new cluster's startup grace period.
-        let lost = self.lost.iter().filter(|_| self.view.state == State::Member);
-        lost.map(|name| cluster::missing_member(name, "during an outage"))
+        let lost = (self.view.state == State::Member).then(|| self.lost.iter());
+        lost.into_iter().flatten().map(|name| cluster::missing_member(name, "during an outage"))
     }
 
     /// What only this member knows, for the verdicts of the others.

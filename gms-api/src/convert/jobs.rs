@@ -89,7 +89,7 @@ fn row(status: &Status, view: &View, failover: &Failover<'_>, name: &str, now_ms
     let named = role.and_then(|role| view.member(&role.member()?));
     // A stale view names no owner: a script that reads only `owner` must not find two.
     let (owner, last_owner) = if is_stale { (None, named) } else { (named, None) };
-    let to = role.filter(|_| !is_stale).and_then(|role| view.member(&role.to?));
+    let to = if is_stale { None } else { role.and_then(|role| view.member(&role.to?)) };
     Role {
         role: name.into(),
         owner: owner.map(|owner| owner.name.clone()),
@@ -134,7 +134,7 @@ fn job(view: &View, failover: &Failover<'_>, name: &str, is_resting: bool, now_m
         restarts: job.restarts(),
         last_result: last_result(&job),
         schedule: job.mark.as_ref().and_then(|mark| mark.schedule.clone()),
-        next_run: progress.next_ms.filter(|_| !is_paused).map(words::time),
+        next_run: if is_paused { None } else { progress.next_ms.map(words::time) },
         progress: job.progress().map(Into::into),
         known_since: job.progress().map(|progress| words::time(progress.from_ms)),
         results: progress.last_result().map(words::result).into_iter().collect(),

@@ -1,12 +1,15 @@
-//! What the other members add to the verdict: which to ask, and what their replies mean.
+//! Chooses which members to ask about their health, and turns their replies into warnings.
 //!
-//! The view is the same everywhere, but a member knows only its own links, disk and keys. So the
-//! member that gives a verdict first takes a *survey*: it asks the others for their *reports*.
-//! This module does no I/O, so that `gms-http` and the simulator share it.
+//! `gms status` gives a *verdict* on the whole cluster's health. All members share the *view*, the list of
+//! members and jobs, but each knows only its own links, disk and keys. So the member that gives the verdict
+//! first takes a *survey*: it asks the others for their *reports*. This module does no I/O, so that
+//! `gms-http` and the simulator share it.
 //!
-//! The hard case is silence. A member that should reply and does not may be hung or cut off, so it
-//! is no spare. One that can't reply, because it is too old or serves no HTTP API, is *unchecked*.
-//! It counts as the view shows it, and the verdict names it.
+//! The hard case is a missing report. A voter or a job's host that should reply and does not may be hung or
+//! cut off, so the verdict does not count on it for a failover. A member that can't reply, because it is too
+//! old or serves no HTTP API, is *unchecked*: the verdict assumes that it works, and names it in a note.
+//!
+//! Other modules call a voter a *seed*, or the *holder* of a *seat*. They call a job a *role*.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use crate::values::some;
 use crate::{State, Warning};
 
-/// In a larger cluster, a survey covers only the seeds and the hosts of jobs.
+/// In a larger cluster, a survey covers only the voters and the hosts of jobs.
 pub const SMALL_CLUSTER: usize = 16;
 /// Most members in one survey. Each may need a new connection.
 const ASKED_MAX: usize = 64;
@@ -66,9 +69,9 @@ impl Survey {
     pub fn start(status: &Status) -> (Self, Vec<(MemberId, Duration)>) {
         // A large cluster shares its surveys, and the other members need this one's report too.
         let is_shared = status.members.len() > SMALL_CLUSTER;
-        let asked = subjects(status)
+        let asked = members_to_check(status)
             .into_iter()
-            .map(|(row, _)| row)
+            .map(|(row, _need)| row)
             .filter(|row| can_reply(status, &row.member) && (is_shared || row.member.id != status.me.id));
         // A new connection in each direction takes up to five round trips in all.
         let time = |row: &MemberRow| REPLY_MAX + (row.rtt.unwrap_or_default() * 5).min(REPLY_MAX * 3);
@@ -87,7 +90,7 @@ impl Survey {
         self.replies.is_empty()
     }
 
-    /// Returns the member that takes the surveys of a large cluster for all, to spare the seeds.
+    /// Returns the member that takes a large cluster's surveys for all, so that the voters get fewer requests.
     pub fn collector(status: &Status) -> Option<MemberId> {
         let mut members = status.members.iter().map(|row| &row.member);
         let oldest = members.find(|member| member.seat.is_none() && can_reply(status, member))?;
@@ -97,49 +100,38 @@ impl Survey {
     /// Interprets the replies, and tells `failover` which members and links not to rely on. `own`
     /// is the report of the member that gives the verdict.
     pub(super) fn read(&self, status: &Status, own: &Report, failover: &mut Failover<'_>) -> Findings {
-        let (mut found, mut unchecked) = (Findings::default(), Vec::new());
+        let (mut found, mut without_report) = (Findings::default(), Vec::new());
         let (mut reports, mut absent) = (vec![(&status.me, own)], BTreeSet::new());
-        // Members that have left since the survey began are not among the subjects.
-        for (row, need) in subjects(status).into_iter().filter(|(row, _)| row.member.id != status.me.id) {
+        // Members that have left since the survey began are skipped.
+        for (row, need) in members_to_check(status).into_iter().filter(|(row, _)| row.member.id != status.me.id) {
             let (member, name) = (&row.member, &row.member.name);
-            // Each arm without `continue` makes the member absent. `Some` also reports that as a problem.
-            let trouble = match self.replies.get(&member.id.to_string()) {
-                Some(Reply::Report(report)) => {
-                    reports.push((member, report));
-                    match report.state {
-                        State::Member | State::Resting => continue,
-                        State::Isolated => {
-                            Some(format!("{name} has no contact with a majority of the voters."))
-                        }
-                        State::Joining if need == Need::Seed => Some(format!("Voter {name} can't vote yet.")),
-                        _ => None,
-                    }
-                }
-                Some(Reply::Silent) if need != Need::Other => {
-                    Some(format!("{name} does not answer {}.", self.by))
-                }
-                // This seed has joined since the survey began.
-                None if need == Need::Seed && can_reply(status, member) => None,
-                _ => {
-                    unchecked.push(row);
+            if let Some(Reply::Report(report)) = self.reply_of(member) {
+                reports.push((member, report));
+            }
+            let problem = match self.availability(status, member, need) {
+                Availability::Available => continue,
+                Availability::Unknown => {
+                    without_report.push(row);
                     continue;
                 }
+                Availability::Absent { problem } => problem,
             };
             failover.add_absent(member.id);
             absent.insert(name);
-            // The member's own checks may have found it already, and can say more.
+            // The local failure detector or seed check may report this member already, in more detail.
             let is_reported = row.status != MemberStatus::Alive
                 || status.seeds.iter().any(|seed| !seed.is_reachable && seed.member.as_ref() == Some(name));
-            if let Some(what) = trouble
+            if let Some(what) = problem
                 && !is_reported
             {
                 let next = format!("run gms status on {name}; repair its network, or give it more CPU");
                 found.links.push(Warning::new("member_unreachable", what, next).about([name]));
             }
         }
-        // With all reports in hand, tell the lost members from those that are merely unchecked.
-        for row in std::mem::take(&mut unchecked) {
-            if self.is_lost(row, &reports) {
+        // This needs all reports, so it can't be part of the first loop.
+        let mut unchecked = Vec::new();
+        for row in without_report {
+            if self.is_silent_to_all(row, &reports) {
                 let name = &row.member.name;
                 absent.insert(name);
                 if row.status == MemberStatus::Alive {
@@ -154,27 +146,58 @@ impl Survey {
         found.links.extend(broken_links(status, &reports, &absent, failover));
         // The first report is this member's own.
         let others = &reports[1..];
-        found.problems = keys_differ(&reports).into_iter().chain(carried(own, others)).collect();
-        found.notes = carried_notes(others);
+        found.problems = keys_differ(&reports).into_iter().chain(remote_problems(own, others)).collect();
+        found.notes = remote_notes(others);
         found.delays = reports.iter().filter_map(|(by, it)| Some((by.name.clone(), it.delays?))).collect();
         found.unchecked = (!unchecked.is_empty()).then(|| self.note(status, &unchecked));
         found
     }
 
-    /// Whether a member is silent towards all. That is one problem, and not one for each link.
-    fn is_lost(&self, row: &MemberRow, reports: &[(&Member, &Report)]) -> bool {
-        let seeds = reports.iter().filter(|(member, _)| member.seat.is_some()).count();
+    fn reply_of(&self, member: &Member) -> Option<&Reply> {
+        self.replies.get(&member.id.to_string())
+    }
+
+    /// Judges a member by its own reply.
+    fn availability(&self, status: &Status, member: &Member, need: Need) -> Availability {
+        let name = &member.name;
+        let absent_because = |what: String| Availability::Absent { problem: Some(what) };
+        match self.reply_of(member) {
+            Some(Reply::Report(report)) => match report.state {
+                // `Resting` is a new cluster's startup grace period.
+                State::Member | State::Resting => Availability::Available,
+                State::Isolated => {
+                    absent_because(format!("{name} has no contact with a majority of the voters."))
+                }
+                State::Joining if need == Need::Voter => {
+                    absent_because(format!("Voter {name} can't vote yet."))
+                }
+                _ => Availability::Absent { problem: None },
+            },
+            Some(Reply::Silent) if need != Need::Other => {
+                absent_because(format!("{name} does not answer {}.", self.by))
+            }
+            // This voter has joined since the survey began.
+            None if need == Need::Voter && can_reply(status, member) => Availability::Absent { problem: None },
+            _ => Availability::Unknown,
+        }
+    }
+
+    /// Whether a member did not reply, and others miss its heartbeats too.
+    /// That is one problem, and not one for each link.
+    fn is_silent_to_all(&self, row: &MemberRow, reports: &[(&Member, &Report)]) -> bool {
+        let voters = reports.iter().filter(|(member, _)| member.seat.is_some()).count();
         let missed_by = reports.iter().filter(|(_, it)| it.unheard.contains(&row.member.name)).count();
-        // The reports are from slightly different times, so two are enough.
-        matches!(self.replies.get(&row.member.id.to_string()), Some(Reply::Silent))
-            && missed_by >= seeds.clamp(1, 2)
+        // The reports are from slightly different times, so they need not all agree: two are enough.
+        let witnesses_needed = voters.clamp(1, 2);
+        matches!(self.reply_of(&row.member), Some(Reply::Silent))
+            && missed_by >= witnesses_needed
     }
 
     /// The note on the members that gave no report.
     fn note(&self, status: &Status, unchecked: &[&MemberRow]) -> Warning {
         let is_unable = |row: &&MemberRow| {
             !can_reply(status, &row.member)
-                || matches!(self.replies.get(&row.member.id.to_string()), Some(Reply::Unchecked))
+                || matches!(self.reply_of(&row.member), Some(Reply::Unchecked))
         };
         let next = if unchecked.iter().any(is_unable) {
             "run gms status there; only members from 0.1.5 on that have the HTTP API answer"
@@ -188,6 +211,17 @@ impl Survey {
             next,
         )
     }
+}
+
+/// Whether a failover can count on a member.
+enum Availability {
+    Available,
+    /// It can't vote or take over a job. `problem` is the text of the warning, if that deserves one.
+    Absent {
+        problem: Option<String>,
+    },
+    /// It gave no report, and that alone proves nothing.
+    Unknown,
 }
 
 /// What a survey means for the verdict.
@@ -208,8 +242,7 @@ pub(super) struct Findings {
 /// Why the verdict needs a member's report, the best reason first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Need {
-    /// It votes.
-    Seed,
+    Voter,
     /// It owns a job.
     Owner,
     /// It could take over a job.
@@ -218,15 +251,24 @@ enum Need {
 }
 
 /// Returns the members whose reports belong in the verdict, the most important first.
-fn subjects(status: &Status) -> Vec<(&MemberRow, Need)> {
-    let Some(view) = status.view.as_deref().filter(|_| !status.is_stale()) else { return Vec::new() };
+fn members_to_check(status: &Status) -> Vec<(&MemberRow, Need)> {
+    // Without contact with a majority, this member's view may be outdated.
+    if status.is_stale() {
+        return Vec::new();
+    }
+    let Some(view) = status.view.as_deref() else { return Vec::new() };
     let hosts: BTreeSet<_> = view.job_hosts().map(|host| host.id).collect();
     let owners: BTreeSet<_> = view.roles().iter().filter_map(|role| role.member()).collect();
-    let need = |id: &MemberId| match (hosts.contains(id), owners.contains(id)) {
-        _ if view.is_holder(id) => Need::Seed,
-        (true, true) => Need::Owner,
-        (true, false) => Need::Standby,
-        (false, _) => Need::Other,
+    let need = |id: &MemberId| {
+        if view.is_holder(id) {
+            Need::Voter
+        } else if !hosts.contains(id) {
+            Need::Other
+        } else if owners.contains(id) {
+            Need::Owner
+        } else {
+            Need::Standby
+        }
     };
     let mut all: Vec<_> = status.members.iter().map(|row| (row, need(&row.member.id))).collect();
     all.retain(|(_, need)| *need != Need::Other || status.members.len() <= SMALL_CLUSTER);
@@ -234,7 +276,7 @@ fn subjects(status: &Status) -> Vec<(&MemberRow, Need)> {
     all
 }
 
-/// Whether a member's release knows the question, and the cluster's wire version can carry it.
+/// Whether a member's release supports surveys, and so does the protocol version that the cluster uses.
 fn can_reply(status: &Status, member: &Member) -> bool {
     status.view.as_ref().is_some_and(|view| gms_core::internal::answers_surveys(view, member))
 }
@@ -273,7 +315,7 @@ fn keys_differ(reports: &[(&Member, &Report)]) -> Option<Warning> {
     let mut hosts = BTreeMap::<_, BTreeSet<_>>::new();
     for (member, report) in reports.iter().filter(|(_, report)| !report.keys.is_empty()) {
         let mut keys = report.keys.clone();
-        // Only the place of the first key matters.
+        // A member sends with its first key. The order of the others does not matter.
         keys[1..].sort();
         hosts.entry(keys.join(" then ")).or_default().insert(member.name.clone());
     }
@@ -287,7 +329,7 @@ fn keys_differ(reports: &[(&Member, &Report)]) -> Option<Warning> {
 }
 
 /// Returns the other members' notes, each once, with the names of its hosts.
-fn carried_notes(others: &[(&Member, &Report)]) -> Vec<Warning> {
+fn remote_notes(others: &[(&Member, &Report)]) -> Vec<Warning> {
     let mut hosts = BTreeMap::<_, Vec<_>>::new();
     for (member, report) in others {
         for note in &report.notes {
@@ -304,30 +346,32 @@ fn carried_notes(others: &[(&Member, &Report)]) -> Vec<Warning> {
 
 /// Returns the other members' problems, each with its host's name. A problem that several members
 /// can see appears once.
-fn carried(own: &Report, others: &[(&Member, &Report)]) -> Vec<Warning> {
-    // The key that identifies a shared problem, or `None` for a host's own. The text `what` can serve only
-    // if it has no measurements, because those differ between members.
-    let subject = |it: &Warning| {
-        let names = match it.kind.as_str() {
-            "packet_loss" | "certificate_expiring" | "authority_expiring" if !it.about.is_empty() => {
-                it.about.iter().cloned().collect()
-            }
-            // The advice names the member, also in the reports of releases without `about`.
-            "member_missing" | "member_flapping" | "packet_loss" => BTreeSet::from([it.next.clone()]),
-            "certificate_expiring" | "certificate_expired" | "authority_expiring" | "other_seeds" => {
-                BTreeSet::from([it.what.clone()])
-            }
-            _ => return None,
-        };
-        Some((it.kind.clone(), names))
-    };
-    let mut said: BTreeSet<_> = own.problems.iter().filter_map(subject).collect();
+fn remote_problems(own: &Report, others: &[(&Member, &Report)]) -> Vec<Warning> {
+    let mut seen: BTreeSet<_> = own.problems.iter().filter_map(dedup_key).collect();
     let all = others.iter().flat_map(|(member, report)| report.problems.iter().map(|it| (&member.name, it)));
-    all.filter(|(_, it)| subject(it).is_none_or(|subject| said.insert(subject)))
+    all.filter(|(_, it)| dedup_key(it).is_none_or(|key| seen.insert(key)))
         .map(|(host, it)| {
             // Only a member that has seen the failure accepts `gms remove`.
             let place = if it.kind == "member_missing" { format!("on {host}, ") } else { String::new() };
             Warning::new(&it.kind, format!("On {host}: {}", it.what), place + &it.next).about(&it.about)
         })
         .collect()
+}
+
+/// Identifies a problem that several members may report, by its kind and by what it concerns.
+/// Returns `None` for a problem that is local to one host.
+fn dedup_key(problem: &Warning) -> Option<(String, BTreeSet<String>)> {
+    let concerns = match problem.kind.as_str() {
+        "packet_loss" | "certificate_expiring" | "authority_expiring" if !problem.about.is_empty() => {
+            problem.about.iter().cloned().collect()
+        }
+        // Older releases send no `about`, but the advice in `next` names the member too.
+        "member_missing" | "member_flapping" | "packet_loss" => BTreeSet::from([problem.next.clone()]),
+        // These texts contain no measurements, which would differ between members.
+        "certificate_expiring" | "certificate_expired" | "authority_expiring" | "other_seeds" => {
+            BTreeSet::from([problem.what.clone()])
+        }
+        _ => return None,
+    };
+    Some((problem.kind.clone(), concerns))
 }

@@ -2,7 +2,8 @@
 //! advice.
 //!
 //! The story starts shortly before the member's last removal. It includes the pauses and isolation of the
-//! member that answers, since those can make a healthy peer look dead.
+//! member that answers, since those can make a healthy peer look dead. A *view* is a numbered version of the
+//! member list.
 
 use std::sync::{Arc, PoisonError};
 
@@ -22,15 +23,15 @@ const OWN_TROUBLES_WITHIN: SignedDuration = SignedDuration::from_secs(10);
 /// How things stand at this moment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Now<'a> {
-    /// The member asked.
+    /// The name of the member that answers.
     pub(crate) me: &'a str,
     /// The first view that contains the member asked about, if it is one now.
     pub(crate) joined_in: Option<u64>,
     /// How many milliseconds it has been silent, if it is suspected or being checked.
     pub(crate) doubted_after_ms: Option<u64>,
-    /// Whether it serves, if it is a member.
+    /// Whether it should get requests, if it is a member.
     pub(crate) service: Option<Service>,
-    /// Whether the member asked has no contact with a majority.
+    /// Whether the member that answers has no contact with a majority.
     pub(crate) is_cut_off: bool,
 }
 
@@ -42,7 +43,7 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
     if events.is_empty() && now.joined_in.is_none() && !is_lost {
         return None;
     }
-    let ended = events.iter().rposition(|event| has_ended(name, event));
+    let ended = events.iter().rposition(|event| is_departure(name, event));
     let last_end = ended.map(|ended| Arc::clone(&events[ended]));
     if let Some(ended) = ended {
         events.drain(..start_of(&events, ended));
@@ -58,7 +59,7 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
             vec![format!("Look at the log of {name} and of its machine for the reason.")],
         ),
         Some(event) => ended_how(name, event, now.me),
-        None => (unremarkable(name, &events, now), Vec::new()),
+        None => (summary_without_removal(name, &events, now), Vec::new()),
     };
     let back = match (&last_end, now.joined_in) {
         (Some(_), Some(view)) => format!(" It is a member again, since view {view}."),
@@ -86,32 +87,34 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
     Some(story)
 }
 
-/// The events about a member, oldest first. The member asked knows more of itself than others tell of it.
+/// The events about a member, oldest first. For `me`, they include local events such as pauses.
 fn events_about(memory: &Memory, name: &str, me: &str) -> Vec<Arc<Event>> {
     let story = memory.members.get(name);
     let views = story.iter().flat_map(|story| &story.changes).map(|view| Arc::new(view.whole().into_event()));
     let doubts = story.iter().flat_map(|story| &story.doubts);
-    let own = memory.own.iter().filter(|_| name == me);
-    let mut events: Vec<_> = views.chain(doubts.chain(own).cloned()).collect();
+    let mut events: Vec<_> = views.chain(doubts.cloned()).collect();
+    if name == me {
+        events.extend(memory.own.iter().cloned());
+    }
     events.sort_by_key(|event| time(event));
     events
 }
 
-/// Where the story of this end begins: with the troubles shortly before it.
+/// Returns the index of the first event within `TROUBLES_BEFORE` of the departure at index `ended`.
 fn start_of(events: &[Arc<Event>], ended: usize) -> usize {
     let Some(at) = time(&events[ended]) else { return ended };
     let is_near = |event: &Arc<Event>| time(event).is_some_and(|it| it >= at - TROUBLES_BEFORE);
     events[..ended].iter().position(is_near).unwrap_or(ended)
 }
 
-fn has_ended(name: &str, event: &Event) -> bool {
+fn is_departure(name: &str, event: &Event) -> bool {
     match &event.kind {
         Kind::ViewInstalled { changes, .. } => changes.departed().any(|it| it == name),
         other => matches!(other, Kind::Excluded { .. }),
     }
 }
 
-/// The member asked may be the one that had the trouble: then it saw others silent.
+/// Adds this member's own pauses and losses of contact, during which healthy peers seem silent.
 fn add_own_troubles(memory: &Memory, me: &str, lines: &mut Vec<Line>) {
     let (Some(first), Some(last)) = (lines.first(), lines.last()) else { return };
     let window = (first.at - OWN_TROUBLES_WITHIN)..=(last.at + OWN_TROUBLES_WITHIN);
@@ -126,7 +129,7 @@ fn add_own_troubles(memory: &Memory, me: &str, lines: &mut Vec<Line>) {
     lines.sort_by_key(|line| line.at);
 }
 
-/// A gap may hide a removal, however long after the story it came.
+/// Adds the last time that this member dropped events. Even long after the story, they may include a removal.
 fn add_last_gap(memory: &Memory, me: &str, lines: &mut Vec<Line>) {
     let gap = memory.own.iter().rfind(|event| matches!(event.kind, Kind::Lagged { .. })).cloned();
     let start = lines.first().map(|first| first.at - TROUBLES_BEFORE);
@@ -211,7 +214,7 @@ fn not_serving(name: &str, me: &str, service: Service) -> Option<(&'static str, 
     })
 }
 
-fn unremarkable(name: &str, events: &[Arc<Event>], now: Now<'_>) -> String {
+fn summary_without_removal(name: &str, events: &[Arc<Event>], now: Now<'_>) -> String {
     let suspicions = events.iter().filter(|event| matches!(event.kind, Kind::MemberSuspected { .. })).count();
     let Some(view) = now.joined_in else { return format!("{name} is not in the cluster.") };
     match suspicions {

@@ -28,7 +28,7 @@ const QUEUE: usize = 256;
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Roster {
-    /// The members that are no seeds. Only a seed with a file lists them.
+    /// The members other than seeds. Only a seed with a file lists them.
     workers: Vec<String>,
     /// The last holder's name by seat, unless it left as planned.
     pub(super) seats: BTreeMap<String, String>,
@@ -47,7 +47,7 @@ impl Roster {
         let own = stem.with_added_extension("gms");
         // Release 0.1.6 wrote to the stem itself, which is also a likely name for a hook's own list.
         // A copy left there would be outdated after a downgrade, and cause false alarms.
-        let path = if Self::is_in(stem) && fs::rename(stem, &own).is_err() { stem } else { &own };
+        let path = if Self::is_roster_file(stem) && fs::rename(stem, &own).is_err() { stem } else { &own };
         let read = || -> io::Result<Self> {
             Ok(serde_json::from_str(&gms_text::read_plain(path, gms_text::limits::TEXT)?)?)
         };
@@ -65,7 +65,7 @@ impl Roster {
     }
 
     /// Whether the file is exactly as GMS would write it. Any JSON object would parse.
-    fn is_in(path: &Path) -> bool {
+    fn is_roster_file(path: &Path) -> bool {
         let text = gms_text::read_plain(path, gms_text::limits::TEXT).unwrap_or_default();
         let rewritten = serde_json::from_str::<Self>(&text).and_then(|it| serde_json::to_string(&it));
         rewritten.is_ok_and(|it| it == text.trim_end())

@@ -1,4 +1,7 @@
 //! Turns the stored events about one member into the timeline of sentences that `gms why` prints.
+//!
+//! A suspected member gets a *final check*, whose *verdict* says whether it is alive. The *evidence* lists the
+//! suspicions and probes behind the verdict. A *view* is a numbered version of the member list.
 
 use std::sync::Arc;
 
@@ -34,7 +37,7 @@ fn lines(name: &str, event: &Event) -> Vec<Line> {
     let mut lines = verdict(name, event).map_or_else(Vec::new, |verdict| evidence::lines(at, verdict));
     let said = sentence(name, event).map(|text| Line::new(at, text));
     if matches!(event.kind, Kind::Excluded { .. }) {
-        // It learned of its removal later, and can't tell when that was.
+        // This member itself was removed. It learned of its removal later, and can't tell when that was.
         lines.iter_mut().for_each(|line| line.at = at);
         return said.into_iter().chain(lines).collect();
     }

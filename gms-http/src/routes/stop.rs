@@ -18,21 +18,21 @@ use crate::problem::Problem;
 
 /// How long a run that has just started may take to show at its member.
 const SHOWS_WITHIN: Duration = Duration::from_secs(2);
-const LOOK_AGAIN: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) async fn stop(call: Call<StopRequest>) -> Result<Ordered, Problem> {
     let advice = r#"send {"slot_ms": N}, as the list of runs has it, or {}"#;
     let meant = if call.body.is_empty() { None } else { call.body(advice)?.slot_ms };
     let Call { app, name, .. } = call;
-    let slot_ms = open_slot(&app, &name, meant).await?;
-    let silent = check_owner(&app, &name, slot_ms).await?;
+    let slot_ms = running_slot(&app, &name, meant).await?;
+    let silent_host = check_owner(&app, &name, slot_ms).await?;
     let progress = app.control.order(name.clone(), AnyOrder::Stop { slot_ms }).await?;
     let result = progress.last_result().map(|(run, outcome)| (run.slot_ms, outcome));
     // A stop that took effect is either still pending, or has cancelled the run.
     if progress.stop_ms != Some(slot_ms) && result != Some((slot_ms, Outcome::Cancelled)) {
         return Err(no_run(format!("the run of {} has just ended by itself", label(&name))));
     }
-    if let Some(host) = silent {
+    if let Some(host) = silent_host {
         let detail =
             format!("the run won't be repeated, but may still be going, because {host} does not answer");
         return Err(Problem::new(StatusCode::GATEWAY_TIMEOUT, detail).with_code("host_unreachable"));
@@ -43,9 +43,10 @@ pub(super) async fn stop(call: Call<StopRequest>) -> Result<Ordered, Problem> {
 }
 
 /// Returns the slot of the current run. Fails if the client `meant` another.
-async fn open_slot(app: &App, name: &str, meant: Option<u64>) -> Result<u64, Problem> {
+async fn running_slot(app: &App, name: &str, meant: Option<u64>) -> Result<u64, Problem> {
     let (status, shown) = (app.status().await?, label(name));
-    let view = status.view.as_ref().filter(|_| !status.is_stale()).ok_or(CommandError::NotNow)?;
+    let current_view = if status.is_stale() { None } else { status.view.as_ref() };
+    let view = current_view.ok_or(CommandError::NotNow)?;
     let Some(progress) = view.role_mark(name).and_then(|mark| mark.progress) else {
         view.role(name).ok_or_else(|| OrderError::NoSchedule(name.into()))?;
         let detail =
@@ -61,8 +62,8 @@ async fn open_slot(app: &App, name: &str, meant: Option<u64>) -> Result<u64, Pro
 
 /// Fails unless the owner supports stops. Those that do also report a run in progress, which gives it an id.
 ///
-/// Returns the owner's member if that is silent. The stop then goes ahead. The run itself may have brought it
-/// down, and must not move on to the next.
+/// Returns the name of the owner's host if that does not answer. The stop then goes ahead, because the run
+/// itself may have brought the host down, and must not be repeated on another.
 async fn check_owner(app: &App, name: &str, slot_ms: u64) -> Result<Option<String>, Problem> {
     let deadline = Instant::now() + SHOWS_WITHIN;
     loop {
@@ -71,7 +72,7 @@ async fn check_owner(app: &App, name: &str, slot_ms: u64) -> Result<Option<Strin
             return Ok(None);
         };
         if Instant::now() < deadline {
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
             continue;
         }
         if all.silent.contains(&run.member) {

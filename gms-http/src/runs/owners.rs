@@ -24,7 +24,7 @@ use crate::problem::Problem;
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 /// How soon a member notices that another has begun to ask for one of its names.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// So many of the longest names fit a question.
+/// The most names in one request to another member. They fit even at their maximum length.
 const NAMES_AT_ONCE: usize = 256;
 
 /// What one member knows of a name's owner, as [codes](Party::code).
@@ -54,24 +54,24 @@ impl RunKeeper {
         party: Party,
         pid: Option<i32>,
     ) -> Result<Registration, Problem> {
-        // Nearly all locks are no job's name, and need no question.
-        let is_free = is_lock && !self.control.view().is_some_and(|view| view.is_job(name));
+        // Ask other members about a lock only if a job has the same name, which is rare.
+        let is_plain_lock = is_lock && !self.control.view().is_some_and(|view| view.is_job(name));
         if party != Party::Operator
-            && !is_free
+            && !is_plain_lock
             && let Some(owner) = self.owner(name).await?.filter(|owner| party.yields_to(owner))
         {
-            return Err(foreign(name, &owner));
+            return Err(foreign_job_error(name, &owner));
         }
-        self.register.add(name, is_lock, party, pid).map_err(|owner| foreign(name, &owner))
+        self.register.add(name, is_lock, party, pid).map_err(|owner| foreign_job_error(name, &owner))
     }
 
     /// Lets a client that is no operator add a run only to its own job.
     pub(crate) async fn check_keeper(&self, name: &str, party: &Party, token: u64) -> Result<(), Problem> {
         let refuse = |detail| Err(Problem::new(StatusCode::FORBIDDEN, detail).with_code("foreign_job"));
         match self.owner(name).await? {
-            Some(owner) if owner != *party => Err(foreign(name, &owner)),
+            Some(owner) if owner != *party => Err(foreign_job_error(name, &owner)),
             None => refuse(format!("only a candidate for {} may add a run: claim it first", label(name))),
-            // Such a run would pass for the newest, and stand in the place of the true one.
+            // A run with a fencing token from the future would count as the newest, and hide the real one.
             Some(_) if self.control.view().is_some_and(|view| token > view.token().0) => {
                 refuse(format!("no turn has had the token {token}: send that of the run's turn"))
             }
@@ -89,15 +89,15 @@ impl RunKeeper {
         if let Some(owner) = self.register.owner(name) {
             return Ok(Some(owner));
         }
-        // An unchecked claim would take part as soon as the member is back.
+        // Refuse while the others can't be asked: an unchecked claim could win the job once contact returns.
         let view = match (self.control.state(), self.control.view()) {
             (State::Member | State::Resting | State::Leaving, Some(view)) => view,
             (State::Joining, _) => return Err(ClaimError::Starting.into()),
             _ => return Err(ClaimError::NoMajority.into()),
         };
         // First round: ask the members that want to run the job for their live claims.
-        let asks = |member: &&Member| member.roles.iter().any(|wish| key(&wish.role) == key(name));
-        let (hosts, mut others): (Vec<_>, Vec<_>) = self.peers(&view).partition(asks);
+        let wants_job = |member: &&Member| member.roles.iter().any(|wish| key(&wish.role) == key(name));
+        let (hosts, mut others): (Vec<_>, Vec<_>) = self.peers(&view).partition(wants_job);
         let mut answers = self.ask_about(name, &hosts).await;
         let claims = answers.iter().flatten().filter_map(|it| Party::read(it.claims.as_ref()?));
         if let Some(owner) = claims.max_by_key(Party::rank) {
@@ -122,14 +122,14 @@ impl RunKeeper {
         Ok(answers.into_iter().filter_map(|it| it.ran).max().and_then(|(_, code)| Party::read(&code)))
     }
 
-    /// The other members that know who their clients are.
+    /// The other members with `--operators`. Only they identify their clients.
     fn peers<'a>(&self, view: &'a View) -> impl Iterator<Item = &'a Member> {
         view.records().filter(|member| member.name != self.name && has_operators(member))
     }
 
     async fn ask_about(&self, name: &str, members: &[&Member]) -> Vec<Result<Ownership, Problem>> {
         // A flood of claims must not fill the other members' queues of questions.
-        let _room = self.asking.acquire().await;
+        let _permit = self.asking.acquire().await;
         let question = Question::Owners { names: vec![(name.into(), None)] };
         let ask = async |member: &Member| {
             let answer = self.ask::<Vec<Ownership>>(member.id, &question, ANSWER_MAX).await;
@@ -164,8 +164,8 @@ impl RunKeeper {
             let untold = self.register.untold(&asking);
             let telling: Vec<_> =
                 untold.into_iter().map(|(member, names)| self.tell(member, names)).collect();
-            let have_heard = join_all(telling).await.iter().all(Option::is_some);
-            compared = have_heard.then(|| view.token());
+            let all_answered = join_all(telling).await.iter().all(Option::is_some);
+            compared = all_answered.then(|| view.token());
         }
     }
 
@@ -196,7 +196,7 @@ impl Ownership {
     }
 }
 
-fn foreign(name: &str, owner: &Party) -> Problem {
+fn foreign_job_error(name: &str, owner: &Party) -> Problem {
     let name = label(name);
     let next = match owner {
         Party::Operator => "claim it as an operator at the member's socket",

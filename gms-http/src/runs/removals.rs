@@ -10,12 +10,12 @@ use super::{ANSWER_MAX, Question, RunKeeper};
 use crate::archive::Archive;
 
 impl RunKeeper {
-    /// Has the removals that it hears of go to this history.
+    /// Sets the history that records the removals which other members announce.
     pub(crate) fn with_archive(self, archive: Archive) -> Self {
         Self { archive, ..self }
     }
 
-    /// Returns the members that did not confirm.
+    /// Announces the removal of `member` to all other members. Returns those that did not confirm.
     pub(crate) async fn tell_removal(&self, status: &Status, member: &str) -> Vec<String> {
         let mut asking = JoinSet::new();
         for other in status.members.iter().map(|row| &row.member).filter(|it| it.id != status.me.id) {
@@ -24,13 +24,13 @@ impl RunKeeper {
             asking
                 .spawn(async move { (keeper.ask(id, &news, ANSWER_MAX).await != Ok(true)).then_some(name) });
         }
-        let mut untold: Vec<_> = asking.join_all().await.into_iter().flatten().collect();
-        untold.sort_unstable();
-        untold
+        let mut unconfirmed: Vec<_> = asking.join_all().await.into_iter().flatten().collect();
+        unconfirmed.sort_unstable();
+        unconfirmed
     }
 }
 
-/// Returns whether it has taken the news.
+/// Records that an operator at the member `at` removed `member`. Returns `false` if either name is invalid.
 pub(super) fn hear(archive: &Archive, member: &str, at: &str) -> bool {
     let is_valid = is_name(member) && is_name(at);
     if is_valid {

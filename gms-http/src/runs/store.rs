@@ -75,11 +75,12 @@ impl Store {
         jobs.add(kept);
     }
 
-    /// Drops the runs of forgotten jobs, but for the jobs that ran last.
+    /// Drops the runs of forgotten jobs, except for the `DEAD_JOBS_MAX` jobs that ran last.
     pub(super) fn drop_dead(&self, is_job: impl Fn(&str) -> bool) {
         let mut jobs = self.lock();
-        // Only a job's first run makes the list longer, so the others are spared the search.
-        if !jobs.runs.values().any(|runs| runs[0].number == jobs.last_number) {
+        // Only a job's first run adds a job, so skip the search after any other run.
+        let newest_is_first_run = jobs.runs.values().any(|runs| runs[0].number == jobs.last_number);
+        if !newest_is_first_run {
             return;
         }
         let dead = jobs.runs.iter().filter(|(role, _)| !is_job(role));
@@ -127,10 +128,11 @@ impl Jobs {
         let runs = self.runs.entry(role.clone()).or_default();
         for old in runs.extract_if(.., |old| old.what.run.id == kept.what.run.id) {
             self.bytes -= weight(&old);
-            self.folder
-                .iter_mut()
-                .filter(|_| old.number != kept.number)
-                .for_each(|folder| folder.delete(old.number));
+            if old.number != kept.number
+                && let Some(folder) = &mut self.folder
+            {
+                folder.delete(old.number);
+            }
         }
         runs.push(kept);
         if runs.len() > RUNS_PER_JOB {
@@ -138,11 +140,11 @@ impl Jobs {
         }
         while self.bytes > BYTES_MAX {
             // A job that prints much must not push out the nightly one.
-            // Nor must a stranger, an anonymous client, with many jobs. So its jobs lose their runs first.
+            // Nor must an anonymous client with many jobs. So its jobs lose their runs first.
             let anyone = Some(super::Party::Anyone.code());
             let largest = self.runs.iter().max_by_key(|(_, runs)| {
-                let is_strangers = runs.last().is_some_and(|it| it.what.run.claimant == anyone);
-                (is_strangers, runs.iter().map(weight).sum::<usize>())
+                let is_anonymous = runs.last().is_some_and(|it| it.what.run.claimant == anyone);
+                (is_anonymous, runs.iter().map(weight).sum::<usize>())
             });
             let Some(role) = largest.map(|(role, _)| role.clone()) else { return };
             self.drop_one(&role);
@@ -156,7 +158,8 @@ impl Jobs {
             && only.what.run.is_running()
             && weight(only) > RUN_BYTES
         {
-            // Only a run that is listed can be stopped, so its output goes first.
+            // Only a run that is listed can be stopped, so keep the run and drop its output.
+            // Reading from past the end gives a copy without output.
             let mut what = only.what.since(u64::MAX);
             what.truncated = true;
             self.bytes -= weight(only) - RUN_BYTES;
@@ -182,9 +185,9 @@ fn weight(kept: &Arc<Kept>) -> usize {
 
 /// Whether the run must be written to disk again.
 fn is_outdated(saved: &RunOutput, newest: &RunOutput) -> bool {
-    let has_news = saved.next_offset() != newest.next_offset();
+    let has_new_output = saved.next_offset() != newest.next_offset();
     // Without new output, the file only says how long the run has lasted.
-    let period_ms = if has_news { SAVE_EVERY_MS } else { 6 * SAVE_EVERY_MS };
+    let period_ms = if has_new_output { SAVE_EVERY_MS } else { 6 * SAVE_EVERY_MS };
     !newest.run.is_running() || newest.run.ended_ms.abs_diff(saved.run.ended_ms) >= period_ms
 }
 

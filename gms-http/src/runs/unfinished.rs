@@ -13,9 +13,11 @@ use gms_core::view::View;
 
 use super::store::RUNS_PER_JOB;
 
-/// Gives an outcome to a run that only seems to be going. Read `view` before the run, which may end in between.
+/// Gives an outcome to a run that its host lists as running, if the view shows that it is over.
+///
+/// Read `view` before the run, which may end in between.
 pub(super) fn settle(view: Option<&View>, role: &str, run: &mut PastRun) {
-    if !run.is_running() || view.is_some_and(|view| is_going(view, role, run)) {
+    if !run.is_running() || view.is_some_and(|view| may_be_running(view, role, run)) {
         return;
     }
     let last = view.and_then(|view| view.role_mark(role)?.progress?.last_result());
@@ -26,7 +28,7 @@ pub(super) fn settle(view: Option<&View>, role: &str, run: &mut PastRun) {
 }
 
 /// Whether a run that its host lists as running may still be, according to the view.
-fn is_going(view: &View, role: &str, run: &PastRun) -> bool {
+fn may_be_running(view: &View, role: &str, run: &PastRun) -> bool {
     let job = view.job(role);
     if job.token.is_none_or(|turn| turn.0 != run.token) {
         // The run's owner has lost the job, unless its token is too new for this member's view.
@@ -36,13 +38,14 @@ fn is_going(view: &View, role: &str, run: &PastRun) -> bool {
     newest.is_none_or(|newest| {
         // The result may overtake the last output, so a run counts as going for a member timeout after its end.
         let age_ms = (clock::unix_us() / 1000).saturating_sub(newest.ended_ms);
-        let is_fresh = newest.ended_ms == 0 || u128::from(age_ms) < view.timing().member_timeout.as_millis();
+        let has_end_time = newest.ended_ms != 0;
+        let is_fresh = !has_end_time || u128::from(age_ms) < view.timing().member_timeout.as_millis();
         let (in_view, at_host) = ((newest.slot_ms, newest.attempt), (run.slot_ms, run.attempt));
-        in_view < at_host || in_view == at_host && is_fresh
+        in_view < at_host || (in_view == at_host && is_fresh)
     })
 }
 
-/// Adds the view's open run to those of the hosts, sorts them, and sets the one that is going apart.
+/// Adds the view's unfinished run to those of the hosts, sorts them, and moves the current one to `all.running`.
 pub(super) fn complete(view: Option<&View>, all: &mut Runs) {
     add(&mut all.runs, view.and_then(|view| convert::open_run(&view.role_mark(&all.role)?)));
     all.runs.iter_mut().for_each(|run| settle(view, &all.role, run));

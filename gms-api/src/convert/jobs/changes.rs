@@ -1,7 +1,8 @@
 //! Compares two *views*, versions of the cluster's replicated state, and lists what happened to each job.
 //!
 //! Views hold only state, so events and `gms why` get their moves, runs and failures from this comparison. A
-//! *turn* is one period of ownership, known by its token. A *mark* is a job's record in the view.
+//! *turn* is one period of ownership, known by its token. A *mark* is a job's record in the view. A *role*
+//! is a job's internal name, and a *slot* is the time for which a run is scheduled.
 
 use std::collections::BTreeMap;
 
@@ -22,8 +23,8 @@ pub fn job_changes(before: Option<&View>, change: &ViewChange, at: &str) -> Vec<
     let Some(before) = before else {
         for role in view.job_names().iter().filter(|role| view.group_of(role).is_none()) {
             let mut diff = JobDiff { role, job: view.job(role), at, list: &mut list };
-            diff.found();
-            diff.gap(None);
+            diff.record_current_owner();
+            diff.record_gap(None);
         }
         return list;
     };
@@ -40,15 +41,15 @@ pub fn job_changes(before: Option<&View>, change: &ViewChange, at: &str) -> Vec<
             continue;
         }
         let mut diff = JobDiff { role, job: new, at, list: &mut list };
-        diff.reports(&old);
-        diff.schedule(&old, before.is_restoring_schedules());
+        diff.record_health(&old);
+        diff.record_schedule(&old, before.is_restoring_schedules());
         // A turn with an older token began in a view that this member missed.
         if has_moved && diff.job.token.is_some_and(|token| token != view.token()) {
-            diff.found();
+            diff.record_current_owner();
         } else if has_moved {
-            diff.moved(&old, cause);
+            diff.record_move(&old, cause);
         } else if old.owner.is_none() && old.mark.is_some() && diff.job.mark.is_none() {
-            diff.tell(Kind::Forgotten, format!("the cluster forgot {}", label(role)));
+            diff.record(Kind::Forgotten, format!("the cluster forgot {}", label(role)));
         }
     }
     list.extend(groups.into_iter().map(|(group, moves)| {
@@ -67,14 +68,16 @@ pub fn missed_times(progress: Progress) -> impl Iterator<Item = MissedTimes> {
 
 /// The times that were missed just before `run`. Without an attempt, it was missed too.
 fn missed_at(run: Run) -> MissedTimes {
-    let before = run.attempt > 0;
-    MissedTimes { slot_ms: run.slot_ms, before, count: u64::from(run.missed) + u64::from(!before) }
+    let was_attempted = run.attempt > 0;
+    let count = u64::from(run.missed) + u64::from(!was_attempted);
+    MissedTimes { slot_ms: run.slot_ms, before: was_attempted, count }
 }
 
 /// Why a turn ended. Without a mark, as in wire version 1, the views show the common causes.
 fn cause(change: &ViewChange, before: &View, role: &str, owner: &Member) -> Option<Cause> {
     if let Some(mark) = change.view.role_mark(role) {
-        return mark.cause.filter(|_| mark.last_owner.as_ref() == Some(&owner.name));
+        let is_about_owner = mark.last_owner.as_ref() == Some(&owner.name);
+        return if is_about_owner { mark.cause } else { None };
     }
     let causes = [
         (change.crashed.iter().any(|it| it.member.id == owner.id), Cause::Crashed),
@@ -123,16 +126,16 @@ impl JobDiff<'_> {
         JobChange { owner, token, ..entry(self.at, self.role, change, text) }
     }
 
-    fn tell(&mut self, change: Kind, text: String) {
+    fn record(&mut self, change: Kind, text: String) {
         self.list.push(self.entry(change, text));
     }
 
-    fn tell_missed(&mut self, missed: MissedTimes, text: String) {
+    fn record_missed(&mut self, missed: MissedTimes, text: String) {
         self.list.push(JobChange { missed: Some(missed.into()), ..self.entry(Kind::RunsMissed, text) });
     }
 
     /// Records the current owner of a job whose last move this member did not see.
-    fn found(&mut self) {
+    fn record_current_owner(&mut self) {
         let mark = self.job.mark.as_ref();
         if self.job.owner.is_none() && mark.is_none() {
             return;
@@ -145,7 +148,7 @@ impl JobDiff<'_> {
         self.list.push(JobChange { at, ..self.entry(Kind::Found, text) });
     }
 
-    fn moved(&mut self, old: &JobStatus<'_>, cause: Option<Cause>) {
+    fn record_move(&mut self, old: &JobStatus<'_>, cause: Option<Cause>) {
         let name = label(self.role);
         let [from, to] = [old.owner, self.job.owner].map(|owner| owner.map(|owner| owner.name.clone()));
         let mut text = match (&from, &to) {
@@ -182,7 +185,7 @@ impl JobDiff<'_> {
         })
     }
 
-    fn schedule(&mut self, old: &JobStatus<'_>, is_restored: bool) {
+    fn record_schedule(&mut self, old: &JobStatus<'_>, is_restored: bool) {
         let Some(now) = self.job.progress() else { return };
         let (name, from, before) = (label(self.role), words::time(now.from_ms), old.progress());
         let schedule = self.job.mark.as_ref().and_then(|mark| mark.schedule.clone()).unwrap_or_default();
@@ -194,35 +197,35 @@ impl JobDiff<'_> {
                 let text = format!(
                     "{name} keeps the schedule {schedule:?}, and knows its runs after {from}{paused}"
                 );
-                self.tell(Kind::Restored, text);
+                self.record(Kind::Restored, text);
             }
-            None => self.tell(Kind::Schedule, format!("{follows}. Earlier times are unknown, and don't run")),
+            None => self.record(Kind::Schedule, format!("{follows}. Earlier times are unknown, and don't run")),
             Some(before) => {
                 let is_changed =
                     old.mark.as_ref().is_some_and(|mark| mark.schedule.as_ref() != Some(&schedule));
                 let has_new_start = before.from_ms != now.from_ms && before.version != now.version;
                 let restarts = has_new_start || now.from_ms < before.from_ms;
-                // `orders` reports a pause or a resume.
+                // `record_commands` reports a pause or a resume.
                 let has_same_pause = before.paused_ms.is_some() == now.paused_ms.is_some();
                 if is_changed || (restarts && has_same_pause) {
-                    self.tell(Kind::Schedule, format!("{follows}. Earlier times start no new run"));
+                    self.record(Kind::Schedule, format!("{follows}. Earlier times start no new run"));
                 }
-                self.orders(&before, &now);
-                self.runs(&before, &now);
+                self.record_commands(&before, &now);
+                self.record_runs(&before, &now);
             }
         }
-        self.gap(before.and_then(|before| before.gap));
+        self.record_gap(before.and_then(|before| before.gap));
     }
 
     /// Records a new period in which runs may have been lost.
-    fn gap(&mut self, known: Option<gms_core::roles::Gap>) {
+    fn record_gap(&mut self, known: Option<gms_core::roles::Gap>) {
         if let Some(gap) = self.job.progress().and_then(|now| now.gap).filter(|gap| Some(*gap) != known) {
-            self.tell(Kind::Gap, words::gap(&label(self.role), gap));
+            self.record(Kind::Gap, words::gap(&label(self.role), gap));
         }
     }
 
     /// Records operators' commands.
-    fn orders(&mut self, before: &Progress, now: &Progress) {
+    fn record_commands(&mut self, before: &Progress, now: &Progress) {
         let name = label(self.role);
         let begins = |field: fn(&Progress) -> bool| field(now) && !field(before);
         let resumed = if now.has_orders { "an operator resumed" } else { "a lower wire version resumed" };
@@ -237,11 +240,11 @@ impl JobDiff<'_> {
             ),
         ];
         for (_, kind, text) in news.into_iter().filter(|(applies, ..)| *applies) {
-            self.tell(kind, format!("{text} {name}"));
+            self.record(kind, format!("{text} {name}"));
         }
     }
 
-    fn runs(&mut self, before: &Progress, now: &Progress) {
+    fn record_runs(&mut self, before: &Progress, now: &Progress) {
         let name = label(self.role);
         // Other fields come and go with the wire version.
         let id = |run: Run| (run.slot_ms, run.attempt);
@@ -262,28 +265,30 @@ impl JobDiff<'_> {
             && now.passed_ms != before.passed_ms
         {
             let count = now.missed.saturating_sub(before.missed).max(1);
-            self.tell_missed(MissedTimes { slot_ms, before: false, count }, words::passed(&name, slot_ms));
+            self.record_missed(MissedTimes { slot_ms, before: false, count }, words::passed(&name, slot_ms));
         }
         let Some(run) = now.running else { return };
-        if let Some(retry) = now.retry.filter(|_| now.retry != before.retry) {
+        if let Some(retry) = now.retry
+            && now.retry != before.retry
+        {
             let (outcome, at) = (words::outcome(retry.outcome), words::time(retry.due_ms()));
-            self.tell(
+            self.record(
                 Kind::RunRetries,
                 format!("{name} failed {} ({outcome}), and tries again at {at}", words::run(run)),
             );
         }
         if before.running.map(id) != Some(id(run)) {
             if run.missed > 0 && before.running.is_none_or(|known| known.slot_ms != run.slot_ms) {
-                self.tell_missed(missed_at(run), words::missed(&name, run));
+                self.record_missed(missed_at(run), words::missed(&name, run));
             }
             let on = self.job.owner.map(|owner| format!(" on {}", owner.name)).unwrap_or_default();
             let again = if run.attempt > 1 { format!(", attempt {}", run.attempt) } else { String::new() };
-            self.tell(Kind::RunStarted, format!("{name} began {}{on}{again}", words::run(run)));
+            self.record(Kind::RunStarted, format!("{name} began {}{on}{again}", words::run(run)));
         }
     }
 
     /// Records changes in the health that each candidate reports.
-    fn reports(&mut self, old: &JobStatus<'_>) {
+    fn record_health(&mut self, old: &JobStatus<'_>) {
         let name = label(self.role);
         let mut known: BTreeMap<_, Vec<&Report>> = BTreeMap::new();
         for (member, it) in &old.candidacies {

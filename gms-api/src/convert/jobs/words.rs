@@ -25,12 +25,8 @@ pub(super) fn host(member: &Member, candidacy: &Candidacy) -> String {
 /// The same, with what the candidate says about its trouble.
 pub(super) fn host_in_trouble(member: &Member, candidacy: &Candidacy) -> String {
     let report = &candidacy.report;
-    let exit = || {
-        report
-            .last_exit
-            .filter(|_| report.unfit != Some(Unfit::Unhealthy) && !report.stopped)
-            .map(|code| format!("exit {code}"))
-    };
+    let exit_is_relevant = report.unfit != Some(Unfit::Unhealthy) && !report.stopped;
+    let exit = || if exit_is_relevant { report.last_exit.map(|code| format!("exit {code}")) } else { None };
     // A broken alarm has a problem of its own, and explains no other.
     let detail = if report.trouble().is_some_and(is_alarm) { None } else { report.detail.clone() };
     let detail = detail.or_else(exit).map(|detail| format!(" ({detail})"));
