@@ -103,7 +103,7 @@ pub enum SeedChangeRefusal {
     #[error("not started with `--join any:HOST`: {}; restart them with it, one at a time", .0.join(", "))]
     NotReplicas(Vec<String>),
     /// No replica can take the vote of the last fixed seed.
-    #[error("no other member can take the seed's vote: start another replica, without --voters 0")]
+    #[error("no other member can take this vote: start another replica, without --voters 0")]
     NoSpare,
     /// The cluster chooses its voters itself.
     #[error(
