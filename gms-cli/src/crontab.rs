@@ -2,6 +2,9 @@
 //!
 //! The result depends only on the text and the flags, so all hosts get the same jobs and names. A *mistake*
 //! is an error, which drops every job that it could affect. A *doubt* is only a warning.
+//!
+//! A job's *options* come from a comment above it, such as `# gms: name=backup`. Hosts identify a job by its
+//! name. If the options give none, the name is derived from the command.
 
 mod command;
 mod comment;
@@ -51,18 +54,18 @@ pub(crate) struct Entry {
     pub(crate) schedule: Schedule,
     pub(crate) user: Option<String>,
     pub(crate) command: String,
-    /// What follows the first `%`.
+    /// The command's standard input: the text after the first `%`.
     pub(crate) input: String,
     pub(crate) variables: Arc<BTreeMap<String, String>>,
     pub(crate) options: JobOptions,
-    /// Those that come from the file. Flags may differ between hosts.
+    /// The options written in the file. Only these enter the checksum, since flags may differ between hosts.
     written_options: BTreeMap<String, String>,
     /// cronie's `-n` before the command.
     pub(crate) mails_only_failures: bool,
 }
 
 impl Entry {
-    /// A number that differs if the job does.
+    /// A checksum of the job's definition.
     pub(crate) fn version(&self) -> u32 {
         let Self { name, user, command, input, variables, mails_only_failures, .. } = self;
         let (when, mails) = (self.schedule.text(), mails_only_failures.to_string());
@@ -116,13 +119,13 @@ impl Crontab {
             has_stray_options: false,
             job_lines: 0,
             comment: None,
-            dropped: None,
+            disabled_options_line: None,
             found: Self::default(),
         };
         for (line, text) in (1..).zip(text.lines()) {
             let text = text.trim_start_matches(BLANKS);
             if let Err(mistake) = reader.read(line, text) {
-                let effect = reader.contain(text);
+                let effect = reader.limit_damage(text);
                 reader.found.mistakes.push(Remark::new(line, &(mistake + effect)));
             }
             if reader.job_lines.max(reader.found.mistakes.len()) > JOBS_MAX {
@@ -132,7 +135,7 @@ impl Crontab {
         reader.finish()
     }
 
-    /// A number that differs if the jobs do. Comments, spacing and order don't count.
+    /// A checksum of all jobs. Comments, spacing and order don't count.
     pub(crate) fn version(&self) -> u32 {
         self.entries.iter().map(Entry::version).fold(0, u32::wrapping_add)
     }
@@ -143,18 +146,19 @@ struct Reader<'a> {
     zone: Result<TimeZone, String>,
     variables: Arc<BTreeMap<String, String>>,
     variable_bytes: usize,
-    /// Those whose last assignment was wrong. No job runs without them: think of `rm -r $CACHE/*`.
+    /// Variables whose last assignment was wrong. No job runs without them: think of `rm -r $CACHE/*`.
     wrong_variables: BTreeSet<String>,
     /// The first words of lines such as `CACHE: /var/x`. No job runs that uses one as a variable.
     stray_words: BTreeSet<String>,
-    /// Whether the next job may have lost its options. Under a derived name, it would run beside itself on other hosts.
+    /// Whether a mistake may have separated the next job from its options. Without its `name=`, the job would
+    /// run twice: here under a derived name, and on other hosts under the real one.
     has_stray_options: bool,
-    /// Also counts those that give no job, because they take as long to read.
+    /// The job lines read so far. Invalid ones count too, because they take as long to read.
     job_lines: usize,
     /// The options for the next job.
     comment: Option<Comment>,
-    /// The line of options that went with a job that is switched off, until an empty line or another job.
-    dropped: Option<usize>,
+    /// The line number of a commented-out job's options. An empty line or another job clears it.
+    disabled_options_line: Option<usize>,
     found: Crontab,
 }
 
@@ -162,7 +166,7 @@ impl Reader<'_> {
     fn read(&mut self, line: usize, text: &str) -> Result<(), String> {
         if text.trim().is_empty() {
             self.expect_no_comment();
-            self.dropped = None;
+            self.disabled_options_line = None;
             return Ok(());
         }
         if let Some(text) = text.strip_prefix('#') {
@@ -180,9 +184,11 @@ impl Reader<'_> {
         }
     }
 
-    /// Keeps a wrong line from changing what other lines mean. Returns which jobs it stops besides its own.
-    fn contain(&mut self, text: &str) -> &'static str {
-        if let Some(comment) = self.comment.as_mut().filter(|_| text.starts_with('#')) {
+    /// Keeps a wrong line from changing what other lines mean.
+    ///
+    /// Returns a suffix for the error message that says which other jobs can't run. It may be empty.
+    fn limit_damage(&mut self, text: &str) -> &'static str {
+        if text.starts_with('#') && let Some(comment) = &mut self.comment {
             comment.is_wrong = true;
             return " (its job can't run until then)";
         }
@@ -209,7 +215,7 @@ impl Reader<'_> {
         }
         // The options of a job that is switched off must not pass to the next one.
         if let Some(comment) = self.comment.take_if(|_| times::begins(text)) {
-            self.dropped = Some(comment.line);
+            self.disabled_options_line = Some(comment.line);
         }
         Ok(())
     }
@@ -256,14 +262,14 @@ impl Reader<'_> {
                 "a crontab has at most {JOBS_MAX} jobs: remove some, or join them in scripts"
             ));
         }
-        if let Some(options) = self.dropped.take().filter(|_| self.comment.is_none()) {
+        if let Some(options) = self.disabled_options_line.take() && self.comment.is_none() {
             let doubt = format!(
                 "the options in line {options} belong to the job that is commented out, not to this one: \
                  move them directly above this line, or put an empty line between"
             );
             self.found.doubts.push(Remark::new(line, &doubt));
         }
-        // With this sign, cronie keeps a job out of the system's log.
+        // With a leading `-`, cronie keeps a job out of the system's log.
         let (when, rest) = times::split(text.strip_prefix('-').unwrap_or(text))?;
         let comment = self.comment.take().unwrap_or_else(|| Comment::new(line, &self.format.options));
         let lacks_options = std::mem::take(&mut self.has_stray_options) && comment.name.is_none();

@@ -16,10 +16,10 @@ use crate::exit::Failure;
 use crate::{files, network, package};
 
 /// How long a member may take to say who it is. The command's own timeout may be far too long for that.
-const ID_TAKES_MAX: Duration = Duration::from_secs(10);
+const ID_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A member of this host that is alive answers at once.
-const LOCAL_TAKES_MAX: Duration = Duration::from_secs(1);
+const LOCAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 fn package_socket() -> String {
     format!("unix:{}", package::SOCKET)
@@ -28,7 +28,7 @@ fn package_socket() -> String {
 /// `at`, or the package's socket if the user has named no member, and none is at the default port.
 pub(crate) fn located(at: &At) -> At {
     let is_closed =
-        || at.at.parse().is_ok_and(|port| TcpStream::connect_timeout(&port, LOCAL_TAKES_MAX).is_err());
+        || at.at.parse().is_ok_and(|port| TcpStream::connect_timeout(&port, LOCAL_TIMEOUT).is_err());
     let may_use_socket = || match UnixStream::connect(package::SOCKET) {
         Ok(_) => true,
         // A refusal means that this user has permission, and the member is down or restarting.
@@ -47,7 +47,7 @@ pub(crate) fn reader(at: &At) -> Result<Blocking, Failure> {
     Ok(writer(at, &Secret { http_secret: None })?.member)
 }
 
-/// The same for the first address alone, where another member's answer would mislead.
+/// A reader that asks only the first address in `--at`, for commands where another member's answer would mislead.
 pub(crate) fn first_reader(at: &At) -> Result<Blocking, Failure> {
     reader(&At { at: at.at.split(',').take(1).collect(), ..at.clone() })
 }
@@ -60,7 +60,7 @@ pub(crate) fn writer(at: &At, secret: &Secret) -> Result<Writer, Failure> {
     Ok(Writer { member, socket: LocalSocket::new(at.timeout, secret) })
 }
 
-/// Hides its plain client, so that no request can miss the fallback to the socket.
+/// A client for writes. Its inner client is private, so that no request can skip the fallback to the socket.
 pub(crate) struct Writer {
     member: Blocking,
     socket: LocalSocket,
@@ -106,14 +106,14 @@ impl LocalSocket {
         self.of_same_member(port).await
     }
 
-    /// The socket's client for taking jobs and locks, if the member has `--operators`. At the port, even root is
-    /// anonymous.
+    /// The socket's client for taking jobs and locks, if `--operators` limits privileges to a Unix group.
+    /// Only the socket identifies the caller: over TCP, even root is anonymous.
     pub(crate) async fn preferred_to(&self, port: &Client) -> Option<&Client> {
         if self.has_secret || !Path::new(package::SOCKET).exists() {
             return None;
         }
         // The timeout is short, so that a frozen local member can't delay a request to another member.
-        let config = self.client.clone().with_timeout(LOCAL_TAKES_MAX).config().await.ok()?;
+        let config = self.client.clone().with_timeout(LOCAL_TIMEOUT).config().await.ok()?;
         let has_operators = config.operators.is_some_and(|group| group != "everyone");
         if has_operators { self.of_same_member(port).await } else { None }
     }
@@ -122,7 +122,7 @@ impl LocalSocket {
     async fn of_same_member(&self, port: &Client) -> Option<&Client> {
         let id = async |client: &Client| {
             let first_address = client.split().swap_remove(0);
-            Some(first_address.with_timeout(ID_TAKES_MAX).view().await.ok()?.id)
+            Some(first_address.with_timeout(ID_TIMEOUT).view().await.ok()?.id)
         };
         (id(&self.client).await? == id(port).await?).then_some(&self.client)
     }
@@ -134,7 +134,7 @@ pub(crate) fn client(at: &At, secret: &Secret) -> Result<Client, Failure> {
     let mut client = Client::new(&at.at).with_timeout(at.timeout);
     // The users of a socket need no secret, and may be unable to read the member's.
     let uses_tcp = at.at.split(',').any(|address| !address.starts_with("unix:"));
-    if let Some(file) = secret.http_secret.as_ref().filter(|_| uses_tcp) {
+    if uses_tcp && let Some(file) = &secret.http_secret {
         client = client.with_secret(files::read_secret(file)?);
     }
     if at.at.split(',').any(|address| address.starts_with("https://")) {
@@ -154,12 +154,12 @@ fn with_ca(client: Client, at: &At) -> Result<Client, Failure> {
     client.with_ca(pem.as_bytes()).map_err(|_| wrong("holds no certificate: name a PEM file with one"))
 }
 
-/// Whether the member lacks the route. A new member's 404 has a code.
+/// Whether the member's release lacks the HTTP route. A 404 from a known route has a problem code.
 pub(crate) fn is_too_old(error: &Error) -> bool {
     matches!(&error.kind, ErrorKind::Refused(problem) if problem.status == 404 && problem.code.is_none())
 }
 
-/// The failure of a request that an older member may be unable to `serve`.
+/// Converts a request's error. If the route is missing, `serve` completes "the member is too old to …".
 pub(crate) fn failure(error: Error, serve: &str) -> Failure {
     if is_too_old(&error) {
         return Failure::fault(format!("the member at {} is too old to {serve}: upgrade it", error.address));
@@ -167,7 +167,8 @@ pub(crate) fn failure(error: Error, serve: &str) -> Failure {
     error.into()
 }
 
-/// Beside the package's unit, `gms run` would found a cluster of its own, and take the unit's ports.
+/// Advice on starting a member. Where the systemd unit is installed, `gms run` is the wrong advice: it would
+/// start a separate cluster, and take the unit's ports.
 fn how_to_start(at: &str) -> &'static str {
     let is_local = *at == package_socket() || *at == *network::default_http();
     match package::unit_file() {

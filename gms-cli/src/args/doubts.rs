@@ -25,7 +25,7 @@ pub(super) fn of_flags(root: &Command, matches: &ArgMatches) -> Vec<String> {
     // The subcommand may have a subcommand of its own.
     let mut doubts = of_flags(command, matches);
     doubts.extend(of_values(command, matches));
-    if let Some(schedule) = value("schedule").filter(|_| command.get_name() == "lead") {
+    if command.get_name() == "lead" && let Some(schedule) = value("schedule") {
         let zone = value("time_zone").unwrap_or_default();
         // The user chose a zone, unless the flag still has its built-in default.
         let is_zone_chosen =
@@ -82,7 +82,7 @@ pub(crate) fn of_member(settings: &Settings, matches: &ArgMatches) -> Vec<String
             || super::environment::is_set(format!("GMS_{}", key.to_uppercase()))
     };
     let mut doubts = Vec::new();
-    // `key` belongs to another `command`. The user probably meant `own`, the like setting of `gms run`.
+    // `key` belongs to another `command`. The user probably meant `own`, the equivalent setting of `gms run`.
     let mut warn_if_mixed_up = |key: &str, command: &str, own: &str| {
         if has(key) && !has(own) {
             doubts.push(format!(

@@ -16,7 +16,7 @@ use crate::exit::{Code, Failure};
 use crate::render::words;
 use crate::{output, remote};
 
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) fn command(args: &DrainWaitArgs) -> Result<Code, Failure> {
     let name = remote::writer(&args.member.at, &args.member.secret)?.ask(Client::drain)?.member;
@@ -35,7 +35,7 @@ pub(crate) fn command(args: &DrainWaitArgs) -> Result<Code, Failure> {
 fn wait(name: &str, at: &At) -> Result<(), Failure> {
     let (member, mut confirmed_at, mut last_printed) = (remote::first_reader(at)?, clock::now(), Vec::new());
     loop {
-        // In this order: once a view has the drain, no later one gives the member a role.
+        // Read the member list (view) before the roles. Once it shows the drain, the member gets no new role.
         let view = member.ask(Client::view)?;
         let is_drained = view.members.iter().any(|it| it.name == name && it.drains);
         let roles = member.ask(Client::owners)?;
@@ -59,11 +59,11 @@ fn wait(name: &str, at: &At) -> Result<(), Failure> {
                 format!("{name} is not drained any more: somebody ran gms undrain, or it has restarted")
             }));
         }
-        std::thread::sleep(LOOK_AGAIN);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
-/// What a drain waits for in this job. One between two runs moves at once.
+/// Describes what the drain waits for. Returns `None` for a scheduled job between runs, which moves at once.
 fn awaited(row: &Row<'_>) -> Option<String> {
     let name = label(row.group.as_ref().map_or(&row.worst.role, |(group, _)| group));
     match &row.worst.job {

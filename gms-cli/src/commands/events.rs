@@ -10,9 +10,10 @@ use crate::exit::{Code, Failure};
 use crate::render::{event_line, keep_news, show};
 use crate::{output, remote};
 
-/// First and longest wait before a broken connection is tried again.
-const RETRY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
-/// How many past events `--last` searches for news.
+/// The first wait before reconnecting. It doubles after each failure, up to [`RETRY_MAX`].
+const RETRY_FIRST: Duration = Duration::from_millis(100);
+const RETRY_MAX: Duration = Duration::from_secs(2);
+/// How many past events `--last` searches for ones that are not routine.
 const PAST_EVENTS: usize = 1024;
 
 pub(crate) fn command(args: &EventsArgs) -> Result<Code, Failure> {
@@ -40,7 +41,7 @@ pub(crate) fn command(args: &EventsArgs) -> Result<Code, Failure> {
     Ok(Code::Success)
 }
 
-/// What a follower hears.
+/// What [`follow`] passes to its callback.
 pub(super) enum News<'a> {
     Told(&'a Event),
     /// The connection broke, and is tried again.
@@ -50,6 +51,7 @@ pub(super) enum News<'a> {
 /// Hands on the events after the id `last`, or from now on, until the member stops.
 ///
 /// Only the first connection has to succeed: a member that goes away later may come back.
+/// `with_quiet` also asks for the early warnings that a peer has gone quiet.
 pub(super) fn follow(
     member: &Blocking,
     last: Option<&str>,
@@ -77,7 +79,7 @@ pub(super) fn follow(
                 Err(error) if matches!(error.kind, ErrorKind::Unexpected(_)) => return Err(error.into()),
                 Err(_) => {
                     hear(News::Broke)?;
-                    tokio::time::sleep(RETRY.0).await;
+                    tokio::time::sleep(RETRY_FIRST).await;
                     events = reconnect(client, events.last_id(), with_quiet).await;
                 }
             }
@@ -90,12 +92,12 @@ async fn connect(client: &Client, last: Option<&str>, with_quiet: bool) -> Resul
 }
 
 async fn reconnect(client: &Client, last: Option<&str>, with_quiet: bool) -> Events {
-    let (mut wait, longest) = RETRY;
+    let mut wait = RETRY_FIRST;
     loop {
         if let Ok(events) = connect(client, last, with_quiet).await {
             return events;
         }
-        wait = (wait * 2).min(longest);
+        wait = (wait * 2).min(RETRY_MAX);
         tokio::time::sleep(wait).await;
     }
 }

@@ -1,4 +1,7 @@
 //! `gms jobs logs`: the last runs of a job with their output, and the times that it missed.
+//!
+//! Output stays on the host that ran the job, so a host that is down leaves gaps. The API calls a job a *role*,
+//! and a run's scheduled time its *slot*.
 
 mod follow;
 
@@ -20,7 +23,7 @@ pub(crate) fn command(args: &LogsArgs) -> Result<Code, Failure> {
         return follow::follow(&member, args, all);
     }
     all.runs.retain(|run| !(args.failed && run.has_succeeded()));
-    // Times before the oldest run that is shown belong to those that are left out.
+    // If `--last` hides older runs, also hide the missed times before the oldest run shown.
     let mut missed_from = if all.runs.len() > args.last { all.runs[args.last - 1].slot_ms } else { 0 };
     all.runs.truncate(args.last);
     let mut is_complete = warn_of_missing(&all);
@@ -53,7 +56,7 @@ pub(crate) fn command(args: &LogsArgs) -> Result<Code, Failure> {
         }
     }
     output::stdout(missed_lines(args, &all, &mut missed_from, u64::MAX).as_bytes())?;
-    if let Some(run) = all.running.filter(|_| !args.json) {
+    if !args.json && let Some(run) = all.running {
         output::complain(&format!("a run is going on {}: --follow shows it", run.member));
     }
     Ok(if is_complete { Code::Success } else { Code::Fault })
@@ -78,7 +81,7 @@ fn missed_lines(args: &LogsArgs, all: &Runs, from_ms: &mut u64, until_ms: u64) -
     lines
 }
 
-/// Returns whether all hosts have answered.
+/// Warns about each host that is down or silent. Returns `true` if there is none.
 fn warn_of_missing(all: &Runs) -> bool {
     for name in &all.down {
         output::warn(&format!("{name} had the newest run, but is down: its output stays there"));
@@ -109,7 +112,7 @@ fn text(kept: &RunOutput) -> String {
 fn heading(run: &PastRun) -> String {
     let manual = if run.manual { ", manual" } else { "" };
     let attempt = if run.attempt > 1 { format!(", attempt {}", run.attempt) } else { String::new() };
-    // Such a run may be older than the job that has this name now.
+    // Name the user, unless it is an operator: the run may belong to an earlier job with the same name.
     let by = match run.claimant.as_deref() {
         None | Some("operator") => String::new(),
         Some(code) => format!(" as {}", code.strip_prefix("user:").unwrap_or("a client of the port")),

@@ -10,7 +10,7 @@ use crate::exit::{Code, Failure};
 use crate::render::{tags_text, words};
 use crate::{output, remote};
 
-/// `gms undrain`: lets a member have roles again.
+/// `gms undrain`: lets a member own *roles* (jobs, locks and shards) again.
 pub(crate) fn undrain(args: &DrainArgs) -> Result<Code, Failure> {
     let name = remote::writer(&args.at, &args.secret)?.ask(Client::undrain)?.member;
     output::one_line(&format!("{name} can have roles again"))?;
@@ -69,6 +69,7 @@ pub(crate) fn check(args: &CheckArgs) -> Result<Code, Failure> {
 pub(crate) fn remove(args: &RemoveArgs) -> Result<Code, Failure> {
     let answer = remote::writer(&args.at, &args.secret)?
         .ask(async |client| client.remove(&args.member, &args.reason).await)?;
+    // `untold` is set if the member had already failed. It lists the peers that did not confirm forgetting it.
     if let Some(untold) = answer.untold {
         output::one_line(&format!("{} had failed, and gms status no longer misses it", args.member))?;
         if !untold.is_empty() {

@@ -1,4 +1,6 @@
-//! Commands that ask what a member remembers.
+//! `gms why` and `gms history`, which read a member's record of past changes.
+//!
+//! A *view* is one version of the member list. The API calls a job a *role*.
 
 use gms_api::client::{Error, ErrorKind};
 
@@ -21,6 +23,7 @@ pub(crate) fn why(args: &WhyArgs) -> Result<Code, Failure> {
     } else {
         match asked.ask(async |client| client.explain(name).await) {
             Ok(story) => show(&story, args.json, story_text),
+            // No member has this name, so try it as a job's name.
             Err(no_member) if is_unknown(&no_member) => job().map_err(|no_job| {
                 Failure::fault(format!("{}; {}", no_member.kind, job_failure(no_job).sentence))
             })?,

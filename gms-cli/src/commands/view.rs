@@ -35,13 +35,14 @@ pub(crate) fn command(args: &ViewArgs) -> Result<Code, Failure> {
 }
 
 pub(super) fn is_selected(args: &Listing, member: &Member) -> bool {
-    // The table has finer words than the JSON, whose `alive` scripts rely on. Both select.
+    // `--status` matches the table's detailed status, and also the coarser one in JSON, which scripts rely on.
     args.status
         .is_none_or(|status| [member.status.as_str(), member_status(member)].contains(&variant_name(status)))
         && args.name.as_ref().is_none_or(|name| name.is_match(&member.name))
 }
 
-/// What counts as a change of the members: neither measurements, nor the views that locks make.
+/// The facts that `--watch` compares to detect a change. They exclude measurements, and the view's number,
+/// which also rises when a client takes a lock.
 fn member_facts(view: &View) -> (State, Vec<Member>) {
     (view.state.clone(), view.members.iter().map(gms_api::internal::without_measurements).collect())
 }

@@ -1,4 +1,4 @@
-//! `gms wait`: holds a script until the cluster is there.
+//! `gms wait`: blocks until the member has joined or is serving, or the cluster has enough members.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::remote;
 /// How often the member is asked.
 const PERIOD: Duration = Duration::from_millis(100);
 
-/// `gms wait`
+/// Polls until the conditions hold. A default timeout grows with the cluster's failure-detection timeout.
 pub(crate) fn command(args: &WaitArgs, has_default_timeout: bool) -> Result<Code, Failure> {
     let (began, mut timeout) = (clock::now(), args.timeout);
     loop {
@@ -37,7 +37,7 @@ pub(crate) fn command(args: &WaitArgs, has_default_timeout: bool) -> Result<Code
     }
 }
 
-/// What is not as it should be yet.
+/// Describes the first unmet condition of `--members` and `--ready`, if any.
 fn missing(view: &View, members: Option<usize>, ready: bool) -> Option<String> {
     let count = view.members.len();
     if let Some(wanted) = members.filter(|wanted| count < *wanted) {

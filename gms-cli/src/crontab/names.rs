@@ -13,7 +13,7 @@ use super::{Entry, Remark};
 /// Commands that only prepare the next one.
 const PREPARATIONS: &str = "cd test [ [[ sleep . source export command which umask set if";
 /// Commands that start the program which is named after them.
-const STARTERS: &str = "sh bash dash env exec nice ionice nohup timeout time flock chronic cronic sudo then \
+const WRAPPERS: &str = "sh bash dash env exec nice ionice nohup timeout time flock chronic cronic sudo then \
                         python php perl ruby node bundle";
 /// The *stem* is the part of a name that comes from the program.
 const STEM_BYTES_MAX: usize = 32;
@@ -53,7 +53,7 @@ pub(super) fn complete(entries: &mut [Entry], file: Option<&str>, doubts: &mut V
     }
 }
 
-/// Leaves each name to its first entry.
+/// Removes each entry whose name an earlier entry has, and returns an error for it.
 pub(super) fn remove_repeated(entries: &mut Vec<Entry>) -> Vec<Remark> {
     let (mut lines, mut mistakes) = (BTreeMap::new(), Vec::new());
     entries.retain(|Entry { name, line, .. }| {
@@ -80,7 +80,7 @@ fn program(command: &str) -> String {
             "-u" if is_sudo => false,
             _ => !is_option(word) && !word.ends_with(".lock"),
         });
-        let file = programs.filter_map(|word| word.rsplit('/').next()).find(|file| !is_starter(file));
+        let file = programs.filter_map(|word| word.rsplit('/').next()).find(|file| !is_wrapper(file));
         file.filter(|file| !is_among(PREPARATIONS, file))
     });
     shorten(program, command)
@@ -94,14 +94,14 @@ fn stem(command: &str) -> String {
             .filter(|word| !word.contains('=') && !word.ends_with(".lock"))
             .filter_map(|word| word.rsplit('/').next())
             .filter(|file| file.starts_with(|c: char| c.is_ascii_alphabetic() || "[._".contains(c)));
-        files.find(|file| !is_starter(file)).filter(|file| !is_among(PREPARATIONS, file))
+        files.find(|file| !is_wrapper(file)).filter(|file| !is_among(PREPARATIONS, file))
     });
     shorten(program, command)
 }
 
-/// Ignores a version at the end, as in `python3.12`.
-fn is_starter(file: &str) -> bool {
-    is_among(STARTERS, file.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.'))
+/// Whether the program only starts another one. Ignores a version at the end, as in `python3.12`.
+fn is_wrapper(file: &str) -> bool {
+    is_among(WRAPPERS, file.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.'))
 }
 
 /// Cuts a program's file name down to a stem, such as `backup` for `backup.sh`.

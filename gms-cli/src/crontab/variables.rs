@@ -7,7 +7,7 @@ use jiff::tz::TimeZone;
 use super::{BLANKS, first_word, times};
 use crate::schedule;
 
-/// It sets the zone of the command, and not that of its times.
+/// The variable that sets the command's time zone. It does not affect the schedule.
 const COMMAND_ZONE: &str = "TZ";
 
 /// The name and the value, if the line is `NAME = VALUE`. Both may be in quotes.
@@ -87,7 +87,7 @@ pub(super) fn doubt(name: &str, value: &str) -> Option<String> {
     Some(format!("{name} {why}"))
 }
 
-/// Whether the C library can take it for a file, a rule or a name.
+/// Whether the C library can read this value of `TZ` as a path, a POSIX rule or a zone's name.
 fn is_zone(value: &str) -> bool {
     let value = value.trim_start_matches(':');
     value.is_empty()
@@ -98,7 +98,10 @@ fn is_zone(value: &str) -> bool {
 
 /// Warns if `TZ` differs from `zone`, that of the schedule, and no `CRON_TZ` shows that this is meant.
 pub(super) fn zone_doubt(variables: &BTreeMap<String, String>, zone: &TimeZone) -> Option<String> {
-    let other = variables.get(COMMAND_ZONE).filter(|_| !variables.contains_key("CRON_TZ"))?;
+    if variables.contains_key("CRON_TZ") {
+        return None;
+    }
+    let other = variables.get(COMMAND_ZONE)?;
     let name = zone.iana_name().unwrap_or("UTC");
     (schedule::time_zone(other).ok().as_ref() != Some(zone)).then(|| {
         format!("TZ only reaches the command, and the times are in {name}: set CRON_TZ to change them")

@@ -6,16 +6,16 @@ use super::Paint;
 
 /// What happened to a member.
 pub(crate) fn story_text(story: &Story, paint: Paint) -> String {
-    told(&story.summary, &story.story, &story.advice, (&story.asked, &story.since), paint)
+    lay_out_story(&story.summary, &story.story, &story.advice, (&story.asked, &story.since), paint)
 }
 
 /// What happened to a job.
 pub(crate) fn job_story_text(story: &JobStory, paint: Paint) -> String {
-    told(&story.summary, &story.story, &story.advice, (&story.asked, &story.since), paint)
+    lay_out_story(&story.summary, &story.story, &story.advice, (&story.asked, &story.since), paint)
 }
 
 /// Lays out a story. `asked` is the member that answered, and `since` is when its records begin.
-fn told(
+fn lay_out_story(
     summary: &str,
     lines: &[StoryLine],
     advice: &[String],

@@ -3,15 +3,15 @@
 use gms_api::{EventKind, Verifier};
 use serde::Deserialize;
 
-/// One line of a trace; what a kind of line does not have is empty.
+/// One line of a trace. Fields that its `step` does not use keep their default.
 #[derive(Clone, PartialEq, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Line {
-    /// The boot clock.
+    /// Nanoseconds since the machine booted.
     pub(crate) at_ns: u64,
     /// The member's name.
     pub(crate) me: String,
-    /// Its incarnation, the first 8 bytes.
+    /// The first 8 bytes of the member's id, which changes at each restart.
     pub(crate) id: String,
     /// What it is about: `sent`, `received`, `event`, …
     pub(crate) step: String,
@@ -21,7 +21,7 @@ pub(crate) struct Line {
     pub(crate) message: String,
     /// The other end's name, if known, else its address.
     pub(crate) peer: Option<String>,
-    /// The other end's incarnation.
+    /// The other end's id.
     pub(crate) peer_id: Option<String>,
     /// The other end's address.
     pub(crate) peer_addr: Option<String>,
@@ -69,8 +69,8 @@ pub(crate) struct Evidence {
 }
 
 impl Line {
-    /// Whether this is the periodic heartbeat, or stands in for a late one. The early warning asks
-    /// for those with request id 0.
+    /// Whether this is the periodic heartbeat, or stands in for a late one. A member asks for a late
+    /// heartbeat with request id 0, to decide on an *early warning* that the peer is quiet.
     pub(crate) fn is_periodic(&self) -> bool {
         let is_unasked = self.message == "Heartbeat" && self.answers == "nothing";
         let is_for_early_warning = self.request == "0000000000000000";

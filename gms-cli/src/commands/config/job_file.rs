@@ -1,4 +1,6 @@
-//! Checks a file of `gms-job@`, which sets the flags of `gms lead` as variables.
+//! Checks the environment file of a `gms-job@` systemd unit.
+//!
+//! The unit runs one job with `gms lead`, and the file sets that command's flags as `GMS_*` variables.
 //!
 //! systemd skips a line that it doesn't understand. A job that loses its schedule that way runs without pause.
 
@@ -16,7 +18,7 @@ use crate::output;
 /// The variable with the job's shell command.
 const COMMAND: &str = "COMMAND";
 
-/// Whether this text is such a file. The keys of `gms.toml` are in lower case.
+/// Whether this text is a job's environment file, rather than a `gms.toml`, whose keys are in lower case.
 pub(super) fn is_one(bytes: &[u8]) -> bool {
     let text = decode(bytes);
     let mut lines = text.lines().map(|line| line.trim_start().trim_start_matches("export ").trim_start());
@@ -48,7 +50,7 @@ pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
             if is_schedule || name.ends_with("TIMEOUT") { args::doubts::of_value(value) } else { Vec::new() };
         doubts.iter().for_each(|doubt| output::warn(&at(*line, doubt)));
     }
-    if let Some(schedule) = value("GMS_SCHEDULE").filter(|_| value("GMS_TIME_ZONE").is_none()) {
+    if let Some(schedule) = value("GMS_SCHEDULE") && value("GMS_TIME_ZONE").is_none() {
         let doubt = args::doubts::of_zone(&schedule, value);
         doubt.iter().for_each(|doubt| output::warn(&format!("{}: {doubt}", file.display())));
     }
@@ -60,6 +62,7 @@ pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
     if mistakes.is_empty() { Ok(()) } else { Err(Failure::usage(mistakes.join("\n  "))) }
 }
 
+/// Returns what is wrong with one assignment, such as a misspelled name or an invalid value.
 fn mistake(root: &clap::Command, name: &str, value: &str) -> Option<String> {
     let lead = root.find_subcommand("lead")?;
     let Some(arg) = lead.get_arguments().find(|arg| arg.get_env().is_some_and(|it| it == name)) else {

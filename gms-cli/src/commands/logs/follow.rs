@@ -20,11 +20,11 @@ use crate::remote::Writer;
 use crate::render::json;
 
 const PERIOD: Duration = Duration::from_millis(500);
-/// How long it bears with a member that is restarting.
+/// How long to retry failed polls, since the member may be restarting.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
-/// After so many rounds, a run that shows no output is worth a warning.
-const HIDDEN_ROUNDS: u32 = 10;
-/// It remembers more runs than all hosts keep.
+/// How many polls may find a run's output unavailable before the user gets a warning.
+const POLLS_BEFORE_WARNING: u32 = 10;
+/// How many finished runs to remember, so that none is printed twice. All hosts together keep fewer.
 const DONE_MAX: usize = 4096;
 
 /// Orders runs: the owner's fencing token, the scheduled time and the attempt.
@@ -35,16 +35,17 @@ struct Follower<'a> {
     args: &'a LogsArgs,
     /// The runs before this one are too old to print.
     first: Option<Key>,
-    /// The runs whose end is printed, and whether their host told it. One that was cut off may still do so.
+    /// The runs whose end is printed. The value is `false` if the host's own record was missing: a host that was
+    /// cut off may still supply it.
     done: BTreeMap<Key, bool>,
-    /// How far it has printed the runs that have not ended.
+    /// For each unfinished run, the byte offset up to which its output is printed.
     offsets: BTreeMap<Key, u64>,
     /// Missed times before this one are printed, or too old.
     missed_from_ms: u64,
     /// Whether the printed output ends without a newline.
     is_within_line: bool,
     /// Polls in a row in which a run was going, but its host supplied no output.
-    hidden_rounds: u32,
+    polls_without_output: u32,
 }
 
 /// Returns only with a failure.
@@ -65,10 +66,10 @@ pub(super) fn follow(member: &Writer, args: &LogsArgs, mut all: Runs) -> Result<
         offsets,
         missed_from_ms,
         is_within_line: false,
-        hidden_rounds: 0,
+        polls_without_output: 0,
     };
     loop {
-        follower.round(&all)?;
+        follower.print_updates(&all)?;
         let next = next_list(member, &args.role)?;
         if (&next.down, &next.silent) != (&all.down, &all.silent) {
             warn_of_missing(&next);
@@ -133,10 +134,11 @@ fn wanted<'a>(args: &LogsArgs, all: &'a Runs) -> impl DoubleEndedIterator<Item =
 
 impl Follower<'_> {
     /// Prints what is new in one poll's list, oldest first.
-    fn round(&mut self, all: &Runs) -> Result<(), Failure> {
+    fn print_updates(&mut self, all: &Runs) -> Result<(), Failure> {
+        // If every host answered and the current run still has no id, its host is too old for live output.
         let hidden = all.running.as_ref().filter(|run| run.id.is_empty() && all.silent.is_empty());
-        self.hidden_rounds = if hidden.is_some() { self.hidden_rounds.saturating_add(1) } else { 0 };
-        if let Some(PastRun { member, .. }) = hidden.filter(|_| self.hidden_rounds == HIDDEN_ROUNDS) {
+        self.polls_without_output = if hidden.is_some() { self.polls_without_output.saturating_add(1) } else { 0 };
+        if let Some(PastRun { member, .. }) = hidden && self.polls_without_output == POLLS_BEFORE_WARNING {
             output::warn(&format!(
                 "a run is going on {member}, but shows no output before its end: upgrade gms there"
             ));
@@ -144,7 +146,7 @@ impl Follower<'_> {
         for run in wanted(self.args, all).rev() {
             let is_hidden = run.is_running() && run.id.is_empty();
             // A run that ended without its host's record is printed again if that record turns up.
-            let is_done = self.done.get(&run.key()).is_some_and(|was_told| *was_told || run.id.is_empty());
+            let is_done = self.done.get(&run.key()).is_some_and(|has_host_record| *has_host_record || run.id.is_empty());
             if Some(run.key()) < self.first || is_done || is_hidden {
                 continue;
             }

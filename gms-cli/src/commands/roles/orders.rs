@@ -1,7 +1,7 @@
 //! `gms jobs run`, `stop` and `ack`: start an extra run of a scheduled job, cancel one, or accept a failure.
 //!
 //! The cluster only records the command, and the host that owns the job carries it out. So `--wait` polls for
-//! the result, which it recognises by the run's scheduled time (`slot_ms`).
+//! the result, which it recognises by the run's scheduled time (`slot_ms`). The API calls a job a *role*.
 
 use std::time::Duration;
 
@@ -17,13 +17,13 @@ use crate::{output, remote};
 
 /// How often `--wait` asks.
 const PERIOD: Duration = Duration::from_millis(100);
-/// How long `--wait` bears with a member that is restarting or cut off.
+/// How long `--wait` keeps asking a member that is restarting or cut off.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// How long an owner gets to start a run, even if the job was overdue before.
 const START_PATIENCE: Duration = Duration::from_secs(5);
-/// `EX_TEMPFAIL`, as from `gms lock`.
+/// The exit code if the run has no known result: `EX_TEMPFAIL`, which `gms lock` also uses.
 const NO_RESULT: Code = Code::OfProgram(75);
-/// As from `timeout`.
+/// The exit code if the run timed out, as in `timeout(1)`.
 const TIMED_OUT: Code = Code::OfProgram(124);
 
 pub(super) fn acknowledge(args: &OrderArgs) -> Result<(), Failure> {
@@ -73,11 +73,12 @@ pub(super) fn run(args: &OrderArgs, waits: bool) -> Result<Code, Failure> {
 
 pub(super) fn stop(args: &OrderArgs, waits: bool) -> Result<(), Failure> {
     let (member, name) = (remote::reader(&args.at)?, label(&args.role));
-    // A request that arrives late must not hit a later run. Without a run, the member says why it refuses.
+    // Name the current run in the request, so that a delayed request can't stop a later one.
     let seen = match member.ask(async |client| client.role(&args.role).await) {
         Err(Error { kind: ErrorKind::Refused(problem), .. }) if problem.status == 404 => None,
         role => role?.job.and_then(|job| job.progress?.running),
     };
+    // If nothing is running, send 0, which matches no run. The member then says why it refuses.
     let slot_ms = seen.map_or(0, |run| run.slot_ms);
     order(args, async |client, role| client.stop_run(role, Some(slot_ms)).await)?;
     let run = format!("its run of {:.0}", crate::schedule::timestamp(slot_ms));
@@ -109,11 +110,11 @@ fn confirm_start(member: &Blocking, role: &str) -> Result<(), Failure> {
     let asked_at = clock::now();
     while let Ok(Role { owner: Some(_), job: Some(job), .. }) =
         member.ask(async |client| client.role(role).await)
-        && is_unserved(&job)
+        && awaits_start(&job)
     {
         let waited = clock::now().since(asked_at);
         if waited >= START_PATIENCE
-            && let Some(why) = why_unserved(&job)
+            && let Some(why) = why_not_started(&job)
         {
             return Err(Failure::fault(why));
         }
@@ -127,12 +128,12 @@ fn confirm_start(member: &Blocking, role: &str) -> Result<(), Failure> {
 }
 
 /// Whether a run is requested, but none is going.
-fn is_unserved(job: &Job) -> bool {
+fn awaits_start(job: &Job) -> bool {
     job.progress.as_ref().is_some_and(|it| it.requested_ms.is_some() && it.running.is_none())
 }
 
-fn why_unserved(job: &Job) -> Option<String> {
-    let problem = job.problems.iter().find(|it| it.kind == "run_overdue" && is_unserved(job))?;
+fn why_not_started(job: &Job) -> Option<String> {
+    let problem = job.problems.iter().find(|it| it.kind == "run_overdue" && awaits_start(job))?;
     Some(format!("{} The request stays. Next: {}", problem.what, problem.next))
 }
 
@@ -153,7 +154,7 @@ fn wait(member: &Blocking, role: &str, after_ms: u64, known: &[JobResult]) -> Re
                 }
                 let ownerless = job.problems.iter().find(|it| it.kind == "job_ownerless");
                 if !has_warned
-                    && let Some(why) = ownerless.map(|it| it.what.clone()).or_else(|| why_unserved(&job))
+                    && let Some(why) = ownerless.map(|it| it.what.clone()).or_else(|| why_not_started(&job))
                 {
                     output::complain(&format!("still waiting: {why}"));
                     has_warned = true;

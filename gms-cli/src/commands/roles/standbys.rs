@@ -9,7 +9,7 @@ use crate::args::{At, Secret};
 use crate::exit::Failure;
 use crate::{output, remote};
 
-/// Without a `role`, it takes all that have lost their standbys.
+/// Clears the report for the job named `role`, or for every job that has lost its standbys if there is no name.
 pub(super) fn forget(role: Option<&str>, at: &At, secret: &Secret) -> Result<(), Failure> {
     let member = remote::writer(at, secret)?;
     let mut roles = Vec::from_iter(role.map(String::from));

@@ -1,4 +1,7 @@
-//! What `gms top` hears: of the member, of its events, and of the keyboard. Each has a thread.
+//! Collects the input of `gms top`, the live dashboard, into one channel.
+//!
+//! Each source blocks, so each has a thread: one polls the member's state, one follows its events, and one
+//! reads the keyboard.
 
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread;
@@ -15,7 +18,7 @@ use crate::exit::{Failure, no_thread};
 use crate::remote;
 
 /// How often the member is asked when nothing happens: silences and loss change without an event.
-const QUIET: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Something new to show.
 #[derive(Debug)]
@@ -24,7 +27,7 @@ pub(super) enum News {
     State(Box<State>),
     /// It does not answer, with a sentence that says why.
     Silent(String),
-    /// It told an event.
+    /// The member reported an event.
     Event(Box<gms_api::Event>),
     /// A key was pressed.
     Key(KeyCode),
@@ -58,7 +61,7 @@ pub(super) fn start(at: &At, news: &Sender<News>) -> Result<(), Failure> {
     let (asker, follower) = (remote::reader(at)?, remote::reader(at)?);
     let (happened, changes) = mpsc::channel();
     let [to_ask, to_follow, to_read] = [(); 3].map(|()| news.clone());
-    thread::Builder::new().spawn(move || ask_often(&asker, &changes, &to_ask)).map_err(no_thread)?;
+    thread::Builder::new().spawn(move || poll_state(&asker, &changes, &to_ask)).map_err(no_thread)?;
     thread::Builder::new()
         .spawn(move || follow_events(&follower, &happened, &to_follow))
         .map_err(no_thread)?;
@@ -66,7 +69,7 @@ pub(super) fn start(at: &At, news: &Sender<News>) -> Result<(), Failure> {
     Ok(())
 }
 
-fn ask_often(client: &Blocking, changes: &Receiver<()>, news: &Sender<News>) {
+fn poll_state(client: &Blocking, changes: &Receiver<()>, news: &Sender<News>) {
     loop {
         let answer = ask(client)
             .map_or_else(|failure| News::Silent(failure.sentence), |state| News::State(state.into()));
@@ -74,7 +77,7 @@ fn ask_often(client: &Blocking, changes: &Receiver<()>, news: &Sender<News>) {
             return;
         }
         // An event is a reason to ask at once.
-        let _ = changes.recv_timeout(QUIET);
+        let _ = changes.recv_timeout(POLL_INTERVAL);
         changes.try_iter().for_each(drop);
     }
 }
@@ -82,8 +85,9 @@ fn ask_often(client: &Blocking, changes: &Receiver<()>, news: &Sender<News>) {
 fn follow_events(client: &Blocking, happened: &Sender<()>, news: &Sender<News>) {
     let closed = |_| Failure::closed_output();
     loop {
-        // From its first event on. A member that stopped may start again, with events of its own.
-        let ended = follow(client, Some("0"), true, &|heard| {
+        // Event id 0 asks for all events from the start: a member that has restarted has new ones.
+        let with_quiet_events = true;
+        let ended = follow(client, Some("0"), with_quiet_events, &|heard| {
             if let events::News::Told(event) = heard {
                 news.send(News::Event(event.clone().into())).map_err(closed)?;
                 let _ = happened.send(());
@@ -93,7 +97,7 @@ fn follow_events(client: &Blocking, happened: &Sender<()>, news: &Sender<News>) 
         if ended == Err(Failure::closed_output()) {
             return;
         }
-        thread::sleep(QUIET);
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -113,7 +117,7 @@ fn read_keys(news: &Sender<News>) {
             // The terminal is gone.
             Err(_) => {
                 drop(news.send(News::Quit));
-                thread::sleep(QUIET);
+                thread::sleep(POLL_INTERVAL);
                 continue;
             }
         };

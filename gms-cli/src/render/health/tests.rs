@@ -261,10 +261,12 @@ impl Cluster {
                 Event::ViewInstalled(change) => {
                     let kind = convert::event_kind(event, &Names::default());
                     local.history.views.extend(PastView::of(&convert::event(UNIX_EPOCH + *at, "", kind)));
-                    let voters = change.view.holders().flatten().filter(|_| local.view.voters.is_none());
+                    if local.view.voters.is_none() {
+let voters = change.view.holders().flatten();
                     local
                         .last_voters
                         .extend(voters.map(|it| (it.endpoint.addr.to_string(), it.name.clone())));
+}
                 }
                 _ => {}
             }

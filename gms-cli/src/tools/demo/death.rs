@@ -1,4 +1,7 @@
-//! One round: a steady cluster, a fault, the survivors' new view, and the time it took.
+//! Runs one round of `gms demo`, and measures how fast the cluster drops failed members.
+//!
+//! The round starts real processes, and waits until they agree on a *view* (the member list). It then signals
+//! the *victims*, and waits for a view without them. All times come from the members' trace files.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,9 +23,9 @@ const PATIENCE: Duration = Duration::from_secs(20);
 /// How long the last lines of a trace may take to reach the disk.
 const TRACES_TAKE_MAX: Duration = Duration::from_secs(5);
 /// What a diagram shows beyond the last survivor's view.
-const AFTERMATH: Duration = Duration::from_millis(20);
+const DIAGRAM_MARGIN: Duration = Duration::from_millis(20);
 
-/// What one round came to.
+/// The results of one round.
 pub(super) struct Death {
     /// Who died.
     pub(super) victims: Vec<String>,
@@ -32,13 +35,13 @@ pub(super) struct Death {
     pub(super) view: Option<ViewSummary>,
     /// From the fault to each survivor's view without the victims.
     pub(super) took: Vec<(String, Duration)>,
-    /// Views from the fault to that one.
+    /// How many view changes happened between the fault and `view`.
     pub(super) views: u64,
     /// Each frozen victim, with the times from SIGCONT until it learned of its removal, and until it rejoined.
     pub(super) back: Vec<(String, Option<Duration>, Option<Duration>)>,
     /// How the survivors noticed, as lines of the story.
     pub(super) noticed: Vec<String>,
-    /// The messages.
+    /// The sequence diagram of the messages after the fault.
     pub(super) sequence: Sequence,
     /// The fault.
     pub(super) fault: Fault,
@@ -46,7 +49,7 @@ pub(super) struct Death {
     pub(super) problem: Option<String>,
 }
 
-/// Plays the plan.
+/// Starts the cluster, injects the plan's fault, and measures the reaction.
 pub(super) fn play(plan: &Plan, cluster: &mut Cluster) -> Result<Death, Failure> {
     let wait_limit = plan.member_timeout * 10 + PATIENCE;
     cluster.start(plan)?;
@@ -63,7 +66,7 @@ pub(super) fn play(plan: &Plan, cluster: &mut Cluster) -> Result<Death, Failure>
     let coordinator = before.coordinator.clone();
     let victims = plan.choose(&coordinator, &before.members);
     cluster.story.failed(plan, &victims)?;
-    let fault_at = strike(plan, cluster, &victims)?;
+    let fault_at = inject_fault(plan, cluster, &victims)?;
     let survives = |name: &String| !victims.contains(name);
     cluster.wait("all survivors to install one view without the victims", wait_limit, |seen| {
         agreed(seen, survives).is_some_and(|v| v.members.iter().all(survives))
@@ -119,7 +122,7 @@ fn agreed(seen: &BTreeMap<String, Seen>, of: impl Fn(&String) -> bool) -> Option
 }
 
 /// Sends the fault's signal to the victims, and returns when it did.
-fn strike(plan: &Plan, cluster: &mut Cluster, victims: &[String]) -> Result<Timestamp, Failure> {
+fn inject_fault(plan: &Plan, cluster: &mut Cluster, victims: &[String]) -> Result<Timestamp, Failure> {
     let (signal, word) = match plan.fault {
         Fault::Kill => (Signal::KILL, "is killed (SIGKILL)"),
         Fault::Abort => (Signal::ABORT, "aborts (SIGABRT)"),
@@ -160,7 +163,7 @@ fn revive(
     Ok(at)
 }
 
-/// What is not as it must be once the survivors have their view.
+/// Describes the first survivor that was removed, has exited, or has a view of the wrong size.
 fn problem(seen: &BTreeMap<String, Seen>, victims: &[String], before: &ViewSummary) -> Option<String> {
     for (name, seen) in seen.iter().filter(|(name, _)| !victims.contains(name)) {
         if let Some(other) = seen.removed.iter().find(|removed| !victims.contains(removed)) {
@@ -206,7 +209,7 @@ fn measure(
             .collect();
     }
     let last = death.last().unwrap_or_default();
-    let to = fault_at + last + AFTERMATH;
+    let to = fault_at + last + DIAGRAM_MARGIN;
     let window = Window { from_ns: fault_at.as_nanos(), to_ns: to.as_nanos(), zero_ns: fault_at.as_nanos() };
     let lanes = lanes(members, &death.victims);
     let lines: Vec<Vec<Line>> =

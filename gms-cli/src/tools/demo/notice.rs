@@ -1,4 +1,8 @@
-//! How each survivor noticed the fault, read from the traces.
+//! Explains how the survivors in `gms demo` noticed that the *victims* had failed, from the members' traces.
+//!
+//! Members form a ring, and each watches the next. A watcher that loses contact sends a *suspect report*. Before
+//! the suspect is removed, a *final check* tries to reach it once more. An *early warning* only announces that a
+//! member is quiet, and removes nobody.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -57,7 +61,8 @@ impl Scene<'_> {
         all.iter().map(|(at, text)| said(*at, text)).collect()
     }
 
-    /// The steps from the early warning to the start of the final check, if silence gave the first victim away.
+    /// The steps from the early warning to the start of the final check, each with its time since the fault.
+    /// Returns `None` unless the first victim was detected by its silence.
     fn silence(&self, dropped_after: &[(String, Duration)]) -> Option<Vec<(Duration, String)>> {
         let victim = self.victims.first()?;
         // The time and the author of the earliest matching line about the victim.
@@ -166,7 +171,7 @@ impl Scene<'_> {
             .cloned()
     }
 
-    /// The last look at a victim before it was dropped.
+    /// The time and description of the last failed final check that `who` ran.
     fn last_check(&self, who: &str, until: Duration) -> Option<(Duration, String)> {
         let failed = |line: &Line| line.event == "final_check_failed";
         let (at, line) = self.lines(who, until).filter(|(_, line)| failed(line)).last()?;

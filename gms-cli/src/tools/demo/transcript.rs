@@ -1,4 +1,7 @@
-//! The protocol's messages while they happen: the members' traces, read as they grow, a sentence each.
+//! Prints a live transcript of the protocol during `gms demo`.
+//!
+//! Each member writes its steps to a trace file. This module follows those files, turns steps into sentences,
+//! sorts them by time and merges repeats. The *fault* is the signal with which the demo makes members fail.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -16,7 +19,7 @@ use crate::trace::{Line, parse};
 /// How long lines wait, so that the lines of all members can be sorted by time.
 const HOLD: Duration = Duration::from_millis(80);
 /// Equal sentences this close together become one.
-const TOGETHER_NS: u64 = 5_000_000;
+const MERGE_WITHIN_NS: u64 = 5_000_000;
 /// How many recent sentences a new one may merge with.
 const LOOK_BACK: usize = 8;
 
@@ -32,7 +35,7 @@ pub(super) struct Transcript {
     tails: Vec<Tail>,
     traces: BTreeMap<String, Vec<Line>>,
     /// Sentences that are held back for sorting.
-    waiting: Vec<Said>,
+    waiting: Vec<Sentence>,
     paint: Paint,
 }
 
@@ -45,8 +48,8 @@ struct Tail {
     rest: Vec<u8>,
 }
 
-/// A sentence.
-struct Said {
+/// One line of the transcript.
+struct Sentence {
     at_ns: u64,
     who: Vec<String>,
     /// The recipients of a message; empty for an event.
@@ -78,14 +81,14 @@ impl Transcript {
             .collect();
     }
 
-    /// The fault happens at `at`.
+    /// Sets the time of the fault, from which messages are shown as well as events.
     pub(super) fn listen(&mut self, at: Timestamp) {
         self.fault_at = at;
     }
 
-    /// Tells what the demo itself does.
+    /// Queues a sentence about a signal that the demo sent to `who`.
     pub(super) fn mark(&mut self, at: Timestamp, who: &str, what: &str) {
-        self.waiting.push(Said {
+        self.waiting.push(Sentence {
             at_ns: at.as_nanos(),
             who: vec![who.to_owned()],
             to: Vec::new(),
@@ -94,13 +97,13 @@ impl Transcript {
         });
     }
 
-    /// Reads what is new, and tells what has waited long enough.
+    /// Reads new trace lines, and prints the sentences that are older than [`HOLD`].
     pub(super) fn tell(&mut self) -> Result<(), Failure> {
         self.read();
         self.print(clock::now() - HOLD)
     }
 
-    /// Tells the rest.
+    /// Reads new trace lines, and prints all remaining sentences.
     pub(super) fn finish(&mut self) -> Result<(), Failure> {
         self.read();
         self.print(Timestamp::FAR_FUTURE)
@@ -126,7 +129,7 @@ impl Transcript {
     fn print(&mut self, until: Timestamp) -> Result<(), Failure> {
         self.waiting.sort_by_key(|said| said.at_ns);
         let count = self.waiting.partition_point(|said| said.at_ns <= until.as_nanos());
-        let ready = together(self.waiting.drain(..count));
+        let ready = merge_repeats(self.waiting.drain(..count));
         if !self.is_printed {
             return Ok(());
         }
@@ -136,7 +139,7 @@ impl Transcript {
         Ok(())
     }
 
-    fn line(&self, said: &Said) -> String {
+    fn line(&self, said: &Sentence) -> String {
         let since = |zero: Timestamp| Duration::from_nanos(said.at_ns.saturating_sub(zero.as_nanos()));
         let at = if said.at_ns < self.fault_at.as_nanos() {
             format!("{:>8.3} s ", since(self.began).as_secs_f64())
@@ -175,26 +178,29 @@ impl Tail {
     }
 }
 
-fn sentence(line: &Line, fault_ns: u64) -> Option<Said> {
+fn sentence(line: &Line, fault_ns: u64) -> Option<Sentence> {
     // Events are always shown, messages only after the fault.
     let is_shown = line.step == "event" || (line.at_ns >= fault_ns && !is_chatter(line));
-    let (to, what) = step_sentence(line).filter(|_| is_shown)?;
-    Some(Said { at_ns: line.at_ns, who: vec![line.me.clone()], to, what, is_fault: false })
+    if !is_shown {
+        return None;
+    }
+    let (to, what) = step_sentence(line)?;
+    Some(Sentence { at_ns: line.at_ns, who: vec![line.me.clone()], to, what, is_fault: false })
 }
 
-/// What goes on all the time and tells nothing about a death.
+/// Whether this is routine traffic, unrelated to the fault.
 fn is_chatter(line: &Line) -> bool {
     line.is_periodic() || matches!(line.message.as_str(), "Coordinator" | "FindCoordinator")
 }
 
-/// Joins sentences: one speaker to many, many to one, many who see the same.
-fn together(all: impl Iterator<Item = Said>) -> Vec<Said> {
-    let mut out: Vec<Said> = Vec::new();
+/// Merges nearby sentences with equal text: `a → b` and `a → c` become `a → b, c`.
+fn merge_repeats(all: impl Iterator<Item = Sentence>) -> Vec<Sentence> {
+    let mut out: Vec<Sentence> = Vec::new();
     for said in all {
         let first = out.len().saturating_sub(LOOK_BACK);
         let mut near = out[first..].iter_mut().rev();
-        let close = |other: &Said| said.at_ns - other.at_ns <= TOGETHER_NS && other.is_fault == said.is_fault;
-        match near.find(|other| other.what == said.what && close(other) && joins(other, &said)) {
+        let close = |other: &Sentence| said.at_ns - other.at_ns <= MERGE_WITHIN_NS && other.is_fault == said.is_fault;
+        match near.find(|other| other.what == said.what && close(other) && can_merge(other, &said)) {
             None => out.push(said),
             Some(other) if said.to.is_empty() || other.to == said.to => other.who.extend(said.who),
             Some(other) => other.to.extend(said.to),
@@ -203,8 +209,8 @@ fn together(all: impl Iterator<Item = Said>) -> Vec<Said> {
     out
 }
 
-/// Whether two sentences that say the same are one: nobody is named twice in it.
-fn joins(other: &Said, said: &Said) -> bool {
+/// Whether two sentences with equal text can merge without naming a member twice.
+fn can_merge(other: &Sentence, said: &Sentence) -> bool {
     let new_speaker = said.who.iter().all(|who| !other.who.contains(who));
     let new_listener = said.to.iter().all(|to| !other.to.contains(to));
     if said.to.is_empty() || other.to.is_empty() {

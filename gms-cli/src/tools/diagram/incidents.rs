@@ -45,7 +45,7 @@ impl Incident {
         self.facts.values().next_back().into_iter().flatten().cloned().collect()
     }
 
-    /// How much people want to see it.
+    /// A sort key that ranks the incident by its most important fact.
     pub(super) fn weight(&self) -> Option<impl Ord + use<>> {
         self.facts.keys().next_back().copied()
     }

@@ -6,15 +6,15 @@ use std::collections::{BTreeMap, VecDeque};
 
 use crate::trace::Line;
 
-/// The traces of several members, told apart by place; in each, lines stand in the order in which they were written.
+/// The merged traces of several members. The lines of each trace keep their order.
 pub(super) struct Matched<'a> {
     /// All lines in an order in which causes come first: which trace, and the line.
     pub(super) ordered: Vec<(usize, &'a Line)>,
-    /// Of each line in `ordered`, whether its other half is there too.
+    /// For each line in `ordered`, whether it is one half of a matched pair of send and receive.
     pub(super) is_pair: Vec<bool>,
 }
 
-/// Place of a line: trace, line.
+/// The index of a trace, and the index of a line in it.
 type Place = (usize, usize);
 
 /// Which message this is, for its sender and its recipient alike.
@@ -23,7 +23,7 @@ enum Key<'a> {
     /// Between members: numbers are counted per recipient and channel.
     Numbered { sender: &'a str, recipient: &'a str, channel: &'a str, number: u64 },
     /// To or from non-members. These have no numbers, so they are paired in order.
-    Stranger { sender: &'a str, recipient: &'a str, channel: &'a str, message: &'a str },
+    Unnumbered { sender: &'a str, recipient: &'a str, channel: &'a str, message: &'a str },
 }
 
 /// Matches and orders the lines, by the rules under "Merging" in `docs/reference/api.md`.
@@ -48,8 +48,8 @@ pub(super) fn matched(traces: &[Vec<Line>]) -> Matched<'_> {
     Matched { ordered, is_pair }
 }
 
-/// The trace whose next line comes next: the earliest whose cause is placed already. Where clocks disagree so much that
-/// none is left, simply the earliest.
+/// Picks the trace with the earliest next line, passing over any receive whose send is not merged yet.
+/// If every trace waits for a send, the earliest line wins anyway.
 fn choose(
     traces: &[Vec<Line>],
     next: &[usize],
@@ -64,7 +64,7 @@ fn choose(
     open.min_by_key(|trace| (waiting(*trace), traces[*trace][next[*trace]].at_ns))
 }
 
-/// Of each received line, the sent one.
+/// Maps each `received` line to the `sent` line of the same message.
 fn pair(traces: &[Vec<Line>]) -> BTreeMap<Place, Place> {
     let addresses = addresses(traces);
     let mut sent: BTreeMap<Key<'_>, VecDeque<Place>> = BTreeMap::new();
@@ -83,7 +83,8 @@ fn pair(traces: &[Vec<Line>]) -> BTreeMap<Place, Place> {
 fn key<'a>(line: &'a Line, is_sent: bool, addresses: &BTreeMap<&'a str, &'a str>) -> Key<'a> {
     let peer = line.peer_id.as_deref().unwrap_or_default();
     let (channel, message) = (line.channel.as_str(), line.message.as_str());
-    if line.number > 0 && !peer.is_empty() {
+    let is_numbered = line.number > 0;
+    if is_numbered && !peer.is_empty() {
         let (sender, recipient) = if is_sent { (line.id.as_str(), peer) } else { (peer, line.id.as_str()) };
         return Key::Numbered { sender, recipient, channel, number: line.number };
     }
@@ -91,9 +92,9 @@ fn key<'a>(line: &'a Line, is_sent: bool, addresses: &BTreeMap<&'a str, &'a str>
         // The sender may know only an address, so both sides identify the recipient by name.
         let addr = line.peer_addr.as_deref().unwrap_or_default();
         let recipient = addresses.get(addr).copied().unwrap_or(addr);
-        return Key::Stranger { sender: &line.id, recipient, channel, message };
+        return Key::Unnumbered { sender: &line.id, recipient, channel, message };
     }
-    Key::Stranger { sender: peer, recipient: &line.me, channel, message }
+    Key::Unnumbered { sender: peer, recipient: &line.me, channel, message }
 }
 
 /// Which member's name belongs to which address.

@@ -9,8 +9,8 @@ use crate::render::label::{label, note};
 use crate::trace::Line;
 
 /// Rows of one kind that lie this close together are drawn as one.
-const TOGETHER_NS: u64 = 5_000_000;
-/// How far back a row is looked for that a new arrow joins.
+const MERGE_WITHIN_NS: u64 = 5_000_000;
+/// How many recent rows a new arrow or note may merge with.
 const LOOK_BACK: usize = 12;
 
 /// Which part of the traces is drawn, by the boot clock.
@@ -29,7 +29,7 @@ pub(crate) struct Window {
 pub(crate) struct Mark {
     /// When.
     pub(crate) at_ns: u64,
-    /// Beside whose lane.
+    /// The name of the member that it happened to.
     pub(crate) lane: String,
     /// What.
     pub(crate) text: String,
@@ -69,7 +69,7 @@ pub(crate) enum RowKind {
         lanes: Vec<usize>,
         /// What.
         text: String,
-        /// Whether it comes from outside.
+        /// Whether it comes from a [`Mark`] rather than from a trace.
         is_mark: bool,
     },
 }
@@ -86,7 +86,7 @@ pub(crate) struct Arrow {
 }
 
 impl Sequence {
-    /// The diagram of these traces: one trace a lane, of the lane's name.
+    /// Builds the diagram. `traces[n]` belongs to the member named `lanes[n]`.
     pub(crate) fn build(lanes: &[String], traces: &[Vec<Line>], window: Window, marks: &[Mark]) -> Self {
         let mut builder = Builder::new(lanes, traces, window);
         let matched = matched(traces);
@@ -97,7 +97,7 @@ impl Sequence {
             }
             match line.step.as_str() {
                 "sent" => builder.sent(*trace, line, matched.is_pair[n]),
-                "received" if !matched.is_pair[n] => builder.orphan(*trace, line),
+                "received" if !matched.is_pair[n] => builder.received_unpaired(*trace, line),
                 _ => builder.other(*trace, line),
             }
         }
@@ -150,25 +150,28 @@ impl<'a> Builder<'a> {
 
     fn sent(&mut self, from: usize, line: &Line, arrived: bool) {
         let chatter = line.is_periodic() || (line.message == "Coordinator" && !arrived);
-        let Some(to) = self.peer_lane(line).filter(|_| !chatter && self.shows(line.at_ns)) else { return };
+        if chatter || !self.shows(line.at_ns) {
+            return;
+        }
+        let Some(to) = self.peer_lane(line) else { return };
         if from != to {
             self.arrow(line.at_ns, Arrow { from, to, arrived }, label(line));
         }
     }
 
-    /// A message whose sender's trace does not show it: a killed sender takes its last lines along.
-    fn orphan(&mut self, to: usize, line: &Line) {
-        let Some(from) = self.peer_lane(line).filter(|_| !line.is_periodic() && self.shows(line.at_ns))
-        else {
+    /// Draws a message that only its recipient traced. A killed sender may not have written its last lines.
+    fn received_unpaired(&mut self, to: usize, line: &Line) {
+        if line.is_periodic() || !self.shows(line.at_ns) {
             return;
-        };
+        }
+        let Some(from) = self.peer_lane(line) else { return };
         if from != to {
             self.arrow(line.at_ns, Arrow { from, to, arrived: true }, label(line));
         }
     }
 
     fn other(&mut self, lane: usize, line: &Line) {
-        if let Some(text) = note(line).filter(|_| self.shows(line.at_ns)) {
+        if self.shows(line.at_ns) && let Some(text) = note(line) {
             self.note(line.at_ns, lane, text, false);
         }
     }
@@ -227,7 +230,7 @@ impl<'a> Builder<'a> {
     /// A row of the same kind, close enough, and not before anything that this lane saw or did.
     fn row_to_join(&self, lane: usize, at: i64, same: impl Fn(&RowKind) -> bool) -> Option<usize> {
         let first = self.open_from[lane].max(self.rows.len().saturating_sub(LOOK_BACK));
-        let close = |row: &Row| at.abs_diff(row.at_ns) <= TOGETHER_NS;
+        let close = |row: &Row| at.abs_diff(row.at_ns) <= MERGE_WITHIN_NS;
         (first..self.rows.len()).rev().find(|n| close(&self.rows[*n]) && same(&self.rows[*n].kind))
     }
 

@@ -15,14 +15,14 @@ use crate::trace::{Line, parse};
 
 /// A file that begins with more unreadable lines is something else, and may be endless.
 const BAD_START_LINES_MAX: u64 = 10;
-/// Times and views up to this leave room for a diagram's sums.
+/// The largest time or view number accepted, so that adding to one can't overflow.
 const NUMBER_MAX: u64 = i64::MAX as u64;
 /// A lane is as wide as its name. Every valid name fits, even with escapes.
 const NAME_BYTES_MAX: usize = 256;
 /// Clocks that started this close together are the same: two machines hardly ever boot at the same moment.
 const SAME_CLOCK_NS: u64 = 100_000_000;
 
-/// What members wrote.
+/// The contents of all trace files.
 #[derive(Debug, Default)]
 pub(super) struct Traces {
     /// The lines of each member that a diagram can show. Their `at_ns` is the wall clock, since 1970.
@@ -75,9 +75,12 @@ impl Traces {
             let read = read.map_err(|error| unreadable(file, &error))?;
             let line = read.text.as_deref().and_then(parse).filter(is_plausible);
             is_trace |= line.is_some();
+            let looks_like_other_file =
+                !is_trace && (read.text.is_none() || skipped.count() == BAD_START_LINES_MAX);
+            let is_cut_off = read.text.as_ref().is_some_and(|text| !text.ends_with('\n'));
             match line {
-                None if !is_trace && (read.text.is_none() || skipped.count() == BAD_START_LINES_MAX) => return Err(no_trace(file)),
-                None if read.text.as_ref().is_some_and(|text| !text.ends_with('\n')) => self.gaps.push(format!(
+                None if looks_like_other_file => return Err(no_trace(file)),
+                None if is_cut_off => self.gaps.push(format!(
                     "{} ends within a line, as the trace of a killed process may: its last steps can be missing.",
                     file.display()
                 )),
@@ -88,7 +91,7 @@ impl Traces {
                     line.count.unwrap_or_default()
                 )),
                 Some(mut line) if is_drawn(&line) => {
-                    let started = *clock.get_or_insert_with(|| self.clock_of(&line));
+                    let started = *clock.get_or_insert_with(|| self.boot_time_of(&line));
                     line.at_ns = line.at_ns.saturating_add(started).min(NUMBER_MAX);
                     self.members.entry(line.me.clone()).or_default().push(line);
                 }
@@ -102,7 +105,7 @@ impl Traces {
     }
 
     /// When the clock of this line's machine started.
-    fn clock_of(&mut self, line: &Line) -> u64 {
+    fn boot_time_of(&mut self, line: &Line) -> u64 {
         let wall = line.wall.parse::<Timestamp>().map_or(0, Timestamp::as_nanosecond);
         let started = u64::try_from(wall).unwrap_or_default().saturating_sub(line.at_ns);
         if let Some(same) = self.clocks.iter().find(|clock| clock.abs_diff(started) < SAME_CLOCK_NS) {

@@ -39,7 +39,7 @@ const NOT_REPEATED: [(&str, bool); 6] = [
 #[derive(Debug)]
 pub(super) struct Broken {
     seed: u64,
-    /// Faults that the scenario had before it was made small.
+    /// Faults that the scenario had before shrinking.
     faults_before: usize,
     small: Shrunk,
     /// When it broke in the small scenario, from the beginning of the first phase.
@@ -85,7 +85,7 @@ impl Broken {
         }
     }
 
-    /// Whether it was interrupted: there may be a smaller one.
+    /// Whether Ctrl-C interrupted the work, so that a smaller failing scenario may exist.
     pub(super) const fn is_cut(&self) -> bool {
         self.is_cut
     }
@@ -95,7 +95,7 @@ impl Broken {
         self.small.scenario.to_toml()
     }
 
-    /// One sentence.
+    /// Says which seed violated which invariant, and when.
     pub(super) fn sentence(&self) -> String {
         let Violation { invariant, text, .. } = &self.small.violation;
         format!(
@@ -105,7 +105,7 @@ impl Broken {
         )
     }
 
-    /// For people.
+    /// Formats the report as text.
     pub(super) fn text(&self) -> String {
         let mut text = format!("BROKEN       {}\n", self.sentence());
         text.push_str(&format!(
@@ -125,7 +125,7 @@ impl Broken {
         text
     }
 
-    /// For programs.
+    /// Formats the report for `--json`.
     pub(super) fn json(&self) -> Value {
         json!({
             "seed": self.seed,
@@ -165,6 +165,7 @@ fn quoted(word: String) -> String {
     if word.chars().all(is_plain) { word } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
+/// The simulator's callbacks for the replay: they record the trace's tail, and stop at Ctrl-C.
 struct Listener<'a> {
     interrupt: &'a Interrupt,
     tail: Shared<Tail>,
@@ -183,7 +184,7 @@ impl Spectator for Listener<'_> {
     }
 }
 
-/// The last lines of a trace that tell something.
+/// The last lines of a trace, without periodic heartbeats.
 #[derive(Debug, Default)]
 struct Tail {
     lines: VecDeque<Vec<u8>>,
@@ -208,7 +209,7 @@ impl Write for Tail {
 }
 
 impl Tail {
-    /// When what happened.
+    /// Each step's time since `began`, and its description.
     fn steps(&self, began: Timestamp) -> Vec<(Duration, String)> {
         let told = self.lines.iter().filter_map(|line| {
             let line = parse(std::str::from_utf8(line).ok()?)?;

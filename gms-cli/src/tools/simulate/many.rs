@@ -20,8 +20,8 @@ use crate::signals::Interrupt;
 use super::plan::Plan;
 use super::progress::Progress;
 
-/// How often an interruption is looked for while nothing else happens.
-const LOOK: Duration = Duration::from_millis(100);
+/// How often to check for Ctrl-C while waiting for results.
+const INTERRUPT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The result of one simulation.
 #[derive(Debug)]
@@ -30,7 +30,7 @@ struct SeedResult {
     simulated: Duration,
     healed_after: Option<Duration>,
     violation: Option<Violation>,
-    /// The final checks that failed.
+    /// The end-of-run checks that failed.
     checks: Vec<String>,
     coverage: Coverage,
     draws: Draws,
@@ -100,7 +100,7 @@ impl Sum {
         self.failed.as_ref().map(|(seed, text)| format!("seed {seed}: {text}"))
     }
 
-    /// For people.
+    /// Formats the totals as text. `took` is the real time that all runs needed.
     pub(super) fn text(&self, plan: &Plan, took: Duration) -> String {
         let seconds = took.as_secs_f64();
         let speed = self.simulated.as_secs_f64() / seconds.max(1e-9);
@@ -142,7 +142,7 @@ impl Sum {
         format!("{text}{}\n{}\n{summary}", self.draws, self.coverage)
     }
 
-    /// For programs.
+    /// Formats the totals for `--json`.
     pub(super) fn json(&self, plan: &Plan) -> Value {
         let heal =
             self.slowest_heal.map(|(after, seed)| json!({ "seed": seed, "after_ms": Millis::from(after) }));
@@ -189,12 +189,12 @@ pub(super) fn run(plan: &Plan, interrupt: &Interrupt, progress: &Progress) -> Su
         let mut waiting = BTreeMap::new();
         let mut counted = seeds.start;
         while !sum.is_over() && !interrupt.is_set() {
-            match results.recv_timeout(LOOK) {
+            match results.recv_timeout(INTERRUPT_POLL_INTERVAL) {
                 Ok((seed, seed_result)) => drop(waiting.insert(seed, seed_result)),
                 Err(RecvTimeoutError::Timeout) => continue,
                 Err(RecvTimeoutError::Disconnected) => break,
             }
-            while let Some(seed_result) = waiting.remove(&counted).filter(|_| !sum.is_over()) {
+            while !sum.is_over() && let Some(seed_result) = waiting.remove(&counted) {
                 sum.add(counted, seed_result);
                 counted += 1;
             }
@@ -206,7 +206,7 @@ pub(super) fn run(plan: &Plan, interrupt: &Interrupt, progress: &Progress) -> Su
     sum
 }
 
-/// Takes one seed after the other.
+/// A worker thread: claims and runs the `next` seed, until it reaches `end` or `is_over` is set.
 fn work(
     plan: &Plan,
     next: &AtomicU64,

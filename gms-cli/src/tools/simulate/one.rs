@@ -20,11 +20,11 @@ use super::trace::TraceFile;
 pub(super) struct Done {
     pub(super) report: Report,
     pub(super) violation: Option<Violation>,
-    /// Each final check's description, and what it found if it failed.
+    /// Each end-of-run check's description, and what it found if it failed.
     pub(super) checks: Vec<(&'static str, Option<String>)>,
-    /// How far it came, where it was interrupted.
+    /// A sentence on how far the run got, if Ctrl-C interrupted it.
     interrupted: Option<String>,
-    end: End,
+    end: FinalState,
     coverage: Coverage,
     draws: Draws,
     /// Commands of the scenario that members refused.
@@ -33,7 +33,7 @@ pub(super) struct Done {
 
 /// How the world is when the run is over.
 #[derive(Debug)]
-struct End {
+struct FinalState {
     live: usize,
     /// The number of the member list (view), if all living members have the same.
     view: Option<u64>,
@@ -41,13 +41,15 @@ struct End {
     without_majority: usize,
 }
 
+/// The simulator's callbacks: they start the trace, show progress and stop at Ctrl-C.
 struct Watcher<'a> {
     interrupt: &'a Interrupt,
     progress: &'a Progress,
     trace: Option<&'a TraceFile>,
+    /// Whether the cluster has formed, so that the scenario itself is running.
     has_begun: bool,
     /// Whether Ctrl-C interrupted the run.
-    is_cut: bool,
+    is_interrupted: bool,
 }
 
 impl Spectator for Watcher<'_> {
@@ -64,8 +66,8 @@ impl Spectator for Watcher<'_> {
         } else {
             self.progress.forming(world.events());
         }
-        self.is_cut = self.interrupt.is_set();
-        if self.is_cut { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        self.is_interrupted = self.interrupt.is_set();
+        if self.is_interrupted { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 }
 
@@ -81,19 +83,19 @@ pub(super) fn run(
     interrupt: &Interrupt,
     progress: &Progress,
 ) -> Result<Done, Failure> {
-    let mut watcher = Watcher { interrupt, progress, trace, has_begun: false, is_cut: false };
+    let mut watcher = Watcher { interrupt, progress, trace, has_begun: false, is_interrupted: false };
     let result = run::run_watched(scenario, &mut watcher);
     progress.end();
     if let Some(trace) = trace {
         trace.finish()?;
     }
     let outcome = result.map_err(|error| Failure::fault(error.to_string()))?;
-    let interrupted = watcher.is_cut.then(|| cut_short(&outcome, watcher.has_begun, !checks.is_empty()));
+    let interrupted = watcher.is_interrupted.then(|| describe_interruption(&outcome, watcher.has_begun, !checks.is_empty()));
     Ok(Done::of(&outcome, checks, interrupted))
 }
 
 /// How far a run came that was interrupted.
-fn cut_short(outcome: &Outcome, has_begun: bool, has_checks: bool) -> String {
+fn describe_interruption(outcome: &Outcome, has_begun: bool, has_checks: bool) -> String {
     let scenario = outcome.world.scenario();
     let whole = scenario.run_for.saturating_add(scenario.heal_for).as_secs_f64();
     let mut text = if has_begun {
@@ -118,6 +120,7 @@ impl Done {
         let without_majority =
             outcome.world.up().filter(|process| is_isolated(process.node().state())).count();
         let all_agree = views.all(|view| view.is_some() && view == first);
+        let view = if all_agree { first.map(|(_, number)| number) } else { None };
         Self {
             report: Report::new(outcome),
             violation: outcome.violation.clone(),
@@ -126,7 +129,7 @@ impl Done {
             coverage: outcome.world.coverage(),
             draws: outcome.world.draws().clone(),
             refused: outcome.world.refused_commands().to_vec(),
-            end: End { live, view: first.filter(|_| all_agree).map(|(_, number)| number), without_majority },
+            end: FinalState { live, view, without_majority },
         }
     }
 
@@ -140,7 +143,7 @@ impl Done {
         self.violation.is_none() && self.checks.iter().all(|(_, found)| found.is_none())
     }
 
-    /// For people; what broke is told elsewhere.
+    /// Formats the result as text, without the violation, which gets its own report.
     pub(super) fn text(&self) -> String {
         let report = Report { violation: None, ..self.report.clone() };
         let mut text =
@@ -174,7 +177,7 @@ impl Done {
         text
     }
 
-    /// For programs. Times of the machine are left out: the same seed gives the same bytes.
+    /// Formats the result for `--json`. CPU time is left out, so that the same seed gives the same bytes.
     pub(super) fn json(&self) -> Result<Value, Failure> {
         let mut value = serde_json::to_value(&self.report)
             .map_err(|error| Failure::fault(format!("the report has no form in JSON ({error})")))?;
