@@ -175,8 +175,12 @@ fn healthy(health: &Health, members: &[Member]) -> String {
 
 /// One phrase for each host that some jobs depend on alone.
 fn one_host(health: &Health, facts: Option<&Facts<'_>>) -> Vec<String> {
+    // With one member, it goes without saying.
+    if health.members <= 1 {
+        return Vec::new();
+    }
     let mut jobs = BTreeMap::<_, Vec<_>>::new();
-    for (job, host) in health.one_host.iter().filter(|_| health.members > 1) {
+    for (job, host) in &health.one_host {
         let is_relayed = facts.is_some_and(|it| it.only_relays(host, job));
         jobs.entry((host, is_relayed)).or_default().push(label(job).into_owned());
     }

@@ -82,7 +82,7 @@ fn installed(ViewChange { view, joined, left, crashed, expelled, gone }: &ViewCh
         |verdict| crashed.iter().filter(move |it| it.evidence.verdict == verdict).map(|it| &it.member);
     [
         if is_large { format!("view {}: {} members", view.id(), view.len()) } else { view.to_string() },
-        listed("joined", joined.iter().filter(|_| !is_first)),
+        if is_first { String::new() } else { listed("joined", joined.iter()) },
         listed("joined again", gone.iter().filter(is_back)),
         listed("left", left.iter()),
         listed("crashed", removed(Verdict::Gone)),

@@ -100,8 +100,9 @@ fn advice_on_seeds(seeds: &[(SeedName, SeedAnswer)]) -> String {
     let up = seeds.iter().filter(|(_, response)| response.is_from_process()).count();
     let needed = quorum::needed(seeds.len());
     if up < needed {
+        let verb = if needed == 1 { "is" } else { "are" };
         return format!(
-            "{up} of {} seeds are up, and {needed} are needed: start more of them, or correct --join",
+            "{up} of {} seeds are up, and {needed} {verb} needed: start more of them, or correct --join",
             seeds.len()
         );
     }

@@ -163,7 +163,7 @@ impl Warning {
             }
             Self::TimingNotStored(_) => "give this voter --state-dir, or the cluster's --member-timeout",
             Self::SchedulesWait(_) => {
-                "start those voters; without them, the schedules soon begin anew and report a gap"
+                "start those voters; without them, the schedules soon start over and report a gap"
             }
             Self::SchedulesNotStored(_) => {
                 "start those voters or repair their --state-dir; restarting a majority without it lets runs go on, but a time may then repeat"

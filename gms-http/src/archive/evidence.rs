@@ -46,7 +46,7 @@ pub(super) fn check(checker: &str, reason: &Reason) -> String {
         Reason::Refused | Reason::Disconnected => "its address refuses connections",
         Reason::Replaced => "another process answers at its address",
         Reason::Requested => "somebody asked for it",
-        _ => "it was silent",
+        _ => "the suspect was silent",
     };
     format!("{checker} began a final check, because {cause}.")
 }

@@ -59,7 +59,7 @@ fn a_removal_is_a_story_with_times() {
     assert_eq!(summary, "c was removed because nobody could reach it for 7.5 s. It has not come back.");
     let expected = [
         "08.740 b reported it: no contact for 6.3 s.",
-        "08.750 a began a final check, because it was silent.",
+        "08.750 a began a final check, because the suspect was silent.",
         "10.000 b also probed it, and got no answer.",
         "10.000 a gave up after 1.2 s: no answer to 4 requests, and a new connection timed out.",
         "10.000 c was removed: it is not in view 4.",

@@ -17,13 +17,13 @@ pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         let [name] = &problem.about[..] else { continue };
         let seed = facts.seed_of(name);
         let at_seed = grouping.find(&["seed_missing", "seed_misfit"]).into_iter().find(|it| is_at(it, seed));
-        match at_seed.filter(|_| seed.is_some_and(is_running)) {
+        match at_seed {
             // It has been started again, so the cause is whatever keeps it out.
-            Some(obstacle) => {
+            Some(obstacle) if seed.is_some_and(is_running) => {
                 let words = (obstacle.what.clone(), vec![problem.what.clone()], obstacle.next.clone());
                 grouping.add(words, |it| it == problem || it == obstacle);
             }
-            None => dead.push((name, seed, problem)),
+            _ => dead.push((name, seed, problem)),
         }
     }
     let line = |name, problem: &Warning| removal(facts, name).unwrap_or_else(|| problem.what.clone());
