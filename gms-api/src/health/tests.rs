@@ -203,6 +203,22 @@ fn nobody_is_told_to_start_a_seed_that_runs() {
 }
 
 #[test]
+fn a_restarted_voter_is_told_to_wait() {
+    let steps = |restarted: usize| {
+        let seeds = [0, 1, 2].map(|n| {
+            let (name, waits) = (format!("h{n}:1"), n < restarted);
+            json!({ "name": name, "reachable": false, "answer_kind": "running", "waits": waits })
+        });
+        let health = with_roles(view("joining"), json!({ "seeds": seeds }), json!([]));
+        health.to_diagnosis().causes.into_iter().map(|it| it.next).collect::<Vec<_>>()
+    };
+    for restarted in [1, 2] {
+        assert_eq!(steps(restarted), ["gms wait; if this lasts, run gms doctor, and read this member's log"]);
+    }
+    assert_eq!(steps(0), ["open that port for UDP and TCP; gms doctor tests both"]);
+}
+
+#[test]
 fn only_a_cluster_that_existed_is_recovered() {
     let mut seeds = seeds();
     for seed in [1, 2] {

@@ -222,11 +222,22 @@ pub(super) fn not_joined(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
 fn waits_for_seeds(facts: &Facts<'_>) -> Option<Words> {
     let (me, quorum, waiting) = (&facts.view.me, &facts.view.quorum, facts.waiting_voters());
     let missing: Vec<_> = facts.seeds.seeds.iter().filter(|it| it.waits != Some(true)).collect();
-    // If a majority waits, something else keeps it from starting.
-    let port = port(&missing.first().filter(|_| waiting < quorum.needed)?.name);
+    let port = port(&missing.first()?.name);
     let has = |kind: AnswerKind| missing.iter().any(|it| it.kind().as_ref() == Some(&kind));
     let mut details: Vec<_> = missing.iter().map(|it| answer(it)).collect();
     let running = waiting + missing.iter().filter(|it| it.kind() == Some(AnswerKind::Running)).count();
+    // A voter has restarted beside running ones, which must first give up its old process.
+    if running >= quorum.needed && waiting > 0 && has(AnswerKind::Running) {
+        let summary = format!("{me} reaches {running} of {} voters, and waits to join them.", quorum.seeds);
+        details.push("A short wait is normal after a voter restarts.".into());
+        let step = if running < quorum.seeds { "start the other voters" } else { "run gms doctor" };
+        let next = format!("gms wait; if this lasts, {step}, and read this member's log");
+        return Some((summary, details, next));
+    }
+    // If a majority waits, something else keeps it from starting.
+    if waiting >= quorum.needed {
+        return None;
+    }
     if running >= quorum.needed {
         details.push(
             "A firewall probably blocks this member's port, unless its log names another reason.".into(),
