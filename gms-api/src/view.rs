@@ -164,11 +164,14 @@ pub struct Warning {
     /// The members, addresses or protocol that it concerns, where status needs them to find a common cause.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub about: Vec<String>,
+    /// The step after `gms why`, if a job's advice begins with that command. It never leaves the member.
+    #[serde(skip)]
+    pub(crate) after_why: Option<String>,
 }
 
 impl Warning {
     pub(crate) fn new(kind: &str, what: impl Into<String>, next: impl Into<String>) -> Self {
-        Self { kind: kind.into(), what: what.into(), next: next.into(), about: Vec::new() }
+        Self { kind: kind.into(), what: what.into(), next: next.into(), about: Vec::new(), after_why: None }
     }
 
     pub(crate) fn about(self, names: impl IntoIterator<Item: ToString>) -> Self {

@@ -122,7 +122,7 @@ impl LocalState {
         let Self { history, replica, last_voters, .. } = self;
         let mut health = Health::undiagnosed(view, seeds, roles, history, now_ms);
         if health.health == Grade::NoMajority && view.voters.is_some() {
-            explain_wait(&self.status.me, replica, &mut health.problems);
+            explain_wait(&self.status.me, view, seeds, replica, &mut health.problems);
         }
         // A second cluster goes first: a job that runs twice is worse than one that stops.
         health.problems.sort_by_key(|it| it.kind != "second_cluster");

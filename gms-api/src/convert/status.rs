@@ -92,6 +92,11 @@ pub fn warning(kind: &str, what: &str, next: &str) -> Warning {
     Warning::new(kind, what, next)
 }
 
+/// Returns the advice on a job's problem for a reader who has just run `gms why`.
+pub fn step_after_why(problem: &Warning) -> &str {
+    problem.after_why.as_deref().unwrap_or(&problem.next)
+}
+
 /// Returns what a warning concerns, if it may share its cause with another.
 fn subjects(status: &Status, warning: &event::Warning) -> Vec<String> {
     let me = status.me.name.clone();
@@ -115,7 +120,8 @@ fn advice(warning: &event::Warning) -> String {
     let general = warning.advice();
     match warning {
         event::Warning::SeedsNotStored(why) | event::Warning::MemoNotStored(why) => {
-            // The reason reads `FILE: ERROR`.
+            // These released variants hold only the text `FILE: ERROR`, and can't gain a field.
+            // Any other text gets the general advice.
             let Some((folder, _)) = why.rsplit_once(": ").and_then(|(file, _)| file.rsplit_once('/')) else {
                 return general.into();
             };

@@ -27,10 +27,7 @@ pub fn is_personal_seat(name: &str) -> bool {
 pub(super) fn standing(view: &View, seeds: &Seeds) -> Option<Warning> {
     view.voters.as_ref()?;
     let (me, hears_majority) = (&view.me, view.quorum.reachable >= view.quorum.needed);
-    let silent = seeds.seeds.iter().filter(|it| !it.reachable).filter_map(|it| it.member.as_deref());
-    let silent = silent.collect::<Vec<_>>().join(", ");
-    let missed = if silent.is_empty() { silent } else { format!(" It misses {silent}.") };
-    let (what, next) = match view.state {
+    let next = match view.state {
         State::Joining => {
             return Some(Warning::new(
                 "not_joined",
@@ -39,30 +36,35 @@ pub(super) fn standing(view: &View, seeds: &Seeds) -> Option<Warning> {
             ));
         }
         State::Member if hears_majority => return None,
-        State::Member | State::Isolated if view.members_only => (
-            format!("{me} has no contact with a majority of the voters, so its list is stale.{missed}"),
-            String::from(HEALS),
-        ),
-        State::Member | State::Isolated => (
-            format!("{me} has no contact with a majority of the voters, so its jobs stop.{missed}"),
-            if hears_majority {
-                cluster::check_ports("the voters", me)
-            } else {
-                "repair the network, or restart the voters with their state directories".into()
-            },
-        ),
+        State::Member | State::Isolated if view.members_only => String::from(HEALS),
+        State::Isolated if hears_majority => cluster::check_ports("the voters", me),
+        State::Member | State::Isolated => {
+            "repair the network, or restart the voters with their state directories".into()
+        }
         _ => return None,
     };
-    Some(Warning::new("no_majority", what, next))
+    Some(no_majority(view, seeds, None, next))
+}
+
+/// Words the problem of a replica without a majority. `wait` is what else holds it up.
+fn no_majority(view: &View, seeds: &Seeds, wait: Option<&str>, next: String) -> Warning {
+    let me = &view.me;
+    let effect = if view.members_only { "its list is stale" } else { "its jobs stop" };
+    let silent = seeds.seeds.iter().filter(|it| !it.reachable).filter_map(|it| it.member.as_deref());
+    let silent = silent.collect::<Vec<_>>().join(", ");
+    let missed = if silent.is_empty() { silent } else { format!(" It misses {silent}.") };
+    let wait = wait.map(|why| format!(" It is waiting: {why}.")).unwrap_or_default();
+    let what = format!("{me} has no contact with a majority of the voters, so {effect}.{missed}{wait}");
+    Warning::new("no_majority", what, next)
 }
 
 /// Adds what a replica waits for. The first of the `problems` says that it can't act.
-pub(crate) fn explain_wait(me: &Member, report: &ReplicaReport, problems: &mut Vec<Warning>) {
+pub(crate) fn explain_wait(me: &Member, view: &View, seeds: &Seeds, report: &ReplicaReport, problems: &mut Vec<Warning>) {
     let (Some(wait), Some(why)) = (&report.waits_for, report.explain_wait()) else { return };
     let (me, next) = (&me.name, report.advice(ReplicaSetup::voters_of(me) != Some(0)));
     let next =
         next.unwrap_or_else(|| "wait; if this lasts, read this member's log, and run gms doctor".into());
-    // The replica waits for a bootstrap, which is a problem of its own. Other waits amend the first problem.
+    // The replica waits for a bootstrap, which is a problem of its own. Other waits replace the first problem.
     if report.census.is_some() || *wait == Wait::Unlisted {
         problems.retain(|it| it.kind != "not_joined");
         let census = report.census.as_ref().map(|census| format!(" {census}")).unwrap_or_default();
@@ -79,7 +81,7 @@ pub(crate) fn explain_wait(me: &Member, report: &ReplicaReport, problems: &mut V
                 "no_majority",
                 Wait::Unresolved | Wait::Mismatch(_) | Wait::DnsLag | Wait::LastChance(_) | Wait::RollCall(_),
             ) => {
-                (first.what, first.next) = (format!("{} Also, {why}.", first.what), next);
+                *first = no_majority(view, seeds, Some(&why), next);
             }
             _ => {}
         }

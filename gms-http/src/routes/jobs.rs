@@ -47,12 +47,7 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<JobStory, Proble
     for problem in roles.iter().flat_map(|role| &role.job).flat_map(|job| &job.problems) {
         if !story.summary.contains(&problem.what) {
             story.summary = format!("{} {}", story.summary, problem.what).trim_start().into();
-            // The reader has just run `gms why`, so keep only the step after it.
-            let next = match problem.next.strip_prefix("gms why") {
-                Some(rest) => rest.split_once("; then ").map(|(_, then)| then),
-                None => Some(problem.next.as_str()),
-            };
-            story.advice.extend(next.map(|next| format!("Next: {next}")));
+            story.advice.push(format!("Next: {}", convert::step_after_why(problem)));
         }
     }
     story.advice.extend(last_loss(&past));

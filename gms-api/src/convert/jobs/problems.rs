@@ -206,7 +206,7 @@ impl Problems {
         match progress.open_failure() {
             Some((run, Outcome::Missed)) => {
                 let what = format!("{name} missed {}: it could not start in time", words::run(run));
-                list.push(warning("job_failing", &what, &format!("{why}; then {mend}")));
+                list.push(investigate("job_failing", &what, why, &mend));
             }
             Some((run, Outcome::Killed(code))) => {
                 let run = words::run(run);
@@ -237,7 +237,7 @@ impl Problems {
     /// Adds at most one problem with timing. A run may be `patience` milliseconds late.
     fn schedule(&mut self, job: &JobStatus<'_>, progress: Progress, now_ms: u64, patience: u64) {
         let Self { name, argument, why, list } = self;
-        let accept = format!("{why}; then wait for the next run, or accept it with gms jobs ack {argument}");
+        let accept = format!("wait for the next run, or accept it with gms jobs ack {argument}");
         let newest = progress.running.or_else(|| Some(progress.last?.0));
         let reached_ms = newest.map_or(0, |run| run.slot_ms).max(progress.from_ms);
         let is_overdue = |due: &u64| due.saturating_add(patience) < now_ms && progress.paused_ms.is_none();
@@ -261,17 +261,18 @@ impl Problems {
             let busy = if job.state == JobState::Running { ": the one before is still running" } else { "" };
             let what = format!("{name} has not started its run of {}{busy}", words::time(due));
             let next = if busy.is_empty() {
-                String::from("then repair what keeps it waiting")
+                String::from("repair what keeps it waiting")
             } else {
-                format!("then let that run end, or end it with gms jobs stop {argument}")
+                format!("let that run end, or end it with gms jobs stop {argument}")
             };
-            list.push(warning("run_overdue", &what, &format!("{why}; {next}")));
+            list.push(investigate("run_overdue", &what, why, &next));
         } else if request_waits_since(job, &progress)
             .is_some_and(|ms| ms.max(reached_ms).saturating_add(patience.max(REQUEST_PATIENCE_MS)) < now_ms)
         {
             let what = format!("{name} has not started the run that an operator asked for");
             let next = "clients before 0.1.3 ignore such requests, so upgrade such an owner or move the job";
-            list.push(warning("run_overdue", &what, &format!("{why}; {next}")));
+            let problem = warning("run_overdue", &what, &format!("{why}; {next}"));
+            list.push(Warning { after_why: Some(next.into()), ..problem });
         // An older proposer passes the field on unread, so a later run may not have cleared it.
         } else if let Some(slot_ms) =
             progress.passed_ms.filter(|ms| newest.is_none_or(|run| run.slot_ms < *ms))
@@ -282,9 +283,9 @@ impl Problems {
             } else {
                 ("", accept)
             };
-            list.push(warning("runs_missed", &format!("{}{busy}", words::passed(name, slot_ms)), &next));
+            list.push(investigate("runs_missed", &format!("{}{busy}", words::passed(name, slot_ms)), why, &next));
         } else if let Some(run) = newest.filter(|run| run.missed > 0 && !progress.is_acknowledged) {
-            list.push(warning("runs_missed", &words::missed(name, run), &accept));
+            list.push(investigate("runs_missed", &words::missed(name, run), why, &accept));
         }
     }
 }
@@ -349,6 +350,11 @@ fn hosts(job: &JobStatus<'_>, has_trouble: impl Fn(&Candidacy) -> bool) -> Strin
 fn serving<'a>(job: &'a JobStatus<'a>) -> impl Iterator<Item = &'a (&'a gms_core::Member, Candidacy)> {
     let owner = job.owner.map(|owner| owner.id);
     job.candidacies.iter().filter(move |(member, _)| !member.drains || owner == Some(member.id))
+}
+
+/// A problem whose advice is to run the command `why`, and then to take `step`.
+fn investigate(kind: &str, what: &str, why: &str, step: &str) -> Warning {
+    Warning { after_why: Some(step.into()), ..warning(kind, what, &format!("{why}; then {step}")) }
 }
 
 fn warning(kind: &str, what: &str, next: &str) -> Warning {
