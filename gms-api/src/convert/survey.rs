@@ -365,7 +365,8 @@ fn dedup_key(problem: &Warning) -> Option<(String, BTreeSet<String>)> {
         "packet_loss" | "certificate_expiring" | "authority_expiring" if !problem.about.is_empty() => {
             problem.about.iter().cloned().collect()
         }
-        // Older releases send no `about`, but the advice in `next` names the member too.
+        _ if let Some(names) = subjects_in_old_text(problem) => names.into_iter().map(String::from).collect(),
+        // The advice in `next` names the member, and is the same in older releases.
         "member_missing" | "member_flapping" | "packet_loss" => BTreeSet::from([problem.next.clone()]),
         // These texts contain no measurements, which would differ between members.
         "certificate_expiring" | "certificate_expired" | "authority_expiring" | "other_seeds" => {
@@ -374,4 +375,14 @@ fn dedup_key(problem: &Warning) -> Option<(String, BTreeSet<String>)> {
         _ => return None,
     };
     Some((problem.kind.clone(), concerns))
+}
+
+/// Returns what `about` would hold. Members before 0.1.7 send only sentences, so this reads their wording.
+fn subjects_in_old_text(Warning { kind, what, next, .. }: &Warning) -> Option<Vec<&str>> {
+    Some(match kind.as_str() {
+        "packet_loss" => next.strip_prefix("repair the network between ")?.split(" and ").collect(),
+        "certificate_expiring" => vec![what.strip_prefix("the certificate of ")?.split_once(" expires in ")?.0],
+        "authority_expiring" => vec![what.strip_prefix("the CA \"")?.rsplit_once('"')?.0],
+        _ => return None,
+    })
 }
