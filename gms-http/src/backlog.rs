@@ -1,11 +1,14 @@
 //! The last events, from which HTTP readers and the `--on-event` hook read at their own pace.
 //!
-//! A reader is only a position, so it can resume after a broken connection, and it learns of each
-//! gap. The high bits of an id stand for the member's name. That tells a reader that returns after
-//! a restart, to which all events are new, from one that has heard the past from another member.
-//! Up to 0.1.5 all bits were random, so only the name of a member that this one has seen counts.
+//! A reader is only the id of its last event, so it can resume after a broken connection. If it has missed
+//! events, it gets the event `lagged` as the notice of that gap.
 //!
-//! A *run* is one lifetime of the member's process. A gap reaches the reader as the event `lagged`.
+//! A *run* is one lifetime of the member's process. The high bits of an id are a hash of the member's name,
+//! which tells two kinds of unknown id apart. A reader from an earlier run of this member needs all kept
+//! events. A reader from another member has seen them there, and needs only new ones. Up to 0.1.5 all bits
+//! were random, so an id counts as another member's only if it matches a name that this member has seen.
+//!
+//! *Early warnings*, `member_quiet` and `member_heard`, are kept apart, and have no ids of their own.
 
 mod warnings;
 
@@ -86,7 +89,7 @@ impl Backlog {
         self.push_json(event, &json(event), Removals::default());
     }
 
-    /// Keeps an event, which `json` has written out but for its `removals`.
+    /// Appends an event. `json` is its serialized form, without the evidence in `removals`.
     pub(crate) fn push_json(&self, event: &Event, json: &str, removals: Removals) {
         let entry = Entry::new(self.newest(), event, json);
         self.0.send_modify(|ring| {
@@ -206,8 +209,9 @@ impl Ring {
         // The id just before the oldest event that is still kept.
         let forgotten = self.newest - self.entries.len() as u64;
         let is_of_this_run = (self.origin..=self.newest).contains(&last);
-        let (resume, gap) = if !is_of_this_run && self.others.contains(&(last >> COUNTER_BITS)) {
-            // The reader comes from another member, and would take our past for news.
+        let is_of_other_member = !is_of_this_run && self.others.contains(&(last >> COUNTER_BITS));
+        let (resume, gap) = if is_of_other_member {
+            // The reader comes from another member, and would mistake our past events for new ones.
             (self.newest, convert::lagged(1, true))
         } else if !is_of_this_run {
             // Nobody knows how the other run ended. The reader has missed at least this run's `started`.

@@ -2,6 +2,8 @@
 //!
 //! Output is too large to replicate. So each member stores the runs of its own host, and sends the others a
 //! [`Question`] when a user asks. The HTTP interface's other requests between members use the same channel.
+//!
+//! A *role* is a job's internal name. The *view* is the cluster's replicated list of members and jobs.
 
 mod definitions;
 mod folder;
@@ -43,10 +45,10 @@ pub(crate) use unfinished::{add_lost, add_missed};
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 /// In a small cluster, the other members are asked too: they may have had the job before. An older
 /// one without an HTTP interface never answers.
-const OTHERS_MAX: Duration = Duration::from_millis(500);
-/// Anyone may ask for a list, so it must not cause questions without bound.
+const NON_HOST_ANSWER_MAX: Duration = Duration::from_millis(500);
+/// The most members asked for one request. Any client may list runs, so the cost must be bounded.
 const ASKED_MAX: usize = 64;
-/// New claims for which a member asks the others at once.
+/// The most concurrent lookups of which user a job belongs to.
 const CLAIMS_ASKING_MAX: usize = 8;
 
 /// What one member asks another. The answer is JSON too.
@@ -73,7 +75,7 @@ pub(crate) enum Question {
         #[serde(default)]
         from: u64,
     },
-    /// The answer is null if the member that asks may not know.
+    /// The job's commands. The answer is null if the member that asks is not allowed to see them.
     Definitions { role: String },
     /// Which users these jobs belong to. Each name may come with its owner at the member that asks.
     Owners { names: Vec<(String, Option<String>)> },
@@ -133,15 +135,15 @@ impl RunKeeper {
     }
 
     /// Keeps a run of the member's own process, and returns it with its id.
-    pub fn keep(&self, role: &str, told: RunOutput) -> PastRun {
-        self.keep_for(&Party::Operator, role, told)
+    pub fn keep(&self, role: &str, reported: RunOutput) -> PastRun {
+        self.keep_for(&Party::Operator, role, reported)
     }
 
-    pub(crate) fn keep_for(&self, party: &Party, role: &str, told: RunOutput) -> PastRun {
-        let RunOutput { mut run, output, truncated, offset, .. } = told;
+    pub(crate) fn keep_for(&self, party: &Party, role: &str, reported: RunOutput) -> PastRun {
+        let RunOutput { mut run, output, truncated, offset, .. } = reported;
         run.claimant = self.has_operators.then(|| party.code());
         (run.id, run.member) = (format!("{}-{}-{}", run.slot_ms, run.token, run.attempt), self.name.clone());
-        // A client may have sent anything.
+        // Rebuild the record, so that our limits also apply to output from a client.
         let written = std::mem::take(&mut run.output_bytes);
         let mut kept = RunOutput::new(run, output.as_bytes());
         (kept.run.output_bytes, kept.truncated) = (written, kept.truncated || truncated);
@@ -242,7 +244,7 @@ impl RunKeeper {
             for (_, id, name, is_host) in others.into_iter().take(ASKED_MAX) {
                 let (keeper, question) =
                     (self.clone(), Question::Runs { role: role.into(), with_running: true });
-                let time = if is_host { ANSWER_MAX } else { OTHERS_MAX };
+                let time = if is_host { ANSWER_MAX } else { NON_HOST_ANSWER_MAX };
                 asking.spawn(async move {
                     (name, is_host, keeper.ask::<Vec<PastRun>>(id, &question, time).await)
                 });
@@ -303,7 +305,8 @@ impl RunKeeper {
     }
 }
 
-/// A member without operators would show the output to all its clients. Older ones understand no other refusal.
+/// Replaces the output with a refusal, because a member without `--operators` would show it to all its
+/// clients. Older releases understand no other form of refusal.
 fn withheld(mut kept: RunOutput) -> RunOutput {
     let name = &kept.run.member;
     kept.output = format!("[{name} gives output only to members that have --operators: ask on {name}]\n");

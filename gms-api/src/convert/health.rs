@@ -1,4 +1,7 @@
-//! The verdict on a cluster, and what the loss of a host would stop.
+//! Builds the *verdict* of `gms status` on a cluster's health, and predicts what the loss of a host would stop.
+//!
+//! Both start from what one member knows, its [`LocalState`]. That includes the *view*, the replicated list of
+//! members and jobs. A *survey* adds the other members' *reports* on their own links, disks and keys.
 
 use std::collections::BTreeMap;
 
@@ -31,13 +34,13 @@ const KNOWN_TO_ALL: [&str; 9] = [
 pub const PRIORITY_LOWERED: &str = "priority_lowered";
 /// Most problems, and most unheard members, in a report.
 const REPORTED_MAX: usize = 16;
-/// The loss at which a lease can't rely on a link.
-const USELESS_LOSS: f64 = 0.4;
+/// The share of lost packets at which a link can't reliably renew a *lease*, a member's right to run jobs.
+const BROKEN_LINK_LOSS: f64 = 0.4;
 
 /// All that one member knows without asking another.
 #[derive(Debug)]
 pub struct LocalState {
-    /// Its account of itself.
+    /// The status that the member's core reports.
     pub status: Status,
     warnings: Vec<event::Warning>,
     /// The same as the API shows it. Each warning added here reaches every member's verdict.
@@ -175,10 +178,10 @@ impl LocalState {
         // Leases need only the links that end at a seed. A seed is a member that votes.
         let is_seed = view.members.iter().any(|it| it.name == view.me && it.seed.is_some());
         // Three missed heartbeats in a row, plus a quarter interval for delay.
-        let patience = (self.status.timing.heartbeat_interval * 13 / 4).as_millis();
+        let silence_max_ms = (self.status.timing.heartbeat_interval * 13 / 4).as_millis();
         let is_unheard = |it: &&Member| {
             let carries_leases = is_seed || it.seed.is_some();
-            let is_broken = u128::from(it.silent_for_ms) > patience || it.loss_in >= USELESS_LOSS;
+            let is_broken = u128::from(it.silent_for_ms) > silence_max_ms || it.loss_in >= BROKEN_LINK_LOSS;
             carries_leases && is_broken
         };
         let mut unheard: Vec<_> = view.members.iter().filter(is_unheard).collect();

@@ -31,12 +31,12 @@ pub fn roles(status: &Status, now_ms: u64) -> Roles {
     all
 }
 
-/// The same without candidates. Each shard would list every member that shares its group.
+/// All jobs and locks, without candidates. Each shard would list every member that shares its group.
 pub fn owners(status: &Status, now_ms: u64) -> Roles {
     owners_by(status, &Failover::of(status, &[]), now_ms)
 }
 
-/// The same, with `failover` to tell which standbys count.
+/// Like [`owners`], with `failover` to tell which standbys could take over.
 pub(super) fn owners_by(status: &Status, failover: &Failover<'_>, now_ms: u64) -> Roles {
     let is_stale = status.is_stale();
     let roles = status.view.iter().flat_map(|view| {
@@ -47,7 +47,7 @@ pub(super) fn owners_by(status: &Status, failover: &Failover<'_>, now_ms: u64) -
     Roles { roles: roles.collect(), stale: Some(is_stale), unknown: Unknown::default() }
 }
 
-/// One of them.
+/// The job or lock with this name, with its candidates.
 pub fn role(status: &Status, name: &str, now_ms: u64) -> Option<Role> {
     let view = status.view.as_deref()?;
     let is_known = view.roles().iter().any(|role| role.name == name) || view.is_job(name);
@@ -56,7 +56,7 @@ pub fn role(status: &Status, name: &str, now_ms: u64) -> Option<Role> {
     Some(role)
 }
 
-/// The attempt that has no result yet, as far as a view knows it. Its turn may have ended.
+/// The attempt that has no result yet, as far as a view knows it. Its owner may have lost the job since.
 pub fn open_run(mark: &RoleMark) -> Option<PastRun> {
     let run = mark.progress?.running.filter(|run| run.turn != gms_core::Token::NONE)?;
     Some(PastRun {
@@ -84,7 +84,7 @@ fn add_candidates(view: &View, role: &mut Role) {
 }
 
 fn row(status: &Status, view: &View, failover: &Failover<'_>, name: &str, now_ms: u64) -> Role {
-    let (is_stale, is_resting) = (status.is_stale(), !status.rest_left.is_zero());
+    let (is_stale, in_grace_period) = (status.is_stale(), !status.rest_left.is_zero());
     let role = view.role(name);
     let named = role.and_then(|role| view.member(&role.member()?));
     // A stale view names no owner: a script that reads only `owner` must not find two.
@@ -111,15 +111,15 @@ fn row(status: &Status, view: &View, failover: &Failover<'_>, name: &str, now_ms
         lock: view.is_lock(name).then_some(true),
         shard_of: view.group_of(name).map(String::from),
         job: (!is_stale && view.is_job(name) && !view.is_lock(name))
-            .then(|| job(view, failover, name, is_resting, now_ms)),
+            .then(|| job(view, failover, name, in_grace_period, now_ms)),
         unknown: Unknown::default(),
     }
 }
 
-fn job(view: &View, failover: &Failover<'_>, name: &str, is_resting: bool, now_ms: u64) -> Job {
+fn job(view: &View, failover: &Failover<'_>, name: &str, in_grace_period: bool, now_ms: u64) -> Job {
     let mut job = view.job(name);
-    // A view may name an owner before that member may act.
-    if is_resting && job.state == JobState::Running {
+    // During a new cluster's startup grace period, a job has an owner that may not run it yet.
+    if in_grace_period && job.state == JobState::Running {
         job.state = JobState::Starting;
     }
     let progress = job.progress().unwrap_or_default();
@@ -170,9 +170,9 @@ fn last_result(job: &JobStatus<'_>) -> Option<String> {
     // Reports carry no times, but these two hosts ran the program last.
     let last_owner = job.mark.as_ref().and_then(|mark| mark.last_owner.as_ref());
     // `false` sorts first: the owner, then the last owner, then the rest.
-    let age =
+    let rank =
         |member: &Member| (job.owner.map(|it| it.id) != Some(member.id), last_owner != Some(&member.name));
     let exits = job.candidacies.iter().filter_map(|(member, it)| Some((*member, it, it.report.last_exit?)));
-    let (member, candidacy, code) = exits.min_by_key(|(member, ..)| age(member))?;
+    let (member, candidacy, code) = exits.min_by_key(|(member, ..)| rank(member))?;
     Some(format!("exit {code} on {}", words::host(member, candidacy)))
 }

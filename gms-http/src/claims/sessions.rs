@@ -24,10 +24,10 @@ use crate::problem::Problem;
 /// A session ends after this many of its renewal periods without a successful renewal.
 const IDLE_PERIODS_MAX: u32 = 8;
 
-/// Where a session lies between two renewals.
+/// Holds a session between two renewals.
 #[derive(Default)]
 pub(super) struct Slot {
-    /// A renewal takes it out. One that fails or is cancelled may have lost news, and never puts it back.
+    /// A renewal takes it out. One that fails or is cancelled may have lost changes, and never puts it back.
     session: Mutex<Option<Session>>,
     /// Ends the long poll early, at the client's request.
     wake: Notify,

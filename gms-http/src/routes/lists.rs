@@ -20,7 +20,7 @@ use crate::problem::Problem;
 const WAIT_DEFAULT_MS: u64 = 5_000;
 const WAIT_MAX_MS: u64 = 60_000;
 /// How often a waiting request looks for suspicions, which the stream of changes lacks.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How many changes share one look at the list. A new stream begins with one for each member.
 const CHANGES_MAX: usize = 1024;
 
@@ -41,11 +41,11 @@ pub(super) async fn serving(call: Call<ServingQuery>) -> Result<MemberList, Prob
     wait(&call.app, query, Some(&tags)).await
 }
 
-/// Answers once the list differs from the follower's. With the tags of a `pool`, that is the serving list.
+/// Answers once the list differs from the follower's. With `serving_tags`, that is the serving list.
 async fn wait(
     app: &App,
     query: MembersQuery,
-    pool: Option<&[(String, String)]>,
+    serving_tags: Option<&[(String, String)]>,
 ) -> Result<MemberList, Problem> {
     let end =
         Instant::now() + Duration::from_millis(query.wait_ms.unwrap_or(WAIT_DEFAULT_MS).min(WAIT_MAX_MS));
@@ -60,7 +60,7 @@ async fn wait(
         if list.forming {
             return Err(unknown(FORMING));
         }
-        if let Some((tags, view)) = pool.zip(local.status.view) {
+        if let Some((tags, view)) = serving_tags.zip(local.status.view) {
             narrow(&mut list, app.control.choose_serving(view, tags, &listed));
         }
         if list.awaited && !listed.is_empty() {
@@ -69,7 +69,7 @@ async fn wait(
         if query.after.as_ref() != Some(&list.version) || Instant::now() >= end {
             return Ok(list);
         }
-        let _ = timeout_at(end.min(Instant::now() + LOOK_AGAIN), changes.next()).await;
+        let _ = timeout_at(end.min(Instant::now() + POLL_INTERVAL), changes.next()).await;
     }
 }
 

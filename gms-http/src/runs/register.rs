@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use gms_core::member::MemberId;
 use tokio::sync::{Notify, oneshot};
 
-/// Who stands behind a claim.
+/// The identity of the client that makes a claim.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Party {
     /// An anonymous client of the TCP port.
@@ -29,12 +29,12 @@ impl Party {
         }
     }
 
-    /// Whether it must leave a name to `owner`.
+    /// Whether this party is refused a name that `owner` has. Between equal ranks, the first claim wins.
     pub(super) fn yields_to(&self, owner: &Self) -> bool {
         self != owner && self.rank() <= owner.rank()
     }
 
-    /// The form in kept runs and between members.
+    /// The text form, for stored runs and for messages between members.
     pub(crate) fn code(&self) -> String {
         match self {
             Self::Anyone => "anyone".into(),
@@ -100,7 +100,7 @@ struct Claimant {
     party: Party,
     pid: Option<i32>,
     /// Dropping this ends the claim.
-    _stays: oneshot::Sender<()>,
+    _evict_on_drop: oneshot::Sender<()>,
 }
 
 impl Name {
@@ -158,7 +158,8 @@ impl Register {
     ) -> Result<Registration, Party> {
         let mut names = self.lock();
         names.last_number += 1;
-        let (number, (_stays, evicted)) = (names.last_number, oneshot::channel());
+        let number = names.last_number;
+        let (_evict_on_drop, evicted) = oneshot::channel();
         let entry = names.all.entry(key(name).into()).or_default();
         if let Some(owner) = entry.owner().filter(|owner| party.yields_to(owner)) {
             return Err(owner.clone());
@@ -170,7 +171,7 @@ impl Register {
             self.news.notify_one();
         }
         let claims = if is_lock { &mut entry.locks } else { &mut entry.jobs };
-        claims.insert(number, Claimant { party, pid, _stays });
+        claims.insert(number, Claimant { party, pid, _evict_on_drop });
         Ok(Registration { register: Arc::clone(self), key: key(name).into(), number, evicted })
     }
 
