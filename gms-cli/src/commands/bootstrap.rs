@@ -19,6 +19,7 @@ use crate::{output, remote};
 const STEP_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) fn command(args: &BootstrapArgs) -> Result<Code, Failure> {
+    // `--lost none` states that no replica is lost, which differs from leaving the flag out.
     let lost = match &args.lost[..] {
         [] => None,
         [only] if only == "none" => Some(&[][..]),
@@ -41,6 +42,7 @@ pub(crate) fn command(args: &BootstrapArgs) -> Result<Code, Failure> {
     Ok(Code::Success)
 }
 
+/// Asks for step after step until the member has a result, and prints each new warning.
 async fn follow(client: &Client, lost: Option<&[String]>) -> Result<Bootstrapped, Error> {
     let mut step = match client.step_bootstrap(lost, false).await {
         // A member of 0.1.6 has only the plain command.

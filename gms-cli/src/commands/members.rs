@@ -1,6 +1,7 @@
 //! `gms members`: prints the member list, or follows it for a script.
 //!
-//! A follower may configure a load balancer, so a wrongly empty list would be an outage. While the member is
+//! A *follower* is this command with `--watch`, or with a program to run at each change.
+//! It may configure a load balancer, so a wrongly empty list would be an outage. While the member is
 //! cut off or its cluster is still forming, the follower keeps its last list. With `--serving`, the list has
 //! only the members that should get requests.
 
@@ -84,7 +85,7 @@ fn watch_lists(client: &Client, args: &MembersArgs) -> MemberWatch {
     if args.serving {
         client.watch_serving(&tags)
     } else if args.list.status.is_some_and(|status| status != StatusFilter::Quiet) {
-        // A stale list has no suspicions.
+        // A cut-off member's stale list marks no suspects, so filtering by status needs a current list.
         client.watch_members()
     } else {
         client.watch_members().with_stale()
@@ -211,7 +212,8 @@ async fn follow(
     }
 }
 
-/// A follower with a program is a service, and may boot before its member. Waiting cures no wrong flag.
+/// A follower with a program is a service, and may boot before its member. So it waits out errors,
+/// except those that point to a wrong flag.
 fn waits_at_start(args: &MembersArgs, error: &Error) -> bool {
     !args.program.is_empty()
         && !matches!(error.kind, ErrorKind::Invalid(_) | ErrorKind::Untrusted(_) | ErrorKind::Unexpected(_))

@@ -20,7 +20,8 @@ pub(crate) fn command(args: &RecoverArgs) -> Result<Code, Failure> {
     if view.members_only {
         return Err(Failure::fault(SeedChangeRefusal::MembersOnly.to_string()));
     }
-    if view.voters.is_some() {
+    let chooses_voters_automatically = view.voters.is_some();
+    if chooses_voters_automatically {
         return Err(Failure::fault(RecoveryRefusal::Automatic.to_string()));
     }
     let before = printable::copy(&before).unwrap_or(before);
@@ -41,7 +42,7 @@ pub(crate) fn command(args: &RecoverArgs) -> Result<Code, Failure> {
     Ok(Code::Success)
 }
 
-/// What `--lost` would have to name, and what follows.
+/// Says whether a recovery is needed, and if so, which seeds to pass to `--lost`.
 fn preview(seeds: &Seeds) -> String {
     let (rows, needed) = (&seeds.seeds, seeds.needed);
     let is_silent = |seed: &&Seed| {

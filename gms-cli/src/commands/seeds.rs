@@ -16,9 +16,9 @@ use crate::exit::{Code, Failure};
 use crate::render::{seeds_table, show};
 use crate::{output, remote};
 
-/// How often a change that is under way is looked at.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// Has replicas choose their own voters. To any other member, it is a host.
+/// How often to ask whether a change is complete.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The argument that tells replicas to choose their own voters. Other members read it as a host name.
 const AUTO: &str = "auto";
 
 pub(crate) fn command(args: &SeedsArgs) -> Result<Code, Failure> {
@@ -28,7 +28,7 @@ pub(crate) fn command(args: &SeedsArgs) -> Result<Code, Failure> {
         None => {
             let member = remote::reader(&args.at)?;
             let seeds = member.ask(Client::seeds)?;
-            // A replica outside a view lists the addresses that it asks, which are no seeds.
+            // Only replicas report `voters`. Until one has joined, it lists the addresses that it tries, not seeds.
             if !args.json && seeds.state == State::Joining && member.ask(Client::view)?.voters.is_some() {
                 output::line("This replica is in no cluster. `gms status` says what it waits for.")?;
             } else {
@@ -73,7 +73,7 @@ fn set(args: &SetSeedsArgs) -> Result<Code, Failure> {
             .ask(async |client| client.step_seeds(&args.seeds, &args.confirm).await)
             .map_err(explain)?;
         if !step.done {
-            std::thread::sleep(LOOK_EVERY);
+            std::thread::sleep(POLL_INTERVAL);
         }
         let seeds = member.ask(Client::seeds)?;
         let stop = |why: &str| {
@@ -131,7 +131,7 @@ fn explain(error: Error) -> Failure {
     }
 }
 
-/// Whether some member still runs with `--join any:`, although the seeds are fixed.
+/// Whether some member still runs as a replica (`--join any:`), although the seeds are fixed.
 fn has_unconverted_replicas(member: &remote::Writer) -> bool {
     // The change is complete, so a failed request must not fail the command.
     member.ask(Client::view).is_ok_and(|view| view.notes.iter().any(|note| note.kind == "fixed_seeds"))
@@ -185,6 +185,6 @@ fn until(
                 "the change was not decided in time: see `gms seeds` and `gms events`, then try again",
             ));
         }
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }

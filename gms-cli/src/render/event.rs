@@ -11,14 +11,15 @@ pub(crate) fn event_line(event: &Event, paint: Paint) -> String {
 
 /// Removes from an event what people need not read, and returns whether anything is left.
 ///
-/// Each run and each lock takes two views or more, which would push out all other events.
+/// The cluster records each job run and each lock in two or more *views* (versions of the member list).
+/// Their events would crowd out all others.
 pub(crate) fn keep_news(kind: &mut Kind) -> bool {
     let Kind::ViewInstalled { changes, .. } = kind else { return true };
     changes.jobs.retain(|job| !job.is_routine() && !job.role.starts_with(CRONTAB_PREFIX));
     !changes.is_routine()
 }
 
-/// Whether the event is good news.
+/// The event's colour: good, bad, a warning or plain.
 pub(crate) fn event_tone(event: &Event) -> Tone {
     match &event.kind {
         // Most members learn of a death only from this event.

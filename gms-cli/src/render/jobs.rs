@@ -1,4 +1,7 @@
 //! Formats jobs, locks and shards (together, *roles*) for `gms jobs`, `gms roles` and `gms top`.
+//!
+//! A role has at most one *owner*, chosen from its *candidates*, and a fencing *token*. An answer is *stale* if
+//! the member that gave it has no contact with the cluster.
 
 use std::collections::BTreeMap;
 
@@ -26,14 +29,15 @@ const HEADINGS: [&str; 11] = [
 
 const JOB_HEADINGS: [&str; 7] = ["JOB", "STATE", "HOST", "LAST RUN", "RESULT", "NEXT RUN", "SCHEDULE"];
 /// The width of `gms jobs`.
-const COLUMNS: usize = 100;
+const TABLE_WIDTH: usize = 100;
 // Indexes into `JOB_HEADINGS`.
 const JOB: usize = 0;
 const HOST: usize = 2;
 const RESULT: usize = 4;
 const SCHEDULE: usize = 6;
-/// Which column gives way next, and down to what width. The name is last, because people copy it into commands.
-const CUTS: [(usize, usize); 7] =
+/// The columns to shorten in a table that is too wide, in order, each with its minimum width.
+/// The name is last, because people copy it into commands.
+const SHRINK_ORDER: [(usize, usize); 7] =
     [(SCHEDULE, 16), (HOST, 16), (RESULT, 12), (SCHEDULE, 8), (HOST, 8), (RESULT, 9), (JOB, 16)];
 
 /// The table of `gms jobs`.
@@ -101,11 +105,11 @@ fn running_for(role: &Role, now: Timestamp) -> Option<String> {
 
 /// Shortens cells until the table fits.
 fn fit(rows: &mut [[String; JOB_HEADINGS.len()]]) {
-    for (column, least) in CUTS {
+    for (column, least) in SHRINK_ORDER {
         let width = |column: usize| rows.iter().map(|row| row[column].width()).max().unwrap_or(0);
         // Two spaces separate the columns.
         let others: usize = (0..JOB_HEADINGS.len()).filter(|it| *it != column).map(|it| width(it) + 2).sum();
-        let room = COLUMNS.saturating_sub(others).max(least);
+        let room = TABLE_WIDTH.saturating_sub(others).max(least);
         for cell in rows.iter_mut().map(|row| &mut row[column]).filter(|cell| cell.width() > room) {
             // Names of hosts and derived names of jobs differ at their ends.
             let tail_width = if matches!(column, JOB | HOST) { room / 2 } else { 0 };
@@ -269,7 +273,7 @@ fn tone(role: &Role) -> Tone {
     }
 }
 
-/// Seconds in short. Another host's clock may be ahead, which counts as zero.
+/// Formats seconds as `45s` or `2h05m`. Another host's clock may be ahead, which counts as zero.
 fn span(seconds: i64) -> String {
     match seconds {
         ..60 => format!("{}s", seconds.max(0)),

@@ -1,4 +1,7 @@
-//! Members and views as tables.
+//! Formats a member's answers as tables: members, seeds, keys, certificates and versions.
+//!
+//! A *view* is a numbered version of the member list. *Voters* count towards a majority. They are either fixed
+//! addresses (*seeds*), or chosen automatically among *replicas*, whose non-voters are *spares*.
 
 use gms_api::internal::is_personal_seat;
 use gms_api::{Certificates, Keys, Member, MemberStatus, Seeds, Service, State, Tags, View, Voters};
@@ -112,7 +115,8 @@ pub(crate) fn view_text(view: &View, paint: Paint) -> String {
         out.push_str(&format!("transport    {name}\n"));
     }
     // A joiner has yet to learn the cluster's timeout.
-    if view.view > 0 {
+    let has_joined = view.view > 0;
+    if has_joined {
         out.push_str(&format!("timeout      {:?}\n", view.timing.member_timeout_ms.to_duration()));
     }
     out.push_str(&format!("asked        {}: {state}{}\n", view.me, connected(view)));

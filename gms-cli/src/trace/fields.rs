@@ -1,5 +1,7 @@
 //! Picks the JSON fields that `--trace` records for each protocol message. Large payloads are only
 //! summarised.
+//!
+//! A *view* is a numbered member list. A change applies to the view `base`, and `makes` the next one.
 
 use gms_api::Millis;
 use gms_api::convert::{Names, variant_name};
@@ -16,7 +18,7 @@ use serde_json::{Value, json};
 /// A line, whose fields keep their order.
 pub(super) type Object = serde_json::Map<String, Value>;
 
-/// Puts the fields of a datagram.
+/// Adds a datagram's fields to `object`.
 pub(super) fn datagram_fields(object: &mut Object, body: &DatagramBody, names: &Names) {
     let fields = match body {
         DatagramBody::Heartbeat { answers } => match answers {
@@ -42,7 +44,7 @@ pub(super) fn datagram_fields(object: &mut Object, body: &DatagramBody, names: &
     extend(object, fields);
 }
 
-/// Puts the fields of a frame.
+/// Adds the fields of a *frame*, a message on a reliable stream, to `object`.
 pub(super) fn frame_fields(object: &mut Object, body: &FrameBody, names: &Names) {
     let fields = match body {
         FrameBody::SuspectMembers { accusation, requests } => suspects(accusation.0, requests, names),
@@ -97,6 +99,7 @@ fn change_request(request: &ChangeRequest, names: &Names) -> Value {
     }
 }
 
+/// The fields of the consensus messages that decide the next view. Other messages get none.
 fn ballots(body: &FrameBody, names: &Names) -> Value {
     match body {
         FrameBody::Promise { ballot: b, base, .. } => json!({ "ballot": ballot(*b), "base": base.0 }),

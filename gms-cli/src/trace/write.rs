@@ -57,7 +57,7 @@ impl<L: Lines> JsonTrace<L> {
         }
     }
 
-    /// A new incarnation says who it is before its first step.
+    /// Writes an `incarnation` line with the member's addresses, before the first step under each new id.
     fn introduce(&mut self, step: &TraceStep<'_>) {
         if self.me == Some(step.me.id) {
             return;
@@ -70,6 +70,7 @@ impl<L: Lines> JsonTrace<L> {
         self.write(&object);
     }
 
+    /// Remembers the names in this step, because most messages identify members only by id.
     fn learn(&mut self, kind: &StepKind<'_>) {
         match kind {
             StepKind::Event(event) => self.names.learn_event(event),
@@ -154,7 +155,8 @@ impl<L: Lines> JsonTrace<L> {
         let peer = if step_name == "sent" { head.recipient } else { head.sender };
         let known = self.names.find(peer).map(str::to_owned);
         put(object, "peer", known.or_else(|| addr.map(|a| a.to_string())));
-        if peer != ShortId::default() {
+        let has_peer_id = peer != ShortId::default();
+        if has_peer_id {
             put(object, "peer_id", peer.to_string());
         }
         put(object, "peer_addr", addr.map(|a| a.to_string()));

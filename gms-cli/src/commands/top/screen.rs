@@ -1,4 +1,4 @@
-//! What `gms top` knows, and what keys do.
+//! The state of the `gms top` dashboard, and how the member's answers and key presses update it.
 
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
@@ -32,7 +32,7 @@ pub(super) struct Screen {
     pub(super) has_colour: bool,
     /// Whether the help covers everything.
     pub(super) shows_help: bool,
-    /// The list that the arrows move, which also gets most room.
+    /// The index in [`LISTS`] of the list that has the focus. It scrolls, and gets the most room.
     pub(super) chosen: usize,
     /// The first row shown of each list.
     pub(super) first: [usize; LISTS.len()],

@@ -1,4 +1,7 @@
-//! The members' processes. They end with the demo, whatever happens.
+//! Runs each member of `gms demo` as a child process, and forwards the events that it prints.
+//!
+//! No child may outlive the demo. Dropping a [`Member`] kills it, and if the demo itself is killed, each child
+//! exits because its stdin closes.
 
 use std::io::{self, BufRead as _, BufReader};
 use std::net::{SocketAddr, TcpListener, UdpSocket};
@@ -15,7 +18,7 @@ use crate::args::Fault;
 use crate::exit::Failure;
 use crate::network::loopback;
 
-/// Tries to find a port that is free over both protocols.
+/// How many ports to try in the search for ones that are free for both UDP and TCP.
 const PORT_TRIES: usize = 100;
 
 /// A member's process. Dropping it kills it and waits for its end.
@@ -157,14 +160,14 @@ pub(super) fn free_ports(count: usize) -> Result<Vec<u16>, Failure> {
 pub(super) enum Message {
     /// A member's event.
     Event {
-        /// Which member, by place.
+        /// The member's index, in the order of starting.
         member: usize,
         /// The event.
         object: Box<Event>,
     },
     /// A member's process closed its stdout.
     Ended {
-        /// Which member, by place.
+        /// The member's index, in the order of starting.
         member: usize,
     },
     /// Ctrl-C.

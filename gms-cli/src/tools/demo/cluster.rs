@@ -1,4 +1,6 @@
-//! The demo's cluster as its members' event streams show it.
+//! Starts the member processes of `gms demo`, and tracks their state from the events that they print.
+//!
+//! The demo waits for conditions on that state, such as all members having the same *view* (member list).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
@@ -17,7 +19,7 @@ use crate::exit::Failure;
 /// How often traces are read while waiting.
 const TICK: Duration = Duration::from_millis(20);
 /// How long processes may take to start.
-const START_TAKES_MAX: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// How often a start is tried, since a free port may be taken by somebody else before its member binds it.
 const START_TRIES: usize = 3;
 
@@ -45,9 +47,9 @@ pub(super) struct Seen {
     pub(super) removed: BTreeSet<String>,
     /// How many views it installed.
     pub(super) views: usize,
-    /// Whether it was excluded.
+    /// Whether it learned that the cluster had removed it.
     pub(super) excluded: bool,
-    /// Whether it was in again after that.
+    /// Whether it joined again after that.
     pub(super) rejoined: bool,
 }
 
@@ -63,7 +65,7 @@ impl Seen {
 pub(super) struct Cluster {
     /// By name.
     pub(super) seen: BTreeMap<String, Seen>,
-    /// A few sentences for everybody.
+    /// The short narration that the demo prints by default.
     pub(super) story: Story,
     /// Every message, with `--verbose`.
     pub(super) transcript: Transcript,
@@ -106,7 +108,7 @@ impl Cluster {
             // On a busy machine, a member may take so long for its first view that its sentinel, the process
             // that watches for hangs, kills it. That counts as a failed start.
             let is_up = |s: &Seen| s.started && (plan.fault != Fault::Hang || s.view.is_some());
-            self.wait("all members to start", START_TAKES_MAX, |seen| {
+            self.wait("all members to start", START_TIMEOUT, |seen| {
                 seen.values().all(is_up) || seen.values().any(|s| s.ended)
             })?;
             let failed = self.members.iter().find(|m| self.seen[&m.name].ended);
@@ -115,7 +117,7 @@ impl Cluster {
             if tries_left == 0 {
                 return Err(Failure::fault(why));
             }
-            self.forget();
+            self.kill_members();
         }
         let traces = self.members.iter().map(|m| (m.name.clone(), m.trace.clone())).collect();
         self.transcript.follow(traces);
@@ -123,7 +125,7 @@ impl Cluster {
     }
 
     /// Ends all processes, and throws away what they still say.
-    fn forget(&mut self) {
+    fn kill_members(&mut self) {
         // Each reader thread sends `Ended` last. Wait for all, so that the next cluster gets no old events.
         let readers = self.members.len() - self.seen.values().filter(|s| s.ended).count();
         self.members.clear();
@@ -145,7 +147,7 @@ impl Cluster {
 
     /// Ends the cluster; the inbox serves the next one.
     pub(super) fn end(mut self) -> Receiver<Message> {
-        self.forget();
+        self.kill_members();
         self.inbox
     }
 
@@ -168,7 +170,7 @@ impl Cluster {
                 let longest = humantime::format_duration(longest);
                 return Err(Failure::fault(format!(
                     "waited {longest} in vain for {what}{}",
-                    self.what_is_seen()
+                    self.describe_members()
                 )));
             }
             self.turn(deadline)?;
@@ -176,7 +178,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Lets time pass.
+    /// Keeps handling events and traces for `time`.
     pub(super) fn watch(&mut self, time: Duration) -> Result<(), Failure> {
         let deadline = clock::now() + time;
         while clock::now() < deadline {
@@ -188,7 +190,7 @@ impl Cluster {
     /// Waits up to a tick for one message, then prints what is new in the traces.
     fn turn(&mut self, deadline: Timestamp) -> Result<(), Failure> {
         match self.inbox.recv_timeout(deadline.since(clock::now()).min(TICK)) {
-            Ok(Message::Event { member, object }) => self.note(member, &object),
+            Ok(Message::Event { member, object }) => self.apply_event(member, &object),
             Ok(Message::Ended { member }) => {
                 if let Some(seen) = self.members.get(member).and_then(|m| self.seen.get_mut(&m.name)) {
                     seen.ended = true;
@@ -203,7 +205,7 @@ impl Cluster {
         self.transcript.tell()
     }
 
-    fn note(&mut self, member: usize, event: &Event) {
+    fn apply_event(&mut self, member: usize, event: &Event) {
         let Some(seen) = self.members.get(member).and_then(|m| self.seen.get_mut(&m.name)) else { return };
         match &event.kind {
             EventKind::Started { .. } => seen.started = true,
@@ -223,7 +225,7 @@ impl Cluster {
     }
 
     /// Each member's state, for the error of a wait that timed out.
-    fn what_is_seen(&self) -> String {
+    fn describe_members(&self) -> String {
         let mut text = String::new();
         for (name, seen) in &self.seen {
             match &seen.view {

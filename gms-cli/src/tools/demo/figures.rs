@@ -1,4 +1,4 @@
-//! The distribution of the times of many runs.
+//! Summarises the times measured in many rounds of `gms demo` as percentiles.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ pub(super) struct Distribution {
 }
 
 impl Distribution {
-    /// The distribution of these times; `None` of none.
+    /// The distribution of these times, or `None` if `times` is empty.
     pub(super) fn of(mut times: Vec<Duration>) -> Option<Self> {
         times.sort_unstable();
         (!times.is_empty()).then_some(Self { sorted: times })

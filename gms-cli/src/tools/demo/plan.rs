@@ -1,4 +1,8 @@
-//! What the demo is going to do, and whether that makes sense.
+//! Validates the flags of `gms demo`, and chooses the *victims*: the members that will fail.
+//!
+//! The first few members are *seeds*, which vote on changes to the member list. A majority of them must survive,
+//! or the cluster can't remove the victims. The *coordinator* is the member that proposes those changes.
+//! A *sentinel* is a helper process that watches its member, and can kill it if it hangs.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -83,7 +87,7 @@ impl Plan {
         Ok(plan)
     }
 
-    /// How many members are seeds, the first ones: an odd number, since an even one survives no more.
+    /// The number of seeds, rounded down to an odd one: four voters tolerate no more failures than three.
     pub(super) fn seeds(&self) -> usize {
         (self.members.min(SEEDS_MAX) - 1) / 2 * 2 + 1
     }
@@ -96,8 +100,9 @@ impl Plan {
         quorum::is_majority(self.seeds() - lost, self.seeds())
     }
 
-    /// The victims among `members`, which stand in view order: neighbours in the middle, and the coordinator before them if it
-    /// is one.
+    /// Picks the victims from the ordered member list, preferring members that are not seeds.
+    ///
+    /// They come from the middle of the list. With `--coordinator`, they are the coordinator and the first candidates.
     pub(super) fn choose(&self, coordinator: &str, members: &[String]) -> Vec<String> {
         let is_seed = |name: &String| (0..self.seeds()).any(|n| *name == member_name(n));
         let others = members.iter().filter(|name| *name != coordinator);

@@ -1,4 +1,7 @@
-//! What a round came to: as text, and as JSON.
+//! Formats the results of one round of `gms demo`, a [`Death`], as text and as JSON.
+//!
+//! A round makes some members fail (the *victims*). It measures how long each survivor takes to get a *view*,
+//! or member list, without them.
 
 use std::time::Duration;
 
@@ -80,7 +83,7 @@ impl Death {
         out
     }
 
-    /// The round for programs.
+    /// Formats the round for `--json`.
     pub(super) fn json(&self) -> Value {
         let survivors: Vec<Value> = self
             .took

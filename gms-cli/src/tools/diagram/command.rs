@@ -130,7 +130,7 @@ fn choose<'a>(traces: &Traces, all: &'a [Incident], args: &DiagramArgs) -> Resul
     Ok(Part { window, incident: Some(incident) })
 }
 
-/// When the first of the early warnings came that led up to an incident.
+/// The time of the earliest `member_quiet` warning that was still in force when the incident began.
 fn first_warning(traces: &Traces, incident: &Incident) -> Option<u64> {
     let is_news = |line: &&Line| {
         let is_warning_or_recovery = matches!(line.event.as_str(), "member_quiet" | "member_heard")
@@ -145,7 +145,9 @@ fn first_warning(traces: &Traces, incident: &Incident) -> Option<u64> {
     latest.filter(|line| line.event == "member_quiet").map(|line| line.at_ns).min()
 }
 
-/// The moment in nanoseconds since 1970. A time of day is on the day that fits the traces best, the last of several.
+/// The moment in nanoseconds since 1970.
+///
+/// A time of day gets the date that puts it closest to the traces' span, `first..=last`. The later date wins a tie.
 fn nearest(moment: Moment, first: u64, last: u64) -> u64 {
     const DAY_NS: u64 = 24 * 60 * 60 * 1_000_000_000;
     let time = match moment {
@@ -188,7 +190,7 @@ fn incidents_left_out(all: &[Incident], part: &Part<'_>) -> Vec<String> {
     notes
 }
 
-/// As events have it, in milliseconds.
+/// Formats nanoseconds since 1970 as an RFC 3339 time with milliseconds.
 fn stamp(at_ns: u64) -> String {
     let at = Timestamp::from_nanosecond(at_ns.into()).unwrap_or_default();
     format!("{at:.3}")

@@ -1,4 +1,7 @@
-//! The diagram for a terminal: a column a member, what was said at the right.
+//! Draws a sequence diagram as text, with a vertical *lane* per member and each row's label at the right.
+//!
+//! `o-->` is a message, and `o--x` one that its recipient did not trace. `*` is an event at a member, and `#`
+//! an outside action such as a signal.
 
 use super::model::{Arrow, Row, RowKind, Sequence};
 
@@ -22,7 +25,7 @@ pub(super) fn render(sequence: &Sequence) -> String {
     text
 }
 
-/// Where lanes stand.
+/// The layout: `lanes` lanes, each `width` characters wide.
 struct Grid {
     width: usize,
     lanes: usize,

@@ -125,7 +125,7 @@ const fn shows_progress(args: &SimulateArgs) -> bool {
     !args.output.json && !args.output.no_progress
 }
 
-/// Looks into a seed that breaks an invariant.
+/// If a seed violated an invariant, shrinks its scenario and prepares the report.
 fn study(
     args: &SimulateArgs,
     plan: &Plan,
@@ -151,10 +151,10 @@ struct Verdict {
     is_interrupted: bool,
 }
 
-/// What every report begins with.
+/// The fields that every JSON report starts with.
 fn frame(plan: &Plan, verdict: Verdict, broken: Option<&Broken>, problem: Option<&str>) -> Value {
     let Verdict { is_ok, is_interrupted } = verdict;
-    // What held until an interruption says nothing of the rest.
+    // An interrupted run might still have failed later, so `ok` is null unless it already has.
     let is_known = !is_ok || !is_interrupted;
     json!({
         "ok": is_known.then_some(is_ok),
@@ -171,7 +171,7 @@ fn join(report: &mut Value, more: Value) {
     }
 }
 
-/// Tells what broke, and with what the program ends.
+/// Prints and saves the violation, if there is one, and chooses the exit code.
 fn end(
     args: &SimulateArgs,
     broken: Option<&Broken>,
@@ -194,7 +194,7 @@ fn end(
     }
 }
 
-/// Whether nothing that is written overwrites what another flag names. Devices and pipes may be named twice.
+/// Fails if two flags name the same file, which would be overwritten. Devices and pipes may be named twice.
 fn check_distinct(args: &SimulateArgs) -> Result<(), Failure> {
     let named = [
         ("--scenario", args.ready.scenario.as_deref()),
@@ -203,9 +203,9 @@ fn check_distinct(args: &SimulateArgs) -> Result<(), Failure> {
     ];
     for (place, (flag, file)) in named.iter().enumerate() {
         let Some(file) = file.filter(|file| !file.exists() || file.is_file()) else { continue };
-        let Some(place_of_it) = where_is(file) else { continue };
+        let Some(canonical) = canonical_path(file) else { continue };
         for (other, twin) in &named[place + 1..] {
-            if twin.and_then(where_is).is_some_and(|twin| twin == place_of_it) {
+            if twin.and_then(canonical_path).is_some_and(|twin| twin == canonical) {
                 let file = file.display();
                 return Err(Failure::usage(format!(
                     "{flag} and {other} are the same file, {file}: name two"
@@ -216,8 +216,8 @@ fn check_distinct(args: &SimulateArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Where a file is, or would be made, whatever way leads there.
-fn where_is(file: &Path) -> Option<PathBuf> {
+/// The canonical path of a file that need not exist yet.
+fn canonical_path(file: &Path) -> Option<PathBuf> {
     if let Ok(whole) = file.canonicalize() {
         return Some(whole);
     }
@@ -232,7 +232,7 @@ fn check_writable(file: &Path) -> Result<(), Failure> {
     let opened = std::fs::OpenOptions::new().append(true).create(true).open(file);
     opened.map_err(|error| Failure::usage(unwritable(file, &error)))?;
     if !is_there {
-        // It was made a moment ago; where it can't be taken away, it is written over or stays empty.
+        // This check created the file. If removing it fails, only an empty file remains.
         let _ = std::fs::remove_file(file);
     }
     Ok(())

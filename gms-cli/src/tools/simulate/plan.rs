@@ -15,18 +15,18 @@ use crate::{files, output};
 /// The default cluster size. It is large enough that one death does not involve every member.
 const MEMBERS: usize = 20;
 /// The default time of the faults.
-const AT: Duration = Duration::from_secs(10);
-/// Keeps the choice of victims apart from what else is drawn from the seed.
-const VICTIMS: u64 = 0x7669_6374_696d_7300;
+const DEFAULT_FAULT_TIME: Duration = Duration::from_secs(10);
+/// Mixed into the seed, so that the choice of victims is independent of the simulator's other random draws.
+const VICTIM_SALT: u64 = 0x7669_6374_696d_7300;
 /// What stands for stdin where a file is named.
 const STDIN: &str = "-";
-/// Share of the mean delay that is the shortest, as in the default network.
-const SHORTEST: f64 = 0.4;
+/// The minimum network delay as a fraction of the mean, as in the default network.
+const DELAY_MIN_FRACTION: f64 = 0.4;
 
 /// Where scenarios come from.
 #[derive(Clone, Debug)]
 enum Source {
-    /// One that is changed and added to as the flags say.
+    /// A base scenario, with the settings and faults from the flags.
     Flags(Box<Flags>),
     /// A generator of random scenarios, which `--days` names.
     Days(fn(u64) -> Scenario),
@@ -56,7 +56,7 @@ pub(super) struct Plan {
     pub(super) workload: String,
     /// The first seed.
     pub(super) seed: u64,
-    /// How many seeds follow each other, where there is more than one run to sum up.
+    /// How many consecutive seeds to run, or `None` for a single run with a detailed report.
     pub(super) seeds: Option<u64>,
 }
 
@@ -153,7 +153,7 @@ fn find(name: &str, seed: u64) -> published::Published {
     published::named(name, seed).expect("the name was looked up")
 }
 
-/// The names of what is published, and what each asks.
+/// Each built-in scenario's name, and the question that it answers.
 pub(super) fn names() -> Vec<(String, &'static str)> {
     published::all(0).into_iter().map(|published| (published.name, published.question)).collect()
 }
@@ -211,7 +211,7 @@ fn change(scenario: &mut Scenario, world: &WorldArgs) {
     scenario.network.loss = loss.unwrap_or(scenario.network.loss);
     if let Some(delay) = delay {
         scenario.network.delay_mean = *delay;
-        scenario.network.delay_min = delay.mul_f64(SHORTEST);
+        scenario.network.delay_min = delay.mul_f64(DELAY_MIN_FRACTION);
     }
     scenario.heartbeat_recipients = heartbeat_recipients.or(scenario.heartbeat_recipients);
     scenario.transport = match transport {
@@ -223,19 +223,19 @@ fn change(scenario: &mut Scenario, world: &WorldArgs) {
 }
 
 /// A fault at a host.
-type At = fn(usize) -> Fault;
+type FaultAtHost = fn(usize) -> Fault;
 
 /// Adds the faults: nobody is hit twice.
 fn add(scenario: &mut Scenario, faults: &FaultArgs) -> Result<(), Failure> {
     let FaultArgs { at, crash, stop, host_loss, leave, join } = faults;
-    let at = at.unwrap_or_else(|| AT.min(scenario.run_for / 2));
+    let at = at.unwrap_or_else(|| DEFAULT_FAULT_TIME.min(scenario.run_for / 2));
     if at > scenario.run_for {
         let end = scenario.run_for;
         return Err(Failure::usage(format!(
             "--at {at:?}: the run ends at {end:?}, let it happen earlier or make --for longer"
         )));
     }
-    let kinds: [(Option<usize>, At); 4] = [
+    let kinds: [(Option<usize>, FaultAtHost); 4] = [
         (*crash, |host| Fault::Crash { host }),
         (*stop, |host| Fault::Stop { host }),
         (*host_loss, |host| Fault::Down { host }),
@@ -249,7 +249,7 @@ fn add(scenario: &mut Scenario, faults: &FaultArgs) -> Result<(), Failure> {
         )));
     }
     let mut hosts: Vec<usize> = (0..scenario.members).collect();
-    fastrand::Rng::with_seed(scenario.seed ^ VICTIMS).shuffle(&mut hosts);
+    fastrand::Rng::with_seed(scenario.seed ^ VICTIM_SALT).shuffle(&mut hosts);
     for (count, fault) in kinds {
         let mut victims: Vec<usize> = hosts.drain(..count.unwrap_or(0)).collect();
         victims.sort_unstable();
@@ -264,7 +264,8 @@ fn add(scenario: &mut Scenario, faults: &FaultArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The kind of random day that the flags ask for. `is_bare` means that they describe no cluster or fault.
+/// The name of the generator of random scenarios (*days*) that the flags ask for.
+/// `is_bare` means that they describe no cluster or fault.
 fn kind_of_day(args: &SimulateArgs, is_bare: bool) -> Option<&str> {
     let ready = &args.ready;
     let flags = [

@@ -15,8 +15,8 @@ use gms_sim::World;
 use crate::exit::Failure;
 use crate::trace::JsonTrace;
 
-/// Lines that all go to one place. Unlike the trace of a running member it waits for the disk: simulated time stands
-/// still meanwhile.
+/// A writer that all simulated members share. It may block on the disk, because simulated time stands still
+/// meanwhile.
 #[derive(Debug)]
 pub(super) struct Shared<W> {
     target: Arc<Mutex<Target<W>>>,
@@ -64,14 +64,14 @@ impl<W: Write> Lines for Shared<W> {
     }
 }
 
-/// Takes the steps of all members: each has a trace of its own, all into the same lines.
+/// Routes each step to its member's formatter. All formatters share one writer.
 pub(super) struct WorldTrace<W> {
     lines: Shared<W>,
     members: BTreeMap<MemberId, JsonTrace<Shared<W>>>,
 }
 
 impl<W: Write + Send + 'static> WorldTrace<W> {
-    /// A trace that begins here: members know the names of those in their views.
+    /// Starts tracing a running simulation. Each formatter gets the names from its member's current member list.
     pub(super) fn new(lines: Shared<W>, world: &World) -> Self {
         let mut members = BTreeMap::new();
         for process in world.up() {
