@@ -26,9 +26,9 @@ use crate::exit::{Code, Failure};
 use crate::{output, remote};
 
 /// How long `gms lead --at` waits for the first answers of all its members together.
-const ANSWERS_IN: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long queued log lines may take to be written at the end.
-const FLUSH: Duration = Duration::from_millis(500);
+const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// `gms lead --at`
 pub(crate) fn lead(args: &LeadArgs, at: &str) -> Result<Code, Failure> {
@@ -42,7 +42,7 @@ pub(crate) fn serve(
     http_ca: Option<PathBuf>,
     outside: &OutsideArgs,
 ) -> Result<Code, Failure> {
-    let at = At { at: at.into(), timeout: ANSWERS_IN, http_ca };
+    let at = At { at: at.into(), timeout: CONNECT_TIMEOUT, http_ca };
     let secret = Secret { http_secret: outside.http_secret.clone() };
     let (members, open_timeout) = Remote::all(&at, &secret, &job.program.watches)?;
     let member = remote::client(&at, &secret)?;
@@ -91,7 +91,7 @@ pub(crate) fn lock(args: &LockArgs) -> Result<Code, Failure> {
             Finish::Exited(code) => return Ok(code),
             Finish::Stopped => return Ok(caller.stop_code().expect("only a signal stops a lock")),
             Finish::GaveUp(obstacle) if obstacle.reason == Reason::Held => {
-                // Else as quiet as `flock`: cron mails whatever a job prints.
+                // Without --verbose, stay as quiet as `flock`, because cron mails whatever a job prints.
                 if args.verbose
                     && let Some(held) = holder::sentence(&member, &args.name).await
                 {
@@ -131,6 +131,6 @@ fn execute(
     let code = runtime.block_on(work(job));
     // A name lookup may still hang.
     runtime.shutdown_background();
-    log.flush(FLUSH);
+    log.flush(FLUSH_TIMEOUT);
     caller.exit(code?)
 }

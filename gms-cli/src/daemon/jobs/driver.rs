@@ -31,7 +31,7 @@ use crate::exit::Failure;
 
 /// The job that the command line names. All others end with it.
 pub(super) const MAIN: JobId = JobId(0);
-/// Timers notice neither that the wall clock is set, nor that the machine has slept.
+/// The loop rereads the clocks this often, because timers miss a clock change or a system suspend.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
 
 pub(super) struct Driver {
@@ -54,7 +54,7 @@ pub(super) struct Driver {
     tasks: JoinSet<()>,
     /// Runs the main job's health check.
     checker: Checker,
-    /// Checks that the jobs' programs exist. A lock has none, because its program starts at once.
+    /// Checks that the jobs' programs exist. `None` for `gms lock`, whose program starts at once.
     program_checks: Option<ProgramChecks>,
 }
 
@@ -63,7 +63,7 @@ struct Handle {
     job: Arc<Job>,
     journal: Journal,
     commands: mpsc::UnboundedSender<Command>,
-    /// A client's deadline for the running program.
+    /// When the running program must have ended. Only set with remote members.
     deadline: Option<watch::Sender<Timestamp>>,
     /// Dropping it stops the program.
     keep_running: Option<oneshot::Sender<Infallible>>,
@@ -74,7 +74,7 @@ struct Handle {
 }
 
 impl Driver {
-    /// It starts no task yet, so it can move to another thread.
+    /// Creates the driver without spawning a Tokio task, so that it can still move to another thread.
     pub(super) fn new(main: Job, prepared: Standby, source: Source) -> Result<Self, Failure> {
         let members = match &source {
             Source::Own(_) => Members::Own,
@@ -131,10 +131,10 @@ impl Driver {
             Handle { job, journal, commands, deadline: None, keep_running: None, failed, notice: None },
         );
         self.handle(Input::Add(id, spec));
-        self.look_for_programs(id);
+        self.check_programs(id);
     }
 
-    fn look_for_programs(&self, id: JobId) {
+    fn check_programs(&self, id: JobId) {
         if let Some((program_checks, handle)) = self.program_checks.as_ref().zip(self.jobs.get(&id))
             && !handle.job.is_crontab()
         {
@@ -148,7 +148,7 @@ impl Driver {
         for trouble in [Trouble::Notice, Trouble::Mail] {
             self.tell(id, JobInput::Trouble(trouble, None));
         }
-        self.look_for_programs(id);
+        self.check_programs(id);
     }
 
     pub(super) fn tell(&mut self, id: JobId, input: JobInput) {
@@ -228,9 +228,9 @@ impl Driver {
             JobOutput::Extend(until) => handle.deadline.iter().for_each(|deadline| _ = deadline.send(until)),
             JobOutput::Stop => drop(handle.keep_running.take()),
             JobOutput::Record(run, end) => drop(handle.commands.send(Command::Record(end, run.took_ms))),
-            JobOutput::Notify(notice, place) => {
+            JobOutput::Notify(notice, member_index) => {
                 let (job, failed) = (Arc::clone(&handle.job), handle.failed.borrow().clone());
-                let (member, inputs) = (self.source.member(place), self.inputs.clone());
+                let (member, inputs) = (self.source.member(member_index), self.inputs.clone());
                 handle.notice = Some(self.tasks.spawn(async move {
                     let result = notices::deliver(&job, notice, failed, &member).await;
                     let _ =

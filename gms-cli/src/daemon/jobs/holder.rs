@@ -17,7 +17,7 @@ use crate::schedule::timestamp;
 /// Publishing costs the cluster a round of consensus, which a short hold is not worth.
 const PUBLISH_AFTER: Duration = Duration::from_millis(500);
 /// How often a waiter looks who holds the lock.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// For the user, the host and the program each, so that the text fits a published address.
 const WORD_BYTES_MAX: usize = 24;
 
@@ -42,12 +42,12 @@ pub(super) async fn introduce(member: &Member, start: Start, program: &OsStr) ->
 /// Names each new holder on stderr. Without a member to ask, it stays quiet.
 pub(super) async fn follow(member: Option<&Client>, lock: &str) -> Infallible {
     let Some(member) = member else { return std::future::pending().await };
-    let mut told = None;
+    let mut last_printed = None;
     loop {
-        sleep(LOOK_EVERY).await;
-        if let Some(sentence) = sentence(member, lock).await.filter(|it| told.as_ref() != Some(it)) {
+        sleep(POLL_INTERVAL).await;
+        if let Some(sentence) = sentence(member, lock).await.filter(|it| last_printed.as_ref() != Some(it)) {
             output::complain(&format!("still waiting: {sentence}"));
-            told = Some(sentence);
+            last_printed = Some(sentence);
         }
     }
 }

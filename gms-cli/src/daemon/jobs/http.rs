@@ -34,7 +34,8 @@ use answers::{drop_newest_field, obstacle, released, status};
 /// The most calls of one kind that go to a member at once. Each connection costs memory here and there.
 const CALLS_MAX: usize = 32;
 
-static NO_PROOF: Once = Once::new();
+/// Limits the warning about a refused proof of death to one per process.
+static NO_PROOF_WARNING: Once = Once::new();
 
 /// One address of `--at`.
 pub(super) struct Remote {
@@ -48,7 +49,7 @@ pub(super) struct Remote {
     /// Renewals have a queue of their own, so that nothing else delays them.
     renewals: Semaphore,
     other_calls: Semaphore,
-    /// Only people wait for these, so they go one at a time.
+    /// Sends the jobs' commands one at a time. They are only for display, so they can wait.
     definitions: Semaphore,
     state: Mutex<State>,
 }
@@ -59,7 +60,7 @@ struct State {
     is_local: bool,
     /// When the member last answered any call.
     answered_at: Timestamp,
-    claims: BTreeMap<ClaimId, Names>,
+    claims: BTreeMap<ClaimId, RemoteClaim>,
     /// The reverse of `claims`: from the member's id of a claim to the worker's.
     ids: BTreeMap<String, ClaimId>,
     session: Session,
@@ -67,14 +68,14 @@ struct State {
 
 /// What the member calls a claim and its role.
 #[derive(Clone)]
-struct Names {
+struct RemoteClaim {
     id: String,
     role: String,
     /// The task that sends the job's command to the member. It ends with the claim.
     _definer: Arc<tokio::task::JoinSet<()>>,
 }
 
-impl Names {
+impl RemoteClaim {
     fn turns(&self, token: Option<Token>) -> Vec<TurnId> {
         token.iter().map(|token| TurnId::new(&self.role, token.0)).collect()
     }
@@ -127,14 +128,14 @@ impl Remote {
         self.state().client.clone().with_timeout(timeout)
     }
 
-    /// `job` is the one for which a claim is opened.
+    /// Sends `request` in the background, and answers through `inputs`. Only `Call::Open` has a `job`.
     pub(super) fn send(self: &Arc<Self>, request: Request, job: Option<Arc<Job>>, inputs: &Inputs) {
         let (member, inputs) = (Arc::clone(self), inputs.clone());
         tokio::spawn(async move {
             let Request { id, member: place, timeout, call } = request;
             let closed = if let Call::Close(claim) = call { Some(claim) } else { None };
-            let answer = match member.admit(&call, timeout).await {
-                // A thousand calls may wait in the queue, and need no room for a request yet.
+            let answer = match member.wait_for_permit(&call, timeout).await {
+                // Boxed, so that calls take little memory while they wait in the queue.
                 Ok(_permit) => Box::pin(member.call(call, job.as_deref(), timeout)).await,
                 Err(error) => Err(error),
             };
@@ -153,7 +154,7 @@ impl Remote {
     }
 
     /// Waits in the call's queue for as long as the member answers others.
-    async fn admit(&self, call: &Call, patience: Duration) -> Result<Option<SemaphorePermit<'_>>, Obstacle> {
+    async fn wait_for_permit(&self, call: &Call, patience: Duration) -> Result<Option<SemaphorePermit<'_>>, Obstacle> {
         let mut permit = pin!(match call {
             // The worker bounds these.
             Call::RenewAll(_) | Call::Wake(_) | Call::Watch(..) => return Ok(None),
@@ -166,12 +167,12 @@ impl Remote {
             }
             // A newer renewal has taken the place of one that is so late.
             if matches!(call, Call::Renew(..)) || clock::now().since(self.state().answered_at) >= patience {
-                return Err(self.silence());
+                return Err(self.timeout_error());
             }
         }
     }
 
-    fn silence(&self) -> Obstacle {
+    fn timeout_error(&self) -> Obstacle {
         Obstacle::new(Reason::Unavailable, format!("no member at {} answered in time", self.address))
     }
 
@@ -191,7 +192,7 @@ impl Remote {
                 let _definer = Arc::new(self.define(claim.id.clone(), job));
                 state
                     .claims
-                    .insert(id, Names { id: claim.id.clone(), role: job.spec.name.clone(), _definer });
+                    .insert(id, RemoteClaim { id: claim.id.clone(), role: job.spec.name.clone(), _definer });
                 return Ok(shown(claim));
             }
             Call::Renew(id, token) => {
@@ -264,7 +265,7 @@ impl Remote {
     /// Opens a claim. After a refusal it may retry: with fewer fields for an older member, over the Unix socket, or
     /// once with a new proof.
     async fn open(&self, mut request: ClaimRequest, patience: Duration) -> Result<Claim, Obstacle> {
-        // Only the answer tells how long the member may hold a request.
+        // Don't long-poll yet: the safe wait depends on the timing in the first answer.
         request.wait_ms = Some(0);
         if !self.is_local()
             && let Some(socket) = self.socket.preferred_to(&self.client(patience)).await
@@ -287,9 +288,10 @@ impl Remote {
                 continue;
             }
             let error = obstacle(error);
-            if error.reason != Reason::Lapsed || std::mem::replace(&mut has_new_proof, true) {
+            if error.reason != Reason::Lapsed || has_new_proof {
                 return Err(error);
             }
+            has_new_proof = true;
             // The member was restarted, and knows the proof no more.
             self.proof.lock().await.take_if(|proof| Some(&*proof) == request.proof.as_ref());
         }
@@ -297,7 +299,7 @@ impl Remote {
 
     /// Returns the id of this process's proof of death, if it can have one.
     async fn prove(&self, client: &Client, patience: Duration) -> Result<Option<String>, Obstacle> {
-        let mut known = timeout(patience, self.proof.lock()).await.map_err(|_| self.silence())?;
+        let mut known = timeout(patience, self.proof.lock()).await.map_err(|_| self.timeout_error())?;
         if known.is_none() {
             match client.open_proof().await {
                 // Without the guardians' copy, the death of this process alone would count as proof.
@@ -310,7 +312,7 @@ impl Remote {
                     return Err(obstacle(error));
                 }
                 Err(error) if matches!(&error.kind, ErrorKind::Refused(problem) if problem.status == 422) => {
-                    NO_PROOF
+                    NO_PROOF_WARNING
                         .call_once(|| tracing::warn!(%error, "this client claims without a proof of death"));
                 }
                 Err(error) => tracing::debug!(%error, "this client claims without a proof"),
@@ -337,7 +339,7 @@ impl Remote {
     }
 
     /// Fails if the claim was closed while the call waited.
-    fn names(&self, claim: ClaimId) -> Result<Names, ClaimError> {
+    fn names(&self, claim: ClaimId) -> Result<RemoteClaim, ClaimError> {
         self.state().claims.get(&claim).cloned().ok_or(ClaimError::Closed)
     }
 

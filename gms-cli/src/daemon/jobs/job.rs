@@ -30,7 +30,8 @@ use crate::schedule::Schedule;
 
 /// The default of `--stop-timeout`.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long work in the background may go on with `--wait-for-background`. The guardians read milliseconds.
+/// No time limit, for `--wait-for-background`. `Duration::MAX` would overflow the milliseconds that the
+/// supervising helper processes read.
 const FOR_EVER: Duration = Duration::from_millis(u64::MAX);
 /// The variables that describe one job. A `gms lead` that its program starts must not take them for its own.
 const JOB_VARIABLES: &[&str] = &[
@@ -208,7 +209,7 @@ impl Job {
         let stops = Stops { waiting: &[SIGTERM, SIGINT], running: &[] };
         let caller = if args.at.is_some() { Caller::of_client(stops) } else { Caller::of_member(&[]) };
         let mut job = Self::new(role, &["sh".into()], STOP_TIMEOUT, caller.map_err(no_thread)?)?;
-        // Beside JSON, programs read the output as it is.
+        // With JSON, the reader is a program, so the jobs' output gets no labels.
         job.program.labels_output = !args.run.outside.json && args.run.outside.log_format == LogFormat::Text;
         let path = args.paths().find_map(|path| std::path::absolute(path).ok()).unwrap_or_default();
         (job.spec.kind, job.kind) = (JobKind::Crontab, Kind::Crontab(rosters, path));
@@ -268,13 +269,17 @@ impl Job {
 
     /// Takes a new version of its line, unless that has other times or options. Returns whether it did.
     pub(super) fn adopt(&self, new: &Arc<Task>) -> bool {
-        let terms = |task: &Task| (task.entry.schedule.text(), task.entry.options.clone());
-        let same = self.line().filter(|line| terms(&line.task.borrow()) == terms(new));
+        let schedule_and_options = |task: &Task| (task.entry.schedule.text(), task.entry.options.clone());
+        let Some(line) = self.line() else { return false };
+        if schedule_and_options(&line.task.borrow()) != schedule_and_options(new) {
+            return false;
+        }
         let definition = definition::of_line(new);
-        if same.is_some() && *self.definition.borrow() != definition {
+        if *self.definition.borrow() != definition {
             self.definition.send_replace(definition);
         }
-        same.map(|line| line.task.send_replace(Arc::clone(new))).is_some()
+        line.task.send_replace(Arc::clone(new));
+        true
     }
 
     pub(crate) fn holding(mut self, sockets: Vec<OwnedFd>) -> Self {

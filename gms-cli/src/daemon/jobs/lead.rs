@@ -34,7 +34,7 @@ impl Lead {
     /// The role's name is invalid, or no thread can start.
     pub(crate) fn start(gms: &Gms, keeper: RunKeeper, job: Job) -> Result<Option<Self>, Failure> {
         let role = match gms.role_with(&job.spec.name, job.role_options(job.spec.first_report())) {
-            // A cluster can refuse a member that soon. Its reason must decide the exit code.
+            // The cluster may have rejected the member already. That rejection must set the exit code.
             Err(RoleError::Stopped) => return Ok(None),
             role => role.map_err(|error| Failure::usage(error.to_string()))?,
         };

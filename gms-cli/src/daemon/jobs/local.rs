@@ -21,7 +21,7 @@ use super::job::Job;
 use crate::daemon::guard::Remaining;
 
 /// A protocol downgrade changes a schedule's state without a wake-up, so the task also polls.
-const LOOK_AGAIN: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) struct Local {
     pub(super) gms: Gms,
@@ -31,7 +31,7 @@ pub(super) struct Local {
     claims: BTreeMap<ClaimId, Handle>,
 }
 
-/// The way to one claim's task.
+/// The channels to one claim's task.
 struct Handle {
     requests: mpsc::UnboundedSender<Box<Request>>,
     /// Weak, so that only the task decides when the turn is released.
@@ -43,7 +43,7 @@ impl Local {
         Self { gms, keeper, first: Some(first), claims: BTreeMap::new() }
     }
 
-    /// `job` is the one for which a claim is opened.
+    /// Carries out `request`, and answers through `inputs`. Only `Call::Open` needs `job`.
     pub(super) fn send(&mut self, request: Request, job: Option<&Job>, inputs: &Inputs) {
         match request.call {
             Call::Open(id, _, report) => {
@@ -91,7 +91,7 @@ impl Local {
         // Reserves the job's name, so that only operators can claim it over HTTP.
         let registration = self.keeper.own_role(role.name());
         let (gms, inputs, is_scheduled) = (self.gms.clone(), inputs.clone(), job.scheduled().is_some());
-        let claim = OwnClaim { id, gms, inputs, is_scheduled, role, turn: None, shared_turn, shown: None };
+        let claim = OwnClaim { id, gms, inputs, is_scheduled, role, turn: None, shared_turn, reported: None };
         tokio::spawn(async move {
             claim.serve(queue).await;
             drop(registration);
@@ -117,14 +117,14 @@ struct OwnClaim {
     turn: Option<Arc<Turn>>,
     /// Publishes `turn` to the `Handle`.
     shared_turn: watch::Sender<Weak<Turn>>,
-    /// What the worker was last told of it.
-    shown: Option<Box<TurnStatus>>,
+    /// The status of `turn` that the worker last received.
+    reported: Option<Box<TurnStatus>>,
 }
 
 impl OwnClaim {
     async fn serve(mut self, mut requests: mpsc::UnboundedReceiver<Box<Request>>) {
-        let mut has_member = true;
-        let closing = loop {
+        let mut is_member_running = true;
+        let close_request = loop {
             tokio::select! {
                 biased;
                 request = requests.recv() => {
@@ -132,18 +132,18 @@ impl OwnClaim {
                     match request.call {
                         Call::Report(_, report) => self.role.reporter().report(report),
                         Call::Propose(_, entry) => self.turn.iter().for_each(|turn| turn.propose(entry)),
-                        Call::Release(..) => (self.turn, self.shown) = (None, None),
+                        Call::Release(..) => (self.turn, self.reported) = (None, None),
                         // `send` passes on only one other call, `Close`.
                         _ => break request.id,
                     }
                     let _ = self.inputs.send(Input::Answer(request.id, Ok(Answer::Done)));
                 }
-                turn = self.role.next(), if self.turn.is_none() && has_member => {
-                    has_member = turn.is_some();
+                turn = self.role.next(), if self.turn.is_none() && is_member_running => {
+                    is_member_running = turn.is_some();
                     self.begin(turn);
                 }
-                () = news(self.turn.as_deref(), self.shown.as_deref()) => {
-                    self.show(self.turn.as_deref().filter(|turn| turn.is_valid()).map(describe));
+                () = turn_changed(self.turn.as_deref(), self.reported.as_deref()) => {
+                    self.report_if_changed(self.turn.as_deref().filter(|turn| turn.is_valid()).map(describe));
                 }
             }
         };
@@ -151,10 +151,10 @@ impl OwnClaim {
         if let Some(turn) = self.turn.and_then(Arc::into_inner)
             && self.is_scheduled
         {
-            // A member that left at once would take the last result with it.
+            // Wait for the release: if the member left first, the last run's result would be lost.
             turn.release().await;
         }
-        let _ = self.inputs.send(Input::Answer(closing, Ok(Answer::Done)));
+        let _ = self.inputs.send(Input::Answer(close_request, Ok(Answer::Done)));
     }
 
     /// Tells the worker of a new turn. `None` means that the member has stopped.
@@ -166,27 +166,27 @@ impl OwnClaim {
             return;
         };
         self.shared_turn.send_replace(Arc::downgrade(&turn));
-        // Even one that has just ended, because the worker releases only what it has seen.
-        self.show(Some(describe(&turn)));
+        // Report even a turn that has already ended, because the worker releases only what it has seen.
+        self.report_if_changed(Some(describe(&turn)));
         self.turn = Some(turn);
     }
 
-    fn show(&mut self, turn: Option<TurnStatus>) {
-        if turn.as_ref() != self.shown.as_deref() {
-            self.shown = turn.map(Box::new);
-            let _ = self.inputs.send(Input::News(self.id, Ok(status(&self.gms, self.shown.clone()))));
+    fn report_if_changed(&mut self, turn: Option<TurnStatus>) {
+        if turn.as_ref() != self.reported.as_deref() {
+            self.reported = turn.map(Box::new);
+            let _ = self.inputs.send(Input::News(self.id, Ok(status(&self.gms, self.reported.clone()))));
         }
     }
 }
 
-/// Waits until a turn may differ from what was shown.
-async fn news(turn: Option<&Turn>, shown: Option<&TurnStatus>) {
-    let Some((turn, shown)) = turn.zip(shown) else { return std::future::pending().await };
-    let seen = shown.progress.map_or(Token::NONE, |progress| progress.revision.max(progress.version));
+/// Waits until a turn may differ from what was reported.
+async fn turn_changed(turn: Option<&Turn>, reported: Option<&TurnStatus>) {
+    let Some((turn, reported)) = turn.zip(reported) else { return std::future::pending().await };
+    let seen = reported.progress.map_or(Token::NONE, |progress| progress.revision.max(progress.version));
     tokio::select! {
         () = turn.progress_changed(seen) => {}
-        () = turn.handover_asked(), if !shown.handover_asked => {}
-        () = sleep(LOOK_AGAIN), if shown.progress.is_some() => {}
+        () = turn.handover_asked(), if !reported.handover_asked => {}
+        () = sleep(POLL_INTERVAL), if reported.progress.is_some() => {}
     }
 }
 

@@ -16,6 +16,7 @@ use super::older;
 /// The member may have to ask others for a run.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The members that this process can ask for turns.
 pub(super) enum Source {
     Own(Box<Local>),
     /// The members of `--at`, and the timeout for registering a job at each.
@@ -29,10 +30,10 @@ pub(super) enum Member {
 }
 
 impl Source {
-    pub(super) fn member(&self, place: usize) -> Member {
+    pub(super) fn member(&self, index: usize) -> Member {
         match self {
             Self::Own(local) => Member::Own(local.keeper.clone()),
-            Self::Remote(all, _) => Member::Remote(Arc::clone(&all[place])),
+            Self::Remote(all, _) => Member::Remote(Arc::clone(&all[index])),
         }
     }
 }

@@ -42,11 +42,14 @@ impl Transcript {
             // An unfinished character waits for the next round.
             let held = incomplete(&end);
             self.read(&end[..end.len() - held], bytes - held as u64);
-            if sent == self.0.next_offset() && self.0.run.ended_ms.abs_diff(sent_ms) < SILENCE_MAX_MS {
+            let has_new_output = sent != self.0.next_offset();
+            let is_keepalive_due = self.0.run.ended_ms.abs_diff(sent_ms) >= SILENCE_MAX_MS;
+            if !has_new_output && !is_keepalive_due {
                 continue;
             }
             match member.show(role, self.0.since(sent)).await {
                 Ok(true) => (sent, sent_ms) = (self.0.next_offset(), self.0.run.ended_ms),
+                // The member's release can't take live output.
                 Ok(false) => break,
                 Err(error) => tracing::debug!(role, %error, "the member did not take the run's new output"),
             }

@@ -17,7 +17,7 @@ use crate::exit::Failure;
 use crate::network;
 
 /// How long the start waits for names. Without an answer, the member serves both families.
-const LOOKUP: Duration = Duration::from_secs(1);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 /// A documentation address (RFC 5737), so only the default route leads there.
 const ANYWHERE: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 
@@ -77,9 +77,9 @@ pub(crate) async fn check_addresses(args: &RunArgs) -> Result<(), Failure> {
     let covers = |one: SocketAddr, other: SocketAddr| {
         one.ip() == other.ip() || one.ip().is_unspecified() && (one.is_ipv6() || other.is_ipv4())
     };
-    // QUIC starts without its TCP port.
-    let has_port = args.transport == TransportName::Udp && http.port() != 0 && http.port() == bind.port();
-    if has_port && (covers(http, bind) || covers(bind, http)) {
+    // A QUIC member can start without its TCP port, so only the UDP transport conflicts.
+    let shares_port = args.transport == TransportName::Udp && http.port() != 0 && http.port() == bind.port();
+    if shares_port && (covers(http, bind) || covers(bind, http)) {
         return Err(Failure::fault(format!("--http {http} is in use by --bind {bind}: choose another port")));
     }
     check_local("--http", network::supported(http))
@@ -98,7 +98,7 @@ fn check_local(flag: &str, addr: SocketAddr) -> Result<(), Failure> {
 }
 
 async fn look_up_seeds(args: &RunArgs) -> Vec<Vec<SocketAddr>> {
-    join_all(args.join_hosts().iter().map(|seed| network::look_up(seed, LOOKUP))).await
+    join_all(args.join_hosts().iter().map(|seed| network::look_up(seed, LOOKUP_TIMEOUT))).await
 }
 
 /// Replicas (`--join any:`) look for each other at the port in `--join`, so they must listen there.
@@ -118,20 +118,21 @@ async fn default_ip(args: &RunArgs, advertised: Option<Advertise>) -> IpAddr {
         return if is_ipv6 { Ipv6Addr::LOCALHOST.into() } else { network::loopback() };
     }
     let seeds = look_up_seeds(args).await;
-    // Only the running replicas know which family of such a name their cluster uses.
+    // Only the running replicas know which IP family their cluster uses, if a name has both.
     let is_usable = |it: &SocketAddr| it.is_ipv6() && !it.ip().is_loopback() && network::has_route(it.ip());
     let cluster_may_use_ipv6 = args.is_replica()
         && !access::is_open(args)
         && advertised.is_none()
         && seeds.iter().flatten().any(is_usable);
-    let advertised = advertised.map(|advertise| advertise.ip.to_canonical().is_ipv6());
+    let advertises_ipv6 = advertised.map(|advertise| advertise.ip.to_canonical().is_ipv6());
     // Whether any seed or the advertised address needs IPv6; `None` if none of them tells.
-    let known = seeds.iter().filter_map(|addresses| needs_ipv6(addresses)).chain(advertised).max();
+    let known_need = seeds.iter().filter_map(|addresses| needs_ipv6(addresses)).chain(advertises_ipv6).max();
     // A firewall for IPv4 may be all that guards a member without a key, so it opens IPv6 only for lack of IPv4.
-    let guess = || !(seeds.is_empty() || args.insecure) || !network::has_route(ANYWHERE);
+    let joins_securely = !seeds.is_empty() && !args.insecure;
+    let guess = || joins_securely || !network::has_route(ANYWHERE);
     let should_avoid_ipv6 = || network::has_route(ANYWHERE) && is_free_only_on_ipv4(default_port(args));
-    let may_need_ipv6 = cluster_may_use_ipv6 || known.unwrap_or_else(guess);
-    let has_ipv6 = known == Some(true) || (may_need_ipv6 && !should_avoid_ipv6());
+    let may_need_ipv6 = cluster_may_use_ipv6 || known_need.unwrap_or_else(guess);
+    let has_ipv6 = known_need == Some(true) || (may_need_ipv6 && !should_avoid_ipv6());
     if has_ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() }
 }
 
@@ -141,7 +142,7 @@ fn is_free_only_on_ipv4(port: u16) -> bool {
         let errors = [UdpSocket::bind((ip, port)).err(), TcpListener::bind((ip, port)).err()];
         errors.into_iter().flatten().any(|error| error.kind() == AddrInUse)
     };
-    // In this order, a predecessor that ends between the two tests does not count.
+    // Test IPv4 first. Otherwise a member that exits between the tests would look like such a program.
     !is_taken(Ipv4Addr::UNSPECIFIED.into()) && is_taken(Ipv6Addr::UNSPECIFIED.into())
 }
 

@@ -1,6 +1,7 @@
 //! `gms run --health-cmd`: publishes whether this host's service works.
 //!
-//! The verdict is a tag, so older members pass it on, and the engine keeps it through a rejoin.
+//! The result is a *tag*, a key-value pair that a member shows to the cluster. So older releases pass it on,
+//! and it survives a rejoin.
 
 use std::time::Duration;
 

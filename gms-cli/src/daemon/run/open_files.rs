@@ -1,9 +1,11 @@
-//! The limit of open files. The usual soft limit of 1024 is too low for a seed of a large cluster.
+//! Raises the limit of open files.
+//!
+//! The usual 1024 is too low for a *seed*, a member listed in `--join`, in a large cluster.
 
 use gms_core::config::MEMBERS_MAX;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// What a seed needs for each member: frames and a check, in both directions.
+/// A seed's connections per member: one for messages and one for liveness checks, in each direction.
 pub(super) const PER_MEMBER: u64 = 4;
 /// Enough for the largest cluster, strangers and HTTP clients. Programs inherit it, and some loop over all possible descriptors,
 /// so the hard limit could be too much.

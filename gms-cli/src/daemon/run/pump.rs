@@ -85,9 +85,9 @@ impl Pump {
         self.own_key.advise(&stamped.event, &mut event.kind);
         // First, so that a script which reacts to the printed line finds the event over HTTP.
         let json = self.recorder.record(&event);
-        if self.with_quiet
-            || !matches!(event.kind, EventKind::MemberQuiet { .. } | EventKind::MemberHeard { .. })
-        {
+        let is_early_warning =
+            matches!(event.kind, EventKind::MemberQuiet { .. } | EventKind::MemberHeard { .. });
+        if self.with_quiet || !is_early_warning {
             if self.json || !replica_log::is_logged_already(&stamped.event, &event.kind) {
                 self.print(&event, &json);
             }

@@ -40,7 +40,7 @@ fn notify(states: &[NotifyState<'_>]) {
     }
 }
 
-/// Says that the member works whenever its protocol loop answers, if the service manager wants to know.
+/// Pings systemd's watchdog, if it is enabled, each time the member's protocol loop answers.
 pub(super) fn keep_awake(gms: Gms) {
     let Some(limit) = sd_notify::watchdog_enabled() else { return };
     tokio::spawn(async move {
@@ -49,7 +49,7 @@ pub(super) fn keep_awake(gms: Gms) {
             match tokio::time::timeout(limit / 3, gms.status()).await {
                 Ok(Ok(_)) => drop(sd_notify::notify(&[NotifyState::Watchdog])),
                 Ok(Err(_)) => return,
-                // How long the loop may stand still is for the service manager to say.
+                // The loop is stalled. Skip this ping, and let systemd decide when to give up.
                 Err(_) => {}
             }
             tokio::time::sleep(limit / 3).await;
@@ -57,7 +57,7 @@ pub(super) fn keep_awake(gms: Gms) {
     });
 }
 
-/// How often the member shows that it works, within the time that it may hang.
+/// Heartbeats to the sentinel per `--hang-timeout`.
 const BEATS: u32 = 5;
 
 /// Starts the sentinel, if it is wanted. The member can do without.

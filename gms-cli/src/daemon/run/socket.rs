@@ -64,10 +64,11 @@ fn try_open(path: &Path, mode: u32) -> io::Result<(UnixListener, SocketFile)> {
         fs::remove_file(path)?;
     }
     let socket = platform::unix_socket()?;
-    // A client that met the file with a narrower mode would give up. No other thread creates files yet.
-    let usual = umask(Mode::from_raw_mode((!mode & 0o777) as RawMode));
+    // Create the file with its final mode: a client that came before a `chmod` would be denied and give up.
+    // The umask is process-wide, but no other thread creates files yet.
+    let old_umask = umask(Mode::from_raw_mode((!mode & 0o777) as RawMode));
     let bound = bind(&socket, &address);
-    umask(usual);
+    umask(old_umask);
     bound?;
     let file = SocketFile { path: path.into(), inode: path.symlink_metadata()?.ino() };
     listen(&socket, i32::MAX)?;
@@ -95,10 +96,10 @@ pub(super) fn admit(path: &Path, mode: u32, (name, group): &(String, u32)) {
             tag.to_le_bytes().into_iter().chain(((rights & 7) as u16).to_le_bytes()).chain(id.to_le_bytes()),
         );
     }
-    let is_its_own = path.symlink_metadata().is_ok_and(|file| file.gid() == *group);
+    let group_owns_file = path.symlink_metadata().is_ok_and(|file| file.gid() == *group);
     // Connecting needs the write bit: the group's if the file belongs to this group, or else that of others.
-    let is_open = mode & if is_its_own { 0o020 } else { 0o002 } != 0;
-    if !is_open && let Err(error) = platform::set_acl(path, &acl) {
+    let can_connect = mode & if group_owns_file { 0o020 } else { 0o002 } != 0;
+    if !can_connect && let Err(error) = platform::set_acl(path, &acl) {
         tracing::warn!(
             "the group {name} can't reach --socket {}, which takes no ACL ({error}): add the operators to the \
              socket's group, or put it on another file system",

@@ -87,7 +87,8 @@ impl Opened {
         }
     }
 
-    /// Duplicates of its sockets. Nobody takes this process for gone while they are open.
+    /// Duplicates of its sockets. While they are open, the port stays bound, so peers get no
+    /// "connection refused" as proof that this process has died.
     pub(super) fn take_spare_sockets(&mut self) -> Vec<OwnedFd> {
         match self {
             Self::Udp(transport) => transport.take_spare_sockets(),

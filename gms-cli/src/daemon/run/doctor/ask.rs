@@ -127,7 +127,7 @@ impl Question {
                 padding: Zeros(padding),
             };
             let mut bytes = Vec::new();
-            // Only what is too large can't be encoded, and the padding sees to that.
+            // Encoding fails only for an oversized datagram, and the padding stays within the limit.
             drop(encode_datagram(&Datagram { head: self.head(), body }, &mut bytes));
             bytes
         };
@@ -192,7 +192,7 @@ pub(super) async fn ask(transport: &dyn Transport, question: &Question, to: &[So
                 if received.is_err() {
                     break;
                 }
-                incoming.drain(..).for_each(|it| note(&mut heard, to, it));
+                incoming.drain(..).for_each(|it| record_answer(&mut heard, to, it));
                 // A burst waits for the first answer, which could get lost in a large packet with it.
                 for n in awaiting_burst.extract_if(.., |n| heard[*n].stream) {
                     frames.push(send_frames(n, BURST, Way::Burst));
@@ -237,7 +237,7 @@ pub(super) async fn ask_for_view(
 }
 
 /// Records an answer in the entry of `heard` for the address that was asked.
-fn note(heard: &mut [Heard], to: &[SocketAddr], incoming: Incoming) {
+fn record_answer(heard: &mut [Heard], to: &[SocketAddr], incoming: Incoming) {
     let info = match &incoming {
         Incoming::Misfit { at, misfit } => {
             let asked_there = heard.iter_mut().zip(to).filter(|(_, to)| *to == at);

@@ -38,7 +38,7 @@ pub(super) fn unseen(at: SocketAddr) -> Finding {
     Finding::new(Grade::Note, "cluster", what, "upgrade that member, or try again")
 }
 
-/// The place of `seed` in `view`, unless the cluster has no such seed.
+/// Whether a member of `view` holds the seat of `seed`. `None` if the cluster has no such seed.
 pub(super) fn seat(seed: &Seed, view: &View, running: Option<&Running<'_>>) -> Option<Seat> {
     if seed.is_replica {
         return view.records().any(|member| seed.found.contains(&member.endpoint.addr)).then_some(Seat::Held);

@@ -45,6 +45,13 @@ struct Trial {
     response: Option<FrameBody>,
 }
 
+/// Which of the coordinator's two tests reach this host.
+#[derive(Clone, Copy, Default)]
+struct Arrived {
+    datagram: bool,
+    connection: bool,
+}
+
 /// The request to join a cluster, and the transport that sends it.
 #[derive(Clone, Copy)]
 pub(super) struct Inbound<'a> {
@@ -65,7 +72,7 @@ impl Inbound<'_> {
             }
             _ if !trial.is_sent => self.unreachable_coordinator(),
             None | Some(FrameBody::JoinRefused { reason: JoinRefusal::Unreachable(_) }) => {
-                blocked(self.args, at, trial.datagram, trial.connection)
+                blocked(self.args, at, Arrived { datagram: trial.datagram, connection: trial.connection })
             }
             Some(FrameBody::JoinRefused { reason }) => unchecked(&reason.to_string(), "try again"),
             Some(_) => unchecked("the coordinator has changed", "try again"),
@@ -75,10 +82,11 @@ impl Inbound<'_> {
     /// Finds out what is missing at `at`, where the cluster can't reach the member that runs here.
     /// `patience` must exceed the time after which the coordinator gives up.
     pub(super) async fn explain(self, at: SocketAddr, patience: Option<Duration>) -> Finding {
-        let Some(patience) = patience else { return blocked(self.args, at, false, false) };
+        let Some(patience) = patience else { return blocked(self.args, at, Arrived::default()) };
         let trial = self.ask_to_join(at, patience, false).await;
         // If the member answers the connection and still can't join, it gets no datagrams.
-        blocked(self.args, at, false, trial.is_sent && trial.response.is_none())
+        let connection = trial.is_sent && trial.response.is_none();
+        blocked(self.args, at, Arrived { datagram: false, connection })
     }
 
     /// Asks to join as a member at `at`. `holds_port` says that the doctor itself listens there.
@@ -113,7 +121,7 @@ impl Inbound<'_> {
         self.cluster.membership.as_ref().expect("a witness is a member").endpoint.check_addr
     }
 
-    /// The request. It claims no seat and has a name of its own, so it clashes with no member.
+    /// Encodes the request. It claims no vote and has a name of its own, so it clashes with no member.
     fn join(self, at: SocketAddr) -> Bytes {
         let id = self.question.asker;
         let mut member = Member::new(id, format!("gms-doctor-{id}"), Endpoint::single(at));
@@ -195,7 +203,7 @@ pub(super) fn unchecked(why: &str, next: &str) -> Finding {
 }
 
 /// Names the cause, given which of the coordinator's two tests arrive at `at`.
-fn blocked(args: &RunArgs, at: SocketAddr, datagram: bool, connection: bool) -> Finding {
+fn blocked(args: &RunArgs, at: SocketAddr, Arrived { datagram, connection }: Arrived) -> Finding {
     let (what, protocols) = match (datagram, connection) {
         // Each new connection comes from a new port, so it gets a new entry in the NAT. Datagrams
         // keep their ports, and so they keep alive the entry that leads to the old inner address.

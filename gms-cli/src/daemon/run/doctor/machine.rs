@@ -16,7 +16,7 @@ const BUFFER_BYTES: u64 = 4 << 20;
 /// With fewer descriptors, even a small cluster can run out.
 const DESCRIPTORS_MIN: u64 = 1024;
 
-/// Looks at everything.
+/// Runs all checks of this host.
 pub(super) fn look(args: &RunArgs, has_jobs: bool) -> Vec<Finding> {
     let limit = std::fs::read_to_string("/proc/sys/net/core/rmem_max");
     let buffer = limit.ok().and_then(|text| text.trim().parse().ok()).map(buffer);
@@ -36,14 +36,14 @@ pub(super) fn look(args: &RunArgs, has_jobs: bool) -> Vec<Finding> {
 /// Tests whether the kernel can kill a job's program on time while `gms` itself is frozen.
 fn deadline(has_jobs: bool) -> Vec<Finding> {
     const ABOUT: &str = "deadline";
-    const TOKENS: &str = "have your storage check the fencing token";
+    const FENCING_ADVICE: &str = "have your storage check the fencing token";
     if !IS_LINUX {
         let what = "outside Linux, gms supervises no jobs, and roles wait for a timeout after a crash";
         return vec![Finding::new(Grade::Note, "system", what, "use Linux in production")];
     }
     if let Err(why) = guard::try_backstop() {
         let what = format!("{why}, so a program that freezes together with gms can write after its turn");
-        let next = format!("allow timer_create and F_SETSIG in the sandbox, raise `ulimit -i`, or {TOKENS}");
+        let next = format!("allow timer_create and F_SETSIG in the sandbox, raise `ulimit -i`, or {FENCING_ADVICE}");
         return vec![Finding::new(Grade::Note, ABOUT, what, next)];
     }
     let reach = if guard::is_global_root() { "" } else { ", unless it changes its user" };
@@ -53,7 +53,7 @@ fn deadline(has_jobs: bool) -> Vec<Finding> {
     let has_v1_freezer = cgroups.lines().any(|line| line.split(':').nth(1) == Some("freezer"));
     let freezer_note = (has_jobs && has_v1_freezer).then(|| {
         let what = "this host has the freezer of cgroup v1, so a program can write after `docker unpause`";
-        Finding::new(Grade::Note, ABOUT, what, format!("boot with cgroup v2 alone, or {TOKENS}"))
+        Finding::new(Grade::Note, ABOUT, what, format!("boot with cgroup v2 alone, or {FENCING_ADVICE}"))
     });
     [Finding::ok(ABOUT, what)].into_iter().chain(freezer_note).collect()
 }

@@ -42,6 +42,13 @@ pub(super) fn client(args: &RunArgs) -> Option<Client> {
     remote::client(&at, &Secret { http_secret: None }).ok()
 }
 
+/// Why the member has not joined yet.
+struct JoinDelay {
+    reason: String,
+    /// The member's address, if the cluster can't reach it there.
+    unreachable_at: Option<SocketAddr>,
+}
+
 /// The member that runs here.
 pub(super) struct Running<'a> {
     here: Here<'a>,
@@ -135,38 +142,44 @@ impl<'a> Running<'a> {
         let patience = member_timeout.clamp(JOIN_TAKES_MIN, JOIN_TAKES_MAX) + AGAIN * 3;
         // The member reports a rejection up to two seconds late.
         let end = clock::now() + patience + JOIN_TAKES_MIN;
-        let waiting = loop {
+        let reason = loop {
             if self.info.membership.is_some() {
                 return None;
             }
-            let (waiting, unreached) = self.waiting().await.unzip();
-            if let (Some(at), Some(inbound)) = (unreached.flatten(), inbound) {
+            let delay = self.join_delay().await;
+            let unreachable_at = delay.as_ref().and_then(|it| it.unreachable_at);
+            if let (Some(at), Some(inbound)) = (unreachable_at, inbound) {
                 // The test needs to outlast the coordinator's timeout. With `None`, it is skipped.
                 return Some(inbound.explain(at, (member_timeout < patience).then_some(patience)).await);
             }
             if clock::now() >= end {
-                break waiting;
+                break delay.map(|it| it.reason);
             }
             sleep(AGAIN).await;
             self.info = ask(transport, question, &[self.here.reachable()]).await.pop()?.info?;
         };
-        let next = waiting.unwrap_or_else(|| "see its log, or stop it and run gms doctor again".into());
+        let next = reason.unwrap_or_else(|| "see its log, or stop it and run gms doctor again".into());
         let others = if question.is_from_replica() { "cluster" } else { "seeds" };
         let what = format!("does not join, although this host reaches the {others}");
         Some(Finding::new(Grade::Problem, ABOUT, what, next))
     }
 
-    /// The member's last reason for not joining, with the address that the cluster can't reach.
-    async fn waiting(&self) -> Option<(String, Option<SocketAddr>)> {
-        let events = self.api.as_ref()?.0.history(0, EVENTS).await.ok()?.events;
-        events.into_iter().rev().find_map(|event| match event.kind {
-            EventKind::Waiting { refusal, advice, unreachable, .. } => {
-                Some(Some((refusal.unwrap_or(advice), unreachable.and_then(|at| at.parse().ok()))))
+    /// Reads the member's latest reason for not joining from its event history.
+    async fn join_delay(&self) -> Option<JoinDelay> {
+        let (client, _) = self.api.as_ref()?;
+        let events = client.history(0, EVENTS).await.ok()?.events;
+        for event in events.into_iter().rev() {
+            match event.kind {
+                EventKind::Waiting { refusal, advice, unreachable, .. } => {
+                    let unreachable_at = unreachable.and_then(|at| at.parse().ok());
+                    return Some(JoinDelay { reason: refusal.unwrap_or(advice), unreachable_at });
+                }
+                // Older reasons belong to an earlier join.
+                EventKind::Joined(_) | EventKind::Rejoined(_) => break,
+                _ => {}
             }
-            // Older reasons belong to an earlier join.
-            EventKind::Joined(_) | EventKind::Rejoined(_) => Some(None),
-            _ => None,
-        })?
+        }
+        None
     }
 }
 
@@ -175,8 +188,8 @@ impl<'a> Running<'a> {
 /// The defaults would then describe another member, which lacks the key and finds its ports taken.
 pub(super) async fn has_unknown_flags(args: &RunArgs) -> bool {
     let has_file = args.config.is_some() || usual_file().is_some() || is_packaged();
-    let has_place = !args.join.is_empty() || args.bind.is_some();
-    let is_bare = !has_file && !has_place && access::is_open(args);
+    let has_addresses = !args.join.is_empty() || args.bind.is_some();
+    let is_bare = !has_file && !has_addresses && access::is_open(args);
     if !is_bare {
         return false;
     }
