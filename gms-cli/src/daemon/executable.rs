@@ -43,9 +43,10 @@ pub(super) fn check_script(script: &str, path: Option<&str>) -> Result<(), Strin
         };
     }
     // The command may set its own PATH, or define a function.
-    let (Some(path), false) = (path, masked.contains("PATH=") || masked.contains("()")) else {
+    if masked.contains("PATH=") || masked.contains("()") {
         return Ok(());
-    };
+    }
+    let Some(path) = path else { return Ok(()) };
     let mut files = std::env::split_paths(path).map(|folder| folder.join(program));
     if files.any(|file| file.is_relative() || file.is_file() || is_hidden(&file)) {
         return Ok(());
@@ -67,7 +68,7 @@ pub(super) fn find(program: &Path) -> Option<PathBuf> {
 
 /// Returns a sentence if a script's interpreter is not executable, or if `env` would not find it.
 ///
-/// This is only a doubt, because the script may run with another `PATH`.
+/// This is only a warning, because the script may run with another `PATH`.
 pub(super) fn interpreter_doubt(program: &Path) -> Option<String> {
     let line = shebang(&find(program)?)?;
     let mut words = line.split_whitespace();

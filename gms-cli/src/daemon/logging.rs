@@ -1,4 +1,4 @@
-//! Logs on stderr through a bounded queue: a blocked reader never holds who logs.
+//! Logs on stderr through a bounded queue: a slow reader never blocks a thread that logs.
 //!
 //! Scripts read every step of a schedule, and people need two lines for a run. So text leaves out the lines that
 //! have the field `routine`, and JSON those that have the field `prose`.

@@ -17,6 +17,10 @@ pub(super) const EVERYONE: &str = "everyone";
 /// How often a client asks a member that is down.
 const ASK_AGAIN: Duration = Duration::from_secs(2);
 
+/// The columns of the name and of the uid or gid, in both `passwd(5)` and `group(5)`.
+pub(super) const NAME_FIELD: usize = 0;
+pub(super) const ID_FIELD: usize = 2;
+
 /// The group as the user has named it.
 pub(super) fn named(args: &OutsideArgs) -> Option<&str> {
     args.operators.as_deref().map(str::trim).filter(|name| !name.is_empty() && *name != EVERYONE)
@@ -25,7 +29,7 @@ pub(super) fn named(args: &OutsideArgs) -> Option<&str> {
 /// The name and the number of the group.
 pub(crate) fn group(args: &OutsideArgs) -> Result<Option<(String, u32)>, Failure> {
     let Some(name) = named(args) else { return Ok(None) };
-    let number = name.parse().ok().or_else(|| entry("group", name, 0)?.get(2)?.parse().ok());
+    let number = name.parse().ok().or_else(|| entry("group", name, NAME_FIELD)?.get(ID_FIELD)?.parse().ok());
     // The largest number means "no group" to the kernel.
     let number = number.filter(|number| *number != u32::MAX).ok_or_else(|| {
         Failure::usage(format!(
@@ -36,13 +40,13 @@ pub(crate) fn group(args: &OutsideArgs) -> Result<Option<(String, u32)>, Failure
 }
 
 pub(super) fn accounts(group: Option<(String, u32)>) -> Accounts {
-    let name_of = |uid: u32| entry("passwd", &uid.to_string(), 2)?.into_iter().next();
+    let name_of = |uid: u32| entry("passwd", &uid.to_string(), ID_FIELD)?.into_iter().next();
     Accounts::new(group, name_of, crate::platform::peer_groups)
 }
 
 pub(crate) fn is_this_user(name: &str) -> bool {
     let uid = rustix::process::geteuid().as_raw().to_string();
-    entry("passwd", name, 0).is_some_and(|fields| fields.get(2) == Some(&uid))
+    entry("passwd", name, NAME_FIELD).is_some_and(|fields| fields.get(ID_FIELD) == Some(&uid))
 }
 
 /// Returns the fields for `key`. The local file comes first, because that needs no process.
@@ -72,11 +76,11 @@ fn rows(bytes: &[u8]) -> Vec<Vec<String>> {
 /// Who can command a member with these settings.
 pub(super) fn access(args: &OutsideArgs) -> Access {
     let is_on_loopback = matches!(args.http, HttpAddr::At(addr) if addr.ip().to_canonical().is_loopback());
+    let has_open_port = is_on_loopback && args.http_secret.is_none();
+    let has_world_writable_socket = args.socket.is_some() && args.socket_mode & 0o002 != 0;
     if named(args).is_some() {
         Access::Operators
-    } else if (is_on_loopback && args.http_secret.is_none())
-        || (args.socket.is_some() && args.socket_mode & 0o002 != 0)
-    {
+    } else if has_open_port || has_world_writable_socket {
         Access::Everyone
     } else {
         Access::Clients

@@ -96,14 +96,20 @@ fn is_tunnel(arguments: &[&str]) -> bool {
     let (mut has_host, mut wants_value) = (false, false);
     for word in arguments {
         if let Some(flags) = word.strip_prefix('-') {
+            // These options of ssh take a value: the rest of this word, or else the next word.
             let with_value = flags.split_once(|c| "BbcDEeFIiJLlmOoPpQRSWw".contains(c));
             if with_value.map_or(flags, |(plain, _)| plain).contains('N') {
                 return true;
             }
             // The value of -o has a `=`, and is not among the words.
             wants_value = with_value.is_some_and(|(_, value)| value.is_empty()) && !flags.ends_with('o');
-        } else if !std::mem::take(&mut wants_value) && std::mem::replace(&mut has_host, true) {
+        } else if wants_value {
+            wants_value = false;
+        } else if has_host {
+            // The remote command begins here.
             break;
+        } else {
+            has_host = true;
         }
     }
     false

@@ -25,12 +25,15 @@ pub(crate) enum Priority {
     Guardian = 10,
 }
 
-/// A member over UDP lacks the last. The supervisor shares a lock with the first.
+/// The member's threads, by name. A member over UDP has no `gms-quic`. `gms-alarm` shares a lock with the
+/// supervisor, the thread that runs jobs, so both have the same priority.
 const MEMBER_THREADS: [(&str, Priority); 3] = [
     ("gms-alarm", Priority::Supervisor),
     ("gms-driver", Priority::Protocol),
     ("gms-quic", Priority::Transport),
 ];
+/// The thread id by which the kernel means the calling thread.
+const THIS_THREAD: i32 = 0;
 /// How many milliseconds a new thread may take to name itself.
 const NAMING_MS_MAX: u32 = 1000;
 
@@ -65,9 +68,10 @@ impl Denied {
 }
 
 pub(crate) fn raise_this_thread(priority: Priority) -> Result<(), Denied> {
-    // A guardian only waits, and must stop its program in time whatever the load.
+    // The governor lowers threads that stay busy. A guardian, the helper process that stops a job's program, is
+    // exempt: it mostly waits, and must act in time whatever the load.
     if matches!(priority, Priority::Guardian) {
-        return set_realtime_priority(0, priority as u8).map_err(Denied::Priority);
+        return set_realtime_priority(THIS_THREAD, priority as u8).map_err(Denied::Priority);
     }
     let id = platform::thread_id().map_err(Denied::Priority)?;
     let folder = fs::canonicalize("/proc/thread-self").map_err(Denied::Priority)?;
@@ -103,7 +107,8 @@ pub(crate) fn lock_used_memory() -> Result<(), Denied> {
     platform::lock_used_memory().map_err(|error| Denied::Memory(error.into()))
 }
 
-/// Also loads all code, since that for a takeover has never run before it is needed. Call it before threads start.
+/// Locks memory and loads all code, so that the first takeover does not wait for the disk.
+/// Call it before threads start.
 pub(crate) fn lock_all_memory() -> Result<(), Denied> {
     platform::lock_all_memory().map_err(|error| Denied::Memory(error.into()))
 }

@@ -8,14 +8,14 @@ use rustix::process::{getegid, geteuid};
 
 use crate::daemon::guard::Identity;
 use crate::daemon::jobs::Account;
-use crate::daemon::operators::{entry_in_file, entry_of_system};
+use crate::daemon::operators::{ID_FIELD, NAME_FIELD, entry_in_file, entry_of_system};
 
 /// The user of this process. In a container, it may have no name.
 pub(super) fn own() -> Account {
     let uid = geteuid().as_raw().to_string();
     let home = || std::env::var("HOME").unwrap_or_else(|_| "/".into());
     let (name, home) =
-        entry(&uid, 2).map_or_else(|| (uid.clone(), home()), |it| (it[0].clone(), it[5].clone()));
+        entry(&uid, ID_FIELD).map_or_else(|| (uid.clone(), home()), |[name, .., home, _shell]| (name, home));
     Account { name, home, identity: None }
 }
 
@@ -24,7 +24,7 @@ pub(super) fn named(name: &str) -> Result<Account, String> {
     let unknown = || format!("this host has no user {name:?}: add it, or name another");
     // `getent` takes digits for a user's number, which cron does not.
     let is_named = |fields: &[String; 7]| fields[0] == name || name.parse::<u32>().is_err();
-    let [name, _, uid, gid, _, home, _] = entry(name, 0).filter(is_named).ok_or_else(unknown)?;
+    let [name, _, uid, gid, _, home, _] = entry(name, NAME_FIELD).filter(is_named).ok_or_else(unknown)?;
     let (uid, gid) = uid.parse().ok().zip(gid.parse().ok()).ok_or_else(unknown)?;
     if uid == geteuid().as_raw() && (gid == getegid().as_raw() || !geteuid().is_root()) {
         return Ok(Account { name, home, identity: None });

@@ -68,13 +68,21 @@ pub(super) fn start(args: &CronArgs) -> Result<watch::Receiver<Roster>, Failure>
     Ok(rosters)
 }
 
-/// A file's inode, size and ctime. They differ after each write, and when a link leads to another file.
-type Stamp = Option<(u64, u64, i64, i64)>;
+/// Metadata that differs after each write, and when a link leads to another file.
+#[derive(PartialEq, Eq)]
+struct Stamp {
+    inode: u64,
+    size: u64,
+    ctime: i64,
+    ctime_nsec: i64,
+}
 
 /// A fingerprint of all inputs, which two polls can compare without reading the files.
-fn stamps(args: &CronArgs) -> Vec<(Vec<Stamp>, Option<Listing>)> {
-    let stamp =
-        |file: &Path| file.metadata().ok().map(|it| (it.ino(), it.size(), it.ctime(), it.ctime_nsec()));
+fn stamps(args: &CronArgs) -> Vec<(Vec<Option<Stamp>>, Option<Listing>)> {
+    let stamp = |file: &Path| {
+        let it = file.metadata().ok()?;
+        Some(Stamp { inode: it.ino(), size: it.size(), ctime: it.ctime(), ctime_nsec: it.ctime_nsec() })
+    };
     let of_source = |path| match paths::list(path) {
         Ok(listing) => {
             (listing.crontabs.iter().chain(&listing.ignored).map(|file| stamp(file)).collect(), Some(listing))

@@ -40,12 +40,12 @@ use crate::platform::{KillTimer, signal_on_hangup};
 
 /// The most tripwires for *strays*, processes that have left the program's group. All must fit on one shelf.
 pub(super) const STRAYS_MAX: usize = descriptors::MAX - 3;
-/// Programs make most of their groups as they start, so the first looks come soon.
+/// The pause before the first *look*, a search of `/proc` for strays. Programs make most groups as they start.
 const FIRST_PAUSE: Duration = Duration::from_millis(4);
 /// The longest pause between two looks, and so the longest time for which a stray has no tripwire.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
-/// Unless the program is so large that looking would take more than this fraction of a processor.
-const LOAD_DIVISOR: u32 = 50;
+/// A pause lasts at least this many times the CPU time of the last look, even beyond `PAUSE_MAX`.
+const PAUSE_FACTOR: u32 = 50;
 
 /// What a tripwire kills.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -98,8 +98,9 @@ pub(super) struct Backstop {
     strays: BTreeMap<Target, OwnedFd>,
     /// What the member has been told about the program's processes.
     told: Vec<Notice>,
-    /// The time between two *looks*, the searches of `/proc` for strays. It doubles up to `PAUSE_MAX`.
+    /// The time between two looks. It doubles up to `PAUSE_MAX`.
     pause: Duration,
+    /// `FAR_FUTURE` before the turn begins, and if no tripwire can be added.
     next_look: Timestamp,
 }
 
@@ -130,7 +131,7 @@ impl Backstop {
         if started.guardian == getpid() && self.lay_first_tripwires(started).is_err() {
             // Without them, the timer could only end a healthy turn.
             (self.timer, self.next_look) = (None, Timestamp::FAR_FUTURE);
-            self.tell(Notice::NoTripwire, member);
+            self.withdraw_proof(Notice::NoTripwire, member);
         }
         self.set(deadline);
         if self.timer.is_none() {
@@ -187,15 +188,15 @@ impl Backstop {
         let Some(started) = self.started else { return self.next_look };
         let began = processor_time();
         let found = Found::below(started);
-        // It comes before the tripwires, which fire in no order with the watches.
+        // Withdraw the proof first: a stray's tripwire does not hold the watches, so they may close before it fires.
         if found.may_stray {
-            self.tell(Notice::Stray, member);
+            self.withdraw_proof(Notice::Stray, member);
         }
         if self.lay_tripwires_for(&found.strays).is_err() || found.is_out_of_reach {
-            self.tell(Notice::OutOfReach, member);
+            self.withdraw_proof(Notice::OutOfReach, member);
         }
         self.pause = (self.pause * 2).min(PAUSE_MAX);
-        self.next_look = now + self.pause.max(processor_time().saturating_sub(began) * LOAD_DIVISOR);
+        self.next_look = now + self.pause.max(processor_time().saturating_sub(began) * PAUSE_FACTOR);
         self.next_look
     }
 
@@ -224,9 +225,10 @@ impl Backstop {
         self.shelf.put(&all).and(laid)
     }
 
-    /// After any of these notices, the death of both guardians proves nothing.
+    /// Tells the member, once per `notice`, that a process may outlive both guardians. Marks the watches so
+    /// that their close proves nothing.
     //= docs/protocol.md#fd-35
-    fn tell(&mut self, notice: Notice, member: &ToMember) {
+    fn withdraw_proof(&mut self, notice: Notice, member: &ToMember) {
         if !self.told.contains(&notice) {
             self.told.push(notice);
             // The member sees to later connections, but it may be frozen.

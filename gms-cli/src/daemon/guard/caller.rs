@@ -38,11 +38,13 @@ pub(crate) struct Caller {
     pub(super) group: Option<i32>,
     pub(super) passes_input: bool,
     pub(super) is_client: bool,
-    /// The program's pid, or 0.
+    /// The program's pid, or 0 while no program runs.
     program: AtomicI32,
     /// The group in which it starts, unless it joins the caller's.
     program_group: AtomicI32,
+    /// The last signal that asked `gms` to stop, or 0 if none has.
     stopped_by: AtomicI32,
+    /// Whether SIGINT has ever arrived.
     was_interrupted: AtomicBool,
     stop: watch::Sender<bool>,
 }
@@ -58,9 +60,9 @@ impl Caller {
     /// For a process that is a member. That handles all signals but those that are `passed_on`.
     pub(crate) fn of_member(passed_on: &[i32]) -> io::Result<Arc<Self>> {
         // A program that read the terminal from the background would suspend its whole group, the member included.
-        let is_typed = io::stdin().is_terminal();
-        let group = own_group(|me| is_typed && me.is_in_foreground);
-        let caller = Self { group, passes_input: !is_typed || group.is_some(), ..Self::default() };
+        let stdin_is_terminal = io::stdin().is_terminal();
+        let group = own_group(|me| stdin_is_terminal && me.is_in_foreground);
+        let caller = Self { group, passes_input: !stdin_is_terminal || group.is_some(), ..Self::default() };
         caller.listen(passed_on, Stops { waiting: &[], running: &[] })
     }
 
@@ -91,7 +93,7 @@ impl Caller {
             let _ = match (number, self.group) {
                 // The terminal has sent it to the program too, and a second Ctrl-C often means "abort".
                 (SIGINT | SIGQUIT, Some(_)) if origin == SI_KERNEL => Ok(()),
-                // A shell ignores it until its command has ended.
+                // Signal the whole group, because a shell ignores SIGINT until its command has ended.
                 (SIGINT, None) => kill_process_group(program, signal).or_else(|error| {
                     // The program has made no group of its own.
                     kill_process_group(Pid::from_raw(self.program_group.load(SeqCst)).ok_or(error)?, signal)

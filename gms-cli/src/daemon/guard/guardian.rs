@@ -172,7 +172,7 @@ struct Inner {
 impl Guardian {
     /// Waits until the run has ended or its time is over, and sends SIGTERM on the way.
     async fn let_run(&mut self, member: &ToMember, mut permission: Permission) {
-        let (mut has_sent_term, mut is_alone) = (false, false);
+        let (mut has_sent_term, mut is_member_gone) = (false, false);
         let linger = std::env::var(LINGER)
             .ok()
             .and_then(|ms| ms.parse().ok())
@@ -182,37 +182,39 @@ impl Guardian {
         loop {
             // Read the clock first. After a freeze, we then see all renewals that were sent before this time.
             let now = clock::now();
-            if !is_alone && member.update(|newer| permission = self.follow(newer, member)).is_err() {
+            if !is_member_gone && member.update(|newer| permission = self.set_deadline(newer, member)).is_err() {
                 // The member is gone, so SIGTERM is due at once.
-                is_alone = true;
+                is_member_gone = true;
                 permission.term_at = Timestamp::ZERO;
                 permission.kill_at = permission.kill_at.min(now + LEFT_ALONE);
             }
             let has_children = self.reap();
-            if !self.survives_inner() || !has_children {
+            if !self.run_goes_on() || !has_children {
                 return;
             }
             // Only the guardian next to the program sends SIGTERM.
-            let owes_term = self.inner.is_none() && !has_sent_term;
+            let term_is_pending = self.inner.is_none() && !has_sent_term;
             // After SIGTERM the whole tree gets its time: a script may end long before its worker.
-            if owes_term && let Some(code) = self.code {
+            if term_is_pending && let Some(code) = self.code {
                 // A service manager may have signalled all processes at once. Then the member's stop is on its way.
                 // A script may trap the signal and exit with any code, so only another signal rules that out.
-                let may_stop = code <= 128 || matches!(code - 128, SIGINT | SIGTERM);
-                let linger = if may_stop { linger.max(caller::SIGNAL_LAG) } else { linger };
+                let stop_may_follow = code <= 128 || matches!(code - 128, SIGINT | SIGTERM);
+                let linger = if stop_may_follow { linger.max(caller::SIGNAL_LAG) } else { linger };
                 lingers_until = lingers_until.min(now + linger);
                 if now >= lingers_until {
                     return member.notify(Notice::Leftovers);
                 }
             }
-            if self.code.is_some() && (now >= permission.kill_at || owes_term && now >= permission.term_at) {
+            let is_term_due = term_is_pending && now >= permission.term_at;
+            let is_kill_due = now >= permission.kill_at;
+            if self.code.is_some() && (is_kill_due || is_term_due) {
                 // The program's exit code says nothing about work that is cut short after its end.
                 member.notify(Notice::Leftovers);
             }
-            if now >= permission.kill_at {
+            if is_kill_due {
                 return member.notify(Notice::Stop);
             }
-            if owes_term && now >= permission.term_at {
+            if is_term_due {
                 has_sent_term = true;
                 member.notify(Notice::Stop);
                 self.terminate();
@@ -225,7 +227,7 @@ impl Guardian {
                 }
             }
             tokio::select! {
-                () = member.news(), if !is_alone => {}
+                () = member.news(), if !is_member_gone => {}
                 _ = self.deaths.recv() => {}
                 () = sleep(next.since(clock::now())) => {}
             }
@@ -233,7 +235,7 @@ impl Guardian {
     }
 
     /// Moves the kernel's deadline. The first permission that names a program sets it up.
-    fn follow(&mut self, permission: Permission, member: &ToMember) -> Permission {
+    fn set_deadline(&mut self, permission: Permission, member: &ToMember) -> Permission {
         let Some(program) = permission.program else { return permission };
         self.program = Some(program);
         if self.backstop.is_armed() {
@@ -247,7 +249,7 @@ impl Guardian {
     }
 
     /// Whether the run goes on. It ends with the inner guardian, unless that was frozen and its timer killed it.
-    fn survives_inner(&mut self) -> bool {
+    fn run_goes_on(&mut self) -> bool {
         let Some(Inner { code: Some(code), link, .. }) = &self.inner else { return true };
         let stands_in = *code == KILLED && link::has_missed_renewal(link);
         if stands_in {
@@ -324,7 +326,7 @@ impl Guardian {
     }
 }
 
-/// The exit code, or 128 and the signal that killed it, as shells have it.
+/// The exit code, or 128 plus the signal that killed it, as shells have it.
 pub(crate) fn code_of(status: ExitStatus) -> i32 {
     status.code().or_else(|| Some(128 + status.signal()?)).unwrap_or(-1)
 }

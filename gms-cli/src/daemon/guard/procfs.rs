@@ -30,6 +30,7 @@ impl Stat {
         // The name may have any bytes.
         let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
         let stat = String::from_utf8_lossy(&stat);
+        // After the name come: 0 state, 1 ppid, 2 pgrp, 3 session, 4 tty_nr, 5 tpgid, 17 num_threads, 19 starttime.
         let fields: Vec<&str> = stat.rsplit_once(") ")?.1.split(' ').collect();
         let [parent, group, session, threads, started] =
             [1, 2, 3, 17, 19].map(|place| fields.get(place)?.parse().ok());

@@ -17,7 +17,9 @@ use super::watches::Watches;
 /// The program of a job, and on whose behalf it runs.
 #[derive(Clone, Debug)]
 pub(crate) struct Program {
+    /// The job's name in the cluster.
     pub(crate) role: String,
+    /// The executable and its arguments.
     pub(crate) words: Vec<OsString>,
     /// The variables that it does not inherit.
     pub(crate) withheld: &'static [&'static str],
@@ -37,6 +39,7 @@ pub(crate) struct Program {
     /// Duplicates of the member's sockets. They stay open until the program ends, so no peer takes over
     /// sooner.
     pub(crate) sockets: Arc<Vec<OwnedFd>>,
+    /// The connections whose close tells peers that the program has ended.
     pub(crate) watches: Arc<Watches>,
 }
 
@@ -45,6 +48,7 @@ pub(crate) type Remaining = Box<dyn Fn() -> Duration + Send + Sync>;
 
 /// What one run needs to know of its turn.
 pub(crate) struct Terms {
+    /// The turn's fencing token, which the program gets as `GMS_TOKEN`.
     pub(crate) token: u64,
     pub(crate) member_timeout: Duration,
     pub(crate) remaining: Remaining,

@@ -53,8 +53,8 @@ pub(super) async fn check(roots: Roots, pause_max: Duration, terms: &Terms) -> I
         let _ = std::thread::Builder::new().name("gms-reach".into()).spawn(move || {
             let processes = roots.processes();
             let suspended = processes.iter().flatten().copied().find(|pid| is_suspended(*pid));
-            let _ = tell
-                .send((if known == Reach::None { known } else { worst_reach(processes, known) }, suspended));
+            let reach = if known == Reach::None { known } else { worst_reach(processes, known) };
+            let _ = tell.send((reach, suspended));
         });
         let Ok((reach, suspended)) = looked.await else { continue };
         known = reach;

@@ -164,10 +164,10 @@ impl<'a> Run<'a> {
         let (job, t, inner) = (self.job, self.t, self.started.guardian);
         let mut check = pin!(reach::check(guardians.tree.roots(), t, self.turn));
         let mut time_is_up = pin!(sleep(job.run_timeout.unwrap_or(Duration::MAX)));
-        let (mut overdue_at, mut sent) = (None, (clock::now(), first));
+        let (mut now, mut permission) = (clock::now(), first);
+        let mut overdue_at = None;
         let (mut outer_status, mut outer_was_frozen) = (None, false);
-        let (code, is_own_code) = loop {
-            let (now, permission) = sent;
+        let (code, is_program_code) = loop {
             if now >= permission.kill_at {
                 overdue_at.get_or_insert(now + t / 20);
             }
@@ -204,15 +204,15 @@ impl<'a> Run<'a> {
                 break self.end_without_guardians(guardians, status).await?;
             }
             self.take_notices(&guardians.links);
-            sent = self.permission();
+            (now, permission) = self.permission();
             // A failed send is safe: the guardian stops the program at the times that it already has.
-            guardians.links.iter().for_each(|link| drop(link.permit(sent.1)));
+            guardians.links.iter().for_each(|link| drop(link.permit(permission)));
         };
         self.take_notices(&guardians.links);
         Ok(match self.stop_began {
             Some(_) if self.timed_out => Ended::TimedOut,
             Some(_) => Ended::Told(code),
-            None if is_own_code => Ended::ByItself(code),
+            None if is_program_code => Ended::ByItself(code),
             None => Ended::WithGuardian(code),
         })
     }
@@ -224,12 +224,12 @@ impl<'a> Run<'a> {
         guardians: &mut Guardians,
         status: io::Result<ExitStatus>,
     ) -> io::Result<(i32, bool)> {
-        let (now, own_code) = (clock::now(), guardians.exit_notice.try_take());
+        let (now, program_code) = (clock::now(), guardians.exit_notice.try_take());
         guardians.clean_up(&status).await;
         let status = status?;
         let were_frozen =
             self.has_missed_deadline || now >= self.deadline || guardians.missed_renewals() == [true; 2];
-        if own_code.is_none() && were_frozen && status.signal() == Some(SIGKILL) {
+        if program_code.is_none() && were_frozen && status.signal() == Some(SIGKILL) {
             tracing::warn!(
                 role = self.job.role,
                 "gms was frozen or starved until the program's time ran out, so the kernel killed the program"
@@ -237,11 +237,11 @@ impl<'a> Run<'a> {
             // Report a stop by gms, so that the program is not blamed for a crash.
             self.stop_for_lapse();
         }
-        Ok((own_code.unwrap_or_else(|| guardian::code_of(status)), own_code.is_some()))
+        Ok((program_code.unwrap_or_else(|| guardian::code_of(status)), program_code.is_some()))
     }
 
     /// Makes a permission: SIGTERM T/5 before the turn ends, SIGKILL T/10 before, and the kernel's deadline T/20 before.
-    /// Returns it, and when it was made.
+    /// Returns the current time and the permission.
     fn permission(&mut self) -> (Timestamp, Permission) {
         // Read the clock first. In the other order, a freeze between these lines would postpone the signals.
         let now = self.wake_up();

@@ -51,13 +51,14 @@ pub(super) fn is_known(pid: Pid) -> bool {
 pub(super) enum Roots {
     /// A guardian has no others.
     All,
-    /// Those of a run that began at this time. The member also has its sentinel, hooks and health checks.
+    /// Those of a run that began at this time. The member's other children are hooks, health checks
+    /// and the *sentinel*, a process that closes its sockets when it dies.
     OfRun(Timestamp),
     /// The same in any process group. Older children were inherited through `exec`.
     Since(Timestamp),
     /// Those of the run with this outer guardian, among other runs. While a run has a guardian, its processes stay
     /// below that. So an orphan belongs to a run that is being killed, and it doesn't matter which run does that.
-    OneOfMany(Pid, Timestamp),
+    OneOfMany { outer: Pid, began: Timestamp },
 }
 
 impl Roots {
@@ -68,7 +69,7 @@ impl Roots {
         found.retain(|child| match self {
             Self::All => true,
             Self::OfRun(began) => is_of_run(*child, began),
-            Self::OneOfMany(outer, began) => {
+            Self::OneOfMany { outer, began } => {
                 let its_outer = known().get(&child.as_raw_pid()).copied();
                 its_outer.map_or_else(|| is_of_run(*child, began), |its| its == outer)
             }
@@ -129,22 +130,24 @@ impl Tree {
     /// Keeps this run apart from the others of this process. Call it before any of them can look for its processes.
     pub(super) fn set_apart(&mut self, outer: Pid) {
         if let Roots::OfRun(began) = self.roots {
-            self.roots = Roots::OneOfMany(outer, began);
+            self.roots = Roots::OneOfMany { outer, began };
             self.add_guardian(outer);
         }
     }
 
     /// Keeps other runs from killing it, should it become a child of this process.
     pub(super) fn add_guardian(&self, pid: Pid) {
-        if let Roots::OneOfMany(outer, _) = self.roots {
+        if let Roots::OneOfMany { outer, .. } = self.roots {
             known().insert(pid.as_raw_pid(), outer);
         }
     }
 
-    /// For guardians whose program never started. Their environment names the role, so no orphan of a hook is taken for one.
+    /// Narrows the search for a run whose program never started, so that it spares the orphans of hooks.
     pub(super) fn limit_to_standby(&mut self) {
+        // Every process is older than `FAR_FUTURE`, so none matches by its start time. The guardians still
+        // match, by `GMS_ROLE` in their environment.
         self.roots = match self.roots {
-            Roots::OneOfMany(outer, _) => Roots::OneOfMany(outer, Timestamp::FAR_FUTURE),
+            Roots::OneOfMany { outer, .. } => Roots::OneOfMany { outer, began: Timestamp::FAR_FUTURE },
             _ => Roots::OfRun(Timestamp::FAR_FUTURE),
         };
     }
@@ -192,7 +195,7 @@ impl Tree {
 
     fn try_to_kill(&mut self) -> io::Result<()> {
         let mut living = self.roots.processes()?;
-        // Those that have ended may still be listed because a frozen guardian takes no notice.
+        // Those that have ended may still be listed because a frozen guardian does not reap them.
         living.retain(|pid| !has_ended(*pid));
         let (guardians, others): (Vec<_>, Vec<_>) = living.into_iter().partition(|pid| is_guardian(*pid));
         // Guardians come last: if this process is killed meanwhile, they go on.
@@ -208,7 +211,7 @@ impl Tree {
 
 impl Drop for Tree {
     fn drop(&mut self) {
-        if let Roots::OneOfMany(outer, _) = self.roots {
+        if let Roots::OneOfMany { outer, .. } = self.roots {
             known().retain(|_, its| *its != outer);
         }
         if !matches!(self.roots, Roots::All) {
@@ -231,7 +234,7 @@ fn is_of_run(pid: Pid, began: Timestamp) -> bool {
     is_of_program(pid).unwrap_or_else(|| !Stat::of(pid).zip(Stat::of(getpid())).is_some_and(is_stranger))
 }
 
-/// Whether this child belongs to the program, if it shows that.
+/// Whether this child belongs to the program. `None` if its environment does not tell.
 fn is_of_program(pid: Pid) -> Option<bool> {
     let look = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
     if waitid(WaitId::Pid(pid), look).is_err() {

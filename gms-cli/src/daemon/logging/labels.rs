@@ -67,6 +67,8 @@ fn escaped(line: &[u8]) -> Vec<u8> {
     escaped
 }
 
+/// Returns the first line and the rest, or `None` if the line is incomplete. Cuts a line of more than `room`
+/// bytes at a UTF-8 boundary.
 fn split_line(bytes: &[u8], room: usize) -> Option<(&[u8], &[u8])> {
     if let Some(end) = bytes.iter().take(room + 1).position(|byte| *byte == b'\n') {
         return Some((&bytes[..end], &bytes[end + 1..]));

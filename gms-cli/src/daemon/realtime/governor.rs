@@ -18,7 +18,7 @@ use gms_core::clock;
 use gms_http::daemon::Remarks;
 use tokio::sync::watch;
 
-use super::Priority;
+use super::{Priority, THIS_THREAD};
 use crate::platform::set_realtime_priority;
 
 const PERIOD: Duration = Duration::from_secs(1);
@@ -29,8 +29,10 @@ const WAIT_MIN: u32 = 60;
 const WAIT_MAX: u32 = 3600;
 /// The unit of times in `/proc/PID/stat`.
 const TICK: Duration = Duration::from_millis(10);
+/// The priority that returns a thread to normal scheduling.
+const NOT_REALTIME: u8 = 0;
 const WHAT: &str = "gave up its real-time priority, because it kept other processes from running";
-const NEXT: &str =
+const REMEDY: &str =
     "set a longer --member-timeout, or run fewer members on that host; it tries again by itself";
 
 /// Takes the threads to govern. With a lock, a starved thread could block the governor.
@@ -65,7 +67,7 @@ fn start() -> io::Result<mpsc::Sender<Thread>> {
     thread::Builder::new().name("gms-governor".into()).spawn(move || {
         // Take the priority of the guardians, which stop jobs' programs. If the system refuses, no thread is
         // raised, or the member would run ahead of them.
-        let raised = set_realtime_priority(0, Priority::Guardian as u8);
+        let raised = set_realtime_priority(THIS_THREAD, Priority::Guardian as u8);
         let is_raised = raised.is_ok();
         if report.send(raised).is_ok() && is_raised {
             govern(&added);
@@ -93,14 +95,14 @@ fn govern(added: &mpsc::Receiver<Thread>) {
         let is_lowered = policy.is_lowered();
         let apply = || {
             for (thread, _) in &threads {
-                let _ = set_realtime_priority(thread.id, if is_lowered { 0 } else { thread.priority as u8 });
+                let _ = set_realtime_priority(thread.id, if is_lowered { NOT_REALTIME } else { thread.priority as u8 });
             }
         };
         // Reporting takes locks that normal threads hold, so it must happen while those can run.
         if is_lowered {
             apply();
             if !was_lowered {
-                tracing::warn!("this process {WHAT}: {NEXT}");
+                tracing::warn!("this process {WHAT}: {REMEDY}");
             }
             // A reload clears the notes, so each period sets this one again.
             set_note(true);
@@ -116,7 +118,7 @@ fn set_note(is_lowered: bool) {
     let Some(remarks) = REMARKS.get() else { return };
     remarks.send_modify(|Remarks { notes, .. }| {
         notes.retain(|note| note.kind != PRIORITY_LOWERED);
-        notes.extend(is_lowered.then(|| warning(PRIORITY_LOWERED, &format!("The member {WHAT}."), NEXT)));
+        notes.extend(is_lowered.then(|| warning(PRIORITY_LOWERED, &format!("The member {WHAT}."), REMEDY)));
     });
 }
 
