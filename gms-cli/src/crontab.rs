@@ -188,7 +188,9 @@ impl Reader<'_> {
     ///
     /// Returns a suffix for the error message that says which other jobs can't run. It may be empty.
     fn limit_damage(&mut self, text: &str) -> &'static str {
-        if text.starts_with('#') && let Some(comment) = &mut self.comment {
+        if text.starts_with('#')
+            && let Some(comment) = &mut self.comment
+        {
             comment.is_wrong = true;
             return " (its job can't run until then)";
         }
@@ -262,7 +264,9 @@ impl Reader<'_> {
                 "a crontab has at most {JOBS_MAX} jobs: remove some, or join them in scripts"
             ));
         }
-        if let Some(options) = self.disabled_options_line.take() && self.comment.is_none() {
+        if let Some(options) = self.disabled_options_line.take()
+            && self.comment.is_none()
+        {
             let doubt = format!(
                 "the options in line {options} belong to the job that is commented out, not to this one: \
                  move them directly above this line, or put an empty line between"

@@ -40,7 +40,7 @@ pub fn main() -> ExitCode {
     if let Some(failure) = guard::become_hook() {
         return output::failure(&failure);
     }
-    if let Some(args) = guard::own_args().filter(|_| IS_LINUX) {
+    if IS_LINUX && let Some(args) = guard::own_args() {
         return guard::command(&args).map_or_else(|failure| output::failure(&failure), ExitCode::from);
     }
     let mut cli = match Cli::read() {
@@ -48,7 +48,7 @@ pub fn main() -> ExitCode {
         Err(Misread::Args(error)) => return output::usage(error),
         Err(Misread::File(failure)) => return output::failure(&failure),
     };
-    if let Some(what) = needs_linux(&cli.command).filter(|_| !IS_LINUX) {
+    if !IS_LINUX && let Some(what) = needs_linux(&cli.command) {
         let sentence = format!("{what} needs Linux: run it in a Linux container or virtual machine");
         return output::failure(&exit::Failure::usage(sentence));
     }

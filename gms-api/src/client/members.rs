@@ -180,7 +180,8 @@ impl MemberWatch {
             // So keep that wait short.
             let delays_stale_updates =
                 index > 0 && !self.has_failed && self.last_list().is_some_and(|last| last.stale);
-            client.timeout = client.timeout.min(if delays_stale_updates { FIRST_TIMEOUT } else { self.timeout });
+            client.timeout =
+                client.timeout.min(if delays_stale_updates { FIRST_TIMEOUT } else { self.timeout });
         }
         let mut back_off = |error: &Error| {
             if let ErrorKind::TimedOut(time) = error.kind {

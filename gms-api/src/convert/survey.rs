@@ -103,7 +103,9 @@ impl Survey {
         let (mut found, mut without_report) = (Findings::default(), Vec::new());
         let (mut reports, mut absent) = (vec![(&status.me, own)], BTreeSet::new());
         // Members that have left since the survey began are skipped.
-        for (row, need) in members_to_check(status).into_iter().filter(|(row, _)| row.member.id != status.me.id) {
+        for (row, need) in
+            members_to_check(status).into_iter().filter(|(row, _)| row.member.id != status.me.id)
+        {
             let (member, name) = (&row.member, &row.member.name);
             if let Some(Reply::Report(report)) = self.reply_of(member) {
                 reports.push((member, report));
@@ -177,7 +179,9 @@ impl Survey {
                 absent_because(format!("{name} does not answer {}.", self.by))
             }
             // This voter has joined since the survey began.
-            None if need == Need::Voter && can_reply(status, member) => Availability::Absent { problem: None },
+            None if need == Need::Voter && can_reply(status, member) => {
+                Availability::Absent { problem: None }
+            }
             _ => Availability::Unknown,
         }
     }
@@ -189,15 +193,13 @@ impl Survey {
         let missed_by = reports.iter().filter(|(_, it)| it.unheard.contains(&row.member.name)).count();
         // The reports are from slightly different times, so they need not all agree: two are enough.
         let witnesses_needed = voters.clamp(1, 2);
-        matches!(self.reply_of(&row.member), Some(Reply::Silent))
-            && missed_by >= witnesses_needed
+        matches!(self.reply_of(&row.member), Some(Reply::Silent)) && missed_by >= witnesses_needed
     }
 
     /// The note on the members that gave no report.
     fn note(&self, status: &Status, unchecked: &[&MemberRow]) -> Warning {
         let is_unable = |row: &&MemberRow| {
-            !can_reply(status, &row.member)
-                || matches!(self.reply_of(&row.member), Some(Reply::Unchecked))
+            !can_reply(status, &row.member) || matches!(self.reply_of(&row.member), Some(Reply::Unchecked))
         };
         let next = if unchecked.iter().any(is_unable) {
             "run gms status there; only members from 0.1.5 on that have the HTTP API answer"
@@ -381,7 +383,9 @@ fn dedup_key(problem: &Warning) -> Option<(String, BTreeSet<String>)> {
 fn subjects_in_old_text(Warning { kind, what, next, .. }: &Warning) -> Option<Vec<&str>> {
     Some(match kind.as_str() {
         "packet_loss" => next.strip_prefix("repair the network between ")?.split(" and ").collect(),
-        "certificate_expiring" => vec![what.strip_prefix("the certificate of ")?.split_once(" expires in ")?.0],
+        "certificate_expiring" => {
+            vec![what.strip_prefix("the certificate of ")?.split_once(" expires in ")?.0]
+        }
         "authority_expiring" => vec![what.strip_prefix("the CA \"")?.rsplit_once('"')?.0],
         _ => return None,
     })

@@ -59,7 +59,13 @@ fn no_majority(view: &View, seeds: &Seeds, wait: Option<&str>, next: String) -> 
 }
 
 /// Adds what a replica waits for. The first of the `problems` says that it can't act.
-pub(crate) fn explain_wait(me: &Member, view: &View, seeds: &Seeds, report: &ReplicaReport, problems: &mut Vec<Warning>) {
+pub(crate) fn explain_wait(
+    me: &Member,
+    view: &View,
+    seeds: &Seeds,
+    report: &ReplicaReport,
+    problems: &mut Vec<Warning>,
+) {
     let (Some(wait), Some(why)) = (&report.waits_for, report.explain_wait()) else { return };
     let (me, next) = (&me.name, report.advice(ReplicaSetup::voters_of(me) != Some(0)));
     let next =

@@ -25,7 +25,9 @@ pub(super) fn of_flags(root: &Command, matches: &ArgMatches) -> Vec<String> {
     // The subcommand may have a subcommand of its own.
     let mut doubts = of_flags(command, matches);
     doubts.extend(of_values(command, matches));
-    if command.get_name() == "lead" && let Some(schedule) = value("schedule") {
+    if command.get_name() == "lead"
+        && let Some(schedule) = value("schedule")
+    {
         let zone = value("time_zone").unwrap_or_default();
         // The user chose a zone, unless the flag still has its built-in default.
         let is_zone_chosen =

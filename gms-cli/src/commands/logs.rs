@@ -56,7 +56,9 @@ pub(crate) fn command(args: &LogsArgs) -> Result<Code, Failure> {
         }
     }
     output::stdout(missed_lines(args, &all, &mut missed_from, u64::MAX).as_bytes())?;
-    if !args.json && let Some(run) = all.running {
+    if !args.json
+        && let Some(run) = all.running
+    {
         output::complain(&format!("a run is going on {}: --follow shows it", run.member));
     }
     Ok(if is_complete { Code::Success } else { Code::Fault })

@@ -199,7 +199,9 @@ impl JobDiff<'_> {
                 );
                 self.record(Kind::Restored, text);
             }
-            None => self.record(Kind::Schedule, format!("{follows}. Earlier times are unknown, and don't run")),
+            None => {
+                self.record(Kind::Schedule, format!("{follows}. Earlier times are unknown, and don't run"))
+            }
             Some(before) => {
                 let is_changed =
                     old.mark.as_ref().is_some_and(|mark| mark.schedule.as_ref() != Some(&schedule));

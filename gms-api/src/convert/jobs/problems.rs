@@ -283,7 +283,12 @@ impl Problems {
             } else {
                 ("", accept)
             };
-            list.push(investigate("runs_missed", &format!("{}{busy}", words::passed(name, slot_ms)), why, &next));
+            list.push(investigate(
+                "runs_missed",
+                &format!("{}{busy}", words::passed(name, slot_ms)),
+                why,
+                &next,
+            ));
         } else if let Some(run) = newest.filter(|run| run.missed > 0 && !progress.is_acknowledged) {
             list.push(investigate("runs_missed", &words::missed(name, run), why, &accept));
         }

@@ -50,7 +50,9 @@ pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
             if is_schedule || name.ends_with("TIMEOUT") { args::doubts::of_value(value) } else { Vec::new() };
         doubts.iter().for_each(|doubt| output::warn(&at(*line, doubt)));
     }
-    if let Some(schedule) = value("GMS_SCHEDULE") && value("GMS_TIME_ZONE").is_none() {
+    if let Some(schedule) = value("GMS_SCHEDULE")
+        && value("GMS_TIME_ZONE").is_none()
+    {
         let doubt = args::doubts::of_zone(&schedule, value);
         doubt.iter().for_each(|doubt| output::warn(&format!("{}: {doubt}", file.display())));
     }

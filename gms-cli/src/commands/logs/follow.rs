@@ -137,8 +137,11 @@ impl Follower<'_> {
     fn print_updates(&mut self, all: &Runs) -> Result<(), Failure> {
         // If every host answered and the current run still has no id, its host is too old for live output.
         let hidden = all.running.as_ref().filter(|run| run.id.is_empty() && all.silent.is_empty());
-        self.polls_without_output = if hidden.is_some() { self.polls_without_output.saturating_add(1) } else { 0 };
-        if let Some(PastRun { member, .. }) = hidden && self.polls_without_output == POLLS_BEFORE_WARNING {
+        self.polls_without_output =
+            if hidden.is_some() { self.polls_without_output.saturating_add(1) } else { 0 };
+        if let Some(PastRun { member, .. }) = hidden
+            && self.polls_without_output == POLLS_BEFORE_WARNING
+        {
             output::warn(&format!(
                 "a run is going on {member}, but shows no output before its end: upgrade gms there"
             ));
@@ -146,7 +149,10 @@ impl Follower<'_> {
         for run in wanted(self.args, all).rev() {
             let is_hidden = run.is_running() && run.id.is_empty();
             // A run that ended without its host's record is printed again if that record turns up.
-            let is_done = self.done.get(&run.key()).is_some_and(|has_host_record| *has_host_record || run.id.is_empty());
+            let is_done = self
+                .done
+                .get(&run.key())
+                .is_some_and(|has_host_record| *has_host_record || run.id.is_empty());
             if Some(run.key()) < self.first || is_done || is_hidden {
                 continue;
             }

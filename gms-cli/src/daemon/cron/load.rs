@@ -165,7 +165,8 @@ impl Loader<'_> {
             // Earlier releases accepted the remaining cases, so those only get a warning.
             let is_world_writable = metadata.mode() & 0o002 != 0;
             let can_run_as_anyone = args.system && geteuid().is_root();
-            let is_refused = is_in_folder || is_world_writable || (file_warning.is_some() && can_run_as_anyone);
+            let is_refused =
+                is_in_folder || is_world_writable || (file_warning.is_some() && can_run_as_anyone);
             match (is_refused, args.check) {
                 (true, false) => return Err(io::Error::other(why)),
                 // A user may check a draft before giving it the right owner and mode.

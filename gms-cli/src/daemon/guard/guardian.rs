@@ -182,7 +182,9 @@ impl Guardian {
         loop {
             // Read the clock first. After a freeze, we then see all renewals that were sent before this time.
             let now = clock::now();
-            if !is_member_gone && member.update(|newer| permission = self.set_deadline(newer, member)).is_err() {
+            if !is_member_gone
+                && member.update(|newer| permission = self.set_deadline(newer, member)).is_err()
+            {
                 // The member is gone, so SIGTERM is due at once.
                 is_member_gone = true;
                 permission.term_at = Timestamp::ZERO;

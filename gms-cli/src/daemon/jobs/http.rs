@@ -154,7 +154,11 @@ impl Remote {
     }
 
     /// Waits in the call's queue for as long as the member answers others.
-    async fn wait_for_permit(&self, call: &Call, patience: Duration) -> Result<Option<SemaphorePermit<'_>>, Obstacle> {
+    async fn wait_for_permit(
+        &self,
+        call: &Call,
+        patience: Duration,
+    ) -> Result<Option<SemaphorePermit<'_>>, Obstacle> {
         let mut permit = pin!(match call {
             // The worker bounds these.
             Call::RenewAll(_) | Call::Wake(_) | Call::Watch(..) => return Ok(None),

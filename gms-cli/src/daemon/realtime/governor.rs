@@ -95,7 +95,10 @@ fn govern(added: &mpsc::Receiver<Thread>) {
         let is_lowered = policy.is_lowered();
         let apply = || {
             for (thread, _) in &threads {
-                let _ = set_realtime_priority(thread.id, if is_lowered { NOT_REALTIME } else { thread.priority as u8 });
+                let _ = set_realtime_priority(
+                    thread.id,
+                    if is_lowered { NOT_REALTIME } else { thread.priority as u8 },
+                );
             }
         };
         // Reporting takes locks that normal threads hold, so it must happen while those can run.

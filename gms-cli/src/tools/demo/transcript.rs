@@ -199,7 +199,8 @@ fn merge_repeats(all: impl Iterator<Item = Sentence>) -> Vec<Sentence> {
     for said in all {
         let first = out.len().saturating_sub(LOOK_BACK);
         let mut near = out[first..].iter_mut().rev();
-        let close = |other: &Sentence| said.at_ns - other.at_ns <= MERGE_WITHIN_NS && other.is_fault == said.is_fault;
+        let close =
+            |other: &Sentence| said.at_ns - other.at_ns <= MERGE_WITHIN_NS && other.is_fault == said.is_fault;
         match near.find(|other| other.what == said.what && close(other) && can_merge(other, &said)) {
             None => out.push(said),
             Some(other) if said.to.is_empty() || other.to == said.to => other.who.extend(said.who),

@@ -171,7 +171,9 @@ impl<'a> Builder<'a> {
     }
 
     fn other(&mut self, lane: usize, line: &Line) {
-        if self.shows(line.at_ns) && let Some(text) = note(line) {
+        if self.shows(line.at_ns)
+            && let Some(text) = note(line)
+        {
             self.note(line.at_ns, lane, text, false);
         }
     }

@@ -194,7 +194,9 @@ pub(super) fn run(plan: &Plan, interrupt: &Interrupt, progress: &Progress) -> Su
                 Err(RecvTimeoutError::Timeout) => continue,
                 Err(RecvTimeoutError::Disconnected) => break,
             }
-            while !sum.is_over() && let Some(seed_result) = waiting.remove(&counted) {
+            while !sum.is_over()
+                && let Some(seed_result) = waiting.remove(&counted)
+            {
                 sum.add(counted, seed_result);
                 counted += 1;
             }

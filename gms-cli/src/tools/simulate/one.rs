@@ -90,7 +90,9 @@ pub(super) fn run(
         trace.finish()?;
     }
     let outcome = result.map_err(|error| Failure::fault(error.to_string()))?;
-    let interrupted = watcher.is_interrupted.then(|| describe_interruption(&outcome, watcher.has_begun, !checks.is_empty()));
+    let interrupted = watcher
+        .is_interrupted
+        .then(|| describe_interruption(&outcome, watcher.has_begun, !checks.is_empty()));
     Ok(Done::of(&outcome, checks, interrupted))
 }
 

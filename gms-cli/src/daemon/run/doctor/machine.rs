@@ -43,7 +43,8 @@ fn deadline(has_jobs: bool) -> Vec<Finding> {
     }
     if let Err(why) = guard::try_backstop() {
         let what = format!("{why}, so a program that freezes together with gms can write after its turn");
-        let next = format!("allow timer_create and F_SETSIG in the sandbox, raise `ulimit -i`, or {FENCING_ADVICE}");
+        let next =
+            format!("allow timer_create and F_SETSIG in the sandbox, raise `ulimit -i`, or {FENCING_ADVICE}");
         return vec![Finding::new(Grade::Note, ABOUT, what, next)];
     }
     let reach = if guard::is_global_root() { "" } else { ", unless it changes its user" };
