@@ -53,7 +53,7 @@ impl From<&EventKind> for Object {
         let Ok(Value::Object(mut object)) = serde_json::to_value(kind) else {
             unreachable!("a tagged enum with text keys becomes an object")
         };
-        // Releases have written a view's digest between its changes.
+        // Keep the released order of fields: `digest` follows `expelled`.
         if let Some(place) = object.keys().position(|key| key == "expelled")
             && let Some(digest) = object.shift_remove("digest")
         {

@@ -29,13 +29,14 @@ pub fn fold(roles: &[Role]) -> Vec<Row<'_>> {
         }
         let row = &mut rows[place];
         row.group.get_or_insert_with(|| (name, Vec::new())).1.push(role);
-        if trouble(role) > trouble(row.worst) {
+        if severity(role) > severity(row.worst) {
             row.worst = role;
         }
     }
     rows
 }
 
-fn trouble(role: &Role) -> (bool, bool) {
+/// Ranks a shard: having no owner is worse than having problems.
+fn severity(role: &Role) -> (bool, bool) {
     (role.owner.is_none(), role.job.as_ref().is_some_and(|job| !job.problems.is_empty()))
 }

@@ -56,7 +56,7 @@ const HTML: &str = "text/html";
 const TEXT: &str = "text/plain";
 pub(crate) const STREAM: &str = "text/event-stream";
 
-/// Takes the routes down, as the OpenAPI document does.
+/// A visitor of all routes. The OpenAPI document implements it.
 pub(crate) trait Describe {
     /// Registers `T` and the types within it. Returns its schema, or `None` for `()`.
     fn schema<T: ToSchema + 'static>(&mut self) -> Option<Shape>;

@@ -171,7 +171,7 @@ impl RunOutput {
     #[must_use]
     pub fn since(&self, from: u64) -> Self {
         let known = usize::try_from(from.saturating_sub(self.offset)).unwrap_or(usize::MAX);
-        // An offset near the end of the numbers must not lift the limit.
+        // Apply `BYTES_MAX` here too, because offsets saturate near `u64::MAX`.
         let start =
             self.output.ceil_char_boundary(known.max(self.output.len().saturating_sub(Self::BYTES_MAX)));
         Self {

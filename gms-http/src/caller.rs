@@ -35,9 +35,10 @@ impl Caller {
         let socket = head.extensions.get::<Arc<Peer>>().map(|peer| &peer.socket);
         // The kernel noted these at the connect, so the process can't have become another since.
         let user = socket.and_then(|socket| socket.peer_cred().ok());
-        let is_in = |group: u32| {
+        let has_operator_rights = |group: u32| {
             socket.zip(user).is_some_and(|(socket, user)| {
-                [0, rustix::process::geteuid().as_raw()].contains(&user.uid())
+                let is_root_or_own_user = [0, rustix::process::geteuid().as_raw()].contains(&user.uid());
+                is_root_or_own_user
                     || user.gid() == group
                     || (accounts.peer_groups)(socket.as_fd()).is_ok_and(|groups| groups.contains(&group))
             })
@@ -47,7 +48,7 @@ impl Caller {
             pid: user.and_then(|user| user.pid()).filter(|pid| *pid > 0),
             address: head.extensions.get::<ConnectionState>().and_then(|connection| connection.address),
             has_secret,
-            is_operator: has_secret || accounts.operators.as_ref().is_none_or(|(_, group)| is_in(*group)),
+            is_operator: has_secret || accounts.operators.as_ref().is_none_or(|(_, group)| has_operator_rights(*group)),
         }
     }
 

@@ -32,12 +32,20 @@ pub(crate) type Definer = watch::Sender<Definition>;
 
 #[derive(Default)]
 pub(crate) struct Claims {
-    /// Each claim, with the rate of its requests.
-    open: Registry<(Arc<ClientClaim>, Arc<Rate>, Option<Definer>)>,
+    open: Registry<OpenClaim>,
     /// The rate of new claims.
     new_claims: Rate,
     /// A session renews many claims of one client together.
     sessions: Registry<Arc<sessions::Slot>>,
+}
+
+#[derive(Clone)]
+struct OpenClaim {
+    claim: Arc<ClientClaim>,
+    /// The rate of its requests.
+    rate: Arc<Rate>,
+    /// `None` for locks and shards, which have no command.
+    definer: Option<Definer>,
 }
 
 impl Claims {
@@ -56,7 +64,7 @@ impl Claims {
         definer: Option<Definer>,
     ) -> Result<String, Problem> {
         let claim = Arc::new(claim);
-        let entry = self.open.insert((Arc::clone(&claim), Arc::default(), definer))?;
+        let entry = self.open.insert(OpenClaim { claim: Arc::clone(&claim), rate: Arc::default(), definer })?;
         let id = entry.id.clone();
         tokio::spawn(async move {
             tokio::select! {
@@ -74,18 +82,18 @@ impl Claims {
 
     /// Finds a claim for a request that counts towards its rate.
     pub(crate) fn counted(&self, id: &str) -> Result<Arc<ClientClaim>, Problem> {
-        let (claim, rate, _) = self.open.find(id).ok_or(ClaimError::Expired)?;
+        let OpenClaim { claim, rate, .. } = self.open.find(id).ok_or(ClaimError::Expired)?;
         rate.count(clock::now(), REQUESTS_MAX, "requests for one claim")?;
         Ok(claim)
     }
 
     /// Finds a claim whatever its rate. Refusing a release would only hold others up.
     pub(crate) fn find(&self, id: &str) -> Option<Arc<ClientClaim>> {
-        self.open.find(id).map(|(claim, ..)| claim)
+        self.open.find(id).map(|open| open.claim)
     }
 
     pub(crate) fn definer(&self, id: &str) -> Option<Definer> {
-        self.open.find(id)?.2
+        self.open.find(id)?.definer
     }
 }
 
@@ -102,7 +110,8 @@ impl Rate {
     fn count(&self, now: Timestamp, max: u32, what: &str) -> Result<(), Problem> {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let second = now.since(Timestamp::ZERO).as_secs();
-        let earlier = if last.0 == second { last.1 } else { 0 };
+        let (last_second, last_count) = *last;
+        let earlier = if last_second == second { last_count } else { 0 };
         if earlier >= max {
             let detail = format!("a member takes at most {max} {what} a second: pause, then try again");
             return Err(Problem::new(StatusCode::TOO_MANY_REQUESTS, detail).with_code("too_many_requests"));

@@ -292,9 +292,9 @@ impl Control for Gms {
     }
 }
 
-/// Lets others take over the roles of this member first. Otherwise they wait until it can't be at work any more.
+/// Lets others take over the roles of this member first. Otherwise they wait until its leases must have expired.
 ///
-/// A seed whose vote the cluster needs also stays for the clients of members that stop with it. Scheduled runs get
+/// A member whose vote the cluster needs also stays for the clients of members that stop with it. Scheduled runs get
 /// `runs_max` to finish.
 pub async fn hand_over(gms: &Gms, runs_max: Duration) {
     let (me, mut views) = (gms.me().id, gms.watch_view());
@@ -304,7 +304,7 @@ pub async fn hand_over(gms: &Gms, runs_max: Duration) {
         return;
     }
     let lease = gms.lease();
-    let runs_any = |view: &Option<Arc<View>>| {
+    let awaits_a_run = |view: &Option<Arc<View>>| {
         let Some(view) = view else { return false };
         let waits_for_others = !owns_any(view);
         let mut awaited = view.handovers().filter(|role| waits_for_others || role.member() == Some(me));
@@ -313,8 +313,8 @@ pub async fn hand_over(gms: &Gms, runs_max: Duration) {
     let out_of_time = async {
         // If work takes longer, it ends with the member.
         sleep(HANDOVER_MAX).await;
-        if runs_any(&views.borrow()) {
-            let _ = timeout(runs_max, views.wait_for(|view| !runs_any(view))).await;
+        if awaits_a_run(&views.borrow()) {
+            let _ = timeout(runs_max, views.wait_for(|view| !awaits_a_run(view))).await;
             // The run's owner may still have to run `--on-failure`.
             sleep(HANDOVER_MAX).await;
         }

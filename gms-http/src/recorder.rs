@@ -46,7 +46,7 @@ pub struct Recorder {
     members: Option<MemberList>,
     /// The evidence of the last event, if that was a view.
     removals: Removals,
-    load: Gauge,
+    load: LoadMeter,
     /// The counts of answers over UDP and over TCP when this member last began to join.
     answers_before: [u64; 2],
 }
@@ -70,7 +70,7 @@ impl Recorder {
             view: None,
             members: None,
             removals: Removals::default(),
-            load: Gauge::default(),
+            load: LoadMeter::default(),
             answers_before: [0; 2],
         }
     }
@@ -124,7 +124,7 @@ impl Recorder {
                 }
             }
             EventKind::Waiting { advice, refusal, .. }
-                if self.hears_only_streams() && !found_nobody(&stamped.event) =>
+                if self.hears_only_tcp() && !found_nobody(&stamped.event) =>
             {
                 let port = self.gms.me().endpoint.addr.port();
                 *advice = format!(
@@ -155,7 +155,7 @@ impl Recorder {
 
     /// Whether answers to this member's attempts to join come only over TCP. Every request also goes out by
     /// UDP, so that must be blocked.
-    fn hears_only_streams(&self) -> bool {
+    fn hears_only_tcp(&self) -> bool {
         let ([datagrams, frames], [datagrams_before, frames_before]) =
             (answers(&self.gms), self.answers_before);
         datagrams == datagrams_before && frames > frames_before
@@ -191,7 +191,7 @@ impl Recorder {
         http: Option<SocketAddr>,
     ) -> std::io::Result<(oneshot::Sender<()>, JoinHandle<()>)> {
         let mut events = events.with_quiet();
-        let (wanted, mut unwanted) = oneshot::channel();
+        let (stop_on_drop, mut stopped) = oneshot::channel();
         let mut start = Some(clock::wall());
         let answer = self.runs.answer(&self.gms);
         let work = async move {
@@ -199,7 +199,7 @@ impl Recorder {
             while let Some(stamped) = tokio::select! {
                 biased;
                 next = events.next_stamped() => next,
-                _ = &mut unwanted => None,
+                _ = &mut stopped => None,
             } {
                 // A member alone has joined before this call, and must not seem to join before its start.
                 if let Some(start) = start.take() {
@@ -210,7 +210,7 @@ impl Recorder {
             }
             self.close(FLUSH_MAX);
         };
-        Ok((wanted, crate::thread::spawn("gms-recorder", Box::pin(work))?))
+        Ok((stop_on_drop, crate::thread::spawn("gms-recorder", Box::pin(work))?))
     }
 }
 
@@ -234,12 +234,12 @@ fn answers(gms: &Gms) -> [u64; 2] {
 
 /// Measures the load on this process and its machine.
 #[derive(Debug, Default)]
-struct Gauge {
+struct LoadMeter {
     /// How many datagrams the receive buffer had dropped at the last reading.
     overflows: u64,
 }
 
-impl Gauge {
+impl LoadMeter {
     fn read(&mut self, gms: &Gms) -> Vitals {
         let overflows = gms.stats().transport.receive_overflows;
         let mut vitals = Vitals::default();

@@ -20,5 +20,6 @@ pub(crate) fn spawn(
                 Err(error) => drop(failed.send(error)),
             },
         )?;
+    // The channel closes without a message once the runtime is built.
     failure.recv().map_or(Ok(thread), Err)
 }

@@ -39,12 +39,12 @@ const OWN_READS: [Spec; 6] = [
 impl Client {
     /// Returns one client for each address, in order.
     pub fn split(&self) -> Vec<Self> {
-        (0..=self.fallbacks.len()).map(|place| self.only(place)).collect()
+        (0..=self.fallbacks.len()).map(|index| self.only(index)).collect()
     }
 
     /// A client for one address: 0 is the main endpoint, and the fallbacks follow.
-    fn only(&self, place: usize) -> Self {
-        let endpoint = place.checked_sub(1).map_or(&self.endpoint, |place| &self.fallbacks[place]).clone();
+    fn only(&self, index: usize) -> Self {
+        let endpoint = index.checked_sub(1).map_or(&self.endpoint, |index| &self.fallbacks[index]).clone();
         Self { endpoint, fallbacks: Vec::new(), preferred: Arc::default(), ..self.clone() }
     }
 }
@@ -54,9 +54,9 @@ pub(super) struct Round<'a> {
     all: &'a Client,
     spec: Spec,
     /// The index of the address to ask now.
-    place: usize,
+    index: usize,
     /// How many other addresses it may still try.
-    left: usize,
+    retries_left: usize,
 }
 
 impl<'a> Round<'a> {
@@ -66,17 +66,17 @@ impl<'a> Round<'a> {
             Method::Get => !is_among(&OWN_READS),
             Method::Post => is_among(CLUSTER_WRITES),
         };
-        let (place, left) = if is_about_cluster {
+        let (index, retries_left) = if is_about_cluster {
             (all.preferred.load(Ordering::Relaxed), all.fallbacks.len())
         } else {
             (0, 0)
         };
-        Self { all, spec, place, left }
+        Self { all, spec, index, retries_left }
     }
 
     /// The client for the address to ask now.
     pub(super) fn client(&self) -> Client {
-        self.all.only(self.place)
+        self.all.only(self.index)
     }
 
     /// Goes on to the next address, or gives the error back if the request ends with it.
@@ -87,13 +87,13 @@ impl<'a> Round<'a> {
             // It may have taken effect.
             (Method::Post, _) => false,
         };
-        if !may_repeat || self.left == 0 {
+        if !may_repeat || self.retries_left == 0 {
             return Err(error);
         }
-        self.left -= 1;
-        self.place = (self.place + 1) % (self.all.fallbacks.len() + 1);
+        self.retries_left -= 1;
+        self.index = (self.index + 1) % (self.all.fallbacks.len() + 1);
         // A silent address would otherwise cost each request a whole timeout.
-        self.all.preferred.store(self.place, Ordering::Relaxed);
+        self.all.preferred.store(self.index, Ordering::Relaxed);
         Ok(())
     }
 }

@@ -4,7 +4,8 @@
 //! name a seat that it was offered, but votes only once the view lists that seat.
 //!
 //! The hard case is a conversion. A member with `--join any:` follows the rules for fixed seeds until
-//! the first seat is personal. So the list decides which words and advice apply, and not the flag.
+//! the first seat is *personal*: it belongs to a replica instead of an address. So the list of seats
+//! decides which words and advice apply, and not the flag.
 
 use gms_core::event::{Reunion, SeedAnswer, Status};
 use gms_core::internal::{self, ReplicaReport, ReplicaSetup};

@@ -1,4 +1,8 @@
 //! What is wrong with the members and the voters.
+//!
+//! Each check adds problems for `gms status`: a stable code, what is wrong, and the next step.
+//! A *seed* is a voter at a fixed address. If `view.voters` is set, the members are *replicas* instead,
+//! which choose their own voters.
 
 use std::collections::BTreeMap;
 
@@ -234,7 +238,7 @@ pub(crate) fn missing_member(name: &str, when: &str) -> Warning {
 
 pub(crate) fn packet_loss(view: &View, member: &Member) -> Option<Warning> {
     let (name, from, to) = (&member.name, member.loss_in * 100.0, member.loss_out * 100.0);
-    // Only a receiver can tell lost packets from late ones. The survey brings the other end's count.
+    // Only a receiver can tell lost packets from late ones. The other end reports its own loss.
     (member.loss_in >= BAD_LOSS).then(|| {
         let what = format!("Packets get lost: {from:.0} % from {name}, {to:.0} % to {name}.");
         Warning::new("packet_loss", what, format!("repair the network between {} and {name}", view.me))

@@ -13,7 +13,7 @@ use gms_core::seeds::SeedName;
 use super::{NAMED_MAX, cluster};
 use crate::{History, MemberStatus, Seeds, State, View, Voters, Warning};
 
-/// How to finish a conversion, in either direction.
+/// How to finish a conversion between fixed seeds and replicas, in either direction.
 const CONVERT: &str = "finish with gms seeds set auto, or with gms seeds set and all fixed seeds";
 /// What to do when a members-only cluster has lost its majority.
 pub(super) const HEALS: &str = "wait, because the replicas heal their cluster; if this lasts, run gms doctor";
@@ -104,12 +104,12 @@ pub(super) fn missing_voters(view: &View, voters: &Voters, seeds: &Seeds) -> Vec
         let what = format!("Only some votes belong to fixed seeds ({fixed}), so no lost voter is replaced.");
         problems.push(Warning::new("conversion_unfinished", what, CONVERT));
     }
-    let (able, wanted) = (voters.members.len() + voters.spares, voters.wanted);
+    let (eligible, wanted) = (voters.members.len() + voters.spares, voters.wanted);
     // Without jobs, a lost majority needs no operator, so any size is fine.
-    if able < wanted && !view.members_only {
-        let what = format!("The cluster wants {wanted} voters, and has replicas for only {able}.");
-        let mut next = format!("start {} more of the replicas, or lower --voters on all", wanted - able);
-        if view.members.len() > able {
+    if eligible < wanted && !view.members_only {
+        let what = format!("The cluster wants {wanted} voters, and has replicas for only {eligible}.");
+        let mut next = format!("start {} more of the replicas, or lower --voters on all", wanted - eligible);
+        if view.members.len() > eligible {
             next += "; a member gets no vote with --voters 0, a broken --state-dir, or without the voters' \
                      --durable-schedules";
         }

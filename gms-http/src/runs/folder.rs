@@ -65,7 +65,7 @@ impl Folder {
         let mut numbers: Vec<u64> = entries.into_iter().flatten().flatten().filter_map(number).collect();
         numbers.sort_unstable();
         let folder = self.path.clone();
-        // Another program's number must leave room to count on.
+        // Ignore huge numbers, as in another program's files. Counting on from them could overflow.
         let highest = numbers.iter().copied().rfind(|number| *number < u64::MAX / 2).unwrap_or(0);
         let runs = numbers.into_iter().filter_map(move |number| {
             let path = file(&folder, number);
@@ -87,7 +87,7 @@ impl Folder {
         self.send(Task::Delete(number));
     }
 
-    /// Returns what waits until the files are written, but at most for `timeout`.
+    /// Returns a closure that waits until the files are written, but at most for `timeout`.
     pub(super) fn flush(&self, timeout: Duration) -> impl FnOnce() + use<> {
         let (done, is_done) = mpsc::channel();
         let _ = self.tasks.as_ref().map(move |tasks| tasks.try_send(Task::Flush(done)));

@@ -1,4 +1,8 @@
 //! What is wrong with a job. The member says it, so that `gms status` and the dashboard agree.
+//!
+//! A job is a *role* that one of its *candidates* owns at a time. Each candidate reports its health in
+//! its `Candidacy`. The job's `mark` is the cluster's record of its last owner and its schedule.
+//! A *slot* is one scheduled time.
 
 use gms_core::internal::{self, Findings};
 use gms_core::roles::{
@@ -12,10 +16,10 @@ use crate::{CRONTAB_PREFIX, Warning};
 
 /// Member timeouts after which a run is overdue: longer than a takeover.
 const OVERDUE_TIMEOUTS: u32 = 3;
-const MEND_PROGRAM: &str = "read the program's log there, and repair it";
+const REPAIR_PROGRAM: &str = "read the program's log there, and repair it";
 /// The least time until a manual run is overdue, because the command that asks for it fails then.
 const REQUEST_PATIENCE_MS: u64 = 5_000;
-const REPAIR: &str = "run the --health-cmd there, and repair what it checks";
+const REPAIR_HEALTH: &str = "run the --health-cmd there, and repair what it checks";
 /// How `gms cron` begins the detail of a job whose line names no user. The user's name follows.
 #[doc(hidden)]
 pub const RUNS_AS: &str = internal::RUNS_AS;
@@ -39,9 +43,9 @@ pub(super) fn of(view: &View, role: &str, job: &JobStatus<'_>, now_ms: u64) -> V
     found.users(job);
     found.candidates(view, role, job);
     if let Some(progress) = job.progress() {
-        let patience = whole_millis(view.timing().member_timeout * OVERDUE_TIMEOUTS);
+        let grace_ms = whole_millis(view.timing().member_timeout * OVERDUE_TIMEOUTS);
         found.past(job, progress, now_ms);
-        found.schedule(job, progress, now_ms, patience);
+        found.schedule(job, progress, now_ms, grace_ms);
     }
     found.list
 }
@@ -73,7 +77,7 @@ impl Problems {
             ),
             JobState::Moving => ownerless("it waits for a takeover", &format!("wait; {why} tells more")),
             JobState::Unhealthy => {
-                ownerless(&format!("the health check fails on {}", hosts(job, is_unhealthy)), REPAIR)
+                ownerless(&format!("the health check fails on {}", hosts(job, is_unhealthy)), REPAIR_HEALTH)
             }
             JobState::Drained => ownerless("its candidates are drained", "run gms undrain on one of them"),
             JobState::Orphaned if let Some(mistake) = wrong_line(view, job) => {
@@ -102,7 +106,7 @@ impl Problems {
                 if hosts.is_empty() {
                     return;
                 }
-                warning("job_failing", &format!("{name} is failing on {hosts}"), MEND_PROGRAM)
+                warning("job_failing", &format!("{name} is failing on {hosts}"), REPAIR_PROGRAM)
             }
             _ => return,
         });
@@ -143,8 +147,8 @@ impl Problems {
             .filter_map(|(member, it)| Some((Findings::of(&it.report).user.as_deref()?, member, it)));
         // A host that has no name for the user reports its number, and "0" may well be "root".
         let is_name = |user: &str| user.parse::<u32>().is_err();
-        let has_names = users.clone().any(|it| is_name(it.0));
-        let mut users = users.filter(|it| is_name(it.0) == has_names);
+        let has_names = users.clone().any(|(user, ..)| is_name(user));
+        let mut users = users.filter(|(user, ..)| is_name(user) == has_names);
         let Some(first) = users.next() else { return };
         let Some(other) = users.find(|other| other.0 != first.0) else { return };
         let [one, other] =
@@ -165,14 +169,14 @@ impl Problems {
         let unhealthy = hosts(job, is_unhealthy);
         if !unhealthy.is_empty() && job.state != JobState::Unhealthy {
             let what = format!("The health check of {name} fails on {unhealthy}");
-            list.push(warning("candidate_unhealthy", &what, REPAIR));
+            list.push(warning("candidate_unhealthy", &what, REPAIR_HEALTH));
         }
         let failing = hosts(job, |it| it.report.failing && !is_explained(it));
         if !failing.is_empty() && job.state != JobState::Failing {
             // Among very many jobs, a report of release 0.1.5 may have lost its trouble.
             let how = if job.restarts() == 0 { "does not work" } else { "has just failed repeatedly" };
             let what = format!("{name} {how} on {failing}");
-            list.push(warning("candidate_failing", &what, MEND_PROGRAM));
+            list.push(warning("candidate_failing", &what, REPAIR_PROGRAM));
         }
         let mut conflicts = job
             .candidacies
@@ -199,25 +203,25 @@ impl Problems {
     /// What has gone wrong, until a good run or an acknowledgement.
     fn past(&mut self, job: &JobStatus<'_>, progress: Progress, now_ms: u64) {
         let Self { name, argument, why, list } = self;
-        let mend = format!("gms jobs run {argument}, or accept it with gms jobs ack {argument}");
+        let rerun_or_ack = format!("gms jobs run {argument}, or accept it with gms jobs ack {argument}");
         if let Some(gap) = progress.gap {
-            list.push(warning("schedule_gap", &words::gap(name, gap), &format!("catch up with {mend}")));
+            list.push(warning("schedule_gap", &words::gap(name, gap), &format!("catch up with {rerun_or_ack}")));
         }
         match progress.open_failure() {
             Some((run, Outcome::Missed)) => {
                 let what = format!("{name} missed {}: it could not start in time", words::run(run));
-                list.push(investigate("job_failing", &what, why, &mend));
+                list.push(investigate("job_failing", &what, why, &rerun_or_ack));
             }
             Some((run, Outcome::Killed(code))) => {
                 let run = words::run(run);
                 let what =
                     format!("{name} left work in the background in {run} (exit {code}), and gms killed it");
                 let cure = "keep the work in the foreground, or give the job the option wait-for-background";
-                list.push(warning("job_failing", &what, &format!("{cure}; then {mend}")));
+                list.push(warning("job_failing", &what, &format!("{cure}; then {rerun_or_ack}")));
             }
             Some((run, Outcome::Cancelled)) => {
                 let what = format!("{name} did not finish {}: an operator stopped it", words::run(run));
-                list.push(warning("job_failing", &what, &mend));
+                list.push(warning("job_failing", &what, &rerun_or_ack));
             }
             Some((run, outcome)) => {
                 // A cluster with old members does not know when a run ended.
@@ -228,21 +232,21 @@ impl Problems {
                     _ => String::new(),
                 };
                 let what = format!("{name} failed {when}{place} ({})", words::outcome(outcome));
-                list.push(warning("job_failing", &what, &format!("gms jobs logs {argument}; then {mend}")));
+                list.push(warning("job_failing", &what, &format!("gms jobs logs {argument}; then {rerun_or_ack}")));
             }
             None => {}
         }
     }
 
-    /// Adds at most one problem with timing. A run may be `patience` milliseconds late.
-    fn schedule(&mut self, job: &JobStatus<'_>, progress: Progress, now_ms: u64, patience: u64) {
+    /// Adds at most one problem with timing. A run may be `grace_ms` milliseconds late.
+    fn schedule(&mut self, job: &JobStatus<'_>, progress: Progress, now_ms: u64, grace_ms: u64) {
         let Self { name, argument, why, list } = self;
         let accept = format!("wait for the next run, or accept it with gms jobs ack {argument}");
         let newest = progress.running.or_else(|| Some(progress.last?.0));
         let reached_ms = newest.map_or(0, |run| run.slot_ms).max(progress.from_ms);
-        let is_overdue = |due: &u64| due.saturating_add(patience) < now_ms && progress.paused_ms.is_none();
-        // A new schedule may begin slightly in the future, but by less than `patience`.
-        if reached_ms > now_ms.saturating_add(patience) {
+        let is_overdue = |due: &u64| due.saturating_add(grace_ms) < now_ms && progress.paused_ms.is_none();
+        // A new schedule may begin slightly in the future, but by less than `grace_ms`.
+        if reached_ms > now_ms.saturating_add(grace_ms) {
             let what = format!(
                 "{name} runs nothing until {}, because a clock was or is wrong",
                 words::time(reached_ms)
@@ -267,13 +271,13 @@ impl Problems {
             };
             list.push(investigate("run_overdue", &what, why, &next));
         } else if request_waits_since(job, &progress)
-            .is_some_and(|ms| ms.max(reached_ms).saturating_add(patience.max(REQUEST_PATIENCE_MS)) < now_ms)
+            .is_some_and(|ms| ms.max(reached_ms).saturating_add(grace_ms.max(REQUEST_PATIENCE_MS)) < now_ms)
         {
             let what = format!("{name} has not started the run that an operator asked for");
             let next = "clients before 0.1.3 ignore such requests, so upgrade such an owner or move the job";
             let problem = warning("run_overdue", &what, &format!("{why}; {next}"));
             list.push(Warning { after_why: Some(next.into()), ..problem });
-        // An older proposer passes the field on unread, so a later run may not have cleared it.
+        // Older releases don't clear `passed_ms`, so it counts only if no later run has started.
         } else if let Some(slot_ms) =
             progress.passed_ms.filter(|ms| newest.is_none_or(|run| run.slot_ms < *ms))
         {
@@ -302,7 +306,9 @@ fn request_waits_since(job: &JobStatus<'_>, progress: &Progress) -> Option<u64> 
     (job.owner.is_some() && progress.running.is_none()).then_some(since_ms)
 }
 
-/// Why a candidate's schedule keeps it waiting. Asking the view reads all candidates, so only odd ones do.
+/// Why a candidate's schedule keeps it waiting.
+///
+/// The view's check reads all candidates, so this calls it only for a schedule that differs.
 pub(super) fn conflict(
     view: &View,
     role: &str,
@@ -310,9 +316,9 @@ pub(super) fn conflict(
     candidacy: &Candidacy,
 ) -> Option<ScheduleConflict> {
     let schedule = candidacy.schedule.as_deref();
-    let is_odd = schedule != job.mark.as_ref().and_then(|mark| mark.schedule.as_deref())
+    let differs = schedule != job.mark.as_ref().and_then(|mark| mark.schedule.as_deref())
         || schedule.is_none() && job.candidacies.iter().any(|(_, other)| other.schedule.is_some());
-    if is_odd { view.schedule_conflict(role, schedule) } else { None }
+    if differs { view.schedule_conflict(role, schedule) } else { None }
 }
 
 /// The candidate's time zone and the usual one, if its schedule differs in nothing else.
@@ -344,7 +350,7 @@ fn is_unhealthy(candidacy: &Candidacy) -> bool {
     candidacy.report.unfit == Some(Unfit::Unhealthy)
 }
 
-/// The candidates in this trouble. It is expected of a host that is drained for maintenance.
+/// Names the candidates in this trouble. It skips drained standbys, where maintenance causes trouble.
 fn hosts(job: &JobStatus<'_>, has_trouble: impl Fn(&Candidacy) -> bool) -> String {
     some(
         serving(job).filter(|(_, it)| has_trouble(it)).map(|(member, it)| words::host_in_trouble(member, it)),

@@ -1,6 +1,7 @@
 //! The causes that lie with one host: it has failed, or its links or its disk have.
 //!
 //! The jobs that suffer from a lost host keep their own problems, because each has its own way out.
+//! A *seed* is a voter's fixed address. *Replicas* have none, and give a lost vote to a *spare* member.
 
 use jiff::Timestamp;
 
@@ -16,7 +17,7 @@ pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     for problem in grouping.find(&["member_missing"]) {
         let [name] = &problem.about[..] else { continue };
         let seed = facts.seed_of(name);
-        let at_seed = grouping.find(&["seed_missing", "seed_misfit"]).into_iter().find(|it| is_at(it, seed));
+        let at_seed = grouping.find(&["seed_missing", "seed_misfit"]).into_iter().find(|it| concerns_seed(it, seed));
         match at_seed {
             // It has been started again, so the cause is whatever keeps it out.
             Some(obstacle) if seed.is_some_and(is_running) => {
@@ -60,7 +61,7 @@ pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     };
     grouping.add(words, |it| match it.kind.as_str() {
         "member_missing" => it.about.len() == 1,
-        "seed_missing" => dead.iter().any(|(_, seed, _)| is_at(it, *seed)),
+        "seed_missing" => dead.iter().any(|(_, seed, _)| concerns_seed(it, *seed)),
         _ => false,
     });
 }
@@ -202,7 +203,7 @@ fn margin(facts: &Facts<'_>) -> String {
     }
 }
 
-fn is_at(problem: &Warning, seed: Option<&Seed>) -> bool {
+fn concerns_seed(problem: &Warning, seed: Option<&Seed>) -> bool {
     seed.is_some_and(|seed| problem.concerns(&seed.name))
 }
 

@@ -3,6 +3,9 @@
 //! Silence looks the same whether the voters are down or this host is cut off. But one broken
 //! network is likelier than several lost hosts. So a member blames itself if it hears nothing from
 //! any peer, not even a refused connection.
+//!
+//! A `Seed` stands for one vote. A *misfit* answers, but has other settings, such as another key.
+//! If `view.voters` is set, the members are *replicas*, which choose their own voters.
 
 use gms_core::event::{Misfit, SeedAnswer};
 use gms_core::internal::Wait;
@@ -44,7 +47,7 @@ pub(super) fn lost(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         return;
     }
     // A member that was removed earlier needs its own step, unless this cause names it.
-    let names_voters = cut_off.is_none();
+    let blames_voters = cut_off.is_none();
     let is_named =
         |it: &Warning| down.iter().filter_map(|seed| facts.voter_at(seed)).any(|name| it.concerns(name));
     grouping.add(cut_off.unwrap_or_else(|| voters_down(facts, &down)), |it| match it.kind.as_str() {
@@ -53,9 +56,9 @@ pub(super) fn lost(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         "member_suspected" => {
             let is_heard =
                 !it.about.iter().filter_map(|name| facts.member(name)).any(|it| is_silent(facts, it));
-            !names_voters || is_named(it) || is_heard
+            !blames_voters || is_named(it) || is_heard
         }
-        "member_missing" => names_voters && is_named(it),
+        "member_missing" => blames_voters && is_named(it),
         _ => false,
     });
 }

@@ -58,8 +58,8 @@ fn identify(pidfd: &OwnedFd) -> Result<(u32, String), String> {
         return Err("the client has ended, or is outside the member's PID namespace".into());
     };
     // With one pid each, both are in the namespace of `/proc`. The member may always read its own link.
-    let is_beside = pids.len() == 1 && nested_pids("/proc/self/status")?.len() == 1;
-    let link = if is_beside { "/proc/self/ns/pid".into() } else { format!("/proc/{outer}/ns/pid") };
+    let shares_namespace = pids.len() == 1 && nested_pids("/proc/self/status")?.len() == 1;
+    let link = if shares_namespace { "/proc/self/ns/pid".into() } else { format!("/proc/{outer}/ns/pid") };
     // The ioctl PIDFD_GET_PID_NAMESPACE is no way out: it needs the same rights (Linux, fs/pidfs.c).
     let namespace = fs::read_link(&link).map_err(|error| {
         format!("the client is in another PID namespace, and the member can't read {link} ({error})")
