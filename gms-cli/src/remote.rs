@@ -154,7 +154,7 @@ fn with_ca(client: Client, at: &At) -> Result<Client, Failure> {
     client.with_ca(pem.as_bytes()).map_err(|_| wrong("holds no certificate: name a PEM file with one"))
 }
 
-/// Whether the member's release lacks the HTTP route. A 404 from a known route has a problem code.
+/// Whether the member's release lacks the HTTP route. Only for routes whose own 404s have a problem code.
 pub(crate) fn is_too_old(error: &Error) -> bool {
     matches!(&error.kind, ErrorKind::Refused(problem) if problem.status == 404 && problem.code.is_none())
 }

@@ -48,7 +48,8 @@ impl Caller {
             pid: user.and_then(|user| user.pid()).filter(|pid| *pid > 0),
             address: head.extensions.get::<ConnectionState>().and_then(|connection| connection.address),
             has_secret,
-            is_operator: has_secret || accounts.operators.as_ref().is_none_or(|(_, group)| has_operator_rights(*group)),
+            is_operator: has_secret
+                || accounts.operators.as_ref().is_none_or(|(_, group)| has_operator_rights(*group)),
         }
     }
 

@@ -64,7 +64,8 @@ impl Claims {
         definer: Option<Definer>,
     ) -> Result<String, Problem> {
         let claim = Arc::new(claim);
-        let entry = self.open.insert(OpenClaim { claim: Arc::clone(&claim), rate: Arc::default(), definer })?;
+        let entry =
+            self.open.insert(OpenClaim { claim: Arc::clone(&claim), rate: Arc::default(), definer })?;
         let id = entry.id.clone();
         tokio::spawn(async move {
             tokio::select! {

@@ -6,7 +6,7 @@
 //! The watch rejects two kinds of list that would mislead its caller:
 //!
 //! - A list that is older than the last one, because the next address lags behind. Each list has a *token*, a
-//!   number that grows with every change.
+//!   number that grows with every change that the cluster agrees on.
 //! - An incomplete list from a cluster that is *forming* again after an outage, while its members rejoin.
 //!
 //! A *serving* list has only the members that should get requests.

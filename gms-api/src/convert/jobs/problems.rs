@@ -205,7 +205,11 @@ impl Problems {
         let Self { name, argument, why, list } = self;
         let rerun_or_ack = format!("gms jobs run {argument}, or accept it with gms jobs ack {argument}");
         if let Some(gap) = progress.gap {
-            list.push(warning("schedule_gap", &words::gap(name, gap), &format!("catch up with {rerun_or_ack}")));
+            list.push(warning(
+                "schedule_gap",
+                &words::gap(name, gap),
+                &format!("catch up with {rerun_or_ack}"),
+            ));
         }
         match progress.open_failure() {
             Some((run, Outcome::Missed)) => {
@@ -232,7 +236,11 @@ impl Problems {
                     _ => String::new(),
                 };
                 let what = format!("{name} failed {when}{place} ({})", words::outcome(outcome));
-                list.push(warning("job_failing", &what, &format!("gms jobs logs {argument}; then {rerun_or_ack}")));
+                list.push(warning(
+                    "job_failing",
+                    &what,
+                    &format!("gms jobs logs {argument}; then {rerun_or_ack}"),
+                ));
             }
             None => {}
         }

@@ -17,7 +17,8 @@ pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     for problem in grouping.find(&["member_missing"]) {
         let [name] = &problem.about[..] else { continue };
         let seed = facts.seed_of(name);
-        let at_seed = grouping.find(&["seed_missing", "seed_misfit"]).into_iter().find(|it| concerns_seed(it, seed));
+        let at_seed =
+            grouping.find(&["seed_missing", "seed_misfit"]).into_iter().find(|it| concerns_seed(it, seed));
         match at_seed {
             // It has been started again, so the cause is whatever keeps it out.
             Some(obstacle) if seed.is_some_and(is_running) => {

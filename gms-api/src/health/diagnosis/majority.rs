@@ -233,7 +233,8 @@ fn waits_for_seeds(facts: &Facts<'_>) -> Option<Words> {
     if running >= quorum.needed && waiting > 0 && has(AnswerKind::Running) {
         let summary = format!("{me} reaches {running} of {} voters, and waits to join them.", quorum.seeds);
         details.push("A short wait is normal after a voter restarts.".into());
-        let step = if running < quorum.seeds { "start the other voters" } else { "run gms doctor" };
+        let step =
+            if running < quorum.seeds { "start the other voters, run gms doctor" } else { "run gms doctor" };
         let next = format!("gms wait; if this lasts, {step}, and read this member's log");
         return Some((summary, details, next));
     }

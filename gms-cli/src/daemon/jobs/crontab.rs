@@ -131,7 +131,7 @@ impl Crontab {
     /// Such a line runs as the user of `gms cron`. Its name and checksum don't include that user, so
     /// they would not show that two hosts run it as different users.
     fn report_users(&self, driver: &mut Driver, roster: &Roster) {
-        // With more jobs than this, a host publishes no details about each one.
+        // With more jobs than this, the member does not publish the users of healthy jobs.
         if roster.tasks.len() > gms_core::roles::WISHES_MAX {
             return;
         }
