@@ -10,6 +10,9 @@
 //! - An incomplete list from a cluster that is *forming* again after an outage, while its members rejoin.
 //!
 //! A *serving* list has only the members that should get requests.
+//!
+//! A list's *version* is a hash of its members and its warning. It shows that a list differs, even
+//! by a peer that only this member finds quiet. Unlike tokens, versions have no order.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -101,6 +104,8 @@ impl Client {
 impl MemberWatch {
     /// While no address has a current list, gives the [stale](MemberList::stale) one of a member that
     /// lacks a majority. That member still flags peers that go quiet. The list is never older than your last list.
+    ///
+    /// A stale list that has changed may come first, before the watch tries the remaining addresses.
     #[must_use]
     pub fn with_stale(self) -> Self {
         Self { accepts_stale: true, ..self }
@@ -143,6 +148,8 @@ impl MemberWatch {
                 Ok(list) => {
                     // Keep the first stale list as a fallback, and look for a current one. But if it has
                     // changed, return it at once, because the other addresses may take long to time out.
+                    // The next reading tries the remaining addresses, unless this list changes
+                    // again.
                     let is_urgent = stale.is_none() && self.has_new_version(&list);
                     if list.stale && !is_urgent {
                         stale = stale.or(Some(list));
@@ -202,6 +209,8 @@ impl MemberWatch {
             let view = client.view().await.inspect_err(&mut back_off)?;
             let timeout = view.timing.member_timeout_ms.to_duration();
             // A lease lasts at most two member timeouts. A members-only cluster runs no jobs, and has no leases.
+            // The last list may come from a cluster that was still forming, so count from its
+            // reading.
             let leases_ended = view.members_only
                 || self.last.as_ref().is_some_and(|last| last.confirmed_at.elapsed() / 2 > timeout);
             (list_or_stale(&view, stale_of.as_deref()).map_err(not_current)?, leases_ended)
@@ -216,7 +225,9 @@ impl MemberWatch {
 /// Checks that `new` may replace `last`.
 ///
 /// A *lease* is a time-limited right to run jobs. `leases_ended` says that those of any cluster before `last`
-/// have expired, so that a different cluster must be a newer one.
+/// have expired. Leases and current lists both need contact with a majority, so those clusters give
+/// no current list either. The watch takes stale lists only from the cluster of `last`. So a
+/// different cluster must be a newer one. With members-only clusters, the watch just assumes that.
 fn check_successor(last: &MemberList, new: &MemberList, leases_ended: bool) -> Result<(), String> {
     let is_same_cluster = last.cluster_id == new.cluster_id;
     // A newer cluster has smaller tokens if the clocks went back, and must not be refused for ever.

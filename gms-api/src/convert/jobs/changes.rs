@@ -3,6 +3,9 @@
 //! Views hold only state, so events and `gms why` get their moves, runs and failures from this comparison. A
 //! *turn* is one period of ownership, known by its token. A *mark* is a job's record in the view. A *role*
 //! is a job's internal name, and a *slot* is the time for which a run is scheduled.
+//!
+//! A *missed* slot never started. Usually the next run counts it, in `Run::missed`. A *passed* slot
+//! is a missed one that no run records, such as one that the owner skipped during a long run.
 
 use std::collections::BTreeMap;
 
@@ -85,6 +88,7 @@ fn cause(change: &ViewChange, before: &View, role: &str, owner: &Member) -> Opti
         (change.left.iter().any(|it| it.id == owner.id), Cause::Left),
         (owner.drains, Cause::Drained),
         // Shards also move to even out the load.
+        // The `?` never returns early: `owner` has this role in `before`.
         (before.role(role)?.to.is_some() && before.group_of(role).is_none(), Cause::Moved),
     ];
     causes.into_iter().find_map(|(applies, cause)| applies.then_some(cause))
@@ -175,9 +179,13 @@ impl JobDiff<'_> {
     fn trouble_behind(&self, cause: Cause, from: &str) -> Option<String> {
         let mut own = self.job.candidacies.iter().filter(|(member, _)| member.name == from);
         own.find_map(|(_, it)| match (Findings::of(&it.report).troubles().next()?, cause) {
+            // A lapse means that the host stopped the program because its turn ran out of time. The
+            // view sees only a release, a failure if lapses repeat, or lost contact.
             (Trouble::Lapse, Cause::Released | Cause::Failed | Cause::Unreachable) => {
                 Some(words::trouble(&it.report, Trouble::Lapse).into())
             }
+            // A host without the program reports that it is failing. For a scheduled job, it also
+            // ranks below the hosts that have the program.
             (Trouble::NoProgram, Cause::Preempted | Cause::Failed) => {
                 Some(format!("{from} lacks its program"))
             }
@@ -203,13 +211,18 @@ impl JobDiff<'_> {
                 self.record(Kind::Schedule, format!("{follows}. Earlier times are unknown, and don't run"))
             }
             Some(before) => {
-                let is_changed =
+                // Another schedule has come into force, as after an edit of the crontab (sc-5).
+                let has_new_text =
                     old.mark.as_ref().is_some_and(|mark| mark.schedule.as_ref() != Some(&schedule));
+                // A resume between runs changes both fields. A skip during a run also moves
+                // `from_ms`, but keeps the version, and is no new start (sc-14).
                 let has_new_start = before.from_ms != now.from_ms && before.version != now.version;
-                let restarts = has_new_start || now.from_ms < before.from_ms;
+                // A resume rewinds a schedule that a wrong clock has put ahead. During a run it
+                // keeps the version, so only the step back shows it (sc-10).
+                let starts_over = has_new_start || now.from_ms < before.from_ms;
                 // `record_commands` reports a pause or a resume.
                 let has_same_pause = before.paused_ms.is_some() == now.paused_ms.is_some();
-                if is_changed || (restarts && has_same_pause) {
+                if has_new_text || (starts_over && has_same_pause) {
                     self.record(Kind::Schedule, format!("{follows}. Earlier times start no new run"));
                 }
                 self.record_commands(&before, &now);
@@ -230,12 +243,16 @@ impl JobDiff<'_> {
     fn record_commands(&mut self, before: &Progress, now: &Progress) {
         let name = label(self.role);
         let begins = |field: fn(&Progress) -> bool| field(now) && !field(before);
+        // `has_orders` means that the wire version supports commands. Going below version 3 drops
+        // the pause, without any command to resume.
         let resumed = if now.has_orders { "an operator resumed" } else { "a lower wire version resumed" };
         let news = [
             (begins(|it| it.paused_ms.is_some()), Kind::Paused, "an operator paused"),
             (begins(|it| it.paused_ms.is_none()), Kind::Resumed, resumed),
             (begins(|it| it.requested_ms.is_some()), Kind::Requested, "an operator asked for a run of"),
             (
+                // The flag may still be set from before a gap. A second acknowledgement then shows
+                // only in that it clears the gap.
                 begins(|it| it.is_acknowledged && it.gap.is_none()),
                 Kind::Acknowledged,
                 "an operator acknowledged the failure of",

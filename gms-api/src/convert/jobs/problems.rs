@@ -3,6 +3,9 @@
 //! A job is a *role* that one of its *candidates* owns at a time. Each candidate reports its health in
 //! its `Candidacy`. The job's `mark` is the cluster's record of its last owner and its schedule.
 //! A *slot* is one scheduled time.
+//!
+//! A job's *alarm* is the command that reports its failures: `on-failure` or `sendmail`. In a
+//! *lapse*, a host stops the program because its time-limited right to run it was not renewed.
 
 use gms_core::internal::{self, Findings};
 use gms_core::roles::{
@@ -37,6 +40,9 @@ pub(super) fn of(view: &View, role: &str, job: &JobStatus<'_>, now_ms: u64) -> V
     let argument = words::argument(group.unwrap_or(role));
     let why = format!("gms why --role {argument}");
     let mut found = Problems { name, argument, why, list: Vec::new() };
+    // Three methods share the failing hosts. `troubles` names those with a known cause. Of the
+    // rest, `candidates` names them unless the job's state is `Failing`, and `state` if it is. But
+    // for a scheduled job with an owner, that state means a bad run or a gap, which `past` reports.
     found.state(view, job);
     found.troubles(job);
     found.list.extend(crontab::line_problem(role, job));
@@ -174,6 +180,8 @@ impl Problems {
         let failing = hosts(job, |it| it.report.failing && !is_explained(it));
         if !failing.is_empty() && job.state != JobState::Failing {
             // Among very many jobs, a report of release 0.1.5 may have lost its trouble.
+            // Without any restart, the cause may be a missing program, so claim no repeated
+            // failures.
             let how = if job.restarts() == 0 { "does not work" } else { "has just failed repeatedly" };
             let what = format!("{name} {how} on {failing}");
             list.push(warning("candidate_failing", &what, REPAIR_PROGRAM));
@@ -251,6 +259,8 @@ impl Problems {
         let Self { name, argument, why, list } = self;
         let accept = format!("wait for the next run, or accept it with gms jobs ack {argument}");
         let newest = progress.running.or_else(|| Some(progress.last?.0));
+        // No new run starts for a slot up to `reached_ms`. `from_ms` is where the schedule began,
+        // or where a resume or a skip has moved that beginning.
         let reached_ms = newest.map_or(0, |run| run.slot_ms).max(progress.from_ms);
         let is_overdue = |due: &u64| due.saturating_add(grace_ms) < now_ms && progress.paused_ms.is_none();
         // A new schedule may begin slightly in the future, but by less than `grace_ms`.
@@ -285,6 +295,7 @@ impl Problems {
             let next = "clients before 0.1.3 ignore such requests, so upgrade such an owner or move the job";
             let problem = warning("run_overdue", &what, &format!("{why}; {next}"));
             list.push(Warning { after_why: Some(next.into()), ..problem });
+        // `passed_ms` is the newest missed slot that no run records, as after a skip during a run.
         // Older releases don't clear `passed_ms`, so it counts only if no later run has started.
         } else if let Some(slot_ms) =
             progress.passed_ms.filter(|ms| newest.is_none_or(|run| run.slot_ms < *ms))
@@ -343,9 +354,12 @@ fn other_zone(conflict: &ScheduleConflict) -> Option<(&str, &str)> {
 
 /// The mistake that has probably cost a scheduled job its last host.
 fn wrong_line(view: &View, job: &JobStatus<'_>) -> Option<String> {
+    // A host that loses a line releases its job. Any other cause, such as a crash, explains itself.
     job.mark.as_ref().filter(|mark| mark.schedule.is_some() && mark.cause == Some(Cause::Released))?;
     let mut crontabs =
         view.roles().iter().filter_map(|role| Some((role, role.name.strip_prefix(CRONTAB_PREFIX)?)));
+    // Each crontab has a role, whose candidates report its mistakes. Take the first line that is
+    // wrong on all hosts. This is a guess: that line may belong to another job.
     crontabs.find_map(|(role, name)| crontab::common_mistake(name, &view.job(&role.name)))
 }
 
