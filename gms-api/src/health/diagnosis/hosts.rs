@@ -43,7 +43,7 @@ pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
             line(name, problem),
             vec![format!("{name} is one of {voters} voters, so {}.", margin(facts))],
             format!(
-                "start or reconnect it (gms why {name} has the evidence); after a permanent loss, see gms voters set --help"
+                "start or reconnect it (gms why {name} has the evidence); after a permanent loss, see gms seeds set --help"
             ),
         ),
         [(name, None, problem)] => (line(name, problem), Vec::new(), problem.next.clone()),

@@ -109,7 +109,7 @@ fn separate_causes_stay_separate() {
     assert_causes(&cluster.status(0), &["stopped answering", "m1 can't write"]);
     cluster.suffer([Fault::Down { host: 1 }]);
     assert_causes(&cluster.status(1), &["m1 has heard no other", "stopped answering", "m1 can't write"]);
-    assert!(!health_text(&cluster.status(1), Paint(false)).contains("gms voters set"), "it needs a majority");
+    assert!(!health_text(&cluster.status(1), Paint(false)).contains("gms seeds set"), "it needs a majority");
 }
 
 #[test]
