@@ -161,6 +161,11 @@ pub(super) fn missing_seeds(
     }
 }
 
+/// Whether this member is in contact with a majority of the voters. Its lease may outlast that contact.
+pub(super) fn has_majority(view: &View) -> bool {
+    view.quorum.reachable >= view.quorum.needed && view.state != State::Isolated
+}
+
 /// Whether some seeds run, but no majority.
 pub(super) fn is_minority_left(seeds: &Seeds) -> bool {
     let is_down = |kind| matches!(kind, AnswerKind::Silent | AnswerKind::Refused | AnswerKind::Unresolved);
@@ -255,9 +260,8 @@ pub(super) fn members(view: &View, seeds: &Seeds, problems: &mut Vec<Warning>) {
         let name = &member.name;
         let silent = member.silent_for_ms;
         // A majority removes members that fail a check. One that outlasts two timeouts must have answered.
-        let has_majority = view.quorum.reachable >= view.quorum.needed && view.state != State::Isolated;
         let is_long_silent = u128::from(silent / 2) > timeout;
-        if has_majority && member.status == MemberStatus::Alive && is_long_silent {
+        if has_majority(view) && member.status == MemberStatus::Alive && is_long_silent {
             problems.push(Warning::new(
                 "member_silent",
                 format!("{name} answers when it is asked, but has been out of contact for {} s.", silent / 1000),
@@ -265,6 +269,11 @@ pub(super) fn members(view: &View, seeds: &Seeds, problems: &mut Vec<Warning>) {
             ).about([name]));
         }
         if member.status != MemberStatus::Alive {
+            let next = if has_majority(view) {
+                format!("wait for the result, which gms why {name} explains")
+            } else {
+                format!("first restore contact with a majority of the voters, which alone can remove {name}")
+            };
             problems.push(
                 Warning::new(
                     "member_suspected",
@@ -272,7 +281,7 @@ pub(super) fn members(view: &View, seeds: &Seeds, problems: &mut Vec<Warning>) {
                         "{name} may have failed: it is being checked, after {} of silence.",
                         gms_text::millis(silent)
                     ),
-                    format!("wait for the result, which gms why {name} explains"),
+                    next,
                 )
                 .about([name]),
             );

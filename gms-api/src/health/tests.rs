@@ -77,6 +77,24 @@ fn a_majority_that_has_just_died_is_missed_before_the_lease_ends() {
 }
 
 #[test]
+fn a_minority_promises_no_margin_or_result() {
+    let mut seeds = seeds();
+    for (n, kind) in [(1, "running"), (2, "silent")] {
+        seeds["seeds"][n]["reachable"] = json!(false);
+        seeds["seeds"][n]["answer_kind"] = json!(kind);
+    }
+    for state in ["member", "isolated"] {
+        let mut view = view(state);
+        view["quorum"] = json!({ "seeds": 3, "needed": 2, "reachable": 1, "may_lose": 0 });
+        view["members"][2]["status"] = json!("checking");
+        let health = with_roles(view, seeds.clone(), json!([]));
+        let said = json!(health).to_string();
+        assert!(said.contains("first restore contact with a majority"), "{said}");
+        assert!(!said.contains("may fail") && !said.contains("wait for the result"), "{said}");
+    }
+}
+
+#[test]
 fn a_member_that_only_answers_is_not_healthy() {
     let mut view = view("member");
     view["timing"] = json!({ "member_timeout_ms": 1000 });

@@ -40,7 +40,7 @@ fn status_has_its_own_exit_codes() {
     members[0].wait_event("isolated");
     let text = ask(2, &["status", "--at", &at]);
     assert!(text.starts_with("no majority"), "{text}");
-    expect(&at, "why m1", 0, "m1 is cut off from the majority of the voters");
+    expect(&at, "why m1", 0, "m1 has no contact with a majority of the voters");
     expect(&at, "why m2", 0, "can't know whether m2 is still a member");
     members[0].end_by(Signal::KILL);
     ask(3, &["status", "--at", &at]);

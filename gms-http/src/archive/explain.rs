@@ -196,8 +196,11 @@ fn cut_off(name: &str, me: &str) -> (String, Vec<String>) {
     let unknown =
         if name == me { "the others have removed it".into() } else { format!("{name} is still a member") };
     let summary =
-        format!("{me} is cut off from the majority of the voters, so it can't know whether {unknown}.");
-    (summary, vec!["gms status names the voters that it misses. Ask one of them with --at.".into()])
+        format!("{me} has no contact with a majority of the voters, so it can't know whether {unknown}.");
+    // Dead voters and a partition can look the same from here.
+    let advice = "gms status names the voters that it misses. If they are down, start them. \
+                  If one still runs, ask it with --at.";
+    (summary, vec![advice.into()])
 }
 
 /// Says why a member should get no requests, and what to do.

@@ -165,6 +165,13 @@ fn who_was_there_before_did_not_join() {
 }
 
 #[test]
+fn missing_voters_may_be_dead_or_running() {
+    let story = explain(&archive(&[]), "b", Now { joined_in: Some(1), is_cut_off: true, ..NOW }).unwrap();
+    assert!(story.summary.starts_with("a has no contact with a majority"), "{story:?}");
+    assert!(story.advice[0].contains("If they are down, start them. If one still runs, ask"), "{story:?}");
+}
+
+#[test]
 fn a_check_that_goes_on_is_told() {
     let now = Now { joined_in: Some(1), doubted_after_ms: Some(6251), ..NOW };
     let story = explain(&archive(&[]), "b", now).unwrap();

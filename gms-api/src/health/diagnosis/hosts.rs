@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::{Facts, Grouping, port, span};
 use crate::health::{NAMED_MAX, cluster};
 use crate::values::some;
-use crate::{AnswerKind, Seed, State, Verdict, Warning};
+use crate::{AnswerKind, Seed, Verdict, Warning};
 
 /// Members were removed as failed. A voter among them also leaves its seed unanswered.
 pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
@@ -29,9 +29,7 @@ pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         }
     }
     let line = |name, problem: &Warning| removal(facts, name).unwrap_or_else(|| problem.what.clone());
-    let quorum = &facts.view.quorum;
-    let (voters, has_majority) =
-        (quorum.seeds, facts.view.state != State::Isolated && quorum.reachable >= quorum.needed);
+    let (voters, has_majority) = (facts.view.quorum.seeds, cluster::has_majority(facts.view));
     // The summary, details and next step: for one voter, one other member, or several members.
     let words = match dead[..] {
         [] => return,
@@ -98,7 +96,7 @@ pub(super) fn suspected(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     }
     let seeds: Vec<_> =
         names.iter().filter_map(|name| facts.seed_of(name)).filter(|it| !is_running(it)).collect();
-    if !seeds.is_empty() && facts.view.stale != Some(true) {
+    if !seeds.is_empty() && cluster::has_majority(facts.view) && facts.view.stale != Some(true) {
         details.push(format!(
             "Without {}, {}.",
             some(seeds.iter().filter_map(|it| it.member.clone())),
