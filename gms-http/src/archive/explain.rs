@@ -74,6 +74,9 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
     story.is_member = now.joined_in.is_some();
     story.summary = summary + &back + &doubt;
     story.advice = advice;
+    if name == now.me && !story.is_member {
+        story.advice.push(format!("To see what keeps {name} out, run gms status there."));
+    }
     if now.is_cut_off && story.is_member {
         (story.summary, story.advice) = cut_off(name, now.me);
     }

@@ -114,6 +114,14 @@ fn the_member_asked_explains_itself() {
 }
 
 #[test]
+fn an_outsider_points_to_its_status() {
+    let archive = archive(&[event(1, "paused", json!({ "for_ms": 9000 }))]);
+    let advice = |joined_in| explain(&archive, "a", Now { joined_in, ..NOW }).unwrap().advice;
+    assert_eq!(advice(None), ["To see what keeps a out, run gms status there."]);
+    assert!(advice(Some(1)).is_empty());
+}
+
+#[test]
 fn a_member_with_another_key_is_explained() {
     let mut removal = json!(removal(1));
     removal["removals"][0]["evidence"] = evidence("silent", "answered garbage");

@@ -22,7 +22,12 @@ pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         match at_seed {
             // It has been started again, so the cause is whatever keeps it out.
             Some(obstacle) if seed.is_some_and(is_running) => {
-                let words = (obstacle.what.clone(), vec![problem.what.clone()], obstacle.next.clone());
+                let (summary, detail) = if seed.is_some_and(|it| it.kind() == Some(AnswerKind::OtherKey)) {
+                    (format!("{name} can't rejoin, because the cluster keys differ."), &obstacle.what)
+                } else {
+                    (obstacle.what.clone(), &problem.what)
+                };
+                let words = (summary, vec![detail.clone()], obstacle.next.clone());
                 grouping.add(words, |it| it == problem || it == obstacle);
             }
             _ => dead.push((name, seed, problem)),

@@ -121,6 +121,15 @@ fn one_wrong_key_elsewhere_does_not_blame_this_member() {
 }
 
 #[test]
+fn a_restart_with_another_key_blames_the_key() {
+    let health = Cluster::after([Fault::Crash { host: 2 }])
+        .status_with(0, |local| local.status.seeds[2].answer = SeedAnswer::Misfit(Misfit::Key));
+    assert_causes(&health, &["m2 can't rejoin, because the cluster keys differ."]);
+    let text = health_text(&health, Paint(false));
+    assert!(text.contains("gms key status") && !text.contains("has not come back"), "{text}");
+}
+
+#[test]
 fn bad_links_point_to_their_common_host() {
     let mut cluster = Cluster::after([Fault::Streams { host: 0, mode: StreamMode::Break }]);
     // Members notice broken streams only when they use them, as for a change of tags.
