@@ -106,12 +106,16 @@ impl Seed {
     /// Returns the status to show to operators.
     pub(super) fn status(&self, now: Timestamp) -> SeedAnswer {
         let mismatch = self.mismatch.filter(|(at, _)| now.since(*at) <= KNOWN_FOR);
+        let has_joined_since =
+            self.responder.zip(self.holder).is_some_and(|(it, (_, seated_at))| it.asked <= seated_at);
         match mismatch {
             Some((_, mismatch)) => SeedAnswer::Misfit(mismatch),
             // A rival cluster keeps this process from bootstrapping. Show its response however old
             // it is, so that the operator sees the cause.
             None if self.is_rival => self.answer.clone(),
             None if self.addr.is_none() && self.name.is_personal() => SeedAnswer::NoAnswer,
+            // Polling stops once the seat is filled. If that voter dies soon, it must not seem to be waiting.
+            None if self.answer == SeedAnswer::NotInCluster && has_joined_since => SeedAnswer::NoAnswer,
             None => self.answer(now),
         }
     }

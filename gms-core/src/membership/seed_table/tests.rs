@@ -78,6 +78,16 @@ fn answers_to_questions_never_asked_change_nothing() {
 }
 
 #[test]
+fn a_voter_that_has_joined_no_longer_seems_to_wait() {
+    let mut table = table(0);
+    table.hear(at(1_010), &answer(stranger(1), 1, 1_000));
+    table.note_holders(at(1_020), &view_of(3));
+    assert_eq!(table.responses(at(1_030))[1].1, SeedAnswer::NoAnswer);
+    table.hear(at(1_110), &answer(stranger(8), 1, 1_100));
+    assert_eq!(table.responses(at(1_120))[1].1, SeedAnswer::NotInCluster, "it has restarted");
+}
+
+#[test]
 fn late_answers_do_not_replace_newer_ones() {
     let mut table = table(0);
     table.hear(at(1_010), &answer(in_cluster(1, CLUSTER, 1, 7), 1, 1_005));
