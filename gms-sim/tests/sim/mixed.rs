@@ -32,7 +32,7 @@ fn sweep(kind: &str, seeds: u64, percent: u32) {
 
 #[test]
 fn mixed_days_pass() {
-    sweep("mixed", short_or_full(5, 250), 15);
+    sweep("mixed", short_or_full(5, 250), 14);
 }
 
 #[test]
