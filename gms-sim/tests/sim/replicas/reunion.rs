@@ -147,11 +147,16 @@ fn a_power_cut_at_any_step_leaves_one_cluster() {
         let disks = (0..5).map(|host| Fault::StateDir { host, sync: millis(40) });
         let mut world = replicas(step, 5, disks.collect());
         let used = split(&mut world, &[&[3, 4]]);
+        let younger = world.view(3).cluster();
         world.inflict(Fault::Heal);
         world.wait(T * 3, |world| world.view(0).token() > used);
         world.pass(millis(step * 12));
+        let is_still_largest = turns(&world).into_iter().max() == Some(used);
         world.each(hosts, restart);
-        world.wait(T * 12, |world| is_one_above(world, 5, used));
+        // If the older cluster dies before it has used its lift, the younger one's owner may keep its turn.
+        let goes_on =
+            |world: &World| world.is_whole(5) && world.view(0).cluster() == younger && turns(world) == [used];
+        world.wait(T * 12, |world| is_one_above(world, 5, used) || is_still_largest && goes_on(world));
     }
 }
 
