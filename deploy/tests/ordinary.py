@@ -136,6 +136,14 @@ def report(row: Row, old: "Future[str]", new: "Future[str]") -> bool:
     return verdict in ("ok", "fixed")
 
 
+def spread(rows: list[Row]) -> list[Row]:
+    """Spaces the rows with the package out. All their containers at once would starve two cores."""
+    heavy, order = [row for row in rows if row.package], [row for row in rows if not row.package]
+    for index, row in enumerate(heavy):
+        order.insert(index * len(rows) // len(heavy), row)
+    return order
+
+
 def compare(rows: list[Row], builds: Path, at_once: int) -> list[bool]:
     pool = ThreadPoolExecutor(at_once)
     try:
@@ -175,7 +183,7 @@ def main() -> bool:
         shutil.copy(TABLE.with_suffix(".sh"), builds)
         engine.run("sh", "-ec", MAKE_SECRETS, builds)
         results = compare([row for row in rows if row.alone], builds, 2)
-        results += compare([row for row in rows if not row.alone], builds, args.at_once)
+        results += compare(spread([row for row in rows if not row.alone]), builds, args.at_once)
     print(f"{results.count(True)} passed, {results.count(False)} failed")
     return all(results)
 
