@@ -78,7 +78,8 @@ const PARTS: [Part; 16] = [
         name: "hundred",
         title: "A lost host among 100",
         command: "compare --strict --scenarios host-loss",
-        full: "--members 100 --repeats 5",
+        // Over QUIC, these members need more than two slow cores.
+        full: "--members 100 --repeats 5 --transports udp",
         quick: QUICK_COMPARE,
     },
     Part {

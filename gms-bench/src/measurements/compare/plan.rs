@@ -23,8 +23,6 @@ const CURVE_LEAN: [f64; 5] = [1.0, 1.5, 2.0, 3.0, 5.0];
 
 /// The most members to run at once across concurrent clusters. Two processors suffice for them.
 const MEMBERS_AT_ONCE: usize = 300;
-/// A member's work grows with its cluster, so a cluster of this size gets the machine to itself.
-const LARGE: usize = 50;
 /// A large cluster is slow to form and to settle, so it serves one run for each this many members.
 const MEMBERS_PER_RUN: usize = 20;
 
@@ -167,8 +165,7 @@ impl Plan {
         let (alone, others): (Vec<_>, Vec<_>) = clusters.into_iter().partition(|(system, _)| {
             !self.manner.in_lab || scenario.is_heavy() || (scenario.is_crash() && system.is_gms())
         });
-        let members = self.manner.members;
-        let mut at_once = if members < LARGE { MEMBERS_AT_ONCE / members } else { 1 };
+        let mut at_once = (MEMBERS_AT_ONCE / self.manner.members).max(1);
         // The CPU time of a wake-up depends on how busy the machine is.
         if matches!(scenario, Scenario::Idle | Scenario::Curve) {
             at_once = at_once.min(systems.len());
@@ -292,6 +289,6 @@ mod tests {
         assert_eq!(sizes("--repeats 2", Scenario::Crash), [1, 1, 1, 1, 4]);
         assert_eq!(sizes("", Scenario::HostLoss), [20]);
         assert_eq!(sizes("--repeats 2", Scenario::Idle), [4, 4]);
-        assert_eq!(sizes("--members 100", Scenario::HostLoss), [1, 1, 1, 1]);
+        assert_eq!(sizes("--members 100", Scenario::HostLoss), [3, 1]);
     }
 }
