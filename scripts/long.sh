@@ -11,7 +11,7 @@
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 
-PARTS="manual builds peers api portable programs clients networks owners replicas manifests kubernetes fuzz nemesis sweeps artifacts releases models"
+PARTS="manual builds peers api portable programs clients networks owners replicas manifests kubernetes fuzz nemesis sweeps artifacts releases ordinary models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -252,12 +252,17 @@ releases() {
     released 0.1.6 GMS_RELEASED_0_1_6
     test_step 15m "releases: upgrade and downgrade" gms-cli/processes -- --ignored with_release
     python_step 20m "releases: their programs" scripts/released.sh clients "$gms"
-    wanted "releases: ordinary deployments" || return 0
-    has_docker || { not_here "releases: ordinary deployments" "needs root and a Docker engine" && return; }
+}
+
+# Everyday setups must be as healthy as with the newest release.
+ordinary() {
+    has_docker || { not_here "ordinary: deployments" "needs root and a Docker engine" && return; }
+    compile
+    released 0.1.6 GMS_RELEASED_0_1_6
     # That script makes the image before it runs any test.
     python_step 10m "install the image with systemd" \
         env GMS_DOCKER=required scripts/deploy.sh "$(python_tools deploy)" "$gms" a_first_installation
-    python_step 15m "releases: ordinary deployments" env "GMS_TEST_BENCH=$gms-bench" \
+    python_step 20m "ordinary: deployments" env "GMS_TEST_BENCH=$gms-bench" \
         deploy/tests/ordinary.py "$GMS_RELEASED_0_1_6@1b17bb2b" "$gms"
     # These rows failed on the release, so they had nothing to compare with.
     sed -n -E '/^(fixed| )/s/^/     /p' "$log"
