@@ -79,7 +79,7 @@ pub(super) fn failures(tries: &[Try]) -> usize {
 pub(super) fn markdown(tries: &[Try]) -> String {
     let (harm, later) = ("removed, isolated", "removed, isolated by then");
     let head =
-        ["members", "starting all", "formed after", harm, "whole again after", later, "seeds isolated"];
+        ["members", "starting all", "formed after", harm, "whole again after", later, "voters isolated"];
     let table = table(&head, tries.iter().map(Try::row));
     format!("{table}\nFailed tries: {} of {}. A baseline is not judged.\n", failures(tries), tries.len())
 }

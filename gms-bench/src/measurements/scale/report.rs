@@ -43,7 +43,7 @@ pub(super) fn markdown(runs: &[Run], tried: usize, patience: Duration, has_evide
     let faults = |run| Fault::value_variants().iter().filter_map(move |fault| fault_row(run, *fault));
     text += &section(&head, runs.iter().flat_map(faults));
     text += &section(&["idle CPU ms/s", "packets sent/s", "bytes sent/s", "private MiB"], cost_rows(runs));
-    let (member, seed) = ("a member's idle CPU / the baseline's", "a seed's idle CPU / the baseline's");
+    let (member, seed) = ("a member's idle CPU / the baseline's", "a voter's idle CPU / the baseline's");
     // Two ratios of the time until all know: one killed member against the TCP broadcast, and a
     // tenth of the members killed at once against one.
     let head = ["a kill / the bare fan-out", "a tenth killed / a kill", member, seed];
@@ -66,7 +66,7 @@ fn section(head: &[&str], rows: impl IntoIterator<Item = Row>) -> String {
 fn forming_row(run: &Run) -> Row {
     let mut harm = format!("{}, {}", run.healthy_removed, run.healthy_isolated);
     if run.healthy_isolated > 0 {
-        harm += &format!(" (seeds: {})", run.seeds_isolated);
+        harm += &format!(" (voters: {})", run.seeds_isolated);
     }
     (run.members, run.system.to_string(), vec![time(run.started_s), formed(run), harm])
 }
@@ -97,9 +97,9 @@ fn cost_rows(runs: &[Run]) -> Vec<Row> {
     for run in runs {
         let seed = run.seed.filter(|_| run.system != Contender::Foca);
         rows.extend(run.member.map(|cost| (run.members, format!("{} member", run.system), cells(cost))));
-        rows.extend(seed.map(|cost| (run.members, format!("{} seed", run.system), cells(cost))));
+        rows.extend(seed.map(|cost| (run.members, format!("{} voter", run.system), cells(cost))));
     }
-    rows.extend(estimate(runs).map(|cost| (ESTIMATED, "GMS seed, **estimated**".into(), cells(cost))));
+    rows.extend(estimate(runs).map(|cost| (ESTIMATED, "GMS voter, **estimated**".into(), cells(cost))));
     rows
 }
 
@@ -158,7 +158,7 @@ mod tests {
         let runs = [run(100, 50.0), run(500, 6.0), run(1000, 11.0)];
         let text = text(&runs);
         assert!(text.ends_with(LEGEND) && !text.contains("Not in time") && !text.contains(DASH), "{text}");
-        assert!(text.contains("| 10000 | GMS seed, **estimated** | 101.00 | 4.0 |"), "{text}");
+        assert!(text.contains("| 10000 | GMS voter, **estimated** | 101.00 | 4.0 |"), "{text}");
         assert!(estimate(&runs[..2]).is_none());
     }
 
@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn a_lost_lease_shows_whether_seeds_lost_theirs() {
         let run = Run { healthy_isolated: 4, seeds_isolated: 1, ..run(10, 1.0) };
-        assert!(text(&[run]).contains("| 0, 4 (seeds: 1) |\n"));
+        assert!(text(&[run]).contains("| 0, 4 (voters: 1) |\n"));
     }
 
     #[test]
