@@ -126,6 +126,7 @@ impl SeedTable {
             let holder = holder.map(|holder| holder.id);
             if seed.holder.map(|(id, _)| id) != holder {
                 seed.holder = holder.map(|id| (id, time_of(asked(now, 0))));
+                seed.filled_at = seed.holder.map(|(_, at)| at).or(seed.filled_at);
             }
         }
     }

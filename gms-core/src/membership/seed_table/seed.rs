@@ -49,6 +49,8 @@ pub(super) struct Seed {
     pub(super) responder: Option<Responder>,
     /// The member that has this seed's vote in our view, and when we learned that.
     pub(super) holder: Option<(MemberId, Timestamp)>,
+    /// When this seat was last filled. Unlike `holder`, it outlasts that voter's removal.
+    pub(super) filled_at: Option<Timestamp>,
     pub(super) heard: Option<Heard>,
     pub(super) responded: LastResponses,
     /// The last configuration mismatch seen in its datagrams. Its streams may work regardless.
@@ -73,6 +75,7 @@ impl Seed {
             responded_at: Timestamp::ZERO,
             responder: None,
             holder: None,
+            filled_at: None,
             heard: None,
             responded: LastResponses::default(),
             mismatch: None,
@@ -106,8 +109,7 @@ impl Seed {
     /// Returns the status to show to operators.
     pub(super) fn status(&self, now: Timestamp) -> SeedAnswer {
         let mismatch = self.mismatch.filter(|(at, _)| now.since(*at) <= KNOWN_FOR);
-        let has_joined_since =
-            self.responder.zip(self.holder).is_some_and(|(it, (_, seated_at))| it.asked <= seated_at);
+        let has_joined_since = self.responder.zip(self.filled_at).is_some_and(|(it, at)| it.asked <= at);
         match mismatch {
             Some((_, mismatch)) => SeedAnswer::Misfit(mismatch),
             // A rival cluster keeps this process from bootstrapping. Show its response however old
