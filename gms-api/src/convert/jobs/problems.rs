@@ -41,8 +41,7 @@ pub(super) fn of(view: &View, role: &str, job: &JobStatus<'_>, now_ms: u64) -> V
     let why = format!("gms why --role {argument}");
     let mut found = Problems { name, argument, why, list: Vec::new() };
     // Three methods share the failing hosts. `troubles` names those with a known cause. Of the
-    // rest, `candidates` names them unless the job's state is `Failing`, and `state` if it is. But
-    // for a scheduled job with an owner, that state means a bad run or a gap, which `past` reports.
+    // rest, `state` names them if they make the job fail, and `candidates` if not.
     found.state(view, job);
     found.troubles(job);
     found.list.extend(crontab::line_problem(role, job));
@@ -104,7 +103,7 @@ impl Problems {
                 &format!("{name} is suspended on {}", hosts(job, |it| it.report.stopped)),
                 "send its program SIGCONT",
             ),
-            JobState::Failing if job.progress().is_none() || job.owner.is_none() => {
+            JobState::Failing if hosts_make_it_fail(job) => {
                 let hosts = hosts(job, |it| {
                     (it.report.failing || it.report.unfit == Some(Unfit::Pausing)) && !is_explained(it)
                 });
@@ -178,7 +177,7 @@ impl Problems {
             list.push(warning("candidate_unhealthy", &what, REPAIR_HEALTH));
         }
         let failing = hosts(job, |it| it.report.failing && !is_explained(it));
-        if !failing.is_empty() && job.state != JobState::Failing {
+        if !failing.is_empty() && !hosts_make_it_fail(job) {
             // Among very many jobs, a report of release 0.1.5 may have lost its trouble.
             // Without any restart, the cause may be a missing program, so claim no repeated
             // failures.
@@ -392,4 +391,31 @@ fn investigate(kind: &str, what: &str, why: &str, step: &str) -> Warning {
 
 fn warning(kind: &str, what: &str, next: &str) -> Warning {
     Warning::new(kind, format!("{what}."), next)
+}
+
+/// Whether the job is `Failing` because of its hosts. With a schedule and an owner, that state means a
+/// bad run or a gap instead.
+fn hosts_make_it_fail(job: &JobStatus<'_>) -> bool {
+    job.state == JobState::Failing && (job.progress().is_none() || job.owner.is_none())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failing_job_names_its_failing_standby_once() {
+        let status = crate::testing::alone();
+        let view = status.view.as_deref().unwrap();
+        let (mut standby, mut failing) = (status.me.clone(), Candidacy::default());
+        (standby.name, failing.report.failing) = ("m2".into(), true);
+        let mut job = view.job("backup");
+        (job.state, job.owner) = (JobState::Failing, Some(&status.me));
+        job.candidacies = vec![(&status.me, Candidacy::default()), (&standby, failing)];
+        for (progress, kind) in [(Some(Progress::default()), "candidate_failing"), (None, "job_failing")] {
+            job.mark.get_or_insert_default().progress = progress;
+            let naming = of(view, "backup", &job, 0).into_iter().filter(|it| it.what.contains("m2"));
+            assert_eq!(naming.map(|it| it.kind).collect::<Vec<_>>(), [kind]);
+        }
+    }
 }
