@@ -71,6 +71,9 @@ fn variables(command: &Command) -> Vec<&str> {
 }
 
 /// The failure, which begins with the variable instead of the flag if the wrong value came from there.
+///
+/// An error about a setting begins with its flag. Swapping that word here spares each check, also in
+/// the core, from knowing where its value came from.
 pub(crate) fn blame(failure: Failure) -> Failure {
     // Building the command line once more would take as long as most commands do.
     if !failure.sentence.starts_with("--") {
