@@ -206,7 +206,8 @@ def one_node() -> None:
     print(f"ok the first start with workers: {views} views", flush=True)
 
     run("kubectl create namespace chart")
-    run("helm install gms helm/gms --wait -n chart")
+    # The plain manifest lets seeds share a node, as its releases did.
+    run("helm install gms helm/gms --wait -n chart --set shareNodes=true")
     for kind in "statefulset", "service", "poddisruptionbudget":
         assert get(f"{kind} gms")["spec"] == get(f"{kind} gms -n chart")["spec"], (
             f"the chart's {kind} differs"
@@ -216,8 +217,8 @@ def one_node() -> None:
     run("helm install gms helm/gms -n chart")
     assert get("secret gms -n chart")["data"] == secret, "a second install changed the secret"
     run("helm uninstall gms --wait -n chart")
-    other = run("helm template gms helm/gms --set existingSecret=own,shareNodes=true")
-    assert 'secretName: "own"' in other and "ScheduleAnyway" in other and "kind: Secret" not in other, other
+    other = run("helm template gms helm/gms --set existingSecret=own")
+    assert 'secretName: "own"' in other and "DoNotSchedule" in other and "kind: Secret" not in other, other
     print("ok the chart", flush=True)
 
     eventually(run, "kubectl exec deployment/web -- gms bootstrap --lost none")
