@@ -76,11 +76,19 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
     story.advice = advice;
     if name == now.me && !story.is_member {
         story.advice.push(format!("To see what keeps {name} out, run gms status there."));
+    } else if !story.is_member {
+        story
+            .advice
+            .push(format!("If {name} is running, run gms status here and there to see what keeps it out."));
     }
     if now.is_cut_off && story.is_member {
         (story.summary, story.advice) = cut_off(name, now.me);
     }
-    if let Some((what, next)) = now.service.and_then(|service| not_serving(name, now.me, service)) {
+    if now.is_cut_off && now.service == Some(Service::Quiet) && was_refused(open_doubts(&events)) {
+        story.summary += &format!(
+            " {name} refused a connection, so its process has probably ended. Only a majority can remove it."
+        );
+    } else if let Some((what, next)) = now.service.and_then(|service| not_serving(name, now.me, service)) {
         story.summary += &format!(" {name} does not serve: {what}.");
         story.advice.extend(next);
     }
@@ -115,6 +123,26 @@ fn is_departure(name: &str, event: &Event) -> bool {
         Kind::ViewInstalled { changes, .. } => changes.departed().any(|it| it == name),
         other => matches!(other, Kind::Excluded { .. }),
     }
+}
+
+/// The events since a member last came, went or was found alive.
+fn open_doubts(events: &[Arc<Event>]) -> &[Arc<Event>] {
+    let settled = events.iter().rposition(|event| {
+        matches!(
+            event.kind,
+            Kind::ViewInstalled { .. } | Kind::MemberCleared { .. } | Kind::FinalCheckPassed(_)
+        )
+    });
+    &events[settled.map_or(0, |index| index + 1)..]
+}
+
+/// Whether the last failed check among `events` met a refused connection.
+fn was_refused(events: &[Arc<Event>]) -> bool {
+    let last = events.iter().rev().find_map(|event| match &event.kind {
+        Kind::FinalCheckFailed(result) => Some(&result.evidence),
+        _ => None,
+    });
+    last.is_some_and(|evidence| evidence.connection == Some(Connection::Refused))
 }
 
 /// Adds this member's own pauses and losses of contact, during which healthy peers seem silent.
@@ -187,9 +215,13 @@ fn ended_how(name: &str, event: &Event, me: &str) -> (String, Vec<String>) {
             };
             (format!("{name} was removed because nobody could reach it for {silence}."), advice)
         }
+        None if matches!(&event.kind, Kind::ViewInstalled { view, .. } if view.view == 1) => (
+            format!("{name} was gone when the cluster was founded anew."),
+            vec![format!("Look at the log of {name} and of its machine for the reason.")],
+        ),
         None => (
             format!("{name} was gone when {me} caught up with the others."),
-            vec![String::from("Another member saw why: ask it with --at.")],
+            vec![String::from("Another member may have seen why: ask it with --at.")],
         ),
     }
 }
@@ -223,7 +255,20 @@ fn not_serving(name: &str, me: &str, service: Service) -> Option<(&'static str, 
 fn summary_without_removal(name: &str, events: &[Arc<Event>], now: Now<'_>) -> String {
     let suspicions = events.iter().filter(|event| matches!(event.kind, Kind::MemberSuspected { .. })).count();
     let Some(view) = now.joined_in else { return format!("{name} is not in the cluster.") };
+    // Without a majority, a dead member is never removed. It just joins the next cluster.
+    let joined = events.iter().rposition(|event| matches!(event.kind, Kind::ViewInstalled { .. }));
+    let before = open_doubts(&events[..joined.unwrap_or(0)]);
     match suspicions {
+        _ if was_refused(before) => {
+            format!(
+                "{name} is a member again, since view {view}. Before that, its process had probably ended."
+            )
+        }
+        _ if before.iter().any(|event| matches!(event.kind, Kind::MemberSuspected { .. })) => {
+            format!(
+                "{name} is a member again, since view {view}. Before that, it was suspected and not cleared."
+            )
+        }
         0 if now.doubted_after_ms.is_some() || now.service.is_some_and(|it| it != Service::Serving) => {
             format!("{name} is a member since view {view}.")
         }

@@ -1,6 +1,8 @@
 //! Whole stories, to the character.
 
+use gms_api::Connection;
 use gms_api::testing::sample;
+use gms_core::internal::Service;
 use serde_json::{Value, json};
 
 use super::*;
@@ -177,6 +179,55 @@ fn missing_voters_may_be_dead_or_running() {
     let story = explain(&archive(&[]), "b", Now { joined_in: Some(1), is_cut_off: true, ..NOW }).unwrap();
     assert!(story.summary.starts_with("a has no contact with a majority"), "{story:?}");
     assert!(story.advice[0].contains("If they are down, start them. If one still runs, ask"), "{story:?}");
+}
+
+#[test]
+fn a_new_cluster_promises_no_witness() {
+    let why = |view: u64| {
+        let gone = event(1, "view_installed", json!({ "view": view, "gone": ["c"] }));
+        explain(&archive(&[gone]), "c", NOW).unwrap()
+    };
+    assert_eq!(why(1).summary, "c was gone when the cluster was founded anew. It has not come back.");
+    assert_eq!(why(1).advice[0], "Look at the log of c and of its machine for the reason.");
+    assert_eq!(why(5).advice[0], "Another member may have seen why: ask it with --at.");
+}
+
+fn refusal(second: u32) -> Event {
+    let failed = json!({ "member": "c", "verdict": "gone", "evidence": evidence("gone", Connection::Refused.as_str()) });
+    event(second, "final_check_failed", failed)
+}
+
+#[test]
+fn a_death_without_removal_is_no_false_alarm() {
+    let archive = archive(&[
+        event(1, "member_suspected", json!({ "member": "b", "by": "a", "reason": "silent" })),
+        refusal(2),
+        event(9, "rejoined", json!({ "view": 1 })),
+        event(9, "view_installed", json!({ "view": 1, "joined": ["b", "c"], "gone": ["b", "c"] })),
+    ]);
+    let (summary, _) = told(&archive, "b", Some(1));
+    assert_eq!(summary, "b is a member again, since view 1. Before that, it was suspected and not cleared.");
+    let (summary, _) = told(&archive, "c", Some(1));
+    assert_eq!(summary, "c is a member again, since view 1. Before that, its process had probably ended.");
+}
+
+#[test]
+fn a_member_that_stays_out_points_to_status() {
+    let archive = archive(&[removal(1)]);
+    let advice = |joined_in| explain(&archive, "c", Now { joined_in, ..NOW }).unwrap().advice.join(" ");
+    assert!(advice(None).contains("If c is running, run gms status"));
+    assert!(!advice(Some(6)).contains("gms status"));
+}
+
+#[test]
+fn a_death_without_a_majority_blames_no_link() {
+    let now = Now { joined_in: Some(1), service: Some(Service::Quiet), is_cut_off: true, ..NOW };
+    let archive = archive(&[refusal(1)]);
+    let story = explain(&archive, "c", now).unwrap();
+    assert!(story.summary.ends_with("has probably ended. Only a majority can remove it."), "{story:?}");
+    assert!(!story.advice.join(" ").contains("link"), "{story:?}");
+    archive.remember(&event(2, "member_cleared", json!({ "member": "c", "by": "c" })));
+    assert!(explain(&archive, "c", now).unwrap().summary.ends_with("it is quiet."));
 }
 
 #[test]
