@@ -57,11 +57,23 @@ fn a_dead_seed_is_replaced_and_given_up() {
     });
     follow(&second.http, "member_missing", "gms remove m0 --reason retired", || {
         // A busy member may not answer in time.
-        while expect(&first.http, "remove m0 --reason retired", 0, "no longer misses")
+        while expect(&first.http, "remove m0 --reason retired", 0, "is now given up")
             .contains("did not confirm")
         {}
     });
     expect_sound(&first.http, "1 may fail");
+}
+
+#[test]
+fn a_voter_that_is_given_up_stays_missing() {
+    let cluster = Cluster::with_flags(3, "--log warn --state-dir {n}");
+    let join = format!("--join {}", cluster.list(&[0, 1, 2]));
+    let [first, second, dead] = [0, 1, 2].map(|n| cluster.run(n, &join));
+    [&first, &second].iter().for_each(|member| expect_sound(&member.http, "1 may fail"));
+    drop(dead);
+    expect(&first.http, "status -v", 1, "gms remove m2 --reason retired");
+    expect(&first.http, "remove m2 --reason retired", 0, "gms status reports a missing voter");
+    expect(&first.http, "status", 1, "gms seeds set");
 }
 
 #[test]
@@ -206,7 +218,7 @@ fn a_death_during_an_outage_is_reported() {
         expect(at, "status -v", 1, "\nw2 failed during an outage");
         expect(at, "why w2", 0, "while the cluster was down");
     }
-    expect(&seed.http, "remove w2 --reason retired", 0, "no longer misses");
+    expect(&seed.http, "remove w2 --reason retired", 0, "is now given up");
     expect_sound(&seed.http, "members      2");
 
     // After a planned stop, the seed expects no member.
