@@ -71,9 +71,9 @@ pub(crate) fn remove(args: &RemoveArgs) -> Result<Code, Failure> {
         .ask(async |client| client.remove(&args.member, &args.reason).await)?;
     // `untold` is set if the member had already failed. It lists the peers that did not confirm forgetting it.
     if let Some(untold) = answer.untold {
-        output::one_line(&format!("{} had failed, and is now given up", args.member))?;
+        output::one_line(&format!("{} had failed, and gms status no longer misses it", args.member))?;
         output::line(
-            "if its address is still a seed, gms status reports a missing voter: see gms seeds set --help",
+            "but if its address is a seed, gms status reports a missing voter: see gms seeds set --help",
         )?;
         if !untold.is_empty() {
             output::complain(&format!(

@@ -57,7 +57,7 @@ fn a_dead_seed_is_replaced_and_given_up() {
     });
     follow(&second.http, "member_missing", "gms remove m0 --reason retired", || {
         // A busy member may not answer in time.
-        while expect(&first.http, "remove m0 --reason retired", 0, "is now given up")
+        while expect(&first.http, "remove m0 --reason retired", 0, "no longer misses")
             .contains("did not confirm")
         {}
     });
@@ -218,7 +218,7 @@ fn a_death_during_an_outage_is_reported() {
         expect(at, "status -v", 1, "\nw2 failed during an outage");
         expect(at, "why w2", 0, "while the cluster was down");
     }
-    expect(&seed.http, "remove w2 --reason retired", 0, "is now given up");
+    expect(&seed.http, "remove w2 --reason retired", 0, "no longer misses");
     expect_sound(&seed.http, "members      2");
 
     // After a planned stop, the seed expects no member.
