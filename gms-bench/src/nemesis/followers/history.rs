@@ -19,6 +19,10 @@ pub(in crate::nemesis) struct History {
     earlier: BTreeSet<List>,
     /// The ids of members that certainly knew that they had joined.
     joined: List,
+    /// The token from before the member's last join, until it gets a lease.
+    token_before_join: Option<u64>,
+    /// Whether two clusters are becoming one.
+    is_reuniting: bool,
 }
 
 /// Collects one field of each member in a JSON array. A plain string stands for itself.
@@ -37,6 +41,17 @@ impl History {
     pub(super) fn add(&mut self, line: &str) -> Option<Result<(), &'static str>> {
         let value: Value = line.parse().unwrap_or_default();
         let event = value["event"].as_str();
+        match event {
+            Some("lease_started") => self.token_before_join = None,
+            Some("joined" | "rejoined") => {
+                // A cluster in its grace period gives way without a lift, so its tokens don't count (rp-21).
+                if self.is_reuniting {
+                    self.token = self.token_before_join.or(self.token);
+                }
+                self.token_before_join = self.token;
+            }
+            _ => {}
+        }
         if event.is_some_and(|kind| !["joined", "rejoined", "view_installed"].contains(&kind)) {
             return None;
         }
@@ -69,13 +84,15 @@ impl History {
     }
 
     /// Lets removed members return, as those of the older cluster do when two clusters become one.
-    pub(in crate::nemesis) fn forget_removals(&mut self) {
+    pub(in crate::nemesis) fn expect_reunion(&mut self) {
+        self.is_reuniting = true;
         self.earlier.clear();
         self.joined.clear();
     }
 
     /// Notes that all members of the newest list know that they have joined.
     pub(in crate::nemesis) fn confirm(&mut self) {
+        self.is_reuniting = false;
         self.joined.extend(self.newest.iter().cloned());
     }
 }
@@ -103,6 +120,27 @@ mod tests {
         assert_eq!(last_verdict(&["a", "ac"]), Err("an older list"));
         assert_eq!(last_verdict(&["abcd", "abc", "abcd"]), Err("an older list"));
         assert_eq!(History::default().add("{"), Some(Err("a line that is no list")));
+    }
+
+    #[test]
+    fn only_a_second_cluster_that_never_acted_leaves_no_token() {
+        let event =
+            |kind, token: u64| json!({ "event": kind, "token": token, "members": ["m1"] }).to_string();
+        let accepts = |last_event, is_reunion: bool, token| {
+            let mut history = History::default();
+            for (kind, token) in [("joined", 5), ("lease_started", 5), ("rejoined", 90), (last_event, 91)] {
+                history.add(&event(kind, token));
+            }
+            history.expect_reunion();
+            if !is_reunion {
+                history.confirm();
+            }
+            history.add(&event("rejoined", token)) == Some(Ok(()))
+        };
+        assert!(accepts("view_installed", true, 6));
+        assert!(!accepts("view_installed", true, 4), "older than the first cluster's list");
+        assert!(!accepts("lease_started", true, 6), "the lift is missing");
+        assert!(!accepts("view_installed", false, 6), "the reunion is over");
     }
 
     #[test]

@@ -43,7 +43,7 @@ impl Nemesis {
             self.wait_until(self.after(0.25))?;
         }
         self.wait_until(self.after(split.lasts))?;
-        self.followers.iter_mut().for_each(|follower| follower.history.forget_removals());
+        self.followers.iter_mut().for_each(|follower| follower.history.expect_reunion());
         self.hosts.heal(0)?;
         let verdict = self.judge_reunion(&split)?;
         self.report.add_replica(REUNITES, verdict);
