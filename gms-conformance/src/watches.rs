@@ -7,7 +7,7 @@ use gms_core::transport::{Destination, Incoming, ProbeReply, Transport as _, Wat
 
 use crate::Kind;
 use crate::tools::*;
-use crate::victim::{ANSWER, victim_for};
+use crate::victim::{ANSWER, MEMBER, victim_for};
 
 /// Datagrams to a killed process of which one must bring its death to light, long before its silence does.
 const HEARTBEATS_MAX: usize = 10;
@@ -45,6 +45,10 @@ pub async fn crash(kind: &impl Kind) {
         }
     })
     .await;
+    if cfg!(any(not(target_os = "linux"), gms_portable)) {
+        // Without ICMP errors, QUIC sees a crash only once it has reached the peer's TCP port. This waits for that.
+        drop(in_time(one.open_watch(victim.addr, MEMBER)).await);
+    }
     let dead = victim.kill();
     let told = async {
         for _ in 0..HEARTBEATS_MAX {
