@@ -132,7 +132,7 @@ impl Discovery {
     }
 
     /// Whether this frame is such a request.
-    #[cfg(feature = "runtime")]
+    #[cfg(any(test, feature = "runtime"))]
     pub(crate) fn needs_new_connection(&self, token: crate::io::FrameToken) -> bool {
         self.scout.requests.iter().any(|request| request.on_stream == Some(token))
     }
