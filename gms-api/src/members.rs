@@ -59,7 +59,7 @@ pub struct MemberList {
     pub version: String,
     /// Changes whenever the cluster is founded.
     pub cluster_id: String,
-    /// The view's fencing token. An older list has a smaller one.
+    /// The view's fencing token. An older list of the same cluster has a smaller one.
     pub token: u64,
     /// The member that answers.
     pub me: String,
