@@ -199,7 +199,9 @@ fn every_outlet_tells_whether_a_member_serves() {
     assert_has(&a.http_text("GET /metrics"), &[r#"gms_services{state="failing"} 1"#]);
     a.wait_answer("GET /v1/serving?tag=s=web", |list| list["members"][0]["service"] == "failing");
     a.wait_answer("GET /v1/serving?tag=s=web,t=u", |list| list["members"] == json!([]));
-    assert!(a.http("GET /v1/serving?tag=web", "").1["detail"].as_str().unwrap().contains("KEY=VALUE"));
+    let (status, problem) = a.http("GET /v1/serving?tag=web", "");
+    assert_eq!(status, 400);
+    assert!(problem["detail"].as_str().unwrap().contains("KEY=VALUE"));
 
     // Only the follower still knows that a has served.
     a.end_by(Signal::TERM);

@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use axum::http::StatusCode;
 use futures_util::stream::{self, StreamExt as _};
 use gms_api::internal::{FORMING, list_or_stale, listed_in, narrow};
 use gms_api::{MemberList, MembersQuery, ServingQuery};
@@ -32,7 +33,9 @@ pub(super) async fn serving(call: Call<ServingQuery>) -> Result<MemberList, Prob
     let asked = call.query("send tag=KEY=VALUE,KEY=VALUE, after=VERSION and wait_ms=MILLISECONDS")?;
     let parse = |tag: &str| match tag.trim_start().split_once('=') {
         Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
-        _ => Err(Problem::invalid(format!("{tag:?} is not a tag: write it as KEY=VALUE"))),
+        _ => {
+            Err(Problem::new(StatusCode::BAD_REQUEST, format!("{tag:?} is not a tag: write it as KEY=VALUE")))
+        }
     };
     let tags =
         asked.tag.unwrap_or_default().split_terminator(',').map(parse).collect::<Result<Vec<_>, _>>()?;
