@@ -51,7 +51,7 @@ jobs:
       - run: echo core >/proc/sys/kernel/core_pattern
       # The tests mount their own folders into containers, which the runner's engine can't see.
       - name: Start a Docker engine
-        if: contains(fromJSON('["deploy", "programs", "artifacts", "releases"]'), matrix.part)
+        if: contains(fromJSON('["deploy", "programs", "artifacts", "ordinary"]'), matrix.part)
         run: |
           apt-get update && apt-get install -y --no-install-recommends docker.io
           export DOCKER_HOST=unix:///run/own-docker.sock
