@@ -216,7 +216,7 @@ fn ended_how(name: &str, event: &Event, me: &str) -> (String, Vec<String>) {
             (format!("{name} was removed because nobody could reach it for {silence}."), advice)
         }
         None if matches!(&event.kind, Kind::ViewInstalled { view, .. } if view.view == 1) => (
-            format!("{name} was gone when the cluster was founded anew."),
+            format!("{name} was gone when the cluster started again."),
             vec![format!("Look at the log of {name} and of its machine for the reason.")],
         ),
         None => (

@@ -187,7 +187,7 @@ fn a_new_cluster_promises_no_witness() {
         let gone = event(1, "view_installed", json!({ "view": view, "gone": ["c"] }));
         explain(&archive(&[gone]), "c", NOW).unwrap()
     };
-    assert_eq!(why(1).summary, "c was gone when the cluster was founded anew. It has not come back.");
+    assert_eq!(why(1).summary, "c was gone when the cluster started again. It has not come back.");
     assert_eq!(why(1).advice[0], "Look at the log of c and of its machine for the reason.");
     assert_eq!(why(5).advice[0], "Another member may have seen why: ask it with --at.");
 }
