@@ -52,7 +52,7 @@ spec:
             matchLabels: { app: gms }
       containers:
         - name: gms
-          image: gms:0.1.7
+          image: gms:0.1.8
           args: [run]
           env:
             - name: GMS_NAME

@@ -50,7 +50,7 @@ spec:
           matchLabelKeys: [pod-template-hash]
       containers:
         - name: web
-          image: gms:0.1.7
+          image: gms:0.1.8
           args:
             - lead
             - job

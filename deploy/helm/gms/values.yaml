@@ -1,4 +1,4 @@
-image: gms:0.1.7
+image: gms:0.1.8
 # A secret with `key` and `http-secret`. If empty, the chart makes one. Set it with `helm template` or Argo CD,
 # which can't read the cluster, and would make a new key each time.
 existingSecret: ""
