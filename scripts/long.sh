@@ -113,6 +113,7 @@ clients() {
     released 0.1.4 GMS_RELEASED_0_1_4
     released 0.1.5 GMS_RELEASED_0_1_5
     released 0.1.6 GMS_RELEASED_0_1_6
+    released 0.1.7 GMS_RELEASED_0_1_7
     GMS_TEST_MOVES=50 clients_step "clients: all languages"
 }
 
@@ -147,6 +148,7 @@ replicas() {
     compile
     released 0.1.5 GMS_RELEASED_0_1_5
     released 0.1.6 GMS_RELEASED_0_1_6
+    released 0.1.7 GMS_RELEASED_0_1_7
     beside python_step 20m "replicas: one cluster" deploy/tests/replicas.py "$gms"
     beside python_step 20m "replicas: reunions and members only" env AT_ONCE=6 deploy/tests/reunions.py "$gms"
     together
@@ -187,7 +189,7 @@ fuzz() {
 }
 
 # Each run has its own namespaces. Seeds that follow each other draw different networks.
-# All thirteen at once would starve two slow cores for seconds, so they run in two groups, which must fit the part's time.
+# All fourteen at once would starve two slow cores for seconds, so they run in two groups, which must fit the part's time.
 nemesis() {
     local seconds=$((budget < 480 ? budget : 480))
     local service=('An owner within .* under faults' --for "${seconds}s")
@@ -202,6 +204,7 @@ nemesis() {
     released 0.1.4 GMS_RELEASED_0_1_4
     released 0.1.5 GMS_RELEASED_0_1_5
     released 0.1.6 GMS_RELEASED_0_1_6
+    released 0.1.7 GMS_RELEASED_0_1_7
     beside nemesis_step "nemesis: a service over udp" "${service[@]}" --serving --seed "$seed"
     beside nemesis_step "nemesis: a service over quic" "${service[@]}" --serving --seed $((seed + 1)) --transport quic
     beside nemesis_step "nemesis: a crontab over udp" "${crontab[@]}" --seed $((seed + 2))
@@ -216,6 +219,7 @@ nemesis() {
     beside nemesis_step "nemesis: replicas over quic" "${replicas[@]}" --seed $((seed + 16)) --transport quic
     beside nemesis_step "nemesis: copies of a crontab" "${copies[@]}" --seed $((seed + 8))
     beside nemesis_step "nemesis: with 0.1.5" "${crontab[@]}" --seed $((seed + 9)) --older-gms "$GMS_RELEASED_0_1_5"
+    beside nemesis_step "nemesis: with 0.1.7" "${crontab[@]}" --seed $((seed + 12)) --older-gms "$GMS_RELEASED_0_1_7"
     together
 }
 
@@ -236,6 +240,7 @@ artifacts() {
     released 0.1.4 GMS_RELEASED_0_1_4
     released 0.1.5 GMS_RELEASED_0_1_5
     released 0.1.6 GMS_RELEASED_0_1_6
+    released 0.1.7 GMS_RELEASED_0_1_7
     rm -rf "$target/long/dist"
     step 60m "compile the release files" scripts/release.sh "$target/long/dist"
     python_step 20m "artifacts: in containers" env GMS_DOCKER=required "GMS_RELEASE=$target/long/dist" \
@@ -250,6 +255,7 @@ releases() {
     released 0.1.4 GMS_RELEASED_0_1_4
     released 0.1.5 GMS_RELEASED_0_1_5
     released 0.1.6 GMS_RELEASED_0_1_6
+    released 0.1.7 GMS_RELEASED_0_1_7
     test_step 15m "releases: upgrade and downgrade" gms-cli/processes -- --ignored with_release
     python_step 20m "releases: their programs" scripts/released.sh clients "$gms"
 }
@@ -258,12 +264,12 @@ releases() {
 ordinary() {
     has_docker || { not_here "ordinary: deployments" "needs root and a Docker engine" && return; }
     compile
-    released 0.1.6 GMS_RELEASED_0_1_6
+    released 0.1.7 GMS_RELEASED_0_1_7
     # That script makes the image before it runs any test.
     python_step 10m "install the image with systemd" \
         env GMS_DOCKER=required scripts/deploy.sh "$(python_tools deploy)" "$gms" a_first_installation
     python_step 20m "ordinary: deployments" env "GMS_TEST_BENCH=$gms-bench" \
-        deploy/tests/ordinary.py "$GMS_RELEASED_0_1_6@1b17bb2b" "$gms"
+        deploy/tests/ordinary.py "$GMS_RELEASED_0_1_7@d8492428" "$gms"
     # These rows failed on the release, so they had nothing to compare with.
     sed -n -E '/^(fixed| )/s/^/     /p' "$log"
 }
