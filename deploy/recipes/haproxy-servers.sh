@@ -69,6 +69,26 @@ read_table() {
     case $table in 1*) ;; *) fail "HAProxy does not list its servers: $table" ;; esac
 }
 
+# Stores the slots in FILE. HAProxy prefers that file to its configuration, so it must hold no settings.
+write_state() {
+    if [ -e "$file" ] && grep -q srv_use_ssl "$file"; then
+        echo "backend $backend: $file may have overridden settings such as ssl: reload HAProxy to apply them" >&2
+    fi
+    # A row always sets a port, so the operator's own servers get none. Column 8 is the current weight, and 9
+    # the configured one. The columns after 20 set TLS, and the addresses and ports of checks and agents.
+    store "$(echo "$table" | awk 'NR == 1; $18 == "gms.invalid" { $8 = $9; print }' | cut -d ' ' -f 1-20)"
+}
+
+# Warns if HAProxy looks up gms.invalid, because it then disables the slots. The table does not show that.
+check_resolvers() {
+    # This command changes nothing, and HAProxy accepts it only for a server with resolvers.
+    case $(awk 'NR > 1 { print "set server", $2 "/" $4, "fqdn gms.invalid" }' "$file" | ask) in
+    *'no need to change'*)
+        echo "backend $backend: HAProxy disables slots that have \"resolvers\": move that option from" \
+            "default-server or the template to the servers that need it, and reload HAProxy" >&2 ;;
+    esac
+}
+
 # Prints the commands that lead from the table to the wanted servers, and "! WHY" if it lacks slots.
 plan() {
     echo "$table" | awk '
@@ -90,7 +110,8 @@ plan() {
     BEGIN { backend = ENVIRON["backend"]; slots = ENVIRON["slots"]; wanted = ENVIRON["wanted"] }
     $2 == backend && (slots ? $18 == "gms.invalid" : $4 ~ /^[0-9a-f.:]+:[0-9]+$/) {
         name[++count] = backend "/" $4; ip[count] = $5; address[count] = $5 ":" $19
-        parked[count] = $19 == 1
+        # A slot that lost its address to a failed lookup comes back as 0.0.0.0, with its old port.
+        parked[count] = $19 == 1 || $5 == "0.0.0.0"
         # Bit 1 is a forced maintenance, and bit 8 a forced drain.
         open[count] = $7 % 2 == 0 && int($7 / 8) % 2 == 0
         unparked[count] = !open[count] && $19 != 1 && ENVIRON["inherited"] && !has(ENVIRON["inherited"], $4)
@@ -143,8 +164,10 @@ for _ in 1 2; do
     read_table
     left=$(plan | sed '/^shutdown /d; /^del /d')
 done
-# Column 9 counts seconds, and would change the file at each run.
-[ -z "$slots" ] || store "$(echo "$table" | awk '$2 == ENVIRON["backend"] { $9 = 0 } 1')"
+if [ -n "$slots" ]; then
+    write_state
+    check_resolvers
+fi
 case $left in
 '') ;;
 !*) fail "${left#! }" ;;

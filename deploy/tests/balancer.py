@@ -23,8 +23,7 @@ BACKENDS = (4, 5, 6, 7, 8)
 SEEDS = "--join 10.0.0.1,10.0.0.2,10.0.0.3"
 SOCKET = "/run/haproxy/admin.sock"
 # Without retries, every request to a stopped service counts.
-DEFAULTS = f"""global
-    stats socket {SOCKET} level admin
+DEFAULTS = f"""{blocks(GUIDE, "haproxy")[1]}
 defaults
     mode http
     retries 0
@@ -127,6 +126,14 @@ def reload(verb: str = "reload") -> None:
     until("a new HAProxy", lambda: pids() not in (old, []))
 
 
+def start_follower() -> None:
+    unit = (ROOT / "deploy/systemd/gms-follow@.service").read_text().replace("\\\n", "")
+    [line] = re.findall("ExecStart=(.*)", unit.replace("$$", "$").replace("/usr/bin/", ""))
+    follower = f"set -a; . /run/etc/gms/followers/web.conf; exec {line} 2>>follower.log"
+    Path("h9/gms-follow@web.sh").write_text(follower)
+    run(block("gms-follow@web", GUIDE), 9)
+
+
 class Site:
     """The guide's setup, with settings of its own, a check that takes 2 s, and steady requests."""
 
@@ -143,11 +150,7 @@ class Site:
             start_unit(n, "gms", backend)
         for n in others:
             start_unit(n, "gms", f"gms run --key gms.key {join}" + " --voters 0" * ("any:" in join))
-        unit = (ROOT / "deploy/systemd/gms-follow@.service").read_text().replace("\\\n", "")
-        [line] = re.findall("ExecStart=(.*)", unit.replace("$$", "$").replace("/usr/bin/", ""))
-        follower = f"set -a; . /run/etc/gms/followers/web.conf; exec {line} 2>>follower.log"
-        Path("h9/gms-follow@web.sh").write_text(follower)
-        run(block("gms-follow@web", GUIDE), 9)
+        start_follower()
         until("five servers", lambda: in_use() == set(BACKENDS))
         self.answers: list[str] = []
         for _ in range(20):
@@ -341,6 +344,76 @@ def slots() -> None:
     assert "no state file" in apply("--slots web h9/web.cfg", BACKENDS)
 
 
+def edits() -> None:
+    """The operator edits the configuration and reloads, while the follower runs."""
+    make_hosts(9)
+    guide, state = blocks(GUIDE, "haproxy")[0].replace("gms 20", "gms 2"), Path("haproxy/web.state")
+    start_haproxy(guide)
+    start_unit(9, "gms", "gms run --key gms.key --join 10.0.0.9 --tag service=web,port=8080")
+    start_follower()
+    until("a server", lambda: in_use() == {9})
+    start_unit(9, "web", "socat -u -T 1 TCP-LISTEN:8080,fork OPEN:received,creat,append")
+
+    def wait_for_follower() -> None:
+        state.unlink(missing_ok=True)
+        until("the state file", state.exists)
+
+    def edit(options: str, rest: str = "") -> None:
+        wait_for_follower()
+        line = f"default-server {options}\n    server-template"
+        Path("h9/web.cfg").write_text(guide.replace("server-template", line) + rest)
+        reload()
+
+    def columns(server: str, names: str) -> str:
+        _, head, *rows = map(str.split, admin("show servers state web").strip().replace("#", "").split("\n"))
+        [row] = [it for it in rows if it[3] == server]
+        return " ".join(row[head.index(f"srv_{it}")] for it in names.split())
+
+    def logged(text: str) -> int:
+        return Path("h9/follower.log").read_text().count(text)
+
+    tls = "ssl verify none"
+    edit(tls)
+    received = Path("h9/received")
+    until("a request", lambda: get() and received.exists() and received.read_bytes())
+    assert received.read_bytes().startswith(b"\x16\x03"), f"no TLS: {received.read_bytes()!r}"
+
+    # The script of 0.1.7 stored the whole table.
+    edit("weight 5")
+    run("systemctl stop gms-follow@web; while pgrep -f 'haproxy-server[s]'; do sleep 0.1; done", 9)
+    state.write_text(admin("show servers state web").replace(" 5 5 ", " 5 0 "))
+    run(f"sed -i 's/weight 5/weight 0 {tls}/' web.cfg", 9)
+    reload()
+    assert columns("gms1", "use_ssl uweight") == "0 5"
+    start_follower()
+    until("a new state file", lambda: "srv_use_ssl" not in state.read_text())
+    reload()
+    assert columns("gms1", "use_ssl uweight") == "1 0" and logged("may have overridden") == 1
+
+    for n in 1, 2:
+        host = f"10.0.0.{n}"
+        checks = f"check addr {host} port {n} agent-check agent-addr {host} agent-port {n}"
+        edit(f"weight {n} {checks}", f"    server own {host}:{n} backup\n")
+        assert columns("gms1", "uweight check_port agent_port") == f"{n} {n} {n}"
+        assert columns("gms1", "check_addr agent_addr") == f"{host} {host}"
+        assert columns("own", "addr port") == f"{host} {n}"
+
+    set_state(9, "drain")
+    wait_for_follower()
+    edit("weight 1")
+    assert servers() == {9: "DRAIN"} and not logged("resolvers")
+    set_state(9, "ready")
+
+    dns = "resolvers dns\n    nameserver none 10.0.0.1:53\n    timeout retry 100ms\n    hold timeout 1s\n"
+    edit("resolvers dns", dns)
+    until("the advice", lambda: logged('"resolvers": move'))
+    until("a disabled slot", lambda: "MAINT (resolution)" in admin("show stat web 4 -1"))
+    wait_for_follower()
+    edit("weight 1")
+    until("the server's return", lambda: in_use() == {9})
+    assert {columns(it, "port") for it in ("gms1", "gms2")} == {"1", "8080"}
+
+
 def released_arguments() -> None:
     make_hosts(9)
     start_haproxy("\nbackend web\nfrontend www\n    bind :80\n    default_backend web\n")
@@ -350,4 +423,4 @@ def released_arguments() -> None:
 
 
 if __name__ == "__main__":
-    main(__doc__, slots, released_arguments, failures, fixed_seeds, members_only)
+    main(__doc__, slots, edits, released_arguments, failures, fixed_seeds, members_only)

@@ -118,7 +118,7 @@ def replicas() -> None:
 
 
 def play(check: Callable[[], None]) -> None:
-    sh("mkdir -p haproxy etc/{gms/followers,prometheus}")
+    sh("mkdir -p haproxy etc/prometheus")
     Path("recipes").symlink_to(ROOT / "deploy/recipes")
     try:
         check()
