@@ -4,16 +4,17 @@
 #
 # Usage: scripts/deploy.sh TOOLS GMS [TEST...]    TOOLS is a folder that keeps Python tools, and GMS is the program.
 # Needs mmdebstrap, debhelper and Compose. With GMS_DOCKER=required, a test that lacks one of them fails.
-# More tests run if GMS_RELEASE names the folder from scripts/release.sh, or GMS_RELEASED_0_1_{3,4,5,6} those releases.
+# More tests run if GMS_RELEASE names the folder from scripts/release.sh, or GMS_RELEASED_0_1_{3..7} those releases.
+# The tests of the chart need Helm, or micromamba to install it.
 
 set -euo pipefail
 tools=$(realpath -m "$1")
 GMS_TEST_PROGRAM=$(realpath "$2")
-for name in GMS_RELEASE GMS_RELEASED_0_1_{3,4,5,6}; do
+for name in GMS_RELEASE GMS_RELEASED_0_1_{3..7}; do
     [ -z "${!name:-}" ] || export "$name=$(realpath "${!name}")"
 done
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-export GMS_TEST_PROGRAM PIP_DISABLE_PIP_VERSION_CHECK=1 RUFF_NO_CACHE=true
+export GMS_TEST_PROGRAM PIP_DISABLE_PIP_VERSION_CHECK=1 RUFF_NO_CACHE=true PATH=$PATH:$tools/helm/bin
 
 # make_image NAME SUITE PACKAGES. An image stays for the next run, unless that asks for other contents.
 make_image() (
@@ -32,6 +33,9 @@ make_image() (
 install_tools() {
     [ -x "$tools/bin/pip" ] || python3 -m venv "$tools"
     "$tools/bin/pip" install --quiet --no-compile ruff==0.17.8 mypy==2.5.0 kubernetes-validate==1.37.0 types-PyYAML
+    if ! command -v helm >/dev/null && command -v micromamba >/dev/null; then
+        micromamba create -qy -p "$tools/helm" -c conda-forge kubernetes-helm
+    fi
 }
 
 lint() {    "$tools/bin/ruff" check deploy/tests

@@ -28,6 +28,7 @@ DEPLOY = engine.ROOT / "deploy"
 IMAGE = re.findall(r"image: (\S+)", (DEPLOY / "helm/gms/values.yaml").read_text())[0]
 WORKLOADS = ["statefulset/gms", "deployment/billing", "deployment/shop"]
 DEADLINE = 300
+RELEASED_CHART = "d8492428:deploy/helm"  # 0.1.7
 
 
 def run(line: str) -> str:
@@ -195,6 +196,26 @@ def lose_nodes() -> None:
             restore(node)
 
 
+def upgrade_released_chart() -> None:
+    """Both charts run today's image. The upgrade must keep the secret and the volumes."""
+
+    def stored() -> list[Any]:
+        objects = [get("secret gms -n chart"), *get("pvc -n chart")["items"]]
+        return [(it["metadata"]["uid"], it.get("data")) for it in objects]
+
+    chart = lab.LAB / "released.tgz"
+    engine.run("git", "-C", engine.ROOT, "archive", f"--output={chart}", RELEASED_CHART)
+    # The plain manifest lets seeds share a node, as its releases did.
+    flags = f"--wait -n chart --set shareNodes=true,image={IMAGE}"
+    # The upgrade drops this tag, so it replaces the pods even if the charts are alike.
+    run(f"helm install gms {shlex.quote(str(chart))} {flags} --set env.GMS_TAG=chart=released")
+    before = stored()
+    run(f"helm upgrade gms helm/gms {flags}")
+    run("kubectl rollout status statefulset/gms -n chart")
+    assert stored() == before, "the upgrade changed the secret or a volume"
+    print("ok the upgrade from the released chart", flush=True)
+
+
 def one_node() -> None:
     make_secret("gms")
     make_secret("web")
@@ -206,8 +227,7 @@ def one_node() -> None:
     print(f"ok the first start with workers: {views} views", flush=True)
 
     run("kubectl create namespace chart")
-    # The plain manifest lets seeds share a node, as its releases did.
-    run("helm install gms helm/gms --wait -n chart --set shareNodes=true")
+    upgrade_released_chart()
     for kind in "statefulset", "service", "poddisruptionbudget":
         assert get(f"{kind} gms")["spec"] == get(f"{kind} gms -n chart")["spec"], (
             f"the chart's {kind} differs"

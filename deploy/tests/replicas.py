@@ -353,7 +353,7 @@ def convert_and_back(lab: Lab) -> None:
     """From fixed seeds of 0.1.5 to replicas on other hosts, and from those back to 0.1.5."""
     lab.flags, lab.join = DISK, "10.0.0.1,10.0.0.2,10.0.0.3"
     for _ in range(3):
-        lab.start(gms="bin/released")
+        lab.start(gms="bin/gms-0.1.5")
     lab.settle()
     with short_pauses(lab):
         restart_each(lab, "any:web", "gms")
@@ -365,7 +365,7 @@ def convert_and_back(lab: Lab) -> None:
         seeds = ",".join(it.ip for it in lab.live)
         sh(f"gms seeds set {seeds} {lab.live[0].at}")
         lab.settle()
-        restart_each(lab, seeds, "bin/released")
+        restart_each(lab, seeds, "bin/gms-0.1.5")
 
 
 @scenario
@@ -558,15 +558,16 @@ def old_release(lab: Lab) -> None:
     voters = lab.found(3)
     with one_turn(lab):
         for lab.join, code in ("any:web", 2), (",".join(it.ip for it in voters), 3):
-            old = lab.start(f"--join-timeout {4 * T}s", gms="bin/released")
+            old = lab.start(f"--join-timeout {4 * T}s", gms="bin/gms-0.1.5")
             assert old.process.wait(DEADLINE) == code
             lab.live.remove(old)
         assert lab.settle() == voters
 
 
 def judge(play: Callable[[Lab], None]) -> None:
-    if release := os.environ.pop("RELEASED", None):
-        Path("bin/released").symlink_to(release)
+    for variable in [it for it in os.environ if it.startswith("GMS_RELEASED_")]:
+        version = variable.removeprefix("GMS_RELEASED_").replace("_", ".")
+        Path(f"bin/gms-{version}").symlink_to(os.environ.pop(variable))
     lab = Lab()
     try:
         play(lab)
@@ -577,15 +578,16 @@ def judge(play: Callable[[Lab], None]) -> None:
         sys.exit(traceback.format_exc() + lab.describe())
 
 
-def main(usage: str, scenarios: dict[str, Callable[[Lab], None]], release: str, needs_it: str) -> None:
-    """Runs the scenarios of the command line. Those that match `needs_it` run the program of `release`."""
-    chosen, variable = sys.argv[2:] or list(scenarios), f"GMS_RELEASED_{release.replace('.', '_')}"
-    if variable in os.environ:
-        os.environ["RELEASED"] = os.path.realpath(os.environ[variable])
-    if sys.argv[1:] and "RELEASED" not in os.environ and any(re.search(needs_it, name) for name in chosen):
-        sys.exit(f"set {variable} to the path that `scripts/released.sh build {release}` prints")
+def main(usage: str, scenarios: dict[str, Callable[[Lab], None]], releases: dict[str, str]) -> None:
+    """Runs the scenarios of the command line. Those that match a release's pattern need its program."""
+    for release, pattern in releases.items():
+        variable = f"GMS_RELEASED_{release.replace('.', '_')}"
+        if variable in os.environ:
+            os.environ[variable] = os.path.realpath(os.environ[variable])
+        elif sys.argv[1:] and any(re.search(pattern, name) for name in sys.argv[2:] or scenarios):
+            sys.exit(f"set {variable} to the path that `scripts/released.sh build {release}` prints")
     run_scenarios(usage, scenarios, judge, int(os.environ.get("AT_ONCE", 4)))
 
 
 if __name__ == "__main__":
-    main(__doc__, SCENARIOS, "0.1.5", "old_release|convert_and_back")
+    main(__doc__, SCENARIOS, {"0.1.5": "old_release|convert_and_back"})

@@ -4,7 +4,7 @@
 Usage: deploy/tests/reunions.py GMS [SCENARIO...]    Needs root, iproute2, nftables and libfaketime.
 
 Each scenario runs over UDP and QUIC, with the judge and the variables of replicas.py. Two owners are excused
-only while a scenario has two clusters. Those with `released` in their names need GMS_RELEASED_0_1_6.
+only while a scenario has two clusters. Some need GMS_RELEASED_0_1_6 or GMS_RELEASED_0_1_7.
 """
 
 from __future__ import annotations
@@ -184,12 +184,12 @@ def three_clusters(lab: Lab) -> None:
     reunite(lab, oldest, found_beside(lab, spares[:3]), found_beside(lab, spares[3:]), limit=8)
 
 
-def two_sites(lab: Lab, finder: str) -> tuple[Side, Side]:
+def two_sites(lab: Lab, finder: str, first: str = "gms", second: str = "gms") -> tuple[Side, Side]:
     """Each site's DNS lists its own replicas. That of `finder` also has one address of the other."""
     lab.dns.private = {host: [1, 2, 3] + [6] * (finder != "younger") for host in (1, 2, 3)}
     lab.dns.private |= {host: [4, 5, 6] + [3] * (finder != "older") for host in (4, 5, 6)}
-    lab.cut(*(older := found_beside(lab, lab.add(3))))
-    return older, found_beside(lab, lab.add(3))
+    lab.cut(*(older := found_beside(lab, [lab.start(gms=first) for _ in range(3)])))
+    return older, found_beside(lab, [lab.start(gms=second) for _ in range(3)])
 
 
 @scenario("older", "younger")
@@ -215,7 +215,7 @@ def released_in(lab: Lab, which: str) -> None:
     older, younger = split(lab)
     if which == "younger":
         sh("nft add element bridge lab cut '{ 10.0.0.7 }'")
-    (older if which == "older" else younger).append(lab.start(host=7, gms="bin/released"))
+    (older if which == "older" else younger).append(lab.start(host=7, gms="bin/gms-0.1.6"))
     lab.settle(without=older)
     lab.settle(without=younger)
     stay_apart(lab, older, younger)
@@ -291,17 +291,28 @@ def loser_returns(lab: Lab, how: str) -> None:
     assert cluster_id(lab.live) == winner
 
 
-@scenario()
-def released_after_lift(lab: Lab) -> None:
-    """0.1.6 joins and takes the service. Then all replicas go back to it, with their directories."""
+@scenario("older", "younger")
+def mixed_with_release(lab: Lab, which: str) -> None:
+    """One cluster runs 0.1.7. They reunite, and this build then resumes from all directories."""
+    lab.flags += " --reunite always"
+    programs = ("bin/gms-0.1.7", "gms") if which == "older" else ("gms", "bin/gms-0.1.7")
+    reunite(lab, *two_sites(lab, "both", *programs))
+    lab.lose(*(everyone := list(lab.live)))
+    restart(lab, everyone)
+    lab.settle()
+
+
+@scenario("0.1.6", "0.1.7")
+def released_after_lift(lab: Lab, version: str) -> None:
+    """The release joins and takes the service. Then all replicas go back to it, with their directories."""
     reunite(lab, *split(lab))
-    winner, joiner = cluster_id(lab.live), lab.start(gms="bin/released")
+    winner, joiner = cluster_id(lab.live), lab.start(gms=f"bin/gms-{version}")
     lab.settle()
     lab.move_to(joiner)
     with one_turn(lab):
         for it in lab.besides(joiner):
             lab.stop(it)
-            restart(lab, [it], "bin/released")
+            restart(lab, [it], f"bin/gms-{version}")
             lab.settle()
     assert cluster_id(lab.live) == winner
 
@@ -458,6 +469,19 @@ def members_only_cut_off(lab: Lab, which: str) -> None:
 
 
 @scenario()
+def members_only_with_release(lab: Lab) -> None:
+    """Replicas of 0.1.7 join, make their own list behind a cut, and return."""
+    members_only(lab, 3)
+    old = [lab.start(gms="bin/gms-0.1.7") for _ in range(4)]
+    lab.settle()
+    with lists_return(lab, 6):
+        lab.cut(*old)
+        lab.settle(without=old)
+        lab.settle(without=lab.besides(*old))
+        lab.heal()
+
+
+@scenario()
 def members_only_balancer(lab: Lab) -> None:
     """Behind each cut, a newcomer founds a cluster beside the balancer."""
     members_only(lab, 5)
@@ -478,4 +502,4 @@ def members_only_balancer(lab: Lab) -> None:
 
 
 if __name__ == "__main__":
-    main(__doc__, SCENARIOS, "0.1.6", "released")
+    main(__doc__, SCENARIOS, {"0.1.6": "released_in|0.1.6", "0.1.7": "with_release|0.1.7"})

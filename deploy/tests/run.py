@@ -20,8 +20,8 @@ def cases(suite: unittest.TestSuite) -> Iterator[unittest.TestCase]:
 
 def may_skip(what: str, why: str) -> bool:
     print(f"skipped {what}: {why}", file=sys.stderr)
-    # Only scripts/long.sh builds releases.
-    return os.environ.get("GMS_DOCKER") != "required" or why.startswith("needs GMS_RELEASE")
+    # Only scripts/long.sh builds releases, and Debian has no package of Helm.
+    return os.environ.get("GMS_DOCKER") != "required" or why.startswith(("needs GMS_RELEASE", "needs Helm"))
 
 
 def passes(test: unittest.TestCase) -> bool:

@@ -5,7 +5,13 @@ import shlex
 from engine import ROOT, attempt, docker, run
 from test_systemd import Host, Systemd, build_package
 
-RELEASES = {"0.1.3": "b40744b", "0.1.4": "b3ec37b", "0.1.5": "7a35d0b", "0.1.6": "1b17bb2"}
+RELEASES = {
+    "0.1.3": "b40744b",
+    "0.1.4": "b3ec37b",
+    "0.1.5": "7a35d0b",
+    "0.1.6": "1b17bb2",
+    "0.1.7": "d849242",
+}
 UNITS = ["gms", "gms-cron", "gms-job@task"]
 # Only `gms roles run` starts such a job.
 RARELY = "0 0 29 2 *"
@@ -129,6 +135,9 @@ class Defaults(OneHost):
 
     def test_an_upgrade_from_0_1_6_keeps_access_and_units(self) -> None:
         self.check_an_upgrade("0.1.6", operator="root")
+
+    def test_an_upgrade_from_0_1_7_keeps_access_and_units(self) -> None:
+        self.check_an_upgrade("0.1.7", operator="root")
 
     def check_an_upgrade(self, version: str, operator: str) -> None:
         self.offer_release(version)

@@ -25,14 +25,20 @@ const V0_1_3: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/b40744
 const V0_1_4: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/b3ec37b");
 const V0_1_5: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/7a35d0b");
 const V0_1_6: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/1b17bb2");
+const V0_1_7: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/d849242");
 /// The releases that have records, oldest first.
-const RELEASES: [&str; 6] = [V0_1_1, V0_1_2, V0_1_3, V0_1_4, V0_1_5, V0_1_6];
+const RELEASES: [&str; 7] = [V0_1_1, V0_1_2, V0_1_3, V0_1_4, V0_1_5, V0_1_6, V0_1_7];
 /// The version of the last one. Only a program that has it may write records.
-const NEWEST: &str = "0.1.6";
+const NEWEST: &str = "0.1.7";
 
 /// The releases from `first` on.
 fn since(first: &str) -> impl Iterator<Item = &'static str> {
     RELEASES.into_iter().skip_while(move |release| *release != first)
+}
+
+/// Checks those releases side by side, because each check waits out a grace period.
+fn each_since(first: &str, check: fn(&str)) {
+    std::thread::scope(|scope| since(first).for_each(|release| drop(scope.spawn(move || check(release)))));
 }
 
 fn recorded(release: &str, file: &str) -> String {

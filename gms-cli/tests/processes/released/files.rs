@@ -42,7 +42,7 @@ fn stored_seeds_win(file: &str) {
 
 #[test]
 fn a_state_directory_opens_with_its_memo_and_its_runs() {
-    since(V0_1_3).for_each(state_opens);
+    each_since(V0_1_3, state_opens);
 }
 
 /// Starts a member on a copy of the release's state directory.
@@ -83,27 +83,29 @@ fn state_opens(release: &str) {
 
 #[test]
 fn a_stored_roster_still_misses_its_worker() {
-    let dir = tempfile::tempdir().unwrap();
-    dir.write("members", recorded(V0_1_6, "members"));
-    let member = Member::spawn("a", alone("--state-dir .").current_dir(&dir));
-    eventually(command("status --at").arg(&member.http), 1, "worker1");
+    for (release, file) in [(V0_1_6, "members"), (V0_1_7, "members.gms")] {
+        let dir = tempfile::tempdir().unwrap();
+        dir.write(file, recorded(release, file));
+        let member = Member::spawn("a", alone("--state-dir .").current_dir(&dir));
+        eventually(command("status --at").arg(&member.http), 1, "worker1");
+    }
 }
 
 #[test]
 fn a_kept_result_closes_its_run() {
-    for release in since(V0_1_4) {
+    each_since(V0_1_4, |release| {
         // The memo has this run as open. Its result is only among those appended to the memo.
         let (_dir, member) = open_state(release);
         let progress = || member.get("/v1/roles/kept")["job"]["progress"].take();
         let closed = until("the result", progress, |progress| progress["last"].is_object());
         let last = json!({ "attempt": 1, "outcome": "exited", "exit_code": 0 });
         assert_kept("kept", &json!({ "running": null, "last": last }), &closed);
-    }
+    });
 }
 
 #[test]
 fn an_older_crontab_revives_no_removed_job() {
-    for release in since(V0_1_4) {
+    each_since(V0_1_4, |release| {
         let (dir, member) = open_state(release);
         let start = |name: &str| {
             let file = tempfile::NamedTempFile::new_in(&dir).unwrap().keep().unwrap().1;
@@ -116,7 +118,7 @@ fn an_older_crontab_revives_no_removed_job() {
         // Only the memo says that this version is older. Otherwise no host would have removed the job.
         let _older = start("before.crontab");
         member.wait_answer("GET /v1/roles/removed", |role| role["job"]["state"] == "dropped");
-    }
+    });
 }
 
 #[test]

@@ -8,17 +8,22 @@ fn replica(cluster: &Cluster, n: usize, flags: &str) -> Member {
     Member::spawn(&format!("m{n}"), cluster.member(gms(&["run"]), n, &flags))
 }
 
+/// Three hosts with the release's directories, and the token at which those stored their voters.
+fn stored_replicas(release: &str) -> (Cluster, u64) {
+    let cluster = Cluster::new(3);
+    stdout(Command::new("cp").arg("-r").arg(format!("{release}/replicas/.")).arg(cluster.dir.path()));
+    // This test does not own those ports. A unit test reads the file.
+    (0..3).for_each(|n| fs::remove_file(cluster.path(&format!("m{n}/addresses"))).unwrap());
+    let seeds = cluster.dir.read("m0/seeds");
+    (cluster, seeds.lines().find_map(|line| line.strip_prefix("stamp ")?.parse().ok()).unwrap())
+}
+
 #[test]
 fn stored_replicas_resume_without_an_operator() {
-    for release in since(V0_1_6) {
-        let cluster = Cluster::new(3);
-        stdout(Command::new("cp").arg("-r").arg(format!("{release}/replicas/.")).arg(cluster.dir.path()));
-        let mut members = [0, 1, 2].map(|n| {
-            // This test does not own those ports. A unit test reads the file.
-            fs::remove_file(cluster.path(&format!("m{n}/addresses"))).unwrap();
-            replica(&cluster, n, "--durable-schedules")
-        });
-        let stored: u64 = recorded(release, "token").trim().parse().unwrap();
+    each_since(V0_1_6, |release| {
+        let (cluster, stored) = stored_replicas(release);
+        let start = |n| replica(&cluster, n, &format!("--durable-schedules --history-file m{n}.jsonl"));
+        let mut members = [0, 1, 2].map(start);
         for member in &mut members {
             assert!(member.wait_event("joined")["token"].as_u64().unwrap() > stored);
             wait_ready(member, 3);
@@ -31,7 +36,39 @@ fn stored_replicas_resume_without_an_operator() {
         for (route, answer) in recorded_json(release, "replicas.json").as_object().unwrap() {
             assert_kept(route, answer, &members[0].get(route));
         }
+    });
+}
+
+#[test]
+fn a_stored_lease_lifts_another_cluster() {
+    each_since(V0_1_7, |release| {
+        let (cluster, stored) = stored_replicas(release);
+        fs::remove_dir_all(cluster.path("m0")).unwrap();
+        let join = format!("--join any:{} --member-timeout 1s --state-dir", cluster.addrs[0]);
+        let mut founder = cluster.run(0, &format!("{join} m0"));
+        stdout(command("bootstrap --lost none --at").arg(&founder.http));
+        assert!(founder.wait_event("joined")["token"].as_u64().unwrap() < stored);
+        // During its grace period, the cluster would start over instead, even without a stored lease.
+        founder.wait_lease();
+        let _joiner = cluster.run(1, &format!("{join} m1"));
+        founder.wait_answer("GET /v1/view", |view| view["token"].as_u64() > Some(stored));
+    });
+}
+
+#[test]
+fn serving_lists_and_diagnoses_keep_their_fields() {
+    let cluster = Cluster::new(2);
+    let flags = "--members-only --cluster shop --member-timeout 2s --tag service=web --health-fall 1";
+    let start = |n, check| replica(&cluster, n, &format!("{flags} --health-cmd {check}"));
+    let (mut tour, _failing) = (Tour::new(start(0, "true")), start(1, "false"));
+    tour.member.wait_answer("GET /v1/members", |list| list.to_string().contains(r#""service":"failing""#));
+    for line in ["wait --serving", "members --serving --json", "voters --json", "status --json"] {
+        tour.ask(line, 0);
     }
+    for route in ["view", "config", "members", "serving?tag=service=web&after=0&wait_ms=1"] {
+        tour.http(&format!("GET /v1/{route}"), &Value::Null, 200);
+    }
+    tour.record.check("serving.txt", V0_1_7);
 }
 
 #[test]
@@ -45,6 +82,7 @@ fn replicas_and_member_lists_keep_their_fields() {
     wait_ready(&tour.member, 3);
     wait_three_voters(&tour.member);
     tour.http("POST /v1/bootstrap", &Value::Null, 200);
+    tour.http("POST /v1/bootstrap/step", &json!({ "lost": [] }), 200);
     tour.http("POST /v1/seeds", &json!({ "remove": cluster.addrs[1] }), 409);
     for line in ["status", "status --without m1", "members --tag service=web --skip-quiet --skip-failing"] {
         tour.ask(&format!("{line} --json"), 0);
