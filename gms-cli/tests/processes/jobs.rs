@@ -54,8 +54,11 @@ fn a_job_is_followed_until_it_is_forgotten() {
     let mut first = seed("seed", &["--history-file", &file]);
     let (at, h1, h2) = (first.http.clone(), host("h1", &first), host("h2", &first));
     expect(&h2.http, "why web", 0, "h1 had web.");
-    // The coordinator passes over a member that has not acked it yet.
-    first.wait_answer("GET /v1/view", |view| view["members"][2]["rtt_us"].is_number());
+    // The coordinator may pass over a joiner, whose first heartbeats say `isolated`. Wait for a later one.
+    for is_fresh in [false, true] {
+        let silence = |view: &Value| view["members"][2]["silent_for_ms"].as_u64().unwrap();
+        first.wait_answer("GET /v1/view", |view| (silence(view) < 500) == is_fresh);
+    }
     expect(&at, "roles move web --to h2", 0, "h2 gets it");
     expect(&at, "history", 0, "web moved from h1 to h2, because an operator moved it");
     expect(&at, "roles forget web", 1, "still has candidates");
