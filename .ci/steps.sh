@@ -106,7 +106,8 @@ compile() {
 test_step() {
     local limit=$1 name=$2 crate=${3%/*} program variables=()
     wanted "$name" || return 0
-    program=$(realpath -e "$(sed -n "s|.*Executable .*(\(.*/${3#*/}-[0-9a-f]*\))\$|\1|p" "$tally/programs")")
+    # In the workspace, the first of the two programs called gms_core is empty.
+    program=$(realpath -e "$(sed -n "s|.*Executable .*(\(.*/${3#*/}-[0-9a-f]*\))\$|\1|p" "$tally/programs" | tail -n 1)")
     shift 3
     while [ "$1" != -- ]; do variables+=("$1") && shift; done
     step "$limit" "$name" env -C "$crate" "${variables[@]}" "$program" "${@:2}"
@@ -115,7 +116,7 @@ test_step() {
 
 # nemesis_step NAME JUDGED ARGUMENT…: a run that judged nothing under the heading JUDGED proves nothing.
 nemesis_step() {
-    step 20m "$1" "$target/debug/gms-bench" nemesis "${@:3}" || return 0
+    step 20m "$1" "$target/debug/gms-trials" nemesis "${@:3}" || return 0
     # The summary says what was never drawn, and what was not judged.
     sed -n '/^Seed /,$s/^/     /p' "$log"
     grep -A1 "^$2" "$log" | grep '^ *[1-9][0-9]* held' >/dev/null || fail "$1: nothing held under '$2'"

@@ -79,10 +79,10 @@ python_lints() {
     [ -x "$tools/bin/pip" ] || python3 -m venv "$tools"
     "$tools/bin/pip" install --quiet ruff==0.17.8 mypy==2.5.0
     cd "$root"
-    "$tools/bin/ruff" check clients gms-bench
+    "$tools/bin/ruff" check clients testing/gms-trials
     "$tools/bin/ruff" format --check clients/python/src clients/python/tests "$suite"/{*.py,adapters,cases}
     "$tools/bin/mypy" --strict --cache-dir "$tools/cache" clients/python/src "$suite"/{*.py,adapters/*.py} \
-        gms-bench/src/measurements/clients/idle{,r}.py
+        testing/gms-trials/src/measurements/clients/idle{,r}.py
 }
 
 python_wheel() {
@@ -107,7 +107,7 @@ go_module() {
         go build -race -o ../adapter ./internal/adapter
     )
     (
-        cd "$root/gms-bench/workers/go"
+        cd "$root/testing/gms-trials/workers/go"
         gofmt -l . | (! grep .)
         go vet ./...
     )
@@ -124,7 +124,7 @@ java_library() {
     cp source/target/gms-client-*.jar client.jar
     example java >Example.java
     javac "${jvm[@]/#/-J}" -Xlint:all -Werror -XDstringConcat=inline -cp "$jars" -d . \
-        "$suite/adapters/Adapter.java" "$root"/gms-bench/workers/{Idler,Follow}.java Example.java
+        "$suite/adapters/Adapter.java" "$root"/testing/gms-trials/workers/{Idler,Follow}.java Example.java
 }
 
 conformance() { python3 "$suite/run.py" -k "$word" mutants "${adapters[@]}" "${examples[@]}"; }

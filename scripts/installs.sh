@@ -12,19 +12,14 @@ outside=$(mktemp -d)
 trap 'rm -rf "$outside"' EXIT
 cd "$outside"
 
-install_gms() {
-    cargo install --debug --config profile.dev.package.gms-core.opt-level=0 \
-        --config profile.dev.package.gms-sim.opt-level=0 "$@"
-}
-
 git clone --quiet "$checkout" source
-install_gms --root git --locked --git "file://$outside/source" gms-cli
+cargo install --debug --root git --locked --git "file://$outside/source" gms-cli
 
 DEB_PROGRAM=git/bin/gms source/scripts/deb.sh gms.deb
 dpkg-deb --extract gms.deb debian
 
 cargo package --manifest-path source/Cargo.toml --target-dir packed --workspace \
-    --exclude gms-bench --exclude 'gms-lab*' --exclude gms-tests --no-verify --locked
+    --exclude gms-bench --exclude gms-trials --exclude 'gms-lab*' --exclude gms-tests --no-verify --locked
 # The packages name each other by version. These patches stand in for the registry.
 echo '[patch.crates-io]' >patches.toml
 for crate in packed/package/*.crate; do
@@ -34,7 +29,7 @@ for crate in packed/package/*.crate; do
     echo "$name = { path = '$outside/unpacked/$name' }" >>patches.toml
 done
 rm -rf source
-install_gms --root crates --locked --path unpacked/gms-cli --config "$outside/patches.toml"
+cargo install --debug --root crates --locked --path unpacked/gms-cli --config "$outside/patches.toml"
 rm -rf unpacked
 
 for root in git debian/usr crates; do

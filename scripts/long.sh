@@ -47,7 +47,7 @@ builds() {
 
 # Members of other systems, which `gms-bench compare` builds when it needs them, and another reader of schedules.
 peers() {
-    local peers=gms-bench/peers/Cargo.toml
+    local peers=testing/peers/Cargo.toml
     step 5m "peers: format" cargo fmt --manifest-path "$peers" --check
     step 20m "peers: lints" cargo clippy --all-targets --locked --manifest-path "$peers" --target-dir "$target" -- -D warnings
     compile
@@ -71,7 +71,7 @@ portable() {
     local suites=(--workspace --locked --test udp --test quic)
     # The common build folder has the dependencies already.
     local cargo=(env "RUSTC_WORKSPACE_WRAPPER=$PWD/scripts/portable/rustc.sh" "CARGO_BUILD_BUILD_DIR=$target"
-        "CARGO_TARGET_DIR=$target/portable" cargo --config=profile.dev.package.gms-{core,sim}.opt-level=0)
+        "CARGO_TARGET_DIR=$target/portable" cargo --config=profile.test.package.gms-{core,sim}.opt-level=0)
     compile
     step 30m "compile the portable code" "${cargo[@]}" build --bin gms "${suites[@]}"
     # The examples in that folder are those for Linux.
@@ -93,7 +93,7 @@ portable() {
 programs() {
     compile
     install_serf
-    test_step 10m "programs: benchmarks run" gms-bench/benchmarks -- --ignored --test-threads 2
+    test_step 10m "programs: benchmarks run" testing/gms-trials/benchmarks -- --ignored --test-threads 2
     is_root || { not_here "programs: followers, cron and containers" "needs root" && return; }
     install_promtool
     python_step 10m "programs: Prometheus and the README" deploy/tests/followers.py "$gms"
@@ -133,7 +133,7 @@ chosen_nemesis() { nemesis_step "owners: nemesis $1" "${@:2}" --network plain; }
 owners() {
     is_root || { not_here "owners: all" "needs root" && return; }
     compile
-    test_step 10m "owners: scripted faults" gms-bench/owners -- --ignored --test-threads 4
+    test_step 10m "owners: scripted faults" testing/gms-trials/owners -- --ignored --test-threads 4
     beside chosen_nemesis "over quic" 'An owner within .* under faults' --for 2m --seed 42 --transport quic
     chosen_nemesis "with clients" 'Every client' --clients --for 1m --seed 45
     chosen_nemesis "with a schedule" 'Every scheduled time' --schedule --for 40s --seed 7
@@ -226,7 +226,7 @@ nemesis() {
 sweeps() {
     local sim=(gms-sim/sim GMS_SWEEP=full "GMS_SWEEP_SECONDS=$budget" "RUST_TEST_THREADS=$(nproc)" -- --include-ignored)
     compile
-    test_step 5m "sweeps: unit tests" gms-tests/gms_core PROPTEST_CASES=1000 GMS_CRONTAB_SEEDS=40 -- \
+    test_step 5m "sweeps: unit tests" testing/gms-tests/gms_core PROPTEST_CASES=1000 GMS_CRONTAB_SEEDS=40 -- \
         agreement_props random_edits
     test_step 5m "sweeps: mutated inputs" gms-core/fuzz_corpus GMS_SWEEP=full -- mutated_
     test_step 20m "sweeps: planted faults" "${sim[@]}" planted::

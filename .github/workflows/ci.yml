@@ -19,6 +19,6 @@ jobs:
       - uses: actions/checkout@v4
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - uses: Swatinem/rust-cache@v2
-      - run: cargo run --locked --profile quick -p gms-cli -- demo
-      - run: target/quick/gms demo --transport quic
-      - run: target/quick/gms simulate
+      - run: cargo run --locked -- demo
+      - run: target/debug/gms demo --transport quic
+      - run: target/debug/gms simulate

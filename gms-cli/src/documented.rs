@@ -37,7 +37,7 @@ const PAGES: &[&str] = &[
     "docs/reference/problems.md",
     "docs/reference/simulator.md",
     "docs/testing.md",
-    "gms-bench/NEMESIS.md",
+    "testing/gms-trials/NEMESIS.md",
 ];
 
 fn read(file: &str) -> String {

@@ -113,7 +113,9 @@ fn only_the_codec_sees_bytes_and_only_programs_see_json() {
         .flat_map(|file| code_hits(&file, &["bincode"]));
     let json = product_files()
         .filter(|file| {
-            !["gms-api/", "gms-http/", "gms-cli/", "gms-bench/"].iter().any(|it| file.name.starts_with(it))
+            !["gms-api/", "gms-http/", "gms-cli/", "gms-bench/", "testing/gms-trials/"]
+                .iter()
+                .any(|it| file.name.starts_with(it))
         })
         .flat_map(|file| code_hits(&file, &["serde_json"]));
     expect_none(
@@ -305,7 +307,7 @@ fn the_code_map_names_every_crate() {
         .find_map(|line| line.strip_prefix("members = ["))
         .expect("the workspace lists its members on one line");
     let map = read("ARCHITECTURE.md");
-    let crates = members.split('"').filter(|part| part.starts_with("gms-"));
+    let crates = members.split(['"', '/']).filter(|part| part.starts_with("gms-"));
     let missing = crates.filter(|name| !map.contains(&format!("| `{name}` |"))).map(str::to_owned);
     expect_none("crates that ARCHITECTURE.md does not list", missing);
 }
@@ -409,7 +411,12 @@ impl File {
 
     /// Whether the file has nothing but tests and what only tests use.
     fn is_test(&self) -> bool {
-        let mut parts = self.name.split('/').map(|part| part.strip_suffix(".rs").unwrap_or(part));
+        // The packages in the top folder of this name follow the product's rules.
+        let mut parts = self
+            .name
+            .trim_start_matches("testing/")
+            .split('/')
+            .map(|part| part.strip_suffix(".rs").unwrap_or(part));
         let names = ["tests", "testing", "models", "benches", "examples"];
         parts.any(|part| names.contains(&part) || part.ends_with("_tests") || part.ends_with("_props"))
     }

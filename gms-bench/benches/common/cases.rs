@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, BenchmarkId, Criterion, SamplingMode, Throughput};
-use gms_bench::harness::{Carrier, System, Tools, Tuning, now, raise_descriptors};
-use gms_bench::measurements::compare::measure::{time_freeze, time_kills};
+use gms_bench::harness::{Carrier, Tuning, now, raise_descriptors};
+use gms_bench::measurements::detection::{time_freeze, time_kills};
 use gms_bench::measurements::limits::FanOut;
 use gms_bench::measurements::summary::{Figure, SAMPLES, Summary};
 
@@ -62,11 +62,10 @@ fn next<S: Copy>(calls: &mut usize, known: &mut Vec<S>, more: impl FnOnce() -> V
 }
 
 pub(crate) fn kills(criterion: &mut Criterion, sizes: &[usize], summary: &mut Summary) {
-    let tools = Tools { bench: PROGRAM.into(), drivers: None };
     let group = few(criterion, "SIGKILL to the last survivor's view, T = 5 s");
     each(group, sizes, |(calls, known): &mut (usize, Vec<Duration>), carrier, members| {
-        let system = System::Gms(Tuning::at(T).over(carrier));
-        let time = next(calls, known, || time_kills(&tools, &system, members).expect("everybody notices"));
+        let kills = || time_kills(PROGRAM.as_ref(), Tuning::at(T).over(carrier), members);
+        let time = next(calls, known, || kills().expect("everybody notices"));
         summary.add(Figure::Kill, members, carrier, time);
         time
     });

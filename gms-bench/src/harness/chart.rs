@@ -6,36 +6,47 @@
 use super::{Spread, time};
 
 /// A group of entries under one heading, drawn from top to bottom.
-pub(crate) struct Panel {
-    pub(crate) title: String,
-    pub(crate) entries: Vec<Entry>,
+#[derive(Debug)]
+pub struct Panel {
+    /// The heading.
+    pub title: String,
+    /// One for each system.
+    pub entries: Vec<Entry>,
 }
 
 /// The times of one system.
-pub(crate) struct Entry {
-    pub(crate) name: String,
+#[derive(Debug)]
+pub struct Entry {
+    /// The system's name.
+    pub name: String,
     /// The minimum, the median and the maximum.
-    pub(crate) seconds: [f64; 3],
-    pub(crate) label: String,
+    pub seconds: [f64; 3],
+    /// The text beside its bar.
+    pub label: String,
     /// Whether this is GMS, which is highlighted.
-    pub(crate) is_ours: bool,
+    pub is_ours: bool,
 }
 
 impl Entry {
     /// An entry that is labelled with its median.
-    pub(crate) fn new(name: String, Spread { min, median, max, .. }: Spread, is_ours: bool) -> Self {
+    pub fn new(name: String, Spread { min, median, max, .. }: Spread, is_ours: bool) -> Self {
         Self { name, seconds: [min, median, max], label: time(median), is_ours }
     }
 }
 
 /// One point of [`scatter`].
-pub(crate) struct Dot {
-    pub(crate) x: f64,
-    pub(crate) seconds: f64,
-    pub(crate) label: String,
+#[derive(Debug)]
+pub struct Dot {
+    /// Its place on the horizontal axis.
+    pub x: f64,
+    /// Its place on the vertical axis.
+    pub seconds: f64,
+    /// The text beside it.
+    pub label: String,
     /// The name of the line that joins it to others.
-    pub(crate) line: Option<&'static str>,
-    pub(crate) is_ours: bool,
+    pub line: Option<&'static str>,
+    /// Whether it shows GMS.
+    pub is_ours: bool,
 }
 
 const MARGIN: f64 = 24.0;
@@ -67,7 +78,7 @@ text { font: 14px -apple-system, 'Segoe UI', 'Noto Sans', Helvetica, Arial, sans
 ";
 
 /// Draws the medians as bars, all on one scale.
-pub(crate) fn bars(head: &str, panels: &[Panel]) -> String {
+pub fn bars(head: &str, panels: &[Panel]) -> String {
     let longest = panels.iter().flat_map(|panel| &panel.entries).map(|it| it.seconds[1]).fold(0.0, f64::max);
     grid(head, "", panels, &[(0.0, "")], |entry| {
         // A time that is too short for a bar still leaves a mark.
@@ -77,7 +88,7 @@ pub(crate) fn bars(head: &str, panels: &[Panel]) -> String {
 }
 
 /// Draws medians and ranges on a logarithmic scale from 1 ms.
-pub(crate) fn ranges(head: &str, panels: &[Panel], note: &str) -> String {
+pub fn ranges(head: &str, panels: &[Panel], note: &str) -> String {
     let x = |seconds: f64| (seconds * 1e3).max(1.0).log10() / 5.0 * ROOM;
     let ticks = [(0.001, "1 ms"), (0.01, "10 ms"), (0.1, "0.1 s"), (1.0, "1 s"), (10.0, "10 s")];
     let foot = format!("Medians and ranges, on a logarithmic scale. {note}");
@@ -125,7 +136,7 @@ fn grid(
 }
 
 /// Draws times against another quantity, on logarithmic scales.
-pub(crate) fn scatter(head: &str, x_title: &str, mut dots: Vec<Dot>) -> String {
+pub fn scatter(head: &str, x_title: &str, mut dots: Vec<Dot>) -> String {
     dots.sort_by(|a, b| a.line.cmp(&b.line).then(a.x.total_cmp(&b.x)));
     let (left, right, top, bottom) = (80.0, 900.0, HEAD_HEIGHT, 480.0);
     let (x, x_ticks) = log_axis(dots.iter().map(|dot| dot.x), left, right);

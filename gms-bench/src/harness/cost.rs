@@ -8,22 +8,22 @@ use super::{Failure, nanos};
 
 /// What one process has used.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Used {
+pub struct Used {
     /// Nanoseconds of processor time of its threads.
-    pub(crate) cpu: u64,
+    pub cpu: u64,
     /// Packets sent by `eth0` in the process's network namespace.
-    pub(crate) packets: u64,
+    pub packets: u64,
     /// The size of those packets, including Ethernet headers.
-    pub(crate) bytes: u64,
+    pub bytes: u64,
     /// Resident memory in KiB.
-    pub(crate) rss: u64,
+    pub rss: u64,
     /// Anonymous resident memory in KiB. Unlike mapped files, it is not shared with other members.
-    pub(crate) private: u64,
+    pub private: u64,
 }
 
 impl Used {
     /// What the process has used up to this moment.
-    pub(crate) fn of(process: u32) -> Result<Self, Failure> {
+    pub fn of(process: u32) -> Result<Self, Failure> {
         let read = |file: &str| {
             std::fs::read_to_string(format!("/proc/{process}/{file}"))
                 .map_err(|error| Failure::fault(format!("/proc/{process}/{file} can't be read: {error}")))
@@ -57,12 +57,12 @@ fn kib(text: &str, label: &str) -> u64 {
 }
 
 /// Nanoseconds of processor time of this thread.
-pub(crate) fn thread_cpu() -> u64 {
+pub fn thread_cpu() -> u64 {
     spent(ClockId::ThreadCPUTime)
 }
 
 /// Nanoseconds of processor time of this process.
-pub(crate) fn process_cpu() -> u64 {
+pub fn process_cpu() -> u64 {
     spent(ClockId::ProcessCPUTime)
 }
 

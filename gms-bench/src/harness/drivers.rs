@@ -1,8 +1,8 @@
-//! Builds `gms` and the drivers with Cargo when a benchmark needs them.
+//! Builds `gms`, `gms-trials` and the drivers with Cargo when a benchmark needs them.
 //!
 //! They are not dependencies of this crate, because `cargo bench` would then compile them too.
 //!
-//! A *driver* is a small program in `gms-bench/peers` that runs one member of a membership library.
+//! A *driver* is a small program in `testing/peers` that runs one member of a membership library.
 //! The *peers* are the systems that GMS is compared with.
 
 use std::path::{Path, PathBuf};
@@ -14,9 +14,10 @@ use super::{Failure, GMS, Peer, myself, tell};
 
 /// The environment variable that names a folder of prebuilt drivers.
 const PREBUILT: &str = "GMS_BENCH_PEERS";
+const TRIALS: &str = "gms-trials";
 
 /// Builds the drivers and returns their folder, or `None` if `peers` need no driver.
-pub(crate) fn build(peers: &[Peer]) -> Result<Option<PathBuf>, Failure> {
+pub fn build(peers: &[Peer]) -> Result<Option<PathBuf>, Failure> {
     if !peers.iter().any(|peer| *peer != Peer::Serf) {
         return Ok(None);
     }
@@ -26,12 +27,12 @@ pub(crate) fn build(peers: &[Peer]) -> Result<Option<PathBuf>, Failure> {
     }
     // Build inside the workspace's target folder, so that `cargo clean` removes the drivers too.
     let target = target().join("peers");
-    cargo_build("gms-bench/peers", "release", &target, "--peers none")?;
+    cargo_build("testing/peers", "release", &target, "--peers none")?;
     Ok(Some(target.join("release")))
 }
 
 /// Returns the build that `--gms` has named, or else [`default_gms`].
-pub(crate) fn gms_or_default(named: Option<PathBuf>) -> Result<PathBuf, Failure> {
+pub fn gms_or_default(named: Option<PathBuf>) -> Result<PathBuf, Failure> {
     named.map_or_else(|| default_gms(&myself()?), Ok)
 }
 
@@ -47,7 +48,7 @@ pub fn default_gms(bench: &Path) -> Result<PathBuf, Failure> {
 }
 
 /// Builds `gms` as users do. Cargo runs even if the file exists, because it may be out of date.
-pub(crate) fn build_gms() -> Result<PathBuf, Failure> {
+pub fn build_gms() -> Result<PathBuf, Failure> {
     cargo_build("gms-cli", "release", &target(), "--gms")?;
     Ok(target().join("release").join(GMS))
 }
@@ -61,17 +62,34 @@ fn debug_gms(bench: &Path) -> Result<PathBuf, Failure> {
         cargo_build("gms-cli", "dev", &target(), "--gms")?;
         gms = target().join("debug").join(GMS);
     }
-    let built = gms.metadata().and_then(|file| file.modified()).ok();
-    let age = built.and_then(|built| gms_core::clock::wall().duration_since(built).ok()).unwrap_or_default();
     tell(&format!(
         "using the unoptimised {}, built {} ago: for figures, use cargo run --release -p gms-bench",
         gms.display(),
-        humantime::format_duration(Duration::from_secs(age.as_secs())),
+        age(&gms),
     ));
     Ok(gms)
 }
 
-/// Builds `package`. `way_out` is the flag to suggest if the build fails.
+fn age(program: &Path) -> humantime::FormattedDuration {
+    let built = program.metadata().and_then(|file| file.modified()).ok();
+    let age = built.and_then(|built| gms_core::clock::wall().duration_since(built).ok()).unwrap_or_default();
+    humantime::format_duration(Duration::from_secs(age.as_secs()))
+}
+
+/// Returns the program `gms-trials`, which is optimised if this one is.
+pub(crate) fn trials() -> Result<PathBuf, Failure> {
+    let beside = myself()?.with_file_name(TRIALS);
+    // `cargo run` promises the current source. A direct call may have no Cargo, as under sudo.
+    if std::env::var_os("CARGO").is_none() && beside.exists() {
+        tell(&format!("running {}, built {} ago", beside.display(), age(&beside)));
+        return Ok(beside);
+    }
+    let (profile, folder) = if cfg!(debug_assertions) { ("dev", "debug") } else { ("release", "release") };
+    cargo_build("testing/gms-trials", profile, &target(), "a gms-trials in the folder of gms-bench")?;
+    Ok(target().join(folder).join(TRIALS))
+}
+
+/// Builds `package`. `way_out` is what to suggest if the build fails.
 fn cargo_build(package: &str, profile: &str, target: &Path, way_out: &str) -> Result<(), Failure> {
     tell(&format!("building {package}; the first time takes some minutes"));
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());

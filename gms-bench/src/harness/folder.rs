@@ -18,16 +18,16 @@ use tempfile::TempDir;
 use super::{Failure, GMS, Running};
 
 /// The name of this program in the folder.
-pub(crate) const BENCH: &str = "gms-bench";
+pub const BENCH: &str = "gms-bench";
 /// The file to which the test programs append their lines.
-pub(crate) const LINES: &str = "lines";
+pub const LINES: &str = "lines";
 /// The file in which each run of a scheduled job records its scheduled time, fencing token and
 /// attempt.
-pub(crate) const RUNS: &str = "runs";
+pub const RUNS: &str = "runs";
 
 /// A new folder. Dropping it removes it, unless it is kept.
 #[derive(Debug)]
-pub(crate) struct Folder {
+pub struct Folder {
     dir: TempDir,
     /// Each binary's link and open file. The link goes through the descriptor, so a rebuild during
     /// a long run does not change what is tested.
@@ -36,7 +36,8 @@ pub(crate) struct Folder {
 }
 
 impl Folder {
-    pub(crate) fn new(parent: &Path, bench: &Path, gms: Option<&Path>) -> io::Result<Self> {
+    /// Makes a folder below `parent`, with links to these programs.
+    pub fn new(parent: &Path, bench: &Path, gms: Option<&Path>) -> io::Result<Self> {
         std::fs::create_dir_all(parent)?;
         let dir = tempfile::Builder::new().prefix("gms-bench-").tempdir_in(parent.canonicalize()?)?;
         let mut programs = Vec::new();
@@ -49,22 +50,23 @@ impl Folder {
         Ok(Self { dir, programs, lines: Tail::new(lines) })
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    /// Where the folder is.
+    pub fn path(&self) -> &Path {
         self.dir.path()
     }
 
     /// Lets the folder outlast the run.
-    pub(crate) fn keep(&mut self) {
+    pub fn keep(&mut self) {
         self.dir.disable_cleanup(true);
     }
 
     /// Opens a file for appending.
-    pub(crate) fn log(&self, name: &str) -> io::Result<File> {
+    pub fn log(&self, name: &str) -> io::Result<File> {
         OpenOptions::new().append(true).create(true).open(self.path().join(name))
     }
 
     /// Starts the command line `words` in a new session. The kernel kills it when this thread ends.
-    pub(crate) fn spawn(&self, words: Vec<OsString>, log: &str) -> Result<Running, Failure> {
+    pub fn spawn(&self, words: Vec<OsString>, log: &str) -> Result<Running, Failure> {
         // Linux divides CPU time between sessions. With a session each, a busy host or a compiler
         // can't starve the other hosts.
         self.spawn_with([vec!["setsid".into()], words].concat(), log, |command| command.stdout(Stdio::null()))
@@ -85,7 +87,7 @@ impl Folder {
     }
 
     /// Runs a command in the folder. Returns what it prints, or why it failed.
-    pub(crate) fn run(&self, mut words: Vec<OsString>, variables: &[(&str, &str)]) -> Result<String, String> {
+    pub fn run(&self, mut words: Vec<OsString>, variables: &[(&str, &str)]) -> Result<String, String> {
         let mut command = self.command(words.remove(0));
         // A separate process group keeps Ctrl-C from the command. Only the harness handles it.
         command.process_group(0).args(words).envs(variables.iter().copied());
@@ -108,14 +110,14 @@ impl Folder {
     }
 
     /// Hands each new line of the programs to `take`.
-    pub(crate) fn read_lines(&mut self, take: impl FnMut(&str)) -> Result<(), Failure> {
+    pub fn read_lines(&mut self, take: impl FnMut(&str)) -> Result<(), Failure> {
         self.lines
             .read(take)
             .map_err(|error| Failure::fault(format!("what the program wrote can't be read: {error}")))
     }
 
     /// Frees the disk space of the lines that have been read. They read as zeros from then on.
-    pub(crate) fn discard_read_lines(&mut self) {
+    pub fn discard_read_lines(&mut self) {
         if let Ok(read) = self.lines.file.stream_position() {
             let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
             // If the file system can't punch holes, the file just stays large.
@@ -133,19 +135,20 @@ impl Drop for Folder {
 
 /// Reads a file that other processes append to.
 #[derive(Debug)]
-pub(crate) struct Tail {
+pub struct Tail {
     file: BufReader<File>,
     /// A line whose end is not there yet.
     begun: String,
 }
 
 impl Tail {
-    pub(crate) fn new(file: File) -> Self {
+    /// Starts at the file's current position.
+    pub fn new(file: File) -> Self {
         Self { file: BufReader::new(file), begun: String::new() }
     }
 
     /// Hands each new, complete line to `take`.
-    pub(crate) fn read(&mut self, mut take: impl FnMut(&str)) -> io::Result<()> {
+    pub fn read(&mut self, mut take: impl FnMut(&str)) -> io::Result<()> {
         // Stop at the current length, or fast writers could keep this loop going for ever.
         let mut left = self.file.get_ref().metadata()?.len().saturating_sub(self.file.stream_position()?);
         while left > 0 {

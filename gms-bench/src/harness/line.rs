@@ -1,7 +1,7 @@
 //! The JSON line that a measured member prints whenever its member list changes.
 //!
 //! `gms-bench` computes detection times from these lines. The programs that run other membership
-//! libraries (`gms-bench/peers`) include this file too, so all are measured alike.
+//! libraries (`testing/peers`) include this file too, so all are measured alike.
 
 use std::io::Write as _;
 use std::net::SocketAddr;

@@ -13,22 +13,22 @@ const IDLE_WAIT_SECONDS: u32 = 30;
 
 /// The hardware and software that a measurement ran on.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(crate) struct Machine {
+pub struct Machine {
     /// The processor's name.
-    pub(crate) processor: String,
+    pub processor: String,
     /// The number of processors available.
-    pub(crate) processors: usize,
+    pub processors: usize,
     /// The kernel's release.
-    pub(crate) kernel: String,
+    pub kernel: String,
     /// The one-minute load average at the start. It is 0 on an idle machine.
-    pub(crate) load: String,
+    pub load: String,
     /// The version of GMS.
-    pub(crate) gms: String,
+    pub gms: String,
 }
 
 impl Machine {
     /// Describes this machine.
-    pub(crate) fn here() -> Self {
+    pub fn here() -> Self {
         let read = |file: &str| std::fs::read_to_string(file).unwrap_or_default();
         let cpu = read("/proc/cpuinfo");
         let model = cpu.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
@@ -43,12 +43,13 @@ impl Machine {
     }
 
     /// The first two paragraphs of a report. `gms-bench headline` replaces both with its own.
-    pub(crate) fn heading(&self, title: &str) -> String {
+    pub fn heading(&self, title: &str) -> String {
         let Self { gms, load, .. } = self;
         format!("# {title}\n\nMeasured by gms-bench {gms} on {}, from a load of {load}.\n\n", self.text())
     }
 
-    pub(crate) fn text(&self) -> String {
+    /// Describes the machine in one line.
+    pub fn text(&self) -> String {
         format!("{} × {} with Linux {}", self.processors, self.processor, self.kernel)
     }
 }
@@ -57,7 +58,7 @@ impl Machine {
 /// percent.
 ///
 /// The load average would not do: it stays high for minutes after a large cluster has ended.
-pub(crate) fn wait_until_idle(interrupt: &Interrupt) -> Result<u64, Failure> {
+pub fn wait_until_idle(interrupt: &Interrupt) -> Result<u64, Failure> {
     let mut percent = 100;
     for _ in 0..IDLE_WAIT_SECONDS {
         let before = Ticks::now();
@@ -72,16 +73,18 @@ pub(crate) fn wait_until_idle(interrupt: &Interrupt) -> Result<u64, Failure> {
 }
 
 /// The clock ticks of all processors since boot.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct Ticks {
-    pub(crate) busy: u64,
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Ticks {
+    /// The ticks that were not idle.
+    pub busy: u64,
     /// Ticks that a hypervisor gave to other machines while this one had work.
-    pub(crate) stolen: u64,
+    pub stolen: u64,
     all: u64,
 }
 
 impl Ticks {
-    pub(crate) fn now() -> Self {
+    /// Reads the kernel's counters.
+    pub fn now() -> Self {
         let stat = std::fs::read_to_string("/proc/stat").unwrap_or_default();
         let ticks: Vec<u64> = stat.split_whitespace().skip(1).map_while(|word| word.parse().ok()).collect();
         let [user, nice, system, idle, iowait, irq, softirq, stolen, ..] = ticks[..] else {
@@ -92,14 +95,14 @@ impl Ticks {
     }
 
     /// Returns the percentage of the ticks since `self` that are of this `kind`.
-    pub(crate) fn percent_since(self, kind: fn(Self) -> u64) -> u64 {
+    pub fn percent_since(self, kind: fn(Self) -> u64) -> u64 {
         let now = Self::now();
         100 * kind(now).saturating_sub(kind(self)) / now.all.saturating_sub(self.all).max(1)
     }
 }
 
 /// Returns the available memory in GiB, if the kernel reports it.
-pub(crate) fn free_memory_gib() -> Option<u64> {
+pub fn free_memory_gib() -> Option<u64> {
     let info = std::fs::read_to_string("/proc/meminfo").ok()?;
     let line = info.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;
     let kib: u64 = line.split_whitespace().next()?.parse().ok()?;

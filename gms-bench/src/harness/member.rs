@@ -5,7 +5,7 @@
 //! sentinel also kills a member that hangs.
 //!
 //! `gms-bench compare` runs this in scenarios that need the sentinel, and whenever the smaller
-//! programs in `gms-bench/peers` are not built.
+//! programs in `testing/peers` are not built.
 
 use std::io::Write as _;
 use std::net::SocketAddr;
@@ -22,18 +22,21 @@ use super::{CLUSTER, Carrier, Failure, Line, now};
 /// What a measured member reports.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(untagged)]
-pub(crate) enum News {
+pub enum News {
+    /// Its member list has changed.
     List(Line),
     /// An early warning: this peer has become quiet.
     Warning {
+        /// When, by [`now`].
         at: u64,
+        /// The peer.
         quiet: SocketAddr,
     },
 }
 
 /// The arguments of `gms-bench member`.
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct MemberArgs {
+pub struct MemberArgs {
     /// Address to listen on
     me: SocketAddr,
     /// Addresses of the voting members. If omitted, this member is the only one
@@ -58,7 +61,7 @@ pub(crate) struct MemberArgs {
 }
 
 /// Runs the member until it stops.
-pub(crate) fn run(args: &MemberArgs) -> Result<(), Failure> {
+pub fn run(args: &MemberArgs) -> Result<(), Failure> {
     let ballast = vec![1_u8; args.ballast];
     gms_sentinel::start(args.hang_timeout)
         .map_err(|error| Failure::fault(format!("a member has no sentinel: {error}")))?;

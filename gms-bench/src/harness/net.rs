@@ -22,13 +22,13 @@ const ADDRESSES: usize = 254;
 
 /// Returns why namespaces can't be used, or `None` if they can. `loopback` is the flag
 /// `--loopback`.
-pub(crate) fn lab_obstacle(loopback: bool) -> Option<String> {
+pub fn lab_obstacle(loopback: bool) -> Option<String> {
     if loopback { Some("--loopback says so".into()) } else { Lab::obstacle() }
 }
 
 /// The network of one cluster.
 #[derive(Debug)]
-pub(crate) enum Net {
+pub enum Net {
     /// Each member has its own network namespace.
     Lab(Lab),
     /// Each member has its own loopback address.
@@ -40,7 +40,7 @@ pub(crate) enum Net {
 
 impl Net {
     /// Creates a network for `members` hosts, with namespaces if `in_lab` is set.
-    pub(crate) fn new(members: usize, in_lab: bool) -> Result<Self, Failure> {
+    pub fn new(members: usize, in_lab: bool) -> Result<Self, Failure> {
         static COUNT: AtomicU16 = AtomicU16::new(0);
         if in_lab {
             return Ok(Self::Lab(Lab::new(members)?));
@@ -50,12 +50,12 @@ impl Net {
     }
 
     /// Configures newly created namespaces as this kind of network.
-    pub(crate) fn set_network(&mut self, network: Network) -> Result<(), Failure> {
+    pub fn set_network(&mut self, network: Network) -> Result<(), Failure> {
         Ok(self.lab()?.set_network(network, PORT)?)
     }
 
     /// Where the member at this place, from 0, listens.
-    pub(crate) fn address(&self, place: usize) -> SocketAddr {
+    pub fn address(&self, place: usize) -> SocketAddr {
         match self {
             Self::Lab(lab) => SocketAddr::new(lab.listed_addr(place + 1).ip(), PORT),
             Self::Loopback { port } => {
@@ -71,7 +71,7 @@ impl Net {
     }
 
     /// Wraps the command line `words` so that it runs on the host at `place`.
-    pub(crate) fn words_at(&self, place: usize, words: Vec<OsString>) -> Vec<OsString> {
+    pub fn words_at(&self, place: usize, words: Vec<OsString>) -> Vec<OsString> {
         let (Self::Lab(lab), Some(program)) = (self, words.first()) else { return words };
         let command = lab.command_on(place + 1, Path::new(program));
         let before = std::iter::once(command.get_program()).chain(command.get_args());
@@ -79,7 +79,7 @@ impl Net {
     }
 
     /// Returns the namespaces, or an error on loopback.
-    pub(crate) fn lab(&mut self) -> Result<&mut Lab, Failure> {
+    pub fn lab(&mut self) -> Result<&mut Lab, Failure> {
         match self {
             Self::Lab(lab) => Ok(lab),
             Self::Loopback { .. } => Err(Failure::fault("this scenario needs network namespaces, thus root")),

@@ -8,44 +8,46 @@ use indicatif::{ProgressBar, ProgressStyle};
 use super::Failure;
 
 /// The cell of a table for something that was not measured.
-pub(crate) const DASH: &str = "–";
+pub const DASH: &str = "–";
 
 /// Reports progress on standard error. A failed write is ignored: there is nowhere to report it.
-pub(crate) fn tell(text: &str) {
+pub fn tell(text: &str) {
     let _ = writeln!(std::io::stderr(), "{text}");
 }
 
 /// Prints to standard output.
-pub(crate) fn print(text: &str) -> Result<(), Failure> {
+pub fn print(text: &str) -> Result<(), Failure> {
     let failed = |error| Failure::fault(format!("standard output can't be written: {error}"));
     std::io::stdout().write_all(text.as_bytes()).map_err(failed)
 }
 
 /// Makes the folder of `--out`. Commands call this first, so that no result is lost to a typo.
-pub(crate) fn create_out(dir: &Path) -> Result<(), Failure> {
+pub fn create_out(dir: &Path) -> Result<(), Failure> {
     std::fs::create_dir_all(dir).map_err(|error| {
         Failure::Usage(format!("--out {} can't be made ({error}): name a writable folder", dir.display()))
     })
 }
 
-pub(crate) fn write_file(dir: &Path, name: &str, text: &str) -> Result<(), Failure> {
+/// Writes a file into `dir`.
+pub fn write_file(dir: &Path, name: &str, text: &str) -> Result<(), Failure> {
     let path = dir.join(name);
     std::fs::write(&path, text)
         .map_err(|error| Failure::fault(format!("{} can't be written: {error}", path.display())))
 }
 
-pub(crate) fn write_json(dir: &Path, name: &str, report: &impl serde::Serialize) -> Result<(), Failure> {
+/// Writes a report into `dir`, as JSON.
+pub fn write_json(dir: &Path, name: &str, report: &impl serde::Serialize) -> Result<(), Failure> {
     let failed = |error| Failure::fault(format!("the report can't be written as JSON: {error}"));
     write_file(dir, name, &(serde_json::to_string_pretty(report).map_err(failed)? + "\n"))
 }
 
 /// A progress bar on standard error. Dropping it clears it.
-pub(crate) fn progress_bar(steps: u64, template: &str) -> ProgressBar {
+pub fn progress_bar(steps: u64, template: &str) -> ProgressBar {
     ProgressBar::new(steps).with_style(ProgressStyle::with_template(template).expect("the template is valid"))
 }
 
 /// A table in Markdown. It leaves out a column that has a [`DASH`] in every row.
-pub(crate) fn table<R: AsRef<[String]>>(head: &[&str], rows: impl IntoIterator<Item = R>) -> String {
+pub fn table<R: AsRef<[String]>>(head: &[&str], rows: impl IntoIterator<Item = R>) -> String {
     let rows = Vec::from_iter(rows);
     let body = Vec::from_iter(rows.iter().map(|row| Vec::from_iter(row.as_ref().iter().map(String::as_str))));
     let is_shown = |column: usize| body.is_empty() || body.iter().any(|row| row.get(column) != Some(&DASH));
@@ -57,12 +59,12 @@ pub(crate) fn table<R: AsRef<[String]>>(head: &[&str], rows: impl IntoIterator<I
 }
 
 /// A number with this many decimals, or a [`DASH`].
-pub(crate) fn figure(value: Option<f64>, decimals: usize) -> String {
+pub fn figure(value: Option<f64>, decimals: usize) -> String {
     value.map_or_else(|| DASH.into(), |value| format!("{value:.decimals$}"))
 }
 
 /// Formats a time with about three significant digits.
-pub(crate) fn time(seconds: f64) -> String {
+pub fn time(seconds: f64) -> String {
     match seconds {
         ..0.01 => format!("{:.2} ms", seconds * 1e3),
         ..0.1 => format!("{:.1} ms", seconds * 1e3),

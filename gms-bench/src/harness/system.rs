@@ -1,7 +1,7 @@
 //! The membership systems that are compared, and the command line that starts a member of each.
 //!
 //! GMS runs with various settings, and the other systems (*peers*) with their documented defaults.
-//! A library runs inside a *driver*, a small program from `gms-bench/peers`.
+//! A library runs inside a *driver*, a small program from `testing/peers`.
 //!
 //! T is the member timeout of GMS: how long a member may be silent before it is checked.
 
@@ -213,7 +213,7 @@ impl Tools {
     }
 
     /// The small program that embeds GMS as the other drivers embed their crates, if it is built.
-    pub(crate) fn plain_driver(&self, carrier: Carrier) -> Option<PathBuf> {
+    pub fn plain_driver(&self, carrier: Carrier) -> Option<PathBuf> {
         Some(self.drivers.as_ref()?.join(format!("gms-{}", carrier.name()))).filter(|path| path.exists())
     }
 }

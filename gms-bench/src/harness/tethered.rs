@@ -14,7 +14,7 @@ use super::Failure;
 /// Replaces this process with the command line `words`.
 ///
 /// The kernel kills it when the thread that started it ends, even if it is stopped.
-pub(crate) fn become_program(words: &[OsString]) -> Result<(), Failure> {
+pub fn become_program(words: &[OsString]) -> Result<(), Failure> {
     #[cfg(target_os = "linux")]
     rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))
         .map_err(|error| Failure::fault(format!("the process can't be tied to its parent: {error}")))?;
@@ -30,7 +30,7 @@ pub(crate) fn become_program(words: &[OsString]) -> Result<(), Failure> {
 
 /// A process. Dropping it kills it.
 #[derive(Debug)]
-pub(crate) struct Running(pub(crate) Child);
+pub struct Running(pub Child);
 
 impl Drop for Running {
     fn drop(&mut self) {

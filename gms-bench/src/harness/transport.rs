@@ -8,7 +8,7 @@ use gms_udp::UdpTransport;
 use serde::{Deserialize, Serialize};
 
 /// The name of every measured cluster.
-pub(crate) const CLUSTER: &str = "bench";
+pub const CLUSTER: &str = "bench";
 
 /// A transport of GMS.
 #[derive(
@@ -58,7 +58,7 @@ impl Carrier {
     }
 
     /// Binds the transport to `addr` and starts a member on it.
-    pub(crate) async fn start(
+    pub async fn start(
         self,
         addr: SocketAddr,
         builder: Builder,

@@ -10,7 +10,8 @@ use crate::harness::{Carrier, DASH, Spread};
 
 /// The number of samples of each case, which is the fewest that criterion allows.
 pub const SAMPLES: usize = 10;
-pub(super) const INTRODUCTION: &str = "Medians and ranges, on loopback with default settings.";
+/// The line above the table.
+pub const INTRODUCTION: &str = "Medians and ranges, on loopback with default settings.";
 
 /// What a row shows.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, strum::Display)]

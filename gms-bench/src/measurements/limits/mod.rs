@@ -49,7 +49,7 @@ pub(crate) enum Way {
 
 /// `gms-bench limits`
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct LimitsArgs {
+pub struct LimitsArgs {
     /// Number of measurement pairs of each kind
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..=1000))]
     repeats: u16,

@@ -21,7 +21,7 @@ use super::member::{credential_flags, credentials};
 use super::tally::{TALLIES, Tally};
 use super::{Contender, Setup};
 use crate::harness::{
-    self, Burden, CLUSTER, Cluster, Failure, GMS, Peer, Running, System, Tail, Used, nanos, now,
+    self, Burden, CLUSTER, Failure, GMS, Hosts, Peer, Running, System, Tail, Used, nanos, now,
 };
 
 /// The number of seeds (voters), which are the first members. Each has its own host, so that the
@@ -61,7 +61,7 @@ pub(super) struct Crowd<'a> {
     setup: &'a Setup,
     // Dropped in this order: processes before their network.
     members: Vec<Running>,
-    cluster: Cluster,
+    cluster: Hosts,
     /// The shared file of tallies, and each `gms run`'s file of events with its converter to
     /// tallies.
     outputs: Vec<(Tail, Option<Follower>)>,
@@ -79,7 +79,7 @@ impl<'a> Crowd<'a> {
         let gms = if contender == Contender::Baseline { &args.baseline } else { &args.gms };
         let hosts = LONER + 1 + usize::from(args.hosts);
         let hosts = harness::Setup::without_gms(hosts, args.member_timeout)?;
-        let cluster = Cluster::new(
+        let cluster = Hosts::new(
             harness::Setup { gms: gms.clone(), in_lab: setup.in_lab, ..hosts },
             setup.interrupt.clone(),
         )?;

@@ -50,7 +50,7 @@ pub(super) fn credential_flags(transport: Carrier) -> Vec<String> {
 
 /// The arguments of `gms-bench crowd-member`.
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct CrowdMemberArgs {
+pub struct CrowdMemberArgs {
     /// Address to listen on
     me: SocketAddr,
     /// Addresses of the voting members. With --bare, the first one is the sender

@@ -10,7 +10,7 @@
 mod crowd;
 mod events;
 mod forming;
-pub(crate) mod member;
+pub mod member;
 mod report;
 mod run;
 pub mod tally;
@@ -40,7 +40,7 @@ member. Beside busy loops, it only has to be whole again afterwards.";
 /// `gms-bench scale`
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
-pub(crate) struct ScaleArgs {
+pub struct ScaleArgs {
     /// Cluster sizes from 10 to 1024, separated by commas
     #[arg(long, value_delimiter = ',', default_values = ["10", "100", "300", "1000"], value_parser = clap::value_parser!(u16).range(10..=1024))]
     members: Vec<u16>,

@@ -2,7 +2,7 @@
 //!
 //! It has only a count and the removals. With a thousand members, printing whole lists would cost
 //! more than the work being measured. The program that runs the library foca for comparison
-//! (`gms-bench/peers`) includes this file too.
+//! (`testing/peers`) includes this file too.
 
 use std::io::Write as _;
 

@@ -15,26 +15,29 @@ use arbitrary::{message_of_kind, message_of_seed};
 const DATAGRAM_KINDS: u8 = DatagramBody::COUNT as u8;
 const FRAME_KINDS: u8 = FrameBody::COUNT as u8;
 const REQUEST_KINDS: u8 = ChangeRequest::COUNT as u8;
-const GOLDEN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../gms-core/src/message/codec/golden.txt");
+const GOLDEN: &str = "gms-core/src/message/codec/golden.txt";
 /// The golden bytes as each release had them. No test writes these files.
-const RELEASED: [&str; 4] = [
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../gms-cli/tests/released/b40744b/wire.txt"),
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../gms-cli/tests/released/b3ec37b/wire.txt"),
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../gms-cli/tests/released/7a35d0b/wire.txt"),
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../gms-cli/tests/released/1b17bb2/wire.txt"),
+const RELEASED: [&str; 5] = [
+    "gms-cli/tests/released/b40744b/wire.txt",
+    "gms-cli/tests/released/b3ec37b/wire.txt",
+    "gms-cli/tests/released/7a35d0b/wire.txt",
+    "gms-cli/tests/released/1b17bb2/wire.txt",
+    "gms-cli/tests/released/d849242/wire.txt",
 ];
 
 /// After an addition to the format, run this with `GMS_UPDATE_SNAPSHOTS=1`.
 #[test]
 fn every_kind_of_message_has_its_golden_bytes() {
     let actual = messages() + &later::lines();
-    RELEASED.into_iter().for_each(|record| assert_released_bytes_remain(record, &actual));
+    RELEASED
+        .into_iter()
+        .for_each(|record| assert_released_bytes_remain(&gms_lab::in_repository(record), &actual));
     if std::env::var_os("GMS_UPDATE_SNAPSHOTS").is_some()
-        && std::fs::read_to_string(GOLDEN).unwrap() != actual
+        && std::fs::read_to_string(gms_lab::in_repository(GOLDEN)).unwrap() != actual
     {
-        std::fs::write(GOLDEN, &actual).unwrap();
+        std::fs::write(gms_lab::in_repository(GOLDEN), &actual).unwrap();
     }
-    let golden = std::fs::read_to_string(GOLDEN).unwrap();
+    let golden = std::fs::read_to_string(gms_lab::in_repository(GOLDEN)).unwrap();
     let changed = golden.lines().zip(actual.lines()).find(|(old, new)| old != new);
     assert!(golden == actual, "run this test with GMS_UPDATE_SNAPSHOTS=1; {GOLDEN} differs: {changed:#?}");
 }

@@ -1,0 +1,7 @@
+//! The program `gms-trials`.
+
+use std::process::ExitCode;
+
+fn main() -> ExitCode {
+    gms_trials::main()
+}

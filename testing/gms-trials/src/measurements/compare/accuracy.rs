@@ -1,0 +1,249 @@
+//! `gms-bench accuracy`: measures the speed of failure detectors against their mistakes.
+//!
+//! A *trial* keeps a new cluster under one condition, such as packet loss, and counts the mistakes
+//! that healthy members make about each other. It then loses hosts under the same condition, and
+//! times the detection.
+//!
+//! Mistakes are rare, so a zero needs many member-hours. The trials of a condition therefore run
+//! at once, each in its own network namespaces. A *place* is a member's index.
+
+mod condition;
+mod report;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::ValueEnum as _;
+use fastrand::Rng;
+use serde::Serialize;
+
+use self::condition::{Condition, Injector};
+use super::plan::require_lab;
+use super::running::side_by_side;
+use super::systems;
+use crate::harness::args::{duration, program};
+use crate::harness::{
+    Burden, Failure, Interrupt, Machine, Members, Peer, Process, System, Ticks, Tools, create_out, drivers,
+    gms_or_default, myself, now, print, tell, write_file, write_json,
+};
+
+const MEMBERS: usize = 10;
+/// The places that run a job each: a voter and another member. No condition singles them out.
+const WORKERS: [usize; 2] = [1, 6];
+/// The places whose hosts are lost, one after the other. None of them votes.
+const VICTIMS: [usize; 3] = [9, 8, 7];
+/// Two clusters give a system six samples of each time.
+const FEW_CLUSTERS: u8 = 2;
+/// How long the survivors get to remove a lost host.
+const PATIENCE: Duration = Duration::from_secs(40);
+/// The time between the starts of two clusters. All at once would starve each other.
+const STAGGER: Duration = Duration::from_millis(250);
+/// The rest after all clusters have formed.
+const SETTLE: Duration = Duration::from_secs(2);
+
+/// A system with its settings.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, clap::ValueEnum, strum::Display)]
+#[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
+enum Detector {
+    #[strum(to_string = "GMS 5 s")]
+    Lan,
+    #[strum(to_string = "GMS 1 s")]
+    Local,
+    #[strum(to_string = "GMS fast")]
+    Fast,
+    #[strum(to_string = "GMS 5 s, QUIC")]
+    Quic,
+    Chitchat,
+    Foca,
+    Memberlist,
+    Serf,
+}
+
+impl Detector {
+    fn peer(self) -> Option<Peer> {
+        Peer::ALL.into_iter().find(|peer| peer.name() == self.to_string())
+    }
+
+    fn start(self, gms: Option<PathBuf>, tools: &Tools, interrupt: &Interrupt) -> Result<Members, Failure> {
+        if let Some(peer) = self.peer() {
+            return systems::start(tools, &System::Peer(peer), MEMBERS, Burden::default(), true, interrupt);
+        }
+        let flags = match self {
+            Self::Local => "--profile=local",
+            Self::Fast => "--profile=fast",
+            Self::Quic => "--transport=quic",
+            _ => "",
+        };
+        let mut cluster = systems::start_gms(gms, MEMBERS, interrupt, |place, common| {
+            if WORKERS.contains(&place) {
+                format!("lead job{place} {common} {flags} -- sh -c 'echo $$ >>job{place}; exec sleep 8d'")
+            } else {
+                format!("run {common} {flags}")
+            }
+        })?;
+        let all_run = |cluster: &Members| WORKERS.iter().all(|place| job_state(cluster, *place).1);
+        cluster.until("the jobs start", PATIENCE, all_run)?;
+        Ok(cluster)
+    }
+}
+
+/// `gms-bench accuracy`
+#[derive(Debug, clap::Args)]
+pub(crate) struct AccuracyArgs {
+    /// Systems, separated by commas. lan, local and fast are profiles of GMS, and quic is lan over
+    /// QUIC. Default: all
+    #[arg(long, value_delimiter = ',')]
+    systems: Vec<Detector>,
+    /// Conditions, separated by commas. Default: all
+    #[arg(long, value_delimiter = ',')]
+    conditions: Vec<Condition>,
+    /// How long mistakes are counted under each condition. fast runs alone, for a tenth of that
+    #[arg(long = "for", default_value = "100s", value_parser = duration)]
+    time: Duration,
+    /// Number of clusters for each of lan and local. The other systems get at most two
+    #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u8).range(1..=50))]
+    clusters: u8,
+    /// The build of gms to measure. Default: this checkout's
+    #[arg(long, value_name = "PATH", value_parser = program)]
+    gms: Option<PathBuf>,
+    /// Where the table, the chart and the raw results go
+    #[arg(long, value_name = "DIR", default_value = "target/gms-bench")]
+    out: PathBuf,
+}
+
+/// One cluster under one condition.
+#[derive(Debug, Serialize)]
+struct Trial {
+    system: Detector,
+    condition: Condition,
+    outcome: Result<Measured, String>,
+}
+
+/// The result of a trial. Hours and mistakes cover only the healthy members.
+#[derive(Debug, Default, Serialize)]
+struct Measured {
+    member_hours: f64,
+    false_warnings: usize,
+    removals: usize,
+    stopped_jobs: usize,
+    /// For each lost host, the seconds until all were warned, and until all had removed it.
+    detections: Vec<Option<[f64; 2]>>,
+    /// The machine's CPU use while the mistakes were counted.
+    busy_percent: u64,
+}
+
+pub(crate) fn command(args: &AccuracyArgs) -> Result<(), Failure> {
+    let systems = if args.systems.is_empty() { Detector::value_variants() } else { &args.systems };
+    let conditions = if args.conditions.is_empty() { Condition::value_variants() } else { &args.conditions };
+    let peers: Vec<Peer> = systems.iter().filter_map(|system| system.peer()).collect();
+    create_out(&args.out)?;
+    require_lab(&peers)?;
+    crate::harness::raise_descriptors()?;
+    let gms = (peers.len() < systems.len()).then(|| gms_or_default(args.gms.clone())).transpose()?;
+    let tools = Tools { drivers: drivers::build(&peers)?, bench: myself()? };
+    let (interrupt, machine) = (Interrupt::on_signals()?, Machine::here());
+    let copies = |system| {
+        if matches!(system, Detector::Lan | Detector::Local) {
+            args.clusters
+        } else {
+            args.clusters.min(FEW_CLUSTERS)
+        }
+    };
+    // `fast` sends 50 times as many heartbeats, at real-time priority. It would starve the others.
+    let (fast, others): (Vec<Detector>, Vec<Detector>) =
+        systems.iter().flat_map(|it| vec![*it; copies(*it).into()]).partition(|it| *it == Detector::Fast);
+    let batches = conditions.iter().flat_map(|condition| {
+        let alone = fast.chunks(1).map(|one| (*condition, one, args.time / 10));
+        [(*condition, &others[..], args.time)].into_iter().chain(alone)
+    });
+    let (mut trials, mut chance) = (Vec::new(), Rng::with_seed(now()));
+    for (condition, clusters, time) in batches.filter(|(_, clusters, _)| !clusters.is_empty()) {
+        tell(&format!("{condition}: {} clusters", clusters.len()));
+        let outcomes = side_by_side(
+            &Vec::from_iter((0_u32..).zip(clusters)),
+            &mut chance,
+            |(index, system)| {
+                std::thread::sleep(STAGGER * *index);
+                system.start(gms.clone(), &tools, &interrupt)
+            },
+            |(_, system), cluster, chance| {
+                let measured = measure(cluster, condition, time, chance)?;
+                if system.peer().is_none() && measured.removals + measured.stopped_jobs > 0 {
+                    cluster.hosts.folder.keep();
+                    tell(&format!("{system} made mistakes: see {}", cluster.hosts.folder.path().display()));
+                }
+                Ok(measured)
+            },
+        );
+        interrupt.check()?;
+        for (&system, outcome) in clusters.iter().zip(outcomes) {
+            let outcome = outcome.inspect_err(|why| tell(&format!("{system}: {why}")));
+            trials.push(Trial { system, condition, outcome: outcome.map_err(|why| why.to_string()) });
+        }
+        // An interruption then loses only one condition.
+        write_json(&args.out, "accuracy.json", &trials)?;
+    }
+    let text = machine.heading(report::TITLE) + &report::markdown(&trials);
+    write_file(&args.out, "accuracy.svg", &report::chart(&trials))?;
+    write_file(&args.out, "accuracy.md", &text)?;
+    print(&text)?;
+    match trials.iter().filter(|trial| trial.outcome.is_err()).count() {
+        0 => Ok(()),
+        failed => Err(Failure::fault(format!("{failed} of the trials failed: see above"))),
+    }
+}
+
+fn measure(
+    cluster: &mut Members,
+    condition: Condition,
+    time: Duration,
+    chance: &mut Rng,
+) -> Result<Measured, Failure> {
+    let mut switch = cluster.hosts.net.lab()?.switch()?;
+    cluster.watch(SETTLE)?;
+    let mut healthy: Vec<usize> = (0..MEMBERS).filter(|place| !condition.impairs(*place)).collect();
+    let (begun, ticks, stopped_before) = (now(), Ticks::now(), stopped_jobs(cluster));
+    let mut injector = Injector::start(condition, cluster)?;
+    injector.run(cluster, time, |_| false)?;
+    let pairs = healthy.iter().flat_map(|observer| healthy.iter().map(move |subject| (*observer, *subject)));
+    let mut measured = Measured {
+        member_hours: healthy.len() as f64 * (now() - begun) as f64 / 3600e9,
+        false_warnings: pairs.map(|(by, of)| cluster.warnings(by, of, begun).count()).sum(),
+        removals: healthy.iter().map(|subject| cluster.removals(&healthy, *subject, begun)).sum(),
+        stopped_jobs: stopped_jobs(cluster).saturating_sub(stopped_before),
+        detections: Vec::new(),
+        busy_percent: ticks.percent_since(|ticks| ticks.busy),
+    };
+    for victim in VICTIMS {
+        let is_listed = |cluster: &Members| healthy.iter().all(|observer| cluster.lists(*observer, victim));
+        injector.run(cluster, PATIENCE, is_listed)?;
+        // All systems probe periodically, so a fixed moment would bias the result.
+        injector.run(cluster, Duration::from_millis(chance.u64(500..1500)), |_| false)?;
+        // A member that was removed by mistake would seem to be detected at once.
+        if !is_listed(cluster) {
+            continue;
+        }
+        healthy.retain(|place| *place != victim);
+        let lost = now();
+        switch.disconnect(victim + 1)?;
+        let detection = |cluster: &Members| cluster.detection(&healthy, victim, lost);
+        injector.run(cluster, PATIENCE, |cluster| detection(cluster).is_some())?;
+        measured.detections.push(detection(cluster).map(|times| times.map(|time| time.as_secs_f64())));
+    }
+    // A member that has exited makes no mistakes, which must not pass for accuracy.
+    cluster.check_running()?;
+    Ok(measured)
+}
+
+/// Returns how often the job of this place has started, and whether it runs.
+fn job_state(cluster: &Members, place: usize) -> (usize, bool) {
+    let pids = cluster.hosts.text_of(&format!("job{place}"));
+    let newest = pids.lines().next_back().and_then(|pid| Process::open(pid.parse().ok()?));
+    (pids.lines().count(), newest.is_some_and(|program| program.is_running()))
+}
+
+fn stopped_jobs(cluster: &Members) -> usize {
+    let states = WORKERS.iter().map(|place| job_state(cluster, *place));
+    states.map(|(starts, is_running)| starts - usize::from(is_running)).sum()
+}
