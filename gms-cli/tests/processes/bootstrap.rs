@@ -39,6 +39,7 @@ fn the_plain_command_warns_and_goes_ahead() {
 
 //= docs/protocol.md#rp-19
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn voters_resume_after_an_interrupted_command() {
     let cluster = Cluster::new(3);
     let start = |n| cluster.replica(n, &[0, 1, 2], &format!("--state-dir {n}"));
@@ -82,6 +83,7 @@ fn bad_lists_of_lost_replicas_are_explained() {
 
 //= docs/protocol.md#rp-20
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_cluster_notes_that_nobody_could_join() {
     let cluster = Cluster::new(2);
     let start = |n| cluster.replica(n, &[0], "--voters 1");

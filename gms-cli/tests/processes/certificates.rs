@@ -149,6 +149,7 @@ fn the_end_of_a_certificate_is_told_ahead_and_when_it_is_there() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn expired_certificates_show_until_each_is_renewed() {
     let ca = certs::authority("gms CA", day()).unwrap();
     let (folders, cluster) = ([(); 3].map(|()| Folder::new()), Cluster::new(3));
@@ -205,6 +206,7 @@ fn a_foreign_ca_is_warned_of_and_the_way_through_both_is_not() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_member_that_is_left_out_of_a_new_ca_loses_its_rights() {
     let [old, new] = [(); 2].map(|()| certs::authority("gms CA", day()).unwrap());
     let (folders, addrs) = ([(); 3].map(|()| Folder::new()), [(); 3].map(|()| free_addr()));

@@ -48,6 +48,7 @@ fn members_with_a_key_drop_a_killed_one() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn aborts_and_hangs_end_a_member() {
     for fault in ["abort", "hang"] {
         let report =
@@ -57,6 +58,7 @@ fn aborts_and_hangs_end_a_member() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_stopped_coordinator_is_out_and_comes_back() {
     let report = report(&["--members", "3", "--fault", "stop", "--coordinator"]);
     let run = &report["runs"][0];
@@ -75,6 +77,7 @@ fn story(args: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn the_story_is_short_and_plain() {
     for args in [&[][..], &["--fault", "stop"], &["--members", "12", "--victims", "3", "--coordinator"]] {
         let text = story(args);

@@ -7,6 +7,7 @@ use crate::support::*;
 
 /// `GMS_DEPLOYMENTS=100` makes it long enough to judge the members' memory.
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn deployments_by_restart_leave_nothing_behind() {
     let rounds = std::env::var("GMS_DEPLOYMENTS").map_or(3, |rounds| rounds.parse().unwrap());
     let (mut tabs, mut sizes) = (Crontabs::start(), Vec::new());
@@ -34,6 +35,7 @@ fn deployments_by_restart_leave_nothing_behind() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_typo_a_reboot_and_a_deletion_spare_other_jobs() {
     let mut tabs = Crontabs::start();
     let (kept, doomed) =

@@ -55,6 +55,7 @@ async fn commands_work_against_a_served_member() {
 }
 
 #[gms_lab::test(flavor = "multi_thread")]
+#[ignore = "slow, so .ci/run runs it"]
 async fn commands_work_against_a_mounted_router() {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, "sesame\n").unwrap();

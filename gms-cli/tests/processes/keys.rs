@@ -42,6 +42,7 @@ fn assert_calm(members: &mut [Member], last: &str) {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn who_has_another_key_or_none_is_told_and_stays_out() {
     let dir = tempfile::tempdir().unwrap();
     let (right, wrong) = (write(&dir, "right", &[&new_key()]), write(&dir, "wrong", &["# old", &new_key()]));

@@ -59,6 +59,7 @@ fn a_failure_is_acknowledged_or_run_again() {
 }
 
 #[gms_lab::test]
+#[ignore = "slow, so .ci/run runs it"]
 async fn a_request_that_the_owner_ignores_is_reported() {
     let cluster = lone_host("@yearly", "");
     let (member, at) = (&cluster[0], &cluster[0].http);

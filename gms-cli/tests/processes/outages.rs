@@ -18,12 +18,14 @@ fn a_durable_time_runs_late_and_once() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn without_durability_the_time_is_a_gap() {
     let outage = Outage::stopped_before_a_time(3, "--log-format=text");
     outage.expect_a_gap(&outage.start());
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn bad_memo_files_are_named_and_never_trusted() {
     type Damage = fn(&mut Vec<u8>);
     let (cut, flip, newer): (Damage, Damage, Damage) =

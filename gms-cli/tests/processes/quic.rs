@@ -49,6 +49,7 @@ fn members_of_different_transports_say_so() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_cluster_moves_to_the_other_transport_and_back() {
     let cluster = Cluster::with_flags(3, "--log warn --state-dir {n}");
     let start = |n, transport: &str| cluster.run(n, &format!("--transport {transport}"));

@@ -91,6 +91,7 @@ fn only_an_operator_may_bootstrap() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_dropped_bootstrap_starts_no_cluster() {
     let cluster = Cluster::new(1);
     let mut member = cluster.replica(0, &[0], "--member-timeout 6s --join-timeout 10s");

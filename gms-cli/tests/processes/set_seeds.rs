@@ -68,6 +68,7 @@ fn assert_one_run(cluster: &Cluster) -> Pid {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn one_host_grows_to_five_without_a_break() {
     let mut cluster = running(&[0], &[0]);
     assert_one_run(&cluster);
@@ -112,6 +113,7 @@ fn seeds_are_replaced_and_removed_ones_return() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn an_interrupted_change_goes_on_elsewhere() {
     let mut cluster = running(&[0, 1, 2], &[0]);
     set(&cluster, 0, &[0]);
@@ -232,6 +234,7 @@ fn needs_restarts(program: &str) {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn mistakes_are_named_and_change_nothing() {
     let mut cluster = running(&[0, 1], &[0]);
     set(&cluster, 0, &[0]);

@@ -162,6 +162,7 @@ fn flags_become_a_file_that_is_the_same_run() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_program_is_told_why_nothing_was_run() {
     for more in [&[][..], &["--seeds", "2"]] {
         let (code, told, said) = simulated(&[&["--loss", "100%", "--json"], more].concat());

@@ -102,6 +102,7 @@ fn busy_locks_end_no_distant_owners_turn() {
 /// between views.
 #[test]
 //= docs/protocol.md#st-8
+#[ignore = "slow, so .ci/run runs it"]
 fn busy_locks_keep_no_role_from_its_candidate() {
     let kill = at(4, Fault::KillClients { host: 3, proof: true });
     let wished_before = [keeps(0, 3, Takes::Role), keeps(1, 4, Takes::Role), kill];

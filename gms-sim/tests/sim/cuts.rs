@@ -105,6 +105,7 @@ fn an_owner_without_streams_keeps_its_role() {
 /// The owner's host dies while the four members without a vote have no TCP. One of those must have
 /// the lock within 1.7 T.
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn candidates_without_streams_delay_no_takeover() {
     for cluster in Cluster::with_each_owner(7, 3).filter(|cluster| cluster.owner == 1) {
         let case = cluster.cut((3..7).flat_map(|host| Cut::streams_of(host, cluster.members)));

@@ -29,6 +29,7 @@ fn bytes_of_a_run(jobs: u64, wire: u8) -> usize {
 
 #[test]
 //= docs/protocol.md#wr-21
+#[ignore = "slow, so .ci/run runs it"]
 fn a_run_among_1000_jobs_moves_at_most_twice_the_bytes_of_one_among_10() {
     // Each pair is a number of jobs and a wire version.
     let [few, many, whole] = [(10, 4), (1_000, 4), (100, 3)].map(|(jobs, wire)| bytes_of_a_run(jobs, wire));
@@ -38,6 +39,7 @@ fn a_run_among_1000_jobs_moves_at_most_twice_the_bytes_of_one_among_10() {
 
 #[test]
 //= docs/protocol.md#wr-22
+#[ignore = "slow, so .ci/run runs it"]
 fn a_host_without_streams_keeps_and_runs_many_jobs() {
     for &(jobs, owner) in short_or_full(&[(150, 0), (300, 1)][..], &[(150, 2), (1_000, 0), (1_000, 1)]) {
         let mut site = Site::start(jobs, owner, 4);

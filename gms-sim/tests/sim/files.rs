@@ -14,7 +14,7 @@ use gms_sim::{Fault, Report, Scenario, Transport, run};
 use crate::sweep::{in_parallel, short_or_full};
 
 fn in_tests(path: impl AsRef<Path>) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../gms-sim/tests").join(path)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../gms-sim/tests").join(path)
 }
 
 /// The scenario in a file below `tests/`, and its warnings.
@@ -63,10 +63,11 @@ fn assert_holds((name, scenario): &(String, Scenario)) {
 
 #[test]
 fn regressions_stay_fixed() {
-    stored("regressions", usize::MAX, 1).iter().for_each(assert_holds);
+    stored("regressions", usize::MAX, 1).iter().step_by(crate::sweep::stride()).for_each(assert_holds);
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn random_days_that_once_failed_stay_fixed() {
     // A *day* is one randomly generated scenario.
     let days = stored("regressions/days", short_or_full(1, usize::MAX), short_or_full(8, 1));
@@ -97,6 +98,7 @@ fn strict_detection_survives_a_transparent_proxy() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn examples_of_the_first_release_still_run() {
     stored("fixtures/bd52e3c", 1, 1).iter().for_each(assert_holds);
     let (scenario, warnings) = load("fixtures/bd52e3c/hard-day.toml");

@@ -148,6 +148,7 @@ fn half_the_cluster_leaves_then_the_rest() {
 
 #[test]
 //= docs/protocol.md#vw-14
+#[ignore = "slow, so .ci/run runs it"]
 fn seeds_that_leave_together_let_each_other_go() {
     for (size, seed) in pairs([3, 4, 5], 0..60) {
         let mut world = formed(seed, size, size);

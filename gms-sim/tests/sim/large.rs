@@ -32,6 +32,7 @@ fn seeds_answer_heartbeats_and_send_no_more_for_it() {
 
 #[test]
 //= docs/protocol.md#lv-10
+#[ignore = "slow, so .ci/run runs it"]
 fn a_lossy_network_costs_nobody_the_lease() {
     for seed in 0..short_or_full(1, 3) {
         let mut world = formed(seed, MEMBERS, 3);
@@ -44,6 +45,7 @@ fn a_lossy_network_costs_nobody_the_lease() {
 #[test]
 //= docs/protocol.md#lv-8
 //= docs/protocol.md#lv-11
+#[ignore = "slow, so .ci/run runs it"]
 fn stalled_seeds_come_back_to_a_quiet_cluster() {
     let mut world = formed(2, MEMBERS, 3);
     let idle = datagrams_in(&mut world, T);
@@ -61,6 +63,7 @@ fn stalled_seeds_come_back_to_a_quiet_cluster() {
 
 #[test]
 //= docs/protocol.md#lv-11
+#[ignore = "slow, so .ci/run runs it"]
 fn seeds_that_keep_stalling_still_remove_a_lost_host() {
     let mut world = formed(3, MEMBERS, 3);
     world.inflict(Fault::Down { host: 50 });
@@ -91,6 +94,7 @@ fn ring(world: &World) -> Vec<Host> {
 
 #[test]
 //= docs/protocol.md#lv-12
+#[ignore = "slow, so .ci/run runs it"]
 fn a_hundred_dead_neighbours_leave_in_one_view() {
     let delay = Duration::from_millis(1);
     let mut world = begin(Scenario { network: delayed(delay), ..plain(5, MEMBERS, 3) });
@@ -104,6 +108,7 @@ fn a_hundred_dead_neighbours_leave_in_one_view() {
 
 #[test]
 //= docs/protocol.md#fd-33
+#[ignore = "slow, so .ci/run runs it"]
 fn further_deaths_hold_a_removal_up_only_briefly() {
     let mut world = formed(6, MEMBERS, 3);
     world.pass(T);
@@ -119,6 +124,7 @@ fn further_deaths_hold_a_removal_up_only_briefly() {
 /// some refuse connections.
 #[test]
 //= docs/protocol.md#lv-12
+#[ignore = "slow, so .ci/run runs it"]
 fn the_living_among_dead_neighbours_stay() {
     Sweep { fixed: 0..short_or_full(1, 12), percent: 2 }.run(|seed| {
         let mut rng = Rng::with_seed(seed);

@@ -62,6 +62,7 @@ fn a_joiner_that_dies_at_any_moment_of_its_joining_leaves_nothing_behind() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_view_of_129_members_loses_three_at_once_in_one_view_change() {
     let down = |host| at(5, Fault::Down { host });
     let outcome = run(Scenario { rejoin: false, ..scenario(129, 14, vec![down(40), down(41), down(100)]) });

@@ -84,6 +84,7 @@ fn every_kind_of_day_can_be_saved() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_seed_does_the_same_every_time() {
     Sweep { fixed: short_or_full(2..3, 0..8), percent: 2 }.run(|seed| {
         let day = if seed % 7 == 2 { mixed::maintenance(seed) } else { mixed::scenario(seed) };

@@ -9,6 +9,7 @@ use gms_sim::Start;
 use crate::*;
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn an_hour_in_which_a_fifth_of_everything_is_lost_removes_nobody() {
     let outcome =
         run(Scenario { network: Link { loss: 0.2, ..Link::default() }, ..scenario(5, 3_600, Vec::new()) });

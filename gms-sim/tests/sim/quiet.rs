@@ -54,6 +54,7 @@ fn a_sound_cluster_sends_only_heartbeats() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn five_percent_loss_seldom_causes_a_warning() {
     let member_hours = short_or_full(3, 100);
     let mut world = cluster(10, Link { loss: 0.05, ..Link::default() });

@@ -41,6 +41,7 @@ fn all_members_without_a_seat_may_go() {
 
 #[test]
 //= docs/protocol.md#st-6
+#[ignore = "slow, so .ci/run runs it"]
 fn whoever_is_started_again_is_in_one_cluster() {
     for (pattern, pause) in pairs(1_u32..1 << 5, [0, 1, 10]) {
         let hosts = || (0..5).filter(|host| pattern & (1 << host) != 0);

@@ -51,6 +51,7 @@ fn a_frozen_member_that_is_killed_in_its_final_check_is_out_at_once() {
 
 #[test]
 //= docs/protocol.md#fd-33
+#[ignore = "slow, so .ci/run runs it"]
 fn every_pattern_of_deaths_below_half_of_seven_makes_one_view_at_once() {
     for pattern in 1_u32..1 << 7 {
         let lost: Vec<usize> = (0..7).filter(|host| pattern & (1 << host) != 0).collect();
@@ -70,6 +71,7 @@ fn five_of_fifty_wherever_they_stand_make_one_view_at_once() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn five_neighbours_of_fifty_with_the_coordinator_make_one_view_at_once() {
     for first in short_or_full(vec![48], vec![48, 20, 47]) {
         let lost: Vec<usize> = (first..first + 5).map(|host| host % 50).collect();

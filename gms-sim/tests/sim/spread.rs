@@ -42,6 +42,7 @@ fn shares(ends: &[(usize, Option<Cause>)]) -> [usize; 3] {
 
 #[test]
 //= docs/protocol.md#sc-22
+#[ignore = "slow, so .ci/run runs it"]
 fn jobs_spread_without_losing_a_run() {
     for seed in 0..3 {
         let ends = ends(seed, [0; 3], "");
@@ -64,6 +65,7 @@ fn jobs_stay_where_an_operator_moves_them() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_host_that_keeps_restarting_gets_no_share() {
     let step = |at: u32, what| format!("{{ at = '{at}s', do = '{what}-worker', host = 2 }},");
     let restart = |at| step(at, "stop") + &step(at + 1, "start");

@@ -5,6 +5,7 @@
 //!
 //! | variable | effect |
 //! | --- | --- |
+//! | `GMS_SWEEP=gate` | all fixed seeds and cases, of which `cargo test` otherwise takes a fifth |
 //! | `GMS_SWEEP=full` | more fixed seeds and larger clusters |
 //! | `GMS_SWEEP_SECONDS=N` | all sweeps share N seconds, and use new seeds |
 //! | `GMS_SIM_SEED=S`, `GMS_SIM_SEEDS=N` | N seeds (default 1) from S (default 0), whatever the budget |
@@ -27,10 +28,15 @@ static BUDGET_TAKEN: Mutex<u32> = Mutex::new(0);
 /// Returns `full` if `GMS_SWEEP=full` is set.
 pub(crate) fn short_or_full<T>(short: T, full: T) -> T {
     match std::env::var("GMS_SWEEP").unwrap_or_default().as_str() {
-        "" => short,
+        "" | "gate" => short,
         "full" => full,
-        other => panic!("GMS_SWEEP is `{other}`: set it to `full`, or leave it out"),
+        other => panic!("GMS_SWEEP is `{other}`: set it to `gate` or `full`, or leave it out"),
     }
+}
+
+/// Returns how many seeds or cases one stands for. Only a run without `GMS_SWEEP` leaves some out.
+pub(crate) fn stride() -> usize {
+    if std::env::var("GMS_SWEEP").unwrap_or_default().is_empty() { 5 } else { 1 }
 }
 
 fn number(name: &str) -> Option<u64> {
@@ -68,7 +74,10 @@ impl Sweep {
     fn run_at_most<R: Send>(self, most: u64, check: impl Fn(u64) -> R + Sync) -> Vec<R> {
         let from = |first: u64, count| first..first.saturating_add(count);
         match ["GMS_SIM_SEED", "GMS_SIM_SEEDS", "GMS_SWEEP_SECONDS"].map(number) {
-            [None, None, None] => run_seeds(self.fixed, Duration::MAX, check),
+            [None, None, None] => {
+                let Range { start, end } = self.fixed;
+                run_seeds(from(start, (end - start).div_ceil(stride() as u64)), Duration::MAX, check)
+            }
             [None, None, Some(seconds)] => {
                 let mut taken = BUDGET_TAKEN.lock().unwrap_or_else(PoisonError::into_inner);
                 *taken += self.percent;
@@ -111,7 +120,7 @@ fn run_seeds<R: Send>(seeds: Range<u64>, span: Duration, check: impl Fn(u64) -> 
     }
     results.into_iter().collect::<Result<_, _>>().unwrap_or_else(|seed| {
         let size = short_or_full("", "GMS_SWEEP=full ");
-        panic!("repeat with: {size}GMS_SIM_SEED={seed} cargo test --workspace --test sim {test}")
+        panic!("repeat with: {size}GMS_SIM_SEED={seed} cargo test --workspace --test sim {test} -- --include-ignored")
     })
 }
 

@@ -18,6 +18,7 @@ impl Example {
 }
 
 #[gms_lab::test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_scheduled_job_runs_once_each_time() {
     let members = addresses();
     let seeds = members.join(",");
@@ -37,6 +38,7 @@ fn a_scheduled_job_runs_once_each_time() {
 }
 
 #[gms_lab::test]
+#[ignore = "slow, so .ci/run runs it"]
 fn the_store_refuses_a_frozen_owner() {
     let members = addresses();
     let (store, seeds) = (free_addr(), members.join(","));
@@ -52,6 +54,7 @@ fn the_store_refuses_a_frozen_owner() {
 }
 
 #[gms_lab::test]
+#[ignore = "slow, so .ci/run runs it"]
 async fn examples_hand_over_when_asked() {
     let [store, worker, scheduler] = addresses();
     let (mut fenced, mut scheduled) = (Example::of("fenced_store"), Example::of("scheduled_job"));

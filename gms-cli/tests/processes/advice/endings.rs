@@ -32,6 +32,7 @@ enum Ending {
 
 #[gms_lab::test(flavor = "multi_thread")]
 //= docs/protocol.md#ro-17
+#[ignore = "slow, so .ci/run runs it"]
 async fn rust_roles_are_missed_unless_they_finish() {
     let both = "standby_lost job_ownerless";
     for (endings, expected) in [
@@ -72,6 +73,7 @@ async fn rust_roles_are_missed_unless_they_finish() {
 
 #[test]
 //= docs/protocol.md#ro-17
+#[ignore = "slow, so .ci/run runs it"]
 fn only_exit_code_zero_finishes_a_service() {
     for (is_client, code) in [(true, 0), (false, 0), (true, 1), (false, 1)] {
         let (first, dir) = (seed("m1", &[]), tempfile::tempdir().unwrap());

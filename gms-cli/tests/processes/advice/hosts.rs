@@ -186,6 +186,7 @@ async fn a_failing_standby_is_repaired() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn crontabs_are_corrected() {
     let (seed, dir) = (seed("seed", &[]), tempfile::tempdir().unwrap());
     let write = |file: &str, line: &str| dir.write(file, format!("# gms: name=x\n{line}\n"));

@@ -21,6 +21,7 @@ fn kill_voter(all: &mut Vec<Member>) -> String {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn only_unreplaced_voters_raise_an_alarm() {
     let (dir, addrs) = (tempfile::tempdir().unwrap(), [(); 5].map(|()| free_addr()));
     let start =
@@ -64,6 +65,7 @@ fn only_unreplaced_voters_raise_an_alarm() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_spare_shows_the_second_cluster() {
     let addrs = [(); 3].map(|()| free_addr());
     let found = |n, listed| {

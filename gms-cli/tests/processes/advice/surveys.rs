@@ -41,6 +41,7 @@ fn one_seed_speaks_for_the_others() {
 }
 
 #[gms_lab::test(flavor = "multi_thread")]
+#[ignore = "slow, so .ci/run runs it"]
 async fn a_large_cluster_shares_its_surveys() {
     let seed = seed("seed", &[]);
     let member = |name, http| {
@@ -67,6 +68,7 @@ async fn a_large_cluster_shares_its_surveys() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_seed_that_keeps_failing_is_no_spare() {
     let mut members = cluster(3);
     let (at, seeds) = (members[0].http.clone(), seeds(&members));

@@ -40,6 +40,7 @@ fn an_opening_may_renew_its_own_offers() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn one_request_renews_hundreds_of_shards() {
     // An offer lasts T/2, and a debug build is slow with this many.
     let host = Host::with_timeout(Duration::from_secs(6));

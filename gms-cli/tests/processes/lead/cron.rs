@@ -64,6 +64,7 @@ fn an_edit_lets_runs_finish_and_a_bad_one_changes_nothing() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_killed_gms_cron_leaves_no_overlap() {
     side_by_side([as_member, as_client], |start| {
         let host = Host::start();
@@ -81,6 +82,7 @@ fn a_killed_gms_cron_leaves_no_overlap() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn the_death_of_one_runs_guardians_spares_the_other_runs() {
     let host = Host::start();
     let job = |name| {
@@ -98,6 +100,7 @@ fn the_death_of_one_runs_guardians_spares_the_other_runs() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn idle_jobs_have_no_processes() {
     let host = Host::start();
     host.crontab("b", "@yearly a\n@every 1s touch ran");

@@ -3,6 +3,7 @@
 use super::*;
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn each_file_of_a_folder_stands_alone() {
     let host = Host::start();
     let line = "@every 1s echo \"[$APP]\" $GMS_ROLE >> runs";
@@ -88,6 +89,7 @@ fn one_line_of_two_users_shows_in_status() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_passing_mistake_is_tried_again() {
     let host = Host::start();
     let shell = host.file("late");

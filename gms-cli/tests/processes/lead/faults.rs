@@ -3,6 +3,7 @@
 use super::*;
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_stop_that_has_begun_is_finished() {
     let program = format!("trap 'echo TERM >> signals' TERM; {WORK}");
     let scene = Scene::start("4s", &[], &["--stop-timeout", "1s", "--", "sh", "-c", &program]);

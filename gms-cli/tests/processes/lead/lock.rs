@@ -59,6 +59,7 @@ fn a_held_lock_differs_from_an_outage() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_suspended_waiter_queues_again() {
     let host = Host::start();
     let _other = host.join("b", &[]);
@@ -83,6 +84,7 @@ fn a_suspended_waiter_queues_again() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_frozen_member_is_not_a_held_lock() {
     let host = Host::start();
     let other = host.join("b", &[]);
@@ -183,6 +185,7 @@ fn a_lost_lock_ends_the_program() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_killed_holder_waits_only_for_its_program() {
     // Only the clock tells a proof from a lapse, so the two must be far apart.
     let timeout = 5 * T;

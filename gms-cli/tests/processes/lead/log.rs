@@ -53,6 +53,7 @@ fn output_beside_json_events_has_no_labels() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_missed_time_is_named() {
     let host = Host::start();
     let _job = host.spawn("gms lead x --at $GMS_AT --schedule '@every 1s' -- sleep 3");
@@ -60,6 +61,7 @@ fn a_missed_time_is_named() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_new_owner_repeats_no_failure() {
     let host = Host::start();
     let lead = "gms lead x --at $GMS_AT --schedule @yearly --no-rerun -- false";

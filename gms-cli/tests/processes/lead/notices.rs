@@ -26,6 +26,7 @@ fn retries_move_and_end_in_one_notice() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_notice_outlasts_its_sender() {
     let host = Host::start();
     let _member = host.join("b", &[]);
@@ -45,6 +46,7 @@ fn a_notice_outlasts_its_sender() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_notice_is_tried_again_during_the_next_run() {
     let host = Host::start();
     let program = "test -e failed && sleep 0.5 && touch hangs && exec sleep 1000; touch failed; exit 3";
@@ -65,6 +67,7 @@ fn a_late_time_is_reported_as_missed() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_hung_run_holds_up_no_notice() {
     both_ways(|host, lead| {
         let flags = format!("--schedule '@every 2s' --start-within 2s --on-failure '{NOTE}' -- sleep 1000");

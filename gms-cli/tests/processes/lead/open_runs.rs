@@ -35,6 +35,7 @@ fn a_run_is_followed_and_stopped() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_stop_outlasts_the_runs_host() {
     let host = Host::start();
     let script = r#"trap "echo yes > told" TERM; eval "$WORK""#;
@@ -48,6 +49,7 @@ fn a_stop_outlasts_the_runs_host() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_stop_ends_the_retries() {
     let host = Host::start();
     let _job = start(&host, "gms lead x --at $GMS_AT --retries 1 --retry-delay 1h", "exit 3");
@@ -72,6 +74,7 @@ fn a_stop_that_cant_act_is_refused() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_run_that_died_is_listed() {
     let host = Host::start();
     let lead = format!("{} --state-dir state", host.lead_as_member("b"));

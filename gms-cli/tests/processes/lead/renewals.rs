@@ -62,6 +62,7 @@ fn one_request_renews_a_crontab_even_while_its_output_hangs() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_crontab_renews_each_claim_at_an_older_member() {
     let requests = requests_of_a_crontab(|it| it.replace("/v1/renewals", "/v1/unknown"));
     let was_asked = |path| requests.iter().any(|(_, it)| it.contains(path));
@@ -69,11 +70,13 @@ fn a_crontab_renews_each_claim_at_an_older_member() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn runs_outlive_silently_dropped_connections() {
     drop_connections(|it| it.into());
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn single_renewals_outlive_silently_dropped_connections() {
     drop_connections(|it| it.replace("/v1/renewals", "/v1/unknown"));
 }
@@ -103,6 +106,7 @@ fn drop_connections(edit: fn(&str) -> String) {
 
 //= docs/protocol.md#cl-10
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_killed_member_costs_only_the_stop_of_the_whole_program() {
     // Only the clock tells a release from a lapse, so the two must be far apart.
     let timeout = 5 * T;
@@ -124,6 +128,7 @@ fn a_killed_member_costs_only_the_stop_of_the_whole_program() {
 
 //= docs/protocol.md#cl-4
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_job_that_has_left_its_group_does_not_pass_for_dead() {
     let host = Host::start();
     host.write("work", WORK);

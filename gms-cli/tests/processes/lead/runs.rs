@@ -19,6 +19,7 @@ fn output_is_passed_on_and_kept() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn logs_list_the_missed_times() {
     let host = Host::start();
     let lead = "--at $GMS_AT --schedule '@every 1s'";
@@ -34,6 +35,7 @@ fn logs_list_the_missed_times() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_flood_that_nobody_reads_is_stopped() {
     let host = Host::start();
     let lead = "gms lead x --at $GMS_AT --schedule '@every 1s' --run-timeout 300ms --exit -- yes";
@@ -53,6 +55,7 @@ fn a_program_may_write_after_gms_died() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn the_log_announces_the_true_first_run() {
     let host = Host::start();
     let lead = host.lead_as_member("b");
@@ -66,6 +69,7 @@ fn the_log_announces_the_true_first_run() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn another_host_follows_a_failed_run() {
     let host = Host::start();
     let _jobs = [("b", 1), ("c", 0)].map(|(name, priority)| {
@@ -93,6 +97,7 @@ fn a_stopped_run_may_finish_unsignalled() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_trusted_exit_code_ends_the_run() {
     both_ways(|host, lead| {
         let flags = "--finish-timeout 10ms --trust-exit-code";
@@ -124,6 +129,7 @@ pub(super) fn progress(host: &Host) -> Value {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn drain_and_leave_wait_for_a_run() {
     let host = Host::start();
     let _member = host.join("b", &[]);
@@ -147,6 +153,7 @@ fn drain_and_leave_wait_for_a_run() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_planned_stop_costs_no_attempt() {
     both_ways(|host, lead| {
         let schedule = once_soon();
@@ -181,6 +188,7 @@ fn any_member_fetches_output_that_lasts() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_result_outlasts_a_frozen_member() {
     let host = Host::start();
     let member = host.join("b", &[]);

@@ -42,6 +42,7 @@ pub(super) fn once_soon() -> String {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn an_interrupted_run_is_tried_three_times() {
     both_ways(|host, lead| {
         let schedule = once_soon();
@@ -62,6 +63,7 @@ fn an_interrupted_run_is_tried_three_times() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_run_that_handles_the_stop_repeats() {
     let host = Host::start();
     // The program handles the signal, and ends before `gms` sees its own.

@@ -108,6 +108,7 @@ fn a_living_member_takes_only_the_right_secret_as_a_release() {
 
 #[test]
 //= docs/protocol.md#ro-16
+#[ignore = "slow, so .ci/run runs it"]
 fn a_restarted_member_frees_only_the_turns_that_have_stopped() {
     let host = Host::with_timeout(Duration::from_secs(10));
     let mut b = host.join("b", &[]);

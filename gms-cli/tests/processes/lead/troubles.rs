@@ -10,6 +10,7 @@ fn as_member(host: &Host, name: &str) -> Guard {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn turns_that_keep_lapsing_are_a_problem() {
     gms_lab::stalls::expect_pauses();
     both_ways(|host, lead| {
@@ -27,6 +28,7 @@ fn turns_that_keep_lapsing_are_a_problem() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_host_without_the_program_is_no_standby() {
     let host = Host::start();
     host.expect("mkdir b c; ln -s /bin/true b/private", 0, "");
@@ -66,6 +68,7 @@ fn a_hundred_jobs_leave_a_host_without_programs() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_service_misses_its_program_and_runs_on() {
     let host = Host::start();
     host.expect(r#"printf '#!/bin/sh\neval "$WORK"' > work; chmod +x work"#, 0, "");
@@ -77,6 +80,7 @@ fn a_service_misses_its_program_and_runs_on() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_failing_alarm_is_a_problem() {
     let host = Host::start();
     let at = &host.member.http;
@@ -109,6 +113,7 @@ fn failed_mails_and_event_hooks_are_problems() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn planned_waiting_is_no_alarm() {
     let host = Host::start();
     let _member = host.join("b", &[]);
@@ -143,6 +148,7 @@ fn work_that_ends_as_planned_leaves_health() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn runs_and_locks_push_out_no_events() {
     // A turn that lapsed would rightly push the move out.
     let host = Host::with_timeout(2 * T);

@@ -8,6 +8,7 @@ const JOB_UNIT: &str = include_str!("../../../../deploy/systemd/gms-job@.service
 const CRON_UNIT: &str = include_str!("../../../../deploy/systemd/gms-cron.service");
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn claims_locks_and_job_files_keep_working() {
     let dir = tempfile::tempdir().unwrap();
     let mut run = alone("--member-timeout 10s --state-dir");

@@ -104,6 +104,7 @@ fn a_kept_result_closes_its_run() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn an_older_crontab_revives_no_removed_job() {
     each_since(V0_1_4, |release| {
         let (dir, member) = open_state(release);

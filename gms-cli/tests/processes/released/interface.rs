@@ -131,6 +131,7 @@ fn reports_of_the_tools_keep_their_fields() {
 
 /// Real processes show most events only by chance. The simulator writes them with the same code.
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn events_and_trace_lines_keep_their_fields() {
     // The record has what every seed showed, and any seed may show it again. So new timing does not look like a loss.
     let (mut record, mut flags) = (Record::default(), None);

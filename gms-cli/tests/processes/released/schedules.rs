@@ -4,6 +4,7 @@ use super::record::Tour;
 use super::*;
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn orders_runs_and_crontab_options_keep_working() {
     let dir = tempfile::tempdir().unwrap();
     let crontab = format!("HOME={}\n{}", dir.path().display(), recorded(V0_1_3, "options.crontab"));

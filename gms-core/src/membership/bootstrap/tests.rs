@@ -133,6 +133,7 @@ fn companions_are_asked_every_twentieth_of_t() {
 
 #[test]
 //= docs/protocol.md#st-5
+#[ignore = "slow, so .ci/run runs it"]
 fn the_other_seats_wait_before_they_found() {
     let mut waits: Vec<u64> = (0..50)
         .map(|seed| {

@@ -218,6 +218,7 @@ fn four() -> Agreement {
 //= docs/protocol.md#vw-2
 //= docs/protocol.md#vw-3
 //= docs/protocol.md#vw-8
+#[ignore = "slow, so .ci/run runs it"]
 fn two_proposers_among_three_members_decide_one_view() {
     holds("agreement, 2 ballots", three());
     holds("agreement, 2 ballots, 2 wishes, refusals", Agreement { wishes: 2, refuses: true, ..three() });
@@ -252,6 +253,7 @@ fn flaws_of_voters_break_agreement() {
 
 #[test]
 #[cfg(feature = "planted")]
+#[ignore = "slow, so .ci/run runs it"]
 fn faults_planted_in_the_machines_break_agreement() {
     let faults: [&[Planted]; 3] =
         [&[Planted::OneVoteDecides], &[Planted::AcceptedIgnored], &[Planted::PromiseForgotten]];

@@ -173,6 +173,7 @@ fn a_cluster_recovers_from_every_state() {
 
 #[test]
 //= docs/protocol.md#st-2
+#[ignore = "slow, so .ci/run runs it"]
 fn clusters_let_in_processes_that_restarted() {
     let joins = Setting { joins: Joins::AtOnce, restarts: Some(1), ..three() };
     large_holds("joins, 2 ticks, 1 restart", Setting { ticks: Some(2), ..joins.clone() });

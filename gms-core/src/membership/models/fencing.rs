@@ -197,6 +197,7 @@ fn a_member_knows_before_its_removal_for_silence() {
 
 #[test]
 //= docs/protocol.md#vw-26
+#[ignore = "slow, so .ci/run runs it"]
 fn a_deaf_member_knows_before_its_removal() {
     let mut model = one_view(0, 2, 1);
     model.setting.skips_deaf = true;
@@ -215,6 +216,7 @@ fn flaws_of_fences_are_found() {
 
 #[test]
 #[cfg(feature = "planted")]
+#[ignore = "slow, so .ci/run runs it"]
 fn faults_planted_in_the_machines_of_fences_are_found() {
     use crate::planted::Planted;
     let faults: [&[Planted]; 3] =
@@ -232,6 +234,7 @@ fn faults_planted_in_the_machines_of_fences_are_found() {
 #[test]
 //= docs/protocol.md#st-3
 //= docs/protocol.md#st-4
+#[ignore = "slow, so .ci/run runs it"]
 fn a_member_in_an_older_view_knows_too() {
     let bound = if is_full() { (2, 2, 2) } else { (1, 1, 1) };
     large_holds("fences after a seat passed", seat_passes(bound));
@@ -241,6 +244,7 @@ fn a_member_in_an_older_view_knows_too() {
 
 #[test]
 //= docs/protocol.md#st-3
+#[ignore = "slow, so .ci/run runs it"]
 fn an_expelled_member_knows_in_time() {
     large_holds("expelled", expulsion(0, 1));
     breaks("expelled, counts on", with(Flaw::ExpelledCounts, expulsion(0, 1)), IN_TIME);

@@ -90,6 +90,7 @@ async fn a_lower_version_blocks_clients_roles() {
 
 #[gms_lab::test]
 //= docs/protocol.md#ro-10
+#[ignore = "slow, so .ci/run runs it"]
 async fn a_member_owns_a_thousand_roles() {
     let [m0, m1, _m2] = ready(&MemoryNetwork::new()).await;
     // A turn that a busy machine has cost comes back only if somebody drops it.

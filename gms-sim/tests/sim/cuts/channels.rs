@@ -50,6 +50,7 @@ fn heal(world: &mut World, members: usize) {
 
 #[test]
 //= docs/protocol.md#wr-13
+#[ignore = "slow, so .ci/run runs it"]
 fn a_service_and_a_schedule_go_on_while_connections_hang() {
     for cluster in Cluster::with_each_owner(4, 3) {
         let (mut world, host) = (cluster.start(), cluster.owner);
@@ -64,6 +65,7 @@ fn a_service_and_a_schedule_go_on_while_connections_hang() {
 
 #[test]
 //= docs/protocol.md#wr-13
+#[ignore = "slow, so .ci/run runs it"]
 fn status_gets_its_answers_while_connections_hang() {
     for cluster in Cluster::with_each_owner(3, 3) {
         let mut world = cluster.start();
@@ -79,6 +81,7 @@ fn status_gets_its_answers_while_connections_hang() {
 
 #[test]
 //= docs/protocol.md#wr-13
+#[ignore = "slow, so .ci/run runs it"]
 fn a_seed_without_streams_votes_for_one_that_restarted() {
     for cluster in Cluster::with_each_owner(3, 3) {
         for (cut, restarted) in pairs(0..3, 0..3).filter(|(cut, host)| host != cut && *host != cluster.owner)
@@ -97,6 +100,7 @@ fn a_seed_without_streams_votes_for_one_that_restarted() {
 
 #[test]
 //= docs/protocol.md#wr-13
+#[ignore = "slow, so .ci/run runs it"]
 fn the_only_candidate_has_no_streams_and_a_large_record() {
     for cluster in Cluster::with_each_owner(4, 3).take(2) {
         for host in (0..4).filter(|host| *host != cluster.owner) {
@@ -116,6 +120,7 @@ fn the_only_candidate_has_no_streams_and_a_large_record() {
 
 #[test]
 //= docs/protocol.md#wr-13
+#[ignore = "slow, so .ci/run runs it"]
 fn a_failed_watch_shows_cut_streams_in_a_quiet_cluster() {
     let cluster = Cluster::with_each_owner(5, 3).next().unwrap();
     let mut world = cluster.start();
@@ -132,6 +137,7 @@ fn a_failed_watch_shows_cut_streams_in_a_quiet_cluster() {
 
 #[test]
 //= docs/protocol.md#wr-14
+#[ignore = "slow, so .ci/run runs it"]
 fn an_owner_without_datagrams_keeps_enough_lease() {
     for (cluster, kind) in pairs(Cluster::with_each_owner(4, 3), [0b0001, 0b0100, 0b0101]) {
         let host = cluster.owner;
@@ -167,6 +173,7 @@ fn without_notes_the_seeds_found_anew() {
 
 #[test]
 //= docs/protocol.md#vw-25
+#[ignore = "slow, so .ci/run runs it"]
 fn a_record_that_no_channel_carries_costs_only_the_role_that_needs_it() {
     let cluster = Cluster::with_each_owner(4, 3).nth(3).unwrap();
     let mut world = cluster.start();

@@ -18,7 +18,7 @@ use gms_core::protocol::planted::{Planted, plant};
 use gms_sim::run;
 
 use crate::replicas::reunion;
-use crate::sweep::{in_parallel, short_or_full};
+use crate::sweep::{in_parallel, short_or_full, stride};
 use crate::verdict;
 
 fn is_scripted(case: &Case) -> bool {
@@ -82,7 +82,8 @@ fn assert_caught(cases: &[&Case], clean_seeds: u64) {
 
 #[test]
 fn scripts_catch_their_faults() {
-    assert_caught(&Vec::from_iter(CASES.iter().filter(|case| is_scripted(case))), short_or_full(0, 8));
+    let cases = CASES.iter().filter(|case| is_scripted(case)).step_by(stride());
+    assert_caught(&Vec::from_iter(cases), short_or_full(0, 8));
 }
 
 #[test]
@@ -104,6 +105,7 @@ fn each_fault_is_either_caught_or_masked() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn masked_faults_break_nothing() {
     let protocol = include_str!("../../../../docs/protocol.md");
     for Masked { fault, by_rule, workload } in MASKED {
