@@ -11,29 +11,28 @@ use crate::harness::{BENCH, Failure, drivers};
 
 /// Each command, with its subject for `--help`. A test of gms-trials checks that none is missing.
 const SHOWN: [(&str, &str); 16] = [
-    ("headline", "all figures that the manual quotes"),
-    ("compare", "other membership systems under the same faults"),
-    ("render", "saved reports of `compare`, merged into one"),
-    ("accuracy", "detection time against mistakes"),
-    ("reaction", "how soon a follower's program starts"),
-    ("recovery", "how soon --members-only has the true list"),
-    ("kills", "kills among ten, in two builds"),
-    ("replicas", "how soon a killed voter is replaced"),
-    ("flood", "a death amid junk traffic"),
-    ("followers", "heartbeats while programs read events"),
-    ("takeover", "how long a job has no owner"),
-    ("late-writes", "whether an old owner writes after its successor"),
-    ("clients", "takeovers and locks of clients, beside etcd"),
-    ("cron", "the cost and the delay of cron jobs"),
-    ("floating-ip", "the outage of a floating address"),
-    ("nemesis", "jobs under random, overlapping faults"),
+    ("headline", "All figures that the manual quotes"),
+    ("compare", "Other membership systems under the same faults"),
+    ("render", "Saved reports of `compare`, merged into one"),
+    ("accuracy", "Detection time against mistakes"),
+    ("reaction", "How soon a follower's program starts"),
+    ("recovery", "How soon --members-only has the true list"),
+    ("kills", "Kills among ten members"),
+    ("replicas", "How soon a killed voter is replaced"),
+    ("flood", "A death amid junk traffic"),
+    ("followers", "Heartbeats while programs read events"),
+    ("takeover", "How long a job has no owner"),
+    ("late-writes", "Whether an old owner writes after its successor"),
+    ("clients", "Takeovers and locks of clients, beside etcd"),
+    ("cron", "The cost and the delay of cron jobs"),
+    ("floating-ip", "The outage of a floating address"),
+    ("nemesis", "Jobs under random, overlapping faults"),
 ];
 const HIDDEN: [&str; 5] = ["relay", "follow", "probe", "write-lines", "lend-network"];
 
 /// The commands without their flags, for `--help` and for suggestions after a typo.
 pub(crate) fn commands() -> impl Iterator<Item = clap::Command> {
-    let shown =
-        SHOWN.map(|(name, subject)| clap::Command::new(name).about(format!("In gms-trials: {subject}")));
+    let shown = SHOWN.map(|(name, subject)| clap::Command::new(name).about(subject));
     shown.into_iter().chain(HIDDEN.map(|name| clap::Command::new(name).hide(true)))
 }
 

@@ -81,7 +81,7 @@ pub(crate) fn trials() -> Result<PathBuf, Failure> {
     let beside = myself()?.with_file_name(TRIALS);
     // `cargo run` promises the current source. A direct call may have no Cargo, as under sudo.
     if std::env::var_os("CARGO").is_none() && beside.exists() {
-        tell(&format!("running {}, built {} ago", beside.display(), age(&beside)));
+        tell(&format!("using {}, built {} ago", beside.display(), age(&beside)));
         return Ok(beside);
     }
     let (profile, folder) = if cfg!(debug_assertions) { ("dev", "debug") } else { ("release", "release") };
