@@ -107,7 +107,7 @@ test_step() {
     local limit=$1 name=$2 crate=${3%/*} program variables=()
     wanted "$name" || return 0
     # In the workspace, the first of the two programs called gms_core is empty.
-    program=$(realpath -e "$(sed -n "s|.*Executable .*(\(.*/${3#*/}-[0-9a-f]*\))\$|\1|p" "$tally/programs" | tail -n 1)")
+    program=$(realpath -e "$(sed -n "s|.*Executable .*(\(.*/${3##*/}-[0-9a-f]*\))\$|\1|p" "$tally/programs" | tail -n 1)")
     shift 3
     while [ "$1" != -- ]; do variables+=("$1") && shift; done
     step "$limit" "$name" env -C "$crate" "${variables[@]}" "$program" "${@:2}"
