@@ -70,7 +70,7 @@ pub mod daemon {
     pub use crate::recorder::Recorder;
     pub use crate::runs::RunKeeper;
     pub use crate::server::Serving;
-    pub use crate::sink::{LineSink, Lines};
+    pub use crate::sink::{LineSink, LineWriter, Lines};
     pub use crate::start::serve_recorded;
 }
 

@@ -1,7 +1,7 @@
 //! Writes lines on a separate thread, so that a full pipe or a slow disk never blocks the caller.
 
 use std::io::{self, Write};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
@@ -31,6 +31,8 @@ struct Shared {
     /// Lines written, or kept for the next attempt.
     written: Mutex<u64>,
     progress: Condvar,
+    /// Whether anyone has ever waited for `progress`. Each signal costs a system call.
+    is_awaited: AtomicBool,
 }
 
 impl LineSink {
@@ -46,17 +48,30 @@ impl LineSink {
         target: impl Write + Send + 'static,
         lost_line: fn(u64) -> String,
     ) -> io::Result<Self> {
-        let (queue, lines) = mpsc::sync_channel(capacity);
-        let shared = Arc::new(Shared::default());
-        let far = Arc::clone(&shared);
+        let (sink, mut writer) = Self::with_writer(capacity, target, lost_line);
         std::thread::Builder::new().name(name.to_owned()).spawn(move || {
-            write_lines(&lines, Target { inner: target, buffer: Vec::new(), lost_line }, &far)
+            while let Ok(first) = writer.lines.recv() {
+                writer.write_from(first);
+            }
+            writer.target.write_out();
         })?;
-        Ok(Self { queue, shared })
+        Ok(sink)
+    }
+
+    /// Like [`spawn`](Self::spawn), for a caller that has its own thread for writing.
+    pub fn with_writer(
+        capacity: usize,
+        target: impl Write + Send + 'static,
+        lost_line: fn(u64) -> String,
+    ) -> (Self, LineWriter) {
+        let ((queue, lines), shared) = (mpsc::sync_channel(capacity), Arc::<Shared>::default());
+        let target = Target { inner: Box::new(target), buffer: Vec::new(), lost_line };
+        (Self { queue, shared: Arc::clone(&shared) }, LineWriter { lines, target, shared })
     }
 
     /// Waits until everything queued so far is written, at most for `timeout`.
     pub fn flush(&self, timeout: Duration) {
+        self.shared.is_awaited.store(true, Ordering::Release);
         let goal = self.shared.queued.load(Ordering::Acquire);
         let written = self.shared.written.lock().unwrap_or_else(PoisonError::into_inner);
         drop(self.shared.progress.wait_timeout_while(written, timeout, |written| *written < goal));
@@ -90,31 +105,50 @@ impl Write for LineSink {
     }
 }
 
-fn write_lines(lines: &Receiver<Vec<u8>>, mut target: Target<impl Write>, shared: &Shared) {
-    while let Ok(first) = lines.recv() {
-        let mut taken = 0;
-        let mut next = Some(first);
-        while let Some(line) = next {
-            taken += 1;
-            target.take(&line, &shared.lost);
-            next = lines.try_recv().ok();
+/// The far end of a [`LineSink`].
+pub struct LineWriter {
+    lines: Receiver<Vec<u8>>,
+    target: Target,
+    shared: Arc<Shared>,
+}
+
+impl LineWriter {
+    /// Writes the lines that wait. It blocks for as long as the target does.
+    pub fn write_queued(&mut self) {
+        if let Ok(first) = self.lines.try_recv() {
+            self.write_from(first);
         }
-        target.write_out();
-        *shared.written.lock().unwrap_or_else(PoisonError::into_inner) += taken;
-        shared.progress.notify_all();
     }
-    target.write_out();
+
+    fn write_from(&mut self, first: Vec<u8>) {
+        let mut taken = 0;
+        for line in std::iter::once(first).chain(self.lines.try_iter()) {
+            taken += 1;
+            self.target.take(&line, &self.shared.lost);
+        }
+        self.target.write_out();
+        *self.shared.written.lock().unwrap_or_else(PoisonError::into_inner) += taken;
+        if self.shared.is_awaited.load(Ordering::Acquire) {
+            self.shared.progress.notify_all();
+        }
+    }
+}
+
+impl std::fmt::Debug for LineWriter {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("LineWriter").field("shared", &self.shared).finish_non_exhaustive()
+    }
 }
 
 /// Where lines go. What the target does not take stays here, so that a full disk tears no line, and writing goes on as
 /// soon as there is space again.
-struct Target<W> {
-    inner: W,
+struct Target {
+    inner: Box<dyn Write + Send>,
     buffer: Vec<u8>,
     lost_line: fn(u64) -> String,
 }
 
-impl<W: Write> Target<W> {
+impl Target {
     /// Takes a line, or counts it as lost if the buffer can't be emptied.
     fn take(&mut self, line: &[u8], lost: &AtomicU64) {
         if self.buffer.len() >= BUFFER_BYTES {

@@ -10,6 +10,7 @@ mod health;
 mod http;
 mod on_event;
 mod open_files;
+mod printer;
 mod private_files;
 mod pump;
 mod reload;
@@ -27,8 +28,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gms_core::event::{Event, StopReason};
-use gms_core::{Builder, EventStream, Gms, Timestamp, clock};
+use gms_core::event::StopReason;
+use gms_core::{Builder, Gms, Timestamp, clock};
 use gms_http::daemon::{LineSink, Recorder, Serving};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::Mutex;
@@ -50,7 +51,8 @@ pub(crate) use socket::check as check_socket;
 
 use super::realtime::{self, Denied};
 use access::OwnKey;
-use pump::Pump;
+use printer::Printer;
+use pump::{Pump, Pumped};
 use transport::Opened;
 
 /// How long queued lines may take to be written at the end.
@@ -245,7 +247,8 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
     realtime::report_to(&remarks);
     let extras = http::extras(config, keys, operators, remarks.subscribe());
     let servers = http::serve(http, socket, &recorder, options, extras)?;
-    let pump = Pump::start(&args.outside, recorder, &started, own_key.clone(), job.is_some(), remarks)?;
+    let (pump, printer) =
+        Pump::start(&args.outside, recorder, &started, own_key.clone(), job.is_some(), remarks)?;
     if args.outside.notify_early {
         service::tell_ready(&started);
     } else if args.member.members_only {
@@ -259,7 +262,7 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
     let job = job.map(|job| job.holding(sockets));
     let lead = job.map(|job| Lead::start(&gms, keeper, job)).transpose()?.flatten();
     let lead = lead.map(|lead| Arc::new(Mutex::new(lead)));
-    let ended = follow(&gms, events.with_quiet(), pump, &mut signals, lead.as_ref()).await;
+    let ended = follow(&gms, (events.with_quiet(), pump), &printer, &mut signals, lead.as_ref()).await;
     drop(socket_file);
     if let Some(mut checker) = checker {
         checker.stop().await;
@@ -323,25 +326,17 @@ fn catch(kind: SignalKind) -> Result<Signal, Failure> {
 /// Passes events on until the member stopped; `None` when a second signal ended it.
 async fn follow(
     gms: &Gms,
-    mut events: EventStream,
-    mut pump: Pump,
+    feed: Pumped,
+    printer: &Arc<Printer<Pumped>>,
     signals: &mut Signals,
     lead: Option<&Arc<Mutex<Lead>>>,
 ) -> Option<StopReason> {
     let mut leaving = Leaving::default();
+    let mut printing = pin!(printer.run(feed));
     loop {
         tokio::select! {
-            event = events.next_stamped() => match event {
-                Some(event) => {
-                    let is_last = matches!(event.event, Event::Stopped { .. });
-                    pump.tell(&event);
-                    if is_last {
-                        // A further signal has nothing to end.
-                        return Some(finish(gms, pump).await);
-                    }
-                }
-                None => return Some(finish(gms, pump).await),
-            },
+            // A further signal has nothing to end.
+            () = &mut printing => return Some(finish(gms, printer.stop().1).await),
             () = signals.next() => {
                 match leaving.signalled(clock::now()) {
                     SignalAction::Leave => {
@@ -357,7 +352,7 @@ async fn follow(
                     SignalAction::Nothing => {}
                     SignalAction::Quit => {
                         gms.abort();
-                        pump.close(Duration::ZERO).await;
+                        printer.stop().1.close(Duration::ZERO).await;
                         return None;
                     }
                 }

@@ -1,16 +1,20 @@
 //! Passes events to stdout, and to the backlog that HTTP readers and `--on-event` follow. It waits for neither.
 
 use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use gms_api::{Event, EventKind, JobChangeKind};
-use gms_core::StampedEvent;
+use gms_core::{EventStream, StampedEvent};
 use gms_http::daemon::{LineSink, Lines as _, Recorder, Remarks};
 use tokio::sync::watch;
 use tracing::Level;
 
 use super::access::OwnKey;
 use super::on_event::OnEvent;
+use super::printer::{Feed, Printer};
 use super::replica_log::{self, ReplicaLog};
 use super::service;
 use crate::args::OutsideArgs;
@@ -40,6 +44,18 @@ pub(super) struct Pump {
     replica_log: ReplicaLog,
 }
 
+/// A member's events, and where they go.
+pub(super) type Pumped = (EventStream, Pump);
+
+impl Feed for Pumped {
+    fn poll_event(&mut self, context: &mut Context<'_>) -> Poll<bool> {
+        let (events, pump) = self;
+        // The stream keeps the waker when this future is dropped.
+        let event = ready!(pin!(events.next_stamped()).poll(context)).inspect(|event| pump.tell(event));
+        Poll::Ready(event.is_some_and(|it| !matches!(it.event, gms_core::Event::Stopped { .. })))
+    }
+}
+
 impl Pump {
     /// Starts the printing thread and the `--on-event` hook, and gives both the event `started`.
     /// Where a program of the user's has stdout, events go to stderr.
@@ -50,7 +66,7 @@ impl Pump {
         own_key: OwnKey,
         has_program: bool,
         remarks: watch::Sender<Remarks>,
-    ) -> Result<Self, Failure> {
+    ) -> Result<(Self, Arc<Printer<Pumped>>), Failure> {
         // The sink takes a plain function, which can't capture the stream.
         let lost: fn(u64) -> String = match (has_program, args.json) {
             (true, true) => |missed| prioritized(io::stderr(), Level::WARN, &lagged(missed)),
@@ -60,7 +76,7 @@ impl Pump {
         };
         let out: Box<dyn io::Write + Send> =
             if has_program { Box::new(io::stderr()) } else { Box::new(io::stdout()) };
-        let stdout = LineSink::spawn("gms-stdout", QUEUE_LINES, out, lost).map_err(crate::exit::no_thread)?;
+        let (stdout, writer) = LineSink::with_writer(QUEUE_LINES, out, lost);
         let reader = if args.with_quiet { recorder.reader().with_quiet() } else { recorder.reader() };
         let start_hook = |program| OnEvent::start(program, json(started), reader, !args.no_evidence, remarks);
         let on_event = args.on_event.clone().map(start_hook);
@@ -76,11 +92,11 @@ impl Pump {
             replica_log: ReplicaLog::default(),
         };
         pump.print(started, &json(started));
-        Ok(pump)
+        Ok((pump, Printer::start(writer).map_err(crate::exit::no_thread)?))
     }
 
     /// Passes one event on.
-    pub(super) fn tell(&mut self, stamped: &StampedEvent) {
+    fn tell(&mut self, stamped: &StampedEvent) {
         let mut event = self.recorder.describe(stamped);
         self.own_key.advise(&stamped.event, &mut event.kind);
         // First, so that a script which reacts to the printed line finds the event over HTTP.

@@ -15,6 +15,10 @@ use crate::args::SentinelArgs;
 
 /// Passes on what happened. The member is ready once it may act for the cluster.
 pub(super) fn tell(event: &Event) {
+    // Without a service manager, spare each view its sentence.
+    if std::env::var_os("NOTIFY_SOCKET").is_none() {
+        return;
+    }
     match event.kind {
         EventKind::LeaseStarted { .. } => tell_ready(event),
         EventKind::Stopped { .. } => notify(&[NotifyState::Stopping, NotifyState::Status(&event.sentence())]),
