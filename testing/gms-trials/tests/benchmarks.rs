@@ -138,6 +138,7 @@ fn a_crowd_is_measured_beside_a_fan_out() {
     for (gms, system) in [(&report["runs"][1], "gms"), (&report["runs"][2], "program")] {
         let faults: Vec<&Value> = gms["noticed_s"].as_array().unwrap().iter().map(|pair| &pair[0]).collect();
         assert_eq!(gms["system"], system);
+        assert!(gms["bare_beside_s"]["median"].is_number(), "{gms}");
         let singles = if system == "program" { &["kill", "leave"][..] } else { &["kill"] };
         assert_eq!(faults, [singles, &["kill_coordinator", "kill_tenth"]].concat());
         // None of these faults waits for the member timeout.

@@ -12,7 +12,7 @@ use std::fs::{self, File};
 use std::io;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use rustix::process::{Pid, Signal, getpriority_process, kill_process, setpriority_process};
 
@@ -21,7 +21,7 @@ use super::member::{credential_flags, credentials};
 use super::tally::{TALLIES, Tally};
 use super::{Contender, Setup};
 use crate::harness::{
-    self, Burden, CLUSTER, Failure, GMS, Hosts, Peer, Running, System, Tail, Used, nanos, now,
+    self, Burden, CLUSTER, Failure, GMS, Hosts, Peer, Running, System, Tail, Used, nanos, now, tell,
 };
 
 /// The number of seeds (voters), which are the first members. Each has its own host, so that the
@@ -32,6 +32,8 @@ pub(super) const SEEDS: usize = 3;
 pub(super) const LONER: usize = SEEDS;
 /// The first member's port. All members' ports stay below the kernel's ephemeral range.
 const FIRST_PORT: u16 = 10_000;
+/// The same for the bare fan-out, which may share its addresses with a cluster.
+const FIRST_BARE_PORT: u16 = 12_000;
 /// How often to read the tallies. Rarely is enough: they have timestamps, and reading costs CPU
 /// time.
 const TICK: Duration = Duration::from_millis(250);
@@ -53,6 +55,8 @@ pub(super) struct Seen {
     pub(super) coordinator: Option<usize>,
     /// When it first lost contact with the majority.
     pub(super) isolated_at: Option<u64>,
+    /// Each early warning that it got: the quiet member's place, and the time.
+    pub(super) warnings: Vec<(usize, u64)>,
 }
 
 /// The processes, and what they have reported. Dropping it kills them.
@@ -67,6 +71,7 @@ pub(super) struct Crowd<'a> {
     outputs: Vec<(Tail, Option<Follower>)>,
     /// The wall clock when the boot clock was 0.
     booted: u64,
+    first_port: u16,
     pub(super) seen: Vec<Seen>,
     /// When each victim was ended or cut off, by place.
     pub(super) lost_at: BTreeMap<usize, u64>,
@@ -94,23 +99,26 @@ impl<'a> Crowd<'a> {
             cluster,
             outputs: Vec::new(),
             booted: (gms_core::clock::unix_us() * 1000).saturating_sub(now()),
+            first_port: if contender == Contender::Bare { FIRST_BARE_PORT } else { FIRST_PORT },
             seen: vec![Seen::default(); size],
             lost_at: BTreeMap::new(),
         };
         let tallies = crowd.output("tallies", None).map_err(failed)?;
         for place in 0..size {
             setup.interrupt.check()?;
+            let name = crowd.name(place);
             let out = if contender.is_program() {
                 // `gms run` needs its own file, because it may write a long line in several parts.
-                crowd.output(&format!("{place}.events"), Some(Follower::default()))
+                crowd.output(&format!("{name}.events"), Some(Follower::default()))
             } else {
                 tallies.try_clone()
             };
             let (out, words) = (out.map_err(failed)?, crowd.words(contender, place)?);
-            let member = crowd.cluster.spawn_reporter(crowd.host(place), words, "crowd", |command| {
-                // Use the variable, because older builds would reject `--no-evidence`.
+            let member = crowd.cluster.spawn_reporter(crowd.host(place), words, &name, |command| {
+                // Use variables, because older builds would reject the flags.
                 command
                     .env(TALLIES, "1")
+                    .env("GMS_WITH_QUIET", "1")
                     .envs((!args.evidence).then_some(("GMS_NO_EVIDENCE", "1")))
                     .stdout(out)
             })?;
@@ -138,7 +146,7 @@ impl<'a> Crowd<'a> {
         if contender.is_program() {
             let (name, join) = (me.port(), seeds.join(","));
             let line = format!(
-                "./{GMS} run --json --log=error --http=127.0.0.1:0 --cluster={CLUSTER} --name={name} --bind={me} --join={join}"
+                "./{GMS} run --json --log=warn --http=127.0.0.1:0 --cluster={CLUSTER} --name={name} --bind={me} --join={join}"
             );
             words.extend(line.split(' ').map(Into::into));
             words.extend(credential_flags(args.transport).into_iter().map(Into::into));
@@ -157,8 +165,40 @@ impl<'a> Crowd<'a> {
     }
 
     fn address(&self, place: usize) -> SocketAddr {
-        let port = FIRST_PORT + u16::try_from(place).expect("--members has a bound");
+        let port = self.first_port + u16::try_from(place).expect("--members has a bound");
         SocketAddr::new(self.cluster.ip(self.host(place)), port)
+    }
+
+    /// A member and its files are named after its port.
+    fn name(&self, place: usize) -> String {
+        self.address(place).port().to_string()
+    }
+
+    fn log(&self, place: usize) -> String {
+        self.cluster.text_of(&format!("{}.log", self.name(place)))
+    }
+
+    /// Fails if a member has logged an error.
+    pub(super) fn check_logs(&mut self) -> Result<(), Failure> {
+        let error = |place| self.log(place).lines().find(|line| line.contains(" ERROR ")).map(String::from);
+        let first = (0..self.seen.len()).find_map(error);
+        first.map_or(Ok(()), |line| Err(self.cluster.give_up(&line)))
+    }
+
+    /// Keeps the members' logs and events, and says where. The file `timeline` gets the faults and
+    /// the `harm`, each with its time and place.
+    pub(super) fn keep_evidence(&mut self, mut harm: Vec<(u64, usize, &str)>) -> Result<(), Failure> {
+        harm.extend(self.lost_at.iter().map(|(place, at)| (*at, *place, "was hit by a fault")));
+        harm.sort_unstable();
+        let line = |(at, place, what): (u64, usize, &str)| {
+            let wall = humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_nanos(self.booted + at));
+            format!("{wall} {at} {} {what}\n", self.name(place))
+        };
+        let timeline: String = harm.into_iter().map(line).collect();
+        self.cluster.folder.keep();
+        let folder = self.cluster.folder.path().display();
+        tell(&format!("the members' logs and events are kept in {folder}: begin with the file timeline"));
+        self.cluster.write("timeline", &timeline)
     }
 
     /// The places of the members that no fault has hit.
@@ -171,7 +211,7 @@ impl<'a> Crowd<'a> {
         Used::of(self.members[place].0.id())
     }
 
-    /// Sends these members a signal that ends them.
+    /// Sends these members a signal that ends or freezes them.
     pub(super) fn end(&mut self, victims: &[usize], signal: Signal) -> Result<(), Failure> {
         // The first death wakes all members, which would delay the other signals. So raise this
         // thread's priority, which works only as root.
@@ -193,8 +233,10 @@ impl<'a> Crowd<'a> {
 
     /// Cuts the host of [`LONER`] off.
     pub(super) fn lose_host(&mut self) -> Result<(), Failure> {
+        // Starting a program for the fault would count as detection time.
+        let mut switch = self.cluster.net.lab()?.switch()?;
         self.lost_at.insert(LONER, now());
-        Ok(self.cluster.net.lab()?.lose_hosts(&[LONER + 1])?)
+        Ok(switch.disconnect(LONER + 1)?)
     }
 
     /// Waits until `moment` gives a time for every survivor, and returns the latest. `None` on
@@ -211,7 +253,7 @@ impl<'a> Crowd<'a> {
         Ok(None)
     }
 
-    /// Waits for `time`, and then reads the members' reports. Fails if one has logged an error.
+    /// Waits for `time`, and then reads the members' reports. Fails if one has ended with an error.
     pub(super) fn watch(&mut self, time: Duration) -> Result<(), Failure> {
         let deadline = now() + nanos(time);
         while let Some(left) = deadline.checked_sub(now()) {
@@ -220,10 +262,13 @@ impl<'a> Crowd<'a> {
         }
         let read = self.read();
         read.map_err(|error| Failure::fault(format!("what a member printed can't be read: {error}")))?;
-        let log = self.cluster.text_of("crowd.log");
-        let complaint: Vec<&str> = log.lines().take(3).collect();
-        if !complaint.is_empty() {
-            return Err(Failure::fault(complaint.join("; ")));
+        for place in Vec::from_iter(self.survivors()) {
+            if matches!(self.members[place].0.try_wait(), Ok(Some(_)))
+                && let Some(last_words) = self.log(place).lines().last()
+            {
+                let complaint = format!("{} has ended: {last_words}", self.name(place));
+                return Err(self.cluster.give_up(&complaint));
+            }
         }
         if self.members.iter_mut().all(|member| matches!(member.0.try_wait(), Ok(Some(_)))) {
             return Err(Failure::fault("all members have ended: check that the program is a build of gms"));
@@ -245,7 +290,7 @@ impl<'a> Crowd<'a> {
     }
 
     fn note(&mut self, tally: &Tally) {
-        let place = |port: u16| usize::from(port - FIRST_PORT);
+        let place = |port: u16| usize::from(port - self.first_port);
         let whole_at = (tally.size == self.seen.len()).then_some(tally.at);
         let isolated_at = tally.isolated.then_some(tally.at);
         let seen = &mut self.seen[place(tally.me)];
@@ -257,6 +302,7 @@ impl<'a> Crowd<'a> {
             seen.removed_at.insert(gone, tally.at);
             seen.first_removed_at.entry(gone).or_insert(tally.at);
         }
+        seen.warnings.extend(tally.quiet.map(|port| (place(port), tally.at)));
         seen.coordinator = tally.coordinator.map(place);
     }
 }

@@ -1,11 +1,12 @@
 //! Converts the events of `gms run --json` into tallies, for `gms-bench scale`.
 //!
 //! A *tally* says how many members a member sees, and which it has just removed. The benchmark's
-//! own member programs print tallies directly. For `gms run`, four events matter:
+//! own member programs print tallies directly. For `gms run`, five events matter:
 //!
 //! - `view_installed`: the member has a new member list.
 //! - `isolated` and `connected`: it has lost or regained contact with a majority of the voters.
 //! - `excluded`: it is no longer in the cluster.
+//! - `member_quiet`: it has an early warning of a peer.
 
 use std::time::UNIX_EPOCH;
 
@@ -23,6 +24,7 @@ struct Event<'a> {
     at: &'a str,
     event: &'a str,
     me: &'a str,
+    member: Option<&'a str>,
     coordinator: Option<&'a str>,
     members: Vec<IgnoredAny>,
     left: Vec<&'a str>,
@@ -50,7 +52,7 @@ impl Follower {
         let event: Event<'_> = serde_json::from_str(line)?;
         let at =
             nanos(humantime::parse_rfc3339(event.at)?.duration_since(UNIX_EPOCH)?).saturating_sub(booted);
-        let mut next = Tally { at, me: event.me.parse()?, gone: Vec::new(), ..self.last };
+        let mut next = Tally { at, me: event.me.parse()?, gone: Vec::new(), quiet: None, ..self.last };
         match event.event {
             "view_installed" => {
                 next.gone = [event.left, event.crashed, event.expelled, event.gone]
@@ -61,6 +63,7 @@ impl Follower {
                 next.size = event.members.len();
                 next.coordinator = event.coordinator.map(str::parse).transpose()?;
             }
+            "member_quiet" => next.quiet = event.member.map(str::parse).transpose()?,
             "isolated" => next.isolated = true,
             "connected" => next.isolated = false,
             "excluded" => (next.size, next.gone, next.isolated) = (0, vec![next.me], false),
@@ -76,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn views_and_lost_leases_become_tallies() {
+    fn views_warnings_and_lost_leases_become_tallies() {
         let mut follower = Follower::default();
         let mut read = |rest: &str| {
             let line = format!(r#"{{"at":"1970-01-01T00:00:03Z","me":"7","event":{rest}}}"#);
@@ -92,9 +95,12 @@ mod tests {
             gone: vec![4, 6, 8],
             coordinator: Some(5),
             isolated: false,
+            quiet: None,
         };
         assert_eq!(view.as_ref(), Some(&expected));
         assert_eq!(read(r#""lease_started""#), None);
+        let warned = Tally { gone: Vec::new(), quiet: Some(5), ..expected };
+        assert_eq!(read(r#""member_quiet","member":"5""#), Some(warned));
         assert_eq!(read(r#""isolated""#), Some(Tally { gone: Vec::new(), isolated: true, ..expected }));
         assert_eq!(read(r#""connected""#), Some(Tally { gone: Vec::new(), ..expected }));
     }

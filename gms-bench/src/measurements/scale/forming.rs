@@ -1,7 +1,7 @@
 //! `gms-bench scale --tries`: checks that a large cluster forms reliably, and recovers from
 //! overload.
 //!
-//! Each try starts a *crowd* of `gms run` processes at once. They must form a cluster without
+//! Each try starts a *crowd* of member processes at once. They must form a cluster without
 //! *harm*: no healthy member may be removed or *isolated*. A member is isolated when it loses
 //! contact with a majority of the *seeds* (voters), and with that its lease to act.
 //!
@@ -42,7 +42,7 @@ impl Try {
         // If the last membership change made a member miss its lease renewal, that shows within
         // this time.
         crowd.watch(setup.args.member_timeout * 3 / 2)?;
-        formed.count_harm(&crowd);
+        formed.conclude(&mut crowd)?;
         let starves = formed.formed_s.is_some() && setup.args.busy > 0;
         let starved = starves.then(|| starve(setup, &mut crowd, formed.clone())).transpose()?;
         Ok(Self { formed, starved })
@@ -54,13 +54,22 @@ impl Try {
         !self.formed.system.is_ours() || self.formed.is_sound() && is_back
     }
 
-    fn row(&self) -> [String; 7] {
+    fn row(&self) -> [String; 8] {
         let Self { formed: run, starved } = self;
         let harm = format!("{}, {}", run.healthy_removed, run.healthy_isolated);
         let [whole, later_harm] = starved.as_ref().map_or_else(|| [DASH; 2].map(Into::into), Starved::cells);
         let seeds = starved.as_ref().map_or(run.seeds_isolated, |it| it.seeds_isolated);
         let cluster = format!("{} × {}", run.members, run.system);
-        [cluster, time(run.started_s), formed(run), harm, whole, later_harm, format!("{seeds} of {SEEDS}")]
+        [
+            cluster,
+            time(run.started_s),
+            formed(run),
+            run.false_warnings.to_string(),
+            harm,
+            whole,
+            later_harm,
+            format!("{seeds} of {SEEDS}"),
+        ]
     }
 }
 
@@ -78,8 +87,16 @@ pub(super) fn failures(tries: &[Try]) -> usize {
 
 pub(super) fn markdown(tries: &[Try]) -> String {
     let (harm, later) = ("removed, isolated", "removed, isolated by then");
-    let head =
-        ["members", "starting all", "formed after", harm, "whole again after", later, "voters isolated"];
+    let head = [
+        "members",
+        "starting all",
+        "formed after",
+        "false warnings",
+        harm,
+        "whole again after",
+        later,
+        "voters isolated",
+    ];
     let table = table(&head, tries.iter().map(Try::row));
     format!("{table}\nFailed tries: {} of {}. A baseline is not judged.\n", failures(tries), tries.len())
 }
@@ -97,7 +114,11 @@ fn starve(setup: &Setup, crowd: &mut Crowd<'_>, mut run: Run) -> Result<Starved,
     // Heartbeats missed during the loops can still end a lease or cause a removal afterwards.
     crowd.watch(setup.args.member_timeout * 3 / 2)?;
     let whole_again_s = crowd.last(|seen| seen.sound_since)?.map(|at| seconds(ended, at));
-    run.count_harm(crowd);
+    let harm = run.count_harm(crowd);
+    if whole_again_s.is_none() {
+        crowd.keep_evidence(harm.entries())?;
+    }
+    crowd.check_logs()?;
     let Run { healthy_removed: removed, healthy_isolated: isolated, seeds_isolated, .. } = run;
     Ok(Starved { whole_again_s, removed, isolated, seeds_isolated })
 }

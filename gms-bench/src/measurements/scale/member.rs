@@ -1,7 +1,8 @@
 //! `gms-bench crowd-member`: one process of a large cluster in `gms-bench scale`.
 //!
 //! Normally it runs a GMS member with encryption. At each membership change it prints a `Tally`:
-//! how many members it sees, and which it has just removed.
+//! how many members it sees, and which it has just removed. Its other events go to standard
+//! error, to explain a failed run.
 //!
 //! With `--bare`, it runs the *bare fan-out* instead, which shows how fast this machine can spread
 //! news of a death at best. The first process holds a TCP connection to every other. When one
@@ -88,7 +89,7 @@ async fn follow(args: &CrowdMemberArgs) -> Result<(), Box<dyn Error>> {
     let seeds = args.seeds.iter().map(ToString::to_string);
     let builder =
         Gms::builder(CLUSTER).name(me.to_string()).timing(timing).join(seeds).raise_seed_priority(true);
-    let (_gms, mut events) = if args.transport == Carrier::Udp {
+    let (_gms, events) = if args.transport == Carrier::Udp {
         let transport = UdpTransport::builder().keys(KeyRing::read(KEY_FILE)?);
         builder.start(transport.bind(&args.me.to_string()).await?).await?
     } else {
@@ -96,9 +97,11 @@ async fn follow(args: &CrowdMemberArgs) -> Result<(), Box<dyn Error>> {
         let transport = QuicTransport::builder(CLUSTER).identity(Identity::Files(TlsFiles { cert, key, ca }));
         builder.start(transport.member_timeout(args.member_timeout).bind(&args.me.to_string()).await?).await?
     };
+    let mut events = events.with_quiet();
     let mut last = Tally { me, ..Tally::default() };
     while let Some(event) = events.next().await {
-        last = Tally { at: now(), gone: Vec::new(), ..last };
+        last = Tally { at: now(), gone: Vec::new(), quiet: None, ..last };
+        log(last.at, &event)?;
         match event {
             Event::ViewInstalled(change) => {
                 let gone = change.crashed.iter().map(|removed| &removed.member).chain(&change.gone);
@@ -106,6 +109,7 @@ async fn follow(args: &CrowdMemberArgs) -> Result<(), Box<dyn Error>> {
                 last.size = change.view.len();
                 last.coordinator = Some(change.view.coordinator().endpoint.addr.port());
             }
+            Event::Quiet { member } => last.quiet = Some(member.endpoint.addr.port()),
             Event::Isolated(_) => last.isolated = true,
             Event::Connected(_) => last.isolated = false,
             Event::Excluded { .. } => (last.size, last.gone, last.isolated) = (0, vec![me], false),
@@ -115,6 +119,18 @@ async fn follow(args: &CrowdMemberArgs) -> Result<(), Box<dyn Error>> {
         last.print()?;
     }
     Ok(())
+}
+
+/// Logs an event in one write, unless its tally says enough.
+fn log(at: u64, event: &Event) -> std::io::Result<()> {
+    let line = match event {
+        Event::ViewInstalled(_) | Event::Quiet { .. } => return Ok(()),
+        Event::FinalCheckFailed { .. } | Event::Excluded { .. } | Event::Isolated(_) => {
+            format!("{at} {event:?}\n")
+        }
+        _ => format!("{at} {event}\n"),
+    };
+    std::io::stderr().write_all(line.as_bytes())
 }
 
 /// Holds a connection to each process. When one breaks, writes that process's port to all others.

@@ -10,6 +10,7 @@
 mod crowd;
 mod events;
 mod forming;
+mod harm;
 pub mod member;
 mod report;
 mod run;
@@ -35,7 +36,8 @@ const EXAMPLES: &str = "Examples:
 
 Writes scale.json, scale.md and scale.svg to --out, or with --tries forming.json and forming.md.
 Ends with 1 if a cluster of GMS does not form, misses a fault, or removes or isolates a healthy
-member. Beside busy loops, it only has to be whole again afterwards.";
+member. Beside busy loops, it only has to be whole again afterwards. After such a failure or a
+false warning, the members' logs and events stay in a temporary folder, whose name is printed.";
 
 /// `gms-bench scale`
 #[derive(Clone, Debug, clap::Args)]
@@ -57,7 +59,8 @@ pub struct ScaleArgs {
     #[arg(long)]
     idle_baseline: bool,
     /// What is measured besides the baseline and --peers, separated by commas
-    #[arg(long, value_delimiter = ',', value_enum, default_values = ["bare", "gms", "program"], conflicts_with = "tries")]
+    #[arg(long, value_delimiter = ',', value_enum, default_values = ["bare", "gms", "program"])]
+    #[arg(default_value_if("tries", clap::builder::ArgPredicate::IsPresent, "program"))]
     systems: Vec<Contender>,
     /// Faults to inject into each cluster, separated by commas
     #[arg(long, value_delimiter = ',', value_enum, default_values = ["kill", "leave", "lose-host", "kill-coordinator", "kill-tenth"])]
@@ -65,7 +68,7 @@ pub struct ScaleArgs {
     /// Let gms run print the evidence of each removal, as older builds always do
     #[arg(long)]
     evidence: bool,
-    /// Only form clusters of gms run, this many times
+    /// Only form clusters, this many times. The default for --systems is then program
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..))]
     tries: Option<u8>,
     /// Number of busy loops that starve each of those clusters
@@ -80,7 +83,7 @@ pub struct ScaleArgs {
     /// Number of addresses that the members without a vote share
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=200))]
     hosts: u8,
-    /// Number of single kills, and of leaves, if the cluster has enough members
+    /// Number of single kills, of leaves and of freezes, if the cluster has enough members
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u8).range(1..))]
     kills: u8,
     /// Member timeout of GMS
@@ -128,6 +131,10 @@ impl Contender {
         matches!(self, Self::Gms | Self::Program)
     }
 
+    const fn is_gms(self) -> bool {
+        self.is_ours() || self.is_program()
+    }
+
     const fn is_program(self) -> bool {
         matches!(self, Self::Program | Self::Baseline)
     }
@@ -173,7 +180,7 @@ pub(crate) fn command(args: &ScaleArgs) -> Result<(), Failure> {
     let cases = sizes.into_iter().flat_map(|members| systems.clone().map(move |system| (system, members)));
     match args.tries {
         Some(tries) => {
-            let cases: Vec<_> = cases.filter(|(system, _)| system.is_program()).collect();
+            let cases: Vec<_> = cases.filter(|(system, _)| system.is_gms()).collect();
             try_forming(&setup, &cases.repeat(tries.into()))
         }
         None => measure(&setup, cases),
@@ -191,7 +198,7 @@ fn try_forming(setup: &Setup, cases: &[(Contender, usize)]) -> Result<(), Failur
     print(&forming::markdown(&tries))?;
     match forming::failures(&tries) {
         0 => Ok(()),
-        failed => Err(Failure::fault(format!("gms run failed in {failed} of its tries: see the table"))),
+        failed => Err(Failure::fault(format!("GMS failed in {failed} of its tries: see the table"))),
     }
 }
 

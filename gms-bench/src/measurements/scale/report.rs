@@ -13,7 +13,7 @@ use gms_core::config::AUTO_RECIPIENTS_VIEW_MAX;
 use super::Contender;
 use super::run::{Cost, Fault, Run};
 use crate::harness::chart::{self, Entry, Panel};
-use crate::harness::{DASH, figure, table, time};
+use crate::harness::{DASH, Spread, figure, table, time};
 
 /// The cluster size to which a seed's cost is extrapolated.
 const ESTIMATED: usize = 10_000;
@@ -22,6 +22,7 @@ const ESTIMATED: usize = 10_000;
 /// unless a majority of the voters keeps acknowledging its heartbeats.
 const LEGEND: &str = "\
 - A run fails if its cluster does not form, misses a fault, or removes or isolates a healthy member.
+- A false warning counts once for each healthy member that got it.
 - An isolated member has lost its lease for a while.
 - \"GMS\" is the library, embedded in `gms-bench`. In the bare fan-out, one process writes to all others.
 ";
@@ -42,11 +43,20 @@ pub(super) fn markdown(runs: &[Run], tried: usize, patience: Duration, has_evide
     let head = ["fault", "until all know: median (range)", "missed"];
     let faults = |run| Fault::value_variants().iter().filter_map(move |fault| fault_row(run, *fault));
     text += &section(&head, runs.iter().flat_map(faults));
+    let head =
+        ["until all are warned of a freeze or lost host", "most members left unwarned", "false warnings"];
+    text += &section(&head, runs.iter().filter(|run| run.system.is_gms()).map(warning_row));
+    text += &section(&["the bare fan-out beside the idle cluster"], runs.iter().filter_map(beside_row));
     text += &section(&["idle CPU ms/s", "packets sent/s", "bytes sent/s", "private MiB"], cost_rows(runs));
-    let (member, seed) = ("a member's idle CPU / the baseline's", "a voter's idle CPU / the baseline's");
-    // Two ratios of the time until all know: one killed member against the TCP broadcast, and a
-    // tenth of the members killed at once against one.
-    let head = ["a kill / the bare fan-out", "a tenth killed / a kill", member, seed];
+    let head = [
+        "a kill / the bare fan-out",
+        "a kill / that beside the idle cluster",
+        "a tenth killed / a kill",
+        "a kill / the baseline's",
+        "a member's idle packets / the baseline's",
+        "a member's idle CPU / the baseline's",
+        "a voter's idle CPU / the baseline's",
+    ];
     text += &section(&head, runs.iter().filter(|run| run.system.is_ours()).map(|run| ratios_row(run, runs)));
     if text.contains("not in time") {
         text += &format!("- \"Not in time\" means not within {}.\n", time(patience.as_secs_f64()));
@@ -80,13 +90,28 @@ pub(super) fn formed(run: &Run) -> String {
 fn fault_row(run: &Run, fault: Fault) -> Option<Row> {
     let times = || run.noticed_s.iter().filter(|(kind, _)| *kind == fault);
     let noticed = match run.spread(fault) {
-        Some(times) if times.count == 1 => time(times.median),
-        Some(times) => format!("{} ({} to {})", time(times.median), time(times.min), time(times.max)),
+        Some(times) => median_and_range(times),
         None if times().count() > 0 => "not in time".into(),
         None => return None,
     };
     let missed = format!("{} of {}", times().filter(|(_, time)| time.is_none()).count(), times().count());
     Some((run.members, run.system.to_string(), vec![fault.to_string(), noticed, missed]))
+}
+
+fn median_and_range(Spread { count, median, min, max, .. }: Spread) -> String {
+    if count == 1 { time(median) } else { format!("{} ({} to {})", time(median), time(min), time(max)) }
+}
+
+fn warning_row(run: &Run) -> Row {
+    let times: Option<Vec<f64>> = run.warned.iter().map(|it| it.all_s).collect();
+    let all = times.map_or_else(|| Some("never".into()), |times| Spread::of(times).map(median_and_range));
+    let unwarned = run.warned.iter().map(|it| it.unwarned).max().map(|most| most.to_string());
+    let cells = [all, unwarned, Some(run.false_warnings.to_string())];
+    (run.members, run.system.to_string(), cells.map(|cell| cell.unwrap_or_else(|| DASH.into())).into())
+}
+
+fn beside_row(run: &Run) -> Option<Row> {
+    Some((run.members, run.system.to_string(), vec![median_and_range(run.bare_beside_s?)]))
 }
 
 fn cost_rows(runs: &[Run]) -> Vec<Row> {
@@ -110,9 +135,13 @@ fn ratios_row(run: &Run, runs: &[Run]) -> Row {
     let baseline = if run.system.is_program() { baseline } else { None };
     let median = |run: &Run, fault| Some(run.spread(fault)?.median);
     let cpu = |cost: Option<Cost>| Some(cost?.cpu_ms);
+    let packets = |run: &Run| run.member?.packets;
     let pairs = [
         median(run, Fault::Kill).zip(bare.and_then(|bare| median(bare, Fault::Kill))),
+        median(run, Fault::Kill).zip(run.bare_beside_s.map(|times| times.median)),
         median(run, Fault::KillTenth).zip(median(run, Fault::Kill)),
+        median(run, Fault::Kill).zip(baseline.and_then(|baseline| median(baseline, Fault::Kill))),
+        packets(run).zip(baseline.and_then(packets)),
         cpu(run.member).zip(baseline.and_then(|baseline| cpu(baseline.member))),
         cpu(run.seed).zip(baseline.and_then(|baseline| cpu(baseline.seed))),
     ];
@@ -151,6 +180,7 @@ pub(super) fn chart(runs: &[Run]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use super::super::run::Warned;
     use super::*;
 
     #[test]
@@ -182,12 +212,22 @@ mod tests {
     fn ratios_compare_runs_of_one_size() {
         let noticed_s = vec![(Fault::Kill, Some(0.2)), (Fault::KillTenth, Some(0.5))];
         let runs = [
-            Run { system: Contender::Program, noticed_s, ..run(100, 3.0) },
+            Run { system: Contender::Program, noticed_s, bare_beside_s: Spread::of([0.1]), ..run(100, 3.0) },
             Run { system: Contender::Bare, noticed_s: vec![(Fault::Kill, Some(0.05))], ..run(100, 0.0) },
             Run { system: Contender::Baseline, ..run(10, 1.0) },
-            Run { system: Contender::Baseline, ..run(100, 6.0) },
+            Run { system: Contender::Baseline, noticed_s: vec![(Fault::Kill, Some(0.8))], ..run(100, 6.0) },
         ];
-        assert_eq!(ratios_row(&runs[0], &runs).2, ["4.00", "2.50", DASH, "0.50"]);
+        assert_eq!(ratios_row(&runs[0], &runs).2, ["4.00", "2.00", "2.50", "0.25", DASH, DASH, "0.50"]);
+    }
+
+    #[test]
+    fn missing_warnings_are_reported_and_fail_no_run() {
+        let warned = vec![Warned { unwarned: 0, all_s: Some(1.5) }];
+        let mut run = Run { warned, false_warnings: 2, ..run(300, 1.0) };
+        assert_eq!(warning_row(&run).2, ["1.50 s", "0", "2"]);
+        run.warned.push(Warned { unwarned: 290, all_s: None });
+        assert_eq!(warning_row(&run).2, ["never", "290", "2"]);
+        assert!(run.is_sound());
     }
 
     fn text(runs: &[Run]) -> String {

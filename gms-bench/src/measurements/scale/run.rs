@@ -7,13 +7,13 @@
 //! The *seeds* are the voting members, and the *coordinator* is their leader. A *place* is a
 //! member's index.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rustix::process::Signal;
 use serde::Serialize;
 
-use super::crowd::{Crowd, LONER, SEEDS};
+use super::crowd::{Crowd, LONER, SEEDS, Seen};
+use super::harm::Harm;
 use super::{Contender, Setup};
 use crate::harness::{Failure, Spread, Used, now};
 
@@ -31,6 +31,8 @@ pub(super) enum Fault {
     Kill,
     #[strum(to_string = "a leave")]
     Leave,
+    #[strum(to_string = "a freeze")]
+    Freeze,
     #[strum(to_string = "a lost host")]
     LoseHost,
     #[strum(to_string = "coordinator killed")]
@@ -48,6 +50,28 @@ pub(super) struct Cost {
     pub(super) private_mib: f64,
 }
 
+/// The early warning of one frozen member or lost host.
+#[derive(Clone, Copy, PartialEq, Debug, Serialize)]
+pub(super) struct Warned {
+    /// How many survivors got none before the removal.
+    pub(super) unwarned: usize,
+    /// Seconds until the last survivor was warned, if all were.
+    pub(super) all_s: Option<f64>,
+}
+
+impl Warned {
+    fn of<'a>(survivors: impl Iterator<Item = &'a Seen>, victim: usize, begun: u64) -> Self {
+        let first =
+            |seen: &Seen| Some(seen.warnings.iter().find(|(of, at)| *of == victim && *at >= begun)?.1);
+        let times: Vec<Option<u64>> = survivors.map(first).collect();
+        let last = times.iter().try_fold(begun, |last, at| Some(last.max((*at)?)));
+        Self {
+            unwarned: times.iter().filter(|at| at.is_none()).count(),
+            all_s: last.map(|at| seconds(begun, at)),
+        }
+    }
+}
+
 /// The results of a run. Times are in seconds, and `None` if the wait timed out.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(super) struct Run {
@@ -61,6 +85,11 @@ pub(super) struct Run {
     pub(super) fewest_seen: usize,
     /// From each fault until every survivor has removed the victims.
     pub(super) noticed_s: Vec<(Fault, Option<f64>)>,
+    pub(super) warned: Vec<Warned>,
+    /// How often a healthy member was warned of another.
+    pub(super) false_warnings: usize,
+    /// The times of the bare fan-out while this cluster's survivors idle beside it.
+    pub(super) bare_beside_s: Option<Spread>,
     pub(super) seed: Option<Cost>,
     pub(super) member: Option<Cost>,
     pub(super) healthy_removed: usize,
@@ -104,7 +133,14 @@ impl Run {
                 run.inflict_faults(setup, &mut crowd)?;
             }
         }
-        run.count_harm(&crowd);
+        run.conclude(&mut crowd)?;
+        // This comes last, because starting so many processes could harm the cluster.
+        if system.is_ours()
+            && setup.args.systems.contains(&Contender::Bare)
+            && run.spread(Fault::Kill).is_some()
+        {
+            run.bare_beside_s = Self::measure(setup, Contender::Bare, members)?.spread(Fault::Kill);
+        }
         Ok(run)
     }
 
@@ -152,7 +188,9 @@ impl Run {
         let kills = setup.args.kills.into();
         // Only `gms run` leaves at SIGTERM.
         let leaves = if self.system.is_program() { kills } else { 0 };
-        let mut singles = [vec![Fault::Kill; kills], vec![Fault::Leave; leaves]].concat();
+        let freezes = if self.system == Contender::Bare { 0 } else { kills };
+        let mut singles =
+            [vec![Fault::Kill; kills], vec![Fault::Leave; leaves], vec![Fault::Freeze; freezes]].concat();
         singles.retain(|fault| setup.args.faults.contains(fault));
         let mut places: Vec<_> = (LONER + 1..tenth).map(|place| vec![place]).collect();
         chance.shuffle(&mut places);
@@ -171,6 +209,7 @@ impl Run {
             match fault {
                 Fault::LoseHost => crowd.lose_host()?,
                 Fault::Leave => crowd.end(&victims, Signal::TERM)?,
+                Fault::Freeze => crowd.end(&victims, Signal::STOP)?,
                 _ => crowd.end(&victims, Signal::KILL)?,
             }
             // Reading the reports while the news spreads would take CPU time from the members.
@@ -181,6 +220,10 @@ impl Run {
                 victims.iter().try_fold(0, |last, victim| Some(removed_at(victim)?.max(last)))
             })?;
             self.noticed_s.push((fault, last.map(|at| seconds(begun, at))));
+            if matches!(fault, Fault::Freeze | Fault::LoseHost) && self.system.is_gms() {
+                let survivors = crowd.survivors().map(|place| &crowd.seen[place]);
+                self.warned.push(Warned::of(survivors, victims[0], begun));
+            }
         }
         if self.system.is_ours() {
             // Long enough for a wrong removal to follow.
@@ -189,18 +232,39 @@ impl Run {
         Ok(())
     }
 
-    pub(super) fn count_harm(&mut self, crowd: &Crowd<'_>) {
-        let was_healthy = |place: usize, at: u64| crowd.lost_at.get(&place).is_none_or(|lost| at < *lost);
-        let removals = crowd.survivors().flat_map(|place| &crowd.seen[place].first_removed_at);
-        let removed = removals.filter(|(place, at)| was_healthy(**place, **at)).map(|(place, _)| place);
-        self.healthy_removed = removed.collect::<BTreeSet<_>>().len();
-        let was_isolated =
-            |place: &usize| crowd.seen[*place].isolated_at.is_some_and(|at| was_healthy(*place, at));
-        self.healthy_isolated = (0..self.members).filter(was_isolated).count();
-        self.seeds_isolated = (0..SEEDS).filter(was_isolated).count();
+    /// Counts the harm so far, and keeps the evidence of a failure or of our false warnings.
+    pub(super) fn conclude(&mut self, crowd: &mut Crowd<'_>) -> Result<(), Failure> {
+        let harm = self.count_harm(crowd);
+        if (self.system.is_gms() && !self.is_sound()) || (self.system.is_ours() && self.false_warnings > 0) {
+            crowd.keep_evidence(harm.entries())?;
+        }
+        crowd.check_logs()
+    }
+
+    pub(super) fn count_harm(&mut self, crowd: &Crowd<'_>) -> Harm {
+        let harm = Harm::of(&crowd.seen, &crowd.lost_at);
+        self.healthy_removed = harm.removed.len();
+        self.healthy_isolated = harm.isolated.len();
+        self.seeds_isolated = harm.isolated.range(..SEEDS).count();
+        self.false_warnings = harm.false_warnings.len();
+        harm
     }
 }
 
 pub(super) fn seconds(from: u64, to: u64) -> f64 {
     to.saturating_sub(from) as f64 / 1e9
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_warning_has_a_time_only_if_all_got_it() {
+        const S: u64 = 1_000_000_000;
+        let seen = [vec![(7, 3 * S), (7, 9 * S)], vec![(7, 4 * S)], vec![(7, S), (6, 3 * S)]]
+            .map(|warnings| Seen { warnings, ..Seen::default() });
+        assert_eq!(Warned::of(seen[..2].iter(), 7, 2 * S), Warned { unwarned: 0, all_s: Some(2.0) });
+        assert_eq!(Warned::of(seen.iter(), 7, 2 * S), Warned { unwarned: 1, all_s: None });
+    }
 }

@@ -26,6 +26,8 @@ pub struct Tally {
     pub coordinator: Option<u16>,
     /// Whether it has lost contact with the majority.
     pub isolated: bool,
+    /// The member that it has just been warned of.
+    pub quiet: Option<u16>,
 }
 
 impl Tally {
