@@ -17,8 +17,9 @@ const SIZES: [usize; 2] = [10, 100];
 fn main() -> io::Result<()> {
     let (mut criterion, mut summary) = (common::brief().configure_from_args(), Summary::default());
     cases::kills(&mut criterion, &SIZES, &mut summary);
-    // Ten clusters of 100 at once would measure the scheduler, and one after another take minutes.
+    // Waiting for ten removals among 100 would take minutes.
     cases::freezes(&mut criterion, SIZES[0], &mut summary);
+    cases::warnings(&mut criterion, SIZES[1], &mut summary);
     cases::heartbeats(&mut criterion, &SIZES, &mut summary);
     criterion.final_summary();
     io::stdout().write_all(summary.text().as_bytes())

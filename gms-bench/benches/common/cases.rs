@@ -9,7 +9,7 @@ use std::time::Duration;
 use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, BenchmarkId, Criterion, SamplingMode, Throughput};
 use gms_bench::harness::{Carrier, Tuning, now, raise_descriptors};
-use gms_bench::measurements::detection::{time_freeze, time_kills};
+use gms_bench::measurements::detection::{time_freeze, time_kills, time_warnings};
 use gms_bench::measurements::limits::FanOut;
 use gms_bench::measurements::summary::{Figure, SAMPLES, Summary};
 
@@ -93,6 +93,25 @@ fn freeze_all(carrier: Carrier, members: usize) -> Vec<[Duration; 2]> {
     });
     let results = clusters.map(|cluster| cluster.join().expect("a run does not panic"));
     results.map(|times| times.expect("everybody notices")).into()
+}
+
+/// Times only the warning, so that one large cluster gives many samples.
+pub(crate) fn warnings(criterion: &mut Criterion, members: usize, summary: &mut Summary) {
+    let measure = move |carrier| {
+        time_warnings(PROGRAM.as_ref(), Tuning::at(T).over(carrier), members).expect("all are warned")
+    };
+    // The transports' first clusters run side by side, because they mostly wait.
+    let first = LazyCell::new(|| {
+        let clusters = Carrier::ALL.map(|carrier| std::thread::spawn(move || (carrier, measure(carrier))));
+        BTreeMap::from(clusters.map(|cluster| cluster.join().expect("a run does not panic")))
+    });
+    let group = few(criterion, "a brief SIGSTOP to the last other's warning, T = 5 s");
+    each(group, &[members], |(calls, known): &mut (usize, Vec<Duration>), carrier, members| {
+        let is_first = known.is_empty();
+        let time = next(calls, known, || if is_first { first[&carrier].clone() } else { measure(carrier) });
+        summary.add(Figure::Warning, members, carrier, time);
+        time
+    });
 }
 
 pub(crate) fn heartbeats(criterion: &mut Criterion, sizes: &[usize], summary: &mut Summary) {

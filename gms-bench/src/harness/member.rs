@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use gms_core::config::{HeartbeatRecipients, TimingOverrides};
 use gms_core::view::View;
-use gms_core::{Event, Gms, MemberChange};
+use gms_core::{Event, Gms};
 use gms_sentinel::Pulse;
 use serde::{Deserialize, Serialize};
 
@@ -86,7 +86,8 @@ async fn follow(args: &MemberArgs) -> Result<(), Box<dyn std::error::Error>> {
         tokio::spawn(beat(gms.clone(), hang_timeout / 5));
     }
     if args.warnings {
-        tokio::spawn(print_warnings(gms.clone()));
+        // Following the member list instead would make this member poll its peers.
+        events = events.with_quiet();
     }
     while let Some(event) = events.next().await {
         match event {
@@ -95,19 +96,12 @@ async fn follow(args: &MemberArgs) -> Result<(), Box<dyn std::error::Error>> {
             Event::Excluded { .. } => {
                 Line { at: now(), members: Vec::new(), view: None, coordinator: None }.print()?;
             }
+            Event::Quiet { member } => {
+                let warning = News::Warning { at: now(), quiet: member.endpoint.addr };
+                writeln!(std::io::stdout(), "{}", serde_json::to_string(&warning)?)?;
+            }
             Event::Stopped { reason } => return Err(format!("{reason:?}").into()),
             _ => {}
-        }
-    }
-    Ok(())
-}
-
-async fn print_warnings(gms: Gms) -> std::io::Result<()> {
-    let mut changes = gms.watch_members().with_quiet();
-    while let Some(change) = changes.next().await {
-        if let MemberChange::Quiet(member) = change {
-            let warning = serde_json::to_string(&News::Warning { at: now(), quiet: member.endpoint.addr })?;
-            writeln!(std::io::stdout(), "{warning}")?;
         }
     }
     Ok(())

@@ -50,6 +50,34 @@ pub fn time_freeze(bench: &Path, tuning: Tuning, size: usize) -> Result<[Duratio
     time_signal(&mut cluster, size - 1, Signal::STOP)
 }
 
+/// Freezes a tenth of a new cluster, one member at a time, and returns the time to each warning.
+/// Each member then resumes, which saves the wait for its removal.
+///
+/// # Errors
+///
+/// The cluster does not form, or a member is not warned.
+pub fn time_warnings(bench: &Path, tuning: Tuning, size: usize) -> Result<Vec<Duration>, Failure> {
+    let (mut cluster, mut times) = (start(bench, tuning, size, &["--warnings"])?, Vec::new());
+    let (timeout, mut chance) =
+        (Duration::from_millis(tuning.member_timeout_ms), fastrand::Rng::with_seed(now()));
+    cluster.watch(FIRST_REST)?;
+    for victim in (0..size).rev().take(size.div_ceil(10)) {
+        // One heartbeat interval lets the last warning end. The freeze comes at a random moment of the next.
+        cluster.watch(timeout.mul_f64((1.0 + chance.f64()) / 5.0))?;
+        cluster.victims.push(victim);
+        let (survivors, begun) = (cluster.survivors(), now());
+        let last = |cluster: &Members| {
+            let warned = |place: &usize| cluster.warnings(*place, victim, begun).next();
+            survivors.iter().try_fold(begun, |last, place| Some(warned(place)?.max(last)))
+        };
+        cluster.signal(&[victim], Signal::STOP)?;
+        cluster.until("all are warned", timeout, |cluster| last(cluster).is_some())?;
+        cluster.signal(&[victim], Signal::CONT)?;
+        times.extend(last(&cluster).map(|at| Duration::from_nanos(at - begun)));
+    }
+    Ok(times)
+}
+
 fn start(bench: &Path, tuning: Tuning, size: usize, flags: &[&str]) -> Result<Members, Failure> {
     let (tools, system) = (Tools { bench: bench.into(), drivers: None }, System::Gms(tuning));
     let setup = Setup::without_gms(size, Duration::from_millis(tuning.member_timeout_ms))?;

@@ -45,7 +45,7 @@ const QUICK_COMPARE: &str =
 const QUICK_SCALE: &str = "--members 10 --kills 1 --member-timeout 2s --idle-for 1s";
 
 /// The largest clusters come last, because the kernel stays busy for a while after them.
-const PARTS: [Part; 16] = [
+const PARTS: [Part; 17] = [
     Part {
         name: "criterion",
         title: "Criterion: UDP beside QUIC",
@@ -78,8 +78,7 @@ const PARTS: [Part; 16] = [
         name: "hundred",
         title: "A lost host among 100",
         command: "compare --strict --scenarios host-loss",
-        // Over QUIC, these members need more than two slow cores.
-        full: "--members 100 --repeats 5 --transports udp",
+        full: "--members 100 --repeats 5",
         quick: QUICK_COMPARE,
     },
     Part {
@@ -94,6 +93,13 @@ const PARTS: [Part; 16] = [
         title: "Time until a follower's program starts",
         command: "reaction",
         full: "--repeats 5",
+        quick: "--repeats 1",
+    },
+    Part {
+        name: "reaction-100",
+        title: "Time until a follower's program starts, among 100",
+        command: "reaction",
+        full: "--members 100 --repeats 5",
         quick: "--repeats 1",
     },
     Part {
@@ -147,15 +153,15 @@ const PARTS: [Part; 16] = [
     },
     Part {
         name: "quic",
-        title: "A large cluster over QUIC",
-        command: "scale --peers none --transport quic --faults kill",
-        full: "--members 300 --patience 1m",
+        title: "Large clusters over QUIC",
+        command: "scale --peers none --transport quic --faults kill,freeze,lose-host",
+        full: "--members 100,300 --patience 1m",
         quick: QUICK_SCALE,
     },
     Part {
         name: "thousand",
         title: "The largest cluster",
-        command: "scale --peers none --faults kill,kill-coordinator,kill-tenth --idle-baseline",
+        command: "scale --peers none --faults kill,freeze,lose-host,kill-coordinator,kill-tenth --idle-baseline",
         full: "--members 1000 --patience 1m",
         quick: QUICK_SCALE,
     },
@@ -178,7 +184,9 @@ impl Part {
     /// Returns why it is skipped, if it is.
     fn obstacle(&self, is_quick: bool) -> Option<String> {
         match self.name {
-            "takeover" | "hundred" | "warning" | "reaction" | "recovery" | "accuracy" => Lab::obstacle(),
+            "takeover" | "hundred" | "warning" | "reaction" | "reaction-100" | "recovery" | "accuracy" => {
+                Lab::obstacle()
+            }
             "criterion" if is_quick => Some("it needs an optimised build, and has no tiny sizes".into()),
             _ => None,
         }
