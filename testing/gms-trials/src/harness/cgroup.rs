@@ -9,7 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::{Failure, Process, tell};
+use super::{BENCH, Failure, Process, tell};
 
 /// How many times to try removing a cgroup. Removal fails until its killed processes have exited.
 const REMOVALS: u32 = 500;
@@ -49,6 +49,25 @@ impl Cgroup {
             fs::write(cgroup.root.join(file), "10000").map(|()| cgroup)
         };
         limit(Version::One, "cpu.cfs_quota_us").or_else(|_| limit(Version::Two, "cpu.max"))
+    }
+
+    /// A command line that runs busy loops in this cgroup. Start it in a cluster's folder.
+    pub(crate) fn busy_loops(&self, count: u8) -> [String; 3] {
+        // The sleep lets all loops start first. They end with the benchmark, when its link dangles.
+        let busy =
+            format!("for _ in $(seq {count}); do (sleep 1; while [ -e {BENCH} ]; do :; done) & done; wait");
+        ["sh".into(), "-ec".into(), format!("echo $$ >{}/cgroup.procs; {busy}", self.root.display())]
+    }
+
+    /// Moves its processes to its parent, so that they outlive it.
+    pub(crate) fn release(self) {
+        // Later passes get the children that were born meanwhile.
+        for _ in 0..3 {
+            for pid in fs::read_to_string(self.root.join("cgroup.procs")).unwrap_or_default().lines() {
+                // This fails if the process has ended.
+                drop(fs::write(self.root.with_file_name("cgroup.procs"), pid));
+            }
+        }
     }
 
     /// Freezes or thaws a cgroup below the root.

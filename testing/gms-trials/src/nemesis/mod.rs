@@ -178,6 +178,9 @@ pub(crate) struct NemesisArgs {
     /// Also follow the serving list in every language, and fail all health checks after each round
     #[arg(long, conflicts_with_all = ["clients", "schedule", "site"])]
     serving: bool,
+    /// Also starve the whole cluster of CPU time after each round. Needs a cgroup with a CPU quota
+    #[arg(long, conflicts_with_all = ["clients", "schedule", "site", "replicas"])]
+    starve: bool,
     /// Run the job every 2 s, and account for each scheduled time. All clients are then gms lead
     /// --at
     #[arg(long)]
@@ -308,6 +311,9 @@ fn play_rounds(options: &Options, args: &NemesisArgs, interrupt: Interrupt) -> R
         let mut rng = dice(seed, number);
         round.workload = round.workload.map(|drawn| drawn.in_languages(&workers.languages, &mut rng));
         nemesis.play(&round)?;
+        if args.starve {
+            nemesis.starve(&mut rng)?;
+        }
         nemesis.note(&format!("{}, findings: {}", progress(), nemesis.report().findings().len()));
         Ok(())
     });

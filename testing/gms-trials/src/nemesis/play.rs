@@ -13,6 +13,7 @@ mod followers;
 mod replicas;
 mod reunion;
 mod serving;
+mod starvation;
 
 use std::time::Duration;
 

@@ -19,7 +19,7 @@ use super::Outages;
 use super::plan::ALL;
 use super::site::{CLIENT, SERVICE, UNITS, WEB};
 use crate::harness::cgroup::Cgroup;
-use crate::harness::{BENCH, Failure, Running, name, now};
+use crate::harness::{Failure, Running, name, now};
 use crate::nemesis::dice;
 use crate::nemesis::inflict::filter;
 use crate::nemesis::report::{CLIENTS, INTACT, RECOVERING, Report, Verdict};
@@ -150,11 +150,7 @@ impl Outages {
     }
 
     fn starve(&self, place: usize, cgroup: Cgroup, loops: u8) -> Result<Limit, Failure> {
-        // The sleep lets all loops start first. They end with the benchmark, when its link dangles.
-        let busy =
-            format!("for _ in $(seq {loops}); do (sleep 1; while [ -e {BENCH} ]; do :; done) & done; wait");
-        let script = format!("echo $$ >{}/cgroup.procs; {busy}", cgroup.root.display());
-        let loops = self.site.cluster.spawn(place, &["sh".into(), "-ec".into(), script], "busy")?;
+        let loops = self.site.cluster.spawn(place, &cgroup.busy_loops(loops), "busy")?;
         self.move_host(place, &cgroup.root);
         Ok((place, cgroup, loops))
     }
