@@ -11,7 +11,7 @@
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 
-PARTS="manual builds peers api portable programs clients networks owners replicas manifests kubernetes fuzz nemesis sweeps artifacts releases ordinary models"
+PARTS="manual builds peers api portable programs clients networks owners replicas manifests kubernetes fuzz nemesis sweeps artifacts releases ordinary large models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -272,6 +272,25 @@ ordinary() {
         deploy/tests/ordinary.py "$GMS_RELEASED_0_1_7@d8492428" "$gms"
     # These rows failed on the release, so they had nothing to compare with.
     sed -n -E '/^(fixed| )/s/^/     /p' "$log"
+}
+
+# Clusters above 32 members, and overload.
+large() {
+    local scenario transport
+    is_root || { not_here "large: all" "needs root" && return; }
+    compile
+    for transport in udp quic; do
+        beside nemesis_step "large: starvation over $transport" 'An owner within .* under faults' \
+            --starve --for 2m --seed 42 --network plain --transport $transport
+    done
+    together
+    released 0.1.7 GMS_RELEASED_0_1_7
+    step 60m "compile the optimised program" cargo build --release -p gms-cli --locked
+    for scenario in starved-start upgrade-udp upgrade-quic hundred; do
+        wanted "large: $scenario" || continue
+        python_step 10m "large: $scenario" deploy/tests/large.py "$target/release/gms" $scenario
+        sed 's/^/     /' "$log"
+    done
 }
 
 # One model at a time, because each keeps all its states in memory.

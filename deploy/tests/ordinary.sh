@@ -84,6 +84,22 @@ else
     follow() { spawn follower gms members --watch "$@" -- sh -c 'cat >followed'; }
     # follows COUNT: checks the number of members in that file.
     follows() { [ "$(jq length followed)" = "$1" ]; }
+    # lists HOST ANSWER: checks whether that file has the host with that number.
+    lists() { [ "$(jq "any(.name == \"h$1\")" followed)" = "$2" ]; }
+    # drops HOST MILLISECONDS: breaks the link to that host, which must leave the file in time. Then mends it.
+    drops() {
+        local cut took
+        eventually lists "$1" true
+        firewall input "ip saddr 10.214.77.$1 drop"
+        cut=$(date +%s%3N)
+        firewall output "ip daddr 10.214.77.$1 drop"
+        eventually lists "$1" false
+        took=$(($(date -r followed +%s%3N) - cut))
+        nft delete table ip row
+        echo "dropped h$1 after $took ms"
+        ((took <= $2))
+        eventually lists "$1" true
+    }
     start_member() { spawn member gms run $FLAGS; }
     start_jobs() {
         spawn cron gms cron crontab --at $AT
