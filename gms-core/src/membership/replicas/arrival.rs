@@ -207,9 +207,10 @@ impl Newcomers {
             self.unreported.extract_if(.., |it| it.token.0 < view.epoch)
         {
             has_ended(former);
-            // One replica may come over long before its cluster ends.
+            // One replica may come over long before its cluster ends. A report from a cluster that has
+            // since ended too does not count.
             let is_known = |(known, at): &(Reunion, Timestamp)| {
-                known.former == former
+                (known.cluster, known.former) == (view.cluster(), former)
                     && (token <= known.former_token
                         || facts.now.since(*at) < facts.timing().member_timeout * HOLD)
             };
