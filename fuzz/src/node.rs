@@ -78,7 +78,8 @@ pub(super) enum Operation {
     Check,
     /// The application wants something.
     Command,
-    /// Something happens in the member's own process: to its disk, its address or its clients.
+    /// Something happens in the member's own process: to its disk, its address or its clients. Or
+    /// peers send it their lists of quiet members.
     Process,
 }
 
@@ -217,7 +218,8 @@ fn sign(stage: &mut Stage<'_>) {
 
 fn process(stage: &mut Stage<'_>) {
     match stage.draw.below(8) {
-        0..=2 => stage.feed(Input::Update(Update::SeedsStored(Ok(stage.node().seeds().clone())))),
+        2 => frames::deliver_quiet_lists(stage),
+        0 | 1 => stage.feed(Input::Update(Update::SeedsStored(Ok(stage.node().seeds().clone())))),
         3 | 4 => {
             let seeds = cast::seeds(stage.draw.below(cast::MEMBERS));
             let addresses = seeds.names().iter().filter_map(|it| Some((it.clone(), it.address()?))).collect();

@@ -18,6 +18,7 @@ pub fn of(target: &str) -> Vec<(String, Vec<u8>)> {
         "datagram" => golden("datagram").chain(golden("check")).collect(),
         "frame" => golden("frame")
             .chain(golden("note Segment"))
+            .chain(golden("note Quiet"))
             .map(|(name, bytes)| (name, framed(&bytes)))
             .collect(),
         "node" => lives(),
@@ -57,6 +58,7 @@ const BEAT: [u8; 2] = [2, 0];
 const ANSWER: [u8; 2] = [3, 0];
 const DATAGRAM: u8 = 4;
 const FRAME: u8 = 5;
+const PROCESS: u8 = 193;
 
 /// Lives of a node: where it stands at first, then operations.
 fn lives() -> Vec<(String, Vec<u8>)> {
@@ -109,7 +111,7 @@ fn stories() -> Vec<(String, Vec<u8>)> {
     let all = |steps: &[&[u8]]| steps.concat();
     let settled = [&BEAT[..], &WAKE, &ANSWER].concat().repeat(3);
     let silence = [&BEAT_BUT_1[..], &WAKE, &ANSWER_BUT_1].concat();
-    let removal = all(&[&silence.repeat(14), &REFUSED, &ANSWER_BUT_1, &silence.repeat(10)]);
+    let removal = all(&[&silence.repeat(18), &REFUSED, &ANSWER_BUT_1, &silence.repeat(10)]);
     let admission = all(&[&JOIN, &ANSWER, &ALIVE, &settled, &settled]);
     let changes = all(&[&PREPARE, &INSTALL, &BEAT, &WAKE]);
     let leave = [7, 0, 14];
@@ -121,7 +123,7 @@ fn stories() -> Vec<(String, Vec<u8>)> {
     // Members promise the successor, and say that they accepted that a stranger leaves.
     let promised = |n| [FRAME, n, 0, 0, 17, 0, 0, 0, 1, 0, 0, 0, 0, 1, 11, 0, 0, 0, 0];
     let promised = [&ANSWER_BUT_1[..], &[2, 3, 4].map(promised).concat(), &WAKE].concat();
-    let nonsense = all(&[&silence.repeat(11), &promised.repeat(6)]);
+    let nonsense = all(&[&silence.repeat(15), &promised.repeat(6)]);
     let lengthy = [2, 3, 4].map(expel_at_length).concat();
     [
         ("joins", all(&[&COORDINATOR_OF_5, &settled, &admission])),
@@ -140,6 +142,7 @@ fn stories() -> Vec<(String, Vec<u8>)> {
         ("last-number", all(&[&[1, 1, 0, 0], &last_view, &INSTALL, &settled, &changes])),
         ("stranger-knocks", all(&[&SECOND_OF_6, &settled, &PREPARE, &KNOCK, &settled])),
         ("promised-nonsense", all(&[&SECOND_OF_6, &settled, &nonsense, &silence.repeat(10)])),
+        ("quiet-lists", all(&[&SECOND_OF_6, &settled, &[PROCESS, 2, 1, 1 << 5, 5], &[0; 10], &settled])),
         ("founds", all(&[&SEED_OF_3, &[WAKE.as_slice(), &ANSWER_BUT_1].concat().repeat(40)])),
     ]
     .map(|(name, life)| (format!("seed-story-{name}"), life))
@@ -150,7 +153,6 @@ fn stories() -> Vec<(String, Vec<u8>)> {
 fn stories_of_records() -> [(String, Vec<u8>); 3] {
     const RAW: u8 = 192;
     const WITH_NOTES: u8 = 193;
-    const PROCESS: u8 = 193;
     let settled = [&BEAT[..], &[0], &ANSWER].concat().repeat(3);
     // The record of the seed `n`, and what follows.
     let update = |n: u8, extension: &[&[u8]]| {

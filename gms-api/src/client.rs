@@ -14,7 +14,7 @@ mod homes;
 mod members;
 mod platform;
 mod pool;
-mod requests;
+pub(crate) mod requests;
 mod sse;
 
 use std::fmt;

@@ -2,6 +2,8 @@
 
 #[cfg(feature = "client")]
 pub use crate::client::changes::ChangeSignal;
+#[cfg(feature = "client")]
+pub use crate::client::requests::peek_view;
 pub use crate::health::replicas::is_personal_seat;
 pub use crate::members::{FORMING, current_list, list_or_stale, listed_in, narrow, without_measurements};
 pub use crate::seeds::lost_address;

@@ -210,7 +210,7 @@ pub struct Member {
     pub status: MemberStatus,
     /// Whether it hands its roles over and takes no new ones.
     pub drains: bool,
-    /// Time since it was last heard.
+    /// Time since it was last heard, or 0 if the answering member neither gets its heartbeats nor polls it.
     pub silent_for_ms: u64,
     /// The member that watches it.
     #[serde(deserialize_with = "Option::deserialize")]

@@ -170,11 +170,11 @@ fn the_readme_quotes_the_measured_times() {
     const TIME: &str = r"([0-9.]+ m?s)\b";
     let readme = read("README.md");
     let speed = readme.split("\n## ").find(|section| section.starts_with("Speed\n")).unwrap();
-    let items: Vec<_> = speed.split("\n- ").skip(1).map(|item| item.replace("\n  ", " ")).collect();
+    let items: Vec<_> = speed.lines().filter(|line| line.starts_with("| [")).collect();
     assert!(!items.is_empty(), "{speed}");
     for item in items {
-        let page = found(r"\((docs/benchmarks/\w+\.md)\)", &item).pop_first().expect("a link to a table");
-        let (quoted, measured) = (found(TIME, &item), found(TIME, &read(&page)));
+        let page = found(r"\((docs/benchmarks/\w+\.md)\)", item).pop_first().expect("a link to a table");
+        let (quoted, measured) = (found(TIME, item), found(TIME, &read(&page)));
         assert!(!quoted.is_empty(), "{item}");
         assert!(quoted.is_subset(&measured), "{page} lacks {:?}", &quoted - &measured);
     }

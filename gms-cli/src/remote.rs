@@ -122,7 +122,7 @@ impl LocalSocket {
     async fn of_same_member(&self, port: &Client) -> Option<&Client> {
         let id = async |client: &Client| {
             let first_address = client.split().swap_remove(0);
-            Some(first_address.with_timeout(ID_TIMEOUT).view().await.ok()?.id)
+            Some(gms_api::internal::peek_view(&first_address.with_timeout(ID_TIMEOUT)).await.ok()?.id)
         };
         (id(&self.client).await? == id(port).await?).then_some(&self.client)
     }

@@ -414,18 +414,17 @@ pub enum CrashDetection {
     Strict,
 }
 
-/// The largest view in which `auto` sends heartbeats to all members.
+/// The largest view in which, with `auto`, a member whose list is followed hears all members itself.
 pub const AUTO_RECIPIENTS_VIEW_MAX: usize = 128;
 
-/// How many ring predecessors get a member's heartbeats in a larger view, in addition to the seeds.
+/// How many ring predecessors get a member's heartbeats above 32 members, in addition to the seeds.
 pub const AUTO_PREDECESSORS: u16 = 3;
 
 /// Who gets a member's heartbeats.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub enum HeartbeatRecipients {
-    /// All members in views up to [`AUTO_RECIPIENTS_VIEW_MAX`]; in larger ones the seeds and
-    /// [`AUTO_PREDECESSORS`] members before it in the ring. Beyond 32 members, those that neither
-    /// vote nor are neighbours may exchange only every third one.
+    /// All members in views of up to 32; in larger ones the seeds and [`AUTO_PREDECESSORS`] members
+    /// before it in the ring.
     #[default]
     Auto,
     /// All members, whatever the view's size.

@@ -98,6 +98,8 @@ pub struct Setup {
     pub members_max: usize,
     /// Whether the first datagram to a peer costs the transport a handshake.
     pub needs_handshakes: bool,
+    /// Whether the transport carries datagrams and streams over one connection.
+    pub is_multiplexed: bool,
     /// Set if the cluster chooses its own voters. The seeds of `config` don't count then.
     pub replica: Option<ReplicaSetup>,
     /// Whether the member has announced its shutdown.
@@ -141,6 +143,7 @@ impl Setup {
             stored_token: Token::NONE,
             members_max: MEMBERS_MAX,
             needs_handshakes: false,
+            is_multiplexed: false,
             replica: None,
             retires: false,
             access: None,
@@ -279,7 +282,7 @@ impl Engine {
         let mut node =
             Node::new(setup.config.clone(), record.clone(), past, seed, now).map_err(SetupError::Config)?;
         (node.members_max, node.last_snapshot) = (setup.members_max, snapshot);
-        node.needs_handshakes = setup.needs_handshakes;
+        (node.needs_handshakes, node.is_multiplexed) = (setup.needs_handshakes, setup.is_multiplexed);
         node.set_turn_key(setup.turn_key);
         if let Some(replica) = replica {
             node.become_replica(replica, last_list);
@@ -328,7 +331,8 @@ impl Engine {
             past.seeds = self.next_list(&past);
         }
         let kept = (past, self.node.last_snapshot.clone(), self.node.replica.take());
-        let first = Self::with_past(now, self.setup.clone(), kept, id, seed)?;
+        let mut first = Self::with_past(now, self.setup.clone(), kept, id, seed)?;
+        first.node.is_followed = self.node.is_followed;
         self.outputs.extend(self.late_events.drain(..).map(Output::Event));
         Ok(Self {
             clients: std::mem::take(&mut self.clients),

@@ -165,7 +165,7 @@ impl Facts {
 
     /// Whether the next heartbeat from `id` is at most one interval late.
     pub(crate) fn is_heard_lately(&self, id: &MemberId) -> bool {
-        self.contacts.get(id).is_some_and(|r| r.silence(self.now) <= r.short_silence(self.timing()))
+        self.contacts.get(id).is_some_and(|r| r.silence(self.now) <= self.timing().short_silence())
     }
 
     /// Whether `id` was seen to hold the installed view.

@@ -54,7 +54,6 @@ mod link_watch;
 mod monitor;
 pub(crate) mod pause;
 mod peers;
-mod phase_in;
 pub(crate) mod quorum_state;
 pub(crate) mod quorum_watch;
 mod received_reports;

@@ -117,6 +117,24 @@ pub fn choose_serving(
     gms.choose_serving(view, tags, listed)
 }
 
+/// Returns the quiet members, without counting as a follower of the list.
+#[cfg(feature = "runtime")]
+pub fn peek_quiet_members(gms: &crate::Gms) -> Vec<crate::MemberId> {
+    gms.peek_quiet_members()
+}
+
+/// Adds early warnings to `events`, without counting as a follower of the list.
+#[cfg(feature = "runtime")]
+pub fn peek_quiet_events(events: crate::EventStream) -> crate::EventStream {
+    events.peek_quiet()
+}
+
+/// Whether anyone follows or polls a member's list.
+#[cfg(feature = "runtime")]
+pub fn is_followed(gms: &crate::Gms) -> bool {
+    gms.is_followed()
+}
+
 /// Returns how much longer a removed member waits before it rejoins.
 #[cfg(feature = "runtime")]
 pub fn rejoin_wait(gms: &crate::Gms) -> Option<std::time::Duration> {

@@ -146,6 +146,9 @@ pub enum Update {
     /// The earlier addresses of seeds whose names don't resolve now. A joining process looks for a
     /// working cluster there, but bootstraps none.
     LastSeedAddresses(Vec<(SeedName, SocketAddr)>),
+    /// Whether a program, such as a load balancer, reads who is quiet from this member's list. The
+    /// member then tests its own link to each peer, among up to 128.
+    Followed(bool),
 }
 
 /// An action that the protocol asks its driver to perform.

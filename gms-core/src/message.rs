@@ -25,7 +25,7 @@ pub use frame::{Frame, FrameBody};
 pub use head::{Echo, Flags, Head};
 pub use ids::{AccusationId, CheckId, RequestId};
 #[doc(hidden)]
-pub use note::{Note, NoteBody};
+pub use note::{Note, NoteBody, QuietList};
 pub use refusal::JoinRefusal;
 pub use zeros::Zeros;
 

@@ -22,6 +22,7 @@ use std::sync::Arc;
 
 use crate::config::{Config, ConfigError, Timing};
 use crate::event::{Event, ExclusionCause, Lease, QuorumReport, SeedRow, State, Status, StopReason};
+use crate::health::early_warning::EarlyWarning;
 use crate::io::outbox::Outbox;
 use crate::io::{Command, CommandResult, DropCause, Input, Output, ReplyHandle, Update, WatchId};
 use crate::member::{ClusterTag, Member, MemberId, canonical};
@@ -57,6 +58,10 @@ pub struct Node {
     pub(crate) members_max: usize,
     /// Whether each peer costs the transport a handshake. The engine sets it too.
     pub(crate) needs_handshakes: bool,
+    /// Whether datagrams share a connection with streams, so that copies of them would only add load.
+    pub(crate) is_multiplexed: bool,
+    /// See [`Update::Followed`].
+    pub(crate) is_followed: bool,
     /// The snapshot of the last cluster, kept here outside a view. The engine sets it too.
     pub(crate) last_snapshot: Option<Memo>,
     /// Set if the cluster chooses its own voters. The engine passes it from node to node.
@@ -129,6 +134,8 @@ impl Node {
             config,
             members_max: usize::MAX,
             needs_handshakes: false,
+            is_multiplexed: false,
+            is_followed: false,
             last_snapshot: None,
             replica: None,
             me,
@@ -290,6 +297,12 @@ impl Node {
                 self.config.take_turns = stagger;
                 if let Phase::InView(member) = &mut self.phase {
                     member.heartbeats.set_staggered(stagger);
+                }
+            }
+            Update::Followed(is_followed) => {
+                self.is_followed = is_followed;
+                if let Phase::InView(member) = &mut self.phase {
+                    member.early_warning.is_followed = is_followed;
                 }
             }
             Update::LastSeedAddresses(last) => {
@@ -478,9 +491,7 @@ impl Node {
         };
         let mut member = InView::new(self.now, &self.config, joining.joiner, first, self.rng.u64(..));
         member.admission.members_max = self.members_max;
-        if self.needs_handshakes {
-            member.heartbeats.phase_in(&mut member.facts);
-        }
+        member.early_warning = EarlyWarning::new(self.is_followed, self.needs_handshakes);
         member.heritage = InheritedSnapshot::new(self.last_snapshot.take());
         self.replica.iter_mut().for_each(|replica| replica.enter(&mut member));
         self.phase = Phase::InView(Box::new(member));

@@ -70,6 +70,10 @@ faults! {
     QuietIsLate,
     /// fd-36: a member that was paused reports its peers as quiet.
     QuietAfterOwnPause,
+    /// fd-38: voters send their lists of quiet members only to each other.
+    QuietListsStayHome,
+    /// fd-38: a member believes the list of a single voter.
+    OneListSuffices,
     /// fd-27: a member that hears no peer still reports suspects.
     DeafAccuses,
     /// fd-31: a connection that is accepted but gets no response shows life.

@@ -30,6 +30,7 @@ mod durable;
 mod effects;
 mod errors;
 mod events;
+mod followers;
 mod handle;
 mod interfaces;
 mod kill_timer;

@@ -271,10 +271,15 @@ pub trait Transport: Send + Sync + 'static {
         false
     }
 
-    /// Returns whether the first datagram to a peer costs a handshake. If so, members start their
-    /// heartbeats to each other gradually, so that a growing cluster does not connect all pairs at
-    /// once.
+    /// Returns whether the first datagram to a peer costs a handshake. If so, a member connects
+    /// only gradually to the peers that get none of its heartbeats.
     fn needs_handshakes(&self) -> bool {
+        false
+    }
+
+    /// Returns whether datagrams and streams share one connection. If so, members never repeat a
+    /// datagram on a stream, since both would fail together.
+    fn is_multiplexed(&self) -> bool {
         false
     }
 
@@ -386,6 +391,10 @@ impl Transport for Box<dyn Transport> {
 
     fn needs_handshakes(&self) -> bool {
         (**self).needs_handshakes()
+    }
+
+    fn is_multiplexed(&self) -> bool {
+        (**self).is_multiplexed()
     }
 
     fn hand_over_io(&self) -> Option<Pin<Box<dyn Future<Output = ()> + Send>>> {

@@ -35,7 +35,7 @@ impl WireVersion {
         self >= match feature {
             ProofOfDeath | FramesInDatagrams | Clients | Requests | Jobs | LargeRecords => Self::V2,
             Notes | Memos => Self::V3,
-            Crontabs | Deltas | Stops | Segments | HoldersWord | DistantMembers => Self::V4,
+            Crontabs | Deltas | Stops | Segments | HoldersWord => Self::V4,
         }
     }
 }
@@ -73,8 +73,6 @@ pub(crate) enum Feature {
     Segments,
     /// Any member accepts a client's report that it has stopped working in a role.
     HoldersWord,
-    /// Members expect fewer heartbeats from those that are far away in the ring.
-    DistantMembers,
 }
 
 impl Default for WireVersion {

@@ -174,7 +174,7 @@ fn the_corpus_covers_every_kind_of_message() {
     for (_, bytes) in corpus("node") {
         given.extend(fuzz::replay(&bytes).kinds);
     }
-    let is_kind = |line: &&str| line.starts_with("datagram ") || line.starts_with("frame ");
+    let is_kind = |line: &&str| ["datagram ", "frame ", "note Quiet "].iter().any(|it| line.starts_with(it));
     let golden = fuzz::seeds::GOLDEN.lines().filter(is_kind);
     let kinds: BTreeSet<String> =
         golden.map(|line| line.rsplit_once(' ').expect("a name and bytes").0.to_owned()).collect();

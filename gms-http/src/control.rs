@@ -44,6 +44,8 @@ pub(crate) trait Control: Send + Sync + 'static {
     fn quiet_members(&self) -> Vec<MemberId> {
         Vec::new()
     }
+    /// Notes that a client may route requests by its list.
+    fn note_follower(&self) {}
     /// The metrics of early warnings and reunions.
     fn more_metrics(&self) -> Metrics {
         Metrics(Vec::new())
@@ -52,7 +54,7 @@ pub(crate) trait Control: Send + Sync + 'static {
     fn certificate_status(&self) -> Option<CertificateStatus> {
         None
     }
-    /// The changes to its member list, with those of quietness.
+    /// The changes to its member list, with those of quietness. The stream counts as a follower.
     fn watch_members(&self) -> Option<gms_core::MemberStream> {
         None
     }
@@ -191,7 +193,11 @@ impl Control for Gms {
     }
 
     fn quiet_members(&self) -> Vec<MemberId> {
-        Self::quiet_members(self)
+        gms_core::internal::peek_quiet_members(self)
+    }
+
+    fn note_follower(&self) {
+        Self::quiet_members(self);
     }
 
     fn more_metrics(&self) -> Metrics {

@@ -190,7 +190,7 @@ impl Recorder {
         events: EventStream,
         http: Option<SocketAddr>,
     ) -> std::io::Result<(oneshot::Sender<()>, JoinHandle<()>)> {
-        let mut events = events.with_quiet();
+        let mut events = gms_core::internal::peek_quiet_events(events);
         let (stop_on_drop, mut stopped) = oneshot::channel();
         let mut start = Some(clock::wall());
         let answer = self.runs.answer(&self.gms);

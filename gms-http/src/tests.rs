@@ -481,3 +481,43 @@ fn access(addr: SocketAddr, writes: Writes) -> Access {
     let secret = if let Writes::Bearer(secret) = &writes { Some(secret.clone()) } else { None };
     Access { writes, ..Access::new(Some(addr), secret) }
 }
+
+#[tokio::test]
+async fn only_lists_and_their_watchers_are_followers() {
+    let others = [
+        "/v1/view?follows=false",
+        "/v1/status",
+        "/v1/sd",
+        "/metrics",
+        "/v1/events",
+        "/v1/events?quiet=true&watcher=true&follows=false",
+    ];
+    for list in ["/v1/members", "/v1/members/a", "/v1/serving", "/v1/view", "/v1/events?quiet=true"] {
+        let (gms, server) = real_member().await;
+        for path in others.into_iter().chain([list]) {
+            let mut stream = TcpStream::connect(server.local_addr()).unwrap();
+            write!(stream, "GET {path} HTTP/1.1\r\nhost: localhost\r\n\r\n").unwrap();
+            stream.read_exact(&mut [0]).unwrap();
+            assert_eq!(gms_core::internal::is_followed(&gms), path == list, "{path}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_client_follows_only_with_its_member_watch() {
+    let (gms, server) = real_member().await;
+    let client = gms_api::client::Client::from(server.local_addr());
+    gms_api::internal::ChangeSignal::default().wait(&client).await;
+    gms_api::internal::peek_view(&client).await.unwrap();
+    assert!(!gms_core::internal::is_followed(&gms));
+    let _ = client.watch_members().next().await;
+    assert!(gms_core::internal::is_followed(&gms));
+}
+
+async fn real_member() -> (gms_core::Gms, Server) {
+    let transport = gms_udp::UdpTransport::builder().bind("127.0.0.1:0").await.unwrap();
+    let (gms, events) = gms_core::Gms::builder("test").name("a").start(transport).await.unwrap();
+    gms.joined().await.unwrap();
+    let server = crate::serve(&gms, events, "127.0.0.1:0", crate::Options::new()).unwrap();
+    (gms, server)
+}

@@ -7,11 +7,12 @@ use gms_core::event::JoinRefusal;
 use gms_core::protocol::codec;
 use gms_core::protocol::input::ReplyHandle;
 use gms_core::protocol::message::{
-    Asked, Ballot, ChangeRequest, FenceTarget, Frame, FrameBody, Head, Note, NoteBody, Refusal,
+    Asked, Ballot, ChangeRequest, FenceTarget, Frame, FrameBody, Head, Message, Note, NoteBody, Refusal,
     UnfinishedReason,
 };
 use gms_core::roles::Move;
 use gms_core::view::{Digest, Expelled, ViewId};
+use gms_core::wire::WireVersion;
 
 use super::stage::Stage;
 use super::{cast, changes, datagrams, heads};
@@ -53,6 +54,25 @@ fn deliver_in_pieces(stage: &mut Stage<'_>, head: &Head, message: &[u8]) {
             _ => NoteBody::Segment { id, index: index.into(), count: 2, bytes },
         };
         stage.feed(Input::Note(Note { head: head.clone(), body }));
+    }
+}
+
+/// Gives the node the same list of quiet members from several peers, since one alone changes little.
+pub fn deliver_quiet_lists(stage: &mut Stage<'_>) {
+    let Some(members) = stage.node().view().map(|view| view.members()) else { return };
+    let (size, last_join) = (members.len() as u8, members[members.len() - 1].joined_in.0 as u8);
+    // The fields of a list are private, so it is written as bytes: round, roster and bits.
+    let body =
+        NoteBody::Unknown { tag: 21, bytes: vec![stage.draw.byte(), size, last_join, stage.draw.byte()] };
+    for n in 0..stage.draw.below(cast::ALL) {
+        let head = Head { wire: WireVersion(4), ..heads::any(stage, n, heads::Channel::Stream) };
+        let mut bytes = Vec::new();
+        codec::encode_note(&Note { head, body: body.clone() }, &mut bytes).expect("a short note");
+        datagrams::damage(stage, &mut bytes);
+        if let Ok(Message::Note(note)) = codec::decode_message(&bytes) {
+            stage.kinds.extend(matches!(note.body, NoteBody::Quiet(_)).then(|| "note Quiet".into()));
+            stage.feed(Input::Note(note));
+        }
     }
 }
 

@@ -42,7 +42,7 @@ impl Client {
 
     /// Follows the events for a watcher, which can poll instead, and so must not take a reader's place.
     pub(super) async fn wake_ups(&self) -> Result<Events, Error> {
-        self.events_at_any(None, "?quiet=true&watcher=true").await
+        self.events_at_any(None, "?quiet=true&watcher=true&follows=false").await
     }
 
     async fn events_at_any(&self, after: Option<&str>, query: &str) -> Result<Events, Error> {

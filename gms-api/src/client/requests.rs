@@ -13,6 +13,13 @@ use crate::{
     Target, Timeline, View, routes,
 };
 
+/// Like [`Client::view`], for a caller that routes nothing by it. The member need not test its links then.
+pub async fn peek_view(client: &Client) -> Result<View, Error> {
+    let query = serde_json::json!({ "follows": false });
+    let (asked, body) = Box::pin(client.exchange(routes::VIEW.spec, "", query)).await?;
+    super::parse(&body).map_err(|kind| asked.error(kind))
+}
+
 impl Client {
     /// Returns the metrics in the text format of Prometheus.
     pub async fn metrics(&self) -> Result<String, Error> {

@@ -73,8 +73,10 @@ impl Survey {
             .into_iter()
             .map(|(row, _need)| row)
             .filter(|row| can_reply(status, &row.member) && (is_shared || row.member.id != status.me.id));
+        // In a sparse view, we have no round trip for most members.
+        let longest = status.members.iter().filter_map(|row| row.rtt).max().unwrap_or_default();
         // A new connection in each direction takes up to five round trips in all.
-        let time = |row: &MemberRow| REPLY_MAX + (row.rtt.unwrap_or_default() * 5).min(REPLY_MAX * 3);
+        let time = |row: &MemberRow| REPLY_MAX + (row.rtt.unwrap_or(longest) * 5).min(REPLY_MAX * 3);
         let asked = asked.take(ASKED_MAX).map(|row| (row.member.id, time(row))).collect();
         (Self { by: status.me.name.clone(), replies: BTreeMap::new() }, asked)
     }

@@ -87,7 +87,7 @@ async fn follow(args: &MemberArgs) -> Result<(), Box<dyn std::error::Error>> {
     }
     if args.warnings {
         // Following the member list instead would make this member poll its peers.
-        events = events.with_quiet();
+        events = gms_core::internal::peek_quiet_events(events);
     }
     while let Some(event) = events.next().await {
         match event {

@@ -208,8 +208,7 @@ pub(crate) struct TimingArgs {
     /// Who receives heartbeats: auto, all, or a number from 1 to 32 [default: auto]
     ///
     /// With `all`, each member sends heartbeats to every other. With a number, it sends them only to that
-    /// many neighbors and to the voters. `auto` means `all` up to 32 members, and 3 beyond 128.
-    /// In between, the others get every third heartbeat.
+    /// many neighbors and to the voters. `auto` means `all` up to 32 members, and 3 beyond.
     #[arg(long, env = "GMS_HEARTBEAT_RECIPIENTS", value_name = "WHO", value_parser = values::heartbeat_recipients, hide_short_help = true)]
     pub(crate) heartbeat_recipients: Option<HeartbeatRecipients>,
     /// Whether a refused connection proves a crash: fast (yes) or strict (no) [default: fast]

@@ -36,7 +36,7 @@ fn wait(name: &str, at: &At) -> Result<(), Failure> {
     let (member, mut confirmed_at, mut last_printed) = (remote::first_reader(at)?, clock::now(), Vec::new());
     loop {
         // Read the member list (view) before the roles. Once it shows the drain, the member gets no new role.
-        let view = member.ask(Client::view)?;
+        let view = member.ask(gms_api::internal::peek_view)?;
         let is_drained = view.members.iter().any(|it| it.name == name && it.drains);
         let roles = member.ask(Client::owners)?;
         let is_stale = roles.stale == Some(true);

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use gms_api::client::Client;
 use gms_api::{Service, State, View};
 use gms_core::clock;
 
@@ -19,7 +18,7 @@ pub(crate) fn command(args: &WaitArgs, has_default_timeout: bool) -> Result<Code
     loop {
         let left = (began + timeout).since(clock::now());
         let at = At { at: args.at.clone(), timeout: left.max(PERIOD), http_ca: args.http_ca.clone() };
-        let answer = remote::first_reader(&at)?.ask(Client::view);
+        let answer = remote::first_reader(&at)?.ask(gms_api::internal::peek_view);
         if has_default_timeout && let Ok(view) = &answer {
             timeout = timeout.max(super::timeout::scaled(args.timeout, view));
         }

@@ -75,7 +75,7 @@ impl Peers {
         let entry = &mut self.known(&contact.from)?.clearing;
         let clearing = entry.as_mut()?;
         let timing = facts.timing();
-        let gap_max = facts.contacts.get(&contact.from)?.short_silence(timing);
+        let gap_max = timing.short_silence();
         // When a host returns, another member's word can overtake the host's own answer. That clearing
         // says nothing about our link, so its doubling is taken back.
         if clearing.contact.is_none() && contact.at.since(clearing.at) <= gap_max {
@@ -99,20 +99,18 @@ mod tests {
     use crate::health::testing::Fixture;
     use crate::testing::id;
 
-    //= docs/protocol.md#lv-13
     #[test]
-    fn every_third_heartbeat_redeems_only_distant_members() {
-        for is_distant in [false, true] {
+    fn only_steady_heartbeats_end_the_backoff() {
+        for (gap, is_doubtful) in [(600, true), (400, false)] {
             let (mut test, mut peers) = (Fixture::new(5, 0), Peers::default());
             let now = test.now;
-            test.contacts.at_mut(3).set_distant(is_distant, now);
             peers.clear(id(3), now, false);
-            for _ in 0..3 {
-                test.pass(600, &[1, 2, 4]);
+            for _ in 0..4 {
+                test.pass(gap, &[1, 2, 4]);
                 let contact = test.hears(3);
                 peers.handle_contact(&test, &contact);
             }
-            assert_eq!(peers.is_doubtful(&id(3)), !is_distant);
+            assert_eq!(peers.is_doubtful(&id(3)), is_doubtful);
         }
     }
 }

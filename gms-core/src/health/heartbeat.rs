@@ -1,32 +1,24 @@
 //! Heartbeats: decides when this member sends a round of them, and to which members.
 //!
-//! Normally each member sends to all others once per interval. A heartbeat carries the number of
-//! the sender's *view*, the agreed member list, so a new view triggers an early round that confirms
-//! it. A few members, the *voters*, decide the views.
+//! A member sends a round once per interval: to all others among up to 32, and otherwise to the
+//! voters and its ring neighbours ([`reach`]). A heartbeat carries the number of the sender's view,
+//! so a new view triggers an early round that confirms it. A big cluster that forms could not
+//! afford that, so there a member sends the early round only if another waits for it.
 //!
-//! There are four variations:
-//!
-//! - If the transport does not show crashes at once, members *stagger* their rounds. Then some
-//!   datagram soon hits a dead process's port, and causes an ICMP error.
-//! - With 33 to 128 members, *distant* members (non-voters that are far apart in the ring) send
-//!   each other only every third heartbeat.
-//! - In a *large* view, above 128 members, non-voters send only to voters and ring neighbours.
-//! - If each peer costs a handshake, heartbeats to new members are [phased in](super::phase_in).
-//!
-//! The hard case is a big cluster that forms: a full round after each join would overload it. So
-//! *bystanders*, whose confirmation no member waits for, delay or skip the early round.
+//! Rounds start together, so that a receiver wakes once for many heartbeats. But if the transport
+//! does not show crashes at once, members *stagger* their rounds. Then some datagram soon hits a
+//! dead process's port, and causes an ICMP error.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::facts::Facts;
-use crate::member::MemberId;
+use crate::member::{Member, MemberId};
 use crate::roles::Owner;
 use crate::time::Timestamp;
+use crate::view::Change;
 use crate::view::reach;
-use crate::view::{Change, View};
-
-use super::phase_in::{AT_ONCE_VIEW_MAX, PhaseIn};
 
 /// Number of moments per interval at which rounds can start. In a large view, the heartbeats of one
 /// such group fit into a voter's socket buffer.
@@ -43,12 +35,6 @@ pub(crate) struct Heartbeats {
     recipients: Option<Vec<usize>>,
     /// Members that already got their next heartbeat, as a response to theirs.
     responded_to: BTreeSet<MemberId>,
-    /// Whether the view has distant members.
-    has_distant: bool,
-    /// Rounds since distant members were last included. `None` makes the next round include them.
-    rounds_skipped: Option<u32>,
-    /// `None` if the transport can send to any member without a handshake.
-    phase_in: Option<PhaseIn>,
 }
 
 impl Heartbeats {
@@ -57,28 +43,9 @@ impl Heartbeats {
         Self { at: now, staggers, starts_staggering: staggers, ..Self::default() }
     }
 
-    /// Starts heartbeats to new members gradually from now on. Call it before the first round.
-    pub(crate) fn phase_in(&mut self, facts: &mut Facts) {
-        self.phase_in = Some(PhaseIn::new());
-        self.update_recipients(facts);
-    }
-
-    /// Whether heartbeats to the new members of `view` start gradually.
-    pub(crate) const fn phases_in(&self, view: &View) -> bool {
-        self.phase_in.is_some() && view.len() > AT_ONCE_VIEW_MAX
-    }
-
-    /// Adds the recipients whose time has come. Call it before each round.
-    pub(crate) fn add_recipients(&mut self, facts: &mut Facts) {
-        if self.phase_in.as_ref().is_some_and(PhaseIn::is_under_way) {
-            self.update_recipients(facts);
-        }
-    }
-
     /// Makes a full round due at once.
     pub(crate) fn hurry(&mut self, now: Timestamp) {
         self.at = now;
-        self.rounds_skipped = None;
         self.responded_to.clear();
     }
 
@@ -109,12 +76,6 @@ impl Heartbeats {
         std::mem::take(&mut self.responded_to)
     }
 
-    /// Whether this round skips distant members. Staggered rounds don't, as they detect crashes.
-    //= docs/protocol.md#lv-13
-    pub(crate) fn skips_distant(&self) -> bool {
-        self.rounds_skipped.is_some_and(|rounds| rounds > 0) && !self.staggers
-    }
-
     /// Turns staggering on after the next round, or off. The next view realigns the members.
     pub(crate) const fn set_staggered(&mut self, staggers: bool) {
         if self.staggers != staggers {
@@ -137,8 +98,6 @@ impl Heartbeats {
         let are_due = self.at <= facts.now;
         if are_due {
             self.at = facts.now + self.next_after(facts);
-            self.rounds_skipped =
-                Some(self.rounds_skipped.map_or(0, |rounds| (rounds + 1) % reach::DISTANT_ROUNDS));
         }
         are_due
     }
@@ -148,7 +107,7 @@ impl Heartbeats {
     fn next_after(&mut self, facts: &Facts) -> Duration {
         let interval = facts.timing().heartbeat_interval;
         //= docs/protocol.md#lv-14
-        if self.has_distant && !self.staggers {
+        if reach::is_medium(&facts.view) && !self.staggers {
             let wait = until_group(facts, interval);
             // A member whose wall clock is a little slow would otherwise send each round twice.
             return if wait < interval / GROUPS { interval } else { wait };
@@ -174,49 +133,32 @@ impl Heartbeats {
     pub(crate) fn update_recipients(&mut self, facts: &mut Facts) {
         let me = facts.view.place(&facts.me.id).expect("a member installs only views that contain it");
         self.recipients = reach::recipients(&facts.view, me);
-        let mut senders = reach::senders(&facts.view, me);
-        match &mut self.phase_in {
-            // If this large view shrinks again, all pairs will be as new as after a mass start.
-            Some(phase_in) if reach::predecessors(&facts.view).is_some() => *phase_in = PhaseIn::new(),
-            Some(phase_in) => {
-                senders = phase_in.update(facts, me);
-                self.recipients.clone_from(&senders);
-            }
-            None => {}
+        let senders = reach::senders(&facts.view, me);
+        for index in senders.clone().unwrap_or_else(|| (0..facts.view.len()).collect()) {
+            facts.contacts.at_mut(index).set_recipient(self.sends_to(index), facts.now);
         }
         facts.contacts.expect(senders, facts.now);
-        let had_distant = std::mem::replace(&mut self.has_distant, reach::has_distant_members(&facts.view));
-        if had_distant || self.has_distant {
-            for index in 0..facts.view.len() {
-                facts
-                    .contacts
-                    .at_mut(index)
-                    .set_distant(reach::are_distant(&facts.view, me, index), facts.now);
-            }
-        }
+    }
+
+    /// Whether the member at `index` gets our heartbeats.
+    pub(crate) fn sends_to(&self, index: usize) -> bool {
+        self.recipients().is_none_or(|few| few.contains(&index))
     }
 
     /// Schedules the round that confirms a newly installed view. Joiners and leavers wait for it.
     //= docs/protocol.md#fd-4
     pub(crate) fn confirm_view(&mut self, facts: &Facts, decided: Option<&Change>) {
-        if reach::is_large(&facts.view) && decided.is_some_and(|change| !is_awaited(facts, change)) {
+        let is_sparing =
+            reach::is_large(&facts.view) || reach::is_medium(&facts.view) && self.recipients.is_some();
+        if is_sparing && decided.is_some_and(|change| !is_awaited(facts, change)) {
             return;
         }
         let only_losses = decided
             .is_some_and(|change| change.joined.is_empty() && change.left.is_empty() && !change.is_empty());
-        let is_bystander = reach::has_distant_members(&facts.view)
-            && !facts.view.is_voter(&facts.me.id)
-            && decided.is_some_and(|change| !change.is_empty() && !is_awaited(facts, change));
-        // A round from all members after each of many joins would overload a cluster that forms.
-        //= docs/protocol.md#lv-13
-        if is_bystander && !self.staggers && decided.is_some_and(only_adds_bystanders) {
-            return;
-        }
         self.starts_staggering = self.staggers;
-        self.rounds_skipped = None;
         self.responded_to.clear();
         // If no member waits, delay the round: n² heartbeats would slow down the view's delivery.
-        self.at = if only_losses || is_bystander {
+        self.at = if only_losses {
             self.at.min(facts.now + facts.timing().heartbeat_interval / 10)
         } else {
             facts.now
@@ -239,40 +181,27 @@ fn until_group(facts: &Facts, step: Duration) -> Duration {
     interval - Duration::from_micros(since_us % step_us)
 }
 
-/// Whether `change` only adds non-voters. Then no two members stop being distant.
-fn only_adds_bystanders(change: &Change) -> bool {
-    change.joined.iter().all(|joiner| joiner.seat.is_none())
-        && Change { joined: Vec::new(), ..change.clone() }.is_empty()
-}
-
 /// Whether another member waits for us to confirm this change of a big cluster.
 ///
 /// That is so if the change makes us the owner of a role (a job or lock). A voter must also confirm
-/// leaves and empty changes. Joiners don't wait, because a voter responds to their first heartbeat.
+/// leaves and empty changes, and a future voter needs heartbeats to ack. Joiners don't wait, because
+/// a voter responds to their first heartbeat.
 //= docs/protocol.md#lv-8
 fn is_awaited(facts: &Facts, change: &Change) -> bool {
     let me = facts.me.id;
+    let is_new_voter = |member: &Arc<Member>| {
+        member.seat.is_some()
+            && facts.contacts.get(&member.id).is_some_and(|it| it.expected_since() == facts.now)
+    };
     change.roles.iter().any(|role| role.owner == Some(Owner::Member(me)))
         || facts.view.is_voter(&me) && (change.is_empty() || !change.left.is_empty())
+        || reach::is_medium(&facts.view) && change.joined.iter().chain(&change.updated).any(is_new_voter)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::testing::*;
-
-    //= docs/protocol.md#fd-4
-    #[test]
-    fn bystanders_show_a_leave_a_little_later() {
-        for (size, me, next) in [(32, 5, 0), (33, 1, 0), (33, 5, 20)] {
-            let facts = Facts::of(view_with(size, 3, timing()), me);
-            let mut heartbeats = Heartbeats::new(facts.now, false);
-            assert!(heartbeats.are_due(&facts));
-            let leave = Change { left: vec![id(201)], ..Change::empty(&facts.view, id(0)) };
-            heartbeats.confirm_view(&facts, Some(&leave));
-            assert_eq!(heartbeats.poll_timeout(), Timestamp::from_millis(next));
-        }
-    }
 
     //= docs/protocol.md#lv-14
     #[test]
@@ -290,7 +219,7 @@ mod tests {
 
     //= docs/protocol.md#lv-14
     #[test]
-    fn a_view_with_distant_members_sends_in_step() {
+    fn a_medium_view_sends_in_step() {
         // Members, milliseconds since the founding, and the next round. The interval is 200 ms.
         for (size, since, next) in [(33, 1_000, 200), (33, 1_030, 170), (33, 1_199, 200), (32, 1_032, 200)] {
             let mut facts = Facts::of(view_with(size, 3, timing()), 5);
@@ -304,12 +233,18 @@ mod tests {
 
     //= docs/protocol.md#lv-8
     #[test]
-    fn a_large_view_hurries_few_heartbeats() {
-        for (size, me, leaver, next) in
-            [(128, 5, None, 0), (129, 1, None, 200), (129, 5, Some(id(201)), 200), (129, 1, Some(id(201)), 0)]
-        {
-            let facts = Facts::of(large_view(size, 3, 3), me);
+    fn a_sparse_view_hurries_few_heartbeats() {
+        for (size, me, leaver, next) in [
+            (32, 5, None, 0),
+            (33, 1, Some(id(201)), 0),
+            (33, 5, Some(id(201)), 200),
+            (129, 1, None, 200),
+            (129, 5, Some(id(201)), 200),
+            (129, 1, Some(id(201)), 0),
+        ] {
+            let mut facts = Facts::of(view_with(size, 3, timing()), me);
             let mut heartbeats = Heartbeats::new(facts.now, false);
+            heartbeats.update_recipients(&mut facts);
             assert!(heartbeats.are_due(&facts));
             let (joined, left) = (vec![member(200).into()], Vec::from_iter(leaver));
             heartbeats

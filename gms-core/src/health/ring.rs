@@ -134,7 +134,7 @@ fn check_silent_successors(facts: &Facts, peers: &mut Peers, first: usize, rng: 
     let is_suspect = |index: usize| peers.is_suspect(&facts.contacts.at(index).id());
     let is_expected = |index: usize| facts.contacts.at(index).is_expected();
     let is_silent = |index| {
-        let is_quiet = silence(facts, peers, index) > facts.contacts.at(index).short_silence(facts.timing());
+        let is_quiet = silence(facts, peers, index) > facts.timing().short_silence();
         is_suspect(index) || is_expected(index) && is_quiet
     };
     let run: Vec<usize> = if is_expected(first) {

@@ -77,6 +77,8 @@ pub enum NoteBody {
     /// Programs that held roles through a member have stopped working in these turns (terms of
     /// ownership). It goes to voters and owners, so that the roles can move without a timeout.
     Stopped(Vec<StoppedTurn>),
+    /// The members that the sender, a voter, does not hear. It goes in a datagram.
+    Quiet(QuietList),
     /// A note of a later build. It is ignored.
     Unknown {
         /// The tag that identifies the note's type.
@@ -86,7 +88,25 @@ pub enum NoteBody {
     },
 }
 
+/// A voter's list of quiet members.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct QuietList {
+    /// Grows with each round of lists that the voter sends.
+    pub(crate) round: u64,
+    /// The size of the voter's view, and the number of the view that admitted its youngest member.
+    /// Two views of a cluster that agree in both have the same members.
+    pub(crate) roster: (u64, u64),
+    /// A bit for each place in that view, the lowest first. Zeros at the end are left out.
+    pub(crate) bits: Vec<u8>,
+}
+
 impl NoteBody {
+    /// Whether the note goes in a datagram instead of on a stream.
+    pub(crate) const fn goes_in_datagram(&self) -> bool {
+        matches!(self, Self::Piece { .. } | Self::Segment { .. } | Self::SegmentAck { .. } | Self::Quiet(_))
+    }
+
     /// Returns the message's name, as in `docs/protocol.md`.
     pub fn name(&self) -> &'static str {
         self.into()

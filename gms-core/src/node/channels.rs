@@ -7,7 +7,8 @@
 //! Streams are in doubt once a request has to be retried, until the member responds to a test
 //! request on a stream. Datagrams are in doubt while the member's newest ack is too old. But the
 //! member also acks the copies on streams, which would hide the fault. So a member that gets only
-//! copies says so, with `NoDatagrams`.
+//! copies says so, with `NoDatagrams`. Where heartbeats go one way, there are no acks, and the member
+//! that misses them starts the copies with that note.
 //!
 //! A message that exceeds a datagram goes in [`pieces`], or in acked [`segments`] if it is very
 //! long. All of this needs `Feature::Notes`, which older versions of the protocol lack.
@@ -88,18 +89,19 @@ impl Channels {
     //= docs/protocol.md#wr-14
     pub(crate) fn doubts_datagrams(&self, facts: &Facts, index: usize) -> bool {
         let (view, record) = (&facts.view, facts.contacts.at(index));
-        let timeout = if record.is_distant() && record.real_last_contact().is_none() {
-            // A distant member is one that sends us only every third heartbeat, and this one has
-            // not been heard yet. Wait longer: older releases connect to new members one by one,
-            // and copies would force all of those handshakes at once.
-            facts.timing().member_timeout * 10
+        // If its heartbeat leaves just before ours arrives, it acks our previous one. So even on a
+        // healthy link, the newest ack can be two periods and a round trip old.
+        let interval = facts.timing().heartbeat_interval;
+        let lacks_acks =
+            |rounds: u32| facts.now.since(record.unacked_since()) > interval * rounds * 2 + interval / 2;
+        let is_unacked = if record.is_mutual() {
+            lacks_acks(1)
         } else {
-            // If its heartbeat leaves just before ours arrives, it acks our previous one. So even
-            // on a healthy link, the newest ack can be two periods and a round trip old.
-            record.period(facts.timing()) * 2 + facts.timing().heartbeat_interval / 2
+            // An older peer sends at least every third heartbeat, and acks our responses.
+            lacks_acks(3) && reach::expects_all(view, index) && is_heard(facts, &record.id())
         };
         let is_unreached = || self.0.get(&record.id()).is_some_and(|state| state.unreached.is_some());
-        (record.is_expected() && facts.now.since(record.unacked_since()) > timeout || is_unreached())
+        (is_unacked || is_unreached())
             && view.has(Feature::Notes)
             // In a large view only voters send each other copies. Otherwise a thousand
             // members would all connect to a voter that is only slow.
@@ -198,7 +200,10 @@ impl Channels {
                 }
             );
             // A member that neither channel reaches is left to the health monitor.
-            !is_over && is_heard(facts, member) && facts.view.has(Feature::Notes)
+            // One that sends us no heartbeats shows itself only by asking for copies.
+            let is_asking =
+                state.unreached.is_some() && facts.contacts.get(member).is_some_and(|it| !it.is_expected());
+            !is_over && (is_asking || is_heard(facts, member)) && facts.view.has(Feature::Notes)
         });
         for (member, state) in &mut self.0 {
             if let Some(sender) = state.sender.as_mut().filter(|sender| lasts(Some(sender.advanced_at))) {

@@ -78,7 +78,7 @@ pub(super) struct InView {
     // Failure detection.
     pub(super) heartbeats: Heartbeats,
     pub(super) health: Health,
-    early_warning: EarlyWarning,
+    pub(super) early_warning: EarlyWarning,
     quorum_state: QuorumState,
     pub(super) channels: Channels,
 
@@ -90,8 +90,8 @@ pub(super) struct InView {
     shedding: Shedding,
     roles: RoleTracker,
     /// When a member last joined. Changes of the seed list wait after that, until members have acks
-    /// from the future voters. Where some members exchange only every third heartbeat, a member
-    /// that names a seat in its record counts as a join too.
+    /// from the future voters. Where not all members hear it yet, one that names a seat in its record
+    /// counts as a join too.
     last_join: Timestamp,
     /// When a member last became a voter.
     last_seated: Timestamp,
@@ -341,7 +341,6 @@ impl InView {
         }
         let beats = self.heartbeats.are_due(&self.facts);
         if beats {
-            self.heartbeats.add_recipients(&mut self.facts);
             self.tick(out);
         }
         if self.quorum_state.poll_timeout(&self.facts).is_some_and(|at| at <= self.facts.now) {
@@ -401,7 +400,7 @@ impl InView {
         self.health.repeat_outdated_checks(&self.facts, out);
         self.health.watch_links(&self.facts, out);
         if self.has_joined() {
-            self.early_warning.plan(&self.facts);
+            self.early_warning.handle_round(&self.facts, out);
         }
         self.views.keep_connections(&self.facts, out);
         self.seeds.poll_vacant_seats(&self.facts, out);
@@ -464,8 +463,8 @@ impl InView {
         }
     }
 
-    /// Builds the full status report.
-    pub(super) fn status(&self, now: Timestamp) -> Status {
+    /// Returns what status says of each member.
+    fn member_rows(&self, now: Timestamp) -> Vec<MemberRow> {
         let members = self.facts.view.members();
         let names: Vec<&str> = members.iter().map(|m| m.member.name.as_str()).collect();
         let is_suspect = |index: usize| self.health.is_suspect(&members[index].member.id);
@@ -473,6 +472,11 @@ impl InView {
             let is_me = m.member.id == self.facts.me.id;
             let record = self.facts.contacts.at(index);
             let link = record.link();
+            // Without traffic, an old figure for loss would stay for ever.
+            let is_measured =
+                record.is_expected() || record.is_heard(now, self.facts.timing().member_timeout);
+            let polled = self.early_warning.polled_silent_since(record).filter(|_| !record.is_expected());
+            let silence = polled.map_or_else(|| record.silence(now), |since| now.since(since));
             MemberRow {
                 member: Member::clone(&m.member),
                 joined_in: m.joined_in,
@@ -481,14 +485,19 @@ impl InView {
                 } else {
                     self.health.reported_status(&self.facts, record)
                 },
-                silent_for: if is_me { std::time::Duration::ZERO } else { record.silence(now) },
+                silent_for: if is_me { std::time::Duration::ZERO } else { silence },
                 watched_by: ring_order::watcher(members.len(), index, is_suspect)
                     .map(|p| names[p].to_owned()),
                 rtt: link.rtt(),
-                loss_in: link.loss_in(),
-                loss_out: link.loss_out(),
+                loss_in: if is_measured { link.loss_in() } else { 0.0 },
+                loss_out: if is_measured { link.loss_out() } else { 0.0 },
             }
         });
+        rows.collect()
+    }
+
+    /// Builds the full status report.
+    pub(super) fn status(&self, now: Timestamp) -> Status {
         let lease = self.quorum_state.lease(now);
         let quorum = quorum_watch::report(&self.facts, |id| self.health.is_suspect(id));
         let seeds =
@@ -506,7 +515,7 @@ impl InView {
         let tags: Vec<_> = lists.map(|list| list.tag()).chain([self.facts.view.seeds().tag()]).collect();
         let has_list =
             |m: &Member| m.stores_seeds() || m.replica().is_some() || tags.contains(&m.started_with);
-        let outdated = members.iter().map(|m| &*m.member).filter(|m| !has_list(m));
+        let outdated = self.facts.view.records().filter(|m| !has_list(m));
         Status {
             me: self.facts.me.clone(),
             state: match self.state() {
@@ -522,7 +531,7 @@ impl InView {
             lease: if self.facts.is_members_only { None } else { lease },
             connected_for: lease.map_or(std::time::Duration::ZERO, |lease| lease.until.since(now)),
             timing: self.facts.timing().clone(),
-            members: rows.collect(),
+            members: self.member_rows(now),
         }
     }
 }

@@ -93,13 +93,11 @@ impl Node {
                     }
                     self.stream(to, frame, token)
                 }
-                Action::Note {
-                    to,
-                    body: body @ (NoteBody::Segment { .. } | NoteBody::SegmentAck { .. }),
-                } => {
+                Action::Note { to, body } if body.goes_in_datagram() => {
                     let Some((to, note)) = self.note_for(&to, body) else { continue };
                     Output::SendNoteInDatagram { to: to.addr, note }
                 }
+                Action::Note { body: NoteBody::NoDatagrams, .. } if self.is_multiplexed => continue,
                 Action::Note { to, body } => {
                     let Some((to, note)) = self.note_for(&to, body) else { continue };
                     let mut bytes = Vec::new();
@@ -133,15 +131,7 @@ impl Node {
             if m.member.id == self.me.id || responded_to.contains(&m.member.id) {
                 continue;
             }
-            let is_doubted = member.channels.doubts_datagrams(&member.facts, index);
-            let record = member.facts.contacts.at(index);
-            // Otherwise the handshakes that three rounds have phased in would all start together.
-            let connects = member.heartbeats.phases_in(&view) && record.real_last_contact().is_none();
-            // In a big cluster, non-voters far apart in the ring exchange only every third round.
-            //= docs/protocol.md#lv-13
-            if member.heartbeats.skips_distant() && record.is_distant() && !is_doubted && !connects {
-                continue;
-            }
+            let is_doubted = !self.is_multiplexed && member.channels.doubts_datagrams(&member.facts, index);
             header.recipient = m.member.id.short();
             header.echo = member.take_ack(index);
             header.number = member.facts.contacts.at_mut(index).next_number(self.now);
@@ -178,7 +168,8 @@ impl Node {
     fn send_datagram(&mut self, to: Endpoint, datagram: Datagram) {
         let Phase::InView(member) = &self.phase else { return };
         let index = member.facts.contacts.index_of(datagram.head.recipient);
-        let is_doubted = index.is_some_and(|index| member.channels.doubts_datagrams(&member.facts, index));
+        let is_doubted = !self.is_multiplexed
+            && index.is_some_and(|index| member.channels.doubts_datagrams(&member.facts, index));
         let copy = is_doubted.then(|| Box::new(datagram.clone()));
         self.outputs.push_back(Output::Send { to: to.addr, datagram });
         let (to, deadline) = (to.check_addr, self.member_timeout());

@@ -131,7 +131,7 @@ impl Sample {
             let record = facts.contacts.get(id)?;
             let round_trip = record.acked(|_| true).and_then(|_| record.link().rtt())?;
             // Members shift their rounds by up to a fiftieth, to send at the same moments.
-            let period = record.period(facts.timing()) * 51 / 50;
+            let period = facts.timing().heartbeat_interval * 51 / 50;
             // An ack waits up to one period for a heartbeat, and the next follows a period later.
             let unacked = now.since(record.unacked_since()).saturating_sub(period * 2);
             Some((record.silence(now).saturating_sub(period).max(unacked), round_trip))

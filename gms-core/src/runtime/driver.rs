@@ -133,10 +133,21 @@ pub(super) struct Driver {
     finished: bool,
 }
 
+fn first_engine(
+    now: Timestamp,
+    mut setup: Setup,
+    over: &dyn Transport,
+    seed: u64,
+) -> Result<Engine, StartError> {
+    setup.turn_key.0 = random()?;
+    (setup.needs_handshakes, setup.is_multiplexed) = (over.needs_handshakes(), over.is_multiplexed());
+    Engine::new(now, setup, MemberId::from_bytes(random()?), seed).map_err(StartError::of)
+}
+
 impl Driver {
     /// Creates the driver, and the application's handle and event stream.
     pub(super) fn new(
-        mut setup: Setup,
+        setup: Setup,
         transport: Arc<dyn Transport>,
         resolver: Resolver,
         token_file: Option<TokenFile>,
@@ -145,10 +156,7 @@ impl Driver {
     ) -> Result<(Self, Gms, EventStream), StartError> {
         let (now, cluster) = (clock::now(), setup.config.cluster_name.clone());
         let mut rng = fastrand::Rng::with_seed(u64::from_le_bytes(random()?));
-        let id = MemberId::from_bytes(random()?);
-        setup.turn_key.0 = random()?;
-        setup.needs_handshakes = transport.needs_handshakes();
-        let engine = Engine::new(now, setup, id, rng.u64(..)).map_err(StartError::of)?;
+        let engine = first_engine(now, setup, &*transport, rng.u64(..))?;
         let me = Arc::new(engine.record().clone());
         transport.identify(me.id);
         let events = EventSink::new(&me.name, event_capacity);
@@ -242,6 +250,7 @@ impl Driver {
         self.engine.handle(now, Input::Update(Update::WallClock(clock::unix_us())));
         self.engine
             .handle(now, Input::Update(Update::StaggerHeartbeats(!self.transport.watch_shows_crashes())));
+        self.engine.handle(now, Input::Update(Update::Followed(self.shared.followers.exist(now))));
         self.engine.begin_batch();
         self.handle_incoming(now);
         self.handle_completions(now);
@@ -510,6 +519,7 @@ impl Driver {
 
     fn list_members(&self, published: &Published) {
         self.members.send_if_modified(|list| list.follow(published.view.as_ref(), published.state));
+        self.events.publish_quiet(&self.members.borrow());
     }
 
     /// Carries out the engine's outputs, in their order; datagrams leave in one batch.
@@ -639,7 +649,8 @@ impl Driver {
             let counter = if is_quiet { &counters.quiet_warnings } else { &counters.heard_again };
             counter.add_one();
             // Readers that want early warnings get them from the member list.
-            return self.members.send_modify(|list| list.set_quiet(member.id, is_quiet));
+            self.members.send_modify(|list| list.set_quiet(member.id, is_quiet));
+            return self.events.publish_quiet(&self.members.borrow());
         }
         self.shared.counters.events.add_one();
         if matches!(event, Event::Paused { .. }) {

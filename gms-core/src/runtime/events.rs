@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::SystemTime;
 
@@ -20,6 +20,7 @@ use crate::clock;
 use crate::event::{Event, ViewChange};
 use crate::evidence::Reason;
 use crate::member::MemberId;
+use crate::runtime::followers::{Followers, Following};
 use crate::runtime::members::{MemberChange, MemberList, MemberStream};
 use crate::view::View;
 
@@ -78,15 +79,24 @@ pub struct EventStream {
     /// The source of early warnings, if the reader wants them. They bypass the ring buffer, so that
     /// they neither renumber nor displace the events of other readers.
     members: Option<AssertUnwindSafe<Box<MemberStream>>>,
+    following: Option<Following>,
 }
 
 impl EventStream {
     /// Also reports [`Event::Quiet`] and [`Event::HeardAgain`], starting with the members that are
     /// quiet now. They are stamped when you read them, and a slow reader skips outdated ones.
+    /// While this stream lives, the member [tests its own links](crate::Gms::quiet_members).
     #[must_use]
     pub fn with_quiet(mut self) -> Self {
-        if let (None, Some(lists)) = (&self.members, self.subscriptions.members.get()) {
-            self.members = Some(AssertUnwindSafe(Box::new(MemberStream::new(lists.clone()).with_quiet())));
+        self.following.get_or_insert_with(|| self.subscriptions.followers.follow());
+        self.peek_quiet()
+    }
+
+    /// Like [`Self::with_quiet`], for a reader that only records the warnings.
+    pub(crate) fn peek_quiet(mut self) -> Self {
+        if self.members.is_none() {
+            let lists = self.subscriptions.quiet.clone();
+            self.members = Some(AssertUnwindSafe(Box::new(MemberStream::new(lists).with_quiet())));
         }
         self
     }
@@ -218,8 +228,9 @@ pub(super) struct Subscriptions {
     installed: Mutex<Installed>,
     /// The last suspicion that the user asked for. The protocol does not carry the reason.
     requested: Mutex<Option<(MemberId, String)>>,
-    /// The member list, which knows the quiet members.
-    pub(super) members: OnceLock<watch::Receiver<MemberList>>,
+    /// A copy of the member list that signals only changes of who is quiet.
+    quiet: watch::Receiver<MemberList>,
+    pub(super) followers: Arc<Followers>,
 }
 
 impl Subscriptions {
@@ -247,6 +258,7 @@ impl Subscriptions {
             unread: VecDeque::new(),
             subscriptions: AssertUnwindSafe(Arc::clone(self)),
             members: None,
+            following: None,
         }
     }
 }
@@ -255,6 +267,7 @@ impl Subscriptions {
 #[derive(Debug)]
 pub(super) struct EventSink {
     sender: broadcast::Sender<BufferedEvent>,
+    quiet: watch::Sender<MemberList>,
     subscriptions: Arc<Subscriptions>,
     sequence: u64,
     /// Whether the next view is the first after a rejoin. The new node knows no earlier view, so
@@ -266,18 +279,32 @@ impl EventSink {
     /// A sink of the member `name`; readers may be `capacity` events behind.
     pub(super) fn new(name: &str, capacity: usize) -> Self {
         let (sender, _) = broadcast::channel(capacity.clamp(1, CAPACITY_MAX));
+        let quiet = watch::Sender::default();
         let subscriptions = Subscriptions {
             name: name.into(),
             sender: Mutex::new(Some(sender.clone())),
             installed: Mutex::default(),
             requested: Mutex::default(),
-            members: OnceLock::new(),
+            quiet: quiet.subscribe(),
+            followers: Arc::default(),
         };
-        Self { sender, subscriptions: Arc::new(subscriptions), sequence: 0, has_rejoined: false }
+        Self { sender, quiet, subscriptions: Arc::new(subscriptions), sequence: 0, has_rejoined: false }
     }
 
     pub(super) fn subscriptions(&self) -> Arc<Subscriptions> {
         Arc::clone(&self.subscriptions)
+    }
+
+    /// Passes on who is quiet. A view alone must not wake the readers again, after its event has.
+    pub(super) fn publish_quiet(&self, list: &MemberList) {
+        self.quiet.send_if_modified(|known| {
+            let has_changed = known.quiet != list.quiet;
+            // A new reader starts with the present records of the quiet members.
+            if has_changed || !list.quiet.is_empty() {
+                known.clone_from(list);
+            }
+            has_changed
+        });
     }
 
     pub(super) fn publish(&mut self, mut event: Event) {

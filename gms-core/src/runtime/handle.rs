@@ -123,18 +123,30 @@ impl Gms {
     /// # }
     /// ```
     pub fn watch_members(&self) -> MemberStream {
-        MemberStream::new(self.inner.shared.members.clone())
+        MemberStream::new(self.inner.shared.members.clone()).counted_in(&self.inner.shared.followers)
     }
 
     /// Returns the members that are [quiet](crate::MemberChange::Quiet) now.
+    ///
+    /// Above 32 members, the voters say who is quiet. Up to 128, this member also tests its own link
+    /// to each peer, for 90 s after each call. Over QUIC, it connects to two more peers each second.
     pub fn quiet_members(&self) -> Vec<MemberId> {
+        self.inner.shared.followers.note_read();
+        self.peek_quiet_members()
+    }
+
+    pub(crate) fn is_followed(&self) -> bool {
+        self.inner.shared.followers.exist(crate::clock::now())
+    }
+
+    pub(crate) fn peek_quiet_members(&self) -> Vec<MemberId> {
         self.inner.shared.members.borrow().quiet.clone()
     }
 
     /// Returns the metrics of early warnings and health checks. Append them to those of
     /// [`Metrics::of`].
     pub fn quiet_metrics(&self) -> Metrics {
-        Metrics::of_quiet(self.view().as_deref(), &self.quiet_members(), &self.inner.shared.counters)
+        Metrics::of_quiet(self.view().as_deref(), &self.peek_quiet_members(), &self.inner.shared.counters)
     }
 
     /// Returns the metrics of [reunions](crate::Event::Reunited). Append them to those of [`Metrics::of`].

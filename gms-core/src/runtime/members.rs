@@ -17,6 +17,7 @@ use crate::clock;
 use crate::event::{State, ViewChange};
 use crate::evidence::{Evidence, Verdict};
 use crate::member::{Member, MemberId};
+use crate::runtime::followers::{Followers, Following};
 use crate::serving::{Choice, Ledger};
 use crate::view::View;
 
@@ -178,6 +179,9 @@ pub struct MemberStream {
     waiting: Option<NextLists>,
     reports_quiet: bool,
     keeps_last: bool,
+    /// Where the stream counts as a follower, once it reports quietness.
+    followers: Option<Arc<Followers>>,
+    following: Option<Following>,
 }
 
 pub(super) type Lists = watch::Receiver<MemberList>;
@@ -197,16 +201,24 @@ impl MemberStream {
             waiting: Some(wait(lists)),
             reports_quiet: false,
             keeps_last: false,
+            followers: None,
+            following: None,
         }
+    }
+
+    pub(super) fn counted_in(self, followers: &Arc<Followers>) -> Self {
+        Self { followers: Some(Arc::clone(followers)), ..self }
     }
 
     /// Also reports [`Quiet`](MemberChange::Quiet) and [`HeardAgain`](MemberChange::HeardAgain),
     /// starting with the members that are quiet now.
     ///
-    /// By default, a lost host is quiet after 1.5 s, and removed after 6.25 s.
+    /// By default, a lost host is quiet after 1.5 s, and removed after 6.25 s. While this stream lives,
+    /// the member [tests its own links](crate::Gms::quiet_members).
     #[must_use]
     pub fn with_quiet(mut self) -> Self {
         if !std::mem::replace(&mut self.reports_quiet, true) {
+            self.following = self.followers.as_ref().map(Followers::follow);
             self.unread.extend(quiet_changes(&[], &self.known));
         }
         self

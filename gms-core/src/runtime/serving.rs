@@ -15,6 +15,7 @@ use crate::clock;
 use crate::io::CommandError;
 use crate::member::Member;
 use crate::runtime::alarm;
+use crate::runtime::followers::Following;
 use crate::runtime::handle::Gms;
 use crate::runtime::members::{Lists, NextLists};
 use crate::serving::{Choice, HEALTH_TAG, UNCHECKED_TAG, service_key};
@@ -51,6 +52,7 @@ pub struct ServingStream {
     /// The last list that the stream gave, or the one from before the first view.
     given: ServingList,
     waiting: Option<NextLists>,
+    _following: Option<Following>,
 }
 
 struct Pool {
@@ -95,7 +97,7 @@ impl ServingStream {
             is_awaited: false,
             chosen_at: clock::now(),
         });
-        Self { pool, given, waiting: Some(wait(lists, false)) }
+        Self { pool, given, waiting: Some(wait(lists, false)), _following: None }
     }
 
     /// Returns the list without waiting. It is empty until this member has first joined.
@@ -171,7 +173,9 @@ impl Gms {
     /// ```
     pub fn watch_serving(&self, tags: &[(&str, &str)]) -> ServingStream {
         let tags = tags.iter().map(|&(key, value)| (key.into(), value.into())).collect();
-        ServingStream::new(self.parts().0.members.clone(), tags)
+        let (shared, _) = self.parts();
+        let stream = ServingStream::new(shared.members.clone(), tags);
+        ServingStream { _following: Some(shared.followers.follow()), ..stream }
     }
 
     /// Tells the cluster whether this member's service works. A failing member keeps its vote and its

@@ -24,6 +24,7 @@ use crate::roles::{names_max, overlaps};
 use crate::runtime::alarm;
 use crate::runtime::errors::RoleError;
 use crate::runtime::events::Subscriptions;
+use crate::runtime::followers::Followers;
 use crate::runtime::kill_timer::{KillTimer, LeaseWindow};
 use crate::runtime::members::MemberList;
 use crate::runtime::stats::Counters;
@@ -89,6 +90,7 @@ pub(super) struct Shared {
     /// stops.
     views: watch::Receiver<Option<Arc<View>>>,
     pub(super) members: watch::Receiver<MemberList>,
+    pub(super) followers: Arc<Followers>,
     pub(super) replica_report: ArcSwapOption<ReplicaReport>,
     pub(super) members_only: bool,
     /// The view with which the member last left the state `Member`.
@@ -109,7 +111,7 @@ impl Shared {
         members: watch::Receiver<MemberList>,
         members_only: bool,
     ) -> Self {
-        subscriptions.members.get_or_init(|| members.clone());
+        let followers = Arc::clone(&subscriptions.followers);
         let published = Published {
             me: Arc::clone(me),
             view: None,
@@ -124,6 +126,7 @@ impl Shared {
             changes: watch::Sender::new(()),
             views,
             members,
+            followers,
             replica_report: ArcSwapOption::empty(),
             members_only,
             last_current: ArcSwapOption::empty(),

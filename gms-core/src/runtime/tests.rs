@@ -3,6 +3,7 @@
 mod candidates;
 mod clients;
 mod cluster;
+mod followers;
 mod jobs;
 #[cfg(all(target_os = "linux", not(gms_portable)))]
 mod kill_if_late;

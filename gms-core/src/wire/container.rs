@@ -20,8 +20,10 @@ const REPLICA: u8 = 2;
 const STORED_SEAT: u8 = 3;
 const JOIN_DIGEST: u8 = 4;
 const LAST_LEASE: u8 = 5;
-const COMMON_BITS: u64 =
-    Capability::Surveys as u64 | Capability::PhaseIn as u64 | Capability::ConnectsBack as u64;
+const COMMON_BITS: u64 = Capability::Surveys as u64
+    | Capability::PhaseIn as u64
+    | Capability::ConnectsBack as u64
+    | Capability::QuietLists as u64;
 
 /// A digest of the addresses to which `--join any:` leads.
 pub(crate) type JoinDigest = [u8; 4];
@@ -94,12 +96,14 @@ pub(crate) fn write_replica(extensions: &mut Vec<(u8, Vec<u8>)>, field: ReplicaF
 pub(crate) enum Capability {
     /// It knows the question with which another member's status asks for its report.
     Surveys = 1,
-    /// It expects no heartbeats from a new, distant peer at first.
+    /// It does not mind if a peer far away in the ring connects late. Releases 0.1.5 to 0.1.7 read this.
     PhaseIn = 2,
     /// It connects to a member that wants to know whether its TCP port is open.
     ConnectsBack = 4,
     /// It can follow the lift and the end of a cluster of replicas.
     Reunites = 8,
+    /// It sends and reads the lists of quiet members, and needs few heartbeats above 32 members.
+    QuietLists = 16,
 }
 
 /// Returns the container of this build's records.
@@ -116,7 +120,7 @@ pub(crate) fn has(extensions: &[(u8, Vec<u8>)], build: &str, capability: Capabil
     let bits = fields.find(|(tag, _)| *tag == CAPABILITIES).and_then(|(_, field)| value_of::<u64>(field));
     match (bits, capability) {
         (Some(bits), _) => bits & capability as u64 != 0,
-        (None, Capability::ConnectsBack | Capability::Reunites) => false,
+        (None, Capability::ConnectsBack | Capability::Reunites | Capability::QuietLists) => false,
         // Release 0.1.5 can do both, but only its name says so.
         (None, Capability::Surveys | Capability::PhaseIn) => {
             build.split(['.', '-', '+']).map_while(|part| part.parse::<u32>().ok()).ge([0, 1, 5])
@@ -148,7 +152,7 @@ mod tests {
     #[test]
     //= docs/protocol.md#wr-31
     fn bits_override_the_name_of_a_build() {
-        assert_eq!(of_this_build(), (8, vec![1, 1, 7]));
+        assert_eq!(of_this_build(), (8, vec![1, 1, 23]));
         for (container, build, expected) in [
             (&[1, 1, 3][..], "nightly", [true, true]),
             (&[99, 2, 0, 0, 1, 1, 0x42], "0.2.0", [false, true]),

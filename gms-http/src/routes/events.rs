@@ -27,6 +27,8 @@ struct Query {
     /// Whether the client is a *watcher*: it uses events only as a cue to read again, and can poll instead.
     #[serde(default)]
     watcher: bool,
+    /// Whether the stream counts as a follower of the list. By default, one with early warnings does.
+    follows: Option<bool>,
 }
 
 /// One permit for each open stream. Watchers have their own, so they can't crowd out ordinary readers.
@@ -57,8 +59,10 @@ pub(super) async fn follow(call: Call, places: Arc<Places>) -> Result<impl IntoR
             "too many follow this member's events already: end some of them, or ask another member",
         )
     })?;
+    let follower = query.follows.unwrap_or(query.quiet).then(|| call.app.control.watch_members());
     // The stream owns these guards until it ends. An application's own server provides no `ConnectionState`.
-    let guards = (permit, call.head.extensions.get::<ConnectionState>().map(ConnectionState::follow));
+    let guards =
+        (permit, follower, call.head.extensions.get::<ConnectionState>().map(ConnectionState::follow));
     let requested_id =
         call.head.headers.get("last-event-id").filter(|id| !id.is_empty()).map(event_id).transpose()?;
     let last_id = requested_id.unwrap_or_else(|| call.app.backlog.newest());

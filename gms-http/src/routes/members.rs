@@ -12,11 +12,16 @@ use crate::problem::Problem;
 /// Longest reason, in bytes: it travels in a view's change to every member.
 const REASON_BYTES_MAX: usize = 512;
 
-pub(super) async fn view(Call { app, .. }: Call) -> Result<View, Problem> {
+pub(super) async fn view(Call { app, head, .. }: Call) -> Result<View, Problem> {
+    // The answer says who is quiet, so only the caller knows that it is no follower.
+    if !head.uri.query().is_some_and(|query| query.split('&').any(|it| it == "follows=false")) {
+        app.control.note_follower();
+    }
     Ok(app.local_state().await?.view)
 }
 
 pub(super) async fn one(call: Call) -> Result<Member, Problem> {
+    call.app.control.note_follower();
     let status = call.app.status().await?;
     if status.members.is_empty() {
         // A 404 would say that the member is gone.

@@ -41,17 +41,7 @@ impl ContactIsFirstHand {
         // A `place` is an index in the member list. `None` means that all peers send heartbeats
         // here.
         let senders = view.place(&process.member().id).and_then(|me| reach::senders(view, me));
-        // If connections need handshakes, members open them gradually. Only heartbeats from and to
-        // voters then start with the view.
-        let is_voter = |id: &MemberId| view.office().any(|voter| voter.id == *id);
-        let starts_at_once = |place: usize| {
-            look.network.handshakes.is_none()
-                || is_voter(&process.member().id)
-                || is_voter(&view.members()[place].member.id)
-        };
-        let is_sender = |place: usize| {
-            senders.as_ref().is_none_or(|senders| senders.contains(&place)) && starts_at_once(place)
-        };
+        let is_sender = |place: usize| senders.as_ref().is_none_or(|senders| senders.contains(&place));
         let known = self.known.entry(by).or_default();
         known.retain(|id, _| view.place(id).is_some_and(is_sender));
         for (_, m) in view.members().iter().enumerate().filter(|(place, _)| is_sender(*place)) {

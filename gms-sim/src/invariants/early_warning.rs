@@ -3,10 +3,12 @@
 //! When a peer's heartbeat is late, a member (the *observer*) pings it. If no reply comes, it tells
 //! its application that the peer is *quiet* (fd-36 in `docs/protocol.md`). A running peer behind a
 //! sound link is never quiet, even if the observer was paused, and the peer's next message ends a
-//! warning. The stopwatch checks that true warnings come in time.
+//! warning. In a sparse view, the links between the peer and the voters count too (fd-38). The
+//! stopwatch checks that true warnings come in time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use gms_core::protocol::reach;
 use gms_core::trace::StepKind;
 use gms_core::{Event, MemberId, Timestamp};
 
@@ -68,14 +70,48 @@ impl WarningsAreRight {
         if !look.carries_on(&look.processes[peer]) || !lists(look, (peer, observer)) {
             // The warning is true: the peer is lost, or has stopped sending to the observer.
             self.tally.check();
-        } else if self.tally.admit(self.can_hear(look, pair)).is_some() {
+        } else if self.tally.admit(self.has_no_cause(look, pair)).is_some() {
             return Err(describe(look, pair, "warns of the healthy"));
         }
         Ok(())
     }
 
+    /// Exempts a warning if the observer, or most of the voters that it hears, may have missed the peer.
+    fn has_no_cause(&self, look: Look<'_>, pair @ (observer, peer): Pair) -> Result<(), Exemption> {
+        let view = look.processes[observer]
+            .view()
+            .filter(|view| reach::predecessors(view).is_some() || view.len() > 128);
+        let Some(view) = view else { return self.can_hear(look, pair) };
+        let place = |index: usize| view.place(&look.processes[index].member.id);
+        let senders = place(observer).and_then(|me| reach::senders(view, me));
+        if senders.is_none_or(|senders| place(peer).is_some_and(|it| senders.contains(&it))) {
+            self.can_hear(look, pair)?;
+        } else {
+            self.has_sound_link(look, pair)?;
+        }
+        let (mut excuses, mut sound) = (Vec::new(), 0);
+        for voter in view.office().filter_map(|it| look.process_of(&it.id)).filter(|it| *it != peer) {
+            let is_heard = || {
+                voter == observer
+                    || look.carries_on(&look.processes[voter])
+                        && self.has_sound_link(look, (observer, voter)).is_ok()
+            };
+            match self.can_hear(look, (voter, peer)) {
+                Ok(()) => sound += usize::from(is_heard()),
+                Err(excuse) => excuses.push(excuse),
+            }
+        }
+        if excuses.len() > sound { Err(excuses[0]) } else { Ok(()) }
+    }
+
     /// Exempts a warning of a running peer whose messages may really have been missing.
     fn can_hear(&self, look: Look<'_>, pair: Pair) -> Result<(), Exemption> {
+        self.has_sound_link(look, pair)?;
+        // The peer may have only just got the view that has them both.
+        Exemption::Churn.when(look.truth.last_read(pair.0, pair.1) == Timestamp::ZERO)
+    }
+
+    fn has_sound_link(&self, look: Look<'_>, pair: Pair) -> Result<(), Exemption> {
         let (conditions, since) = (&look.truth.conditions, look.now - look.scenario.member_timeout);
         let [own, other] = [pair.0, pair.1].map(|index| look.processes[index].host);
         conditions.were_fair_among(&[own, other], since)?;
@@ -83,9 +119,7 @@ impl WarningsAreRight {
         let was_offline = self.were_offline.contains(&own) && conditions.has_churned(own, since);
         Exemption::BadNetwork.when(was_offline || look.network.is_down(own))?;
         Exemption::Returned.when(conditions.has_churned(other, since))?;
-        Exemption::PacketLoss.when(conditions.were_mildly_lossy_since(since))?;
-        // The peer may have only just got the view that has them both.
-        Exemption::Churn.when(look.truth.last_read(pair.0, pair.1) == Timestamp::ZERO)
+        Exemption::PacketLoss.when(conditions.were_mildly_lossy_since(since))
     }
 }
 

@@ -96,7 +96,7 @@ pub fn scenario(seed: u64) -> Scenario {
     finish(day)
 }
 
-/// The same around the size above which some members exchange only every third heartbeat.
+/// The same around the size above which only voters and neighbours exchange heartbeats.
 fn large(seed: u64) -> Scenario {
     Scenario {
         members: 33 + seed as usize % 5,

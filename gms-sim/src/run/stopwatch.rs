@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use gms_core::config::HeartbeatRecipients;
+use gms_core::wire::WireVersion;
 use gms_core::{Event, Timestamp};
 
 use crate::client::{ROLE, Takes};
@@ -239,23 +240,34 @@ impl<'a, 'b> Trial<'a, 'b> {
         self.judge(STAYS_WELL, broken_turn(self.run.world, &self.bystanders(), &self.role))
     }
 
-    /// Demands the early warning of each bystander that gets the heartbeats of `host`.
+    /// Demands the early warning of each bystander.
     pub(super) fn warns_of(&mut self, host: Host) -> Option<()> {
         // The silence counts from the last message, which may still be on its way.
         self.pass(0.1, 0.1)?;
         let (look, lost, size) = (self.run.world.look(), self.processes[&host], self.processes.len());
         let (timing, id) = (look.processes[lost].timing(look.scenario), look.processes[lost].member.id);
         let is_sparse =
-            size > 128 || matches!(timing.heartbeat_recipients, HeartbeatRecipients::Predecessors(_));
+            size > 32 || matches!(timing.heartbeat_recipients, HeartbeatRecipients::Predecessors(_));
         let trips = look.network.mild_round_trip(timing.member_timeout) * 6;
         let patience = (timing.heartbeat_interval / 2).max(Duration::from_millis(50)) + trips;
+        let view = look.processes[lost].view()?;
+        let has_lists = view.wire_version() >= WireVersion(3);
+        let noticed_by = |observer: &Host| {
+            let silent_since = self.started.max(look.truth.last_read(self.processes[observer], lost));
+            silent_since + timing.heartbeat_interval + patience
+        };
+        // A list may wait two steps behind that of another victim, and a lost one two more.
+        let step = (timing.heartbeat_interval / 10).max(Duration::from_millis(10));
+        let listed = self.voters.iter().map(noticed_by).max()? + step * 4 + trips;
         let mut deadlines = Vec::new();
         for observer in self.bystanders() {
             let has_voter = self.voters.contains(&host) || self.voters.contains(&observer);
-            let intervals = if size <= 32 || size <= 128 && has_voter { 1 } else { 3 };
-            let silent_since = self.started.max(look.truth.last_read(self.processes[&observer], lost));
-            if has_voter || !is_sparse {
-                deadlines.push((silent_since + timing.heartbeat_interval * intervals + patience, observer));
+            if !is_sparse || has_voter && (size <= 32 || size <= 128 && !has_lists) {
+                deadlines.push((noticed_by(&observer), observer));
+            } else if has_lists {
+                deadlines.push((listed.max(noticed_by(&observer)), observer));
+            } else if has_voter || size <= 128 && timing.heartbeat_recipients == HeartbeatRecipients::Auto {
+                deadlines.push((noticed_by(&observer) + timing.heartbeat_interval * 2, observer));
             }
         }
         deadlines.sort_unstable();

@@ -213,6 +213,14 @@ impl World {
         self.launch(host, slot, join, |_| {});
     }
 
+    /// Tells the member on `host` that a program follows its list, as a load balancer does.
+    #[doc(hidden)]
+    pub fn follow_list_on(&mut self, host: Host) {
+        let index = self.process_on(host).expect("a member runs there");
+        let process = &mut self.processes[index];
+        process.engine.handle(process.clock.local(self.now), Input::Update(Update::Followed(true)));
+    }
+
     /// Starts a process with settings that no scenario can name.
     #[doc(hidden)]
     pub fn start_changed(&mut self, host: Host, change: impl FnOnce(&mut Setup)) {
@@ -235,6 +243,7 @@ impl World {
             setup.config.timing = installation.timing.clone().unwrap_or(setup.config.timing);
         }
         setup.needs_handshakes = self.net.handshakes.is_some();
+        setup.is_multiplexed = setup.needs_handshakes;
         setup.replica = self.replica_setup(host);
         change(&mut setup);
         let process = Process::start(self.now, setup, clock, &mut self.rng);

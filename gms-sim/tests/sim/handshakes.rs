@@ -2,12 +2,13 @@
 //!
 //! Over QUIC, each pair of members needs a connection. Here all members share one machine, so
 //! connecting all pairs at once delays heartbeats until healthy members are removed. Members must
-//! therefore open most connections gradually.
+//! therefore open only the connections that they need, and those for polls gradually.
 //!
 //! *Seeds* are the voting members, and the *view* is the member list. T is the member timeout.
 
 use std::ops::Range;
 
+use gms_core::config::HeartbeatRecipients;
 use gms_sim::Start;
 
 use crate::cluster::{empty, plain, told};
@@ -38,11 +39,6 @@ fn start(world: &mut World, hosts: Range<Host>) {
     world.each(hosts, |host| Fault::Start { host });
 }
 
-/// Starts members that connect to everybody at once, as those of 0.1.4 may.
-fn start_eager(world: &mut World, hosts: Range<Host>) {
-    hosts.for_each(|host| world.start_changed(host, |setup| setup.needs_handshakes = false));
-}
-
 /// Counts how often a member lost the majority or saw a suspicion.
 fn troubles(members: usize) -> usize {
     (0..members).map(|host| told(host, "Isolated") + told(host, "MemberSuspected")).sum()
@@ -62,23 +58,28 @@ fn assert_all_are_heard(world: &World, hosts: Range<Host>) {
 fn connecting_all_pairs_at_once_removes_members() {
     for rtt in ROUND_TRIPS_MS {
         // The invariants would stop this world before the removal.
-        let mut world = World::new(scenario(rtt), Vec::new()).expect("a valid scenario");
+        let all = Scenario { heartbeat_recipients: Some(HeartbeatRecipients::All), ..scenario(rtt) };
+        let mut world = World::new(all, Vec::new()).expect("a valid scenario");
         world.wait(T * 4, |world| world.is_whole(3));
         world.charge_handshakes(CPU);
-        start_eager(&mut world, 3..MEMBERS);
+        start(&mut world, 3..MEMBERS);
         world.wait(T * 4, |world| world.up().any(|it| it.host() == 0) && world.up().count() < MEMBERS);
     }
 }
 
 #[test]
-//= docs/protocol.md#lv-15
+//= docs/protocol.md#fd-39
 fn a_mass_start_costs_nobody_its_place() {
     for rtt in ROUND_TRIPS_MS {
         let mut world = seeds(rtt, CPU);
         start(&mut world, 3..MEMBERS);
         world.wait(T, |world| world.is_whole(MEMBERS));
         assert!(world.handshakes() < 10 * MEMBERS, "{} handshakes", world.handshakes());
-        world.pass(SECOND);
+        world.pass(SECOND * 2);
+        let formed = world.handshakes();
+        world.pass(T * 2);
+        assert_eq!(world.handshakes(), formed);
+        (0..MEMBERS).for_each(|host| world.follow_list_on(host));
         for _ in 0..32 {
             let before = world.handshakes();
             world.pass(SECOND);
@@ -91,37 +92,7 @@ fn a_mass_start_costs_nobody_its_place() {
 }
 
 #[test]
-//= docs/protocol.md#lv-15
-fn a_view_that_stops_being_large_connects_gradually() {
-    let mut world = seeds(1, CPU / 8);
-    start(&mut world, 3..130);
-    world.wait(T, |world| world.is_whole(130));
-    world.pass(T * 2);
-    let formed = world.handshakes();
-    assert!(formed < 12 * 130, "{formed} handshakes");
-    world.each(128..130, |host| Fault::Leave { host });
-    world.pass(T + SECOND * 3);
-    let opened = world.handshakes() - formed;
-    assert!(world.is_whole(128) && (128..5 * 128).contains(&opened), "{opened} handshakes");
-}
-
-#[test]
-//= docs/protocol.md#lv-15
-fn older_members_get_their_heartbeats_at_once() {
-    let mut world = seeds(80, CPU / 8);
-    start_eager(&mut world, 3..8);
-    start(&mut world, 8..MEMBERS);
-    world.wait(T, |world| world.is_whole(MEMBERS));
-    world.pass(T);
-    for _ in 0..10 {
-        world.pass(SECOND);
-        assert_all_are_heard(&world, 3..8);
-    }
-    assert_eq!(troubles(MEMBERS), 0);
-}
-
-#[test]
-fn pending_peers_delay_no_removal() {
+fn unconnected_peers_delay_no_removal() {
     let crash = (|host| Fault::Crash { host }) as fn(Host) -> Fault;
     for (fault, lost, limit) in [(crash, 1, SECOND / 10), (|host| Fault::Down { host }, 8, T * 27 / 20)] {
         let mut world = seeds(1, CPU / 8);
@@ -133,4 +104,15 @@ fn pending_peers_delay_no_removal() {
         world.each(hosts, fault);
         world.wait(limit, |world| world.see(0..3, MEMBERS - lost));
     }
+}
+
+#[test]
+//= docs/protocol.md#wr-14
+fn lateness_puts_no_datagrams_on_streams() {
+    let mut world = seeds(1, CPU / 8);
+    world.pass(T);
+    let frames = world.metrics().frames;
+    world.inflict(Fault::Stop { host: 2 });
+    world.pass(SECOND * 7 / 2);
+    assert_eq!(world.metrics().frames, frames);
 }

@@ -80,8 +80,9 @@ fn cut_off(facts: &Facts<'_>) -> Option<Words> {
     let silence = span(peers.iter().map(|it| it.silent_for_ms).min()?);
     let jobs = if facts.roles.roles.is_empty() { "" } else { ", and it runs no jobs" };
     let port = port(&facts.member(&view.me)?.addr);
+    let whom = if peers.len() + 1 < view.members.len() { "voter or neighbour" } else { "other member" };
     Some((
-        format!("{} has heard no other member for {silence}.", view.me),
+        format!("{} has heard no {whom} for {silence}.", view.me),
         vec![format!(
             "This host is probably cut off, unless all others are down. Its member list may be outdated{jobs}."
         )],
@@ -161,7 +162,7 @@ fn is_silent(Facts { view, .. }: &Facts<'_>, member: &Member) -> bool {
     if view.members.iter().any(|it| it.quiet == Some(true)) {
         return member.quiet == Some(true);
     }
-    // Distant members are silent for 0.6 member timeouts even when all is well.
+    // Polled members are silent for 0.6 member timeouts even when all is well.
     u128::from(member.silent_for_ms) > view.timing.member_timeout_ms.to_duration().as_millis() * 65 / 100
 }
 

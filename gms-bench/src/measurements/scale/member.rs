@@ -97,7 +97,7 @@ async fn follow(args: &CrowdMemberArgs) -> Result<(), Box<dyn Error>> {
         let transport = QuicTransport::builder(CLUSTER).identity(Identity::Files(TlsFiles { cert, key, ca }));
         builder.start(transport.member_timeout(args.member_timeout).bind(&args.me.to_string()).await?).await?
     };
-    let mut events = events.with_quiet();
+    let mut events = gms_core::internal::peek_quiet_events(events);
     let mut last = Tally { me, ..Tally::default() };
     while let Some(event) = events.next().await {
         last = Tally { at: now(), gone: Vec::new(), quiet: None, ..last };

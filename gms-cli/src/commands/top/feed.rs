@@ -51,7 +51,8 @@ pub(super) struct State {
 /// Asks the member for everything.
 pub(super) fn ask(client: &Blocking) -> Result<State, Failure> {
     let health = status::ask(client)?;
-    let answers = client.ask(async |client| Ok((client.view().await?, client.owners().await?)));
+    let answers =
+        client.ask(async |client| Ok((gms_api::internal::peek_view(client).await?, client.owners().await?)));
     let (view, roles) = answers.map_err(status::no_answer)?;
     Ok(State { view, health, roles })
 }

@@ -262,7 +262,7 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
     let job = job.map(|job| job.holding(sockets));
     let lead = job.map(|job| Lead::start(&gms, keeper, job)).transpose()?.flatten();
     let lead = lead.map(|lead| Arc::new(Mutex::new(lead)));
-    let ended = follow(&gms, (events.with_quiet(), pump), &printer, &mut signals, lead.as_ref()).await;
+    let ended = follow(&gms, pump.with_source(events), &printer, &mut signals, lead.as_ref()).await;
     drop(socket_file);
     if let Some(mut checker) = checker {
         checker.stop().await;

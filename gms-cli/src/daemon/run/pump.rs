@@ -95,6 +95,13 @@ impl Pump {
         Ok((pump, Printer::start(writer).map_err(crate::exit::no_thread)?))
     }
 
+    /// Pairs the pump with the member's events, early warnings included.
+    pub(super) fn with_source(self, events: EventStream) -> (EventStream, Self) {
+        // A hook may route requests by the warnings. The history and the log only record them.
+        let is_follower = self.with_quiet && self.on_event.is_some();
+        (if is_follower { events.with_quiet() } else { gms_core::internal::peek_quiet_events(events) }, self)
+    }
+
     /// Passes one event on.
     fn tell(&mut self, stamped: &StampedEvent) {
         let mut event = self.recorder.describe(stamped);

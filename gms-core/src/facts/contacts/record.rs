@@ -4,8 +4,7 @@
 //! its sequence number is new, and its sender is neither `isolated` (without a quorum) nor `sick`
 //! (hung). Its ack ([`Echo`]) shows when the peer last heard us.
 //!
-//! In big clusters, silence can be normal. A *distant* peer sends us only every third heartbeat,
-//! and a peer that is not *expected* sends us none.
+//! In big clusters, silence can be normal. A peer that is not *expected* sends us no heartbeats.
 
 use std::time::Duration;
 
@@ -14,7 +13,7 @@ use crate::member::MemberId;
 use crate::message::{Answers, Echo, Flags, Head};
 use crate::time::Timestamp;
 use crate::view::ViewId;
-use crate::view::reach::DISTANT_ROUNDS;
+use crate::view::reach::POLL_INTERVALS;
 
 use super::exchange::{Exchange, Proof, Shown};
 use super::links::Link;
@@ -51,12 +50,12 @@ static NOTHING: Exchange = Exchange::new(0);
 #[derive(Clone, Debug)]
 pub(crate) struct Record {
     id: MemberId,
-    /// When the peer joined, became expected, or stopped being distant.
+    /// When the peer joined, became expected, or began to get our heartbeats.
     since: Timestamp,
     /// Whether it sends us heartbeats. Otherwise its silence means nothing.
     expected: bool,
-    /// Whether it may leave this member out of most rounds.
-    is_distant: bool,
+    /// Whether it gets our heartbeats. This is kept up to date only while it is expected.
+    is_recipient: bool,
     /// The last contact, shifted forward by our own pauses. It starts at `since`.
     last_contact: Timestamp,
     /// Our sequence numbers for the peer start above this. See [`Exchange::new`].
@@ -71,7 +70,7 @@ impl Record {
             id,
             since: now,
             expected: true,
-            is_distant: false,
+            is_recipient: true,
             last_contact: now,
             numbered,
             exchange: None,
@@ -120,7 +119,7 @@ impl Record {
         newest.map(|(_, at)| at).max(self.real_last_contact())
     }
 
-    /// Returns since when the peer owes us heartbeats at its present rate.
+    /// Returns since when the peer owes us heartbeats.
     pub(crate) const fn expected_since(&self) -> Timestamp {
         self.since
     }
@@ -155,34 +154,17 @@ impl Record {
         starts
     }
 
-    /// Whether the two members may leave each other out of most rounds of heartbeats.
-    pub(crate) const fn is_distant(&self) -> bool {
-        self.is_distant
+    /// Whether heartbeats go both ways, so that each side gets acks.
+    pub(crate) const fn is_mutual(&self) -> bool {
+        self.expected && self.is_recipient
     }
 
-    pub(crate) const fn set_distant(&mut self, is_distant: bool, now: Timestamp) {
-        if self.is_distant && !is_distant {
-            // A distant peer acks rarely, so its last ack is too old for the shorter period that
-            // now applies. Without this reset, we would assume that UDP is blocked and open a
-            // stream to the peer, as would all other members.
+    pub(crate) const fn set_recipient(&mut self, is_recipient: bool, now: Timestamp) {
+        if is_recipient && !self.is_recipient {
+            // The peer had nothing to ack. Without this reset, we would assume that UDP is blocked.
             self.since = now;
         }
-        self.is_distant = is_distant;
-    }
-
-    /// The longest time between two of its heartbeats.
-    //= docs/protocol.md#lv-13
-    pub(crate) fn period(&self, timing: &Timing) -> Duration {
-        timing.heartbeat_interval * self.rounds()
-    }
-
-    const fn rounds(&self) -> u32 {
-        if self.is_distant { DISTANT_ROUNDS } else { 1 }
-    }
-
-    /// The silence after which its heartbeat is a whole interval late.
-    pub(crate) fn short_silence(&self, timing: &Timing) -> Duration {
-        self.period(timing) + timing.heartbeat_interval
+        self.is_recipient = is_recipient;
     }
 
     /// Whether there was contact within `span` of real time. Joining counts as contact.
@@ -285,7 +267,7 @@ impl Record {
         received_at: Timestamp,
         interval: Duration,
     ) -> Contact {
-        let period = interval * self.rounds();
+        let period = if self.expected { interval } else { interval * POLL_INTERVALS };
         let fresh = self.exchange_mut().take_number(header.number, received_at, period);
         // `planted!` lets a test inject a bug here.
         planted!(StaleIsContact => return self.handle_header(header, installed, answers, true, received_at));

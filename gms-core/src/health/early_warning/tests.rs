@@ -1,4 +1,4 @@
-//! Runs the early warning of member 0 on a virtual clock. The heartbeat interval is 200 ms.
+//! Runs the early warning of one member on a virtual clock. The heartbeat interval is 200 ms.
 
 use super::*;
 use crate::testing::*;
@@ -16,8 +16,12 @@ struct Observer {
 impl Observer {
     /// Starts in a view whose members were all heard at time 0.
     fn new(view: View) -> Self {
-        let mut facts = Facts::of(view, 0);
-        (1..u8::try_from(facts.view.len()).unwrap()).for_each(|n| facts.hears(0, n, 1));
+        Self::of(view, 0)
+    }
+
+    fn of(view: View, me: u8) -> Self {
+        let mut facts = Facts::of(view, me);
+        (0..u8::try_from(facts.view.len()).unwrap()).filter(|n| *n != me).for_each(|n| facts.hears(0, n, 1));
         let (warning, out, flags) = Default::default();
         Self { facts, warning, out, ms: 0, flags, wake_ups: 0 }
     }
@@ -28,7 +32,12 @@ impl Observer {
         self.warning.handle_contact(&self.facts, &contact, &mut self.out);
     }
 
-    /// Runs until `end`, while `alive` send heartbeats and respond. Returns what member 0 did.
+    fn gets_list(&mut self, voter: u8, round: u64, members: &[u8]) {
+        let list = lists::encode(&self.facts.view, round, &members.iter().map(|n| id(*n)).collect());
+        self.warning.handle_list(&self.facts, id(voter), &list, &mut self.out);
+    }
+
+    /// Runs until `end`, while `alive` send heartbeats and respond. Returns what the member did.
     fn run(&mut self, end: u64, alive: &[u8]) -> String {
         let mut log = Vec::new();
         while self.ms < end {
@@ -36,7 +45,7 @@ impl Observer {
             self.facts.now = at(self.ms);
             match self.ms % 200 {
                 0 => alive.iter().for_each(|n| self.hears(*n)),
-                150 => self.warning.plan(&self.facts),
+                150 => self.warning.handle_round(&self.facts, &mut self.out),
                 _ => {}
             }
             self.wake_ups += usize::from(self.warning.poll_timeout().is_some_and(|at| at <= self.facts.now));
@@ -48,6 +57,10 @@ impl Observer {
                         alive.iter().filter(|n| id(**n) == to).for_each(|n| self.hears(*n));
                     }
                     Action::Output(Output::Event(event)) => log.push(format!("{} {event}", self.ms)),
+                    Action::Note { to, body } if to == id(1) => {
+                        log.push(format!("{} {}", self.ms, body.name()))
+                    }
+                    Action::Note { .. } => {}
                     other => panic!("{other:?}"),
                 }
             }
@@ -62,7 +75,8 @@ fn a_lost_peer_is_quiet_until_heard() {
     let mut m0 = Observer::new(view_of(3));
     assert_eq!(
         m0.run(900, &[2]),
-        "220 ask m1, 240 ask m1, 240 ask m2, 260 ask m1, 280 ask m1, 300 m1 is quiet"
+        "220 ask m1, 230 ask m1, 230 ask m2, 240 ask m1, 250 ask m1, 260 ask m1, 270 ask m1, 280 ask m1, \
+         290 ask m1, 300 m1 is quiet"
     );
     assert_eq!(m0.run(2_000, &[1, 2]), "1000 m1 is heard again");
 }
@@ -92,7 +106,8 @@ fn overloaded_peers_get_few_requests() {
         requests += m0.run(m0.ms + 290, &[1]).matches("ask").count();
         all.iter().for_each(|n| m0.hears(*n));
     }
-    assert!(requests < 200 * 31 / 2, "{requests}");
+    // Its own heartbeats are as many.
+    assert!(requests < 200 * 31, "{requests}");
     m0.run(42_000, &all);
     assert!(m0.run(43_000, &all[1..]).ends_with("42300 m1 is quiet"));
 }
@@ -107,8 +122,8 @@ fn a_hung_peer_is_quiet() {
 #[test]
 fn a_cut_off_observer_warns_of_nobody() {
     let mut m0 = Observer::new(view_of(3));
-    assert!(m0.run(1_900, &[]).ends_with("280 ask m2"));
-    assert!(m0.run(3_000, &[2]).ends_with("2280 ask m1, 2300 m1 is quiet"));
+    assert!(!m0.run(1_900, &[]).contains("quiet"));
+    assert!(m0.run(3_000, &[2]).ends_with("2290 ask m1, 2300 m1 is quiet"));
 }
 
 #[test]
@@ -125,7 +140,7 @@ fn a_peer_on_this_host_is_no_witness() {
 fn a_lost_witness_delays_no_warning() {
     let mut m0 = Observer::new(view_of(4));
     m0.run(200, &[2, 3]);
-    assert!(m0.run(300, &[2]).ends_with("280 ask m2, 280 ask m3, 300 m1 is quiet"));
+    assert!(m0.run(300, &[2]).ends_with("300 m1 is quiet"));
 }
 
 #[test]
@@ -133,10 +148,10 @@ fn the_observers_own_delays_do_not_count() {
     let mut m0 = Observer::new(view_of(3));
     m0.run(290, &[2]);
     m0.ms = 329;
-    assert_eq!(m0.run(340, &[2]), "330 ask m1");
+    assert_eq!(m0.run(335, &[2]), "330 ask m1");
     m0.ms = 1_000;
     m0.warning.handle_pause(m0.facts.at(1_000), &mut m0.out);
-    assert!(m0.run(2_000, &[2]).ends_with("1280 ask m1, 1300 m1 is quiet"));
+    assert!(m0.run(2_000, &[2]).ends_with("1290 ask m1, 1300 m1 is quiet"));
 }
 
 #[test]
@@ -144,41 +159,87 @@ fn the_last_request_gets_two_round_trips() {
     let mut m0 = Observer::new(view_of(2));
     let echo = ack(m0.facts.contacts.send(1, at(0)));
     m0.facts.contacts.hear(&Head { echo, ..head(1, 0, &m0.facts.view, 2) }, at(50));
-    assert!(m0.run(1_000, &[]).ends_with("330 ask m1, 430 m1 is quiet"));
-}
-
-#[test]
-fn a_distant_peer_that_becomes_close_keeps_the_earlier_deadline() {
-    for (view_at, warning) in [(100, "400 m1 is quiet"), (500, "700 m1 is quiet"), (610, "700 m1 is quiet")] {
-        let mut m0 = Observer::new(view_of(3));
-        m0.facts.contacts.at_mut(1).set_distant(true, at(0));
-        assert_eq!(m0.run(view_at, &[2]), "");
-        m0.facts.contacts.at_mut(1).set_distant(false, at(view_at));
-        m0.warning.handle_view_installed(&m0.facts, &mut m0.out);
-        let log = m0.run(1_000, &[2]);
-        assert!(log.ends_with(warning), "after a view at {view_at} ms: {log}");
-    }
+    assert!(m0.run(1_000, &[]).ends_with("340 ask m1, 440 m1 is quiet"));
 }
 
 #[test]
 fn an_unheard_peer_gets_one_more_interval() {
-    for (view_at, warning) in [(100, "500 m1 is quiet"), (500, "800 m1 is quiet"), (810, "900 m1 is quiet")] {
-        let mut m0 = Observer::new(view_of(3));
-        m0.facts = Facts::of(view_of(3), 0);
-        m0.facts.contacts.at_mut(1).set_distant(true, at(0));
-        assert_eq!(m0.run(view_at, &[2]), "");
-        m0.facts.contacts.at_mut(1).set_distant(false, at(view_at));
-        m0.warning.handle_view_installed(&m0.facts, &mut m0.out);
-        let log = m0.run(1_200, &[2]);
-        assert!(log.ends_with(warning), "after a view at {view_at} ms: {log}");
-    }
+    let mut m0 = Observer::new(view_of(3));
+    m0.facts = Facts::of(view_of(3), 0);
+    assert!(m0.run(1_200, &[2]).ends_with("500 m1 is quiet"));
 }
 
 #[test]
-fn a_large_view_waits_instead_of_asking() {
-    let mut m0 = Observer::new(large_view(129, 3, 3));
-    assert_eq!(m0.run(1_000, &Vec::from_iter(2..129)), "700 m1 is quiet");
-    m0.facts.contacts.expect(Some(vec![2]), at(1_000));
-    m0.warning.handle_view_installed(&m0.facts, &mut m0.out);
-    assert_eq!(m0.run(2_000, &[2]), "1001 m1 is heard again");
+fn an_outage_costs_one_request_for_each_peer() {
+    let mut m0 = Observer::new(view_with(32, 3, timing()));
+    assert_eq!(m0.run(2_000, &[]).matches("ask").count(), 31 + 7);
+}
+
+#[test]
+fn the_last_request_follows_a_witness() {
+    let mut m0 = Observer::new(view_of(3));
+    m0.run(295, &[]);
+    m0.hears(2);
+    assert_eq!(m0.run(1_000, &[1, 2]), "300 ask m1");
+}
+
+#[test]
+fn among_older_voters_a_large_view_waits_instead_of_asking() {
+    let mut m9 = Observer::of(large_view(129, 3, 3), 9);
+    assert_eq!(m9.run(1_000, &[0, 1, 2, 11, 12]), "700 m10 is quiet");
+    m9.facts.contacts.expect(Some(vec![2]), at(1_000));
+    m9.warning.handle_view_installed(&m9.facts, &mut m9.out);
+    assert_eq!(m9.run(2_000, &[2]), "1001 m10 is heard again");
+}
+
+/// The members that send heartbeats to m9 in a [`sparse_view`].
+const SENDERS: &[u8] = &[0, 1, 2, 10, 11, 12];
+
+/// Forty members of this build, with three voters.
+fn sparse_view() -> View {
+    let old = view_with(40, 3, timing());
+    let extensions = vec![crate::wire::container::of_this_build()];
+    let upgraded =
+        |it: &Member| Member { extensions: extensions.clone(), version: it.version + 1, ..it.clone() };
+    changed(&old, |change| change.updated = old.records().map(|it| upgraded(it).into()).collect())
+}
+
+#[test]
+//= docs/protocol.md#fd-38
+fn most_voters_must_list_a_member() {
+    let mut m9 = Observer::of(sparse_view(), 9);
+    m9.gets_list(0, 5, &[9, 30]);
+    m9.gets_list(20, 5, &[30]);
+    assert_eq!(m9.run(10, SENDERS), "");
+    m9.gets_list(1, 5, &[9, 30, 31]);
+    m9.gets_list(1, 4, &[]);
+    assert_eq!(m9.run(2_000, SENDERS), "11 m30 is quiet, 1150 m30 is heard again");
+}
+
+#[test]
+fn a_list_of_another_view_is_dropped() {
+    let mut m9 = Observer::of(sparse_view(), 9);
+    let replaced =
+        changed(&m9.facts.view, |it| (it.left, it.joined) = (vec![id(20)], vec![member(50).into()]));
+    let shifted = lists::encode(&replaced, 1, &[id(30)].into());
+    let too_long = QuietList { bits: vec![255; 6], ..lists::encode(&m9.facts.view, 2, &[].into()) };
+    for list in [shifted, too_long] {
+        (0..3).for_each(|voter| m9.warning.handle_list(&m9.facts, id(voter), &list, &mut m9.out));
+    }
+    assert_eq!(m9.run(500, SENDERS), "");
+}
+
+#[test]
+fn a_message_outweighs_the_lists() {
+    let mut m9 = Observer::of(sparse_view(), 9);
+    (0..3).for_each(|voter| m9.gets_list(voter, 1, &[10]));
+    assert_eq!(m9.run(900, SENDERS), "1 m10 is quiet, 200 m10 is heard again");
+}
+
+#[test]
+fn a_voter_repeats_its_list_until_it_is_empty() {
+    let (mut m0, all) = (Observer::new(sparse_view()), Vec::from_iter(1..40));
+    m0.run(299, &all[..38]);
+    assert_eq!(m0.run(900, &all[..38]), "300 Quiet, 340 Quiet, 380 Quiet, 580 Quiet, 780 Quiet");
+    assert_eq!(m0.run(3_000, &all), "980 Quiet, 1020 Quiet, 1060 Quiet, 1100 Quiet");
 }

@@ -48,7 +48,7 @@ fn may_be_own_fault(facts: &Facts, suspect: &MemberId, failed: &VerdictInForce) 
     let Some(record) = facts.contacts.get(suspect) else { return true };
     // With slow heartbeats, a check can end before our lease does. So we must have heard others
     // since the suspect's next heartbeat was due.
-    let period = record.period(facts.timing()).max(facts.timing().member_timeout / 2);
+    let period = facts.timing().heartbeat_interval.max(facts.timing().member_timeout / 2);
     let overdue = facts.now.since(record.silent_since(failed.started_at) + period);
     let is_heard = |id: &MemberId| facts.contacts.get(id).is_some_and(|it| it.is_heard(facts.now, overdue));
     let hears_majority = facts.view.is_majority(|id| facts.is_me(id) || is_heard(id));

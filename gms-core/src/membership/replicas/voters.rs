@@ -37,8 +37,6 @@ pub(crate) struct Findings<'a> {
     pub(crate) is_acting: bool,
     /// Whether a silent member waits for the votes that remove it.
     pub(crate) is_removing: bool,
-    /// Whether all members have been exchanging heartbeats with each other at the full rate.
-    pub(crate) is_close_knit: bool,
     /// Whether this new cluster still collects snapshots that may have scheduled jobs.
     pub(crate) restores_schedules: bool,
     /// Whether a member is suspected, or one of its two channels seems broken.
@@ -184,7 +182,7 @@ impl Voters {
         let must_shrink = lacks_successor && !can_do_without && !chosen.is_empty();
         let ready = incoming
             .iter()
-            .find(|m| self.is_ready(facts, findings, electorate.wanted, m))
+            .find(|m| self.is_ready(facts, electorate.wanted, m))
             .and_then(|m| m.seat.as_ref());
         let step = electorate.next_step(&chosen, ready, must_shrink);
         self.releases_leavers = lacks_successor && can_do_without && step.is_none();
@@ -248,9 +246,9 @@ impl Voters {
     }
 
     /// Whether a spare has taken its offer, and all members have had time to get acks from it.
-    fn is_ready(&self, facts: &Facts, findings: Findings<'_>, wanted: usize, spare: &Member) -> bool {
+    fn is_ready(&self, facts: &Facts, wanted: usize, spare: &Member) -> bool {
         let view = &facts.view;
-        let was_heard_by_all = findings.is_close_knit && reach::predecessors(view).is_none();
+        let was_heard_by_all = reach::predecessors(view).is_none();
         let heard_since =
             if was_heard_by_all { self.arrival(view, spare) } else { self.named.get(&spare.id).copied() };
         let waited = heard_since.map_or(Duration::MAX, |since| facts.now.since(since));

@@ -8,7 +8,7 @@
 //! version.
 
 use super::header::{Reader, write_number};
-use crate::message::NoteBody;
+use crate::message::{NoteBody, QuietList};
 use crate::model::secret::{StoppedTurn, TurnSecret};
 use crate::model::token::Token;
 use crate::wire::decode::DecodeError;
@@ -22,6 +22,7 @@ const NO_DATAGRAMS: u8 = 17;
 const STUCK: u8 = 18;
 const SEGMENT: u8 = 19;
 const SEGMENT_ACK: u8 = 20;
+const QUIET: u8 = 21;
 const STOPPED: u8 = 32;
 
 pub(super) fn write(out: &mut Vec<u8>, body: &NoteBody) {
@@ -40,6 +41,7 @@ pub(super) fn write(out: &mut Vec<u8>, body: &NoteBody) {
         NoteBody::NoDatagrams => (NO_DATAGRAMS, &[], &[]),
         NoteBody::Stuck(role) => (STUCK, &[], role.as_bytes()),
         NoteBody::Stopped(turns) => (STOPPED, &[], &stopped_bytes(turns)),
+        NoteBody::Quiet(QuietList { round, roster, bits }) => (QUIET, &[*round, roster.0, roster.1], bits),
         NoteBody::Unknown { tag, bytes } => (*tag, &[], bytes),
     };
     out.push(tag);
@@ -75,6 +77,10 @@ pub(super) fn read(mut reader: Reader<'_>) -> Result<NoteBody, DecodeError> {
         NO_DATAGRAMS if reader.rest().is_empty() => NoteBody::NoDatagrams,
         STUCK => {
             NoteBody::Stuck(str::from_utf8(reader.rest()).map_err(|_| DecodeError::Malformed)?.to_owned())
+        }
+        QUIET => {
+            let (round, roster) = (reader.number()?, (reader.number()?, reader.number()?));
+            NoteBody::Quiet(QuietList { round, roster, bits: reader.rest().to_vec() })
         }
         STOPPED => NoteBody::Stopped(read_stopped(reader.rest()).ok_or(DecodeError::Malformed)?),
         _ => NoteBody::Unknown { tag, bytes: reader.rest().to_vec() },
@@ -129,7 +135,7 @@ mod tests {
     #[test]
     //= docs/protocol.md#wr-12
     fn every_kind_of_note_has_its_golden_bytes() {
-        let golden: [(NoteBody, &[u8]); 8] = [
+        let golden: [(NoteBody, &[u8]); 9] = [
             (NoteBody::AskMemo, &[0]),
             (NoteBody::Memo(vec![7, 8]), &[1, 7, 8]),
             (NoteBody::Ask { id: 300, bytes: vec![7] }, &[2, 251, 44, 1, 7]),
@@ -137,6 +143,10 @@ mod tests {
             (NoteBody::Piece { id: 5, index: 1, count: 2, bytes: vec![7] }, &[16, 5, 1, 2, 7]),
             (NoteBody::NoDatagrams, &[17]),
             (NoteBody::Stuck("a".into()), &[18, b'a']),
+            (
+                NoteBody::Quiet(QuietList { round: 5, roster: (40, 3), bits: vec![0, 4] }),
+                &[21, 5, 40, 3, 0, 4],
+            ),
             (NoteBody::Unknown { tag: 200, bytes: vec![7] }, &[200, 7]),
         ];
         for (body, golden) in golden {

@@ -9,10 +9,12 @@
 use std::net::SocketAddr;
 
 use crate::facts::contacts::Contact;
+use crate::health::early_warning;
 use crate::io::DropCause;
 use crate::io::outbox::Outbox;
 use crate::message::{Answers, Datagram, DatagramBody, Head};
 use crate::time::Timestamp;
+use crate::view::reach;
 use crate::wire::Feature;
 
 use super::InView;
@@ -122,6 +124,12 @@ impl InView {
                 let responds = self.heartbeats.handle_heartbeat(&self.facts, from);
                 if responds {
                     out.datagram(from, DatagramBody::Heartbeat { answers: Answers::Nothing });
+                }
+                //= docs/protocol.md#lv-16
+                let view = &self.facts.view;
+                let is_left_out = |index| !self.heartbeats.sends_to(index) && reach::expects_all(view, index);
+                if reach::is_medium(view) && view.place(&from).is_some_and(is_left_out) {
+                    early_warning::respond(from, out);
                 }
             }
             DatagramBody::Heartbeat { .. }

@@ -201,11 +201,10 @@ impl InView {
         if self.facts.view.holders().flatten().any(|voter| !old.is_holder(&voter.id)) {
             self.last_seated = self.facts.now;
         }
-        // Distant members exchange only every third heartbeat, and pending ones none, so a future
-        // voter's acks may be old. Treat it like a joiner, which delays the next change of the list.
-        let may_be_old = reach::has_distant_members(old)
-            || self.heartbeats.phases_in(old)
-            || reach::predecessors(old).is_some() && self.facts.me.replica().is_some();
+        // In a sparse view, most members have no acks from a future voter yet. Treat it like a
+        // joiner, which delays the next change of the list.
+        let may_be_old =
+            reach::is_medium(old) || reach::predecessors(old).is_some() && self.facts.me.replica().is_some();
         let had_no_seat = |m: &Member| old.member(&m.id).is_some_and(|before| before.seat.is_none());
         //= docs/protocol.md#st-15
         if may_be_old && self.facts.view.records_having(Having::Seat).any(had_no_seat) {

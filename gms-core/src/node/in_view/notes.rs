@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::health::early_warning;
 use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::message::{FrameBody, Message, Note, NoteBody};
@@ -91,7 +92,20 @@ impl InView {
             NoteBody::AskMemo => self.handle_snapshot_request(from, out),
             NoteBody::Memo(bytes) => self.handle_snapshot(from, &bytes),
             NoteBody::Ask { .. } | NoteBody::Answer { .. } => out.deliver_note(from, body),
-            NoteBody::NoDatagrams => self.channels.handle_no_datagrams(&self.facts, from),
+            NoteBody::NoDatagrams => {
+                self.channels.handle_no_datagrams(&self.facts, from);
+                if !self.leaving.is_decided()
+                    && self.facts.contacts.get(&from).is_some_and(|it| !it.is_mutual())
+                {
+                    // The sender waits for a copy, and our next round may be late or leave it out.
+                    early_warning::respond(from, out);
+                }
+            }
+            NoteBody::Quiet(list) => {
+                if self.has_joined() && !self.leaving.is_decided() {
+                    self.early_warning.handle_list(&self.facts, from, &list, out);
+                }
+            }
             NoteBody::Stuck(role) => self.roles.absences.handle_report(&self.facts, from, from, Some(role)),
             NoteBody::Stopped(turns) => self.roles.handle_stopped(&self.facts, &turns),
             NoteBody::SegmentAck { id, index } => {

@@ -15,7 +15,7 @@ use crate::membership::replicas::voters::Findings;
 use crate::model::token::Token;
 use crate::seeds::SeedName;
 use crate::time::Timestamp;
-use crate::view::{Change, Having, reach};
+use crate::view::{Change, Having};
 use crate::wire::container::{JoinDigest, Lineage, ReplicaField};
 
 use super::{End, InView};
@@ -31,8 +31,6 @@ impl InView {
         let findings = Findings {
             is_acting: health.is_acting_checker(facts),
             is_removing: health.verdicts().any(|(_, it)| it.evidence.verdict != Verdict::Gone),
-            is_close_knit: !reach::has_distant_members(&facts.view)
-                && !self.heartbeats.phases_in(&facts.view),
             restores_schedules: self.roles.restorer.may_bring_schedules(&facts.view),
             is_doubtful: &|id: &MemberId| health.is_suspect(id) || channels.doubts(id),
         };

@@ -45,7 +45,7 @@ async function refresh() {
   asking = true;
   clearTimeout(timer);
   try {
-    const answers = await Promise.all(["/v1/view", "/v1/roles", "/v1/timeline", "/v1/status"].map(get));
+    const answers = await Promise.all(["/v1/view?follows=false", "/v1/roles", "/v1/timeline", "/v1/status"].map(get));
     takeView(answers[0]);
     roles = answers[1];
     takeTimeline(answers[2]);
@@ -97,7 +97,7 @@ function assignSlots() {
 }
 
 // A member that is cut off can't judge others. It knows only how long they have been silent.
-// Distant members are silent for 0.6 member timeouts even when all is well.
+// Polled members are silent for 0.6 member timeouts even when all is well.
 function distrust(members) {
   // Heartbeats from peers that also lack a majority don't end their silence, so prefer the early warning.
   const warns = members.some((member) => member.quiet);
@@ -330,7 +330,7 @@ async function follow() {
   let last = "0";
   for (;;) {
     try {
-      const answer = await fetch(BASE + "/v1/events?quiet=true", { headers: { "Last-Event-ID": last } });
+      const answer = await fetch(BASE + "/v1/events?quiet=true&follows=false", { headers: { "Last-Event-ID": last } });
       if (!answer.ok) throw new Error(`/v1/events answered ${answer.status}`);
       // The history reaches further back than the events, and may outlive a restart.
       get("/v1/history").then(({ views }) => views.forEach(noteDeaths)).then(refresh, console.warn);

@@ -157,6 +157,13 @@ pub(crate) static CASES: &[Case] = &[
     case(&[DeafAccuses], of!(the_middle_of_a_star), 8, JUDGE),
     case(&[AcceptedIsAlive], of!(lost_host), 8, IN_TIME),
     case(&[QuietIsLate], of!(|seed| timed(seed, &[Row::LostHost])), 8, "has not warned of"),
+    case(
+        &[QuietListsStayHome],
+        of!(|seed| Scenario { members: 36, ..timed(seed, &[Row::LostHost]) }),
+        2,
+        "has not warned of",
+    ),
+    case(&[OneListSuffices], of!(one_voter_misses_a_member), 2, "warns of the healthy"),
     case(&[QuietAfterOwnPause], of!(coordinator_pauses), 8, "warns of the healthy"),
     // Consensus on the member list, leases, and votes for removals.
     case(&[ValueChanges], of!(parted_between_vote_and_view), 8, ONE_VALUE),

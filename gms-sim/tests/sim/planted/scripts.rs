@@ -205,3 +205,8 @@ pub(crate) fn views_change_while_votes_come(seed: u64) -> Scenario {
     faults.extend((5..10).map(|host| at(3_300 + rng.u64(0..1_200), Fault::Start { host })));
     scenario(seed, 5, 8, faults)
 }
+
+/// In a sparse view, only the link from m20 to the voter m1 is broken.
+pub(crate) fn one_voter_misses_a_member(seed: u64) -> Scenario {
+    Scenario { seeds: 3, ..scenario(seed, 36, 3, vec![at(1_000, Fault::Cut { from: 20, to: 1 })]) }
+}

@@ -66,7 +66,6 @@ impl Planner {
         let findings = Findings {
             is_acting: true,
             is_removing: self.is_removing,
-            is_close_knit: true,
             restores_schedules: false,
             is_doubtful: &|_| false,
         };

@@ -46,7 +46,8 @@ fn version_4() -> Vec<String> {
         vec![format!("frame Update {}\n", hex(&encoded_frame(&Frame { head: head.clone(), body })))];
     let segment = NoteBody::Segment { id: 5, index: 1, count: 300, bytes: vec![7] };
     let stopped = NoteBody::Stopped(vec![StoppedTurn::new("job", Token(300), TurnSecret([9; 16]))]);
-    for body in [segment, NoteBody::SegmentAck { id: 5, index: 299 }, stopped] {
+    let quiet = NoteBody::Quiet(QuietList { round: 5, roster: (300, 7), bits: vec![0, 4] });
+    for body in [segment, NoteBody::SegmentAck { id: 5, index: 299 }, stopped, quiet] {
         let note = Note { head: head.clone(), body };
         let bytes = encoded_note(&note);
         lines.push(format!("note {} {}\n", note.body.name(), hex(&bytes)));
