@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use gms_core::clock;
 use gms_core::member::canonical;
 use gms_core::transport::DropReason;
 use quinn::crypto::rustls::HandshakeData;
@@ -60,15 +61,19 @@ pub(crate) async fn accept(shared: Arc<Shared>, endpoint: Endpoint) {
 /// Completes the handshake, and serves the connection until it closes. `cut` signals eviction.
 async fn serve(shared: &Arc<Shared>, incoming: Incoming, serial: u64, cut: &Arc<Notify>) {
     let from = canonical(incoming.remote_address());
-    let tls = shared.tls();
+    let (tls, started) = (shared.tls(), clock::now());
+    shared.peers().accepting.insert(serial, from);
     let handshake = async {
         let connecting = incoming.accept_with(Arc::new(tls.server.clone()))?;
-        timeout(shared.limits.connect, connecting).await.unwrap_or(Err(ConnectionError::TimedOut))
+        timeout(shared.limits.answered_handshake(), connecting)
+            .await
+            .unwrap_or(Err(ConnectionError::TimedOut))
     };
     let made = tokio::select! {
         made = handshake => made,
         () = cut.notified() => Err(ConnectionError::LocallyClosed),
     };
+    shared.peers().accepting.remove(&serial);
     shared.gate().end_handshake(from.ip());
     let connection = match made {
         Ok(connection) => connection,
@@ -99,7 +104,7 @@ async fn serve(shared: &Arc<Shared>, incoming: Incoming, serial: u64, cut: &Arc<
         // The client sends no message until we confirm that we have accepted it.
         streams::send_welcome(&connection).await;
         let link = Link::new(serial, from, connection, false, Arc::clone(cut));
-        connections::serve(shared, Arc::new(link), tls).await;
+        connections::serve(shared, Arc::new(link), tls, started).await;
     }
 }
 

@@ -3,7 +3,10 @@
 //!
 //! Datagrams and frames (reliable messages) wait in [`Peers`] until their link is up. After a
 //! membership change, both members of a pair want to send at once. So the one with the higher
-//! address waits briefly for the other to dial. The protocol limits how many pairs start at a time.
+//! address waits briefly for the other to dial.
+//!
+//! A busy peer is slow to shake hands, and starting over would make it busier. So a dial gives up
+//! early only if the peer has not answered at all.
 
 use std::future::pending;
 use std::net::SocketAddr;
@@ -14,12 +17,12 @@ use bytes::Bytes;
 use gms_core::member::canonical;
 use gms_core::transport::{DATAGRAM_BYTES_MAX, Incoming, Misfit, Outgoing, SendFailure};
 use gms_core::{Timestamp, clock};
-use quinn::SendDatagramError;
+use quinn::{Connecting, Connection, ConnectionError, SendDatagramError};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
 use crate::end::{self, LinkEnd};
-use crate::limits::{LARGE_DATAGRAMS_MAX, SLOW_HANDSHAKE};
+use crate::limits::{BACKOFF_MIN, LARGE_DATAGRAMS_MAX, SLOW_HANDSHAKE};
 use crate::link::Link;
 use crate::mtu;
 use crate::outbox::QueuedFrame;
@@ -132,10 +135,8 @@ pub(crate) fn queue(shared: &Arc<Shared>, link: &Arc<Link>, frame: QueuedFrame) 
 
 /// Connects to `to` and serves the link until it ends. Does nothing if the peer connects first.
 async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
-    // After a membership change, both members of a pair want to send at once. Let the one with the
-    // lower address dial.
-    if shared.own.is_some_and(|own| own > to) {
-        let _ = timeout(shared.limits.dial_wait, attempt.hurry.notified()).await;
+    if shared.own().is_some_and(|own| own > to) {
+        let_peer_dial(&shared, to, &attempt).await;
     }
     if !shared.peers().is_dialling(to, &attempt) {
         return;
@@ -143,20 +144,11 @@ async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
     let (tls, started) = (shared.tls(), clock::now());
     let made = async {
         let connecting = shared.connect(to)?;
-        let let_in = async {
-            let connection = connecting.await?;
-            // Our handshake ends before the server has checked us, so wait for its confirmation.
-            streams::wait_for_welcome(&connection).await?;
-            Ok(connection)
-        };
         tokio::select! {
-            made = timeout(shared.limits.connect, let_in) => match made {
-                Ok(made) => made.map_err(|error| {
-                    report::failed(&shared.counters, to, &error);
-                    end::dial_failure(&error)
-                }),
-                Err(_) => Err(SendFailure::TimedOut),
-            },
+            made = shake_hands(&shared, connecting, &attempt) => made.map_err(|error| {
+                report::failed(&shared.counters, to, &error);
+                end::dial_failure(&error)
+            }),
             () = attempt.refused.notified() => Err(SendFailure::Refused),
             never = explain_slow_handshake(&shared, to) => never,
         }
@@ -164,11 +156,11 @@ async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
     match made.await {
         Ok(connection) => {
             let link = Link::new(shared.new_serial(), to, connection, true, Arc::default());
-            serve(&shared, Arc::new(link), tls).await;
+            serve(&shared, Arc::new(link), tls, started).await;
         }
         Err(failure) => {
             tracing::trace!(%to, %failure, "no connection was made");
-            let lost = shared.peers().dial_failed(started, to).fail(failure);
+            let lost = shared.peers().dial_failed(started, to, &attempt).fail(failure);
             shared.counters.datagrams_unsent.add(lost);
             // A datagram has no result of its own. A member whose certificate is no longer trusted
             // would take its seeds for silent.
@@ -177,6 +169,43 @@ async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
             }
         }
     }
+}
+
+/// Waits briefly for the peer to dial, and longer while its handshake is under way.
+async fn let_peer_dial(shared: &Shared, to: SocketAddr, attempt: &Dial) {
+    // Anyone can start a handshake from a forged address, so that wait has a limit too.
+    let (mut pause, since) = (shared.limits.dial_wait, clock::now());
+    while timeout(pause, attempt.hurry.notified()).await.is_err()
+        && shared.peers().accepting.values().any(|from| *from == to)
+        && clock::now().since(since) < shared.limits.connect
+    {
+        pause = pause.max(BACKOFF_MIN);
+    }
+}
+
+/// Completes an outgoing handshake.
+//= docs/protocol.md#wr-6
+async fn shake_hands(
+    shared: &Shared,
+    mut connecting: Connecting,
+    attempt: &Dial,
+) -> Result<Connection, ConnectionError> {
+    // QUIC doubles its pause after each lost packet, so still longer attempts would prolong an outage.
+    let patience = shared.limits.connect.saturating_mul(if attempt.is_retry { 2 } else { 1 });
+    tokio::select! {
+        biased;
+        answered = async { connecting.handshake_data().await.map(drop) } => answered?,
+        // The peer can't be using a connection whose answer we have not read.
+        () = attempt.overtaken.notified() => return Err(ConnectionError::LocallyClosed),
+        () = sleep(patience) => return Err(ConnectionError::TimedOut),
+    }
+    let let_in = async {
+        let connection = connecting.await?;
+        // Our handshake ends before the server has checked us, so wait for its confirmation.
+        streams::wait_for_welcome(&connection).await?;
+        Ok(connection)
+    };
+    timeout(shared.limits.answered_handshake(), let_in).await.unwrap_or(Err(ConnectionError::TimedOut))
 }
 
 /// Tests the path to `to` once a handshake has taken long. Never returns.
@@ -196,10 +225,9 @@ fn notify_mismatch(shared: &Shared, at: SocketAddr, misfit: Misfit) {
     }
 }
 
-/// Serves a connection until it closes. `tls` is the configuration with which its handshake
-/// started.
-pub(crate) async fn serve(shared: &Arc<Shared>, link: Arc<Link>, tls: Arc<Tls>) {
-    register(shared, &link);
+/// Serves a connection until it closes. Its handshake began at `started`, with the configuration `tls`.
+pub(crate) async fn serve(shared: &Arc<Shared>, link: Arc<Link>, tls: Arc<Tls>, started: Timestamp) {
+    register(shared, &link, started);
     // A certificate reload rechecks only registered links. If one ran during the handshake, it
     // missed this link, so recheck the link now.
     shared.review(&link, &tls);
@@ -212,11 +240,11 @@ pub(crate) async fn serve(shared: &Arc<Shared>, link: Arc<Link>, tls: Arc<Tls>) 
 }
 
 /// Adds a new connection, and sends what waited for it.
-fn register(shared: &Arc<Shared>, link: &Arc<Link>) {
+fn register(shared: &Arc<Shared>, link: &Arc<Link>, started: Timestamp) {
     // Hold the lock until the waiting messages are queued, so that newer ones can't overtake them.
     let mut peers = shared.peers();
     // If both sides dialled at once, `used` may be the other link to this peer.
-    let (waiting, used) = peers.link(clock::now(), link, shared.limits.connect);
+    let (waiting, used) = peers.link(started, link, shared.limits.connect);
     for bytes in waiting.datagrams {
         send_datagram(shared, &used, bytes);
     }

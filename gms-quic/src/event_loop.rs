@@ -33,8 +33,8 @@ pub(crate) struct Startup {
     pub(crate) listener: Option<TcpListener>,
     /// Whether `socket` is dual-stack, and needs IPv4-mapped addresses.
     pub(crate) mapped: bool,
-    /// The address that peers use for this transport, if known.
-    pub(crate) own: Option<SocketAddr>,
+    /// The address that peers use for this transport, or the wildcard that it is bound to.
+    pub(crate) own: SocketAddr,
     pub(crate) keys: Keys,
     pub(crate) tls: Tls,
     pub(crate) limits: Limits,

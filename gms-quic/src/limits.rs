@@ -85,7 +85,8 @@ pub struct Limits {
     /// The same limit for one IP address. Default 512, so one host can take half of
     /// [`incoming`](Self::incoming).
     pub incoming_per_source: usize,
-    /// Time for a handshake. Default 3 s.
+    /// Time for a peer's first answer in a handshake. Default 3 s. It doubles after a failed attempt.
+    /// The rest of the handshake may take six times as long.
     pub connect: Duration,
     /// How long to wait for a peer with a lower address to dial us, if only datagrams are queued
     /// for it. Default 100 ms, capped at a fiftieth of the failure detector's member timeout. If it
@@ -123,6 +124,11 @@ pub struct Limits {
 }
 
 impl Limits {
+    /// Returns the time for the rest of a handshake, once the peer has been heard.
+    pub(crate) const fn answered_handshake(&self) -> Duration {
+        self.connect.saturating_mul(6)
+    }
+
     /// Returns the capacity of the inbox.
     pub(crate) fn room(&self) -> Room {
         Room {

@@ -51,6 +51,10 @@ pub(crate) struct Dial {
     pub(crate) refused: Notify,
     /// Stop waiting for the peer to dial us: a frame is queued, or the peer has connected.
     pub(crate) hurry: Notify,
+    /// The peer's own dial has succeeded.
+    pub(crate) overtaken: Notify,
+    /// Whether the last dial to this address failed.
+    pub(crate) is_retry: bool,
 }
 
 /// A message or watcher that needs a link.
@@ -89,6 +93,8 @@ pub(crate) struct Peers {
     by_addr: BTreeMap<SocketAddr, Peer>,
     links: BTreeMap<u64, Arc<Link>>,
     in_backoff: usize,
+    /// The source of each incoming handshake that is under way, by serial number.
+    pub(crate) accepting: BTreeMap<u64, SocketAddr>,
 }
 
 impl Peers {
@@ -106,7 +112,7 @@ impl Peers {
             Some(Peer::Backoff { failures, .. }) => *failures,
             None => 0,
         };
-        let dial = Arc::new(Dial::default());
+        let dial = Arc::new(Dial { is_retry: failures > 0, ..Dial::default() });
         dial.handle_item(&item);
         let mut waiting = Waiting::default();
         let _ = waiting.add(item);
@@ -115,10 +121,12 @@ impl Peers {
     }
 
     /// Registers a new link. Returns the items that waited, and the link that is now active.
-    /// Opposite dials within `overlap` count as simultaneous.
+    ///
+    /// Opposite dials count as simultaneous if this one `started` before the other was `overlap` old,
+    /// however long it then took.
     pub(crate) fn link(
         &mut self,
-        now: Timestamp,
+        started: Timestamp,
         link: &Arc<Link>,
         overlap: Duration,
     ) -> (Waiting, Arc<Link>) {
@@ -131,7 +139,7 @@ impl Peers {
                 let old = Arc::clone(old);
                 // After simultaneous dials, both sides keep the lower rank. Otherwise the peer has
                 // lost the old link.
-                let together = old.dialled != link.dialled && now.since(old.since) < overlap;
+                let together = old.dialled != link.dialled && started.since(old.since) < overlap;
                 let (kept, other) =
                     if together && old.rank < link.rank { (&old, link) } else { (link, &old) };
                 other.set_end(if together { LinkEnd::Replaced } else { LinkEnd::Broken });
@@ -149,6 +157,7 @@ impl Peers {
             // Wake our dial task if it still waits for the peer, which has now connected.
             Some(Peer::Dialling { waiting, dial, .. }) => {
                 dial.hurry.notify_one();
+                dial.overtaken.notify_one();
                 waiting
             }
             _ => Waiting::default(),
@@ -178,8 +187,10 @@ impl Peers {
     ///
     /// The backoff counts from the start of the dial. One that timed out has waited long enough,
     /// and a further pause would prolong an outage.
-    pub(crate) fn dial_failed(&mut self, started: Timestamp, to: SocketAddr) -> Waiting {
-        let Some(Peer::Dialling { waiting, failures, .. }) = self.by_addr.get_mut(&to) else {
+    pub(crate) fn dial_failed(&mut self, started: Timestamp, to: SocketAddr, attempt: &Arc<Dial>) -> Waiting {
+        let is_current = self.is_dialling(to, attempt);
+        let Some(Peer::Dialling { waiting, failures, .. }) = self.by_addr.get_mut(&to).filter(|_| is_current)
+        else {
             return Waiting::default();
         };
         let (waiting, failures) = (mem::take(waiting), *failures);

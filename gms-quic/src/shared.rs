@@ -49,8 +49,8 @@ pub(crate) struct Shared {
     pub(crate) links_without_tcp: AtomicUsize,
     /// The socket takes IPv4 addresses in their IPv6 form.
     mapped: bool,
-    /// The address that peers use for this transport, if known.
-    pub(crate) own: Option<SocketAddr>,
+    /// The address that peers use for this transport, or the wildcard that it is bound to.
+    own: SocketAddr,
     pub(crate) source: Arc<Source>,
     /// Datagrams being sent on a stream of their own.
     pub(crate) large_datagrams: AtomicUsize,
@@ -79,7 +79,7 @@ impl Shared {
         endpoint: Endpoint,
         source: Arc<Source>,
         mapped: bool,
-        own: Option<SocketAddr>,
+        own: SocketAddr,
         tls: Tls,
         limits: Limits,
         sharing: Sharing,
@@ -108,6 +108,12 @@ impl Shared {
             serials: AtomicU64::new(0),
             limits,
         }
+    }
+
+    /// Returns the address that peers use for this transport, if known.
+    pub(crate) fn own(&self) -> Option<SocketAddr> {
+        let ip = Some(self.own.ip()).filter(|ip| !ip.is_unspecified()).or_else(|| self.source.chosen())?;
+        Some(SocketAddr::new(ip.to_canonical(), self.own.port()))
     }
 
     /// Returns a unique id for a connection, stream or check.

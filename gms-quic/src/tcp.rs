@@ -38,8 +38,9 @@ use crate::tcp_access::{Password, TcpAccess};
 const UNAUTHENTICATED_MAX: usize = 256;
 /// Idle time before a TCP keepalive probe.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
-/// How often a port that did not answer is tried again.
-const TRY_AGAIN_AFTER: Duration = Duration::from_secs(60);
+/// The first pause before a port that did not answer is tried again. Each failure doubles it.
+const TRY_AGAIN_MIN: Duration = Duration::from_secs(1);
+const TRY_AGAIN_MAX: Duration = Duration::from_secs(60);
 /// The pause after a failed `accept`, to avoid spinning.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -135,27 +136,29 @@ async fn hold(shared: Arc<Shared>, access: Arc<TcpAccess>, mut stream: TcpStream
 }
 
 /// Opens an authenticated TCP connection to the peer of `link`. Returns `None` on any failure.
-async fn connect(shared: &Shared, link: &Link) -> Option<TcpStream> {
-    let access = &link.tcp;
-    let connected = async {
-        let mut stream = watch::connect_from(&shared.source, link.peer).and_then(TcpStream::from_std).ok()?;
-        stream.write_u8(LEAD_QUIC).await.ok()?;
-        stream.write_all(&access.hello).await.ok()?;
-        let mut answer = Password::default();
-        stream.read_exact(&mut answer).await.ok()?;
-        (answer == access.welcome).then_some(stream)
-    };
-    let stream = timeout(shared.limits.connect, connected).await.ok().flatten();
-    if stream.is_some() {
+///
+/// The peer's kernel accepts it at once, however busy the peer is. Its process then has `patience` to answer.
+async fn connect(shared: &Shared, link: &Link, patience: Duration) -> Option<TcpStream> {
+    let (access, mut answer) = (&link.tcp, Password::default());
+    let hello = [&[LEAD_QUIC][..], &access.hello].concat();
+    let mut stream = watch::connect_from(&shared.source, link.peer).and_then(TcpStream::from_std).ok()?;
+    timeout(shared.limits.connect, stream.write_all(&hello)).await.ok()?.ok()?;
+    timeout(patience, stream.read_exact(&mut answer)).await.ok()?.ok()?;
+    (answer == access.welcome).then(|| {
         access.set_open();
-    }
-    stream
+        stream
+    })
+}
+
+/// Returns whether the peer of `link` has answered over TCP, or does now.
+async fn is_reachable(shared: &Shared, link: &Link) -> bool {
+    link.tcp.is_open() || connect(shared, link, shared.limits.answered_handshake()).await.is_some()
 }
 
 /// Tests whether the peer of a new link is reachable over TCP, and retries until it is or the link
 /// closes.
 pub(crate) async fn test_reachability(shared: Arc<Shared>, link: Arc<Link>) {
-    if connect(&shared, &link).await.is_some() {
+    if is_reachable(&shared, &link).await || link.connection.close_reason().is_some() {
         return;
     }
     // A connection for a single frame comes from a port without TCP, and says nothing of a firewall.
@@ -163,7 +166,7 @@ pub(crate) async fn test_reachability(shared: Arc<Shared>, link: Arc<Link>) {
         return;
     }
     shared.links_without_tcp.fetch_add(1, Ordering::Relaxed);
-    if link.connection.close_reason().is_none() && !shared.logged_missing_tcp.swap(true, Ordering::Relaxed) {
+    if !shared.logged_missing_tcp.swap(true, Ordering::Relaxed) {
         tracing::info!(
             target: "gms::quic",
             peer = %link.peer,
@@ -171,9 +174,18 @@ pub(crate) async fn test_reachability(shared: Arc<Shared>, link: Arc<Link>) {
         );
     }
     // The peer may only have been busy.
-    while timeout(TRY_AGAIN_AFTER, link.connection.closed()).await.is_err()
-        && connect(&shared, &link).await.is_none()
-    {}
+    let retries = async {
+        let mut pause = TRY_AGAIN_MIN;
+        sleep(pause).await;
+        while !is_reachable(&shared, &link).await {
+            pause = (pause * 2).min(TRY_AGAIN_MAX);
+            sleep(pause).await;
+        }
+    };
+    tokio::select! {
+        () = retries => {}
+        _ = link.connection.closed() => {}
+    }
     shared.links_without_tcp.fetch_sub(1, Ordering::Relaxed);
 }
 
@@ -182,7 +194,7 @@ pub(crate) async fn test_reachability(shared: Arc<Shared>, link: Arc<Link>) {
 //= docs/protocol.md#fd-29
 pub(crate) async fn watch(shared: Arc<Shared>, link: Arc<Link>) -> WatchEnd {
     let (access, peer) = (Arc::clone(&link.tcp), link.peer);
-    let stream = connect(&shared, &link).await;
+    let stream = connect(&shared, &link, shared.limits.connect).await;
     drop(link);
     let stream = match stream {
         Some(stream) => stream,
@@ -202,7 +214,7 @@ pub(crate) async fn watch(shared: Arc<Shared>, link: Arc<Link>) -> WatchEnd {
 /// Opens a watch whose handshake confirms that the peer is `member`, so that its closing can prove
 /// a death. Returns `None` if the connection or the exchange fails.
 pub(crate) async fn open_watch(shared: &Shared, link: &Link, member: MemberId) -> Option<Watch<'static>> {
-    let mut stream = connect(shared, link).await?;
+    let mut stream = connect(shared, link, shared.limits.connect).await?;
     stream.write_all(&watch::question(member)).await.ok()?;
     let mut answer = Handshake::default();
     timeout(shared.limits.connect, stream.read_exact(&mut answer)).await.ok()?.ok()?;

@@ -219,7 +219,6 @@ impl QuicBuilder {
         let mut limits = self.limits;
         limits.dial_wait = limits.dial_wait.min(self.member_timeout / DIAL_WAIT_SHARE);
         let endpoint = self.advertise.unwrap_or_else(|| Endpoint::single(bound));
-        let own = Some(endpoint.addr).filter(|addr| !addr.ip().is_unspecified());
         #[cfg(unix)]
         let spare_sockets = if self.spare_sockets {
             let tcp = listener.as_ref().map(AsFd::as_fd);
@@ -233,7 +232,7 @@ impl QuicBuilder {
             socket: socket.into(),
             listener,
             mapped,
-            own,
+            own: endpoint.addr,
             keys,
             tls,
             limits,
@@ -393,6 +392,10 @@ impl Transport for QuicTransport {
 
     fn send_from(&self, ip: Option<IpAddr>) {
         self.shared.source.choose(ip);
+    }
+
+    fn is_multiplexed(&self) -> bool {
+        true
     }
 
     fn needs_handshakes(&self) -> bool {

@@ -6,6 +6,7 @@ mod conformance;
 mod example;
 mod hostile;
 mod identity;
+mod overload;
 mod own_certificates;
 mod paths;
 #[cfg(all(target_os = "linux", not(gms_portable)))]

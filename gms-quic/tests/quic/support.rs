@@ -30,11 +30,15 @@ pub async fn open_with(change: impl FnOnce(&mut Limits)) -> QuicTransport {
 
 /// A transport that leaves dialling to those with lower addresses for as long as a test may take.
 pub async fn open_patient() -> QuicTransport {
+    open_patient_at("127.0.0.1:0").await
+}
+
+pub async fn open_patient_at(at: &str) -> QuicTransport {
     const LONG_ENOUGH: Duration = Duration::from_secs(100 * 24 * 3600);
     let mut limits = Limits::default();
     limits.dial_wait = LONG_ENOUGH;
     let builder = QuicTransport::builder(CLUSTER).member_timeout(LONG_ENOUGH).limits(limits);
-    builder.bind("127.0.0.1:0").await.unwrap()
+    builder.bind(at).await.unwrap()
 }
 
 /// Shows that a transport still does everything.
