@@ -7,7 +7,8 @@ use crate::*;
 /// A running cluster with three voters. The member timeout T is 5 s, with a heartbeat every second.
 fn cluster(members: usize, network: Link) -> World {
     let mut world = begin(Scenario { member_timeout: T, network, ..plain(1, members, 3) });
-    world.pass(T);
+    // The voters of a large view send no requests just after it has formed.
+    world.pass(if members > 128 { T * 4 } else { T });
     world
 }
 
@@ -189,4 +190,19 @@ fn a_warning_outlasts_the_voters() {
     world.each(0..3, |host| Fault::Down { host });
     world.pass(T * 3);
     assert_eq!(all_told("HeardAgain"), 0);
+}
+
+#[test]
+fn slow_members_of_a_growing_cluster_get_no_requests() {
+    let mut world = cluster(129, Link::default());
+    world.each(129..145, |host| Fault::Start { host });
+    world.wait(T, |world| world.is_whole(145));
+    world.pass(seconds(1));
+    let idle = datagrams_in(&mut world, seconds(2));
+    world.each(10..60, |host| Fault::Stop { host });
+    let sent = datagrams_in(&mut world, seconds(2));
+    assert!(sent < idle && all_told("Quiet") == 0, "{sent} datagrams after {idle}");
+    // Three missed heartbeats still count.
+    world.pass(seconds(3));
+    assert_eq!(told(100, "Quiet"), 50);
 }

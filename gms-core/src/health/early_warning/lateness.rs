@@ -7,7 +7,8 @@
 //! The hard case is a fault of our own, which makes all peers seem silent. So a pause of this process
 //! restarts the count, and the last request must follow a *witness*: another host that we hear.
 //! Overload makes all peers late too, and requests would add to it. So those have a budget, and
-//! without a witness only one peer is asked again.
+//! without a witness only one peer is asked again. In a large view, a view or a false warning costs
+//! every member work, so both count against that budget, and beyond it no peer is asked.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -29,6 +30,8 @@ const ATTEMPTS: u8 = 8;
 const BUDGET_INTERVALS: usize = 8;
 /// How many heartbeats a peer must miss if we can't afford requests to rule out packet loss.
 const MISSED_WITHOUT_REQUESTS: u32 = 3;
+/// For how many steps a new large view holds up requests.
+const VIEW_STEPS: u32 = 4;
 /// How many peers we ask at once to be the witness, when single ones have not responded.
 const WITNESSES_MAX: usize = 32;
 
@@ -65,6 +68,10 @@ pub(super) struct Lateness {
     /// Recent requests to peers that turned out to be alive. Each interval forgives some.
     wasted: usize,
     forgiven_at: Timestamp,
+    /// The size of the newest view, and when it was installed.
+    installed: Option<(usize, Timestamp)>,
+    /// The sender of the newest message. It is usually a witness, which saves a search.
+    last_sender: Option<MemberId>,
 }
 
 impl Lateness {
@@ -86,12 +93,16 @@ impl Lateness {
         self.wasted > budget(facts) * BUDGET_INTERVALS
     }
 
+    fn must_stop_asking(&self, facts: &Facts) -> bool {
+        reach::is_large(&facts.view) && self.is_over_budget(facts)
+    }
+
     /// Sends this round's polls if they are wanted, and otherwise forgets the polled peers.
     pub(super) fn poll_peers(&mut self, facts: &Facts, are_wanted: bool, out: &mut Outbox) {
         let due = if are_wanted { self.polls.take_due(facts) } else { Vec::new() };
         if !are_wanted {
             self.polls.stop();
-            self.handle_view_installed(facts);
+            self.forget_untimed(facts);
         }
         due.iter().for_each(|id| request(*id, out));
         for record in self.silent.iter().filter_map(|id| facts.contacts.get(id)) {
@@ -107,13 +118,14 @@ impl Lateness {
     /// removes deadlines, and no timer of this module fires while all peers are on time.
     pub(super) fn plan(&mut self, facts: &Facts, asks: bool) {
         let interval = facts.timing().heartbeat_interval;
-        self.asks = asks;
         // Views cause early rounds, which earn nothing.
         if facts.now.since(self.forgiven_at) >= interval * 9 / 10 {
             self.forgiven_at = facts.now;
             // The cap lets warnings be prompt again soon after a long overload.
             self.wasted = self.wasted.min(budget(facts) * BUDGET_INTERVALS * 2).saturating_sub(budget(facts));
         }
+        self.installed.get_or_insert((facts.view.len(), Timestamp::ZERO));
+        self.asks = asks && !self.must_stop_asking(facts);
         if let Some(since) = self.deaf_since {
             let Some(heard) = self.last_witness(facts).filter(|at| *at > since) else { return };
             (self.deaf_since, self.counts_from) = (None, heard.max(self.counts_from));
@@ -129,6 +141,7 @@ impl Lateness {
 
     /// Handles a new message from a peer. Returns whether that peer was silent.
     pub(super) fn handle_contact(&mut self, facts: &Facts, contact: &Contact) -> bool {
+        self.last_sender = Some(contact.from);
         self.polls.handle_contact(facts, contact);
         if let Some(index) = self.late.iter().position(|peer| peer.id == contact.from) {
             self.wasted += usize::from(self.late.remove(index).requests);
@@ -138,13 +151,22 @@ impl Lateness {
         }
         let was_silent = self.silent.remove(&contact.from);
         if was_silent {
-            self.wasted += usize::from(ATTEMPTS);
+            self.wasted += if reach::is_large(&facts.view) { budget(facts) } else { usize::from(ATTEMPTS) };
         }
         was_silent
     }
 
-    /// Forgets the peers that were removed, or that owe us nothing any more.
     pub(super) fn handle_view_installed(&mut self, facts: &Facts) {
+        let before = self.installed.replace((facts.view.len(), facts.now));
+        // While many members come or go, all are busy with views, and lateness says little.
+        if let Some((size, _)) = before.filter(|_| reach::is_large(&facts.view)) {
+            self.wasted += budget(facts) * size.abs_diff(facts.view.len()).saturating_sub(1);
+        }
+        self.forget_untimed(facts);
+    }
+
+    /// Forgets the peers that were removed, or that owe us nothing any more.
+    fn forget_untimed(&mut self, facts: &Facts) {
         let is_polled = |id: &MemberId| self.polls.due(facts, id, facts.now).is_some();
         let is_timed =
             |id: &MemberId| facts.contacts.get(id).is_some_and(|it| it.is_expected() || is_polled(id));
@@ -170,6 +192,12 @@ impl Lateness {
         let (now, silent_before) = (facts.now, self.silent.len());
         if self.poll_timeout().is_none_or(|at| at > now) {
             return false;
+        }
+        if self.must_stop_asking(facts) {
+            self.asks = false;
+            self.drop_met_deadlines(facts);
+            // Our next round gives these peers the longer deadline.
+            self.late.retain(|peer| !peer.may_ask);
         }
         self.find_late_peers(facts);
         let last_witness = self.last_witness(facts);
@@ -200,8 +228,9 @@ impl Lateness {
                 return self.silent.len() > silent_before;
             }
         }
-        // A single lost heartbeat should cost a single request.
-        if let Some(attempt) = leading_attempt.filter(|attempt| *attempt > 1 || waiting > 1) {
+        // A single lost heartbeat should cost a single request. In a large view, a witness comes by itself.
+        let is_urgent = waiting > 1 && !reach::is_large(&facts.view);
+        if let Some(attempt) = leading_attempt.filter(|attempt| *attempt > 1 || is_urgent) {
             self.request_witness(facts, attempt, out);
         }
         self.silent.len() > silent_before
@@ -210,7 +239,7 @@ impl Lateness {
     /// Asks for a witness, since heartbeats tend to arrive together and none may be due in time.
     fn request_witness(&self, facts: &Facts, attempt: u8, out: &mut Outbox) {
         let mut peers: Vec<&Record> = self.witnesses(facts).collect();
-        peers.sort_unstable_by_key(|it| Reverse((it.last_heard(), it.id())));
+        peers.sort_by_cached_key(|it| Reverse((it.last_heard(), it.id())));
         let on_time = peers.iter().map(|it| it.id()).filter(|id| self.is_on_time(id));
         // The peers that we heard last may be lost too. So take turns, and ask many before the last attempt.
         if attempt == ATTEMPTS - 1 {
@@ -230,6 +259,10 @@ impl Lateness {
             // The missed heartbeats stand in for half of the requests.
             next_at = facts.now + interval * (MISSED_WITHOUT_REQUESTS - 1);
             (witness_after, attempts) = (next_at, ATTEMPTS / 2);
+        } else if let Some((_, at)) = self.installed.filter(|_| reach::is_large(&facts.view)) {
+            // The peer may be busy with the new view, and requests would slow its delivery down.
+            next_at = next_at.max(at + step(facts) * VIEW_STEPS);
+            witness_after = next_at;
         }
         while let Some((_, id)) = self.deadlines.pop_if(|(at, _)| *at <= facts.now) {
             let may_ask = self.asks;
@@ -287,14 +320,16 @@ impl Lateness {
 
     /// Returns the peers whose messages show that our network works: those on other hosts, if any.
     fn witnesses<'a>(&'a self, facts: &'a Facts) -> impl Iterator<Item = &'a Record> {
-        let is_remote =
-            move |index| facts.view.at(index).member.endpoint.addr.ip() != facts.me.endpoint.addr.ip();
-        let has_remote = self.timed(facts).any(|(index, _)| is_remote(index));
-        self.timed(facts).filter(move |(index, _)| is_remote(*index) == has_remote).map(|(_, record)| record)
+        let has_remote = self.timed(facts).any(|(index, _)| is_remote(facts, index));
+        self.timed(facts)
+            .filter(move |(index, _)| is_remote(facts, *index) == has_remote)
+            .map(|(_, record)| record)
     }
 
     fn last_witness(&self, facts: &Facts) -> Option<Timestamp> {
-        self.witnesses(facts).filter_map(Record::last_heard).max()
+        let sender = self.last_sender.and_then(|id| facts.view.place(&id)).filter(|it| is_remote(facts, *it));
+        let heard = sender.and_then(|index| facts.contacts.at(index).last_heard());
+        heard.or_else(|| self.witnesses(facts).filter_map(Record::last_heard).max())
     }
 }
 
@@ -318,6 +353,10 @@ impl LatePeer {
             self.next_at = self.next_at.max(facts.now + (rtt * 2).min(facts.timing().heartbeat_interval));
         }
     }
+}
+
+fn is_remote(facts: &Facts, index: usize) -> bool {
+    facts.view.at(index).member.endpoint.addr.ip() != facts.me.endpoint.addr.ip()
 }
 
 /// Whether the peer has not been heard since it owes us heartbeats.

@@ -24,6 +24,8 @@ use super::step;
 const REPEATS: u8 = 3;
 /// How many early rounds a voter can save. It earns one in each heartbeat interval.
 const SAVED_ROUNDS: u32 = 8;
+/// If more members than this come off the list of a large view together, they were only slow.
+const RETURNS_MAX: usize = 8;
 /// The places that fit a datagram. Only simulated clusters have more.
 const PLACES_MAX: usize = 8192;
 
@@ -58,6 +60,8 @@ pub(super) struct Announcer {
     /// When members came off the list. They get none for a while: a partition heals member by
     /// member, and the first to return would be warned of the rest of its side.
     returned: BTreeMap<MemberId, Timestamp>,
+    /// Until when no names are sent. Each wrong one would give all members more work.
+    withholds_until: Timestamp,
 }
 
 impl Announcer {
@@ -112,6 +116,12 @@ impl Announcer {
         self.repeats_left = self.repeats_left.saturating_sub(1);
         self.next_at = Some(now + if self.repeats_left > 0 { step(facts) * 2 } else { interval });
         self.returned.retain(|_, at| !silent.is_empty() && now.since(*at) < facts.timing().short_silence());
+        if reach::is_large(&facts.view) && self.returned.len() > RETURNS_MAX {
+            self.withholds_until = now + facts.timing().member_timeout;
+        }
+        if now < self.withholds_until && !silent.is_empty() {
+            return;
+        }
 
         let list = encode(&facts.view, self.round, silent);
         for to in facts.others().filter(|it| !silent.contains(&it.id) && !self.returned.contains_key(&it.id))
