@@ -154,6 +154,7 @@ fn a_warning_outlasts_a_change_of_layout() {
 
 #[test]
 //= docs/protocol.md#fd-39
+#[ignore = "slow, so .ci/run runs it"]
 fn a_followed_member_needs_no_voter() {
     for (phase, voters_down) in [(0, 0), (1, 0), (2, 0), (0, 3), (1, 3), (2, 3)] {
         let mut world = cluster(40, Link::default());
@@ -193,6 +194,7 @@ fn a_warning_outlasts_the_voters() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn slow_members_of_a_growing_cluster_get_no_requests() {
     let mut world = cluster(129, Link::default());
     world.each(129..145, |host| Fault::Start { host });

@@ -30,8 +30,8 @@ const ATTEMPTS: u8 = 8;
 const BUDGET_INTERVALS: usize = 8;
 /// How many heartbeats a peer must miss if we can't afford requests to rule out packet loss.
 const MISSED_WITHOUT_REQUESTS: u32 = 3;
-/// For how many steps a new large view holds up requests.
-const VIEW_STEPS: u32 = 4;
+/// For how many steps we time no peer after a member of a large view has come or gone.
+const VIEW_STEPS: u32 = 7;
 /// How many peers we ask at once to be the witness, when single ones have not responded.
 const WITNESSES_MAX: usize = 32;
 
@@ -68,8 +68,10 @@ pub(super) struct Lateness {
     /// Recent requests to peers that turned out to be alive. Each interval forgives some.
     wasted: usize,
     forgiven_at: Timestamp,
-    /// The size of the newest view, and when it was installed.
-    installed: Option<(usize, Timestamp)>,
+    /// The size of the newest view.
+    size: Option<usize>,
+    /// Until when the timers wait for the members to install that view.
+    waits_until: Timestamp,
     /// The sender of the newest message. It is usually a witness, which saves a search.
     last_sender: Option<MemberId>,
 }
@@ -124,7 +126,7 @@ impl Lateness {
             // The cap lets warnings be prompt again soon after a long overload.
             self.wasted = self.wasted.min(budget(facts) * BUDGET_INTERVALS * 2).saturating_sub(budget(facts));
         }
-        self.installed.get_or_insert((facts.view.len(), Timestamp::ZERO));
+        self.size = Some(facts.view.len());
         self.asks = asks && !self.must_stop_asking(facts);
         if let Some(since) = self.deaf_since {
             let Some(heard) = self.last_witness(facts).filter(|at| *at > since) else { return };
@@ -157,10 +159,15 @@ impl Lateness {
     }
 
     pub(super) fn handle_view_installed(&mut self, facts: &Facts) {
-        let before = self.installed.replace((facts.view.len(), facts.now));
-        // While many members come or go, all are busy with views, and lateness says little.
-        if let Some((size, _)) = before.filter(|_| reach::is_large(&facts.view)) {
-            self.wasted += budget(facts) * size.abs_diff(facts.view.len()).saturating_sub(1);
+        let changed = self.size.replace(facts.view.len()).map_or(0, |size| size.abs_diff(facts.view.len()));
+        if changed > 0 && reach::is_large(&facts.view) {
+            // While many members come or go, all are busy with views, and lateness says little.
+            self.wasted += budget(facts) * (changed - 1);
+            // Even one view makes members late where they share CPUs, and asking them would delay it.
+            // Waits must not follow each other at once, or steady churn would stop all warnings.
+            if facts.now >= self.waits_until + step(facts) {
+                self.waits_until = facts.now + step(facts) * VIEW_STEPS;
+            }
         }
         self.forget_untimed(facts);
     }
@@ -183,7 +190,8 @@ impl Lateness {
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Timestamp> {
-        self.late.iter().map(|peer| peer.next_at).chain(self.deadlines.last().map(|(at, _)| *at)).min()
+        let times = self.late.iter().map(|peer| peer.next_at).chain(self.deadlines.last().map(|(at, _)| *at));
+        Some(times.min()?.max(self.waits_until))
     }
 
     /// Sends the requests that are due. Returns whether a peer has become silent.
@@ -259,10 +267,6 @@ impl Lateness {
             // The missed heartbeats stand in for half of the requests.
             next_at = facts.now + interval * (MISSED_WITHOUT_REQUESTS - 1);
             (witness_after, attempts) = (next_at, ATTEMPTS / 2);
-        } else if let Some((_, at)) = self.installed.filter(|_| reach::is_large(&facts.view)) {
-            // The peer may be busy with the new view, and requests would slow its delivery down.
-            next_at = next_at.max(at + step(facts) * VIEW_STEPS);
-            witness_after = next_at;
         }
         while let Some((_, id)) = self.deadlines.pop_if(|(at, _)| *at <= facts.now) {
             let may_ask = self.asks;

@@ -243,3 +243,13 @@ fn a_voter_repeats_its_list_until_it_is_empty() {
     assert_eq!(m0.run(900, &all[..38]), "300 Quiet, 340 Quiet, 380 Quiet, 580 Quiet, 780 Quiet");
     assert_eq!(m0.run(3_000, &all), "980 Quiet, 1020 Quiet, 1060 Quiet, 1100 Quiet");
 }
+
+#[test]
+fn a_large_view_is_delivered_before_anybody_is_asked() {
+    let (mut m0, alive) = (Observer::new(large_view(131, 3, 3)), Vec::from_iter(2..130));
+    m0.run(200, &alive);
+    m0.facts.view = Arc::new(changed(&m0.facts.view, |change| change.left = vec![id(130)]));
+    m0.facts.contacts.install(&m0.facts.view, at(200));
+    m0.warning.handle_view_installed(&m0.facts, &mut m0.out);
+    assert_eq!((m0.run(340, &alive).as_str(), m0.wake_ups), ("340 ask m1", 1));
+}
