@@ -113,8 +113,12 @@ impl EarlyWarning {
         self.own.poll_timeout().into_iter().chain(self.announcer.poll_timeout()).min()
     }
 
-    /// Sends the requests, lists and warnings that are due.
-    pub(crate) fn handle_timeout(&mut self, facts: &Facts, out: &mut Outbox) {
+    /// Sends the requests, lists and warnings that are due. `crashes` counts the members that are
+    /// about to be removed, because their ports refuse.
+    pub(crate) fn handle_timeout(&mut self, facts: &Facts, crashes: impl Fn() -> usize, out: &mut Outbox) {
+        if reach::is_large(&facts.view) && self.own.poll_timeout().is_some_and(|at| at <= facts.now) {
+            self.own.handle_crashes(facts, crashes());
+        }
         if self.own.handle_timeout(facts, out) {
             self.announcer.handle_change(facts);
             self.review(facts, out);

@@ -366,7 +366,7 @@ impl InView {
         self.consider_abandoning_view();
         self.abandon_view_if_stuck();
         self.health.handle_timeout(&self.facts, out);
-        self.early_warning.handle_timeout(&self.facts, out);
+        self.early_warning.handle_timeout(&self.facts, || self.health.crashes(), out);
         self.agreement.removal_votes.handle_timeout(&self.facts, out);
         self.catch_up.handle_timeout(&self.facts, out);
         let coordinator = self.health.acting_coordinator(&self.facts);

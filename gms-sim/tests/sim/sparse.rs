@@ -53,6 +53,20 @@ fn an_ordinary_member_sends_six_heartbeats() {
 }
 
 #[test]
+fn a_death_adds_few_packets() {
+    for transport in [Transport::Udp, Transport::Quic] {
+        let mut world = begin(Scenario { transport, ..plain(1, 40, 3) });
+        world.pass(T);
+        let (idle, frames) = (datagrams_in(&mut world, T), world.metrics().frames);
+        world.inflict(Fault::Crash { host: 39 });
+        let messages = datagrams_in(&mut world, T) + world.metrics().frames - frames;
+        assert!(world.is_whole(39));
+        // Ten packets for each member, if the transport acks every message.
+        assert!(messages <= idle + 5 * 39, "{messages} messages after {idle}");
+    }
+}
+
+#[test]
 fn a_change_of_layout_alarms_nobody() {
     let changes: [fn(&mut World); 2] = [
         |world| world.inflict(Fault::Leave { host: 10 }),

@@ -172,6 +172,14 @@ impl Lateness {
         self.forget_untimed(facts);
     }
 
+    /// Counts `crashes` as the view that will remove them, if they alone exceed the budget. Every
+    /// member would otherwise handle a warning for each, and get that view seconds later.
+    pub(super) fn handle_crashes(&mut self, facts: &Facts, crashes: usize) {
+        if crashes > BUDGET_INTERVALS + 1 {
+            self.wasted = self.wasted.max(budget(facts) * (crashes - 1));
+        }
+    }
+
     /// Forgets the peers that were removed, or that owe us nothing any more.
     fn forget_untimed(&mut self, facts: &Facts) {
         let is_polled = |id: &MemberId| self.polls.due(facts, id, facts.now).is_some();

@@ -11,6 +11,7 @@ struct Observer {
     /// The flags in the peers' headers.
     flags: Flags,
     wake_ups: usize,
+    crashes: usize,
 }
 
 impl Observer {
@@ -23,7 +24,7 @@ impl Observer {
         let mut facts = Facts::of(view, me);
         (0..u8::try_from(facts.view.len()).unwrap()).filter(|n| *n != me).for_each(|n| facts.hears(0, n, 1));
         let (warning, out, flags) = Default::default();
-        Self { facts, warning, out, ms: 0, flags, wake_ups: 0 }
+        Self { facts, warning, out, ms: 0, flags, wake_ups: 0, crashes: 0 }
     }
 
     fn hears(&mut self, n: u8) {
@@ -49,7 +50,7 @@ impl Observer {
                 _ => {}
             }
             self.wake_ups += usize::from(self.warning.poll_timeout().is_some_and(|at| at <= self.facts.now));
-            self.warning.handle_timeout(&self.facts, &mut self.out);
+            self.warning.handle_timeout(&self.facts, || self.crashes, &mut self.out);
             while let Some(action) = self.out.pop() {
                 match action {
                     Action::Datagram { to, .. } => {
@@ -252,4 +253,22 @@ fn a_large_view_is_delivered_before_anybody_is_asked() {
     m0.facts.contacts.install(&m0.facts.view, at(200));
     m0.warning.handle_view_installed(&m0.facts, &mut m0.out);
     assert_eq!((m0.run(340, &alive).as_str(), m0.wake_ups), ("340 ask m1", 1));
+}
+
+#[test]
+//= docs/protocol.md#fd-36
+fn many_crashes_get_time_for_their_removal() {
+    for (crashes, warning) in [(9, "300 m1 is quiet"), (10, "700 m1 is quiet")] {
+        let mut m0 = Observer { crashes, ..Observer::new(large_view(130, 3, 3)) };
+        let log = m0.run(1_000, &Vec::from_iter(2..130));
+        assert!(log.ends_with(warning), "{log}");
+    }
+}
+
+#[test]
+//= docs/protocol.md#fd-38
+fn a_voter_sends_at_most_eight_lists_until_the_removal() {
+    let log = Observer::new(sparse_view()).run(1_250, &Vec::from_iter(1..39));
+    let lists = log.split(", ").filter(|it| !it.contains(" m")).count();
+    assert!((3..=8).contains(&lists), "{log}");
 }

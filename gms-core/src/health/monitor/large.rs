@@ -42,6 +42,15 @@ impl Health {
         Some(limit.min(died_at + rtts.max().unwrap_or_default() * 4 + wait))
     }
 
+    /// Counts the members whose port has refused this member or a reporter.
+    pub(crate) fn crashes(&self) -> usize {
+        let refusing = self.peers.iter().filter(|(_, peer)| {
+            peer.suspicion.is_some_and(|it| it.reason.is_refusal())
+                || peer.suspect_reports.in_force().any(|it| it.saw_it_gone)
+        });
+        refusing.count()
+    }
+
     /// Looks for members that died together with `dead`.
     //= docs/protocol.md#fd-33
     pub(super) fn find_further_deaths(&mut self, facts: &Facts, dead: &MemberId, out: &mut Outbox) {
@@ -139,6 +148,7 @@ mod tests {
         test.finds_nobody_at(4);
         test.probe_brings(ProbeOutcome::Refused);
         assert_eq!(test.lines_with("heartbeat to").len(), 127);
+        assert_eq!(test.health.crashes(), 2);
     }
 
     //= docs/protocol.md#lv-12
