@@ -649,8 +649,11 @@ impl Driver {
             let counter = if is_quiet { &counters.quiet_warnings } else { &counters.heard_again };
             counter.add_one();
             // Readers that want early warnings get them from the member list.
-            self.members.send_modify(|list| list.set_quiet(member.id, is_quiet));
-            return self.events.publish_quiet(&self.members.borrow());
+            self.members.send_if_modified(|list| {
+                list.set_quiet(member.id, is_quiet);
+                false
+            });
+            return;
         }
         self.shared.counters.events.add_one();
         if matches!(event, Event::Paused { .. }) {

@@ -74,6 +74,8 @@ pub(super) struct MemberList {
     departures: Arc<VecDeque<(MemberId, Departure)>>,
     /// The quiet members of `view`.
     pub(super) quiet: Vec<MemberId>,
+    /// Whether `quiet` has changed since the last call of `follow`.
+    has_news: bool,
     /// Who serves, by the last view that was current.
     ledger: Option<Ledger>,
 }
@@ -93,13 +95,14 @@ impl MemberList {
         }
     }
 
-    /// Records whether `member` is quiet.
+    /// Records whether `member` is quiet. Hundreds can fall silent together, so the ledger and the
+    /// readers get them all at once, from the next [`follow`](Self::follow).
     pub(super) fn set_quiet(&mut self, member: MemberId, is_quiet: bool) {
         self.quiet.retain(|id| *id != member);
         if is_quiet && self.view.as_ref().is_some_and(|view| view.contains(&member)) {
             self.quiet.push(member);
         }
-        self.update_ledger();
+        self.has_news = true;
     }
 
     /// Takes over the member's view and state. Returns whether the list has changed.
@@ -111,8 +114,9 @@ impl MemberList {
             // A stale list also stays so in a new cluster's grace period, while the others rejoin.
             _ => self.is_stale,
         };
-        let has_changed =
-            is_stale != self.is_stale || view.map(Arc::as_ptr) != self.view.as_ref().map(Arc::as_ptr);
+        let has_changed = std::mem::take(&mut self.has_news)
+            || is_stale != self.is_stale
+            || view.map(Arc::as_ptr) != self.view.as_ref().map(Arc::as_ptr);
         if has_changed {
             (self.view, self.is_stale) = (view.cloned(), is_stale);
             self.quiet.retain(|id| view.is_some_and(|view| view.contains(id)));
