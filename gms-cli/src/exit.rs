@@ -155,6 +155,7 @@ pub(crate) fn config_sentence(error: &ConfigError) -> String {
         | ConfigError::OnlyForReplicas(_)
         | ConfigError::NotWithMembersOnly(_)
         | ConfigError::MembersOnlyName(_)
+        | ConfigError::SeedWithoutVote
         | ConfigError::SeatOfReplica => error.to_string(),
         _ => format!("--{error}"),
     }

@@ -375,6 +375,9 @@ pub enum ConfigError {
         "invalid cluster name {0:?}: --members-only adds \" (members only)\", so leave that out, and use at most 49 bytes"
     )]
     MembersOnlyName(String),
+    /// A member that never votes names a seat, or is its own only seed.
+    #[error("a member with --voters 0 can't be a seed: name other hosts in --join, and leave --seat out")]
+    SeedWithoutVote,
 }
 
 /// Returns the configured name of a members-only cluster, or `None` for any other cluster's name.

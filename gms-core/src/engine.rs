@@ -102,6 +102,8 @@ pub struct Setup {
     pub is_multiplexed: bool,
     /// Set if the cluster chooses its own voters. The seeds of `config` don't count then.
     pub replica: Option<ReplicaSetup>,
+    /// Whether a member with fixed seeds refuses every seat.
+    pub(crate) never_votes: bool,
     /// Whether the member has announced its shutdown.
     retires: bool,
     pub(crate) access: Option<crate::member::Access>,
@@ -145,6 +147,7 @@ impl Setup {
             needs_handshakes: false,
             is_multiplexed: false,
             replica: None,
+            never_votes: false,
             retires: false,
             access: None,
             turn_key: TurnKey([0; 32]),
@@ -284,6 +287,9 @@ impl Engine {
         (node.members_max, node.last_snapshot) = (setup.members_max, snapshot);
         (node.needs_handshakes, node.is_multiplexed) = (setup.needs_handshakes, setup.is_multiplexed);
         node.set_turn_key(setup.turn_key);
+        if setup.never_votes {
+            node.refuse_seats();
+        }
         if let Some(replica) = replica {
             node.become_replica(replica, last_list);
         }

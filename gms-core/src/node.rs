@@ -153,6 +153,13 @@ impl Node {
         })
     }
 
+    /// Keeps this node from taking a fixed seed's seat. Call it before the first input.
+    pub(crate) fn refuse_seats(&mut self) {
+        if let Phase::Joining(joining) = &mut self.phase {
+            joining.joiner.seeds.never_votes = true;
+        }
+    }
+
     /// Returns this member's current record. It can change, as when the member becomes a voter.
     pub fn me(&self) -> &Member {
         match &self.phase {

@@ -224,7 +224,7 @@ pub(crate) struct TimingArgs {
 pub(crate) struct MemberArgs {
     /// Number of replicas that vote: 1, 3, 5 or 7 [default: 3]
     ///
-    /// The largest value among the members holds. With 0, this one never votes.
+    /// The largest value among the members holds. With 0, this one never votes. Fixed seeds allow only 0.
     #[arg(long, env = "GMS_VOTERS", value_name = "N", value_parser = values::voters, allow_negative_numbers = true, hide_short_help = true)]
     pub(crate) voters: Option<u8>,
     /// Let replicas start a cluster without `gms bootstrap`

@@ -245,6 +245,7 @@ fn bad_settings_of_replicas_are_explained() {
         ("voters=2", "1, 3, 5 or 7"),
         ("voters=-1", "1, 3, 5 or 7"),
         ("voters=3", " --voters is only for replicas"),
+        ("voters=0", " a member with --voters 0 can't be a seed"),
         ("reunite=yes", "auto, always, never"),
         ("reunite=never", " --reunite is only for replicas"),
         ("trust-dns=true", "like 5s"),

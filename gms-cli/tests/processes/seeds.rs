@@ -49,6 +49,31 @@ fn two_processes_in_one_seat_are_noticed() {
     follow(&second.http, "shared_seat", "stop all but one", || drop(first));
 }
 
+#[test]
+//= docs/protocol.md#st-20
+fn non_voters_at_most_seeds_addresses_found_no_cluster() {
+    let cluster = Cluster::new(3);
+    let mut sidecars = [0, 1].map(|n| cluster.run(n, "--voters 0"));
+    for sidecar in &mut sidecars {
+        let event = sidecar.wait(|e| e["event"] == "waiting" || e["event"] == "lease_started");
+        assert_eq!(event["event"], "waiting");
+    }
+    assert!(sidecars.iter().all(|sidecar| sidecar.get("/v1/view")["state"] == "joining"));
+}
+
+#[test]
+//= docs/protocol.md#st-20
+fn a_non_voter_leaves_the_seat_vacant_in_each_cluster() {
+    let cluster = Cluster::new(3);
+    let sidecar = cluster.run(0, "--voters 0");
+    for _ in 0..2 {
+        let seeds = [1, 2].map(|n| cluster.run(n, ""));
+        let view = wait_one_view(seeds.iter().chain([&sidecar]));
+        let seats = view["seeds"].as_array().unwrap();
+        assert_eq!(seats.iter().filter(|seat| seat["member"].is_string()).count(), 2, "{view}");
+    }
+}
+
 /// What the name `svc` resolves to, for members in namespaces of their own.
 struct HostsFile(NamedTempFile);
 

@@ -46,7 +46,7 @@ impl Engine {
         let has_booted = self.has_new_seat()
             && !self.seat_guard.has_ever_moved
             && self.setup.endpoint.addr.ip().is_loopback();
-        self.seat_guard.is_wary = self.has_joined && !has_booted;
+        self.seat_guard.is_wary = self.has_joined && !has_booted && !self.setup.never_votes;
         self.seat_guard.has_ever_moved = true;
     }
 }

@@ -59,6 +59,8 @@ pub(crate) struct SeedTable {
     cluster_name: String,
     /// The seat that the user says this process has.
     claimed: Option<SeedName>,
+    /// Whether this process takes no seat, even if a seed's name leads to it.
+    pub(crate) never_votes: bool,
     /// A replica's own seat, which has no address.
     personal: Option<SeedName>,
     /// Whether this replica is about to found a cluster with `list`. It then responds for the list's
@@ -90,6 +92,7 @@ impl SeedTable {
             my_addr: canonical(me.endpoint.addr),
             cluster_name: cluster_name.to_owned(),
             claimed,
+            never_votes: false,
             personal: None,
             is_calling: false,
             chosen: Vec::new(),
@@ -179,8 +182,10 @@ impl SeedTable {
         claimed.unwrap_or_else(|| self.seeds.iter().position(|seed| self.leads_here(seed)))
     }
 
+    //= docs/protocol.md#st-20
     fn leads_here(&self, seed: &Seed) -> bool {
-        !seed.name.is_personal()
+        !self.never_votes
+            && !seed.name.is_personal()
             && !seed.is_contested()
             && (seed.is_me() || seed.addr.is_some_and(|addr| self.is_my_address(addr)))
     }

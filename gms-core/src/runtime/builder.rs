@@ -126,7 +126,8 @@ impl Builder {
 
     /// Sets how many voters a cluster of [replicas](Self::join) keeps: 1, 3, 5 or 7. Defaults to 3.
     ///
-    /// The largest value among the members holds. With 0, this member never votes.
+    /// The largest value among the members holds. With 0, this member never votes. Fixed seeds allow
+    /// only 0, which suits a member that may get a seed's former address.
     pub const fn voters(mut self, voters: u8) -> Self {
         self.voters = Some(voters);
         self
@@ -499,11 +500,15 @@ impl Builder {
             Join::Seeds(seeds) => {
                 let of_replicas = [
                     ("members-only", self.members_only),
-                    ("voters", self.voters.is_some()),
+                    ("voters", self.voters.is_some_and(|voters| voters > 0)),
                     ("trust-dns", self.trust_dns.is_some()),
                     ("reunite", self.reunite.is_some()),
                 ];
                 refuse_any(&of_replicas, ConfigError::OnlyForReplicas)?;
+                setup.never_votes = self.voters == Some(0);
+                if setup.never_votes && (seeds.is_empty() || config.seat.is_some()) {
+                    return Err(ConfigError::SeedWithoutVote.into());
+                }
                 config.seeds = seeds;
                 config.validate_for(setup.name.as_deref().unwrap_or_default(), setup.stores_seeds)?;
                 Vec::new()

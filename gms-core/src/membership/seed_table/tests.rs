@@ -365,3 +365,14 @@ fn a_stored_token_hides_no_newer_view() {
     table.hear(at(1_000), &answer(in_cluster(1, CLUSTER, 6, 8), 1, 1_000));
     assert_eq!(best(&table, 1_000), Some(id(6)));
 }
+
+#[test]
+//= docs/protocol.md#st-20
+fn no_name_gives_a_non_voter_a_seat() {
+    let mut table = named(0, None);
+    leads_back(&mut table, 100, 1);
+    assert_eq!(table.own_seat(), Some(0));
+    table.never_votes = true;
+    assert_eq!(table.own_seat(), None);
+    assert!(!table.is_up(at(100), &name("a")), "a recovery must not count on its vote");
+}

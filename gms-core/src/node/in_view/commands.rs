@@ -180,7 +180,7 @@ impl InView {
             return self.handle_personal_offer();
         }
         let is_new = seat.is_plausible() && self.facts.view.seeds().seat(seat).is_none();
-        if is_new && self.facts.me.stores_seeds() && self.may_take(Some(seat)) {
+        if is_new && !self.seeds.never_votes && self.facts.me.stores_seeds() && self.may_take(Some(seat)) {
             self.offer = Some((seat.clone(), self.facts.now));
             self.own_requests.amend(&self.facts, |me| me.seat = Some(seat.clone()));
         }

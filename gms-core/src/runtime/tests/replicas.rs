@@ -48,6 +48,8 @@ fn wrong_settings_of_replicas_are_named() {
         (join(&["any:a"]).voters(2), "--voters is 2"),
         (join(&["any:a"]).voters(9), "--voters is 9"),
         (join(&["any:7790"]).voters(3), "--voters is only for replicas"),
+        (join(&[]).voters(0), "can't be a seed"),
+        (join(&["a"]).seat("a").voters(0), "can't be a seed"),
         (join(&[]).trust_dns(Duration::ZERO), "--trust-dns is only for replicas"),
         (join(&["any:a"]).trust_dns(Duration::MAX), "not between 0s and 3600s"),
         (join(&["any:a"]).seat("a"), "leave --seat out"),
