@@ -13,7 +13,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
 # Deadlines must pass while the machine sleeps. On Linux, `time.monotonic` stands still then.
-_CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
+# On macOS, `CLOCK_MONOTONIC` can step back, and the raw clock counts sleep.
+_CLOCK_NAME = "CLOCK_MONOTONIC_RAW" if sys.platform == "darwin" else "CLOCK_BOOTTIME"
+_CLOCK = getattr(time, _CLOCK_NAME, time.CLOCK_MONOTONIC)
 # Timers stand still too, so waiters read the clock at least this often.
 WAIT_MAX = 1.0
 _WATCHED_WAIT_MAX = 60.0
