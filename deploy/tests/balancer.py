@@ -259,6 +259,8 @@ def failures() -> None:
     run("kill -CONT $(cat gms-follow@web.pid)", 9)
     site.expect("after a reload that lost it", BACKENDS[1:])
     run("gms undrain", 4)
+    # That command returns before the voters have agreed, and two of them are about to fail.
+    site.expect("after the drain's end", BACKENDS)
 
     sh("ip link set v1 down; ip link set v2 down")
     run("systemctl kill gms", 1, 2)
