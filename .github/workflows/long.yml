@@ -10,3 +10,5 @@ jobs:
     with:
       script: scripts/long.sh
       minutes: 90
+      # They need cgroup v1, which the runners lack. As jobs, they would skip everything and pass.
+      without: manifests kubernetes chart

@@ -5,6 +5,7 @@ on:
     inputs:
       script: { type: string, required: true }
       minutes: { type: number, required: true }
+      without: { type: string, default: "" }
 
 env:
   SCRIPT: ${{ inputs.script }}
@@ -17,7 +18,12 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - id: list
-        run: echo "parts=$(sed -n 's/^PARTS=//p' "$SCRIPT" | jq -c 'split(" ")')" >>"$GITHUB_OUTPUT"
+        env:
+          WITHOUT: ${{ inputs.without }}
+        run: |
+          parts=$(sed -n 's/^PARTS=//p' "$SCRIPT" | jq -c 'split(" ") - (env.WITHOUT // "" | split(" "))')
+          echo "parts=$parts" >>"$GITHUB_OUTPUT"
+          [ -z "$WITHOUT" ] || echo "::warning::These parts can't run here: $WITHOUT"
 
   part:
     name: ${{ matrix.part }}
@@ -28,12 +34,6 @@ jobs:
         part: ${{ fromJSON(needs.list.outputs.parts) }}
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ inputs.minutes }}
-    # The checks have been tried with the packages of Debian 12. The Java client's build names their versions.
-    container:
-      image: rust:1.95-bookworm
-      # The tests make namespaces, cgroups, loop devices and containers.
-      options: --privileged --init
-      volumes: [/var/lib/docker]
     env:
       PART: ${{ matrix.part }}
     steps:
@@ -41,21 +41,27 @@ jobs:
         with:
           # The checks against releases build them from the history.
           fetch-depth: 0
-      - run: git config --global --add safe.directory "$PWD"
-      - run: rustup component add rustfmt clippy
       - uses: Swatinem/rust-cache@v2
         with:
           key: ${{ matrix.part }}
           cache-directories: ~/.cache/gms-ci
       # The runner hands core dumps to a program, where no test can see them.
-      - run: echo core >/proc/sys/kernel/core_pattern
-      # The tests mount their own folders into containers, which the runner's engine can't see.
-      - name: Start a Docker engine
-        if: contains(fromJSON('["deploy", "programs", "artifacts", "ordinary"]'), matrix.part)
+      - run: echo core | sudo tee /proc/sys/kernel/core_pattern
+      # The checks have been tried with the packages of Debian 12. The Java client's build names their versions.
+      # The tests make namespaces, cgroups and loop devices. They also start containers on the runner's engine,
+      # so they need the runner's paths and network, which `container:` would not give them.
+      - name: Run the part on Debian 12
         run: |
-          apt-get update && apt-get install -y --no-install-recommends docker.io
-          export DOCKER_HOST=unix:///run/own-docker.sock
-          echo "DOCKER_HOST=$DOCKER_HOST" >>"$GITHUB_ENV"
-          dockerd --host "$DOCKER_HOST" >/tmp/dockerd.log 2>&1 &
-          timeout 60 sh -c 'until docker version; do sleep 1; done'
-      - run: '"$SCRIPT" "^$PART"'
+          mkdir -p ~/.cache/gms-ci ~/.cargo/registry
+          docker run --rm --privileged --init --network host --cgroupns host --workdir "$PWD" \
+            -e CI -e XDG_CACHE_HOME="$HOME/.cache" \
+            -v "$PWD:$PWD" -v /tmp:/tmp -v "$HOME/.cache:$HOME/.cache" \
+            -v "$HOME/.cargo/registry:/usr/local/cargo/registry" \
+            -v /run/docker.sock:/run/docker.sock -v /usr/bin/docker:/usr/local/bin/docker:ro \
+            -v /usr/libexec/docker/cli-plugins:/usr/local/libexec/docker/cli-plugins:ro \
+            rust:1.95-bookworm sh -ec "
+              git config --global --add safe.directory '$PWD'
+              rustup component add rustfmt clippy
+              exec '$SCRIPT' '^$PART'"
+      - name: Let the cache read root's files
+        run: sudo chown -R "$USER" . ~/.cache ~/.cargo/registry
