@@ -33,6 +33,8 @@ spec:
             - name: GMS_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - { name: GMS_JOIN, value: "gms-0.gms:7790,gms-1.gms:7790,gms-2.gms:7790" }
+            # A pod may get a seed's former address while DNS still leads there. It must not take that vote.
+            - { name: GMS_VOTERS, value: "0" }
             - { name: GMS_KEY, value: /etc/gms/key }
             # This replaces a liveness probe.
             - { name: GMS_HANG_TIMEOUT, value: 30s }
