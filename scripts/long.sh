@@ -11,7 +11,7 @@
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 
-PARTS="manual builds peers api portable programs clients networks owners replicas manifests kubernetes fuzz nemesis sweeps artifacts releases ordinary large models"
+PARTS="manual builds peers api portable programs clients networks owners replicas manifests kubernetes chart fuzz nemesis sweeps artifacts releases ordinary large models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -157,6 +157,7 @@ replicas() {
 # Together, these could take over 20 minutes.
 manifests() { on_kubernetes manifests one-node dns-0; }
 kubernetes() { on_kubernetes kubernetes dns-30; }
+chart() { on_kubernetes chart releases new-nodes; }
 
 # on_kubernetes PART RUN…: each run has a real cluster. That needs cgroup v1, so many machines skip it.
 on_kubernetes() {

@@ -43,13 +43,23 @@ spec:
         runAsUser: 65532
         fsGroup: 65532
         seccompProfile: { type: RuntimeDefault }
-      # Two seeds on one node would be lost together. With three nodes or more, prefer DoNotSchedule.
+      # Two seeds on one node would be lost together. With three nodes or more, write DoNotSchedule. Also add
+      # `minDomains: 3`, or a seed moves to another's node while its own is being replaced.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: { app: gms }
+      # A second constraint for zones would switch off the first on nodes that have no zone.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: topology.kubernetes.io/zone
+                labelSelector:
+                  matchLabels: { app: gms }
       containers:
         - name: gms
           image: gms:0.1.8

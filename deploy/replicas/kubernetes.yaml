@@ -39,7 +39,8 @@ spec:
         runAsUser: 65532
         fsGroup: 65532
         seccompProfile: { type: RuntimeDefault }
-      # Two voters on one node would be lost together. With a node for each pod, prefer DoNotSchedule.
+      # Two voters on one node would be lost together. With a node for each pod, write DoNotSchedule
+      # and `minDomains: 3`.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname

@@ -1,7 +1,9 @@
 """The chart and the manifests on the real cluster of kubelab.py, with the image of our Dockerfile.
 
     on_kubernetes.py dns-30 | dns-0   both recommended setups on three nodes, with DNS cached for that long
-    on_kubernetes.py one-node         the chart and the plain manifests on a single node
+    on_kubernetes.py one-node         the plain manifests on a single node
+    on_kubernetes.py releases         upgrades, rollbacks and the key of Helm releases, on a single node
+    on_kubernetes.py new-nodes        each of three nodes is replaced in turn, and then each one fails
 
 GMS_TEST_PROGRAM names the program. After each disturbance, all lists must come true and the job must run,
 without any command. The containers' logs show whether jobs ever overlapped.
@@ -29,12 +31,19 @@ IMAGE = re.findall(r"image: (\S+)", (DEPLOY / "helm/gms/values.yaml").read_text(
 WORKLOADS = ["statefulset/gms", "deployment/billing", "deployment/shop"]
 DEADLINE = 300
 RELEASED_CHART = "d8492428:deploy/helm"  # 0.1.7
+# Seconds of DNS caching in the runs that are not about DNS.
+SHORT_CACHE = 5
 
 
 def run(line: str) -> str:
     done = lab.run(*shlex.split(line), cwd=DEPLOY, capture_output=True, timeout=2 * DEADLINE)
     assert done.returncode == 0, f"`{line}` ended with {done.returncode}\n{done.stdout}{done.stderr}"
     return done.stdout
+
+
+def refuses(line: str, hint: str) -> None:
+    done = lab.run(*shlex.split(line), cwd=DEPLOY, capture_output=True, timeout=DEADLINE)
+    assert done.returncode and hint in done.stderr, f"`{line}` should fail, and say {hint}: {done}"
 
 
 def get(what: str) -> Any:
@@ -196,24 +205,145 @@ def lose_nodes() -> None:
             restore(node)
 
 
-def upgrade_released_chart() -> None:
-    """Both charts run today's image. The upgrade must keep the secret and the volumes."""
+def expect_billing(without: str = "") -> None:
+    if not without:
+        for app in "gms", "billing":
+            eventually(is_ready, app)
+    eventually(has_true_lists, "gms,billing", without)
+    expect_job("billing", reachable("billing", without))
 
-    def stored() -> list[Any]:
-        objects = [get("secret gms -n chart"), *get("pvc -n chart")["items"]]
-        return [(it["metadata"]["uid"], it.get("data")) for it in objects]
 
+def install_released_chart() -> None:
+    """It runs today's image."""
     chart = lab.LAB / "released.tgz"
     engine.run("git", "-C", engine.ROOT, "archive", f"--output={chart}", RELEASED_CHART)
-    # The plain manifest lets seeds share a node, as its releases did.
-    flags = f"--wait -n chart --set shareNodes=true,image={IMAGE}"
-    # The upgrade drops this tag, so it replaces the pods even if the charts are alike.
-    run(f"helm install gms {shlex.quote(str(chart))} {flags} --set env.GMS_TAG=chart=released")
-    before = stored()
-    run(f"helm upgrade gms helm/gms {flags}")
-    run("kubectl rollout status statefulset/gms -n chart")
-    assert stored() == before, "the upgrade changed the secret or a volume"
-    print("ok the upgrade from the released chart", flush=True)
+    run(f"helm install gms {shlex.quote(str(chart))} --set image={IMAGE},dnsCacheSeconds={SHORT_CACHE}")
+
+
+def roll_seeds(command: str) -> None:
+    """The command must replace all seeds, and keep the secret, the volumes and the job's turn."""
+
+    def kept() -> list[Any]:
+        expect_billing()
+        objects = [get("secret gms"), *get("pvc")["items"]]
+        return [work("billing")[-1], *((it["metadata"]["uid"], it.get("data")) for it in objects)]
+
+    def seeds() -> set[str]:
+        return {it["metadata"]["uid"] for it in pods("gms").values()}
+
+    before, old = kept(), seeds()
+    run(command)
+    run("kubectl rollout status statefulset/gms")
+    assert kept() == before, f"`{command}` stopped the job, or changed the secret or a volume"
+    assert not old & seeds(), f"`{command}` left a seed running"
+    print(f"ok {command}", flush=True)
+
+
+def upgrade_released_chart() -> None:
+    # The tag replaces the pods even if the charts are alike.
+    roll_seeds("helm upgrade gms helm/gms --reuse-values --set env.GMS_TAG=chart=new")
+
+
+def new_nodes() -> None:
+    install_released_chart()
+    # Whichever node fails, the job has a pod on another.
+    apart = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "billing"}}}
+    billing = json.loads(run("kubectl create -f sidecars/jobs.yaml --dry-run=client -ojson"))
+    rule = {"requiredDuringSchedulingIgnoredDuringExecution": [apart]}
+    billing["spec"]["template"]["spec"]["affinity"] = {"podAntiAffinity": rule}
+    lab.kubectl("create", "-f-", input=json.dumps(billing), check=True)
+    upgrade_released_chart()
+    fresh = "helm install fresh helm/gms --dry-run=server"
+    assert "minDomains: 3" in run(fresh)
+    assert "minDomains" not in run(rf"{fresh} --set 'nodeSelector.kubernetes\.io/hostname=node1'")
+    for node in lab.settings()["nodes"]:
+        replace_node(node)
+    for node in lab.settings()["nodes"]:
+        lab.cut(node)
+        expect_billing(without=node)
+        lab.mend(node)
+        expect_billing()
+        print(f"ok the loss of the new {node}", flush=True)
+
+
+def replace_node(node: str) -> None:
+    """The successor comes only after the node has gone. It has the same name, and the same images."""
+    [seed] = set(pods("gms")) - set(reachable("gms", node))
+    run(f"kubectl drain {node}")
+    lab.off(node)
+    run(f"kubectl delete node {node}")
+    run("helm upgrade gms helm/gms --reuse-values")
+    # The scheduler may take minutes to look at a pending pod again, but judges a new one at once.
+    run(f"kubectl delete pod {seed}")
+    lab.wait_for("the scheduler", lambda: pods("gms").get(seed, {}).get("status", {}).get("conditions"))
+    assert "nodeName" not in pods("gms")[seed]["spec"], f"{seed} has moved to another seed's node"
+    expect_billing(without=node)
+    lab.boot(node)
+    expect_billing()
+    assert pods("gms")[seed]["spec"]["nodeName"] == node
+    print(f"ok the replacement of {node}", flush=True)
+
+
+def releases() -> None:
+    install_released_chart()
+    run("kubectl apply -f sidecars/jobs.yaml")
+    upgrade_released_chart()
+    roll_seeds("helm rollback gms 1")
+    run("kubectl delete -f sidecars/jobs.yaml")
+    secret = get("secret gms")["data"]
+    run("helm upgrade gms helm/gms --reuse-values --set existingSecret=gms")
+    run("helm uninstall gms")
+    assert get("secret gms")["data"] == secret, "the secret did not outlast its release"
+    install_with_restrictions()
+    # Keys need no pods.
+    run("kubectl create namespace keys")
+    run("kubectl create quota none -n keys --hard=pods=0,persistentvolumeclaims=0")
+    keep_a_changed_key()
+    keep_a_rendered_key()
+
+
+def install_with_restrictions() -> None:
+    run("kubectl create namespace team")
+    run("kubectl create quota limits -n team --hard=limits.memory=4Gi")
+    release = f"{'a' * 53} helm/gms -n team --set dnsCacheSeconds=0,resources.limits.memory=1Gi"
+    assert "may share a node" in run(f"helm install --wait {release}")
+    run("kubectl create rolebinding team -n team --clusterrole=edit --user=team")
+    run(f"helm upgrade {release} --kube-as-user=team")
+    other = "helm install other helm/gms -n team --kube-as-user=team"
+    refuses(other, "set minNodes=3")
+    run(f"{other} --set minNodes=3")
+    run("kubectl delete namespace team --wait=false")
+    print("ok a long name, a quota, and rights in only one namespace", flush=True)
+
+
+def keep_a_changed_key() -> None:
+    release = "gms helm/gms -n keys"
+    run(f"helm install {release}")
+    change = json.dumps({"stringData": {"key": engine.run(engine.GMS, "keygen")}})
+    run(f"kubectl patch secret gms -n keys -p '{change}'")
+    secret = get("secret gms -n keys")["data"]
+    for line in f"upgrade {release}", "rollback gms 1 -n keys", "uninstall gms -n keys", f"install {release}":
+        run(f"helm {line}")
+        assert get("secret gms -n keys")["data"] == secret, f"`helm {line}` changed the secret"
+    run("kubectl delete secret gms -n keys")
+    refuses(f"helm upgrade {release}", "is gone")
+    run(f"helm upgrade {release} --set existingSecret=own")
+    refuses(f"helm upgrade {release} --reset-values", "set existingSecret=own")
+    run("kubectl create secret generic shop -n keys")
+    refuses("helm install shop helm/gms -n keys", "lacks key")
+    print("ok a changed key", flush=True)
+
+
+def keep_a_rendered_key() -> None:
+    for name, first in ("new", "helm/gms"), ("old", "$KUBELAB/released.tgz"):
+        apply = f"sh -c 'helm template {name} {{}} | kubectl apply -n keys -f- {{}}'".format
+        run(apply(first, ""))
+        secret = get(f"secret {name} -n keys")["data"]
+        for flags in "", "--server-side --force-conflicts":
+            refuses(apply("helm/gms", flags), "set-existingSecret")
+        run(apply(f"helm/gms --set existingSecret={name}", ""))
+        assert get(f"secret {name} -n keys")["data"] == secret, "a second rendering changed the secret"
+    print("ok a rendered key", flush=True)
 
 
 def one_node() -> None:
@@ -225,21 +355,6 @@ def one_node() -> None:
     views = json.loads(run("kubectl exec gms-0 -- gms view --json"))["view"]
     assert views < 50, f"waiting workers made {views} views"
     print(f"ok the first start with workers: {views} views", flush=True)
-
-    run("kubectl create namespace chart")
-    upgrade_released_chart()
-    for kind in "statefulset", "service", "poddisruptionbudget":
-        assert get(f"{kind} gms")["spec"] == get(f"{kind} gms -n chart")["spec"], (
-            f"the chart's {kind} differs"
-        )
-    secret = get("secret gms -n chart")["data"]
-    run("helm uninstall gms --wait -n chart")
-    run("helm install gms helm/gms -n chart")
-    assert get("secret gms -n chart")["data"] == secret, "a second install changed the secret"
-    run("helm uninstall gms --wait -n chart")
-    other = run("helm template gms helm/gms --set existingSecret=own")
-    assert 'secretName: "own"' in other and "DoNotSchedule" in other and "kind: Secret" not in other, other
-    print("ok the chart", flush=True)
 
     eventually(run, "kubectl exec deployment/web -- gms bootstrap --lost none")
     eventually(is_ready, "web")
@@ -263,7 +378,7 @@ def save_images(folder: str) -> list[str]:
     return [archive, f"{ours}={IMAGE}", f"{pause}=pause:lab"]
 
 
-def main(nodes: int, dns_seconds: int) -> None:
+def main(nodes: int, dns_seconds: int, play: Callable[[], None]) -> None:
     # The cluster would outlive a test that `timeout` ends.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with tempfile.TemporaryDirectory() as folder:
@@ -271,7 +386,7 @@ def main(nodes: int, dns_seconds: int) -> None:
         lab.up(nodes, dns_seconds)
         try:
             lab.load(*images)
-            one_node() if nodes == 1 else recommended(dns_seconds)
+            play()
         except BaseException:
             lab.kubectl("get", "pods", "-A", "-owide", "--request-timeout=5s")
             print(f"the logs are in {lab.LAB}", file=sys.stderr)
@@ -281,7 +396,13 @@ def main(nodes: int, dns_seconds: int) -> None:
 
 
 if __name__ == "__main__":
-    RUNS = {"dns-30": (3, 30), "dns-0": (3, 0), "one-node": (1, 30)}
+    RUNS: dict[str, tuple[int, int, Callable[[], None]]] = {
+        "dns-30": (3, 30, lambda: recommended(30)),
+        "dns-0": (3, 0, lambda: recommended(0)),
+        "one-node": (1, 30, one_node),
+        "releases": (1, SHORT_CACHE, releases),
+        "new-nodes": (3, SHORT_CACHE, new_nodes),
+    }
     if len(sys.argv) != 2 or sys.argv[1] not in RUNS:
         sys.exit(__doc__)
     if why := engine.obstacle():

@@ -1,13 +1,14 @@
-"""Today's Helm chart can upgrade what each release installed. These tests need no cluster."""
+"""The Helm chart obeys its values, and can upgrade each release. These tests need no cluster."""
 
 import re
 import shutil
+import tempfile
 import unittest
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from engine import ROOT, run
+from engine import ROOT, attempt, run
 
 CHART = ROOT / "deploy/helm/gms"
 RECORDS = sorted(ROOT.glob("gms-cli/tests/released/*/chart"))
@@ -19,6 +20,8 @@ FIXED = re.compile(
 )
 # Neither the stored data nor an application depends on these defaults.
 FREE = re.compile(r"\.containers\[gms\]\.(image|resources|\w+Probe)\b")
+# Kubernetes is meant to refuse this, along with the new key. `helm upgrade` renders neither.
+KEY_GUARD = "Secret/orders.type = 'gms/set-existingSecret"
 
 
 def flatten(path: str, value: Any) -> Iterator[str]:
@@ -47,6 +50,86 @@ class Chart(unittest.TestCase):
         for record in RECORDS:
             self.check_an_upgrade(record, "custom.yaml", f"--values={record}/values.yaml")
 
+    def test_the_chart_equals_the_plain_manifest(self) -> None:
+        chart = run("helm", "template", "gms", CHART, "--set=shareNodes=true,existingSecret=gms")
+        self.assertEqual(self.facts(chart), self.facts((ROOT / "deploy/kubernetes/gms.yaml").read_text()))
+
+    def test_reused_values_need_no_new_defaults(self) -> None:
+        [defaults] = self.objects((CHART / "values.yaml").read_text())
+        for record in RECORDS:
+            [known] = self.objects((record / "values.yaml").read_text())
+            lacking = [f"{name}=null" for name in defaults if name not in known]
+            self.assertEqual(self.pod(*lacking), self.pod())
+
+    def test_seeds_wait_for_nodes_and_zones_of_their_own(self) -> None:
+        for values, wanted in [
+            ("minNodes=auto", ["hostname"]),
+            ("minNodes=3,minZones=3", ["hostname", "zone"]),
+            ("minNodes=1", []),
+            ("minNodes=3,shareNodes=true", []),
+        ]:
+            rules = self.pod(values)["spec"]["topologySpreadConstraints"]
+            strict = [it["topologyKey"].split("/")[1] for it in rules if it.get("minDomains") == 3]
+            self.assertEqual(strict, wanted, values)
+
+    def test_each_rendered_key_has_a_type_of_its_own(self) -> None:
+        first, second = self.render()["Secret"], self.render()["Secret"]
+        self.assertNotEqual(first["type"], second["type"])
+        # Argo CD would delete a hook's object, and make it again.
+        self.assertNotIn("helm.sh/hook", first["metadata"]["annotations"])
+
+    def test_the_usual_values_reach_the_pod(self) -> None:
+        custom = self.pod(
+            "resources.limits.memory=1Gi,securityContext.readOnlyRootFilesystem=false,priorityClassName=high",
+            "podSecurityContext.runAsUser=null,podAnnotations.team=a,podLabels.team=b,podLabels.app=other",
+            "affinity.nodeAffinity.rule=own",
+        )
+        self.assertEqual(
+            set(flatten("", custom)) ^ set(flatten("", self.pod())),
+            {
+                ".metadata.annotations.team = 'a'",
+                ".metadata.labels.team = 'b'",
+                ".spec.affinity.nodeAffinity.rule = 'own'",
+                ".spec.containers[gms].resources.limits.memory = '1Gi'",
+                ".spec.containers[gms].securityContext.readOnlyRootFilesystem = False",
+                ".spec.containers[gms].securityContext.readOnlyRootFilesystem = True",
+                ".spec.priorityClassName = 'high'",
+                ".spec.securityContext.runAsUser = 65532",
+            },
+        )
+
+    def test_only_names_that_are_too_long_change(self) -> None:
+        releases = ["a" * length for length in (44, 45, 53)]
+        names = [self.render(release=it)["StatefulSet"]["metadata"]["name"] for it in releases]
+        self.assertEqual((names[0], len(set(names)), max(map(len, names))), (releases[0], 3, 44))
+
+    def test_a_subchart_can_have_its_own_name(self) -> None:
+        with tempfile.TemporaryDirectory() as parent:
+            shutil.copytree(CHART, Path(parent, "charts/gms"))
+            Path(parent, "Chart.yaml").write_text("{apiVersion: v2, name: shop, version: 1.0.0}")
+            for value, name in [
+                ("enabled=true", "orders"),
+                ("nameOverride=gms", "orders-gms"),
+                ("fullnameOverride=voters", "voters"),
+            ]:
+                found = self.render(f"gms.{value}", chart=Path(parent))
+                self.assertEqual({it["metadata"]["name"] for it in found.values()}, {name})
+                self.assertEqual(found["StatefulSet"], self.render(release=name)["StatefulSet"])
+
+    def test_the_schema_names_a_wrong_value(self) -> None:
+        [schema], [values] = (self.objects(it.read_text()) for it in sorted(CHART.glob("values.*")))
+        self.assertEqual(set(schema["properties"]), set(values))
+        for value in "image.tag=1", "dnsCacheSeconds=30s", "minNodes=2", "fullnameOverride=A", "env={a}":
+            said = attempt("helm", "template", CHART, f"--set={value}").stderr
+            self.assertRegex(said, f"(?s)schema.*{re.split('[.=]', value)[0]}")
+
+    def render(self, *values: str, release: str = "orders", chart: Path = CHART) -> dict[str, Any]:
+        manifest = run("helm", "template", release, chart, *(f"--set={it}" for it in values))
+        return {it["kind"]: it for it in self.objects(manifest)}
+
+    def pod(self, *values: str) -> Any:
+        return self.render(*values)["StatefulSet"]["spec"]["template"]
+
     def check_an_upgrade(self, record: Path, file: str, *flags: str) -> None:
         old, defaults = (self.facts((record / it).read_text()) for it in (file, "default.yaml"))
         new = self.facts(run("helm", "template", "orders", CHART, *flags))
@@ -54,13 +137,17 @@ class Chart(unittest.TestCase):
         self.assertFalse(sorted(lost), f"{record / file} has these, and today's chart lacks them")
         objects = {it.split(".")[0] for it in old}
         added = [it for it in new - old if FIXED.match(it) and it.split(".")[0] in objects]
+        added = [it for it in added if not it.startswith(KEY_GUARD)]
         self.assertFalse(sorted(added), f"an upgrade can't add these to {record / file}")
 
     def facts(self, manifest: str) -> set[str]:
         """Lists each field, such as `StatefulSet/orders.spec.replicas = 3`."""
+        objects = self.objects(manifest)
+        return {fact for it in objects for fact in flatten(f"{it['kind']}/{it['metadata']['name']}", it)}
+
+    def objects(self, text: str) -> list[Any]:
         try:
             import yaml
         except ImportError:
             self.skipTest("needs PyYAML")
-        objects = filter(None, yaml.safe_load_all(manifest))
-        return {fact for it in objects for fact in flatten(f"{it['kind']}/{it['metadata']['name']}", it)}
+        return list(filter(None, yaml.safe_load_all(text)))

@@ -1,15 +1,45 @@
 image: gms:0.1.8
-# A secret with `key` and `http-secret`. If empty, the chart makes one. Set it with `helm template` or Argo CD,
-# which can't read the cluster, and would make a new key each time.
+# A secret with `key` and `http-secret`. If empty, the chart makes one. Set it with `helm template` or Argo CD:
+# they draw a new key each time, and Kubernetes refuses all but the first.
 existingSecret: ""
 # How long the cluster's DNS caches names. A new seed is ready only after this time.
 dnsCacheSeconds: 30
-# Whether a seed may move to another seed's node. The loss of that node then stops all jobs.
+
+# With 3, a seed waits for a node of its own, even while a node is being replaced. With 1, seeds share nodes
+# whenever there are fewer than three. `auto` is 3, unless Helm installs on fewer nodes, or upgrades seeds that
+# have not run on three yet.
+minNodes: auto
+# With 3, a seed waits for a zone of its own. With 1, it only prefers one.
+minZones: 1
+# Whether a seed may always move to another seed's node. The loss of that node then stops all jobs.
 shareNodes: false
+
+# The objects have the release's name. These make it RELEASE-nameOverride, or fullnameOverride. A subchart
+# needs one of them. Don't change them later: a new name is a new cluster, with empty volumes.
+nameOverride: ""
+fullnameOverride: ""
 # If empty, the volumes use the default storage class.
 storageClass: ""
 # Further settings, such as GMS_LOG_FORMAT: json.
 env: {}
+
+# Add limits if a quota demands them. A throttled seed delays the leases of all jobs.
+resources:
+  requests: { cpu: 50m, memory: 32Mi }
+# Set the two ids to null where the platform assigns them.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  fsGroup: 65532
+  seccompProfile: { type: RuntimeDefault }
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
+podAnnotations: {}
+podLabels: {}
+priorityClassName: ""
 imagePullSecrets: []
 nodeSelector: {}
+affinity: {}
 tolerations: []

@@ -1,5 +1,6 @@
 # The objects of deploy/kubernetes/gms.yaml, which gives the reason for each setting.
-{{- $name := .Release.Name }}
+{{- $name := include "gms.fullname" . }}
+{{- $fallbacks := include "gms.fallbacks" . | fromYaml }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -26,21 +27,32 @@ spec:
     matchLabels: { app: "{{ $name }}" }
   template:
     metadata:
-      labels: { app: "{{ $name }}" }
+      labels: {{ merge (dict "app" $name) (.Values.podLabels | default dict) | toJson }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
     spec:
       terminationGracePeriodSeconds: 30
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        fsGroup: 65532
-        seccompProfile: { type: RuntimeDefault }
+      securityContext: {{ .Values.podSecurityContext | default $fallbacks.podSecurityContext | toJson }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: {{ ternary "ScheduleAnyway" "DoNotSchedule" .Values.shareNodes }}
+          {{- if include "gms.needsThreeNodes" . }}
+          minDomains: 3
+          {{- end }}
           labelSelector:
             matchLabels: { app: "{{ $name }}" }
-      {{- range $field, $value := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" }}
+        {{- if eq (int .Values.minZones) 3 }}
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: DoNotSchedule
+          minDomains: 3
+          labelSelector:
+            matchLabels: { app: "{{ $name }}" }
+        {{- end }}
+      affinity: {{ mergeOverwrite (include "gms.preferOtherZones" . | fromYaml) (.Values.affinity | default dict) | toJson }}
+      {{- range $field, $value := pick .Values "imagePullSecrets" "nodeSelector" "priorityClassName" "tolerations" }}
       {{- if $value }}
       {{ $field }}: {{ toJson $value }}
       {{- end }}
@@ -74,12 +86,8 @@ spec:
             httpGet: { path: /readyz, port: http }
             initialDelaySeconds: {{ .Values.dnsCacheSeconds }}
             periodSeconds: 2
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
-          resources:
-            requests: { cpu: 50m, memory: 32Mi }
+          securityContext: {{ .Values.securityContext | default $fallbacks.securityContext | toJson }}
+          resources: {{ .Values.resources | default $fallbacks.resources | toJson }}
           volumeMounts:
             - { name: secrets, mountPath: /etc/gms, readOnly: true }
             - { name: state, mountPath: /var/lib/gms }
