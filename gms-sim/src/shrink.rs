@@ -114,7 +114,8 @@ impl Search<'_> {
             while end > 0 {
                 let begin = end.saturating_sub(size);
                 self.try_changed(|scenario| drop(scenario.faults.drain(begin..end)));
-                end = begin;
+                // Without a host's start, its earlier faults have gone too.
+                end = begin.min(self.best.scenario.faults.len());
             }
             size /= 2;
         }
@@ -181,6 +182,17 @@ mod tests {
         let violation = run::run(scenario.clone()).unwrap().violation.unwrap();
         let shrunk = shrink(&scenario, &violation, &|| true).scenario;
         assert!(shrunk.members < 5 && shrunk.seeds <= shrunk.members, "{shrunk:?}");
+    }
+
+    #[test]
+    fn a_start_takes_its_hosts_earlier_faults_along() {
+        let mut scenario = broken();
+        let step = |ms, fault| Step { at: Duration::from_millis(ms), fault };
+        scenario.faults.splice(..0, vec![step(0, Fault::LoseStateDir { host: 6 }); 4]);
+        scenario.faults.push(step(9_990, Fault::Start { host: 6 }));
+        scenario.faults.extend(vec![step(9_990, Fault::LoseStateDir { host: 6 }); 7]);
+        let violation = run::run(scenario.clone()).unwrap().violation.unwrap();
+        assert_eq!(shrink(&scenario, &violation, &|| true).scenario.faults.len(), 1);
     }
 
     #[test]

@@ -11,6 +11,8 @@ const OUTPUTS_BASE: usize = 64;
 /// The extra outputs allowed for each process. A heartbeat, a suspect report, a request for a
 /// removal vote, a proposal, a new member list and their answers may go to each member at once.
 const OUTPUTS_PER_PROCESS: usize = 16;
+/// The extra outputs allowed for each role or shard: one view may end its turn, and begin the next.
+const OUTPUTS_PER_ROLE: usize = 2;
 /// The queued packets, results and timers allowed for each pair of processes.
 const QUEUED_PER_PAIR: usize = 64;
 /// Extra room in the queue, for scheduled faults and for clusters of one or two.
@@ -29,7 +31,8 @@ impl Observer for Bounded {
         self.tally.check();
         let up = look.processes.len();
         let name = || &look.processes[by].member().name;
-        if outputs > OUTPUTS_BASE + OUTPUTS_PER_PROCESS * up {
+        let roles = usize::from(look.scenario.roles) + usize::from(look.scenario.shards);
+        if outputs > OUTPUTS_BASE + OUTPUTS_PER_PROCESS * up + OUTPUTS_PER_ROLE * roles {
             return Err(format!("{} answered one input with {outputs} outputs", name()));
         }
         if look.queued > QUEUED_BASE + QUEUED_PER_PAIR * up * up {
@@ -43,6 +46,13 @@ impl Observer for Bounded {
 mod tests {
     use super::super::testing::formed;
     use super::*;
+
+    #[test]
+    fn many_shards_are_no_storm() {
+        let run_for = std::time::Duration::from_secs(8);
+        let scenario = crate::Scenario { members: 3, shards: 1024, run_for, ..crate::Scenario::default() };
+        assert_eq!(crate::run::run(scenario).unwrap().violation, None);
+    }
 
     #[test]
     fn a_storm_is_seen() {
