@@ -276,6 +276,55 @@ def pause_on_losing_side(lab: Lab) -> None:
     until("another run", lambda: Path("runs").read_text() != runs)
 
 
+def written(file: str) -> list[str]:
+    return Path(file).read_text().splitlines() if Path(file).exists() else []
+
+
+def start_behind_cut(lab: Lab, gms: str = "gms") -> Side:
+    """Starts a newcomer that reaches nobody, and bootstraps it."""
+    sh("nft add element bridge lab cut '{ 10.0.0.4 }'")
+    return found_beside(lab, [lab.start(host=4, gms=gms)])
+
+
+def nightly(lab: Lab, script: str, flags: str = "") -> tuple[Side, Side]:
+    """Three durable voters begin a daily job's run. Then a second cluster gets the job, and runs nothing."""
+    lab.flags += " --durable-schedules"
+    voters = lab.found(3)
+    due = math.ceil((time.time() + 4 * T) / 60) * 60
+    schedule = time.strftime("%M %H * * *", time.gmtime(due))
+    hook = 'test -e mended && echo "$GMS_SCHEDULED_AT" >>notices'
+    job = [schedule, "--on-failure", hook, "--", "bash", "-c", f'echo "$GMS_SCHEDULED_AT" >>runs; {script}']
+    spawn("tick", f"env TZ=UTC gms lead tick {voters[0].at} {flags} --schedule", *job)
+    lab.holds("an owner", lab.owner, due - time.time())
+    until("the run", lambda: written("runs"))
+    second = start_behind_cut(lab)
+    spawn("tick", f"env TZ=UTC gms lead tick {second[0].at} {flags} --schedule", *job)
+    until("the second schedule", lambda: progress(second[0]).get("next_ms"))
+    return voters, second
+
+
+@scenario("run", "retry", "notice")
+def nightly_keeps_its(lab: Lab, what: str) -> None:
+    script, flags = {
+        "run": (
+            "trap 'sleep 0.05; touch stopped; exit 1' TERM; test -e stopped || { sleep 999 & wait; }",
+            "",
+        ),
+        "retry": ("test -e mended", f"--retries 1 --retry-delay {15 * T}s"),
+        "notice": ("false", ""),
+    }[what]
+    voters, _ = nightly(lab, script, flags)
+    [slot] = written("runs")
+    one_owner(lab)
+    Path("mended").touch()
+    if what == "notice":
+        until("the notice", lambda: written("notices") == [slot])
+        sh(f"gms jobs ack tick {voters[0].at}")
+    else:
+        until("the second attempt", lambda: progress(voters[0]).get("finished"))
+        assert written("runs") == [slot, slot] and not written("notices")
+
+
 @scenario("stopped", "lost")
 def loser_returns(lab: Lab, how: str) -> None:
     """The clusters never meet, so only a directory knows the larger token."""

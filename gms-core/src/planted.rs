@@ -265,6 +265,10 @@ faults! {
     SlowLookupsSeemFresh,
     /// The younger of two clusters ends, and the older keeps its smaller tokens.
     NoLift,
+    /// rp-27: the older cluster takes any progress that begins later, even one without a run.
+    LaterBeginningWins,
+    /// rp-26: the younger cluster tests its links to the older one only in the first member timeout.
+    ProbesOnlyOnce,
     /// The tokens that joiners have used in another cluster are ignored.
     JoinersDontLift,
     /// Clusters reunite although their `--join` leads to different addresses.

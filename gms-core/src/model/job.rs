@@ -11,6 +11,7 @@
 //! `wire/v3.rs` encodes all of this for other members. The public types also have a serde form for
 //! programs. It stays as it was released, so later fields are marked `serde(skip)`.
 
+mod merge;
 mod steps;
 mod stop;
 

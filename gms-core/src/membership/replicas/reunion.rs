@@ -274,6 +274,7 @@ impl Other {
             && view.cluster().is_older_than(facts.view.cluster())
         {
             if facts.now >= self.probe.until {
+                planted!(ProbesOnlyOnce => if self.probe.until > Timestamp::ZERO { return });
                 self.probe = Probe {
                     nonce: discovery.next_nonce(facts.now),
                     until: facts.now + t,

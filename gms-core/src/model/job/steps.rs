@@ -111,14 +111,14 @@ impl Progress {
     }
 
     /// The next slot, if it should have started by now, or before the pause.
-    fn overdue_ms(&self, now_ms: u64) -> Option<u64> {
+    pub(super) fn overdue_ms(&self, now_ms: u64) -> Option<u64> {
         self.next_ms.filter(|next_ms| self.from_ms < *next_ms && *next_ms < self.paused_ms.unwrap_or(now_ms))
     }
 
     /// Counts a slot as missed that no run or result will show. Others may have followed it up to
     /// `until_ms`.
     //= docs/protocol.md#sc-15
-    fn pass_over(&mut self, slot_ms: u64, until_ms: u64) {
+    pub(super) fn pass_over(&mut self, slot_ms: u64, until_ms: u64) {
         self.missed = self.missed.saturating_add(1);
         self.notify(Notice { until_ms: Some(until_ms), ..Notice::new(0, slot_ms, 0, Outcome::Missed, 1) });
         self.passed_ms = Some(slot_ms);
@@ -231,7 +231,7 @@ impl Progress {
         }
     }
 
-    const fn set_result(&mut self, run: Run, outcome: Outcome) {
+    pub(super) const fn set_result(&mut self, run: Run, outcome: Outcome) {
         (self.last, self.earlier, self.retry, self.is_acknowledged) =
             (Some((run, outcome)), None, None, false);
     }

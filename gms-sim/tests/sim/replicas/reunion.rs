@@ -19,6 +19,8 @@ pub(crate) const CASES: &[(Planted, fn())] = &[
     (Planted::ArrivalsDontWait, a_balancer_keeps_its_list_while_links_flap),
     (Planted::JoinersDontLift, a_directory_brings_its_tokens),
     (Planted::StrangersReunite, sites_with_a_reused_address_stay_apart),
+    (Planted::LaterBeginningWins, an_open_run_outlasts_a_cluster_that_ran_nothing),
+    (Planted::ProbesOnlyOnce, a_cluster_ends_only_if_it_could_join),
     (Planted::NoAskingBack, either_side_may_be_the_only_finder),
     (Planted::ReunionDropsPauses, a_pause_on_the_losing_side_survives),
     (Planted::ForgetsFormerMembers, members_only_sides_reunite_without_dns),
@@ -170,6 +172,49 @@ fn a_cluster_ends_only_if_it_could_join() {
     world.pass(T * 9);
     assert_eq!(report(&mut world, 3).meeting.unwrap().obstacle, Some(Obstacle::Unreachable));
     assert!(world.has_lease(3));
+    world.inflict(Fault::Heal);
+    world.wait(T * 6, |world| world.is_whole(4));
+}
+
+fn nightly(world: &World, host: Host) -> Progress {
+    world.on(host).view().and_then(|view| view.role_mark("job-0")?.progress).unwrap_or_default()
+}
+
+/// Returns three durable voters with a run that hangs or awaits its retry, and a newcomer's cluster.
+fn beside_newcomer(fails: bool) -> World {
+    let durable = (0..4).map(|host| Fault::DurableSchedules { host, on: true });
+    let mut world = replicas(0, 3, with_disks(durable.collect()));
+    for host in [0, 3] {
+        let mut line = JobLine::default();
+        (line.host, line.every, line.retries, line.retry_delay) = (host, Some(T * 60), 1, T * 20);
+        (line.fails, line.hangs) = if fails { (1.0, 0.0) } else { (0.0, 1.0) };
+        world.inflict(Fault::Job(line));
+        world.inflict(Fault::StartWorker { host, via: Via::OwnMember, fallback: None });
+    }
+    world.wait(T * 65, |world| nightly(world, 0).running.is_some());
+    world.cut(3, 0..3);
+    world.inflict(Fault::Start { host: 3 });
+    split(&mut world, &[&[3]]);
+    world.wait(T * 3, |world| nightly(world, 3).next_ms.is_some());
+    world
+}
+
+//= docs/protocol.md#rp-24
+//= docs/protocol.md#rp-27
+#[test]
+fn an_open_run_outlasts_a_cluster_that_ran_nothing() {
+    // After a restart, the voters' cluster is the younger one.
+    for (fails, restarts) in pairs([true, false], [0, 3]) {
+        let mut world = beside_newcomer(fails);
+        world.each(0..restarts, restart);
+        world.pass(T * 4);
+        let open = nightly(&world, 0).running.unwrap();
+        world.inflict(Fault::Heal);
+        world.wait(T * 6, |world| world.is_whole(4));
+        world.wait(T * 26, |world| nightly(world, 0).last.is_some());
+        let (run, _) = nightly(&world, 0).last.unwrap();
+        assert_eq!((run.slot_ms, run.attempt), (open.slot_ms, open.attempt + 1), "{fails}, {restarts}");
+    }
 }
 
 //= docs/protocol.md#rp-27

@@ -1,13 +1,13 @@
 //! Copies to the older cluster what only the younger one knows of the scheduled jobs.
 //!
-//! The older cluster's schedules go on. It takes over the missing ones, later progress, and pauses.
+//! The older cluster's schedules go on. It takes over the missing ones, runs that happened, and pauses.
 //! But the younger cluster may have started from a stale directory. So a pause counts only if an
 //! operator ordered it there, and a schedule only if a member there still has its job.
 
 use std::collections::BTreeSet;
 
 use crate::model::crontab::Hold;
-use crate::model::job::{Class, Progress, RoleMark};
+use crate::model::job::{Class, RoleMark};
 use crate::model::token::Token;
 use crate::view::View;
 use crate::view::decoded::JobChange;
@@ -47,9 +47,15 @@ impl Schedules {
                     // An owner may be about to run the very time that the other cluster has finished.
                     let may_advance = own.owner_record(role).is_none() && known.schedule == mark.schedule;
                     let mut next = *ours;
-                    if may_advance && theirs.reach() > ours.reach() {
-                        let (paused_ms, requested_ms) = (ours.paused_ms, ours.requested_ms);
-                        next = Progress { paused_ms, requested_ms, ..theirs.renewed(token) };
+                    if may_advance {
+                        next.take_result(theirs);
+                        planted!(LaterBeginningWins => if theirs.reach() > ours.reach() {
+                            next = *theirs;
+                        });
+                    }
+                    next.take_open_run(theirs);
+                    if next != *ours {
+                        next = next.renewed(token);
                     }
                     if pause.is_none() || ours.paused_ms.is_some() {
                         self.taken.insert(key);
