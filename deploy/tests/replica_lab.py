@@ -147,7 +147,7 @@ class Lab:
         self.live: list[Replica] = []
         # What each new replica gets. `{}` stands for its name.
         self.flags, self.join, self.security = "", "any:web", "--key gms.key"
-        self.has_service, self.timeout = True, T
+        self.has_service, self.service, self.timeout = True, SERVICE, T
         # Until when two clusters may work, and when a store that checks tokens last refused a write.
         self.split_until = self.refused_at = 0.0
         # When each token was last used, even in vain.
@@ -170,7 +170,9 @@ class Lab:
         name = name or f"r{self._started}"
         host = host or min(set(range(1, 254)) - {it.host for it in self.live})
         self.prepare(host)
-        verb, program = ("lead web", ["--", "bash", "-c", SERVICE, name]) if self.has_service else ("run", [])
+        verb, program = (
+            ("lead web", ["--", "bash", "-c", self.service, name]) if self.has_service else ("run", [])
+        )
         command = f"""nsenter --net=netns/h{host} {gms} {verb} --name {name} --socket /run/{name}.sock
             --member-timeout {self.timeout}s --join {self.join} {self.security} {self.flags} {flags}"""
         replica = Replica(name, host, spawn(name, command.replace("{}", name), *program))

@@ -325,6 +325,16 @@ def nightly_keeps_its(lab: Lab, what: str) -> None:
         assert written("runs") == [slot, slot] and not written("notices")
 
 
+@scenario()
+def owners_handle_sigterm(lab: Lab) -> None:
+    lab.service = f"trap 'sleep 0.05; echo $GMS_TOKEN >>stopped; exit' TERM; {lab.service}"
+    lab.found(3)
+    start_behind_cut(lab)
+    tokens = {str(it.token) for it in lab.turns()[-2:]}
+    one_owner(lab)
+    assert tokens <= set(written("stopped")), (tokens, written("stopped"))
+
+
 @scenario("stopped", "lost")
 def loser_returns(lab: Lab, how: str) -> None:
     """The clusters never meet, so only a directory knows the larger token."""

@@ -122,7 +122,11 @@ impl Engine {
 
     /// Returns what the operator should know of a replica, or `None` for any other member.
     pub fn replica_report(&self, now: Timestamp) -> Option<ReplicaReport> {
-        Some(ReplicaReport { unresolved: self.lookups.unresolved(), ..self.node.replica_report(now)? })
+        Some(ReplicaReport {
+            unresolved: self.lookups.unresolved(),
+            winds_down_until: self.node.winds_down_until(),
+            ..self.node.replica_report(now)?
+        })
     }
 
     /// Stores the node's list, and tells the node and the cluster what is stored.

@@ -55,6 +55,8 @@ pub(crate) struct Replica {
     pub(crate) discovery: Discovery,
     founding: Founding,
     meetings: Meetings,
+    /// The latest end of the leases that a reunion has cut short.
+    winds_down_until: Timestamp,
     newcomers: Newcomers,
     last_list: LastList,
     /// Until when a new coordinator asks outsiders at a faster pace.
@@ -74,6 +76,7 @@ impl Replica {
             discovery: Discovery::new(own),
             founding: Founding::default(),
             meetings: Meetings::default(),
+            winds_down_until: Timestamp::ZERO,
             newcomers: Newcomers::default(),
             last_list: LastList::default(),
             hurries_until: Timestamp::ZERO,
@@ -91,6 +94,7 @@ impl Replica {
         self.meetings = Meetings::default();
         //= docs/protocol.md#rp-26
         if let Some(winner) = member.yields_to {
+            self.wind_down(&member.facts);
             let view = &member.facts.view;
             self.discovery.yielded = Some((view.cluster(), canonical(winner)));
             self.last_call = Some(SeedList::call(SeedName::nobody(), Token(view.token().0 + 1)));
@@ -440,6 +444,11 @@ impl Node {
             .handle_order(now, &timing, request, |since| member.is_some_and(|it| it.is_heard_since(since)))
     }
 
+    /// Returns until when programs may use the time that was left when a reunion ended their turns.
+    pub(crate) fn winds_down_until(&self) -> Timestamp {
+        self.replica.as_ref().map_or(Timestamp::ZERO, |replica| replica.winds_down_until)
+    }
+
     pub(crate) fn replica_report(&self, now: Timestamp) -> Option<ReplicaReport> {
         let replica = self.replica.as_ref()?;
         let member = match &self.phase {
@@ -480,6 +489,7 @@ impl Node {
             second_cluster: second.map(|(addr, _)| addr),
             meeting: second.map(|found| replica.meetings.report(&member.facts, &replica.discovery, found)),
             lifted_to: replica.newcomers.lifted_to,
+            winds_down_until: replica.winds_down_until,
             reunion: replica.newcomers.last_reunion(now),
             awaits_former_members: member.facts.is_arriving,
             misfits: replica.discovery.misfits(),

@@ -5,13 +5,13 @@
 //! clients: a client may outlive its member, so after a crash the cluster would wait for its turns to expire.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use gms_core::clients::ClaimId;
-use gms_core::internal::must_forget;
+use gms_core::internal::{must_forget, replica_report};
 use gms_core::worker::{Answer, Call, Input, Obstacle, Reason, Request, Status, TurnStatus};
-use gms_core::{ClaimError, Gms, Role, Token, Turn};
+use gms_core::{ClaimError, Gms, Role, Timestamp, Token, Turn, clock};
 use gms_http::daemon::RunKeeper;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
@@ -100,9 +100,22 @@ impl Local {
     }
 
     /// Returns a function that reads how long the turn still lasts, straight from the member's lease.
+    /// If a reunion ends the turn, the program keeps the time that it last got, as a client's does.
     pub(super) fn remaining(&self, claim: ClaimId) -> Remaining {
         let turn = Weak::clone(&self.claims[&claim].turn.borrow());
-        Box::new(move || turn.upgrade().map_or(Duration::ZERO, |turn| turn.remaining()))
+        let (gms, given_until) = (self.gms.clone(), Mutex::new(Timestamp::ZERO));
+        Box::new(move || {
+            // The clock comes first, so that a freeze between the two readings adds no time.
+            let (now, remaining) =
+                (clock::now(), turn.upgrade().map_or(Duration::ZERO, |turn| turn.remaining()));
+            let mut given_until = given_until.lock().unwrap_or_else(PoisonError::into_inner);
+            if remaining.is_zero() {
+                return replica_report(&gms)
+                    .map_or(remaining, |it| it.winds_down_until.min(*given_until).since(now));
+            }
+            *given_until = now + remaining;
+            remaining
+        })
     }
 }
 

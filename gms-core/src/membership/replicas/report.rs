@@ -9,6 +9,7 @@ use crate::event::{Reunion, SeedAnswer};
 use crate::model::token::Token;
 pub use crate::seeds::BootstrapError;
 use crate::seeds::SeedName;
+use crate::time::Timestamp;
 
 pub use super::reunion::Meeting;
 
@@ -29,6 +30,8 @@ pub struct ReplicaReport {
     pub meeting: Option<Meeting>,
     /// The epoch to which this member last saw its cluster lift its tokens.
     pub lifted_to: Option<Token>,
+    /// Until when programs may use the rest of their time, because a reunion has ended their turns.
+    pub winds_down_until: Timestamp,
     /// The last reunion, for a day.
     pub reunion: Option<Reunion>,
     /// Whether it has changed clusters, and withholds the new member list.

@@ -117,6 +117,11 @@ impl InView {
         isolation::heard_until(&facts.view, &facts.me.id, &facts.contacts, None, since) > facts.now
     }
 
+    /// Whether this member has voted for a lift, which ends its turns even before it is decided.
+    pub(in crate::node) fn has_voted_for_lift(&self) -> bool {
+        self.agreement.acceptor.accepted().is_some_and(|vote| vote.change.lifts_to().is_some())
+    }
+
     /// Abandons the view if this decided change ends the cluster. Returns whether it does.
     //= docs/protocol.md#rp-26
     pub(super) fn ends_with(&mut self, change: &Change) -> bool {

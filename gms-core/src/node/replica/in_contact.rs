@@ -5,6 +5,7 @@
 //! who has come from other clusters, because it may be the next coordinator.
 
 use crate::event::{ExclusionCause, State};
+use crate::facts::Facts;
 use crate::io::Input;
 use crate::io::outbox::Outbox;
 use crate::membership::replicas::report::Wait;
@@ -30,11 +31,17 @@ impl Replica {
 
     /// Reads a new view, before the coordinator proposes the next.
     pub(in crate::node) fn follow_view(&mut self, member: &mut InView, out: &mut Outbox) {
-        let facts = &member.facts;
+        let (facts, lifted_to) = (&member.facts, self.newcomers.lifted_to);
+        if member.has_voted_for_lift() {
+            self.wind_down(facts);
+        }
         if self.newcomers.has_seen(&facts.view) {
             return;
         }
         self.newcomers.handle_view(facts);
+        if self.newcomers.lifted_to != lifted_to {
+            self.wind_down(facts);
+        }
         if facts.is_arriving {
             self.last_list.handle_view(&facts.view);
         }
@@ -43,6 +50,12 @@ impl Replica {
         }
         self.follow_arrivals(member, out);
         self.plan_reunion(member);
+    }
+
+    /// Notes that a reunion ends this member's turns. No next owner starts before their leases would end.
+    //= docs/protocol.md#rp-24
+    pub(super) fn wind_down(&mut self, facts: &Facts) {
+        self.winds_down_until = facts.now + facts.timing().member_timeout;
     }
 
     fn follow_arrivals(&mut self, member: &mut InView, out: &mut Outbox) {

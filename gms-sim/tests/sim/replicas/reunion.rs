@@ -211,6 +211,7 @@ fn an_open_run_outlasts_a_cluster_that_ran_nothing() {
         let open = nightly(&world, 0).running.unwrap();
         world.inflict(Fault::Heal);
         world.wait(T * 6, |world| world.is_whole(4));
+        assert!((0..4).all(|host| report(&mut world, host).winds_down_until > gms_core::Timestamp::ZERO));
         world.wait(T * 26, |world| nightly(world, 0).last.is_some());
         let (run, _) = nightly(&world, 0).last.unwrap();
         assert_eq!((run.slot_ms, run.attempt), (open.slot_ms, open.attempt + 1), "{fails}, {restarts}");
