@@ -335,6 +335,52 @@ def owners_handle_sigterm(lab: Lab) -> None:
     assert tokens <= set(written("stopped")), (tokens, written("stopped"))
 
 
+@scenario("flows", "hosts")
+def balancer_keeps(lab: Lab, what: str) -> None:
+    """Flows from the members' port stay on their side. Or all do, but the other side was a member."""
+    lab.join = "any:10.0.0.200"
+
+    def balance(host: int, usual: int, fresh: int) -> None:
+        rule = "ip daddr 10.0.0.200"
+        rules = f"{rule} udp sport 7790 dnat to 10.0.0.{usual}; {rule} dnat to 10.0.0.{fresh};"
+        chain = f"chain out {{ type nat hook output priority -100; {rules} }}"
+        lab.prepare(host, f"nft flush ruleset; nft 'table ip balancer {{ {chain}; }}'")
+
+    for host in 1, 2, 3:
+        balance(host, 1, 1)
+    older = lab.found(3)
+    if what == "hosts":
+        balance(4, 1, 1)
+        former = lab.start()
+        lab.settle()
+        lab.lose(former)
+        lab.settle()
+    balance(4, 4, 4)
+    younger = start_behind_cut(lab)
+    if what == "flows":
+        balance(4, 4, 2)
+    reunite(lab, older, younger, limit=8)
+
+
+@scenario()
+def only_ipv4_address(lab: Lab) -> None:
+    """The cluster runs on IPv6, and the name lists a firewalled newcomer by its IPv4 address."""
+    sh("printf 'fd00::%s web\\n' 1 2 3 >hosts; mount --bind hosts /etc/hosts")
+    for host in range(1, 5):
+        lab.prepare(host, f"ip address add fd00::{host}/64 dev eth0 nodad")
+    lab.found(3)
+    sh("echo 10.0.0.4 web >>hosts; nft add element bridge lab cut '{ 10.0.0.4 }'")
+    rules = "type filter hook input priority 0; meta l4proto { tcp, udp } drop;"
+    lab.prepare(4, f"nft 'table ip6 firewall {{ chain in {{ {rules} }}; }}'")
+    newcomer = lab.start()
+    until("the newcomer to answer", lambda: newcomer.get("view"))
+    refusal = sh(f"! gms bootstrap --lost none {newcomer.at} 2>&1")
+    assert all(f"fd00::{host}" in refusal for host in (1, 2, 3)), refusal
+    found_beside(lab, [newcomer])
+    lab.prepare(4, "nft flush ruleset")
+    one_owner(lab, 8)
+
+
 @scenario("stopped", "lost")
 def loser_returns(lab: Lab, how: str) -> None:
     """The clusters never meet, so only a directory knows the larger token."""

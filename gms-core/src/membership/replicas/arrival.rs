@@ -46,6 +46,8 @@ pub(crate) struct LastList {
     worked_at: Timestamp,
     /// The former members that the present cluster lacks, and until when to wait for them.
     awaited: (BTreeSet<SocketAddr>, Timestamp),
+    /// Whether `--join` leads through a balancer, which may keep each host on its own side.
+    pub(crate) is_balanced: bool,
     /// Where members went missing, and when. The newest comes first.
     lost: VecDeque<(SocketAddr, Timestamp)>,
 }
@@ -63,7 +65,9 @@ impl LastList {
             self.earlier.truncate(EARLIER_MAX - 1);
             self.earlier.push_front(Arc::clone(old));
         }
-        let Some(old) = old.filter(|old| facts.is_members_only && !Arc::ptr_eq(old, &facts.view)) else {
+        let Some(old) =
+            old.filter(|old| (facts.is_members_only || self.is_balanced) && !Arc::ptr_eq(old, &facts.view))
+        else {
             return;
         };
         let gone = old.records_apart_from(&facts.view).filter(|m| !facts.view.contains(&m.id));
@@ -77,7 +81,7 @@ impl LastList {
         }
     }
 
-    /// Returns the addresses outside `--join` at which a members-only cluster may find its other part.
+    /// Returns the addresses outside `--join` at which a cluster may find its other part.
     //= docs/protocol.md#rp-31
     pub(crate) fn former_members(&self, facts: &Facts) -> BTreeSet<SocketAddr> {
         // `planted!` lets a test inject a bug here.

@@ -142,11 +142,17 @@ impl Discovery {
         addresses.sort_unstable();
         addresses.dedup();
         let has_ours = addresses.iter().any(is_our_family);
-        self.scout.other_family = addresses.extract_if(.., |addr| has_ours && !is_our_family(addr)).collect();
-        let is_new = self.listed() != addresses;
+        let all = addresses.clone();
+        let other_family: Vec<_> =
+            addresses.extract_if(.., |addr| has_ours && !is_our_family(addr)).collect();
+        // Unless that holds, some replicas have only one family, and both kinds need the same digest.
+        let hashed = if other_family.len() == addresses.len() { &*addresses } else { &all };
+        let is_new = self.listed() != &addresses[..];
+        let is_steady = !is_new && other_family.len() == self.scout.other_family.len();
+        self.scout.set_other_family(other_family);
         // Each new digest costs a view, and partial answers may differ every time.
-        if !listing.addresses.is_empty() && (!is_new || self.digest.is_none()) {
-            let texts: Vec<String> = listing.addresses.iter().map(ToString::to_string).collect();
+        if !hashed.is_empty() && (is_steady || self.digest.is_none()) {
+            let texts: Vec<String> = hashed.iter().map(ToString::to_string).collect();
             self.digest = blake3::hash(texts.join(",").as_bytes()).as_bytes().first_chunk().copied();
         }
         self.listing = Some((listing, now));
@@ -169,6 +175,7 @@ impl Discovery {
     /// Keeps only the listed addresses and those of `former` members, unless `view` has them.
     pub(crate) fn keep_outsiders(&mut self, view: &View, former: &BTreeSet<SocketAddr>) {
         let (listed, members) = (self.listed().to_vec(), addresses_of(view));
+        let former: BTreeSet<_> = former.iter().copied().chain(self.scout.second_cluster).collect();
         self.remember(former.iter().copied());
         self.peers.retain(|addr, _| {
             (listed.binary_search(addr).is_ok() || former.contains(addr)) && !members.contains(addr)
@@ -349,7 +356,8 @@ impl Discovery {
 
     /// Returns the addresses that have left our requests unanswered for a member timeout.
     pub(crate) fn silent(&self) -> Vec<SocketAddr> {
-        self.peers.iter().filter(|(_, peer)| peer.is_silent).map(|(addr, _)| *addr).collect()
+        let silent = self.peers.iter().filter(|(_, peer)| peer.is_silent).map(|(addr, _)| *addr);
+        self.with_unheard_family(silent)
     }
 
     /// Whether `addr` has ignored or refused our last requests. That is less sure than silence, but sooner known.
@@ -376,7 +384,7 @@ impl Discovery {
     pub(crate) fn unanswered(&self) -> Vec<SocketAddr> {
         let lacking =
             self.peers.iter().filter(|(_, peer)| peer.response.is_none() && peer.reached_self_at.is_none());
-        lacking.map(|(addr, _)| *addr).collect()
+        self.with_unheard_family(lacking.map(|(addr, _)| *addr))
     }
 
     /// Returns the listed addresses of processes that can't be in one cluster with this one.

@@ -179,6 +179,7 @@ impl Order {
         } else if resolves
             // A replica with a wrong key would otherwise take a working cluster for a silent one.
             && discovery.mismatches().is_empty()
+            && discovery.has_tried_other_family()
             && others.all(|peer| peer.response.as_ref().is_some_and(|response| response.asked_at >= since))
         {
             Survey::Done(Doubts { silent: discovery.silent(), is_unlisted: !self.was_listed })

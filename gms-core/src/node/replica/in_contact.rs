@@ -67,6 +67,7 @@ impl Replica {
             member.update_quorum_state(out);
         }
         if member.state() == State::Member {
+            self.last_list.is_balanced = self.discovery.is_balanced();
             self.last_list.show(&member.facts);
         }
     }
@@ -95,6 +96,9 @@ impl Replica {
         if !facts.is_coordinator() {
             self.meetings = Meetings::default();
             return;
+        }
+        if is_round {
+            self.discovery.scout_for_second_cluster(facts.now, &facts.view, &member.seeds, out);
         }
         let rival =
             || other_cluster(member, self.discovery.working()).or_else(|| self.meetings.acting_twin());

@@ -6,9 +6,10 @@
 //! over a new connection.
 //!
 //! Any replica may respond there, so these responses can't be part of a roll call. They only show
-//! where a cluster is. A member uses them to learn whether `--join` still leads to its own.
+//! where a cluster is. A member uses them to learn whether `--join` still leads to its own, and
+//! the coordinator to find a second cluster.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -25,11 +26,20 @@ use super::{Discovery, Request};
 const REQUESTS_MAX: usize = 8;
 /// For how many member timeouts `--join` may lead to no member, as while its hosts restart.
 const DEAD_END_TIMEOUTS: u32 = 12;
+/// After this many requests, which span a member timeout, the other IP family counts as silent.
+const TRIES_FOR_SILENCE: usize = 20;
 
 #[derive(Debug)]
 pub(super) struct Scout {
     /// The listed addresses that don't have our IP family.
     pub(super) other_family: Vec<SocketAddr>,
+    /// Those of them at which no process has answered the present search, and its number of requests.
+    unheard: BTreeSet<SocketAddr>,
+    tries: usize,
+    /// Whether `--join` leads to our cluster, although it lists no member's address.
+    is_balanced: bool,
+    /// The coordinator of another working cluster that has answered.
+    pub(super) second_cluster: Option<SocketAddr>,
     requests: VecDeque<Request>,
     /// Counts the requests, so that the addresses take turns.
     sent: usize,
@@ -48,6 +58,10 @@ impl Scout {
     pub(super) const fn new() -> Self {
         Self {
             other_family: Vec::new(),
+            unheard: BTreeSet::new(),
+            tries: 0,
+            is_balanced: false,
+            second_cluster: None,
             requests: VecDeque::new(),
             sent: 0,
             is_searching: false,
@@ -58,12 +72,23 @@ impl Scout {
         }
     }
 
+    pub(super) fn set_other_family(&mut self, sorted: Vec<SocketAddr>) {
+        let is_unheard =
+            |at: &SocketAddr| self.unheard.contains(at) || self.other_family.binary_search(at).is_err();
+        self.unheard = sorted.iter().copied().filter(is_unheard).collect();
+        if sorted.len() > self.other_family.len() {
+            self.tries = 0;
+        }
+        self.other_family = sorted;
+    }
+
     fn request(&self, nonce: Asked) -> Option<Request> {
         self.requests.iter().copied().find(|request| request.nonce == nonce)
     }
 
     pub(super) fn handle_own_request(&mut self, nonce: Asked) {
         self.to_self = self.request(nonce).map(|request| request.to).or(self.to_self);
+        self.unheard.retain(|addr| Some(*addr) != self.to_self);
     }
 }
 
@@ -77,8 +102,45 @@ impl Discovery {
         let was_asked = |addr: &&SocketAddr| self.peers.get(addr).is_some_and(|peer| peer.asked_at.is_some());
         let all = may_be_balanced.iter().filter(was_asked).chain(&self.scout.other_family);
         let all: Vec<_> = all.copied().collect();
+        if !self.scout.is_searching {
+            (self.scout.unheard, self.scout.tries) = (self.scout.other_family.iter().copied().collect(), 0);
+        }
         (self.scout.is_searching, self.scout.dead_end_since) = (true, None);
+        self.scout.tries = self.scout.tries.saturating_add(1);
         self.ask_fresh(now, &all, table, out);
+    }
+
+    /// Has the coordinator of `view` ask the next address that may hide a second cluster.
+    //= docs/protocol.md#rp-20
+    pub(crate) fn scout_for_second_cluster(
+        &mut self,
+        now: Timestamp,
+        view: &View,
+        table: &SeedTable,
+        out: &mut Outbox,
+    ) {
+        self.scout.second_cluster.take_if(|addr| self.peers.get(addr).is_none_or(|peer| peer.is_silent));
+        let may_be_balanced = if self.lists_member_of(view) { &[] } else { self.listed() };
+        let are_aliases = self.scout.other_family.len() == self.listed().len();
+        let other_family = if are_aliases { &[] } else { &self.scout.other_family[..] };
+        self.ask_fresh(now, &[may_be_balanced, other_family].concat(), table, out);
+    }
+
+    /// Whether more addresses of the other family are silent than the replicas of ours can explain.
+    fn misses_other_family(&self) -> bool {
+        self.scout.is_searching && self.scout.unheard.len() > self.listed().len()
+    }
+
+    /// Adds such addresses to `silent`, and sorts them all.
+    //= docs/protocol.md#rp-19
+    pub(super) fn with_unheard_family(&self, silent: impl Iterator<Item = SocketAddr>) -> Vec<SocketAddr> {
+        let unheard = self.scout.unheard.iter().copied().filter(|_| self.misses_other_family());
+        silent.chain(unheard).collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
+    /// Whether those addresses have had their time to answer.
+    pub(crate) fn has_tried_other_family(&self) -> bool {
+        !self.misses_other_family() || self.scout.tries >= TRIES_FOR_SILENCE
     }
 
     /// Checks once in each member timeout whether `--join` would lead a newcomer to a member of `view`.
@@ -95,9 +157,11 @@ impl Discovery {
             return;
         }
         self.scout.next_check_at = now + view.timing().member_timeout;
+        let is_direct = self.lists_member_of(view);
         let is_open = self.leads_here()
             || self.scout.to_member.is_some_and(|(addr, id)| self.is_listed(addr) && view.contains(&id))
-            || view.records().any(|member| self.is_listed(canonical(member.endpoint.addr)));
+            || is_direct;
+        self.scout.is_balanced = !is_direct && (is_open || self.scout.is_balanced);
         if is_open {
             self.scout.dead_end_since = None;
         } else if *self.scout.dead_end_since.get_or_insert(now) < now {
@@ -144,17 +208,30 @@ impl Discovery {
 
     /// Handles the response to such a request. Returns the request if it has found a cluster to join.
     pub(super) fn handle_scouted(&mut self, cluster_name: &str, info: &ClusterInfo) -> Option<Request> {
-        let (request, membership) = (self.scout.request(info.asked)?, info.membership.as_ref()?);
+        let request = self.scout.request(info.asked)?;
+        self.scout.unheard.remove(&request.to);
+        let membership = info.membership.as_ref()?;
         if info.cluster_name != cluster_name || !seed_table::is_plausible(info) {
             return None;
         }
         self.scout.to_member = Some((request.to, info.sender));
         if !self.scout.is_searching {
+            if info.is_working() && Some(membership.cluster) != self.last_cluster {
+                self.scout.second_cluster = Some(canonical(membership.endpoint.addr));
+            }
             return None;
         }
         // The next request may end elsewhere again. A bootstrap must then still reckon with that cluster.
         self.remember([membership.endpoint.addr].into_iter());
         info.is_working().then_some(request)
+    }
+
+    pub(crate) const fn is_balanced(&self) -> bool {
+        self.scout.is_balanced
+    }
+
+    fn lists_member_of(&self, view: &View) -> bool {
+        view.records().any(|member| self.is_listed(canonical(member.endpoint.addr)))
     }
 
     fn is_listed(&self, addr: SocketAddr) -> bool {

@@ -137,3 +137,34 @@ fn an_address_is_a_dead_end_unless_a_member_answers_there() {
         assert_eq!((sent, discovery.is_dead_end(at(12_000), T, || Duration::ZERO)), (requests, is_dead_end));
     }
 }
+
+//= docs/protocol.md#rp-19
+#[test]
+fn the_other_family_is_silent_if_it_has_more_replicas() {
+    for (count, silent) in [(1, 0), (3, 3)] {
+        let others = (1..=count).map(|n| format!("[fd00::{n}]:7790").parse().unwrap());
+        let both = Listing { addresses: others.chain([addr(0)]).collect(), ..listing(0, &[0]) };
+        let [mut ours, theirs] = [addr(0), both.addresses[0]].map(|own| {
+            let mut discovery = Discovery::new(own);
+            discovery.handle_listing(at(0), both.clone());
+            discovery
+        });
+        round(&mut ours, 1);
+        assert_eq!((ours.has_tried_other_family(), ours.digest == theirs.digest), (silent == 0, silent > 0));
+        (1..20).for_each(|n| drop(round(&mut ours, n * 50)));
+        assert_eq!((ours.has_tried_other_family(), ours.silent().len()), (true, silent));
+    }
+}
+
+//= docs/protocol.md#rp-20
+#[test]
+fn a_coordinator_finds_a_second_cluster_behind_a_balancer() {
+    let (mut discovery, view) = (with_listed(&[50]), view_of(3));
+    let look =
+        |it: &mut Discovery, out: &mut Outbox| it.scout_for_second_cluster(at(1), &view, &table(), out);
+    assert_eq!(scouted(&mut with_listed(&[1, 50]), look), None);
+    let asked = scouted(&mut discovery, look).unwrap();
+    respond(&mut discovery, 2, asked, working(7));
+    discovery.keep_outsiders(&view, &[].into());
+    assert_eq!(discovery.unanswered(), [addr(7)]);
+}
