@@ -381,6 +381,20 @@ def only_ipv4_address(lab: Lab) -> None:
     one_owner(lab, 8)
 
 
+@scenario()
+def lift_on_broken_disks(lab: Lab) -> None:
+    voters = lab.found(3)
+    lab.lose(*(second := start_behind_cut(lab)))
+    used = lab.turns()[-1].token
+    with read_only(voters[1:], "."):
+        lab.heal()
+        restart(lab, second)
+        causes = [f"{it} can't write to its state directory" for it in voters[1:]]
+        until("both causes", lambda: all(it in sh(f"gms status {voters[0].at} || true") for it in causes))
+    until("a larger token", lambda: lab.turns()[-1].token > used)
+    lab.settle()
+
+
 @scenario("stopped", "lost")
 def loser_returns(lab: Lab, how: str) -> None:
     """The clusters never meet, so only a directory knows the larger token."""
