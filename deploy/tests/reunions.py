@@ -73,9 +73,9 @@ def restart(lab: Lab, old: Side, gms: str = "gms") -> Side:
     return [lab.start(name=it.name, host=it.host, gms=gms) for it in old]
 
 
-def follow(replica: Replica) -> Callable[[], list[set[str]]]:
+def follow(replica: Replica, flags: str = "") -> Callable[[], list[set[str]]]:
     """Starts a follower. The result returns the names in each list that it has got."""
-    spawn(f"{replica}.follower", f"gms members --watch --json {replica.at}")
+    spawn(f"{replica}.follower", f"gms members --watch --json {flags} {replica.at}")
 
     def lists() -> list[set[str]]:
         lines = Path(f"{replica}.follower.log").read_text().split("\n")[:-1]
@@ -569,10 +569,26 @@ def members_only_start(lab: Lab) -> None:
 
 @scenario("most", "few")
 def members_only_survivors(lab: Lab, survivors: str) -> None:
-    """All voters die. If few members survive, they look cut off, and wait 12 T."""
+    """All voters die. If few members survive, their followers keep the silent ones for 12 T."""
     voters = members_only(lab, 7 if survivors == "most" else 6)
     with lists_return(lab, 6 if survivors == "most" else 12 + 6):
         (lab.kill if survivors == "most" else lab.lose)(*voters)
+
+
+@scenario()
+def members_only_news(lab: Lab) -> None:
+    """Five of eight hosts vanish. An arrival, a kill and a drain pass while those are held."""
+    voters = members_only(lab, 8)
+    watcher, killed, drained, *spares = lab.besides(*voters)
+    serving, everyone, first = follow(watcher, "--serving"), follow(drained), set(names(lab.live))
+    lab.lose(*voters, *spares)
+    newcomer = lab.start(host=9)
+    until("the arrival", lambda: serving()[-1] == set(names(lab.live)))
+    lab.kill(killed)
+    until("the kill", lambda: everyone()[-1] == (first | {newcomer.name}) - {killed.name})
+    sh(f"gms wait --ready {drained.at}; gms drain {drained.at}")
+    until("the drain", lambda: serving()[-1] == {watcher.name, newcomer.name})
+    assert set(names(voters)) < everyone()[-1], everyone()
 
 
 @scenario("voters", "spares")

@@ -80,6 +80,9 @@ pub struct MemberList {
     /// Whether the cluster is in its startup grace period, so that members may still be missing.
     #[serde(skip)]
     pub forming: bool,
+    /// See [`View::partial`].
+    #[serde(skip)]
+    pub(crate) partial: Option<String>,
 }
 
 /// Says why a member in contact with its cluster has no current list.
@@ -128,6 +131,13 @@ pub fn listed_in(version: &str) -> Vec<u32> {
     version.split('-').skip(1).take(LISTED_MAX).filter_map(|key| u32::from_str_radix(key, 16).ok()).collect()
 }
 
+/// Whether `list` is partial, and at most half as long as the one with this `version` from another process.
+pub fn shrinks_by_restart(list: &MemberList, version: &str) -> bool {
+    let mut parts = version.split('.').skip(1);
+    let size = parts.next().and_then(|size| size.parse::<usize>().ok()).unwrap_or(0);
+    list.partial.is_some() && list.partial.as_deref() != parts.next() && list.members.len() * 2 <= size
+}
+
 impl MemberList {
     fn new(view: &View, why_stale: Option<String>) -> Self {
         let mut members = view.members.clone();
@@ -138,8 +148,13 @@ impl MemberList {
         let facts: Vec<_> = members.iter().map(without_measurements).collect();
         let mut hasher = DefaultHasher::new();
         (serde_json::to_string(&facts).expect("all keys are text"), &why_stale).hash(&mut hasher);
+        let mut version = format!("{:016x}", hasher.finish());
+        if view.members_only {
+            version = format!("{version}.{}.{}", members.len(), view.partial.as_deref().unwrap_or("0"));
+        }
         Self {
-            version: format!("{:016x}", hasher.finish()),
+            version,
+            partial: view.partial.clone(),
             cluster_id: view.cluster_id.clone().unwrap_or_default(),
             token: view.token.unwrap_or_default(),
             me: view.me.clone(),

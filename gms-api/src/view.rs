@@ -34,6 +34,9 @@ pub struct View {
     /// Whether this answer may be out of date.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stale: Option<bool>,
+    /// Names this process while it may have started behind a cut, and lack most members. Only with `--members-only`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub partial: Option<String>,
     /// The view's number, or 0 outside a view.
     pub view: u64,
     /// A hash of the view.
@@ -73,7 +76,7 @@ pub struct View {
     /// The transport, such as `udp` or `quic`. Absent before 0.1.6.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transport: Option<String>,
-    /// The members, in ring order.
+    /// The members, in ring order. With `--members-only`, those held for followers come last, unless you send `follows=false`.
     pub members: Vec<Member>,
     /// What needs an operator.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -339,6 +339,7 @@ impl Engine {
         let kept = (past, self.node.last_snapshot.clone(), self.node.replica.take());
         let mut first = Self::with_past(now, self.setup.clone(), kept, id, seed)?;
         first.node.is_followed = self.node.is_followed;
+        first.node.roster = std::mem::take(&mut self.node.roster);
         self.outputs.extend(self.late_events.drain(..).map(Output::Event));
         Ok(Self {
             clients: std::mem::take(&mut self.clients),
@@ -479,7 +480,7 @@ impl Engine {
         }
     }
 
-    /// Updates claims, the snapshot and pending job commands. Call it once after each batch of
+    /// Updates claims, the snapshot, the roster and pending job commands. Call it once after each batch of
     /// inputs.
     pub fn advance(&mut self, now: Timestamp) {
         if self.has_unsent_tags && self.node.view().is_some() {
@@ -491,6 +492,7 @@ impl Engine {
         self.write_snapshot();
         self.advance_replica(now);
         self.job_commands.advance(now, &self.node);
+        self.node.update_roster();
     }
 
     /// Returns the next action for the driver.

@@ -20,11 +20,12 @@ pub use crate::membership::replicas::{ReplicaSetup, Reunite, VOTERS_DEFAULT, VOT
 pub use crate::model::candidacy::Findings;
 #[cfg(feature = "runtime")]
 pub use crate::platform::IS_LINUX;
+pub use crate::roster::Shown;
 #[cfg(feature = "runtime")]
 pub use crate::runtime::sources::TwoSources;
 pub use crate::seeds::join::{Join, parse_join};
 pub use crate::seeds::personal::{Mode, Origin};
-pub use crate::serving::{Choice, HEALTH_TAG, RECENT, Service, UNCHECKED_TAG, service_key};
+pub use crate::serving::{Choice, HEALTH_TAG, PARTIAL, RECENT, Service, UNCHECKED_TAG, service_key};
 pub use crate::wire::words::{Mistake, RUNS_AS};
 pub use crate::worker::crontab::{Reload, must_forget};
 
@@ -115,6 +116,17 @@ pub fn choose_serving(
     listed: &[u32],
 ) -> Choice {
     gms.choose_serving(view, tags, listed)
+}
+
+/// Returns what an engine shows its followers.
+pub fn shown_by(engine: &crate::engine::Engine) -> &Shown {
+    &engine.node().roster.shown
+}
+
+/// Returns what a running member shows its followers.
+#[cfg(feature = "runtime")]
+pub fn shown(gms: &crate::Gms) -> std::sync::Arc<Shown> {
+    gms.shown()
 }
 
 /// Returns the quiet members, without counting as a follower of the list.

@@ -108,6 +108,7 @@ mod memo;
 mod model;
 #[cfg(feature = "runtime")]
 mod platform;
+mod roster;
 #[cfg_attr(not(feature = "runtime"), allow(dead_code, reason = "only the runtime keeps a ledger"))]
 mod serving;
 

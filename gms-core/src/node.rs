@@ -16,6 +16,7 @@ mod in_view;
 mod outgoing;
 pub(crate) mod replica;
 mod roles;
+mod roster;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -35,6 +36,7 @@ use crate::membership::seed_table::Channel;
 use crate::memo::{InheritedSnapshot, Memo};
 use crate::message::{CheckAnswer, DatagramBody, Frame, FrameBody, Installation};
 use crate::roles::Turns;
+use crate::roster::Roster;
 use crate::seeds::SeedProgress;
 use crate::seeds::{RecoveryRefusal, SeedChange, SeedChangeRefusal, SeedList, SeedName};
 use crate::time::timer::WakeReason;
@@ -66,6 +68,8 @@ pub struct Node {
     pub(crate) last_snapshot: Option<Memo>,
     /// Set if the cluster chooses its own voters. The engine passes it from node to node.
     pub(crate) replica: Option<Box<replica::Replica>>,
+    /// What followers see. The engine updates it, and passes it on too.
+    pub(crate) roster: Roster,
     me: Member,
     now: Timestamp,
     rng: fastrand::Rng,
@@ -138,6 +142,7 @@ impl Node {
             is_followed: false,
             last_snapshot: None,
             replica: None,
+            roster: Roster::default(),
             me,
             now,
             rng,
@@ -274,6 +279,7 @@ impl Node {
             return self.settle();
         }
         self.show_to_replica(&input);
+        self.show_to_roster(&input);
         match (input, &mut self.phase) {
             // Role requests pass to the next incarnation, so record them in every phase.
             (Input::Command(Command::Role { role, wish }), _) => self.handle_role_command(&role, wish),

@@ -279,6 +279,10 @@ faults! {
     ReunionDropsPauses,
     /// A member that has changed clusters shows the new list at once.
     ArrivalsDontWait,
+    /// rp-32: followers lose the silent members, even if those are half of the list.
+    SilentHalfIsDropped,
+    /// rp-32: a held member's time runs on although it has answered meanwhile.
+    FlapsDontRenewHold,
     /// A members-only coordinator asks only the addresses of `--join`.
     ForgetsFormerMembers,
     /// rp-11: a roll call leaves out the listed addresses that don't answer.

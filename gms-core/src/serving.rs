@@ -26,6 +26,8 @@ pub const HEALTH_TAG: &str = "gms.health";
 pub const UNCHECKED_TAG: &str = "gms.unchecked";
 /// Members that drop out within this time of each other may share the cause.
 pub const RECENT: Duration = Duration::from_secs(30);
+/// Says why a follower keeps members that its own member does not know.
+pub const PARTIAL: &str = "the member has just started, and may be cut off from the others";
 /// For how many member timeouts a member that went may just be restarting.
 const RESTART_TIMEOUTS: u32 = 2;
 /// How many former servers are remembered.
@@ -197,6 +199,21 @@ impl Ledger {
             !must_drop && (may_return || pool.clone().any(|it| state(it) == Service::Unchecked));
         choice.warning = choice.is_awaited.then(|| "no member serves, but some may just be starting".into());
         choice
+    }
+
+    /// Has a follower keep its list, if `me` has restarted behind a cut and knows at most half of it.
+    //= docs/protocol.md#rp-41
+    pub(crate) fn spare_follower(&self, me: &MemberId, listed: &[u32], choice: &mut Choice) {
+        let known: BTreeSet<_> =
+            self.view.records().map(service_key).chain(self.former.iter().map(|it| it.key)).collect();
+        let unknown = listed.iter().filter(|key| !known.contains(key)).count();
+        let is_drained =
+            |it: &Member| Service::of(it, &[]) == Service::Draining && listed.contains(&service_key(it));
+        let is_backend = |it: &Arc<Member>| it.id != *me && Service::of(it, &self.quiet) == Service::Serving;
+        let has_news = choice.members.iter().any(is_backend) || self.view.records().any(is_drained);
+        if unknown > 0 && unknown * 2 >= listed.len() && !has_news {
+            *choice = Choice { warning: Some(PARTIAL.into()), is_awaited: true, ..Choice::default() };
+        }
     }
 
     /// A host is no longer lost once a member has been at its address again.

@@ -194,6 +194,23 @@ impl View {
         nobody.apply(&first)
     }
 
+    /// Appends members without votes to a view, for followers only. The result fits no digest.
+    pub(crate) fn with_guests<'a>(
+        view: &Arc<Self>,
+        guests: impl ExactSizeIterator<Item = &'a ViewMember>,
+    ) -> Arc<Self> {
+        if guests.len() == 0 {
+            return Arc::clone(view);
+        }
+        let unseated = guests.cloned().map(|mut row| {
+            if row.member.seat.is_some() {
+                Arc::make_mut(&mut row.member).seat = None;
+            }
+            row
+        });
+        Arc::new(Self { members: view.members.clone().with(unseated), ..Self::clone(view) }.indexed())
+    }
+
     /// Builds the lookup tables of a deserialized view.
     fn indexed(mut self) -> Self {
         let mut index = Index::new(&self.members, &self.seeds, &self.coordinator);

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use gms_core::clients::{ClaimRequest, StoppedTurn};
 use gms_core::event::{State, Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
-use gms_core::internal::{BootstrapProgress, Choice, Delays, OrderRequest, ReplicaReport};
+use gms_core::internal::{BootstrapProgress, Choice, Delays, OrderRequest, ReplicaReport, Shown};
 use gms_core::member::MemberId;
 use gms_core::metrics::Metrics;
 use gms_core::roles::{AnyOrder, Progress};
@@ -43,6 +43,10 @@ pub(crate) trait Control: Send + Sync + 'static {
     /// The members that are late with a heartbeat.
     fn quiet_members(&self) -> Vec<MemberId> {
         Vec::new()
+    }
+    /// What it shows its followers.
+    fn shown(&self) -> Arc<Shown> {
+        Arc::default()
     }
     /// Notes that a client may route requests by its list.
     fn note_follower(&self) {}
@@ -157,7 +161,7 @@ impl Control for Gms {
     }
 
     fn watch_members(&self) -> Option<gms_core::MemberStream> {
-        Some(Self::watch_members(self).with_quiet())
+        Some(Self::watch_members(self).keep_last().with_quiet())
     }
 
     fn choose_serving(&self, view: Arc<View>, tags: &[(String, String)], listed: &[u32]) -> Choice {
@@ -194,6 +198,10 @@ impl Control for Gms {
 
     fn quiet_members(&self) -> Vec<MemberId> {
         gms_core::internal::peek_quiet_members(self)
+    }
+
+    fn shown(&self) -> Arc<Shown> {
+        gms_core::internal::shown(self)
     }
 
     fn note_follower(&self) {

@@ -6,7 +6,7 @@
 //! A removed member rejoins under a new id without restarting its process. Each such *incarnation*
 //! gets its own `Process` value, and those of one process share `host` and `born_at`.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use gms_api::convert::{LocalState, Survey};
 use gms_core::config::{Config, Timing};
 use gms_core::engine::{Engine, Input, Setup};
 use gms_core::event::StopReason;
-use gms_core::internal::ReplicaSetup;
+use gms_core::internal::{ReplicaSetup, shown_by};
 use gms_core::member::{Endpoint, Member, MemberId};
 use gms_core::protocol::input::CheckHandle;
 use gms_core::protocol::message::{CheckRequest, Datagram, Echo};
@@ -185,6 +185,13 @@ impl Process {
     /// The member record with which it started: id, name and address.
     pub const fn member(&self) -> &Member {
         &self.member
+    }
+
+    /// The hosts that its followers get, each with whether it is quiet. `None` if it has no list.
+    pub fn followed(&self) -> Option<BTreeMap<Host, bool>> {
+        let (view, shown) = (self.view()?, shown_by(&self.engine));
+        let row = |it: &Member| Some((host_of(it.endpoint.addr)?.0, shown.quiet.contains(&it.id)));
+        shown.list.as_ref().unwrap_or(view).records().map(row).collect()
     }
 
     /// Its protocol state machine.

@@ -6,9 +6,11 @@
 //! - A *day* has a stopwatch among its faults. A healed majority must make progress (`recovery`),
 //!   and then single faults must take their promised times (`stopwatch`, `rows`).
 //! - Where several clusters may work at once, they must become one after the healing (`reunion`).
+//!   A members-only day then times what followers get (`followers`).
 //! - Any other scenario may end with *healing*, which repairs everything. All live members must
 //!   then form one cluster within the scenario's `heal_for`.
 
+mod followers;
 mod recovery;
 mod reunion;
 mod rows;
@@ -108,6 +110,8 @@ pub fn run_watched(scenario: Scenario, spectator: &mut dyn Spectator) -> Result<
         if healed_after.is_some() && !may_split {
             let (rows, mut rng) = (run.world.scenario().rows(), Rng::with_seed(run.world.scenario().seed));
             let _ = rows.into_iter().try_for_each(|row| rows::play(&mut run, row, rng.fork()));
+        } else if healed_after.is_some() {
+            let _ = followers::judge(&mut run);
         }
     }
     Ok(Outcome {

@@ -17,12 +17,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use gms_core::internal::PARTIAL;
 use tokio::time::Instant;
 
 use super::changes::ChangeSignal;
 use super::{Client, Error, ErrorKind};
 use crate::members::{FORMING, list_or_stale};
-use crate::{MemberList, ServingQuery, routes};
+use crate::{Member, MemberList, Service, ServingQuery, routes};
 
 /// How long an address may take at first, if there are others. Each timeout doubles it.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(1);
@@ -42,6 +43,8 @@ pub struct MemberWatch {
     accepts_stale: bool,
     /// A serving list's filter, as `key=value,key=value`. `None` follows all members.
     serving_tags: Option<String>,
+    /// The members that the watch lists for a member that has restarted behind a cut.
+    kept: Vec<Member>,
 }
 
 /// The last list that the watch accepted.
@@ -75,6 +78,7 @@ impl Client {
             has_failed: false,
             accepts_stale: false,
             serving_tags: None,
+            kept: Vec::new(),
         }
     }
 
@@ -126,7 +130,10 @@ impl MemberWatch {
             self.signal.get_or_insert_default();
             let result = self.read_any().await;
             let had_failed = std::mem::replace(&mut self.has_failed, result.is_err());
-            let list = result?;
+            let mut list = result?;
+            if let Some(last) = &self.last {
+                complete(&mut list, &last.list, &mut self.kept);
+            }
             let confirmed_at = match &self.last {
                 Some(last) if list.stale => last.confirmed_at,
                 _ => Instant::now(),
@@ -219,6 +226,28 @@ impl MemberWatch {
             check_successor(last, &list, leases_ended).map_err(not_current)?;
         }
         Ok(list)
+    }
+}
+
+/// Adds the members of the `last` list that a restarted member can't know, if they are half of it.
+//= docs/protocol.md#rp-41
+fn complete(list: &mut MemberList, last: &MemberList, kept: &mut Vec<Member>) {
+    if list.partial.is_none() {
+        return kept.clear();
+    }
+    let is_lacking = |old: &Member| list.members.iter().all(|it| it.name != old.name && it.addr != old.addr);
+    if list.partial != last.partial {
+        let is_half = last.members.iter().filter(|it| is_lacking(it)).count() * 2 >= last.members.len();
+        *kept = if is_half { last.members.clone() } else { Vec::new() };
+    }
+    kept.retain(is_lacking);
+    for member in kept {
+        member.quiet = Some(true);
+        if !matches!(member.service, Some(Service::Draining | Service::Leaving)) {
+            member.service = Some(Service::Quiet);
+        }
+        list.members.push(member.clone());
+        list.warning.get_or_insert_with(|| PARTIAL.into());
     }
 }
 

@@ -47,6 +47,7 @@ pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View
         id: status.me.id.to_string(),
         state: variant_name(status.state).into(),
         stale: Some(status.is_stale()),
+        partial: None,
         view: view.map_or(0, view::View::number),
         digest: view.map(|v| v.digest().to_string()),
         coordinator: view.map(|v| v.coordinator().name.clone()),

@@ -4,14 +4,14 @@ use crate::jobs::expect;
 use crate::support::*;
 
 /// Starts `gms LINE`, with its output in the files `NAME` and `NAME.log`.
-fn follower(dir: &TempDir, name: &str, line: &str) -> Guard {
+pub(crate) fn follower(dir: &TempDir, name: &str, line: &str) -> Guard {
     let file = |name: &str| fs::File::create(dir.file(name)).unwrap();
     Guard::start(dir.command(line).stdout(file(name)).stderr(file(&format!("{name}.log"))))
 }
 
 /// Waits until the last list in a file has these names. Returns the names in each list, without repeats.
 #[track_caller]
-fn lists_until(dir: &TempDir, file: &str, last: &str) -> Vec<String> {
+pub(crate) fn lists_until(dir: &TempDir, file: &str, last: &str) -> Vec<String> {
     let names = |line: &str| {
         let members: Vec<gms_api::Member> = serde_json::from_str(line).ok()?;
         let mut names: Vec<_> = members.into_iter().map(|it| it.name).collect();
@@ -238,6 +238,41 @@ fn followers_get_warnings_without_a_majority() {
     all_get("bd");
     c.signal(Signal::CONT);
     all_get("bcd");
+}
+
+#[test]
+fn restarted_backends_serve_without_a_majority() {
+    let cluster = Cluster::new(5);
+    let start =
+        |n, tag| cluster.run(n, &format!("--join {} --member-timeout 3s --tag s={tag}", cluster.addrs[0]));
+    let (seed, balancer) = (start(0, "seed"), start(1, "balancer"));
+    let [_steady, backends @ ..] = [2, 3, 4].map(|n| start(n, "web"));
+    let line = format!("members --watch --json --serving --tag s=web --at {}", balancer.http);
+    let _follower = follower(&cluster.dir, "lists", &line);
+    lists_until(&cluster.dir, "lists", "m2m3m4");
+    drop(seed);
+    cluster.dir.wait_for("lists.log", "cut off from the majority");
+    drop(backends);
+    lists_until(&cluster.dir, "lists", "m2");
+    let [_waiting, frozen] = [3, 4].map(|n| start(n, "web"));
+    lists_until(&cluster.dir, "lists", "m2m3m4");
+    frozen.signal(Signal::STOP);
+    lists_until(&cluster.dir, "lists", "m2m3");
+}
+
+#[test]
+fn a_balancer_that_hears_nobody_lists_all_backends() {
+    let cluster = Cluster::new(4);
+    let start =
+        |n, tag| cluster.run(n, &format!("--join {} --member-timeout 3s --tag s={tag}", cluster.addrs[0]));
+    let (backends, balancer) = ([0, 1, 2].map(|n| start(n, "web")), start(3, "balancer"));
+    let line = format!("members --watch --json --serving --tag s=web --at {}", balancer.http);
+    let _follower = follower(&cluster.dir, "lists", &line);
+    lists_until(&cluster.dir, "lists", "m0m1m2");
+    for (backend, list) in backends.iter().zip(["m1m2", "m2", "m0m1m2"]) {
+        backend.signal(Signal::STOP);
+        lists_until(&cluster.dir, "lists", list);
+    }
 }
 
 #[test]

@@ -26,6 +26,7 @@ use crate::facts::contacts::{Contact, Record};
 use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::message::{Answers, DatagramBody, Head, QuietList, RequestId};
+use crate::roster::Hearing;
 use crate::time::Timestamp;
 use crate::view::reach;
 
@@ -124,6 +125,12 @@ impl EarlyWarning {
             self.review(facts, out);
         }
         self.announcer.handle_timeout(facts, self.own.silent(), self.own.is_over_budget(facts), out);
+    }
+
+    /// Returns who is unheard, for the roster.
+    pub(crate) fn hearing(&self) -> Hearing<'_> {
+        let (overdue, deaf_since) = (self.own.overdue().collect(), self.own.deaf_since);
+        Hearing { warned: &self.warned, overdue, deaf_since, is_followed: self.is_followed }
     }
 
     /// Returns since when we have not heard a peer that we poll.

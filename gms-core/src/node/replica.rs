@@ -172,7 +172,6 @@ impl Replica {
             list,
             is_free: true,
             wants_durable,
-            last_size: self.last_list.size(),
             discovery,
         };
         let permission = match &self.pending {
@@ -231,7 +230,6 @@ impl Replica {
             list,
             is_free: false,
             wants_durable,
-            last_size: self.last_list.size(),
             discovery,
         };
         let permission =
@@ -355,9 +353,6 @@ impl Node {
         let Some(replica) = &mut self.replica else { return };
         if let Phase::InView(member) = &self.phase {
             replica.discovery.follow_view(&member.facts.view);
-        }
-        if replica.setup.members_only {
-            replica.last_list.listen(&replica.discovery);
         }
         match &mut self.phase {
             Phase::Joining(joining) => replica.advance_free(self.now, joining, &mut self.rng, &mut self.out),

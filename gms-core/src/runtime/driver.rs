@@ -518,7 +518,8 @@ impl Driver {
     }
 
     fn list_members(&self, published: &Published) {
-        self.members.send_if_modified(|list| list.follow(published.view.as_ref(), published.state));
+        let shown = &self.engine.node().roster.shown;
+        self.members.send_if_modified(|list| list.take(published.view.as_ref(), published.state, shown));
         self.events.publish_quiet(&self.members.borrow());
     }
 
@@ -623,7 +624,7 @@ impl Driver {
                     counters.dropped.add_one("too_many_checks");
                 }
             }
-            Output::Event(event) if self.replica.as_mut().is_some_and(|it| it.withholds(&event)) => {}
+            Output::Event(event) if self.withholds(&event) => {}
             // Views in which only locks changed would flood the application's event buffer.
             Output::Event(event) if self.is_lock_traffic(&event) => {}
             Output::Event(event) if self.replica.is_some() => self.announce_for_replica(now, event),
@@ -644,15 +645,11 @@ impl Driver {
 
     fn announce(&mut self, now: Timestamp, event: Event) {
         self.trace.record(now, &self.me, StepKind::Event(&event));
-        if let Event::Quiet { member } | Event::HeardAgain { member } = &event {
+        if let Event::Quiet { .. } | Event::HeardAgain { .. } = &event {
             let (is_quiet, counters) = (matches!(event, Event::Quiet { .. }), &self.shared.counters);
             let counter = if is_quiet { &counters.quiet_warnings } else { &counters.heard_again };
             counter.add_one();
             // Readers that want early warnings get them from the member list.
-            self.members.send_if_modified(|list| {
-                list.set_quiet(member.id, is_quiet);
-                false
-            });
             return;
         }
         self.shared.counters.events.add_one();

@@ -17,6 +17,7 @@ use crate::clock;
 use crate::event::{State, ViewChange};
 use crate::evidence::{Evidence, Verdict};
 use crate::member::{Member, MemberId};
+use crate::roster::Shown;
 use crate::runtime::followers::{Followers, Following};
 use crate::serving::{Choice, Ledger};
 use crate::view::View;
@@ -44,6 +45,7 @@ pub enum MemberChange {
     /// stays in the list. Only reported [on request](MemberStream::with_quiet).
     Quiet(Arc<Member>),
     /// This member is no longer [`Quiet`](Self::Quiet). A removed member is never heard again.
+    /// A reader whose member hears nobody gets this too, because the fault is probably its own.
     HeardAgain(Arc<Member>),
 }
 
@@ -74,14 +76,13 @@ pub(super) struct MemberList {
     departures: Arc<VecDeque<(MemberId, Departure)>>,
     /// The quiet members of `view`.
     pub(super) quiet: Vec<MemberId>,
-    /// Whether `quiet` has changed since the last call of `follow`.
-    has_news: bool,
     /// Who serves, by the last view that was current.
-    ledger: Option<Ledger>,
+    pub(super) ledger: Option<Ledger>,
+    pub(super) shown: Arc<Shown>,
 }
 
 impl MemberList {
-    /// Remembers why members went. Call it before [`follow`](Self::follow) removes them.
+    /// Remembers why members went. Call it before [`take`](Self::take) removes them.
     pub(super) fn record_departures(&mut self, change: &ViewChange) {
         let left = change.left.iter().map(|it| (it.id, Departure::Left));
         let crashed =
@@ -95,18 +96,8 @@ impl MemberList {
         }
     }
 
-    /// Records whether `member` is quiet. Hundreds can fall silent together, so the ledger and the
-    /// readers get them all at once, from the next [`follow`](Self::follow).
-    pub(super) fn set_quiet(&mut self, member: MemberId, is_quiet: bool) {
-        self.quiet.retain(|id| *id != member);
-        if is_quiet && self.view.as_ref().is_some_and(|view| view.contains(&member)) {
-            self.quiet.push(member);
-        }
-        self.has_news = true;
-    }
-
-    /// Takes over the member's view and state. Returns whether the list has changed.
-    pub(super) fn follow(&mut self, view: Option<&Arc<View>>, state: State) -> bool {
+    /// Takes over the member's view, state and roster. Returns whether the list has changed.
+    pub(super) fn take(&mut self, view: Option<&Arc<View>>, state: State, shown: &Arc<Shown>) -> bool {
         let is_stale = match state {
             State::Isolated => true,
             State::Member => false,
@@ -114,12 +105,13 @@ impl MemberList {
             // A stale list also stays so in a new cluster's grace period, while the others rejoin.
             _ => self.is_stale,
         };
-        let has_changed = std::mem::take(&mut self.has_news)
-            || is_stale != self.is_stale
+        let has_changed = is_stale != self.is_stale
+            || !Arc::ptr_eq(shown, &self.shown)
             || view.map(Arc::as_ptr) != self.view.as_ref().map(Arc::as_ptr);
         if has_changed {
-            (self.view, self.is_stale) = (view.cloned(), is_stale);
-            self.quiet.retain(|id| view.is_some_and(|view| view.contains(id)));
+            (self.view, self.is_stale, self.shown) = (view.cloned(), is_stale, Arc::clone(shown));
+            self.quiet =
+                shown.quiet.iter().copied().filter(|id| view.is_some_and(|view| view.contains(id))).collect();
             self.update_ledger();
         }
         has_changed
@@ -132,7 +124,7 @@ impl MemberList {
     fn update_ledger(&mut self) {
         let view =
             if self.is_outdated() { self.ledger.as_ref().map(|it| &it.view) } else { self.view.as_ref() };
-        if let Some(view) = view.cloned() {
+        if let Some(view) = self.shown.list.as_ref().or(view).cloned() {
             self.note_services(view);
         }
     }
@@ -146,10 +138,13 @@ impl MemberList {
     }
 
     /// Returns the quiet members of a view that may be an earlier one. The early warning needs no
-    /// majority, but it covers only this member's present view. Others stay as they were `before`.
+    /// majority, but it covers only this member's present list. Others stay as they were `before`.
     fn quiet_in(&self, kept: &View, before: &[MemberId]) -> Vec<MemberId> {
-        let uncovered = before.iter().filter(|id| !self.view.as_ref().is_some_and(|view| view.contains(id)));
-        uncovered.chain(&self.quiet).filter(|id| kept.contains(id)).copied().collect()
+        let covered = self.view.as_ref().map(|view| self.shown.list.as_ref().unwrap_or(view));
+        let is_covered = |id: &&MemberId| covered.is_some_and(|view| view.contains(id));
+        let quiet =
+            before.iter().filter(|id| !is_covered(id)).chain(self.shown.quiet.iter().filter(is_covered));
+        quiet.filter(|id| kept.contains(id)).copied().collect()
     }
 
     /// Applies the serving rule. Returns `None` before the first view.
@@ -232,7 +227,8 @@ impl MemberStream {
     ///
     /// The stream then reports only [`Stale`](MemberChange::Stale), and early warnings if you
     /// [ask](Self::with_quiet). Once the member is back, it reports the differences, and
-    /// [`Current`](MemberChange::Current).
+    /// [`Current`](MemberChange::Current). If half of a [members-only](crate::Builder::members_only)
+    /// cluster falls silent together, those members stay for 12 member timeouts, as quiet ones.
     #[must_use]
     pub fn keep_last(self) -> Self {
         Self { keeps_last: true, ..self }
@@ -254,6 +250,8 @@ impl MemberStream {
             let quiet =
                 self.known.view.iter().flat_map(|kept| list.quiet_in(kept, &self.known.quiet)).collect();
             list = MemberList { is_stale: true, quiet, ..self.known.clone() };
+        } else if self.keeps_last && list.view.is_some() && list.shown.list.is_some() {
+            (list.view, list.quiet) = (list.shown.list.clone(), list.shown.quiet.clone());
         }
         // The reader must know this before it acts on the changes.
         if list.is_stale && !self.known.is_stale {

@@ -14,6 +14,7 @@ use futures_core::Stream;
 use crate::clock;
 use crate::io::CommandError;
 use crate::member::Member;
+use crate::roster::Shown;
 use crate::runtime::alarm;
 use crate::runtime::followers::Following;
 use crate::runtime::handle::Gms;
@@ -201,6 +202,14 @@ impl Gms {
         let mut known = self.parts().0.members.borrow().clone();
         // The caller's view may be a step ahead of the published one, or behind it.
         known.note_services(view);
-        known.choose(tags, listed).unwrap_or_default()
+        let mut choice = known.choose(tags, listed).unwrap_or_default();
+        if let Some(ledger) = known.ledger.filter(|_| known.shown.partial.is_some()) {
+            ledger.spare_follower(&self.me().id, listed, &mut choice);
+        }
+        choice
+    }
+
+    pub(crate) fn shown(&self) -> Arc<Shown> {
+        Arc::clone(&self.parts().0.members.borrow().shown)
     }
 }

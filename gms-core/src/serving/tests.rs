@@ -106,6 +106,21 @@ fn a_followers_list_outlasts_its_members_memory() {
 }
 
 #[test]
+//= docs/protocol.md#rp-41
+fn a_restart_behind_a_cut_passes_only_news() {
+    for (letters, keeps) in
+        [("----", true), ("s---", true), ("s---u", true), ("s---s", false), ("d---", false)]
+    {
+        let mut site = Site::new();
+        site.play("ssss");
+        site.restart_member();
+        let (listed, mut choice) = (site.listed.clone(), site.after(10, letters));
+        site.ledger.spare_follower(&id(1), &listed, &mut choice);
+        assert_eq!(choice.is_awaited, keeps, "{letters}");
+    }
+}
+
+#[test]
 fn a_pool_is_awaited_only_briefly() {
     let mut site = Site::new();
     assert_eq!(site.play("s -"), "[1] ?");

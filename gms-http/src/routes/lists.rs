@@ -5,12 +5,18 @@
 //! list depends on the follower's previous one. So its version encodes its members, and the server needs no
 //! state.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
 use futures_util::stream::{self, StreamExt as _};
-use gms_api::internal::{FORMING, list_or_stale, listed_in, narrow};
+use gms_api::convert;
+use gms_api::internal::{FORMING, list_or_stale, listed_in, narrow, shrinks_by_restart};
 use gms_api::{MemberList, MembersQuery, ServingQuery};
+use gms_core::event::{MemberRow, MemberStatus};
+use gms_core::internal::PARTIAL;
+use gms_core::view::{View, ViewMember};
 use tokio::time::{Instant, timeout_at};
 
 use super::call::Call;
@@ -58,12 +64,15 @@ async fn wait(
     // `pending` keeps the loop from spinning once the changes have ended.
     let mut changes = changes.ready_chunks(CHANGES_MAX).chain(stream::pending()).boxed();
     loop {
-        let local = app.local_state().await?;
-        let mut list = list_or_stale(&local.view, query.stale_of.as_deref()).map_err(|why| unknown(&why))?;
+        let (view, records) = followed_view(app).await?;
+        let mut list = list_or_stale(&view, query.stale_of.as_deref()).map_err(|why| unknown(&why))?;
         if list.forming {
             return Err(unknown(FORMING));
         }
-        if let Some((tags, view)) = serving_tags.zip(local.status.view) {
+        if query.after.as_ref().is_some_and(|version| shrinks_by_restart(&list, version)) {
+            return Err(unknown(PARTIAL));
+        }
+        if let Some((tags, view)) = serving_tags.zip(records) {
             narrow(&mut list, app.control.choose_serving(view, tags, &listed));
         }
         if list.awaited && !listed.is_empty() {
@@ -74,6 +83,41 @@ async fn wait(
         }
         let _ = timeout_at(end.min(Instant::now() + POLL_INTERVAL), changes.next()).await;
     }
+}
+
+/// Returns the view as followers get it, with the members that are held for them, and its records.
+pub(super) async fn followed_view(app: &App) -> Result<(gms_api::View, Option<Arc<View>>), Problem> {
+    let local = app.local_state().await?;
+    let (mut view, shown) = (local.view, app.control.shown());
+    if !view.members_only || local.status.view.is_none() {
+        return Ok((view, local.status.view));
+    }
+    // The status may be a step ahead of the roster, and lack members that are about to be held.
+    let Some(list) = &shown.list else {
+        view.stale = Some(true);
+        return Ok((view, local.status.view));
+    };
+    let mut rows: BTreeMap<_, _> = view.members.drain(..).map(|it| (it.id.clone(), it)).collect();
+    let row = |it: &ViewMember| rows.remove(&it.member.id.to_string()).unwrap_or_else(|| held_row(list, it));
+    view.members = list.members().iter().map(row).collect();
+    convert::mark_quiet(&mut view.members, &shown.quiet);
+    view.partial = shown.partial.map(|id| id.to_string());
+    Ok((view, Some(Arc::clone(list))))
+}
+
+/// Describes a member outside the view. It counts as alive, because a follower may filter by that.
+pub(super) fn held_row(list: &View, held: &ViewMember) -> gms_api::Member {
+    let row = MemberRow {
+        member: gms_core::Member::clone(&held.member),
+        joined_in: held.joined_in,
+        status: MemberStatus::Alive,
+        silent_for: Duration::ZERO,
+        watched_by: None,
+        rtt: None,
+        loss_in: 0.0,
+        loss_out: 0.0,
+    };
+    convert::member(Some(list), &row)
 }
 
 /// The 503 answer that tells a follower to keep its last list.

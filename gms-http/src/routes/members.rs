@@ -5,7 +5,7 @@ use gms_core::event::{MemberRow, Status};
 use gms_core::member::MemberId;
 
 use super::call::Call;
-use super::lists::unknown;
+use super::lists::{followed_view, held_row, unknown};
 use crate::app::App;
 use crate::problem::Problem;
 
@@ -16,6 +16,7 @@ pub(super) async fn view(Call { app, head, .. }: Call) -> Result<View, Problem> 
     // The answer says who is quiet, so only the caller knows that it is no follower.
     if !head.uri.query().is_some_and(|query| query.split('&').any(|it| it == "follows=false")) {
         app.control.note_follower();
+        return Ok(followed_view(&app).await?.0);
     }
     Ok(app.local_state().await?.view)
 }
@@ -30,9 +31,18 @@ pub(super) async fn one(call: Call) -> Result<Member, Problem> {
     if call.app.withholds_list() {
         return Err(unknown("this member has changed clusters"));
     }
-    let mut member = convert::member(status.view.as_deref(), find(&status, &call.name)?);
+    let (shown, mut quiet) = (call.app.control.shown(), call.app.control.quiet_members());
+    quiet.extend(&shown.quiet);
+    let held = || {
+        let list = shown.list.as_ref()?;
+        Some(held_row(list, list.members().iter().find(|it| it.member.name == call.name)?))
+    };
+    let mut member = match find(&status, &call.name) {
+        Ok(row) => convert::member(status.view.as_deref(), row),
+        Err(problem) => held().ok_or(problem)?,
+    };
     member.stale = Some(status.is_stale());
-    convert::mark_quiet(std::slice::from_mut(&mut member), &call.app.control.quiet_members());
+    convert::mark_quiet(std::slice::from_mut(&mut member), &quiet);
     Ok(member)
 }
 

@@ -104,9 +104,15 @@ pub(super) async fn targets(call: Call) -> Result<Vec<Target>, Problem> {
         );
         target
     };
+    let shown = app.control.shown();
+    if shown.partial.is_some() && head.headers.contains_key(DISCOVERY_HEADER) {
+        return Err(unknown(gms_core::internal::PARTIAL));
+    }
     // The last view that was known to be current.
     let mut last = app.last_targets.lock().unwrap_or_else(PoisonError::into_inner);
-    if status.state == State::Member {
+    if shown.list.is_some() {
+        last.clone_from(&shown.list);
+    } else if status.state == State::Member {
         last.clone_from(&status.view);
     } else if let Some(view) = app.control.last_current_view() {
         // No request may have come while that list was current.

@@ -6,6 +6,7 @@
 //! files in `tests/replicas`, which `planted` runs. T is the member timeout.
 
 pub(crate) mod disks;
+mod followers;
 mod mistakes;
 pub(crate) mod reunion;
 

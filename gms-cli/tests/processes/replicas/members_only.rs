@@ -3,6 +3,7 @@
 use std::os::unix::net::UnixDatagram;
 
 use crate::advice::follow;
+use crate::followers::{follower, lists_until};
 use crate::support::*;
 
 const ONLY: &str = "--cluster shop --members-only";
@@ -78,23 +79,60 @@ fn a_working_cluster_notices_the_other_mode() {
     });
 }
 
+/// Follows all members into the file `all`, and the serving backends into `serving`.
+fn follow_both(cluster: &Cluster, at: &str) -> [Guard; 2] {
+    [("all", ""), ("serving", " --serving --tag s=web")].map(|(file, filter)| {
+        follower(&cluster.dir, file, &format!("members --watch --json --at {at}{filter}"))
+    })
+}
+
 #[test]
-fn a_balancer_withholds_the_list_of_a_newcomer() {
-    let cluster = Cluster::new(4);
-    let start =
-        |n, voters| cluster.replica(n, &[0], &format!("{ONLY} --voters {voters} --member-timeout 2s"));
-    let (backends, balancer) = ([start(0, 1), start(1, 0), start(2, 0)], start(3, 0));
-    stdout(&mut ask(&balancer, "wait --ready --members 4"));
+fn a_balancer_holds_silent_backends_and_gets_the_news() {
+    let cluster = Cluster::new(5);
+    let start = |n, flags| cluster.replica(n, &[0, 4], &format!("{ONLY} {flags} --member-timeout 2s"));
+    let (backends, balancer) = ([0, 1, 2].map(|n| start(n, "--tag s=web")), start(3, "--voters 0"));
+    let (dir, _followers) = (&cluster.dir, follow_both(&cluster, &balancer.http));
+    lists_until(dir, "serving", "m0m1m2");
+    backends.iter().for_each(|it| it.signal(Signal::STOP));
+    let newcomer = start(4, "--tag s=web");
+    lists_until(dir, "serving", "m4");
+    lists_until(dir, "all", "m0m1m2m3m4");
+    stdout(&mut ask(&balancer, "wait --ready"));
+    assert_eq!(balancer.get("/v1/members/m1")["quiet"], true);
+    assert_eq!(balancer.get("/v1/sd").as_array().unwrap().len(), 5);
+    assert_eq!(balancer.get("/v1/view?follows=false")["members"].as_array().unwrap().len(), 2);
+    stdout(&mut ask(&newcomer, "drain"));
+    lists_until(dir, "serving", "m0m1m2");
     drop(backends);
-    let _newcomer = start(0, 1);
-    let status = eventually(&mut ask(&balancer, "status"), 1, "Its followers keep their last list");
-    assert!(!status.contains("job"), "{status}");
-    for request in ["GET /v1/members", "GET /v1/members/m1", "GET /readyz"] {
-        let (code, problem) = balancer.http(request, "");
-        assert!(code == 503 && problem.to_string().contains("has changed clusters"), "{problem}");
+    lists_until(dir, "all", "m3m4");
+}
+
+#[test]
+fn followers_outlast_a_restart_behind_a_cut() {
+    let cluster = Cluster::new(5);
+    let flags = format!("{ONLY} --tag s=web --member-timeout 2s");
+    let start = |n| cluster.replica(n, &[0, 1, 2, 3], &format!("{flags} --socket s{n}"));
+    let [member, others @ ..] = [0, 1, 2, 3].map(start);
+    stdout(&mut ask(&member, "wait --ready --members 4"));
+    let (dir, _followers) = (&cluster.dir, follow_both(&cluster, "unix:s0"));
+    for file in ["all", "serving"] {
+        lists_until(dir, file, "m0m1m2m3");
     }
-    assert_eq!(balancer.get("/v1/sd").as_array().unwrap().len(), 4);
-    complains(&mut ask(&balancer, "members"), 6, &["has changed clusters"]);
+    let request = format!("GET /v1/members?after={}", member.get("/v1/members")["version"].as_str().unwrap());
+    others.iter().for_each(|it| it.signal(Signal::STOP));
+    drop(member);
+    let member = start(0);
+    for file in ["all", "serving"] {
+        dir.wait_for(&format!("{file}.log"), "may be cut off");
+        lists_until(dir, file, "m0m1m2m3");
+    }
+    stdout(&mut ask(&member, "wait --ready"));
+    assert_eq!([request.as_str(), "GET /v1/members"].map(|it| member.http(it, "").0), [503, 200]);
+    let _newcomer = start(4);
+    lists_until(dir, "serving", "m0m4");
+    lists_until(dir, "all", "m0m1m2m3m4");
+    drop(others);
+    lists_until(dir, "all", "m0m4");
 }
 
 #[test]

@@ -64,7 +64,7 @@ pub(super) struct Lateness {
     /// The end of our own last fault. Earlier silence does not count.
     counts_from: Timestamp,
     /// Since when no witness has been heard. No peer becomes late meanwhile.
-    deaf_since: Option<Timestamp>,
+    pub(super) deaf_since: Option<Timestamp>,
     /// Recent requests to peers that turned out to be alive. Each interval forgives some.
     wasted: usize,
     forgiven_at: Timestamp,
@@ -83,6 +83,11 @@ impl Lateness {
 
     pub(super) const fn silent(&self) -> &BTreeSet<MemberId> {
         &self.silent
+    }
+
+    /// Returns the late peers that have had most of their attempts.
+    pub(super) fn overdue(&self) -> impl Iterator<Item = MemberId> {
+        self.late.iter().filter(|peer| peer.attempts > ATTEMPTS / 2).map(|peer| peer.id)
     }
 
     /// Whether we would find `id` silent after a single missed heartbeat.

@@ -2,7 +2,7 @@
 //!
 //! The members of a cluster that ends join the next one by one. A follower of the first would see
 //! all others vanish, and a load balancer would drop them. So a member *holds* back: it calls its list
-//! outdated until its former members are there.
+//! outdated until its former members are there. A members-only cluster has the [roster](crate::roster) for that.
 //!
 //! A cluster may also fall apart before it meets the older one. So each joiner names the last cluster
 //! in which it had a lease. That tells the members of both sides of a reunion, and of tokens to exceed.
@@ -23,9 +23,8 @@ use crate::time::Timestamp;
 use crate::view::{View, ViewId};
 use crate::wire::container::LastLease;
 
-use super::discovery::{Discovery, addresses_of, cluster_of};
+use super::discovery::{Discovery, addresses_of};
 use super::reunion::{FOREIGN_MAX, obstacle};
-use super::unattended::CUT_OFF_WAIT;
 
 /// How many T a member waits in an older cluster for its former members.
 const HOLD: u32 = 6;
@@ -53,10 +52,6 @@ pub(crate) struct LastList {
 }
 
 impl LastList {
-    pub(crate) fn size(&self) -> usize {
-        self.view.as_ref().map_or(0, |view| view.len())
-    }
-
     /// Notes that this member shows its view as current.
     pub(crate) fn show(&mut self, facts: &Facts) {
         self.worked_at = facts.now;
@@ -86,12 +81,7 @@ impl LastList {
     pub(crate) fn former_members(&self, facts: &Facts) -> BTreeSet<SocketAddr> {
         // `planted!` lets a test inject a bug here.
         planted!(ForgetsFormerMembers => return BTreeSet::new());
-        let mut former = match &self.view {
-            Some(view) if facts.is_members_only && facts.is_arriving => addresses_of(view),
-            _ => BTreeSet::new(),
-        };
-        former.extend(self.lost.iter().filter(|(_, at)| facts.now.since(*at) < DAY).map(|(addr, _)| *addr));
-        former
+        self.lost.iter().filter(|(_, at)| facts.now.since(*at) < DAY).map(|(addr, _)| *addr).collect()
     }
 
     /// Has a member hold back in the cluster that it has just entered, if it must.
@@ -99,20 +89,17 @@ impl LastList {
     pub(crate) fn enter(&mut self, facts: &mut Facts, discovery: &Discovery) {
         planted!(ArrivalsDontWait => return);
         let Some(last) = self.view.as_ref().filter(|it| it.cluster() != facts.view.cluster()) else { return };
-        let is_return = discovery.yielded.is_some() || is_return(facts, last.cluster());
+        // In a cluster that has replaced ours, the startup grace period does the same.
+        if facts.is_members_only || discovery.yielded.is_none() && !is_return(facts, last.cluster()) {
+            return;
+        }
         let mut awaited = addresses_of(last);
         awaited.retain(|addr| !discovery.seems_dead(addr));
         let timing = facts.timing();
-        self.awaited = (
-            awaited,
-            facts.now + if is_return { timing.member_timeout * HOLD } else { timing.removal_silence() },
-        );
-        if is_return && !facts.is_members_only {
-            // A former member may have missed the end, and still own a role that only our side wants.
-            facts.rests_until = self.worked_at + timing.removal_silence();
-        }
-        // Otherwise a new cluster's startup grace period does the same.
-        facts.is_arriving = is_return || facts.is_members_only;
+        self.awaited = (awaited, facts.now + timing.member_timeout * HOLD);
+        // A former member may have missed the end, and still own a role that only our side wants.
+        facts.rests_until = self.worked_at + timing.removal_silence();
+        facts.is_arriving = true;
     }
 
     /// Notes who has arrived.
@@ -123,25 +110,10 @@ impl LastList {
         }
     }
 
-    /// Notes whether the last list's cluster still answers.
-    pub(crate) fn listen(&mut self, discovery: &Discovery) {
-        let cluster = self.view.as_ref().map(|view| view.cluster());
-        let answers = discovery.working().filter(|(_, it)| cluster_of(&it.info) == cluster);
-        self.worked_at = answers.map(|(_, it)| it.asked_at).fold(self.worked_at, Timestamp::max);
-    }
-
-    /// Whether the present cluster may be just a newcomer beside a load balancer that is cut off.
-    //= docs/protocol.md#rp-32
-    pub(crate) fn has_shrunk(&self, facts: &Facts) -> bool {
-        facts.is_members_only && facts.is_arriving && facts.view.len() * 2 <= self.size()
-    }
-
     /// Whether the member must still hold back.
     pub(crate) fn holds(&self, facts: &Facts) -> bool {
-        let (timing, (awaited, until)) = (facts.timing(), &self.awaited);
-        facts.now < facts.rests_until
-            || self.has_shrunk(facts) && facts.now < self.worked_at + timing.member_timeout * CUT_OFF_WAIT
-            || !awaited.is_empty() && facts.now < *until
+        let (awaited, until) = &self.awaited;
+        facts.now < facts.rests_until || !awaited.is_empty() && facts.now < *until
     }
 }
 

@@ -101,7 +101,7 @@ pub(crate) struct Discovery {
     pub(super) peers: BTreeMap<SocketAddr, Peer>,
     requests: VecDeque<Request>,
     /// The cluster of this process's last view.
-    last_cluster: Option<ClusterId>,
+    pub(super) last_cluster: Option<ClusterId>,
     /// Since when any working cluster has been known.
     found_at: Option<Timestamp>,
     /// The working clusters that this process does not join for now.

@@ -46,8 +46,6 @@ pub(crate) struct Situation<'a> {
     /// Whether the process is in no view.
     pub(crate) is_free: bool,
     pub(crate) wants_durable: bool,
-    /// How many members its last list had.
-    pub(crate) last_size: usize,
     pub(crate) discovery: &'a Discovery,
 }
 
@@ -160,7 +158,7 @@ impl Founding {
         if at.setup.members_only {
             self.waits_for = Wait::Founding;
             let since = *self.alone_since.get_or_insert(at.now);
-            let due = unattended::founds_at(since, at.timing.member_timeout, at.last_size, at.discovery);
+            let due = unattended::founds_at(since, at.timing.member_timeout, at.discovery);
             return if at.setup.voters > 0 && at.now >= due {
                 Permission::Found
             } else {

@@ -4,26 +4,24 @@
 //! A replica therefore founds as soon as no working cluster answers. Lower addresses go first, so
 //! that the others usually just join.
 //!
-//! The hard case is a replica that is cut off. A list of its few neighbours would be worse than its
-//! last one, so it waits much longer. T is the member timeout.
+//! A replica that is cut off founds too. Its [roster](crate::roster) keeps the silent members for its
+//! followers. T is the member timeout.
 
 use std::time::Duration;
 
 use crate::time::Timestamp;
+use crate::view::View;
 
 use super::discovery::Discovery;
 
-/// How many T a replica keeps its last list if it reaches at most half of the members.
-pub(super) const CUT_OFF_WAIT: u32 = 12;
-
-/// Returns when to found, if no cluster has worked `since` then. The last list had `size` members.
+/// Returns when to found, if no cluster has worked `since` then.
 //= docs/protocol.md#rp-30
-pub(super) fn founds_at(since: Timestamp, t: Duration, size: usize, discovery: &Discovery) -> Timestamp {
-    let reached = discovery.responses().filter(|(addr, _)| !discovery.seems_dead(addr)).count() + 1;
-    // Asking hundreds takes long, so those asked so far stand for all.
-    let asked = discovery.peers.values().filter(|peer| peer.asked_at.is_some()).count() + 1;
+pub(super) fn founds_at(since: Timestamp, t: Duration, discovery: &Discovery) -> Timestamp {
+    let is_last = discovery.last_cluster.is_some()
+        && !discovery.peers.is_empty()
+        && discovery.refused().len() == discovery.peers.len();
     let wait = match discovery.listing {
-        _ if reached * 2 <= size.min(asked) => t * CUT_OFF_WAIT,
+        _ if is_last => Duration::ZERO,
         None => t,
         Some(_) => t / 2,
     };
@@ -32,4 +30,14 @@ pub(super) fn founds_at(since: Timestamp, t: Duration, size: usize, discovery: &
         lower.filter(|(addr, peer)| peer.reached_self_at.is_none() && !discovery.seems_dead(addr)).count();
     // Some of those never vote, or have not been asked yet. So hundreds must not delay us for long.
     since + wait + t * u32::try_from((rank * 256).isqrt()).expect("peers are limited") / 64
+}
+
+impl Discovery {
+    /// Whether `view` and the hosts that refuse are more than half of what `--join` lists.
+    pub(crate) fn reaches_most(&self, view: &View) -> bool {
+        let listed = self.listed().iter().filter(|addr| **addr != self.own).count() + 1;
+        let reached = view.len() + self.refused().len();
+        // A name that lists only this replica says nothing about the others.
+        reached > 1 && reached * 2 > listed && self.listing.as_ref().is_some_and(|(it, _)| it.is_complete)
+    }
 }

@@ -85,7 +85,7 @@ impl Replica {
         self.founding.handle_working_cluster(facts.now, Wait::Looking);
         self.discovery.check_entrance(facts.now, &facts.view, &member.seeds, out);
         let is_round = facts.now >= self.next_round_at;
-        if !facts.is_coordinator() && !self.last_list.has_shrunk(facts) {
+        if !facts.is_coordinator() {
             self.discovery.clear();
         } else if is_round {
             self.next_round_at = facts.now + if facts.now < self.hurries_until { t / 5 } else { t };

@@ -7,7 +7,7 @@
 //! Events name voters by their *seats*. A replica's seat is a random name that tells a user nothing,
 //! so events get the member's name or address in its place.
 //!
-//! A replica that changes clusters withholds its list until its former members are back. Hooks build
+//! A replica that changes clusters waits for its former members to follow. Hooks build
 //! their lists from events, so the views of that time are announced as one, at its end.
 
 use std::net::SocketAddr;
@@ -65,17 +65,6 @@ impl Replica {
             tracing::warn!(target: "gms::replica", "{}: {}", DEAD_END.0, DEAD_END.1);
         }
         self.report = report;
-    }
-
-    /// Keeps the event's view, if readers must not see it yet.
-    pub(super) fn withholds(&mut self, event: &Event) -> bool {
-        self.withheld = match event {
-            Event::Rejoined { view } => self.report.awaits_former_members.then(|| Arc::clone(view)),
-            Event::ViewInstalled(change) if self.withheld.is_some() => Some(Arc::clone(&change.view)),
-            Event::Excluded { .. } => None,
-            _ => return false,
-        };
-        self.withheld.is_some()
     }
 
     fn log_wait(&mut self, now: Timestamp, me: &Member) {
@@ -242,11 +231,30 @@ impl Driver {
         self.announce(now, event);
     }
 
+    fn awaits_former_members(&self) -> bool {
+        self.replica.as_ref().is_some_and(|it| it.report.awaits_former_members)
+            || self.engine.node().roster.awaits_members(self.last_now)
+    }
+
+    /// Keeps the event's view, if readers must not see it yet.
+    pub(super) fn withholds(&mut self, event: &Event) -> bool {
+        let awaits = self.awaits_former_members();
+        let Some(Replica { withheld, .. }) = &mut self.replica else { return false };
+        *withheld = match event {
+            Event::Rejoined { view } => awaits.then(|| Arc::clone(view)),
+            Event::ViewInstalled(change) if withheld.is_some() => Some(Arc::clone(&change.view)),
+            Event::Excluded { .. } => None,
+            _ => return false,
+        };
+        withheld.is_some()
+    }
+
     /// Announces a withheld rejoin once the list is current, as if the member had joined in this view.
     pub(super) fn release_view(&mut self, now: Timestamp) {
+        let awaits = self.awaits_former_members();
         let Some(replica) = &mut self.replica else { return };
         let is_current = |view: &mut Arc<View>| {
-            !replica.report.awaits_former_members
+            !awaits
                 && matches!(self.engine.state(), State::Member | State::Resting)
                 && self.engine.node().view().is_some_and(|newest| newest.token() == view.token())
         };

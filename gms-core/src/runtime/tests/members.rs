@@ -17,6 +17,21 @@ use crate::runtime::members::MemberList;
 use crate::runtime::{Departure, EventStream, MemberChange, MemberStream, ServingStream};
 use crate::transport::Transport;
 
+impl MemberList {
+    pub(super) fn follow(&mut self, view: Option<&Arc<View>>, state: State) -> bool {
+        self.take(view, state, &Arc::clone(&self.shown))
+    }
+
+    pub(super) fn set_quiet(&mut self, member: MemberId, is_quiet: bool) {
+        let mut shown = Arc::clone(&self.shown);
+        let quiet = &mut Arc::make_mut(&mut shown).quiet;
+        quiet.retain(|id| *id != member);
+        quiet.extend(is_quiet.then_some(member));
+        // This state leaves the list as stale or current as it was.
+        self.take(self.view.clone().as_ref(), State::Resting, &shown);
+    }
+}
+
 #[derive(Clone, Debug)]
 enum Step {
     /// Joins, or restarts under a new id.

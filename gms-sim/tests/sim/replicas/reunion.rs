@@ -16,7 +16,9 @@ use super::*;
 /// The planted faults of reunion, each with a test that must then fail.
 pub(crate) const CASES: &[(Planted, fn())] = &[
     (Planted::NoLift, the_oldest_of_three_remains),
-    (Planted::ArrivalsDontWait, a_balancer_keeps_its_list_while_links_flap),
+    (Planted::ArrivalsDontWait, the_oldest_of_three_remains),
+    (Planted::SilentHalfIsDropped, followers::days_judge_the_followers),
+    (Planted::FlapsDontRenewHold, followers::a_balancer_keeps_its_list_while_links_flap),
     (Planted::JoinersDontLift, a_directory_brings_its_tokens),
     (Planted::StrangersReunite, sites_with_a_reused_address_stay_apart),
     (Planted::LaterBeginningWins, an_open_run_outlasts_a_cluster_that_ran_nothing),
@@ -261,21 +263,4 @@ fn members_only_sides_reunite_without_dns() {
     world.inflict(Fault::Heal);
     world.inflict(dns);
     world.wait(T * 3, |world| all_show(world, 0..8));
-}
-
-//= docs/protocol.md#rp-32
-#[test]
-fn a_balancer_keeps_its_list_while_links_flap() {
-    let mut world = replicas(0, 6, vec![Fault::MembersOnly]);
-    world.start_changed(6, |setup| setup.replica.as_mut().unwrap().voters = 0);
-    world.wait(T * 2, |world| all_show(world, 0..7));
-    for _ in 0..2 {
-        world.inflict(Fault::Partition { groups: vec![Vec::new(), vec![5, 6]] });
-        world.inflict(restart(5));
-        assert!(!world.run_until(world.now() + T * 10, |world| shown(world, 6).is_some_and(|size| size < 6)));
-        assert_eq!(shown(&world, 5), Some(2), "the newcomer has founded beside it");
-        world.inflict(Fault::Heal);
-        world.pass(T * 3);
-    }
-    assert!(all_show(&world, 0..7));
 }

@@ -80,8 +80,7 @@ impl Founder {
         }
         let (setup, list, discovery, wants_durable) =
             (&self.setup, &self.list, &self.discovery, self.wants_durable);
-        let at =
-            Situation { now, timing, setup, list, is_free: true, wants_durable, last_size: 0, discovery };
+        let at = Situation { now, timing, setup, list, is_free: true, wants_durable, discovery };
         let permission = self.founding.advance(at, rng);
         if permission == Permission::Call {
             self.list = self.founding.make_call(setup, Token(1_000 + ms), rng);

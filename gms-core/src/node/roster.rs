@@ -1,0 +1,33 @@
+//! Passes what the node knows to the [roster](crate::roster), which decides what followers see.
+
+use crate::event::Event;
+use crate::io::{Input, Output};
+
+use super::{Node, Phase};
+
+impl Node {
+    /// Updates the roster. Call it before draining the outputs, whose events say why members went.
+    pub(crate) fn update_roster(&mut self) {
+        let Phase::InView(member) = &self.phase else { return };
+        if !member.has_joined() {
+            return;
+        }
+        let (facts, mut changes) = (&member.facts, Vec::new());
+        if let Some(replica) = self.replica.as_ref().filter(|_| facts.is_members_only) {
+            self.roster.judge_start(facts, || replica.discovery.reaches_most(&facts.view));
+            changes.extend(self.outputs.iter().filter_map(|output| match output {
+                Output::Event(Event::ViewInstalled(change)) => Some(&**change),
+                _ => None,
+            }));
+        }
+        self.roster.update(facts, &member.early_warning.hearing(), &changes, &mut self.out);
+        self.drain_actions();
+    }
+
+    /// Lets the roster see an input. The node's phase gets it afterwards.
+    pub(super) fn show_to_roster(&mut self, input: &Input) {
+        if let (Input::ProbeDone { probe, outcome }, Phase::InView(member)) = (input, &self.phase) {
+            self.roster.doubts.handle_probe_done(&member.facts, *probe, *outcome);
+        }
+    }
+}

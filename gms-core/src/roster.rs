@@ -1,0 +1,203 @@
+//! Decides what a member shows its *followers*, such as load balancers: who is listed, and who is quiet.
+//!
+//! That is usually the view and its early warnings. The hard case is that many peers fall silent
+//! together. They may be dead, or this member may be cut off, and it can't tell which. A members-only
+//! cluster goes on without them either way. So the roster *holds* them in the list for a while, marked
+//! quiet, and lets all other changes pass. It also holds those that are just changing clusters.
+//!
+//! The roster outlives the member's incarnations. No vote or removal depends on it. T is the member timeout.
+
+mod doubts;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::config::MEMBERS_MAX;
+use crate::event::ViewChange;
+use crate::evidence::{ProbeOutcome, Verdict};
+use crate::facts::Facts;
+use crate::io::outbox::Outbox;
+use crate::member::{Member, MemberId, canonical};
+use crate::time::Timestamp;
+use crate::view::{View, ViewMember};
+
+pub(crate) use doubts::Hearing;
+use doubts::{Doubts, Sign};
+
+/// For how many T a member allows for being cut off.
+const CUT_OFF: u32 = 12;
+/// How many T a former member may take to follow into this cluster.
+const FOLLOWS: u32 = 6;
+
+/// What a member shows its followers.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Shown {
+    /// In a members-only cluster, the last view with the held members at its end.
+    pub list: Option<Arc<View>>,
+    /// The quiet members, sorted.
+    pub quiet: Vec<MemberId>,
+    /// Set while the process may have started behind a cut, so that a follower may know more members.
+    /// It is the id of the first incarnation, by which a follower recognises this process's lists.
+    pub partial: Option<MemberId>,
+}
+
+/// A listed member that the view lacks.
+#[derive(Debug)]
+struct Held {
+    row: ViewMember,
+    since: Timestamp,
+    /// From when it counts as silent, if no probe has had a result.
+    expected_until: Timestamp,
+    /// A reason to hold it counts for T more, so that a probe can notice a link that has just healed.
+    kept_until: Timestamp,
+}
+
+/// One process's list, over all its incarnations.
+#[derive(Debug, Default)]
+pub(crate) struct Roster {
+    /// Each change makes a new value, so readers compare only the pointer.
+    pub(crate) shown: Arc<Shown>,
+    pub(crate) doubts: Doubts,
+    /// The last view of a members-only cluster.
+    view: Option<Arc<View>>,
+    held: Vec<Held>,
+    /// Until when former members may follow into this cluster.
+    settles_at: Timestamp,
+    /// The value of [`Shown::partial`], and its end.
+    partial: Option<(MemberId, Timestamp)>,
+}
+
+impl Roster {
+    /// Applies the rule. `changes` lead from the view of the last call to the present one, if they are known.
+    pub(crate) fn update(
+        &mut self,
+        facts: &Facts,
+        hearing: &Hearing<'_>,
+        changes: &[&ViewChange],
+        out: &mut Outbox,
+    ) {
+        let is_new = facts.is_members_only && self.follow_view(facts, changes);
+        let count = self.held.len();
+        self.doubts.update(facts, hearing);
+        if facts.is_members_only {
+            self.release(facts);
+        }
+        let list = if is_new || count != self.held.len() {
+            Some(View::with_guests(&facts.view, self.held.iter().map(|it| &it.row)))
+        } else {
+            self.shown.list.clone()
+        };
+        self.doubts.probe(facts, hearing, list.as_ref().unwrap_or(&facts.view), out);
+        let quiet = self.doubts.quiet(facts, hearing);
+        self.partial.take_if(|(_, until)| facts.now >= *until);
+        let partial = self.partial.map(|(id, _)| id);
+        if is_new || count != self.held.len() || quiet != self.shown.quiet || partial != self.shown.partial {
+            self.shown = Arc::new(Shown { list, quiet, partial });
+        }
+    }
+
+    /// Calls the list partial from a process's first view, until it `reaches_most` replicas.
+    //= docs/protocol.md#rp-41
+    pub(crate) fn judge_start(&mut self, facts: &Facts, reaches_most: impl FnOnce() -> bool) {
+        if self.view.is_none() {
+            self.partial = Some((facts.me.id, facts.now + facts.timing().member_timeout * CUT_OFF));
+        }
+        self.partial.take_if(|_| reaches_most());
+    }
+
+    /// Whether former members are probably about to join this cluster.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn awaits_members(&self, now: Timestamp) -> bool {
+        now < self.settles_at
+            && self.held.iter().any(|it| self.doubts.of(&it.row.member.id).sign != Sign::Silent)
+    }
+
+    /// Holds the members that went without a sure reason. Returns whether the view is new.
+    fn follow_view(&mut self, facts: &Facts, changes: &[&ViewChange]) -> bool {
+        let (now, view, timing) = (facts.now, &facts.view, facts.timing());
+        let Some(old) = self.view.replace(Arc::clone(view)) else { return true };
+        if Arc::ptr_eq(&old, view) {
+            return false;
+        }
+        if old.cluster() != view.cluster() {
+            self.settles_at = now + timing.member_timeout * FOLLOWS;
+        }
+        // In a reunion they were all alive a moment ago, and hundreds take a while.
+        let is_reunion = view.cluster().is_older_than(old.cluster());
+        let expected_until = if is_reunion { self.settles_at } else { now + timing.removal_silence() };
+        for member in old.records_apart_from(view).filter(|it| !view.contains(&it.id)) {
+            if let Some((sign, place)) = self.sign_of(now, member, changes).zip(old.place(&member.id)) {
+                self.doubts.hold(now, member.id, sign);
+                self.held.push(Held {
+                    row: old.at(place).clone(),
+                    since: now,
+                    expected_until,
+                    kept_until: now,
+                });
+            }
+        }
+        if !self.held.is_empty() {
+            let names: BTreeSet<_> = view.records().map(|it| &it.name).collect();
+            let addresses: BTreeSet<_> = view.records().map(|it| canonical(it.endpoint.addr)).collect();
+            let is_back =
+                |it: &Member| names.contains(&it.name) || addresses.contains(&canonical(it.endpoint.addr));
+            let back = self.held.extract_if(.., |it| is_back(&it.row.member));
+            back.for_each(|it| self.doubts.forget(&it.row.member.id));
+            let excess = self.held.len().saturating_sub(MEMBERS_MAX);
+            self.held.drain(..excess).for_each(|it| self.doubts.forget(&it.row.member.id));
+        }
+        true
+    }
+
+    /// Returns what the departure of `member` says about it, or `None` if it is surely out.
+    fn sign_of(&self, now: Timestamp, member: &Member, changes: &[&ViewChange]) -> Option<Sign> {
+        let is_ordered = |change: &&ViewChange| {
+            change.left.iter().chain(change.expelled.iter().map(|it| &it.member)).any(|it| it.id == member.id)
+        };
+        if member.replica().is_some_and(|it| it.leaves) || changes.iter().any(is_ordered) {
+            return None;
+        }
+        match changes.iter().flat_map(|it| &it.crashed).find(|it| it.member.id == member.id) {
+            None => Some(Sign::Unknown),
+            Some(it) if it.evidence.verdict == Verdict::Silent => Some(Sign::Silent),
+            Some(it) if it.evidence.probe == Some(ProbeOutcome::Refused) => None,
+            // After a short partition, a cluster still lists the incarnations that have abandoned it.
+            Some(_) => {
+                (now < self.settles_at || self.doubts.fell_with_many(&member.id)).then_some(Sign::Answers)
+            }
+        }
+    }
+
+    /// Drops the held members for which no reason is left.
+    //= docs/protocol.md#rp-32
+    fn release(&mut self, facts: &Facts) {
+        let (now, t, doubts) = (facts.now, facts.timing().member_timeout, &mut self.doubts);
+        for held in self.held.iter().filter(|it| now >= it.expected_until) {
+            doubts.give_up(now, &held.row.member.id);
+        }
+        let fallen = doubts.count_fallen(facts, facts.view.len() + self.held.len());
+        // Those without a result may yet turn out to have fallen silent with the others.
+        let is_undecided = self.held.iter().any(|it| doubts.of(&it.row.member.id).sign == Sign::Unknown);
+        self.held.retain_mut(|held| {
+            let doubt = doubts.of(&held.row.member.id);
+            let mut is_with_many = doubt.fell_among.is_some_and(|size| fallen * 2 >= size);
+            // `planted!` lets a test inject a bug here.
+            planted!(SilentHalfIsDropped => is_with_many = false);
+            if is_with_many || doubt.sign != Sign::Silent {
+                held.kept_until = now + t;
+            }
+            // Each answer after a silence, and each silence after an answer, starts the time again.
+            let mut since = held.since.max(doubt.since);
+            planted!(FlapsDontRenewHold => since = held.since);
+            let limit = if doubt.fell_among.is_some() { CUT_OFF } else { FOLLOWS };
+            let stays = doubt.sign != Sign::Refuses
+                && now < since + t * limit
+                && (now < held.kept_until || is_undecided);
+            if !stays {
+                doubts.forget(&held.row.member.id);
+            }
+            stays
+        });
+    }
+}
