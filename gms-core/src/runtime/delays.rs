@@ -5,15 +5,14 @@
 //! are sampled when the loop runs anyway, so they cost no packet and no wake-up. The price is that the
 //! part of a delay before the next heartbeat goes unseen.
 //!
-//! The hard case is a restart of the seeds, which no timeout would have bridged. So a delay counts
-//! only once it has ended, and only if the cluster is still the same. An *outage*, such as a pulled
+//! The hard case is a restart or a new address, which no timeout would have bridged. So a delay counts
+//! only once it has ended, and only among the same incarnations. An *outage*, such as a pulled
 //! cable or a frozen host, does not count either: the timeout is there to detect it.
 
 use std::time::Duration;
 
 use crate::event::{Delays, State};
 use crate::facts::Facts;
-use crate::member::ClusterId;
 use crate::node::Node;
 use crate::seeds::SEEDS_MAX;
 use crate::seeds::quorum;
@@ -32,7 +31,8 @@ const SAMPLE_GAP: Duration = Duration::from_millis(5);
 /// The path to a majority at one moment.
 #[derive(Clone, Copy, Debug)]
 struct Sample {
-    cluster: ClusterId,
+    /// The sum of the ids of this member and the voters.
+    parties: u128,
     delay: Duration,
     round_trip: Duration,
     /// Whether the member is still waiting for a majority's heartbeats or acks.
@@ -96,8 +96,12 @@ impl DelayLog {
         }
         let Some(sample) = sample else { return };
         hour.round_trip = Some(hour.round_trip.unwrap_or(Duration::MAX).min(sample.round_trip));
-        let before = self.ongoing.take().filter(|it| it.cluster == sample.cluster);
-        let delay = before.map_or(sample.delay, |it| it.delay.max(sample.delay));
+        let delay = match self.ongoing.take() {
+            // That makes it an outage.
+            Some(before) if before.parties != sample.parties => Duration::MAX,
+            Some(before) => before.delay.max(sample.delay),
+            None => sample.delay,
+        };
         if sample.is_overdue {
             self.ongoing = Some(Sample { delay, ..sample });
         } else if delay > self.timeout {
@@ -146,8 +150,9 @@ impl Sample {
             times.sort_unstable();
             times[quorum::needed(facts.view.seats()) - 1]
         });
+        let ids = facts.view.holders().flatten().map(|it| it.id).chain([facts.me.id]);
         (delay < Duration::MAX).then(|| Self {
-            cluster: facts.view.cluster(),
+            parties: ids.map(|id| u128::from_le_bytes(*id.as_bytes())).fold(0, u128::wrapping_add),
             delay,
             round_trip,
             is_overdue: overdue > round_trip,
@@ -179,13 +184,12 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_restart_is_no_delay() {
-        for (last_cluster, expected) in [(1, 9000), (2, 2)] {
+    fn a_restart_is_no_delay() {
+        for (last_parties, expected) in [(1, 9000), (2, 2)] {
             let mut log = DelayLog { timeout: MS * 10_000, ..DelayLog::default() };
-            let samples = [(1, 2), (1, 2), (1, 4000), (1, 3900), (1, 9000), (last_cluster, 2)];
-            for (cluster, delay) in samples {
-                let cluster = ClusterId::from_bytes([cluster; 16]);
-                let sample = Sample { cluster, delay: MS * delay, round_trip: MS * 2, is_overdue: delay > 2 };
+            let samples = [(1, 2), (1, 2), (1, 4000), (1, 3900), (1, 9000), (last_parties, 2)];
+            for (parties, delay) in samples {
+                let sample = Sample { parties, delay: MS * delay, round_trip: MS * 2, is_overdue: delay > 2 };
                 log.record(at(0), MS, Some(sample));
             }
             assert_eq!(log.worst(at(0)).unwrap().to_majority, MS * expected);
@@ -195,7 +199,6 @@ mod tests {
     #[test]
     fn an_outage_is_neither_stall_nor_delay() {
         let mut log = DelayLog { timeout: MS * 5000, ..DelayLog::default() };
-        let cluster = ClusterId::from_bytes([1; 16]);
         for (now, stall, delay, is_overdue) in [
             (14_000, 14_000, 13_000, true),
             (14_001, 1, 2, false),
@@ -205,7 +208,7 @@ mod tests {
             log.record(
                 at(now),
                 MS * stall,
-                Some(Sample { cluster, delay: MS * delay, round_trip: MS, is_overdue }),
+                Some(Sample { parties: 1, delay: MS * delay, round_trip: MS, is_overdue }),
             );
         }
         let worst = log.worst(at(60_000)).unwrap();
