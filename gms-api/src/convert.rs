@@ -9,6 +9,7 @@ mod events;
 mod health;
 mod jobs;
 mod names;
+mod outsiders;
 mod removals;
 mod replicas;
 mod replies;

@@ -22,6 +22,8 @@ use timeout::TimeoutAdvice;
 
 /// Jobs that one problem names.
 const NAMED_MAX: usize = 5;
+/// The step for a job that has no host because its line is wrong.
+pub(crate) const CORRECT_CRONTAB: &str = "correct the crontab";
 
 words! {
     /// How a cluster is, in a word.
@@ -135,6 +137,8 @@ impl Health {
             history,
             replica,
             last_voters,
+            status: None,
+            refusal: None,
             now_ms,
         })
     }

@@ -12,7 +12,7 @@ pub use crate::membership::replicas::discovery::Listing;
 pub use crate::membership::replicas::lookups::{LOOKUP_TIMEOUT, LookupWork};
 pub use crate::membership::replicas::order::OrderRequest;
 pub use crate::membership::replicas::report::{
-    BootstrapError, BootstrapProgress, Census, Doubts, Meeting, ReplicaReport, Wait,
+    BootstrapError, BootstrapProgress, Census, Doubts, LoopbackName, Meeting, Outsiders, ReplicaReport, Wait,
 };
 pub use crate::membership::replicas::reunion::obstacle::Obstacle;
 pub use crate::membership::replicas::voters::choice::Electorate;

@@ -10,6 +10,7 @@ mod explain;
 mod file;
 mod jobs;
 mod line;
+mod refusals;
 mod roster;
 mod story;
 
@@ -79,6 +80,7 @@ struct Memory {
     members: BTreeMap<String, Story>,
     jobs: jobs::Jobs,
     roster: roster::Roster,
+    refusals: refusals::Refusals,
     /// The number of the view in which this member last joined.
     entered: Option<u64>,
     /// Counts events, to tell which story is the oldest.

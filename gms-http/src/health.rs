@@ -20,6 +20,7 @@ impl App {
         local.history = self.archive.turnover();
         local.lost = self.archive.lost();
         local.last_voters = self.archive.last_voters();
+        self.archive.add_refusals(&mut local);
         local.keys = self.extras.keys.iter().flat_map(|keys| keys.own()).collect();
         local.delays = self.control.delays();
         local.view.members_only = self.control.is_members_only();

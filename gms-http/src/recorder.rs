@@ -99,6 +99,7 @@ impl Recorder {
     /// evidence before [`Recorder::with_evidence`].
     pub fn describe(&mut self, stamped: &StampedEvent) -> Event {
         self.names.learn_event(&stamped.event);
+        self.archive.follow_refusals(&stamped.event);
         self.removals = Removals::default();
         if let Core::ViewInstalled(change) = &stamped.event {
             self.archive.follow_members(change, &stamped.me);

@@ -4,16 +4,17 @@
 //! members and jobs. A *survey* adds the other members' *reports* on their own links, disks and keys.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
-use gms_core::event::{self, Status};
+use gms_core::event::{self, JoinRefusal, Status};
 use gms_core::internal::{ReplicaReport, UNRESOLVED_ADVICE};
 use gms_core::roles::{Failover, Majority};
 
 use super::jobs::owners_by;
 use super::status::{is_members_only, seeds, view};
 use super::survey::{Findings, Report, Survey};
-use super::{replicas, variant_name};
-use crate::health::cluster;
+use super::{outsiders, replicas, variant_name};
+use crate::health::cluster::{self, JOIN_SILENT, KEPT_OUT};
 use crate::health::diagnosis::Facts;
 use crate::health::replicas::explain_wait;
 use crate::{CRONTAB_PREFIX, Grade, Health, History, Member, Outage, State, TimeoutAdvice, View, Warning};
@@ -51,6 +52,8 @@ pub struct LocalState {
     pub lost: Vec<String>,
     /// The member that last voted at each seed, unless it left as planned.
     pub last_voters: BTreeMap<String, String>,
+    /// Why it was last refused, while it waits to join.
+    pub refusal: Option<JoinRefusal>,
     /// The fingerprints of its cluster keys. It sends with the first.
     pub keys: Vec<String>,
     /// Its worst delays of the last day.
@@ -71,6 +74,7 @@ impl LocalState {
             history: History::default(),
             lost: Vec::new(),
             last_voters: BTreeMap::new(),
+            refusal: None,
             keys: Vec::new(),
             delays: None,
             replica: ReplicaReport::default(),
@@ -82,7 +86,14 @@ impl LocalState {
     pub fn add_replica(&mut self, report: ReplicaReport) {
         let view = &mut self.view;
         let mut problems = replicas::local_problems(&self.status, &report, view.members_only);
-        problems.extend(replicas::misfit(view, &report));
+        match replicas::misfit(view, &report) {
+            // A replica that waits has a problem for that.
+            Some(note) if note.kind == KEPT_OUT => {
+                view.notes.extend((!self.status.is_stale()).then_some(note))
+            }
+            problem => problems.extend(problem),
+        }
+        outsiders::add(view, &self.status, &report);
         // In front, because a report keeps only the first `REPORTED_MAX` problems.
         view.warnings.get_or_insert_default().splice(..0, problems);
         view.notes.extend(replicas::dead_end(&report));
@@ -100,6 +111,11 @@ impl LocalState {
             view.stale = Some(true);
         }
         self.replica = report;
+    }
+
+    /// Adds a joiner that has given up, because this member refused it.
+    pub fn add_refused(&mut self, at: SocketAddr, why: &JoinRefusal) {
+        self.view.notes.push(outsiders::refused(at, why));
     }
 
     /// The reply to another member's survey.
@@ -122,7 +138,8 @@ impl LocalState {
         let timeout_advice = if self.status.is_stale() { None } else { TimeoutAdvice::of(&found.delays) };
         view.notes.extend(timeout_advice.as_ref().and_then(|it| it.note(self.status.timing.member_timeout)));
         let (view, seeds, roles, now_ms) = (&view, &seeds(&self.status), &roles, self.now_ms);
-        let Self { history, replica, last_voters, .. } = self;
+        let Self { history, replica, .. } = self;
+        let last_voters = &found.last_voters.into_iter().chain(self.last_voters.clone()).collect();
         let mut health = Health::undiagnosed(view, seeds, roles, history, now_ms);
         if health.health == Grade::NoMajority && view.voters.is_some() {
             explain_wait(&self.status.me, view, seeds, replica, &mut health.problems);
@@ -136,6 +153,8 @@ impl LocalState {
             history,
             replica,
             last_voters,
+            status: Some(&self.status),
+            refusal: self.refusal.as_ref(),
             now_ms,
         })
     }
@@ -187,10 +206,14 @@ impl LocalState {
         let mut unheard: Vec<_> = view.members.iter().filter(is_unheard).collect();
         unheard.sort_by_key(|it| it.seed.is_none());
         let unheard = unheard.iter().take(REPORTED_MAX).map(|it| it.name.clone()).collect();
-        let notes = view.notes.iter().filter(|it| it.kind == PRIORITY_LOWERED).cloned().collect();
+        let is_shared = |it: &&Warning| [PRIORITY_LOWERED, JOIN_SILENT, KEPT_OUT].contains(&it.kind.as_str());
+        let notes = view.notes.iter().filter(is_shared).cloned().collect();
+        let mut last_voters = self.last_voters.clone();
+        last_voters.retain(|seed, _| view.seeds.iter().any(|it| it.name == *seed && it.member.is_none()));
         Report {
             state: view.state.clone(),
             notes,
+            last_voters,
             unheard,
             problems,
             keys: self.keys.clone(),

@@ -7,11 +7,12 @@
 //! the first seat is *personal*: it belongs to a replica instead of an address. So the list of seats
 //! decides which words and advice apply, and not the flag.
 
-use gms_core::event::{Reunion, SeedAnswer, Status};
+use gms_core::event::{Misfit, Reunion, SeedAnswer, Status};
 use gms_core::internal::{self, ReplicaReport, ReplicaSetup};
 use gms_core::member::Member;
 use gms_core::view::View;
 
+use crate::health::cluster::{KEPT_OUT, SAME_KEY};
 use crate::values::some;
 use crate::values::whole_millis;
 use crate::{Voters, Warning};
@@ -65,7 +66,7 @@ pub(super) fn local_problems(status: &Status, report: &ReplicaReport, members_on
     problems
 }
 
-/// Returns the problem with a listed process whose settings keep it out of this replica's cluster.
+/// Names a listed process whose settings keep it out of this replica's cluster. `KEPT_OUT` is only a note.
 pub(super) fn misfit(view: &crate::View, report: &ReplicaReport) -> Option<Warning> {
     let has_other_mode = |answer: &SeedAnswer| matches!(answer, SeedAnswer::OtherCluster(name) if internal::plain_name(name).unwrap_or(name) == view.cluster);
     if let Some((at, _)) = report.misfits.iter().find(|(_, answer)| has_other_mode(answer)) {
@@ -78,8 +79,11 @@ pub(super) fn misfit(view: &crate::View, report: &ReplicaReport) -> Option<Warni
     // Any other replica with a wrong key waits, and says so. This one would seem healthy all alone.
     let (at, answer) = report.misfits.first()?;
     let what = format!("--join leads to {at}, which {answer}, so the list lacks it.");
-    let next = "give all replicas the same settings; gms doctor finds the difference";
-    view.members_only.then(|| Warning::new("seed_misfit", what, next))
+    let next = match answer {
+        SeedAnswer::Misfit(Misfit::Key) => SAME_KEY,
+        _ => "give all replicas the same settings; gms doctor finds the difference",
+    };
+    Some(Warning::new(if view.members_only { "seed_misfit" } else { KEPT_OUT }, what, next))
 }
 
 /// Returns a note if nobody could join. It is no problem, because newcomers may get another `--join`.

@@ -40,6 +40,9 @@ pub(super) struct Report {
     /// Its notes that concern the whole cluster.
     #[serde(default)]
     pub(super) notes: Vec<Warning>,
+    /// Who last voted at each vacant seed. A member that has restarted since may not know.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) last_voters: BTreeMap<String, String>,
     /// The fingerprints of its cluster keys. It sends with the first.
     pub(super) keys: Vec<String>,
     pub(super) delays: Option<Delays>,
@@ -152,6 +155,7 @@ impl Survey {
         let others = &reports[1..];
         found.problems = keys_differ(&reports).into_iter().chain(remote_problems(own, others)).collect();
         found.notes = remote_notes(others);
+        found.last_voters = others.iter().flat_map(|(_, it)| it.last_voters.clone()).collect();
         found.delays = reports.iter().filter_map(|(by, it)| Some((by.name.clone(), it.delays?))).collect();
         found.unchecked = (!unchecked.is_empty()).then(|| self.note(status, &unchecked));
         found
@@ -237,6 +241,8 @@ pub(super) struct Findings {
     pub(super) problems: Vec<Warning>,
     /// The other members' notes.
     pub(super) notes: Vec<Warning>,
+    /// Who last voted at each vacant seed, as the other members remember it.
+    pub(super) last_voters: BTreeMap<String, String>,
     /// The delays of each member that has measured some.
     pub(super) delays: Vec<(String, Delays)>,
     /// A note that names the unchecked members.

@@ -5,13 +5,15 @@
 //! which choose their own voters.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::net::SocketAddr;
 
 use gms_core::event::Misfit;
 use jiff::Timestamp;
 
 use crate::members::WITHHOLDS;
 use crate::values::whole_millis;
-use crate::{AnswerKind, History, Member, MemberStatus, Seeds, State, View, Warning};
+use crate::{AnswerKind, History, Member, MemberStatus, PastView, Seeds, State, View, Warning};
 
 /// Loss at which a link is a problem: the same as for the event `link_degraded`.
 const BAD_LOSS: f64 = 0.2;
@@ -20,6 +22,15 @@ pub const MISSED_FOR: u64 = 3600;
 /// A member flaps if it has failed this often within `FLAPS_WITHIN` member timeouts.
 const FLAPS: usize = 3;
 const FLAPS_WITHIN: u32 = 12;
+/// The note on listed addresses at which no replica answers.
+pub(crate) const JOIN_SILENT: &str = "join_silent";
+/// The note on a process that was started, but does not get into the cluster.
+pub(crate) const KEPT_OUT: &str = "joiner_kept_out";
+pub(crate) const SAME_KEY: &str =
+    "give all hosts the same --key file, and reload it with SIGHUP; gms key status compares the keys";
+/// The step after [`on_loopback`].
+pub(crate) const LEAVE_LOOPBACK: &str =
+    "restart it without that address in --bind or --advertise; if neither has it, bring its network up";
 
 /// Adds any problem with this member's own state. Returns whether it is *stuck*: without a working majority.
 pub(super) fn standing(view: &View, problems: &mut Vec<Warning>) -> bool {
@@ -137,6 +148,8 @@ pub(super) fn missing_seeds(
             )
         } else if seed.misfit {
             format!("give {name} and this member the same --join, --cluster and --transport")
+        } else if seed.kind() == Some(AnswerKind::Running) && seed.member.is_none() && !is_stuck {
+            let_join(name.rsplit(':').next().unwrap_or_default())
         } else if seed.answer.is_some() && seed.kind() == Some(AnswerKind::Running) {
             check_ports(name, &view.me)
         } else if seed.kind() == Some(AnswerKind::Silent) && seed.member.is_none() {
@@ -183,6 +196,19 @@ fn way_out(seeds: &Seeds) -> &'static str {
     }
 }
 
+pub(crate) fn on_loopback(me: &str, own: SocketAddr) -> String {
+    format!("{me} uses the address {}, which other hosts can't reach.", own.ip())
+}
+
+pub(crate) fn open_port(port: impl Display) -> String {
+    format!("open port {port} for UDP and TCP")
+}
+
+/// The step for a process that answers a working cluster, but does not join it.
+pub(crate) fn let_join(port: impl Display) -> String {
+    format!("{} on both sides, unless gms status there names another cause", open_port(port))
+}
+
 pub(super) fn check_ports(others: &str, me: &str) -> String {
     format!("check that UDP and TCP pass both ways between {others} and {me}")
 }
@@ -218,13 +244,29 @@ pub(crate) fn missing_members(view: &View, history: &History, now_ms: u64, probl
 
 /// Returns the members that have failed lately and are not back, oldest first, each with the seconds since.
 pub(super) fn failed<'a>(view: &View, history: &'a History, now_ms: u64) -> Vec<(&'a str, u64)> {
+    not_back(view, history, now_ms, |past| &past.changes.crashed)
+}
+
+/// The same for those that were gone when this member joined again. No majority may have seen them fail.
+pub(super) fn vanished<'a>(view: &View, history: &'a History, now_ms: u64) -> Vec<(&'a str, u64)> {
+    not_back(view, history, now_ms, |past| {
+        if past.changes.joined.contains(&past.me) { past.changes.gone.as_slice() } else { &[] }
+    })
+}
+
+fn not_back<'a>(
+    view: &View,
+    history: &'a History,
+    now_ms: u64,
+    lost_in: fn(&PastView) -> &[String],
+) -> Vec<(&'a str, u64)> {
     let mut missing: Vec<(&str, u64)> = Vec::new();
     for past in &history.views {
         let Ok(at) = past.at.parse::<Timestamp>() else { continue };
         let (changes, ago) = (&past.changes, now_ms.saturating_add_signed(-at.as_millisecond()) / 1000);
         // A later join or departure replaces the earlier failure.
         missing.retain(|(name, _)| !changes.joined.iter().chain(changes.departed()).any(|it| it == name));
-        missing.extend(changes.crashed.iter().map(|name| (name.as_str(), ago)));
+        missing.extend(lost_in(past).iter().map(|name| (name.as_str(), ago)));
         // With `gms remove`, an operator has given the member up.
         for removal in past.commands.iter().filter(|it| it.command == "remove") {
             missing.retain(|(name, _)| removal.member.as_deref() != Some(name));

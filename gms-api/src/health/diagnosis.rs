@@ -9,10 +9,13 @@
 //! problem that no rule takes is its own cause, so grouping hides nothing.
 
 mod hosts;
+mod jobs;
+mod joining;
 mod majority;
 
 use std::collections::BTreeMap;
 
+use gms_core::event::{JoinRefusal, Status};
 use gms_core::internal::ReplicaReport;
 use gms_core::roles::label;
 use serde::{Deserialize, Serialize};
@@ -63,6 +66,10 @@ pub(crate) struct Facts<'a> {
     pub(crate) replica: &'a ReplicaReport,
     /// The member that last voted at each seed.
     pub(crate) last_voters: &'a BTreeMap<String, String>,
+    /// Absent if `gms` judges an older member by its answers.
+    pub(crate) status: Option<&'a Status>,
+    /// Why the member was last refused, while it waits to join.
+    pub(crate) refusal: Option<&'a JoinRefusal>,
     pub(crate) now_ms: u64,
 }
 
@@ -77,12 +84,18 @@ impl Health {
         let mut grouping = Grouping::new(&self);
         // The widest causes come first, so that they get their symptoms.
         majority::lost(facts, &mut grouping);
-        majority::not_joined(facts, &mut grouping);
+        joining::not_joined(facts, &mut grouping);
+        joining::founded_on_loopback(facts, &mut grouping);
         hosts::removed(facts, &mut grouping);
+        hosts::vacant(facts, &mut grouping);
+        hosts::kept_out(&mut grouping);
         hosts::unreplaced(facts, &mut grouping);
         hosts::suspected(facts, &mut grouping);
         hosts::bad_links(facts, &mut grouping);
+        hosts::closed_protocol(facts, &mut grouping);
         hosts::bad_disks(&mut grouping);
+        jobs::ownerless(facts, &mut grouping);
+        jobs::alike(&mut grouping);
         Self { diagnosis: Some(grouping.finish(&self, Some(facts))), ..self }
     }
 }
@@ -134,7 +147,8 @@ impl<'a> Grouping<'a> {
         let Self { mut causes, mut notes, .. } = self;
         // Problems are ordered worst first, and every cause has at least one.
         causes.sort_by_key(|cause| cause.problems[0]);
-        if !health.draining.is_empty() {
+        // Drained jobs have a cause that says so.
+        if !health.draining.is_empty() && !health.jobs.contains_key("drained") {
             let what = format!("A drain keeps new work away from {}.", some(health.draining.iter().cloned()));
             notes.push(Warning::new("draining", what, "when the maintenance is over, run gms undrain there"));
         }

@@ -127,15 +127,17 @@ pub(super) fn missing_voters(view: &View, voters: &Voters, seeds: &Seeds) -> Vec
     problems
 }
 
-/// Returns one note for all members that have failed lately.
-pub(super) fn failed_members(view: &View, history: &History, now_ms: u64) -> Option<Warning> {
-    let failed = cluster::failed(view, history, now_ms);
-    let names: Vec<_> = failed.iter().rev().take(NAMED_MAX).map(|(name, _)| *name).collect();
-    let next = format!("if you did not expect that, see gms why {}", names.first()?);
-    let more = if failed.len() > NAMED_MAX { " and others" } else { "" };
-    Some(Warning::new(
-        "member_missing",
-        format!("{}{more} failed within the last hour.", names.join(", ")),
-        next,
-    ))
+/// Returns one note for all members that have failed lately, and one for those that an outage has taken.
+pub(super) fn failed_members(view: &View, history: &History, now_ms: u64) -> impl Iterator<Item = Warning> {
+    let note = |lost: Vec<(&str, u64)>, how: &str| {
+        let names: Vec<_> = lost.iter().rev().take(NAMED_MAX).map(|(name, _)| *name).collect();
+        let next = format!("if you did not expect that, see gms why {}", names.first()?);
+        let more = if lost.len() > NAMED_MAX { " and others" } else { "" };
+        let what = format!("{}{more} {how} within the last hour.", names.join(", "));
+        Some(Warning::new("member_missing", what, next))
+    };
+    // The survivors are still on their way while a cluster is new.
+    let vanished = note(cluster::vanished(view, history, now_ms), "went missing in an outage")
+        .filter(|_| view.state == State::Member);
+    note(cluster::failed(view, history, now_ms), "failed").into_iter().chain(vanished)
 }

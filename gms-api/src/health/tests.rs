@@ -230,10 +230,10 @@ fn a_restarted_voter_is_told_to_wait() {
         let health = with_roles(view("joining"), json!({ "seeds": seeds }), json!([]));
         health.to_diagnosis().causes.into_iter().map(|it| it.next).collect::<Vec<_>>()
     };
-    for restarted in [1, 2] {
-        assert_eq!(steps(restarted), ["gms wait; if this lasts, run gms doctor, and read this member's log"]);
+    let step = "gms wait; if this lasts, open port 1 for UDP and TCP on all hosts; gms doctor tests both";
+    for restarted in [0, 1, 2] {
+        assert_eq!(steps(restarted), [step]);
     }
-    assert_eq!(steps(0), ["open that port for UDP and TCP; gms doctor tests both"]);
 }
 
 #[test]

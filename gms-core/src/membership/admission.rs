@@ -351,6 +351,10 @@ impl Admission {
             QueueAction::Refused(rejection) => {
                 let mut candidate = self.queue.remove(index);
                 candidate.stop(out);
+                // That joiner exits, so it can't tell status itself.
+                if matches!(rejection, JoinRefusal::NameInUse(_)) {
+                    self.report_rejection(&candidate.member, &rejection, out);
+                }
                 reject(candidate.reply, candidate.member.id.short(), rejection, out);
             }
         }

@@ -24,6 +24,7 @@ pub(crate) mod discovery;
 pub(crate) mod founding;
 pub(crate) mod lookups;
 pub(crate) mod order;
+pub(crate) mod outsiders;
 pub(crate) mod report;
 pub(crate) mod reunion;
 mod roll_call;

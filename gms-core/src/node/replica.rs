@@ -27,8 +27,9 @@ use crate::membership::replicas::discovery::{Discovery, Listing, Response, clust
 use crate::membership::replicas::founding::{Founding, Permission, Situation};
 use crate::membership::replicas::lookups::USUAL_DNS_LAG;
 use crate::membership::replicas::order::OrderRequest;
+use crate::membership::replicas::outsiders::OutsiderLog;
 use crate::membership::replicas::report::{
-    BootstrapError, BootstrapProgress, Census, Doubts, ReplicaReport, Wait,
+    BootstrapError, BootstrapProgress, Census, Doubts, LoopbackName, ReplicaReport, Wait,
 };
 use crate::membership::replicas::reunion::{Meetings, obstacle};
 use crate::membership::seed_table::{Channel, SeedTable};
@@ -67,6 +68,7 @@ pub(crate) struct Replica {
     pub(super) next_round_at: Timestamp,
     /// Since when DNS has left this replica out.
     unlisted_since: Option<Timestamp>,
+    outsiders: OutsiderLog,
 }
 
 impl Replica {
@@ -84,6 +86,7 @@ impl Replica {
             pending: None,
             next_round_at: Timestamp::ZERO,
             unlisted_since: None,
+            outsiders: OutsiderLog::default(),
         }
     }
 
@@ -91,6 +94,7 @@ impl Replica {
     pub(super) fn remember(&mut self, member: &InView) {
         self.discovery.remember(member.facts.others().map(|m| m.endpoint.addr));
         self.founding.handle_view();
+        self.outsiders = OutsiderLog::default();
         self.meetings = Meetings::default();
         //= docs/protocol.md#rp-26
         if let Some(winner) = member.yields_to {
@@ -107,6 +111,11 @@ impl Replica {
 
     pub(crate) fn has_order(&self, now: Timestamp) -> bool {
         self.founding.has_order(now)
+    }
+
+    fn loopback_name(&self) -> Option<LoopbackName> {
+        let name = LoopbackName::find(&self.setup.hosts, self.discovery.listed())?;
+        self.discovery.responses().next().is_none().then_some(name)
     }
 
     fn census(&self) -> Census {
@@ -464,6 +473,8 @@ impl Node {
                     census,
                     misfits,
                     refused,
+                    answers: replica.discovery.answers(),
+                    loopback: replica.loopback_name(),
                     ..ReplicaReport::default()
                 });
             }
@@ -479,6 +490,9 @@ impl Node {
             census: None,
             refused: Vec::new(),
             unresolved: Vec::new(),
+            answers: Vec::new(),
+            outsiders: replica.outsiders.report(),
+            loopback: replica.loopback_name().filter(|_| member.facts.view.len() == 1),
             is_dead_end: replica.discovery.is_dead_end(now, member.facts.timing().member_timeout, lag),
             is_unlisted: replica.unlisted_since.zip(replica.setup.trust_dns).is_some_and(is_overdue),
             second_cluster: second.map(|(addr, _)| addr),

@@ -14,6 +14,7 @@ use gms_core::roles::{
 use gms_core::view::View;
 
 use super::{crontab, words};
+use crate::health::CORRECT_CRONTAB;
 use crate::values::{some, whole_millis};
 use crate::{CRONTAB_PREFIX, Warning};
 
@@ -86,7 +87,7 @@ impl Problems {
             }
             JobState::Drained => ownerless("its candidates are drained", "run gms undrain on one of them"),
             JobState::Orphaned if let Some(mistake) = wrong_line(view, job) => {
-                warning("job_ownerless", &format!("{name} does not run: {mistake}"), "correct the crontab")
+                warning("job_ownerless", &format!("{name} does not run: {mistake}"), CORRECT_CRONTAB)
             }
             JobState::Orphaned => {
                 let last =

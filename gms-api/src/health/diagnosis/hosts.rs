@@ -1,7 +1,9 @@
 //! The causes that lie with one host: it has failed, or its links or its disk have.
 //!
-//! The jobs that suffer from a lost host keep their own problems, because each has its own way out.
+//! The jobs that suffer from a lost host have their own causes, because they have another way out.
 //! A *seed* is a voter's fixed address. *Replicas* have none, and give a lost vote to a *spare* member.
+
+use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 
@@ -9,6 +11,8 @@ use super::{Facts, Grouping, port, span};
 use crate::health::{NAMED_MAX, cluster};
 use crate::values::some;
 use crate::{AnswerKind, Seed, Verdict, Warning};
+
+const NEEDS_BOTH: &str = "They stay in contact over the other protocol, but a restarted member needs both.";
 
 /// Members were removed as failed. A voter among them also leaves its seed unanswered.
 pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
@@ -70,6 +74,32 @@ pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     });
 }
 
+/// A voter is missing whose failure this member has not seen, as when the cluster has started again since.
+pub(super) fn vacant(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
+    for problem in grouping.find(&["seed_missing"]) {
+        let is_vacant = |it: &&Seed| it.member.is_none() && problem.concerns(&it.name);
+        let Some(seed) = facts.seeds.seeds.iter().find(is_vacant) else { continue };
+        let (mut summary, mut details, next) = problem.words();
+        if let Some(name) = facts.voter_at(seed) {
+            details.push(std::mem::replace(&mut summary, format!("{name} has not come back.")));
+        }
+        if !is_running(seed) {
+            details.push("If it runs, gms status there says what keeps it out.".into());
+        }
+        grouping.add((summary, details, next), |it| it == problem);
+    }
+}
+
+/// Replicas are too few because some can't join. Starting more of them would not help.
+pub(super) fn kept_out(grouping: &mut Grouping<'_>) {
+    if let [problem] = grouping.find(&["too_few_voters"])[..]
+        && let Some(place) = grouping.notes.iter().position(|it| it.kind == cluster::KEPT_OUT)
+    {
+        let note = grouping.notes.remove(place);
+        grouping.add((note.what, vec![problem.what.clone()], note.next), |it| it == problem);
+    }
+}
+
 /// A replica has failed, and no spare can take its vote.
 pub(super) fn unreplaced(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     let (Some(voters), [problem]) = (&facts.view.voters, &grouping.find(&["too_few_voters"])[..]) else {
@@ -83,9 +113,7 @@ pub(super) fn unreplaced(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     }
     let Some(summary) = removal(facts, name) else { return };
     let (left, wanted) = (voters.members.len(), voters.wanted);
-    let mut details = vec![format!("Only {left} of {wanted} voters are left, so {}.", margin(facts))];
-    // Its replacement may run already, with a wrong setting.
-    details.extend(facts.replica.misfits.iter().map(|(at, answer)| format!("{at} {answer}.")));
+    let details = vec![format!("Only {left} of {wanted} voters are left, so {}.", margin(facts))];
     grouping.add((summary, details, problem.next.clone()), |it| it == *problem);
     grouping.notes.retain(|it| !it.is(&["member_missing"]));
 }
@@ -131,7 +159,7 @@ pub(super) fn bad_links(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
             grouping.find(&[code]).into_iter().filter(|it| is_alike(it)).map(|it| &it.about[..2]).collect();
         let peers_of = |host: &String| {
             let ends = links.iter().filter(|ends| ends.contains(host)).copied().flatten();
-            ends.filter(|it| *it != host).cloned().collect::<std::collections::BTreeSet<_>>()
+            ends.filter(|it| *it != host).cloned().collect::<BTreeSet<_>>()
         };
         // Blame the host with the most bad links, if it has at least two.
         let hosts = links.iter().copied().flatten().map(|host| (host, peers_of(host)));
@@ -148,9 +176,7 @@ pub(super) fn bad_links(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         let words = match protocol {
             Some(protocol) => (
                 format!("{protocol} does not work between {host} and {peers}."),
-                vec![
-                    "They stay in contact over the other protocol, but a restarted member needs both.".into(),
-                ],
+                vec![NEEDS_BOTH.into()],
                 format!(
                     "open port {} for {protocol} on {host}, in both directions; gms doctor there tests it",
                     port(&member.addr)
@@ -166,6 +192,21 @@ pub(super) fn bad_links(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
             ),
         };
         grouping.add(words, |it| is_alike(it) && it.concerns(host));
+    }
+}
+
+/// One protocol fails on links that share no host, as when all have the same firewall.
+pub(super) fn closed_protocol(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
+    for protocol in ["TCP", "UDP"] {
+        let is_alike =
+            |it: &Warning| it.kind == "one_channel" && it.about.get(2).is_some_and(|it| it == protocol);
+        let links: Vec<_> = grouping.find(&["one_channel"]).into_iter().filter(|it| is_alike(it)).collect();
+        let [first, _, ..] = links[..] else { continue };
+        let Some(member) = facts.member(&first.about[0]) else { continue };
+        let hosts: BTreeSet<_> = links.iter().flat_map(|it| &it.about[..2]).cloned().collect();
+        let summary = format!("{protocol} does not work between {}.", some(hosts.into_iter()));
+        let next = format!("open port {} for {protocol} on each; gms doctor tests it", port(&member.addr));
+        grouping.add((summary, vec![NEEDS_BOTH.into()], next), is_alike);
     }
 }
 

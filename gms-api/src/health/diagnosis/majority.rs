@@ -7,8 +7,10 @@
 //! A `Seed` stands for one vote. A *misfit* answers, but has other settings, such as another key.
 //! If `view.voters` is set, the members are *replicas*, which choose their own voters.
 
+use std::net::SocketAddr;
+
 use gms_core::event::{Misfit, SeedAnswer};
-use gms_core::internal::Wait;
+use gms_core::internal::{ReplicaSetup, Wait, bootstrap_advice};
 
 use super::{Facts, Grouping, Words, hosts, port, span};
 use crate::health::{cluster, replicas};
@@ -17,8 +19,6 @@ use crate::{AnswerKind, Member, Seed, State, Warning};
 
 /// Up to this size, every member sends heartbeats to every other.
 const ALL_HEARD_MAX: usize = 32;
-const SAME_KEY: &str =
-    "give all hosts the same --key file, and reload it with SIGHUP; gms key status compares the keys";
 
 /// A member of a cluster has lost contact with most voters.
 pub(super) fn lost(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
@@ -50,7 +50,8 @@ pub(super) fn lost(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     let blames_voters = cut_off.is_none();
     let is_named =
         |it: &Warning| down.iter().filter_map(|seed| facts.voter_at(seed)).any(|name| it.concerns(name));
-    grouping.add(cut_off.unwrap_or_else(|| voters_down(facts, &down)), |it| match it.kind.as_str() {
+    let words = cut_off.or_else(|| votes_lost(facts, &down, grouping));
+    grouping.add(words.unwrap_or_else(|| voters_down(facts, &down)), |it| match it.kind.as_str() {
         "no_majority" | "needs_bootstrap" | "seed_missing" => true,
         // Members without a majority suspect each other, although they hear each other.
         "member_suspected" => {
@@ -71,6 +72,7 @@ fn cut_off(facts: &Facts<'_>) -> Option<Words> {
     let peers: Vec<_> = view.members.iter().filter(|it| it.name != view.me).filter(is_expected).collect();
     let answers = |seed: &Seed| matches!(seed.kind(), Some(AnswerKind::Refused | AnswerKind::Running));
     let has_any_answer = seeds.seeds.iter().any(|it| answers(it) || it.misfit)
+        || !replica.answers.is_empty()
         || !replica.refused.is_empty()
         || !replica.misfits.is_empty();
     // With one peer, either end is as likely to be lost.
@@ -90,6 +92,38 @@ fn cut_off(facts: &Facts<'_>) -> Option<Words> {
     ))
 }
 
+/// Returns the summary, details and next step if replicas have restarted without their votes, so that
+/// the other missing voters can't make a majority either.
+fn votes_lost(facts: &Facts<'_>, down: &[&Seed], grouping: &Grouping<'_>) -> Option<Words> {
+    let (quorum, lost) = (&facts.view.quorum, down.iter().filter(|it| has_lost_vote(facts, it)).count());
+    let vacant = down.iter().filter(|it| it.member.is_none()).count();
+    if lost == 0
+        || lost + vacant + quorum.needed <= quorum.seeds
+        || grouping.find(&["needs_bootstrap"]).is_empty()
+    {
+        return None;
+    }
+    let may_vote = ReplicaSetup::voters_of(&facts.status?.me) != Some(0);
+    Some((
+        format!("{lost} of {} voters restarted without their state, so {}.", quorum.seeds, effect(facts)),
+        down.iter().map(|seed| evidence(facts, seed)).collect(),
+        bootstrap_advice(may_vote, facts.replica.has_silent()),
+    ))
+}
+
+/// Whether a new replica answers at the address of a voter that is down.
+fn has_lost_vote(facts: &Facts<'_>, seed: &Seed) -> bool {
+    address(facts, seed).is_some_and(|at| facts.replica.answers.contains(&(at, SeedAnswer::NotInCluster)))
+}
+
+fn address(facts: &Facts<'_>, seed: &Seed) -> Option<SocketAddr> {
+    facts.member(seed.member.as_ref()?)?.addr.parse().ok()
+}
+
+const fn effect(facts: &Facts<'_>) -> &'static str {
+    if facts.roles.roles.is_empty() { "the member list can't change" } else { "no job can run" }
+}
+
 /// Returns the summary, details and next step that blame the voters in `down`.
 fn voters_down(facts: &Facts<'_>, down: &[&Seed]) -> Words {
     let (view, all) = (facts.view, facts.view.quorum.seeds);
@@ -101,12 +135,17 @@ fn voters_down(facts: &Facts<'_>, down: &[&Seed]) -> Words {
     // A partition also silences the voters.
     let may_run = down.iter().any(|seed| seed.member.is_some() && !refuses(facts, seed));
     let (state, verb) = if may_run { ("down or cut off", "start or reconnect") } else { ("down", "start") };
-    let effect = if facts.roles.roles.is_empty() { "the member list can't change" } else { "no job can run" };
+    let effect = effect(facts);
     // How many voters must return for a majority.
     let which = match (view.quorum.needed + down.len()).saturating_sub(all) {
         _ if down.len() == 1 => "it".into(),
         // The cluster resumes soonest with a voter that it has not removed.
-        1 => match down.iter().filter_map(|seed| seed.member.as_ref()).collect::<Vec<_>>()[..] {
+        1 => match down
+            .iter()
+            .filter(|it| !has_lost_vote(facts, it))
+            .filter_map(|it| it.member.as_ref())
+            .collect::<Vec<_>>()[..]
+        {
             [name] => name.clone(),
             _ => String::from("one of them"),
         },
@@ -129,20 +168,25 @@ fn voters_down(facts: &Facts<'_>, down: &[&Seed]) -> Words {
 fn evidence(facts: &Facts<'_>, seed: &Seed) -> String {
     let name = facts.voter_at(seed);
     if let Some(Member { name, addr, silent_for_ms, .. }) = name.and_then(|name| facts.member(name)) {
-        return if refuses(facts, seed) {
+        return if has_lost_vote(facts, seed) {
+            format!("{name} ({addr}) has given way to a replica without its vote.")
+        } else if refuses(facts, seed) {
             format!("{name} ({addr}) refuses connections: its process has probably ended.")
         } else {
             format!("{name} ({addr}) has been silent for {}.", span(*silent_for_ms))
         };
     }
-    name.and_then(|name| hosts::removal(facts, name)).unwrap_or_else(|| answer(seed))
+    name.and_then(|name| hosts::removal(facts, name)).unwrap_or_else(|| answer(facts, seed))
 }
 
-fn answer(seed: &Seed) -> String {
+/// What a seed answers, with the name of its last voter.
+pub(super) fn answer(facts: &Facts<'_>, seed: &Seed) -> String {
     if replicas::is_personal_seat(&seed.name) {
         return "One voter was removed earlier, and not replaced.".into();
     }
-    format!("{} {}.", seed.name, seed.answer.as_deref().unwrap_or("is not in contact"))
+    let who =
+        facts.voter_at(seed).map_or_else(|| seed.name.clone(), |name| format!("{name} ({})", seed.name));
+    format!("{who} {}.", seed.answer.as_deref().unwrap_or("is not in contact"))
 }
 
 fn is_down(facts: &Facts<'_>, seed: &Seed) -> bool {
@@ -153,7 +197,7 @@ fn is_down(facts: &Facts<'_>, seed: &Seed) -> bool {
 }
 
 fn refuses(facts: &Facts<'_>, seed: &Seed) -> bool {
-    let addr = seed.member.as_ref().and_then(|name| facts.member(name)?.addr.parse().ok());
+    let addr = address(facts, seed);
     seed.kind() == Some(AnswerKind::Refused) || addr.is_some_and(|addr| facts.replica.refused.contains(&addr))
 }
 
@@ -167,7 +211,7 @@ fn is_silent(Facts { view, .. }: &Facts<'_>, member: &Member) -> bool {
 }
 
 /// Voters answer, but with other settings. Returns whether that is so.
-fn other_settings(facts: &Facts<'_>, grouping: &mut Grouping<'_>) -> bool {
+pub(super) fn other_settings(facts: &Facts<'_>, grouping: &mut Grouping<'_>) -> bool {
     let (me, problems) = (&facts.view.me, grouping.find(&["seed_misfit"]));
     let misfits: Vec<_> = facts.seeds.seeds.iter().filter(|it| it.misfit).collect();
     // This member had a majority. If the voters that still fit could form one, it is not the odd one.
@@ -185,11 +229,11 @@ fn other_settings(facts: &Facts<'_>, grouping: &mut Grouping<'_>) -> bool {
     let (words, named) = if !other_key.is_empty() {
         let summary = format!("{me} is shut out, because the cluster keys differ.");
         let details = vec![format!("Another key is in use at {}.", some(other_key.iter().cloned()))];
-        ((summary, details, SAME_KEY.into()), other_key)
+        ((summary, details, cluster::SAME_KEY.into()), other_key)
     } else if let (Some(first), Some(problem)) = (misfits.first(), problems.first()) {
         let alike = misfits.iter().filter(|it| it.kind() == first.kind());
         let summary = format!("{me} is shut out, because its settings or its network don't fit the voters'.");
-        let (details, named) = alike.map(|it| (answer(it), it.name.clone())).unzip();
+        let (details, named) = alike.map(|it| (answer(facts, it), it.name.clone())).unzip();
         ((summary, details, problem.next.clone()), named)
     } else {
         return false;
@@ -199,71 +243,4 @@ fn other_settings(facts: &Facts<'_>, grouping: &mut Grouping<'_>) -> bool {
             || it.is(&["seed_misfit"]) && named.iter().any(|name| it.concerns(name))
     });
     true
-}
-
-/// The member is in no cluster yet.
-pub(super) fn not_joined(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
-    let Facts { view, replica, .. } = facts;
-    if view.state != State::Joining || other_settings(facts, grouping) {
-        return;
-    }
-    if view.voters.is_none() {
-        if let Some(words) = waits_for_seeds(facts) {
-            grouping.add(words, |it| it.is(&["not_joined", "seed_missing"]));
-        }
-    } else if let (Some(why), Some(census), [problem]) =
-        (replica.explain_wait(), &replica.census, &grouping.find(&["needs_bootstrap"])[..])
-    {
-        let summary = format!("{} waits for a cluster to start: {why}.", view.me);
-        // A refused connection shows that the host is up and reachable.
-        let is_early = replica.waits_for == Some(Wait::NoCluster) && !replica.refused.is_empty();
-        let next = format!("{}{}", if is_early { "start the other replicas; or " } else { "" }, problem.next);
-        grouping.add((summary, vec![census.to_string()], next), |it| it == *problem);
-    }
-}
-
-/// Explains why a member with fixed seeds can't join, from what each seed answered.
-fn waits_for_seeds(facts: &Facts<'_>) -> Option<Words> {
-    let (me, quorum, waiting) = (&facts.view.me, &facts.view.quorum, facts.waiting_voters());
-    let missing: Vec<_> = facts.seeds.seeds.iter().filter(|it| it.waits != Some(true)).collect();
-    let port = port(&missing.first()?.name);
-    let has = |kind: AnswerKind| missing.iter().any(|it| it.kind().as_ref() == Some(&kind));
-    let mut details: Vec<_> = missing.iter().map(|it| answer(it)).collect();
-    let running = waiting + missing.iter().filter(|it| it.kind() == Some(AnswerKind::Running)).count();
-    // A voter has restarted beside running ones, which must first give up its old process.
-    if running >= quorum.needed && waiting > 0 && has(AnswerKind::Running) {
-        let summary = format!("{me} reaches {running} of {} voters, and waits to join them.", quorum.seeds);
-        details.push("A short wait is normal after a voter restarts.".into());
-        let step =
-            if running < quorum.seeds { "start the other voters, run gms doctor" } else { "run gms doctor" };
-        let next = format!("gms wait; if this lasts, {step}, and read this member's log");
-        return Some((summary, details, next));
-    }
-    // If a majority waits, something else keeps it from starting.
-    if waiting >= quorum.needed {
-        return None;
-    }
-    if running >= quorum.needed {
-        details.push(
-            "A firewall probably blocks this member's port, unless its log names another reason.".into(),
-        );
-        let next = "open that port for UDP and TCP; gms doctor tests both".into();
-        return Some((format!("{me} reaches the voters, but can't join them."), details, next));
-    }
-    let mut next = if has(AnswerKind::Refused) {
-        String::from("start gms on those hosts, with the same --join")
-    } else if has(AnswerKind::Silent) {
-        format!("if those hosts are up, open port {port} for UDP and TCP; gms doctor tests both")
-    } else {
-        String::from("correct those names in --join or in DNS")
-    };
-    // The first host of a new cluster has nothing to recover.
-    if !facts.history.views.is_empty() && running > 0 {
-        next += "; after a permanent loss, see gms recover --help";
-    }
-    let summary = format!(
-        "{me} is in no cluster yet: it reaches {running} of {} voters, and needs {}.",
-        quorum.seeds, quorum.needed
-    );
-    Some((summary, details, next))
 }

@@ -10,7 +10,7 @@ use std::time::UNIX_EPOCH;
 use gms_api::PastView;
 use gms_api::convert::{self, HEALTH_TAG, LocalState, Names};
 use gms_api::testing::sample;
-use gms_core::event::{Event, Misfit, SeedAnswer};
+use gms_core::event::{Event, JoinRefusal, Misfit, SeedAnswer};
 use gms_core::protocol::Command;
 use gms_core::trace::StepKind;
 use gms_sim::network::{Host, StreamMode};
@@ -149,6 +149,58 @@ fn replicas_get_the_same_diagnoses() {
         cluster.suffer(faults);
         assert_causes(&cluster.status(0), &[cause]);
     }
+}
+
+#[test]
+fn replicas_that_have_lost_their_disks() {
+    let mut cluster = Cluster::start(3, [REPLICAS]);
+    cluster.suffer([Fault::Crash { host: 1 }, Fault::Crash { host: 2 }]);
+    cluster.suffer([Fault::Start { host: 1 }, Fault::Start { host: 2 }]);
+    let health = cluster.status(0);
+    assert_causes(&health, &["2 of 3 voters restarted without their state"]);
+    assert!(health_text(&health, Paint(false)).contains("→ run gms bootstrap --lost none"));
+}
+
+#[test]
+fn voters_that_answer_are_not_called_missing() {
+    let mut cluster = Cluster::start(3, []);
+    let firewall = |host| [Fault::Streams { host, mode: StreamMode::Break }, restart(host)];
+    cluster.suffer((0..3).flat_map(firewall));
+    assert_causes(&cluster.status(0), &["m0 reaches 3 of 3 voters"]);
+    let health = cluster.status_with(0, |local| local.refusal = Some(JoinRefusal::NameInUse("m0".into())));
+    assert_causes(&health, &["another member has the same name"]);
+}
+
+#[test]
+fn a_dead_voter_keeps_its_name_in_a_new_cluster() {
+    let mut cluster = Cluster::after([Fault::Crash { host: 1 }, Fault::Crash { host: 2 }]);
+    cluster.suffer([Fault::Start { host: 1 }]);
+    assert_causes(&cluster.status(0), &["m2 has not come back"]);
+}
+
+#[test]
+fn a_silent_listed_address_is_a_note_while_dns_may_lag() {
+    let mut cluster = Cluster::start(3, [REPLICAS, Fault::MembersOnly]);
+    cluster.suffer([Fault::Partition { groups: vec![vec![0], vec![1, 2]] }, restart(0)]);
+    let text = health_text(&cluster.status(0), Paint(false));
+    assert!(text.starts_with("healthy") && text.contains("where no replica answers"), "{text}");
+    cluster.world.run_for(T * 12);
+    assert_causes(&cluster.status(0), &["where no replica answers"]);
+}
+
+#[test]
+fn jobs_that_share_a_fate_share_a_cause() {
+    let line = |job| {
+        let mut line = JobLine::default();
+        (line.host, line.job, line.every) = (3, job, Some(T));
+        Fault::Job(line)
+    };
+    let worker = Fault::StartWorker { host: 3, via: Via::OwnMember, fallback: None };
+    let mut cluster = Cluster::start(4, (0..6).map(line).chain([worker]));
+    cluster.world.run_for(T * 3);
+    cluster.suffer([Fault::Drain { host: 3, on: true }]);
+    cluster.world.run_for(T * 3);
+    assert_causes(&cluster.status(0), &["6 jobs don't run, because their hosts are drained"]);
 }
 
 #[test]

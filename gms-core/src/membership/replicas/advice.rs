@@ -4,7 +4,7 @@
 //! second one. So the advice names only the form of the command that refuses unexpected silence. It
 //! never fills in the silent addresses, which the operator would then vouch for without a look.
 
-use super::report::{ReplicaReport, Wait};
+use super::report::{LoopbackName, ReplicaReport, Wait};
 
 /// What to do if `--join` does not resolve. DNS keeps "no such name" for a while, so that is usual at a start.
 pub const UNRESOLVED_ADVICE: &str = "wait, because DNS can take a minute; if this lasts, check the name, and that DNS lists replicas before they are ready";
@@ -32,7 +32,7 @@ pub fn bootstrap_advice(may_vote: bool, has_silent: bool) -> String {
 
 impl ReplicaReport {
     /// Whether any replica that a bootstrap would have to reckon with does not answer.
-    pub(crate) fn has_silent(&self) -> bool {
+    pub fn has_silent(&self) -> bool {
         self.census.as_ref().is_some_and(|census| !census.doubts.silent.is_empty())
     }
 
@@ -50,8 +50,16 @@ impl ReplicaReport {
         })
     }
 
-    /// Says what the replica waits for. Unlike [`Wait`] alone, it knows which names don't resolve.
+    /// Returns the name that hides the other replicas, if this one waits for want of them.
+    fn misleading_name(&self) -> Option<&LoopbackName> {
+        self.loopback.as_ref().filter(|_| self.census.is_some() || self.waits_for == Some(Wait::Unlisted))
+    }
+
+    /// Says what the replica waits for. Unlike [`Wait`] alone, it knows which names are at fault.
     pub fn explain_wait(&self) -> Option<String> {
+        if let Some(name) = self.misleading_name() {
+            return Some(name.to_string());
+        }
         Some(match (self.waits_for.as_ref()?, &self.unresolved[..]) {
             (Wait::Unresolved, [name]) => format!("{name} in --join does not resolve"),
             (Wait::Unresolved, all @ [_, ..]) => {
@@ -64,6 +72,9 @@ impl ReplicaReport {
     /// Returns what an operator can do, unless the wait should end by itself.
     pub fn advice(&self, may_vote: bool) -> Option<String> {
         let bootstrap = bootstrap_advice(may_vote, self.has_silent());
+        if let Some(name) = self.misleading_name() {
+            return Some(format!("{}; or {bootstrap}", name.advice()));
+        }
         Some(match self.waits_for.as_ref()? {
             Wait::NoCluster => bootstrap,
             Wait::LostMajority { .. } => format!("bring the voters back; or {bootstrap}"),

@@ -68,7 +68,7 @@ pub(super) struct Peer {
     pub(super) reached_self_at: Option<Timestamp>,
     pub(super) is_silent: bool,
     /// Why there is no response: the connection failed, or the process there has other settings.
-    failure: Option<SeedAnswer>,
+    pub(super) failure: Option<SeedAnswer>,
     /// Whether a member of our last cluster was there.
     is_remembered: bool,
     /// Whether a lone fixed seed responds there, or a cluster that has ended. This replica joins neither.
@@ -369,6 +369,11 @@ impl Discovery {
     pub(crate) fn refused(&self) -> Vec<SocketAddr> {
         let refusing = self.peers.iter().filter(|(_, peer)| peer.failure == Some(SeedAnswer::Refused));
         refusing.map(|(addr, _)| *addr).collect()
+    }
+
+    /// Returns the addresses at which a replica responds, each with the gist of its response.
+    pub(crate) fn answers(&self) -> Vec<(SocketAddr, SeedAnswer)> {
+        self.responses().map(|(addr, it)| (addr, seed_table::answer_of(&it.info))).collect()
     }
 
     /// Returns a few listed processes with another key, transport or cluster name.

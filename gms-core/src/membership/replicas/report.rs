@@ -11,6 +11,7 @@ pub use crate::seeds::BootstrapError;
 use crate::seeds::SeedName;
 use crate::time::Timestamp;
 
+pub use super::outsiders::Outsiders;
 pub use super::reunion::Meeting;
 
 /// The state of a replica, beyond what its view shows.
@@ -42,6 +43,40 @@ pub struct ReplicaReport {
     pub refused: Vec<SocketAddr>,
     /// The names of `--join` that don't resolve.
     pub unresolved: Vec<SeedName>,
+    /// The replicas that answer, while it has no working cluster.
+    pub answers: Vec<(SocketAddr, SeedAnswer)>,
+    /// The listed addresses at which its working cluster has no member. Only the coordinator looks.
+    pub outsiders: Outsiders,
+    /// Set if it has found no other replica, and `--join` can't lead to another host.
+    pub loopback: Option<LoopbackName>,
+}
+
+/// A host name of `--join any:` that leads only to loopback, as Debian's `/etc/hosts` makes a host's own.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct LoopbackName {
+    name: SeedName,
+    at: SocketAddr,
+}
+
+impl LoopbackName {
+    /// Judges the `hosts` of `--join any:`, which have resolved to `listed`.
+    pub fn find(hosts: &[SeedName], listed: &[SocketAddr]) -> Option<Self> {
+        // Several hosts or addresses, or `localhost`, ask for a cluster on one machine.
+        let ([name], &[at]) = (hosts, listed) else { return None };
+        (at.ip().is_loopback() && !name.is_loopback()).then(|| Self { name: name.clone(), at })
+    }
+
+    /// Says how to let the name lead to the other replicas.
+    pub fn advice(&self) -> String {
+        format!("take {} out of /etc/hosts, or give it the replicas' addresses", self.name.host_and_port().0)
+    }
+}
+
+impl fmt::Display for LoopbackName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (name, ip) = (self.name.host_and_port().0, self.at.ip());
+        write!(f, "{name} in --join resolves only to {ip}, so this replica can't find other hosts")
+    }
 }
 
 /// The addresses that a replica has asked, and their answers. It prints as a few sentences.

@@ -8,6 +8,7 @@ use crate::event::{ExclusionCause, State};
 use crate::facts::Facts;
 use crate::io::Input;
 use crate::io::outbox::Outbox;
+use crate::membership::replicas::outsiders::OutsiderLog;
 use crate::membership::replicas::report::Wait;
 use crate::membership::replicas::reunion::Meetings;
 use crate::membership::seed_table::Channel;
@@ -95,10 +96,12 @@ impl Replica {
         }
         if !facts.is_coordinator() {
             self.meetings = Meetings::default();
+            self.outsiders = OutsiderLog::default();
             return;
         }
         if is_round {
             self.discovery.scout_for_second_cluster(facts.now, &facts.view, &member.seeds, out);
+            self.outsiders.handle_round(facts, &self.setup, &self.discovery);
         }
         let rival =
             || other_cluster(member, self.discovery.working()).or_else(|| self.meetings.acting_twin());

@@ -1,0 +1,78 @@
+//! The causes that several problems of jobs share.
+//!
+//! One `gms cron` has many jobs, so what happens to it happens to all of them. And a scheduled job
+//! without an owner soon has an overdue run too.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use gms_core::roles::label;
+
+use super::{Facts, Grouping};
+use crate::health::{CORRECT_CRONTAB, NAMED_MAX};
+use crate::values::some;
+use crate::{CRONTAB_PREFIX, JobState, Warning};
+
+/// The problems that follow when a job has no owner.
+const SYMPTOMS: [&str; 4] = ["job_ownerless", "job_starting", "run_overdue", "runs_missed"];
+
+/// Jobs have no owner for the same reason.
+pub(super) fn ownerless(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for role in facts.roles.roles.iter().filter(|it| it.lock != Some(true)) {
+        let Some(job) = &role.job else { continue };
+        let Some(problem) = job.problems.iter().find(|it| it.is(&SYMPTOMS[..2])) else { continue };
+        let reason_and_step = match job.state {
+            JobState::Orphaned if problem.next == CORRECT_CRONTAB => ("a crontab is wrong", CORRECT_CRONTAB),
+            JobState::Orphaned => (
+                "no candidate is left",
+                "start gms cron (with the package: systemctl start gms-cron) or whatever ran them; or retire each with gms jobs forget",
+            ),
+            JobState::Moving => ("they wait for a takeover", "wait; gms jobs shows who takes them"),
+            JobState::Drained => ("their hosts are drained", "run gms undrain on one of those hosts"),
+            JobState::Unhealthy => ("their health checks fail", problem.next.as_str()),
+            _ => ("they are only starting", problem.next.as_str()),
+        };
+        let name = label(role.shard_of.as_ref().unwrap_or(&role.role)).into_owned();
+        groups.entry(reason_and_step).or_default().push((name, problem, job));
+    }
+    for ((reason, step), jobs) in groups {
+        // A crontab's own role shares the fate of its jobs, but is none.
+        let names: BTreeSet<_> =
+            jobs.iter().map(|(name, ..)| name.clone()).filter(|it| !it.starts_with(CRONTAB_PREFIX)).collect();
+        let (_, first, job) = &jobs[0];
+        let (mut summary, mut details, mut next) = first.words();
+        if names.len() > 1 {
+            summary =
+                format!("{} jobs don't run, because {reason}: {}.", names.len(), some(names.iter().cloned()));
+            next = step.into();
+        }
+        let examples: BTreeSet<_> = jobs.iter().map(|(_, problem, _)| &problem.what).collect();
+        details.extend(examples.into_iter().filter(|it| **it != summary).take(2).cloned());
+        if job.state == JobState::Drained {
+            let drained = facts.view.members.iter().filter(|it| it.drains).map(|it| it.name.clone());
+            details = vec![format!("A drain keeps new work away from {}.", some(drained))];
+        }
+        let all = jobs.iter().flat_map(|(.., job)| &job.problems);
+        let symptoms: BTreeSet<_> = all.filter(|it| it.is(&SYMPTOMS)).map(|it| &it.what).collect();
+        grouping.add((summary, details, next), |it| symptoms.contains(&it.what));
+    }
+}
+
+/// Several jobs have a problem that comes from an outage or from their host, rather than from each job.
+pub(super) fn alike(grouping: &mut Grouping<'_>) {
+    for (code, what) in [
+        ("runs_missed", "have missed runs"),
+        ("schedule_gap", "may have missed runs"),
+        ("alarm_failing", "can't report their failures"),
+        ("turns_lapsing", "keep being stopped"),
+        ("candidate_unhealthy", "have a host whose health check fails"),
+    ] {
+        let problems = grouping.find(&[code]);
+        let [first, _, ..] = problems[..] else { continue };
+        let has_same_step = |it: &&Warning| it.next == first.next;
+        let each = if problems.iter().all(has_same_step) { "" } else { "for each, as for the first: " };
+        let details = problems.iter().take(NAMED_MAX).map(|it| it.what.clone()).collect();
+        let words = (format!("{} jobs {what}.", problems.len()), details, format!("{each}{}", first.next));
+        grouping.add(words, |it| it.kind == code);
+    }
+}
