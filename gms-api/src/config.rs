@@ -111,6 +111,12 @@ pub struct Config {
     /// `--operators`, or `everyone`. Absent before 0.1.4.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub operators: Option<String>,
+    /// `--tls-key`. Absent before 0.1.8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tls_key: Option<String>,
+    /// Where relative file names start. Absent before 0.1.8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub working_dir: Option<String>,
 }
 
 /// The timing of a cluster.

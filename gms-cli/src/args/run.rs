@@ -443,8 +443,9 @@ Examples:
   gms doctor --config /etc/gms/gms.toml --json
 
 It takes the settings of `gms run`, also from gms.toml and from variables.
-Without such a file, it takes those of the package's service. Run it on each
-host, before or while a member runs there. It changes nothing.
+Without any, it takes those of the package's service, or of the member at --http
+or --socket. Run it on each host, before or while a member runs there. It
+changes nothing.
 
 Exit codes:
   0  No problem found; there may be warnings

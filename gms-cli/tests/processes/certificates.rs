@@ -67,6 +67,17 @@ fn certificates_without_a_sensible_time_or_cluster_are_not_made() {
     ends_with(2, &nameless, &["cluster name \"\" must have"]);
 }
 
+#[test]
+fn a_bare_doctor_uses_the_members_certificate_if_it_can() {
+    let folder = Folder::new();
+    folder.fill(day(), day());
+    let member = folder.start();
+    let doctor = || gms(&["doctor", "--http", &member.http]);
+    eventually(&mut doctor(), 0, "a member of cluster default runs at");
+    fs::remove_file(folder.dir.file("m.key")).unwrap();
+    says(&mut doctor(), 0, "m.key, so ports and --join were not checked");
+}
+
 /// A folder with a CA's certificate and a member's; the paths of the member's flags.
 struct Folder {
     dir: TempDir,

@@ -66,8 +66,8 @@ fn what_the_cluster_would_refuse_is_found() {
 #[test]
 fn a_bare_doctor_accepts_a_healthy_member() {
     let members = cluster_with(2, &["--cluster", "orders"]);
-    let report = says(&mut gms(&["doctor", "--http", &members[0].http]), 0, "the same flags as gms run");
-    assert_has(&report, &["ok       inbound: the cluster reaches this host"]);
+    let report = says(&mut gms(&["doctor", "--http", &members[0].http]), 0, "those of the running member");
+    assert_has(&report, &["answers over UDP and TCP", "ok       inbound: the cluster reaches this host"]);
 }
 
 #[test]

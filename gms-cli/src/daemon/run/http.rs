@@ -152,6 +152,8 @@ pub(super) fn config(args: &RunArgs, bind: SocketAddr, me: &Member) -> Config {
     config.operators = Some(operators::named(&args.outside).unwrap_or(operators::EVERYONE).into());
     config.key = file(&args.key);
     config.tls_cert = file(&args.quic.tls_cert);
+    config.tls_key = file(&args.quic.tls_key);
+    config.working_dir = file(&std::env::current_dir().ok());
     config.tls_ca = file(&args.quic.tls_ca);
     config.token_file = file(&args.member.token_file);
     config.state_dir = file(&args.member.state_dir);

@@ -9,11 +9,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use gms_api::client::Client;
-use gms_api::convert::variant_name;
 use gms_api::{AnswerKind, EventKind};
 use gms_core::clock;
 use gms_core::protocol::message::ClusterInfo;
-use gms_core::seeds::DEFAULT_PORT;
 use gms_core::transport::Transport;
 use tokio::time::sleep;
 
@@ -21,10 +19,9 @@ use super::ask::{AGAIN, PATIENCE, Question, ask};
 use super::here::Here;
 use super::inbound::{Inbound, let_in, test_member};
 use super::seeds::Seed;
-use super::{Finding, Grade, access};
-use crate::args::settings::{is_packaged, usual_file};
+use super::{Finding, Grade};
 use crate::args::{At, HttpAddr, RunArgs, Secret};
-use crate::{network, remote};
+use crate::remote;
 
 const ABOUT: &str = "member";
 /// A coordinator gives a joiner a member timeout to answer, but at least this long.
@@ -181,25 +178,4 @@ impl<'a> Running<'a> {
         }
         None
     }
-}
-
-/// Whether the doctor has no settings, but a member with some answers at `--http` or `--socket`.
-///
-/// The defaults would then describe another member, which lacks the key and finds its ports taken.
-pub(super) async fn has_unknown_flags(args: &RunArgs) -> bool {
-    let has_file = args.config.is_some() || usual_file().is_some() || is_packaged();
-    let has_addresses = !args.join.is_empty() || args.bind.is_some();
-    let is_bare = !has_file && !has_addresses && access::is_open(args);
-    if !is_bare {
-        return false;
-    }
-    let Some(client) = client(args) else { return false };
-    // An embedded member shows no flags.
-    let Ok(config) = client.config().await else { return client.view().await.is_ok() };
-    let is_usual = |at: SocketAddr| at.ip() == network::loopback() && at.port() == DEFAULT_PORT;
-    config.key.or(config.tls_cert).is_some()
-        || config.cluster != args.cluster
-        || config.transport != variant_name(args.transport)
-        || !config.join.is_empty()
-        || !config.bind.parse().is_ok_and(is_usual)
 }

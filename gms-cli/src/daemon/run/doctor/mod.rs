@@ -4,6 +4,7 @@
 //! Each check yields a [`Finding`]. The command prints them all, and fails if any is a problem.
 
 mod ask;
+mod borrowed;
 mod cluster;
 mod here;
 mod inbound;
@@ -110,10 +111,17 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
         let runtime = runtime.map_err(|error| {
             Failure::fault(format!("no runtime can be started ({error}): raise this process's limits"))
         })?;
-        if skipped.is_none() && runtime.block_on(member::has_unknown_flags(args)) {
-            let why = "the member on this host has settings that gms doctor was not given";
-            skipped = Some((why.into(), "give gms doctor the same flags as gms run"));
+        let mut args = args.clone();
+        if skipped.is_none() && runtime.block_on(borrowed::has_unknown_flags(&args)) {
+            match runtime.block_on(borrowed::borrow(&args)) {
+                Ok(theirs) => {
+                    findings.push(Finding::ok("settings", "those of the running member"));
+                    args = theirs;
+                }
+                Err(why) => skipped = Some(why),
+            }
         }
+        let args = &args;
         let owners = runtime.block_on(async { member::client(args)?.owners().await.ok() });
         has_jobs = owners.is_some_and(|it| !it.roles.is_empty());
         let looked = match &skipped {

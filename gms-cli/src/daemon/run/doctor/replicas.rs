@@ -8,7 +8,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use gms_core::internal::{self, Join, Origin, ReplicaSetup, UNRESOLVED_ADVICE, bootstrap_advice};
+use gms_core::internal::{
+    self, Join, LoopbackName, Origin, ReplicaSetup, UNRESOLVED_ADVICE, bootstrap_advice,
+};
 use gms_core::protocol::message::ClusterInfo;
 use gms_core::view::View;
 
@@ -64,8 +66,14 @@ pub(super) fn judge(
     });
     let mut findings: Vec<_> = each.collect();
     // A known fault may hide a working cluster, and then a bootstrap is bad advice.
-    let verdict = clusters(args, heard, running);
+    // A members-only replica that reaches nobody works alone, which says nothing about the others.
+    let is_alone = view.is_none_or(|view| view.len() == 1);
+    let is_shut_in = args.member.members_only && is_alone && are_all_silent(heard);
+    let verdict = clusters(args, heard, running.filter(|_| !is_shut_in));
     let has_answers = heard.iter().any(|it| it.info.is_some());
+    if is_alone && !has_answers && args.member.voters != Some(1) {
+        findings.extend(loopback_name(args, listed));
+    }
     let is_proven_problem = has_answers && verdict.grade == Grade::Problem;
     let has_no_fault = findings.iter().all(|it| it.grade != Grade::Problem);
     if is_proven_problem || has_no_fault {
@@ -92,6 +100,17 @@ pub(super) fn judge(
     findings
 }
 
+fn are_all_silent(heard: &[Heard]) -> bool {
+    !heard.is_empty() && heard.iter().all(Heard::is_silent)
+}
+
+/// Finds a name that hides the other hosts. The first replica of a cluster can do without them.
+fn loopback_name(args: &RunArgs, listed: &[Seed]) -> Option<Finding> {
+    let Ok(Join::Any(hosts)) = internal::parse_join(&args.join) else { return None };
+    let name = LoopbackName::find(&hosts, &Vec::from_iter(listed.iter().flat_map(|it| it.found.clone())))?;
+    Some(Finding::new(Grade::Warning, ABOUT, name.to_string(), name.advice()))
+}
+
 /// Says whether exactly one cluster works, and if none does, how it starts.
 fn clusters(args: &RunArgs, heard: &[Heard], running: Option<&ClusterInfo>) -> Finding {
     let name = args.cluster_in_messages();
@@ -111,7 +130,7 @@ fn clusters(args: &RunArgs, heard: &[Heard], running: Option<&ClusterInfo>) -> F
         Finding::new(Grade::Warning, ABOUT, "--join leads to members with fixed seeds", next)
     } else if !clusters.is_empty() {
         Finding::ok(ABOUT, "a cluster works")
-    } else if !heard.is_empty() && heard.iter().all(Heard::is_silent) {
+    } else if are_all_silent(heard) {
         let next = "start their machines, or repair the network or the firewall between them";
         Finding::new(Grade::Problem, ABOUT, "all others are down or cut off from this host", next)
     } else if args.member.members_only {
