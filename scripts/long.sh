@@ -11,7 +11,7 @@
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 
-PARTS="manual builds peers api portable programs clients networks owners replicas manifests kubernetes chart fuzz nemesis sweeps artifacts releases ordinary large models"
+PARTS="manual builds peers api portable programs clients networks owners replicas advice manifests kubernetes chart fuzz nemesis sweeps artifacts releases ordinary large models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -152,6 +152,13 @@ replicas() {
     beside python_step 20m "replicas: one cluster" deploy/tests/replicas.py "$gms"
     beside python_step 20m "replicas: reunions and members only" env AT_ONCE=6 deploy/tests/reunions.py "$gms"
     together
+}
+
+# Does what `gms status` advises, after each fault in each mode.
+advice() {
+    is_root || { not_here "advice: all" "needs root" && return; }
+    compile
+    python_step 20m "advice: all" env AT_ONCE=10 deploy/tests/advice.py "$gms"
 }
 
 # Together, these could take over 20 minutes.

@@ -1,4 +1,4 @@
-"""Replicas, a DNS server and a judged service in the network of lab.py, for replicas.py and reunions.py.
+"""Replicas, a DNS server and a judged service in the network of lab.py, for the tests of replicas.
 
 The hub serves DNS, so both sides of a cut reach it.
 """
@@ -164,8 +164,13 @@ class Lab:
         if script:
             subprocess.run(["nsenter", f"--net=netns/h{host}", "bash", "-ec", script], check=True)
 
-    def start(self, flags: str = "", *, name: str = "", host: int = 0, gms: str = "gms") -> Replica:
-        """Starts a candidate for the service. By default, it reuses the lowest free address."""
+    def start(
+        self, flags: str = "", *, name: str = "", host: int = 0, gms: str = "gms", alias: str = ""
+    ) -> Replica:
+        """Starts a candidate for the service. By default, it reuses the lowest free address.
+
+        With an `alias`, the cluster knows it by another name than its files have.
+        """
         self._started += 1
         name = name or f"r{self._started}"
         host = host or min(set(range(1, 254)) - {it.host for it in self.live})
@@ -173,8 +178,9 @@ class Lab:
         verb, program = (
             ("lead web", ["--", "bash", "-c", self.service, name]) if self.has_service else ("run", [])
         )
-        command = f"""nsenter --net=netns/h{host} {gms} {verb} --name {name} --socket /run/{name}.sock
-            --member-timeout {self.timeout}s --join {self.join} {self.security} {self.flags} {flags}"""
+        command = f"""nsenter --net=netns/h{host} {gms} {verb} --name {alias or name}
+            --socket /run/{name}.sock --member-timeout {self.timeout}s
+            --join {self.join} {self.security} {self.flags} {flags}"""
         replica = Replica(name, host, spawn(name, command.replace("{}", name), *program))
         note(f"start {name} at {replica.ip}")
         self.live.append(replica)
