@@ -617,6 +617,26 @@ def members_only_with_release(lab: Lab) -> None:
 
 
 @scenario()
+def members_only_new_timing_with_release(lab: Lab) -> None:
+    """A cluster of 0.1.7 admits members with another timing, and keeps its own until the last old one goes."""
+
+    def timings() -> set[str]:
+        return {it.get("view")["timing"]["crash_detection"] for it in lab.live}
+
+    lab.flags, lab.has_service = "--members-only", False
+    old = [lab.start(gms="bin/gms-0.1.7") for _ in range(3)]
+    lab.settle()
+    for it in old:
+        lab.start("--crash-detection strict")
+        lab.settle()
+        lab.holds("the old timing", lambda: timings() == {"fast"}, 4 * T)
+        lab.stop(it)
+    until("the new timing", lambda: timings() == {"strict"})
+    lab.start(gms="bin/gms-0.1.7")
+    lab.settle()
+
+
+@scenario()
 def members_only_balancer(lab: Lab) -> None:
     """Behind each cut, a newcomer founds a cluster beside the balancer."""
     members_only(lab, 5)

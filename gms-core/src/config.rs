@@ -143,7 +143,8 @@ impl Timing {
 ///
 /// The seed that bootstraps a cluster fills in the rest: from the other bootstrapping seeds, then
 /// from the last cluster, then from the defaults. A joiner adopts the cluster's values, and is
-/// rejected if it sets different ones.
+/// rejected if it sets different ones. A members-only cluster admits it, and changes to those values
+/// once all members set them.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct TimingOverrides {
     /// See [`Timing::member_timeout`].

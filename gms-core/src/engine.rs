@@ -40,7 +40,7 @@ use crate::member::{Endpoint, Member, MemberId, RecordFault};
 use crate::membership::leaving;
 use crate::membership::past::Past;
 use crate::membership::replicas::lookups::Lookups;
-use crate::membership::replicas::{ReplicaSetup, members_only_name};
+use crate::membership::replicas::{ReplicaSetup, changeover, members_only_name};
 use crate::memo::TOKEN_HEADROOM;
 use crate::memo::durable::Storage;
 use crate::message::{Note, NoteBody};
@@ -165,7 +165,8 @@ impl Setup {
             // Only a directory can be copied, and a copy that never votes does no harm.
             let stored_seat =
                 if self.stores_seeds && replica.voters > 0 { replica.seat.number() } else { None };
-            me.set_replica_with(field, Lineage { stored_seat, ..Lineage::default() });
+            let timing = replica.members_only.then(|| changeover::digest(&self.config.timing));
+            me.set_replica_with(field, Lineage { stored_seat, timing, ..Lineage::default() });
         }
         me.set_extension(self.access.as_ref());
         if self.stores_seeds {
@@ -246,7 +247,10 @@ impl Engine {
                 setup.endpoint.addr.to_string().bytes().fold(0, |sum: u64, byte| sum.wrapping_mul(131) ^ u64::from(byte))
             ));
         }
-        let replica = setup.replica.clone().map(|it| Box::new(Replica::new(it, setup.endpoint.addr)));
+        let replica = setup
+            .replica
+            .clone()
+            .map(|it| Box::new(Replica::new(it, setup.endpoint.addr, &setup.config.timing)));
         // Start from the largest token on disk. Tokens also version the seed list, and must keep
         // growing even if the clock was set back.
         let token = setup.stored_seeds.as_ref().map_or(Token::NONE, SeedList::stamp).max(setup.stored_token);
@@ -508,6 +512,10 @@ impl Engine {
                 self.timing.clone_from(view.timing());
                 let is_return = self.backoff.joined(now);
                 Some(Output::Event(if is_return { Event::Rejoined { view } } else { Event::Joined { view } }))
+            }
+            Some(Output::Event(Event::ViewInstalled(change))) => {
+                self.timing.clone_from(change.view.timing());
+                Some(Output::Event(Event::ViewInstalled(change)))
             }
             output => output,
         }

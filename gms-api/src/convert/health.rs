@@ -97,6 +97,8 @@ impl LocalState {
         // In front, because a report keeps only the first `REPORTED_MAX` problems.
         view.warnings.get_or_insert_default().splice(..0, problems);
         view.notes.extend(replicas::dead_end(&report));
+        view.notes
+            .extend(report.explain_timing().map(|(what, next)| Warning::new("other_timing", what, next)));
         view.notes.extend(report.reunion.as_ref().map(|it| replicas::reunited(it, view.members_only)));
         // A members-only replica starts a cluster by itself, so a misspelt name would go unnoticed.
         if view.members_only

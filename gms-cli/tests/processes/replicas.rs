@@ -1,5 +1,6 @@
 //! Identical replicas: `--join any:`, `gms bootstrap` and `gms seeds set auto`.
 
+mod conflicts;
 mod disks;
 mod members_only;
 

@@ -96,8 +96,10 @@ impl Engine {
         // A member adopts the cluster's member timeout. A voter without a state directory forgets
         // it on a restart, so warn if its own setting is shorter.
         let own = self.setup.config.timing.member_timeout.unwrap_or_else(|| Timing::default().member_timeout);
-        let voted_in =
-            self.node.view().filter(|view| view.is_holder(&self.record.id) && !self.setup.stores_seeds);
+        let voted_in = self
+            .node
+            .view()
+            .filter(|view| view.has_leases() && view.is_holder(&self.record.id) && !self.setup.stores_seeds);
         let adopted = voted_in.map(|view| view.timing().member_timeout).filter(|adopted| *adopted > own);
         let snapshot = self.store.snapshot_error.clone().map(Warning::MemoNotStored);
         [seeds, snapshot, adopted.map(Warning::TimingNotStored)].into_iter().flatten().collect()

@@ -40,7 +40,7 @@ pub(crate) struct Agenda<'a> {
     pub(crate) roles: &'a RoleTracker,
     /// The plan for voters that replace themselves.
     pub(crate) voters: &'a Voters,
-    /// The rows of a change that reunites two clusters. It goes first, and alone.
+    /// The rows of a change that reunites two clusters, or sets a new timing. It goes first, and alone.
     pub(crate) reunion_step: &'a [RoleChange],
     /// When this member last saw a new voter.
     pub(crate) last_seated: Timestamp,

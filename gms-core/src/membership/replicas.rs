@@ -12,13 +12,14 @@
 //! - [`order`] checks what an operator vouches for, and [`advice`] says when to do so.
 //! - [`conversion`] turns fixed seeds into personal seats.
 //! - [`reunion`] makes one cluster of two, and [`arrival`] follows the members that change sides.
-//! - [`unattended`] founds clusters that only list their members.
+//! - [`unattended`] founds clusters that only list their members, and [`changeover`] changes their timing.
 //!
 //! The hard case is the start. To new replicas, "there is no cluster" looks exactly like "the
 //! cluster is cut off and missing from DNS". So an operator, or DNS, must vouch for each founding.
 
 pub(crate) mod advice;
 pub(crate) mod arrival;
+pub(crate) mod changeover;
 pub(crate) mod conversion;
 pub(crate) mod discovery;
 pub(crate) mod founding;

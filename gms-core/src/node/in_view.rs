@@ -99,7 +99,7 @@ pub(super) struct InView {
     voters: Voters,
     /// The seat that this member was last offered, and when.
     offer: Option<(SeedName, Timestamp)>,
-    /// The rows of the change that a reunion needs next, for the installed view.
+    /// The rows of the change that a reunion or a new timing needs next, for the installed view.
     pub(super) reunion_step: Vec<RoleChange>,
     /// Where the older cluster is, once this one has decided its end.
     pub(super) yields_to: Option<SocketAddr>,

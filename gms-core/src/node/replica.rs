@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::config::Timing;
+use crate::config::{Timing, TimingOverrides};
 use crate::event::ExclusionCause;
 use crate::io::Input;
 use crate::io::outbox::Outbox;
@@ -23,6 +23,7 @@ use crate::member::{ClusterId, canonical};
 use crate::membership::joining::Joining;
 use crate::membership::replicas::ReplicaSetup;
 use crate::membership::replicas::arrival::{LastList, Newcomers};
+use crate::membership::replicas::changeover::{self, Changeover};
 use crate::membership::replicas::discovery::{Discovery, Listing, Response, cluster_of};
 use crate::membership::replicas::founding::{Founding, Permission, Situation};
 use crate::membership::replicas::lookups::USUAL_DNS_LAG;
@@ -54,6 +55,7 @@ const ROUND_MAX: Duration = Duration::from_secs(1);
 pub(crate) struct Replica {
     setup: ReplicaSetup,
     pub(crate) discovery: Discovery,
+    changeover: Changeover,
     founding: Founding,
     meetings: Meetings,
     /// The latest end of the leases that a reunion has cut short.
@@ -72,10 +74,11 @@ pub(crate) struct Replica {
 }
 
 impl Replica {
-    pub(crate) fn new(setup: ReplicaSetup, own: SocketAddr) -> Self {
+    pub(crate) fn new(setup: ReplicaSetup, own: SocketAddr, timing: &TimingOverrides) -> Self {
         Self {
             setup,
             discovery: Discovery::new(own),
+            changeover: Changeover::new(timing),
             founding: Founding::default(),
             meetings: Meetings::default(),
             winds_down_until: Timestamp::ZERO,
@@ -486,6 +489,7 @@ impl Node {
         let second =
             other_cluster(member, replica.discovery.all_working()).or_else(|| replica.meetings.acting_twin());
         Some(ReplicaReport {
+            other_timing: changeover::report(&member.facts, &self.config.timing),
             waits_for: None,
             census: None,
             refused: Vec::new(),

@@ -216,6 +216,7 @@ impl View {
         if let Some(epoch) = change.lifts_to() {
             next.lift(epoch)?;
         }
+        change.new_timing().map_or(Ok(()), |timing| next.retime(timing))?;
         if self.has(Feature::Jobs) && !next.has(Feature::Jobs) {
             // The cluster falls back to wire version 1. Job state is kept in hidden rows of the
             // role table, which an old build would mistake for roles, so drop those rows.

@@ -20,6 +20,7 @@ const REPLICA: u8 = 2;
 const STORED_SEAT: u8 = 3;
 const JOIN_DIGEST: u8 = 4;
 const LAST_LEASE: u8 = 5;
+const TIMING: u8 = 9;
 const COMMON_BITS: u64 = Capability::Surveys as u64
     | Capability::PhaseIn as u64
     | Capability::ConnectsBack as u64
@@ -27,6 +28,8 @@ const COMMON_BITS: u64 = Capability::Surveys as u64
 
 /// A digest of the addresses to which `--join any:` leads.
 pub(crate) type JoinDigest = [u8; 4];
+/// A digest of the timing that a replica was started with.
+pub(crate) type TimingDigest = [u8; 4];
 
 /// The largest token under which a replica may have acted, and in which cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -40,6 +43,8 @@ pub(crate) struct LastLease {
 pub(crate) struct Lineage {
     /// The number of the seat in its state directory, even while it has no vote.
     pub(crate) stored_seat: Option<u64>,
+    /// Only a members-only replica has it, and that has no `stored_seat`. Both would not fit.
+    pub(crate) timing: Option<TimingDigest>,
     pub(crate) join_digest: Option<JoinDigest>,
     /// As of the start of its incarnation.
     pub(crate) last_lease: Option<LastLease>,
@@ -71,6 +76,7 @@ pub(crate) fn read_lineage(extensions: &[(u8, Vec<u8>)]) -> Lineage {
             STORED_SEAT => lineage.stored_seat = value_of(bytes),
             JOIN_DIGEST => lineage.join_digest = value_of(bytes),
             LAST_LEASE => lineage.last_lease = value_of(bytes),
+            TIMING => lineage.timing = value_of(bytes),
             _ => {}
         }
     }
@@ -85,6 +91,7 @@ pub(crate) fn write_replica(extensions: &mut Vec<(u8, Vec<u8>)>, field: ReplicaF
     write_field(&mut container.1, STORED_SEAT, lineage.stored_seat);
     write_field(&mut container.1, JOIN_DIGEST, lineage.join_digest);
     write_field(&mut container.1, LAST_LEASE, lineage.last_lease);
+    write_field(&mut container.1, TIMING, lineage.timing);
     match extensions.iter_mut().find(|(number, _)| *number == CONTAINER) {
         Some(old) => *old = container,
         None => extensions.push(container),
@@ -142,11 +149,15 @@ mod tests {
             stored: Token::MAX,
         };
         let last_lease = Some(LastLease { cluster: ClusterId::from_bytes([255; 16]), token: Token::MAX });
-        let lineage = Lineage { stored_seat: Some(u64::MAX), join_digest: Some([255; 4]), last_lease };
+        let lineage =
+            Lineage { stored_seat: Some(u64::MAX), timing: None, join_digest: Some([255; 4]), last_lease };
         let mut extensions = Vec::new();
         write_replica(&mut extensions, field, lineage);
         assert_eq!((read_replica(&extensions), read_lineage(&extensions)), (Some(field), lineage));
         assert_eq!(extensions[0].1.len(), 62);
+        let members_only = Lineage { stored_seat: None, timing: Some([255; 4]), ..lineage };
+        write_replica(&mut extensions, field, members_only);
+        assert_eq!((read_lineage(&extensions), extensions[0].1.len()), (members_only, 56));
     }
 
     #[test]

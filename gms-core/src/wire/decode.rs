@@ -89,7 +89,7 @@ pub(crate) fn value_bytes<T: Serialize>(value: &T) -> Vec<u8> {
 
 /// Decodes the value at the start of `bytes`. Also returns the rest, which newer builds may have
 /// appended.
-pub(super) fn read_value<T: DeserializeOwned>(bytes: &[u8]) -> Option<(T, &[u8])> {
+pub(crate) fn read_value<T: DeserializeOwned>(bytes: &[u8]) -> Option<(T, &[u8])> {
     let (value, used) = decode(bytes, standard().with_limit::<VALUE_BYTES_MAX>(), VALUE_BYTES_MAX).ok()?;
     Some((value, &bytes[used..]))
 }

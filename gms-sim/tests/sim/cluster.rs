@@ -42,7 +42,7 @@ struct Log {
 }
 
 #[derive(Debug)]
-struct Logger;
+pub(crate) struct Logger;
 
 impl Observer for Logger {
     fn name(&self) -> &'static str {

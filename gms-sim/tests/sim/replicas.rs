@@ -9,6 +9,7 @@ pub(crate) mod disks;
 mod followers;
 mod mistakes;
 pub(crate) mod reunion;
+mod timing;
 
 use gms_core::engine::Engine;
 use gms_core::internal::{BootstrapError, BootstrapProgress, is_personal};

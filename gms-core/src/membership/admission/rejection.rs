@@ -37,7 +37,7 @@ pub(super) fn of_request(facts: &Facts, join: &Join<'_>) -> Option<JoinRefusal> 
         let (joiner, cluster) = (join.seeds.to_string(), facts.view.seeds().as_join());
         return Some(JoinRefusal::Seeds { joiner, cluster });
     }
-    join.timing.conflict(facts.timing()).map(JoinRefusal::Timing)
+    join.timing.conflict(facts.timing()).filter(|_| facts.view.has_leases()).map(JoinRefusal::Timing)
 }
 
 /// Whether `member` could follow the changes of `list`. Only replicas can find personal seats.

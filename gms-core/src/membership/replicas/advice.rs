@@ -36,6 +36,20 @@ impl ReplicaReport {
         self.census.as_ref().is_some_and(|census| !census.doubts.silent.is_empty())
     }
 
+    /// Says which of this replica's settings is not in force, and what to do.
+    pub fn explain_timing(&self) -> Option<(String, String)> {
+        let (conflict, holdout) = self.other_timing.as_ref()?;
+        let what = format!(
+            "This member sets --{} {}, but uses the cluster's {} until all members set the same timing.",
+            conflict.knob, conflict.joiner, conflict.cluster
+        );
+        let next = holdout.as_ref().map_or_else(
+            || "wait a few member timeouts".into(),
+            |name| format!("finish the rollout: {name} lacks this timing, or runs 0.1.7"),
+        );
+        Some((what, next))
+    }
+
     /// Returns a few sentences on the second cluster, and what to do.
     pub fn explain_second_cluster(&self, members_only: bool) -> Option<(String, &'static str)> {
         let (at, meeting) = (self.second_cluster?, self.meeting.as_ref()?);

@@ -5,6 +5,7 @@
 use std::fmt;
 use std::net::SocketAddr;
 
+use crate::config::TimingConflict;
 use crate::event::{Reunion, SeedAnswer};
 use crate::model::token::Token;
 pub use crate::seeds::BootstrapError;
@@ -17,6 +18,8 @@ pub use super::reunion::Meeting;
 /// The state of a replica, beyond what its view shows.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ReplicaReport {
+    /// A setting that its members-only cluster does not use yet, and a member that lacks it.
+    pub other_timing: Option<(TimingConflict, Option<String>)>,
     /// What it waits for, unless it is in contact with a majority of the voters.
     pub waits_for: Option<Wait>,
     /// The addresses that it has asked, if it may need a bootstrap.

@@ -168,6 +168,11 @@ impl InView {
         self.plan_voters(false, out);
         self.stop_if_needed(out);
         self.heartbeats.confirm_view(&self.facts, change);
+        if old.timing() != self.facts.timing() {
+            // Our next round and the peers' deadlines were planned with the old interval.
+            self.heartbeats.hurry(self.facts.now);
+            self.early_warning.handle_pause(&self.facts, out);
+        }
     }
 
     /// Adopts the new view's seed list and our own record, our entry in the view.

@@ -76,6 +76,9 @@ impl Replica {
     fn plan_reunion(&mut self, member: &mut InView) {
         if member.facts.is_coordinator() && !member.facts.isolated {
             member.reunion_step = self.meetings.next_step(&member.facts, self.newcomers.foreign);
+            if member.reunion_step.is_empty() {
+                member.reunion_step = self.changeover.next_step(&member.facts);
+            }
         }
     }
 

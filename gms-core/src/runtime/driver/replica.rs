@@ -58,6 +58,11 @@ impl Replica {
         if report.waits_for.is_none() {
             (self.logged, self.announced) = (None, None);
         }
+        if self.report.other_timing.is_none()
+            && let Some((what, _)) = report.explain_timing()
+        {
+            tracing::warn!(target: "gms::replica", "{what}");
+        }
         if report.is_unlisted && !self.report.is_unlisted {
             tracing::warn!(target: "gms::replica", "{}: correct DNS or --advertise, or leave --trust-dns out", Wait::Unlisted);
         }

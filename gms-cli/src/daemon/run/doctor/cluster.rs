@@ -86,12 +86,12 @@ pub(super) fn judge(
             "--{} is {} in the cluster, and {} here",
             conflict.knob, conflict.cluster, conflict.joiner
         );
-        findings.push(Finding::new(
-            Grade::Problem,
-            "timing",
-            what,
-            "leave it out, or set the cluster's value",
-        ));
+        let (grade, next) = if here.args.member.members_only {
+            (Grade::Note, "give all members this value, and the cluster changes over")
+        } else {
+            (Grade::Problem, "leave it out, or set the cluster's value")
+        };
+        findings.push(Finding::new(grade, "timing", what, next));
     }
     if findings.is_empty() {
         findings.push(Finding::ok("cluster", "this member's name, seat and timing fit"));

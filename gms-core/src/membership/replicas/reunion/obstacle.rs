@@ -95,6 +95,15 @@ pub(crate) fn to_lift(view: &View) -> Option<Obstacle> {
     within(view).or_else(|| (!most_voters(view, can_store)).then_some(Obstacle::BrokenDisks))
 }
 
+/// Without leases, joiners take any timing, and one member's wire version keeps only that member out.
+fn settings_fit(older: &View, younger: &View) -> bool {
+    if older.has_leases() {
+        older.timing() == younger.timing() && younger.wire_versions().contain(older.wire_version())
+    } else {
+        younger.records().any(|it| it.wire.contain(older.wire_version()))
+    }
+}
+
 /// Returns why the members of `younger` must not, or could not, join `older`.
 //= docs/protocol.md#rp-22
 pub(super) fn between(older: &View, younger: &View) -> Option<Obstacle> {
@@ -109,7 +118,7 @@ pub(super) fn between(older: &View, younger: &View) -> Option<Obstacle> {
     if !older.voters().filter_map(|voter| voter.lineage().join_digest).any(is_shared) {
         return Some(Obstacle::Strangers);
     }
-    if older.timing() != younger.timing() || !younger.wire_versions().contain(older.wire_version()) {
+    if !settings_fit(older, younger) {
         return Some(Obstacle::Settings);
     }
     let mut all: BTreeMap<_, _> = older.records().map(|m| (&m.name, m.endpoint)).collect();

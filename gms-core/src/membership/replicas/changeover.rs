@@ -1,0 +1,85 @@
+//! Changes the timing of a running *members-only* cluster.
+//!
+//! Such a cluster has no leases, so it admits a replica that sets another timing. That replica uses
+//! the cluster's, and its record shows a digest of its own. Once all digests agree, the coordinator
+//! changes the timing in the view.
+//!
+//! The hard case is the moment of the change. The last heartbeats may be older than a shorter timeout,
+//! and a member that is a view behind would miss slower ones. So the cluster first spends a member
+//! timeout on a *bridge*: the longer timeout with the faster heartbeats.
+
+use crate::config::{Timing, TimingConflict, TimingOverrides};
+use crate::facts::Facts;
+use crate::member::Member;
+use crate::time::Timestamp;
+use crate::view::lift;
+use crate::view::table::RoleChange;
+use crate::wire::container::TimingDigest;
+use crate::wire::decode::value_bytes;
+
+/// The digest of a replica that sets no timing.
+const UNSET: TimingDigest = [0; 4];
+
+/// Returns the timing that these settings ask for, if they set anything.
+fn wanted(settings: &TimingOverrides) -> Option<Timing> {
+    settings.resolve().ok().filter(|_| *settings != TimingOverrides::default())
+}
+
+/// Returns what a replica with these settings shows in its record.
+pub(crate) fn digest(settings: &TimingOverrides) -> TimingDigest {
+    let hash = wanted(settings).map(|timing| blake3::hash(&value_bytes(&timing)));
+    hash.and_then(|it| it.as_bytes().first_chunk().copied()).unwrap_or(UNSET)
+}
+
+/// Returns a setting that the cluster does not use, and the first member that stands in its way.
+pub(crate) fn report(facts: &Facts, settings: &TimingOverrides) -> Option<(TimingConflict, Option<String>)> {
+    // This runs after each input, and finding a conflict formats every value.
+    wanted(settings).filter(|it| facts.is_members_only && it != facts.timing())?;
+    Some((settings.conflict(facts.timing())?, holdouts(facts).next().map(|it| it.name.clone())))
+}
+
+/// Returns the members that keep the cluster from changing to this member's timing.
+fn holdouts(facts: &Facts) -> impl Iterator<Item = &Member> {
+    let own = facts.me.lineage().timing;
+    facts.view.records().filter(move |member| match member.lineage().timing {
+        // It has leases, or runs 0.1.7, which would ignore the change.
+        None => true,
+        // A load balancer is often set up apart from the pool, and follows it.
+        Some(UNSET) => member.replica().is_none_or(|it| it.voters > 0),
+        set => set != own,
+    })
+}
+
+/// A coordinator's progress towards the timing that it was started with.
+#[derive(Debug)]
+pub(crate) struct Changeover {
+    wanted: Option<Timing>,
+    /// The next timing, and when to propose it.
+    step: Option<(Timing, Timestamp)>,
+}
+
+impl Changeover {
+    pub(crate) fn new(settings: &TimingOverrides) -> Self {
+        Self { wanted: wanted(settings), step: None }
+    }
+
+    /// Returns the rows of the next view change, if one is due.
+    //= docs/protocol.md#rp-40
+    pub(crate) fn next_step(&mut self, facts: &Facts) -> Vec<RoleChange> {
+        let (present, planned) = (facts.timing(), self.step.take());
+        let wanted = self.wanted.as_ref().filter(|it| *it != present && holdouts(facts).next().is_none());
+        let Some(next) = wanted.map(|it| towards(present, it)) else { return Vec::new() };
+        let due = planned.filter(|it| it.0 == next).map_or(facts.now + present.member_timeout, |it| it.1);
+        let rows = if facts.now >= due { lift::timing_rows(&next) } else { Vec::new() };
+        self.step = Some((next, due));
+        rows
+    }
+}
+
+/// Returns the bridge between two timings, or `wanted` if the cluster is on it.
+fn towards(present: &Timing, wanted: &Timing) -> Timing {
+    let longer = if wanted.member_timeout > present.member_timeout { wanted } else { present };
+    let heartbeat_interval = present.heartbeat_interval.min(wanted.heartbeat_interval);
+    let bridge = Timing { heartbeat_interval, ..longer.clone() };
+    if bridge == *present { wanted.clone() } else { bridge }
+}
