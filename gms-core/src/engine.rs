@@ -539,7 +539,10 @@ impl Engine {
             return None;
         }
         // A member with a seat is a voting member.
-        let how = (self.setup.rejoin, self.node.me().seat.is_some());
+        let is_voter = self.node.me().seat.is_some();
+        // A reunion may have kept a host's replacement out, which must return soon after that host ends.
+        let is_refused_replica = self.setup.replica.is_some() && matches!(reason, StopReason::JoinFailed(_));
+        let how = (self.setup.rejoin, is_voter || is_refused_replica);
         let wait = self.backoff.after(now, reason, how, &self.timing, rng)?;
         self.rejoin_at = Some(now + wait);
         Some(wait)

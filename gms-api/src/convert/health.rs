@@ -146,6 +146,14 @@ impl LocalState {
         if health.health == Grade::NoMajority && view.voters.is_some() {
             explain_wait(&self.status.me, view, seeds, replica, &mut health.problems);
         }
+        if replica.has_clashed
+            && let Some(problem) =
+                health.problems.iter_mut().find(|it| matches!(&*it.kind, "not_joined" | "excluded"))
+        {
+            problem.what =
+                format!("{} can't rejoin, because a running member has its name or address.", view.me);
+            problem.next = "stop one of the two, or restart this one with another --name".into();
+        }
         // A second cluster goes first: a job that runs twice is worse than one that stops.
         health.problems.sort_by_key(|it| it.kind != "second_cluster");
         Health { timeout_advice, ..health }.diagnosed(&Facts {

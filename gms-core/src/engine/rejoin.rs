@@ -77,6 +77,11 @@ impl RejoinBackoff {
         self.is_out
     }
 
+    /// Whether a rejoin has failed because the name or address was taken.
+    pub(crate) const fn has_clashed(&self) -> bool {
+        self.clashes > 0
+    }
+
     /// Records a successful join. Returns whether it is a rejoin.
     pub const fn joined(&mut self, now: Timestamp) -> bool {
         self.tries = 0;

@@ -123,6 +123,7 @@ impl Engine {
     /// Returns what the operator should know of a replica, or `None` for any other member.
     pub fn replica_report(&self, now: Timestamp) -> Option<ReplicaReport> {
         Some(ReplicaReport {
+            has_clashed: self.backoff.has_clashed(),
             unresolved: self.lookups.unresolved(),
             winds_down_until: self.node.winds_down_until(),
             ..self.node.replica_report(now)?

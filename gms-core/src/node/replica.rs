@@ -489,6 +489,7 @@ impl Node {
         let second =
             other_cluster(member, replica.discovery.all_working()).or_else(|| replica.meetings.acting_twin());
         Some(ReplicaReport {
+            has_clashed: false,
             other_timing: changeover::report(&member.facts, &self.config.timing),
             waits_for: None,
             census: None,

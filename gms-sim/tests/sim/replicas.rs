@@ -8,6 +8,7 @@
 pub(crate) mod disks;
 mod followers;
 mod mistakes;
+mod names;
 pub(crate) mod reunion;
 mod timing;
 

@@ -25,3 +25,21 @@ fn a_rollout_changes_the_member_timeout() {
     }
     assert_eq!(wait_one_view(new.iter())["cluster_id"], id);
 }
+
+#[test]
+fn a_taken_name_keeps_only_its_member_out() {
+    let cluster = Cluster::with_flags(3, ONLY);
+    let mut original = cluster.replica(0, &[0, 1, 2], "");
+    wait_one_view([&original].into_iter());
+    original.signal(Signal::STOP);
+    let join = format!("any:{}", cluster.list(&[0, 1, 2]));
+    let namesake = Member::start_at("m0", &cluster.addrs[1], &[&join], &words(ONLY));
+    let other = cluster.replica(2, &[0, 1, 2], "");
+    wait_one_view([&namesake, &other].into_iter());
+
+    original.signal(Signal::CONT);
+    wait_one_view([&original, &other].into_iter());
+    eventually(&mut ask(&namesake, "status"), 2, "--name");
+    original.end_by(Signal::TERM);
+    wait_one_view([&namesake, &other].into_iter());
+}

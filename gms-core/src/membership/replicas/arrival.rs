@@ -95,6 +95,12 @@ impl LastList {
         }
         let mut awaited = addresses_of(last);
         awaited.retain(|addr| !discovery.seems_dead(addr));
+        // A member whose name is taken here can't follow.
+        for member in last.records() {
+            if facts.view.by_name(&member.name).is_some_and(|it| it.endpoint != member.endpoint) {
+                awaited.remove(&canonical(member.endpoint.addr));
+            }
+        }
         let timing = facts.timing();
         self.awaited = (awaited, facts.now + timing.member_timeout * HOLD);
         // A former member may have missed the end, and still own a role that only our side wants.

@@ -18,6 +18,8 @@ pub use super::reunion::Meeting;
 /// The state of a replica, beyond what its view shows.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ReplicaReport {
+    /// Whether it can't rejoin, because another member has its name or address.
+    pub has_clashed: bool,
     /// A setting that its members-only cluster does not use yet, and a member that lacks it.
     pub other_timing: Option<(TimingConflict, Option<String>)>,
     /// What it waits for, unless it is in contact with a majority of the voters.

@@ -239,8 +239,13 @@ impl Meetings {
     ) -> Meeting {
         let is_fixed = discovery.response_at(&addr).is_some_and(|it| has_fixed_seed(facts, &it.info));
         let other = self.0.get(&cluster);
+        // A member that a reunion has kept out stops answering, so its last response outlives its cluster.
+        let fresh_for = facts.timing().member_timeout * FRESH_FOR;
+        let mut responses = discovery.all_working().filter(|(_, it)| cluster_of(&it.info) == Some(cluster));
+        let is_stale = responses.all(|(_, it)| facts.now.since(it.asked_at) >= fresh_for);
         let obstacle = match other {
             None => is_fixed.then_some(Obstacle::FixedSeeds),
+            Some(it) if it.shown.is_none() && is_stale => None,
             Some(it) if it.shown.is_none() => it.has_hoped_for(facts, FRESH_FOR).then_some(Obstacle::NoView),
             Some(it) if it.has_hoped_for(facts, STUCK_AFTER) => Some(Obstacle::Unreachable),
             Some(it) => it.obstacle.clone(),

@@ -32,7 +32,7 @@ pub enum Obstacle {
     /// The older cluster would reject the other's members.
     #[error("they differ in their timing or wire version")]
     Settings,
-    /// Each has a member with this name.
+    /// One looks like a copy of the other. Each has a member with this name.
     #[error("each has a member named {0}")]
     Name(String),
     /// They exceed the limit of one cluster.
@@ -57,7 +57,7 @@ impl Obstacle {
                 "if they belong together, give all replicas the same --join, or --reunite always; if not, give each its own --cluster"
             }
             Self::Settings => "restart the younger cluster's replicas with the older one's settings",
-            Self::Name(_) => "restart one of the two with another --name",
+            Self::Name(_) => "give each member its own --name, or each site its own --cluster",
             Self::TooLarge => "stop replicas that you don't need",
             Self::BrokenDisks => "repair their --state-dir",
             Self::Unreachable => {
@@ -123,8 +123,13 @@ pub(super) fn between(older: &View, younger: &View) -> Option<Obstacle> {
     }
     let mut all: BTreeMap<_, _> = older.records().map(|m| (&m.name, m.endpoint)).collect();
     // At the same address, one of the two is a dead incarnation.
-    let clash =
-        younger.records().find(|m| all.insert(&m.name, m.endpoint).is_some_and(|at| at != m.endpoint));
+    let clashes = younger
+        .records()
+        .filter(|m| all.insert(&m.name, m.endpoint).is_some_and(|at| at != m.endpoint))
+        .count();
+    // A taken name keeps only its member out. But a second site with the same names would just end.
+    let is_copy = clashes == younger.len() && clashes * 2 > older.len();
+    let clash = younger.records().next().filter(|_| is_copy);
     let too_large = (all.len() > MEMBERS_MAX).then_some(Obstacle::TooLarge);
     clash.map(|m| Obstacle::Name(m.name.clone())).or(too_large).or_else(|| to_lift(older))
 }
