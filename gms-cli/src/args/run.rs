@@ -236,7 +236,7 @@ pub(crate) struct MemberArgs {
     /// When two clusters of replicas that meet become one [default: auto, or always with --members-only]
     ///
     /// The younger cluster ends, and the older one restarts its jobs. Give all replicas the same value.
-    #[arg(long, env = "GMS_REUNITE", value_name = "WHEN", hide_short_help = true)]
+    #[arg(long, env = "GMS_REUNITE", value_name = "WHEN", ignore_case = true, hide_short_help = true)]
     pub(crate) reunite: Option<ReuniteName>,
     /// Keep only a member list, which starts and heals without an operator
     ///
@@ -389,6 +389,7 @@ pub(crate) enum ReuniteName {
     /// Whenever they have the same name and key
     Always,
     /// They only report each other
+    #[value(aliases = ["off", "false", "no", "none"])]
     Never,
 }
 

@@ -248,6 +248,9 @@ fn wrong_kind(arg: &Arg, value: &Value) -> Option<&'static str> {
     match value {
         Value::Array(_) if !is_list => Some("a list"),
         Value::Boolean(false) if arg.get_value_parser().type_id() == TypeId::of::<OrOff>() => None,
+        Value::Boolean(false) if arg.get_possible_values().iter().any(|it| it.matches("false", false)) => {
+            None
+        }
         Value::Boolean(_) if arg.get_value_parser().type_id() != TypeId::of::<bool>() => Some("a boolean"),
         _ => None,
     }

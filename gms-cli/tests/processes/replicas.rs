@@ -237,6 +237,15 @@ fn a_non_voter_advises_a_bootstrap_elsewhere() {
 }
 
 #[test]
+fn each_word_for_off_means_never_to_reunite() {
+    let cluster = Cluster::new(1);
+    cluster.dir.write("off.toml", "reunite = false");
+    for flags in ["--reunite off", "--reunite False", "--config off.toml"] {
+        assert_eq!(cluster.replica(0, &[0], flags).get("/v1/config")["reunite"], "never", "{flags}");
+    }
+}
+
+#[test]
 fn bad_settings_of_replicas_are_explained() {
     let dir = TempDir::new().unwrap();
     for (settings, hint) in [
