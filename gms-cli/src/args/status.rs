@@ -76,13 +76,13 @@ Exits with code 1 when the time is over, and says what is missing.";
 #[derive(Args, Clone, Debug)]
 #[command(after_help = WAIT_EXAMPLES)]
 pub(crate) struct WaitArgs {
-    /// Wait until the cluster has at least this many members
+    /// Wait until the cluster has at least this many members, whether or not they serve
     #[arg(long, value_name = "N")]
     pub(crate) members: Option<usize>,
     /// Wait until the member you ask may act for the cluster [default without --members]
     #[arg(long)]
     pub(crate) ready: bool,
-    /// Wait until it is ready, passes its health check and does not drain
+    /// Wait until the member you ask is ready, passes its health check and does not drain
     #[arg(long)]
     pub(crate) serving: bool,
     /// How long to wait; the default grows with a member timeout above 5s

@@ -7,7 +7,7 @@ use gms_core::clock;
 
 use crate::args::{At, WaitArgs};
 use crate::exit::{Code, Failure};
-use crate::remote;
+use crate::{output, remote};
 
 /// How often the member is asked.
 const PERIOD: Duration = Duration::from_millis(100);
@@ -23,7 +23,13 @@ pub(crate) fn command(args: &WaitArgs, has_default_timeout: bool) -> Result<Code
             timeout = timeout.max(super::timeout::scaled(args.timeout, view));
         }
         let missing = match answer {
-            Ok(view) if args.serving => missing(&view, args.members, true).or_else(|| not_serving(&view)),
+            Ok(view) if args.serving => {
+                let missing = missing(&view, args.members, true).or_else(|| not_serving(&view));
+                if missing.is_none() {
+                    warn_if_few_serve(&view, args.members.unwrap_or(0));
+                }
+                missing
+            }
             Ok(view) => missing(&view, args.members, args.ready),
             Err(error) => Some(Failure::from(error).sentence),
         };
@@ -46,6 +52,17 @@ fn missing(view: &View, members: Option<usize>, ready: bool) -> Option<String> {
     let must_be_member = ready || members.is_none();
     let is_ready = view.state == State::Member || !must_be_member;
     (!is_ready).then(|| format!("{} is {} (see gms status)", view.me, view.state))
+}
+
+/// `--serving --members 3` reads like "three members serve", but scripts rely on what it does.
+fn warn_if_few_serve(view: &View, wanted: usize) {
+    let serving = view.members.iter().filter(|it| it.service == Some(Service::Serving)).count();
+    if serving < wanted {
+        let (me, all) = (&view.me, view.members.len());
+        output::warn(&format!(
+            "--serving waits only for {me}, and --members counts all members: {serving} of {all} serving (see gms members)"
+        ));
+    }
 }
 
 fn not_serving(view: &View) -> Option<String> {

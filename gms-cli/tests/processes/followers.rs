@@ -191,6 +191,14 @@ fn every_outlet_tells_whether_a_member_serves() {
     assert!(!expect(&a.http, "status", 0, "healthy").contains("check fails"));
     dir.write("go", "");
     expect(&a.http, "wait --serving", 0, "");
+    let mut b = Member::start_at("b", &free_addr(), &[&a.addr], &["--health-cmd=false"]);
+    expect(
+        &a.http,
+        "wait --serving --members 2",
+        0,
+        "waits only for a, and --members counts all members: 1 of 2",
+    );
+    b.end_by(Signal::TERM);
     wait_until("the program runs again", || dir.read("lists").lines().count() > 2);
 
     dir.write("sick", "");
