@@ -132,6 +132,27 @@ fn the_page_shows_a_death_without_a_reload() {
 
 #[test]
 #[ignore = "needs chromedriver"]
+fn a_heard_peer_is_not_silent_without_a_majority() {
+    let (browser, hosts) = (Browser::start(), Cluster::new(3));
+    let members = [0, 1, 2].map(|n| hosts.run(n, &format!("--join {}", hosts.addrs[0])));
+    wait_one_view(members.iter());
+    members[0].signal(Signal::STOP);
+    members[1].wait_answer("GET /v1/view", |view| {
+        let all = view["members"].as_array().unwrap();
+        let silence =
+            |name: &str| all.iter().find(|it| it["name"] == name).unwrap()["silent_for_ms"].as_u64();
+        silence("m0") > Some(3000) && silence("m2") < Some(650)
+    });
+    browser.open(&format!("http://{}/", members[1].http));
+    let orange = "document.querySelectorAll('#watches .doubt').length";
+    browser.wait_text(
+        "members",
+        &format!("text.includes('m0silent') && text.includes('m2unknown') && {orange} === 1"),
+    );
+}
+
+#[test]
+#[ignore = "needs chromedriver"]
 fn the_page_opens_with_members_in_fixed_places() {
     let browser = Browser::start();
     let members = cluster_with(3, &["--tag", "zone=<b>eu</b>"]);

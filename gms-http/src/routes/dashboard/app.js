@@ -99,10 +99,8 @@ function assignSlots() {
 // A member that is cut off can't judge others. It knows only how long they have been silent.
 // Polled members are silent for 0.6 member timeouts even when all is well.
 function distrust(members) {
-  // Heartbeats from peers that also lack a majority don't end their silence, so prefer the early warning.
-  const warns = members.some((member) => member.quiet);
   for (const member of members) {
-    const isSilent = warns ? member.quiet : member.silent_for_ms > view.timing.member_timeout_ms * 0.65;
+    const isSilent = member.quiet || member.silent_for_ms > view.timing.member_timeout_ms * 0.65;
     member.status = isSilent ? "silent" : "unknown";
   }
 }
@@ -219,7 +217,7 @@ function arrow(from, to, member, r) {
   // Shortened, so that the point touches the mark and not its centre.
   const length = Math.hypot(to.x - from.x, to.y - from.y) || 1;
   const [dx, dy] = [((to.x - from.x) / length) * (r + 6), ((to.y - from.y) / length) * (r + 6)];
-  return node("svg:path", { class: `watch ${member.status === "alive" ? "" : "doubt"}`,
+  return node("svg:path", { class: `watch ${toneOf(member) === "doubt" ? "doubt" : ""}`,
     d: `M${from.x + dx} ${from.y + dy}L${to.x - dx} ${to.y - dy}` });
 }
 
