@@ -48,6 +48,7 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
     if let Some(ended) = ended {
         events.drain(..start_of(&events, ended));
     }
+    let entered = last_entry(&memory, now.me, &events);
     let mut lines = tell(name, &events);
     if name != now.me {
         add_own_troubles(&memory, now.me, &mut lines);
@@ -59,7 +60,7 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
             vec![format!("Look at the log of {name} and of its machine for the reason.")],
         ),
         Some(event) => ended_how(name, event, now.me),
-        None => (summary_without_removal(name, &events, now), Vec::new()),
+        None => (summary_without_removal(name, &events, entered, now), Vec::new()),
     };
     let back = match (&last_end, now.joined_in) {
         (Some(_), Some(view)) => format!(" It is a member again, since view {view}."),
@@ -84,7 +85,7 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
     if now.is_cut_off && story.is_member {
         (story.summary, story.advice) = cut_off(name, now.me);
     }
-    if now.is_cut_off && now.service == Some(Service::Quiet) && was_refused(open_doubts(&events)) {
+    if now.is_cut_off && now.service == Some(Service::Quiet) && was_refused(open_doubts(&events[entered..])) {
         story.summary += &format!(
             " {name} refused a connection, so its process has probably ended. Only a majority can remove it."
         );
@@ -109,6 +110,13 @@ fn events_about(memory: &Memory, name: &str, me: &str) -> Vec<Arc<Event>> {
     }
     events.sort_by_key(|event| time(event));
     events
+}
+
+/// Returns how many of `events` came before `me` last joined. While it was out, it saw no removal or return.
+fn last_entry(memory: &Memory, me: &str, events: &[Arc<Event>]) -> usize {
+    let mut views = memory.members.get(me).into_iter().flat_map(|story| &story.changes).map(|it| &it.brief);
+    let entry = views.rfind(|view| view.changes.joined.iter().any(|it| it == me));
+    entry.map_or(0, |view| events.partition_point(|event| event.at < view.at))
 }
 
 /// Returns the index of the first event within `TROUBLES_BEFORE` of the departure at index `ended`.
@@ -252,23 +260,30 @@ fn not_serving(name: &str, me: &str, service: Service) -> Option<(&'static str, 
     })
 }
 
-fn summary_without_removal(name: &str, events: &[Arc<Event>], now: Now<'_>) -> String {
-    let suspicions = events.iter().filter(|event| matches!(event.kind, Kind::MemberSuspected { .. })).count();
+fn summary_without_removal(name: &str, events: &[Arc<Event>], entered: usize, now: Now<'_>) -> String {
+    let is_suspicion = |event: &Arc<Event>| matches!(event.kind, Kind::MemberSuspected { .. });
+    let suspicions = events.iter().filter(|event| is_suspicion(event)).count();
     let Some(view) = now.joined_in else { return format!("{name} is not in the cluster.") };
     // Without a majority, a dead member is never removed. It just joins the next cluster.
     let joined = events.iter().rposition(|event| matches!(event.kind, Kind::ViewInstalled { .. }));
     let before = open_doubts(&events[..joined.unwrap_or(0)]);
+    // A member that joins late has no view in which the others returned.
+    let unresolved = &events[..entered];
     match suspicions {
-        _ if was_refused(before) => {
+        _ if was_refused(before) || was_refused(open_doubts(unresolved)) => {
             format!(
                 "{name} is a member again, since view {view}. Before that, its process had probably ended."
             )
         }
-        _ if before.iter().any(|event| matches!(event.kind, Kind::MemberSuspected { .. })) => {
+        _ if before.iter().any(is_suspicion) => {
             format!(
                 "{name} is a member again, since view {view}. Before that, it was suspected and not cleared."
             )
         }
+        _ if unresolved.iter().any(is_suspicion) => format!(
+            "{name} is a member since view {view}. It was suspected before {} last joined, and may have been gone meanwhile.",
+            now.me
+        ),
         0 if now.doubted_after_ms.is_some() || now.service.is_some_and(|it| it != Service::Serving) => {
             format!("{name} is a member since view {view}.")
         }

@@ -212,6 +212,31 @@ fn a_death_without_removal_is_no_false_alarm() {
 }
 
 #[test]
+fn a_late_joiner_vouches_for_nobody() {
+    for entry in ["joined", "rejoined"] {
+        let suspected =
+            |name| event(1, "member_suspected", json!({ "member": name, "by": "a", "reason": "silent" }));
+        let archive = archive(&[
+            suspected("b"),
+            suspected("c"),
+            refusal(2),
+            event(9, entry, json!({ "view": 3 })),
+            event(9, "view_installed", json!({ "view": 3, "joined": ["a", "b", "c"] })),
+        ]);
+        assert_eq!(
+            ["b", "c"].map(|name| told(&archive, name, Some(1)).0),
+            [
+                "b is a member since view 1. It was suspected before a last joined, and may have been gone meanwhile.",
+                "c is a member again, since view 1. Before that, its process had probably ended.",
+            ]
+        );
+        // The refusal says nothing about the new process in a later partition.
+        let now = Now { joined_in: Some(1), service: Some(Service::Quiet), is_cut_off: true, ..NOW };
+        assert!(explain(&archive, "c", now).unwrap().summary.ends_with("it is quiet."));
+    }
+}
+
+#[test]
 fn a_member_that_stays_out_points_to_status() {
     let archive = archive(&[removal(1)]);
     let advice = |joined_in| explain(&archive, "c", Now { joined_in, ..NOW }).unwrap().advice.join(" ");
