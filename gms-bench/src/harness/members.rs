@@ -9,7 +9,7 @@ use std::ffi::OsString;
 use std::io::{BufRead as _, BufReader};
 use std::net::SocketAddr;
 use std::process::Stdio;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -44,6 +44,7 @@ pub struct Members {
     ended: Vec<usize>,
     /// The places that earlier faults have hit.
     pub victims: Vec<usize>,
+    reports: Sender<Report>,
     inbox: Receiver<Report>,
 }
 
@@ -60,37 +61,31 @@ impl Members {
         let mut members = Self {
             processes: Vec::new(),
             hosts,
-            histories: vec![Vec::new(); size],
+            histories: Vec::new(),
             warnings: Vec::new(),
             ended: Vec::new(),
             victims: Vec::new(),
+            reports,
             inbox,
         };
         for place in 0..size {
             if place == seeds {
                 members.until("the first members start", START_MAX, |it| !it.histories[0].is_empty())?;
             }
-            let words = words(&members.hosts, place)?;
-            let process =
-                members.hosts.spawn_reporter(place, words, &name(place), |it| it.stdout(Stdio::piped()))?;
-            members.follow(process, reader(&members.hosts, place), reports.clone())?;
+            members.start_next(words(&members.hosts, place)?, reader(&members.hosts, place))?;
         }
-        // Now only the reader threads hold senders, so the channel closes when all members have
-        // ended.
-        drop(reports);
         let sees_all = |history: &Vec<Line>| history.last().is_some_and(|line| line.members.len() == size);
         members.until("all members see each other", WHOLE_MAX, |it| it.histories.iter().all(sees_all))?;
         Ok(members)
     }
 
-    /// Takes the next member, and starts the thread that reads its output.
-    fn follow(
-        &mut self,
-        mut process: Running,
-        mut reader: Reader,
-        reports: Sender<Report>,
-    ) -> Result<(), Failure> {
-        let (place, stdout) = (self.processes.len(), process.0.stdout.take().expect("it is piped"));
+    /// Starts a member on the next host, and the thread that reads its output.
+    pub fn start_next(&mut self, words: Vec<OsString>, mut reader: Reader) -> Result<(), Failure> {
+        let (place, reports) = (self.processes.len(), self.reports.clone());
+        let mut process =
+            self.hosts.spawn_reporter(place, words, &name(place), |it| it.stdout(Stdio::piped()))?;
+        let stdout = process.0.stdout.take().expect("it is piped");
+        self.histories.push(Vec::new());
         self.processes.push(process);
         let lines = BufReader::new(stdout).lines().map_while(Result::ok).flat_map(move |text| reader(&text));
         let read = move || lines.map(Some).chain([None]).for_each(|line| drop(reports.send((place, line))));
@@ -217,8 +212,8 @@ impl Members {
                 Ok((place, Some(News::List(line)))) => self.histories[place].push(line),
                 Ok((place, Some(News::Warning { at, quiet }))) => self.warnings.push((place, quiet, at)),
                 Ok((place, None)) => self.ended.push(place),
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => {
+                Err(_) if self.ended.len() < self.size() => {}
+                Err(_) => {
                     return Err(Failure::fault("all members have ended: look at their limits"));
                 }
             }

@@ -3,6 +3,7 @@
 //! One host runs the same script under `gms members --watch`, or as serf's event handler.
 //! The script logs when it started, and its input. Both clusters run side by side.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
@@ -82,15 +83,19 @@ pub(crate) fn command(args: &ReactionArgs) -> Result<(), Failure> {
 }
 
 /// Starts `size` agents. The one at the index `follower` runs the script.
-pub(super) fn start_serf(hosts: Hosts, size: usize, follower: Option<usize>) -> Result<Members, Failure> {
-    let (tools, serf) = (Tools { bench: myself()?, drivers: None }, System::Peer(Peer::Serf));
+fn start_serf(hosts: Hosts, size: usize, follower: Option<usize>) -> Result<Members, Failure> {
     Members::launch(hosts, size, 1, Format::Serf.readers(), |hosts, place| {
-        let seeds = Vec::from_iter((place > 0).then(|| hosts.net.address(0)));
-        let me = hosts.net.address(place);
-        let mut words = tools.member(&serf, Burden::default(), me, &name(place), size, &seeds)?;
+        let mut words = serf_words(hosts, place)?;
         words.extend((Some(place) == follower).then(|| format!("-event-handler={SCRIPT}").into()));
         Ok(words)
     })
+}
+
+/// Returns the command line of an agent that joins the first one.
+pub(super) fn serf_words(hosts: &Hosts, place: usize) -> Result<Vec<OsString>, Failure> {
+    let (tools, serf) = (Tools { bench: myself()?, drivers: None }, System::Peer(Peer::Serf));
+    let seeds = Vec::from_iter((place > 0).then(|| hosts.net.address(0)));
+    tools.member(&serf, Burden::default(), hosts.net.address(place), &name(place), hosts.setup.hosts, &seeds)
 }
 
 /// Returns the seconds until the script starts after a kill, and after a lost host.

@@ -1,4 +1,4 @@
-//! `gms-bench recovery`: measures how soon ten members with `--members-only` have the true list
+//! `gms-bench recovery`: measures how soon members with `--members-only` have the true list
 //! without an operator, beside serf.
 //!
 //! A member may withhold a list from its followers. So each host of GMS runs `gms members --watch`,
@@ -6,6 +6,7 @@
 //! side by side, a second apart. A *place* is a member's index.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -14,17 +15,20 @@ use fastrand::Rng;
 use rustix::process::Signal;
 
 use super::plan::require_lab;
-use super::reaction::start_serf;
+use super::reaction::serf_words;
 use super::running::side_by_side;
 use super::systems::{self, Format};
 use crate::harness::args::{duration, program};
 use crate::harness::{
-    DASH, Failure, Interrupt, Line, Machine, Members, Peer, SELDOM, Spread, create_out, gms_or_default, name,
-    nanos, now, print, raise_descriptors, table, tell, time, write_json,
+    DASH, Failure, Hosts, Interrupt, Line, Machine, Members, Peer, SELDOM, Spread, create_out,
+    gms_or_default, name, nanos, now, print, raise_descriptors, table, tell, time, write_json,
 };
 
 const MEMBERS: usize = 10;
 const VOTERS: usize = 3;
+/// The place that stays while the backends are replaced. Serf's agents join it.
+const BALANCER: usize = 0;
+const BACKENDS: usize = 4;
 /// How long a new cluster rests, and how long true lists must last. A new voter needs 6.25 s.
 const REST: Duration = Duration::from_secs(8);
 /// How often serf tries a failed member again.
@@ -39,6 +43,11 @@ const START: &str = "a cold start";
 const KILL: &str = "one member is killed";
 const VOTERS_KILLED: &str = "all three voters are killed";
 const HEALING: &str = "a partition heals";
+const ONE_OF_TWO: &str = "one of two is killed";
+const HALF_LOST: &str = "half of the hosts are lost";
+const REPLACED: &str = "all backends are replaced";
+/// These time the serving list. The member list keeps silent members for a while, marked as quiet.
+const MASS_LOSSES: [&str; 3] = [ONE_OF_TWO, HALF_LOST, REPLACED];
 
 /// `gms-bench recovery`
 #[derive(Debug, clap::Args)]
@@ -49,6 +58,9 @@ pub(crate) struct RecoveryArgs {
     /// How long the partition lasts
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = duration)]
     partition: Duration,
+    /// Measure only the losses of half the members or more
+    #[arg(long)]
+    mass_losses: bool,
     /// The build of gms to measure. Default: this checkout's
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
@@ -77,9 +89,12 @@ pub(crate) fn command(args: &RecoveryArgs) -> Result<(), Failure> {
     // A kill takes milliseconds, so no recovery may run beside it.
     let kills = [MEMBERS_ONLY, SERF, SEEDS].map(|system| (system, KILL));
     let losses = [HEALING, VOTERS_KILLED].map(|fault| [(MEMBERS_ONLY, fault), (SERF, fault)]);
-    for (title, cases) in
-        [("single kills", &kills[..]), ("partitions and lost voters", losses.as_flattened())]
-    {
+    let mass_losses = MASS_LOSSES.map(|fault| [(MEMBERS_ONLY, fault), (SERF, fault)]);
+    let mut groups = vec![("mass losses", mass_losses.as_flattened())];
+    if !args.mass_losses {
+        groups.extend([("single kills", &kills[..]), ("partitions and lost voters", losses.as_flattened())]);
+    }
+    for (title, cases) in groups {
         tell(&format!("measuring {title}"));
         let mut samples = Vec::new();
         for repeat in 0..args.repeats {
@@ -95,13 +110,16 @@ pub(crate) fn command(args: &RecoveryArgs) -> Result<(), Failure> {
             |sample, cluster, chance| sample.measure(args, cluster, chance),
         );
         for (sample, result) in samples.iter().zip(results) {
-            for (case, took) in [START, sample.fault].into_iter().zip(result?) {
+            // Those clusters have other sizes and lists, so their starts don't count.
+            let skipped = usize::from(MASS_LOSSES.contains(&sample.fault));
+            for (case, took) in [START, sample.fault].into_iter().zip(result?).skip(skipped) {
                 seconds.entry(case).or_default().entry(sample.system).or_default().push(took);
             }
         }
     }
     write_json(&args.out, "recovery.json", &seconds)?;
-    let rows = [START, KILL, VOTERS_KILLED, HEALING].map(|case| {
+    let cases = [START, KILL, VOTERS_KILLED, HEALING].into_iter().chain(MASS_LOSSES);
+    let rows = cases.filter(|case| seconds.contains_key(case)).map(|case| {
         let text = |it: Spread| format!("{} ({} to {})", time(it.median), time(it.min), time(it.max));
         let spread = |system: &str| seconds[case].get(system).cloned().and_then(Spread::of);
         let cell = |system: &str| spread(system).map_or_else(|| DASH.into(), text);
@@ -109,7 +127,8 @@ pub(crate) fn command(args: &RecoveryArgs) -> Result<(), Failure> {
     });
     print(&format!(
         "{}Time until every list is right, among {MEMBERS} members with default settings: medians and ranges \
-         of {} runs for each fault. The partition lasts {:?}.\n\n{}",
+         of {} runs for each fault. The partition lasts {:?}. The last three rows time the serving list, among 2 \
+         members, among {MEMBERS}, and among a balancer and its {BACKENDS} backends.\n\n{}",
         machine.heading("Members only, beside serf"),
         args.repeats,
         args.partition,
@@ -121,25 +140,50 @@ impl Sample {
     fn start(&self, args: &RecoveryArgs, interrupt: &Interrupt) -> Result<Members, Failure> {
         std::thread::sleep(self.delay);
         interrupt.check()?;
-        let mut hosts = systems::lab(args.gms.clone(), MEMBERS, interrupt)?;
+        let spare_hosts = if self.fault == REPLACED { BACKENDS } else { 0 };
+        let mut hosts = systems::lab(args.gms.clone(), self.size() + spare_hosts, interrupt)?;
         hosts.gms(0, &["keygen", "--out=gms.key"])?;
-        self.started_at.store(now(), Ordering::Relaxed);
-        if self.system == SERF {
-            return start_serf(hosts, MEMBERS, None);
-        }
         hosts.has_replicas = self.system == MEMBERS_ONLY;
-        let (listed, mode) = if hosts.has_replicas { (MEMBERS, "--members-only") } else { (VOTERS, "") };
-        Members::launch(hosts, MEMBERS, MEMBERS, Format::Lists.readers(), |hosts, place| {
-            let (flags, http) = (hosts.member_flags(place, listed).join(" "), hosts.http(place));
-            let socket = name(place) + ".sock";
-            // The member becomes the follower's parent, so both end together.
-            let line = format!(
-                "./gms-bench tethered sh -c 'until [ -S {socket} ]; do sleep 0.05; done
-                    exec ./gms members --watch --json --at unix:{socket}' &
-                exec ./gms run --key=gms.key --cluster=bench --http={http} --socket={socket} {flags} {mode} >&2"
-            );
-            Ok(vec!["sh".into(), "-c".into(), line.into()])
+        self.started_at.store(now(), Ordering::Relaxed);
+        let first = if self.system == SERF { 1 } else { self.size() };
+        Members::launch(hosts, self.size(), first, self.format().readers(), |hosts, place| {
+            self.words(hosts, place)
         })
+    }
+
+    /// How many members run before the fault.
+    fn size(&self) -> usize {
+        match self.fault {
+            ONE_OF_TWO => 2,
+            REPLACED => 1 + BACKENDS,
+            _ => MEMBERS,
+        }
+    }
+
+    fn format(&self) -> Format {
+        if self.system == SERF { Format::Serf } else { Format::Lists }
+    }
+
+    /// Returns the command line of the member at `place`.
+    fn words(&self, hosts: &Hosts, place: usize) -> Result<Vec<OsString>, Failure> {
+        let (listed, mode) = match self.system {
+            SERF => return serf_words(hosts, place),
+            SEEDS => (VOTERS, ""),
+            _ if self.fault == REPLACED && place == BALANCER => {
+                (hosts.setup.hosts, "--members-only --voters=0")
+            }
+            _ => (hosts.setup.hosts, "--members-only"),
+        };
+        let filter = if MASS_LOSSES.contains(&self.fault) { "--serving" } else { "" };
+        let (flags, http) = (hosts.member_flags(place, listed).join(" "), hosts.http(place));
+        let socket = name(place) + ".sock";
+        // The member becomes the follower's parent, so both end together.
+        let line = format!(
+            "./gms-bench tethered sh -c 'until [ -S {socket} ]; do sleep 0.05; done
+                exec ./gms members --watch {filter} --json --at unix:{socket}' &
+            exec ./gms run --key=gms.key --cluster=bench --http={http} --socket={socket} {flags} {mode} >&2"
+        );
+        Ok(vec!["sh".into(), "-c".into(), line.into()])
     }
 
     /// Returns the seconds until all lists were right: after the start, and after the fault.
@@ -149,7 +193,7 @@ impl Sample {
         cluster: &mut Members,
         chance: &mut Rng,
     ) -> Result<[f64; 2], Failure> {
-        let mut places = Vec::from_iter(0..MEMBERS);
+        let mut places = Vec::from_iter(0..self.size());
         let start = self.until_right(cluster, &places, self.started_at.load(Ordering::Relaxed))?;
         let voters = if self.system == SERF { Vec::from_iter(0..VOTERS) } else { voters(cluster)? };
         // The faults are spread evenly over the timer that matters, because a fixed moment has a bias.
@@ -157,26 +201,44 @@ impl Sample {
         let share = (f64::from(self.repeat) + chance.f64()) / f64::from(args.repeats);
         cluster.watch(Duration::from_secs(1) + self.delay + period.mul_f64(share))?;
         chance.shuffle(&mut places);
-        let since;
-        if self.fault == HEALING {
-            let hosts = Vec::from_iter(places.iter().map(|place| place + 1));
-            cluster.hosts.net.lab()?.cut(&hosts[..MEMBERS / 2], &hosts[MEMBERS / 2..])?;
-            cluster.watch(args.partition)?;
-            if right_since(cluster, &places).is_some() {
-                return Err(Failure::fault("no member noticed the partition: give a longer --partition"));
-            }
-            since = now();
-            cluster.hosts.net.lab()?.heal()?;
+        let since = if self.fault == HEALING {
+            cut_and_heal(cluster, &places, args.partition)?
         } else {
-            let other = places.iter().copied().find(|place| !voters.contains(place));
-            let victims = if self.fault == KILL { Vec::from_iter(other) } else { voters };
-            places.retain(|place| !victims.contains(place));
-            since = now();
-            // Frozen, the last victims can't react to the death of the first.
-            cluster.signal(&victims[1..], Signal::STOP)?;
-            cluster.signal(&victims, Signal::KILL)?;
+            self.inflict_loss(cluster, &places, &voters)?
+        };
+        Ok([start, self.until_right(cluster, &cluster.survivors(), since)?])
+    }
+
+    /// Takes the victims away, and returns when. `places` is shuffled.
+    fn inflict_loss(
+        &self,
+        cluster: &mut Members,
+        places: &[usize],
+        voters: &[usize],
+    ) -> Result<u64, Failure> {
+        let others = places.iter().copied().filter(|place| !voters.contains(place));
+        let victims: Vec<usize> = match self.fault {
+            KILL => others.take(1).collect(),
+            VOTERS_KILLED => voters.to_vec(),
+            REPLACED => (1..=BACKENDS).collect(),
+            // The voters go first, because a half that keeps its majority has an easy time.
+            _ => voters.iter().copied().chain(others).take(self.size() / 2).collect(),
+        };
+        if [HALF_LOST, REPLACED].contains(&self.fault) {
+            cluster.hosts.net.lab()?.lose_hosts(&Vec::from_iter(victims.iter().map(|place| place + 1)))?;
         }
-        Ok([start, self.until_right(cluster, &places, since)?])
+        let since = now();
+        // Frozen, the last victims can't react to the death of the first.
+        cluster.signal(&victims[1..], Signal::STOP)?;
+        cluster.signal(&victims, Signal::KILL)?;
+        cluster.victims = victims;
+        for place in self.size()..cluster.hosts.setup.hosts {
+            cluster.start_next(
+                self.words(&cluster.hosts, place)?,
+                self.format().readers()(&cluster.hosts, place),
+            )?;
+        }
+        Ok(since)
     }
 
     /// Returns the seconds from `since` until the lists became right and stayed so.
@@ -191,6 +253,19 @@ impl Sample {
         let at = lasting(cluster).ok_or_else(|| cluster.hosts.give_up(&complaint))?;
         Ok(at.saturating_sub(since) as f64 / 1e9)
     }
+}
+
+/// Cuts the first half of `places` off for a while, and returns when that ended.
+fn cut_and_heal(cluster: &mut Members, places: &[usize], lasts: Duration) -> Result<u64, Failure> {
+    let hosts = Vec::from_iter(places.iter().map(|place| place + 1));
+    cluster.hosts.net.lab()?.cut(&hosts[..MEMBERS / 2], &hosts[MEMBERS / 2..])?;
+    cluster.watch(lasts)?;
+    if right_since(cluster, places).is_some() {
+        return Err(Failure::fault("no member noticed the partition: give a longer --partition"));
+    }
+    let healed_at = now();
+    cluster.hosts.net.lab()?.heal()?;
+    Ok(healed_at)
 }
 
 /// Since when each of the `living` has listed exactly those.
@@ -209,8 +284,8 @@ fn voters(cluster: &mut Members) -> Result<Vec<usize>, Failure> {
         let seats = cluster.hosts.json(0, "seeds")["seeds"].take();
         let votes =
             |place: &usize| seats.as_array().into_iter().flatten().any(|it| it["member"] == name(*place));
-        let voters = Vec::from_iter((0..MEMBERS).filter(votes));
-        if voters.len() == VOTERS {
+        let voters = Vec::from_iter((0..cluster.size()).filter(votes));
+        if voters.len() == VOTERS || cluster.size() < VOTERS && !voters.is_empty() {
             return Ok(voters);
         }
     }
