@@ -326,7 +326,7 @@ impl Builder {
     }
 
     /// Sets whether a seed raises its threads' priority once more than 16 members are in its
-    /// cluster, or wait to join. Defaults to `false`.
+    /// cluster, or wait to join. Over QUIC, it does so from the start. Defaults to `false`.
     ///
     /// Use it if the seeds' hosts can be busy: while the seeds stall, all members lose their
     /// leases. The threads of GMS and of its transport then keep the nice value -20, unless theirs

@@ -5,7 +5,7 @@
 //!
 //! If the application opts in, the seed lowers its threads' nice value once it sees many members or
 //! many joiners. Joiners count because a mass start can starve the seed before it has admitted
-//! them.
+//! them. Over QUIC it can't even count them, so it does not wait.
 
 use std::io;
 use std::net::SocketAddr;
@@ -43,7 +43,7 @@ pub(super) struct SeedPriority {
 impl SeedPriority {
     /// Raises the priority if `me` is a voter among many members. Call it on the member's thread.
     pub(super) fn handle_view(&mut self, view: &View, me: &MemberId, transport: &dyn Transport) {
-        if self.is_wanted && view.len() > RAISE_THRESHOLD && view.is_holder(me) {
+        if self.is_wanted && view.len() > threshold(transport) && view.is_holder(me) {
             self.raise(transport);
         }
         // Warn only in a large cluster. A small one works well enough at normal priority.
@@ -59,8 +59,7 @@ impl SeedPriority {
         }
     }
 
-    /// Counts joiners, and raises the priority if there are many. Over QUIC, their handshakes alone
-    /// can starve a seed.
+    /// Counts joiners, and raises the priority if there are many.
     pub(super) fn handle_datagram(
         &mut self,
         now: Timestamp,
@@ -71,7 +70,7 @@ impl SeedPriority {
         if self.is_wanted && matches!(body, DatagramBody::FindCoordinator { .. }) {
             self.joiners.retain(|(joiner, at)| *joiner != from && now.since(*at) < JOINER_WINDOW);
             self.joiners.push((from, now));
-            if self.joiners.len() > RAISE_THRESHOLD {
+            if self.joiners.len() > threshold(transport) {
                 self.raise(transport);
             }
         }
@@ -84,6 +83,12 @@ impl SeedPriority {
         transport.run_on_threads(raise);
         alarm::run(raise);
     }
+}
+
+fn threshold(transport: &dyn Transport) -> usize {
+    // A joiner is heard only after its handshake. A starved seed begins hundreds before it ends one,
+    // and meanwhile the other seeds' heartbeats wait in its socket.
+    if transport.needs_handshakes() { 0 } else { RAISE_THRESHOLD }
 }
 
 fn raise_this_thread() -> io::Result<()> {
