@@ -129,12 +129,10 @@ impl Roster {
         for member in old.records_apart_from(view).filter(|it| !view.contains(&it.id)) {
             if let Some((sign, place)) = self.sign_of(now, member, changes).zip(old.place(&member.id)) {
                 self.doubts.hold(now, member.id, sign);
-                self.held.push(Held {
-                    row: old.at(place).clone(),
-                    since: now,
-                    expected_until,
-                    kept_until: now,
-                });
+                // It may seem silent only because it changed clusters before we did.
+                let is_unconfirmed = sign == Sign::Unknown && self.doubts.of(&member.id).failures == 0;
+                let kept_until = if is_unconfirmed { now + timing.member_timeout } else { now };
+                self.held.push(Held { row: old.at(place).clone(), since: now, expected_until, kept_until });
             }
         }
         if !self.held.is_empty() {

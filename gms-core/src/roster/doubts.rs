@@ -58,7 +58,10 @@ pub(super) struct Doubt {
     /// The size of the list, if half of it fell silent together with this member.
     pub(super) fell_among: Option<usize>,
     is_held: bool,
-    failures: u8,
+    /// Whether the last answer came from the listed incarnation.
+    is_itself: bool,
+    /// How many probes in a row have failed.
+    pub(super) failures: u8,
     /// The running probe, and our incarnation, because each numbers its probes anew.
     probe: Option<(MemberId, ProbeId)>,
     next_probe_at: Timestamp,
@@ -156,7 +159,9 @@ impl Doubts {
     pub(super) fn quiet(&self, facts: &Facts, hearing: &Hearing<'_>) -> Vec<MemberId> {
         let (deaf_since, distrusts_until) = self.deafness;
         let is_quiet = |id: &MemberId, doubt: &Doubt| match doubt.sign {
-            Sign::Unknown | Sign::Answers => false,
+            Sign::Unknown => false,
+            // An answer excuses only a new incarnation from heartbeats, unless we get none from anybody.
+            Sign::Answers => doubt.is_itself && hearing.warned.contains(id) && hearing.deaf_since.is_none(),
             Sign::Refuses => true,
             Sign::Silent if doubt.is_held => true,
             // Links may fail one by one. The last peer gets no warning, and must not get all requests.
@@ -200,12 +205,7 @@ impl Doubts {
         doubt.probe = None;
         let sign = match outcome {
             ProbeOutcome::Other(other) if !facts.is_me(&other) => Sign::Answers,
-            ProbeOutcome::Ok | ProbeOutcome::Elsewhere | ProbeOutcome::Joining if doubt.is_held => {
-                Sign::Answers
-            }
-            // It owes us heartbeats, so the early warning judges it.
-            ProbeOutcome::Ok if doubt.sign == Sign::Silent => Sign::Silent,
-            ProbeOutcome::Ok => Sign::Unknown,
+            ProbeOutcome::Ok | ProbeOutcome::Elsewhere | ProbeOutcome::Joining => Sign::Answers,
             ProbeOutcome::Refused if facts.timing().crash_detection == CrashDetection::Fast => Sign::Refuses,
             _ => {
                 doubt.failures = doubt.failures.saturating_add(1);
@@ -215,7 +215,7 @@ impl Doubts {
                 return;
             }
         };
-        doubt.failures = 0;
+        (doubt.failures, doubt.is_itself) = (0, !matches!(outcome, ProbeOutcome::Other(_)));
         doubt.show(facts.now, sign);
     }
 }

@@ -83,6 +83,28 @@ fn a_member_that_hears_nobody_withdraws_its_warnings() {
 }
 
 #[test]
+fn a_survivor_that_owes_no_heartbeats_stays_listed() {
+    let heartbeat_recipients = Some(gms_core::config::HeartbeatRecipients::Predecessors(1));
+    let scenario = Scenario { heartbeat_recipients, ..site(0, 3, vec![BY_COMMAND, Fault::MembersOnly]) };
+    let mut world = World::new(scenario, Vec::new()).unwrap();
+    for host in 3..12 {
+        world.inflict(Fault::Start { host });
+        world.pass(T / 2);
+    }
+    // Host 11 gets heartbeats only from the voters, one of which is its neighbour in the ring.
+    world.each(0..3, |host| Fault::Down { host });
+    let has_lost = |world: &World| {
+        world
+            .up()
+            .filter(|it| it.host() >= 3)
+            .filter_map(|it| it.followed())
+            .any(|it| it.range(3..).count() < 9)
+    };
+    assert!(!world.run_until(world.now() + T * 5, has_lost));
+    assert_eq!(list(&world, 11), "34567891011");
+}
+
+#[test]
 fn the_survivor_of_two_drops_a_killed_peer() {
     for (host, survivor) in [(0, 1), (1, 0)] {
         let mut world = members_only(2);
