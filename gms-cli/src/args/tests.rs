@@ -221,7 +221,7 @@ fn released_log_targets_still_select_their_lines() {
 fn an_address_needs_no_port() {
     for (short, whole) in [("10.0.0.1", "10.0.0.1:7790"), ("::1", "[::1]:7790"), ("[::]", "[::]:7790")] {
         let addr = whole.parse().unwrap();
-        assert_eq!(values::bind(short), Ok(Place::At(values::BindAddr { addr, has_port: false })));
+        assert_eq!(values::bind(short), Ok(Place::At(BindAddr { addr, has_port: false })));
     }
     assert_eq!("0.0.0.0".parse(), Ok(HttpAddr::At("0.0.0.0:7780".parse().unwrap())));
 }
