@@ -173,6 +173,11 @@ fn kept_out(facts: &Facts<'_>, summary: String) -> Option<Words> {
             vec!["A firewall probably blocks this member's port, unless --advertise is wrong.".into()],
             format!("{open}; gms doctor tests both"),
         ),
+        Some(why @ JoinRefusal::Busy) => (
+            format!("{me} waits to join, because {why}."),
+            Vec::new(),
+            "gms wait; if the cluster is full, stop members that you don't need".into(),
+        ),
         // These pass by themselves.
         None | Some(JoinRefusal::Isolated | JoinRefusal::IdInUse | JoinRefusal::NameHeldBySilent(_)) => (
             summary,
