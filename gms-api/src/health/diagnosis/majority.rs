@@ -113,7 +113,7 @@ fn votes_lost(facts: &Facts<'_>, down: &[&Seed], grouping: &Grouping<'_>) -> Opt
 
 /// Whether a new replica answers at the address of a voter that is down.
 fn has_lost_vote(facts: &Facts<'_>, seed: &Seed) -> bool {
-    address(facts, seed).is_some_and(|at| facts.replica.answers.contains(&(at, SeedAnswer::NotInCluster)))
+    address(facts, seed).is_some_and(|at| facts.replica.answers.contains(&(at, true)))
 }
 
 fn address(facts: &Facts<'_>, seed: &Seed) -> Option<SocketAddr> {

@@ -48,8 +48,8 @@ pub struct ReplicaReport {
     pub refused: Vec<SocketAddr>,
     /// The names of `--join` that don't resolve.
     pub unresolved: Vec<SeedName>,
-    /// The replicas that answer, while it has no working cluster.
-    pub answers: Vec<(SocketAddr, SeedAnswer)>,
+    /// The replicas that answer, while it has no working cluster. `true` marks those with neither a cluster nor a vote.
+    pub answers: Vec<(SocketAddr, bool)>,
     /// The listed addresses at which its working cluster has no member. Only the coordinator looks.
     pub outsiders: Outsiders,
     /// Set if it has found no other replica, and `--join` can't lead to another host.
