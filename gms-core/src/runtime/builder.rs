@@ -175,7 +175,8 @@ impl Builder {
     /// Sets how long a member may be silent before the others check it.
     ///
     /// Defaults to the cluster's value, or to 5 s in a new cluster. A cluster rejects a member that
-    /// sets a different value. This overrides the value in [`Builder::timing`].
+    /// sets a different value, unless it is [members-only](Self::members_only). This overrides the
+    /// value in [`Builder::timing`].
     pub const fn member_timeout(mut self, timeout: Duration) -> Self {
         self.member_timeout = Some(timeout);
         self

@@ -374,7 +374,9 @@ impl Discovery {
     /// Returns the addresses at which a replica responds, and whether it has neither a cluster nor a vote.
     pub(crate) fn answers(&self) -> Vec<(SocketAddr, bool)> {
         let has_vote = |info: &ClusterInfo| info.seeds.is_decided() && info.seat.is_some();
-        self.responses().map(|(addr, it)| (addr, it.info.membership.is_none() && !has_vote(&it.info))).collect()
+        self.responses()
+            .map(|(addr, it)| (addr, it.info.membership.is_none() && !has_vote(&it.info)))
+            .collect()
     }
 
     /// Returns a few listed processes with another key, transport or cluster name.
