@@ -44,7 +44,7 @@ impl ReplicaReport {
             conflict.knob, conflict.joiner, conflict.cluster
         );
         let next = holdout.as_ref().map_or_else(
-            || "wait a few member timeouts".into(),
+            || "wait a few member timeouts; if this stays, set --member-timeout too".into(),
             |name| format!("finish the rollout: {name} lacks this timing, or runs 0.1.7"),
         );
         Some((what, next))

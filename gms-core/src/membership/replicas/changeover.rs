@@ -20,21 +20,26 @@ use crate::wire::decode::value_bytes;
 /// The digest of a replica that sets no timing.
 const UNSET: TimingDigest = [0; 4];
 
-/// Returns the timing that these settings ask for, if they set anything.
-fn wanted(settings: &TimingOverrides) -> Option<Timing> {
-    settings.resolve().ok().filter(|_| *settings != TimingOverrides::default())
+/// Returns the `present` timing with these settings applied, unless that is invalid.
+fn wanted(settings: &TimingOverrides, present: &Timing) -> Option<Timing> {
+    let kept = TimingOverrides::of(present);
+    // The cluster's intervals may be too long for a shorter member timeout.
+    let derived = TimingOverrides { heartbeat_interval: None, refused_grace: None, ..kept };
+    [kept, derived].iter().find_map(|rest| settings.or(rest).resolve().ok())
 }
 
 /// Returns what a replica with these settings shows in its record.
 pub(crate) fn digest(settings: &TimingOverrides) -> TimingDigest {
-    let hash = wanted(settings).map(|timing| blake3::hash(&value_bytes(&timing)));
+    let hash = (*settings != TimingOverrides::default()).then(|| blake3::hash(&value_bytes(settings)));
     hash.and_then(|it| it.as_bytes().first_chunk().copied()).unwrap_or(UNSET)
 }
 
 /// Returns a setting that the cluster does not use, and the first member that stands in its way.
 pub(crate) fn report(facts: &Facts, settings: &TimingOverrides) -> Option<(TimingConflict, Option<String>)> {
     // This runs after each input, and finding a conflict formats every value.
-    wanted(settings).filter(|it| facts.is_members_only && it != facts.timing())?;
+    if !facts.is_members_only || wanted(settings, facts.timing()).as_ref() == Some(facts.timing()) {
+        return None;
+    }
     Some((settings.conflict(facts.timing())?, holdouts(facts).next().map(|it| it.name.clone())))
 }
 
@@ -53,22 +58,33 @@ fn holdouts(facts: &Facts) -> impl Iterator<Item = &Member> {
 /// A coordinator's progress towards the timing that it was started with.
 #[derive(Debug)]
 pub(crate) struct Changeover {
-    wanted: Option<Timing>,
+    settings: TimingOverrides,
+    /// The last planned bridge, and its goal. The bridge's heartbeats would otherwise look like a setting to keep.
+    bridge: Option<(Timing, Timing)>,
     /// The next timing, and when to propose it.
     step: Option<(Timing, Timestamp)>,
 }
 
 impl Changeover {
     pub(crate) fn new(settings: &TimingOverrides) -> Self {
-        Self { wanted: wanted(settings), step: None }
+        Self { settings: settings.clone(), bridge: None, step: None }
     }
 
     /// Returns the rows of the next view change, if one is due.
     //= docs/protocol.md#rp-40
     pub(crate) fn next_step(&mut self, facts: &Facts) -> Vec<RoleChange> {
         let (present, planned) = (facts.timing(), self.step.take());
-        let wanted = self.wanted.as_ref().filter(|it| *it != present && holdouts(facts).next().is_none());
-        let Some(next) = wanted.map(|it| towards(present, it)) else { return Vec::new() };
+        let goal = match &self.bridge {
+            Some((bridge, goal)) if bridge == present => Some(goal.clone()),
+            _ => wanted(&self.settings, present),
+        };
+        let Some(goal) = goal.filter(|it| it != present && holdouts(facts).next().is_none()) else {
+            return Vec::new();
+        };
+        let next = towards(present, &goal);
+        if next != goal {
+            self.bridge = Some((next.clone(), goal));
+        }
         let due = planned.filter(|it| it.0 == next).map_or(facts.now + present.member_timeout, |it| it.1);
         let rows = if facts.now >= due { lift::timing_rows(&next) } else { Vec::new() };
         self.step = Some((next, due));

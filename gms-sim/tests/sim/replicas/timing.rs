@@ -72,6 +72,22 @@ fn a_rollout_changes_the_timing_and_troubles_nobody() {
 }
 
 #[test]
+fn unset_values_stay_the_clusters() {
+    let strict =
+        |rest: TimingOverrides| TimingOverrides { crash_detection: Some(CrashDetection::Strict), ..rest };
+    let mut world = pool(0);
+    roll_out(&mut world, 3, &strict(TimingOverrides::default()));
+    world.pass(T * 10);
+    assert!(all_have(&world, 3, &strict(timeout(T))));
+    (6..9).for_each(|host| start(&mut world, host, &timeout(T * 2), 3));
+    for host in 3..6 {
+        world.pass(T * 5);
+        world.inflict(Fault::ShutDown { host });
+    }
+    world.wait(T * 15, |world| all_have(world, 3, &strict(timeout(T * 2))));
+}
+
+#[test]
 fn only_a_balancer_may_leave_the_timing_unset() {
     let (new, unset) = (timeout(T * 2), TimingOverrides::default());
     for (timing, voters, result) in
