@@ -365,6 +365,7 @@ def balancer_keeps(lab: Lab, what: str) -> None:
 @scenario()
 def only_ipv4_address(lab: Lab) -> None:
     """The cluster runs on IPv6, and the name lists a firewalled newcomer by its IPv4 address."""
+    lab.flags = "--reunite always"  # Each side's digest covers only its own family.
     sh("printf 'fd00::%s web\\n' 1 2 3 >hosts; mount --bind hosts /etc/hosts")
     for host in range(1, 5):
         lab.prepare(host, f"ip address add fd00::{host}/64 dev eth0 nodad")

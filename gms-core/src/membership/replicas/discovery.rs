@@ -142,17 +142,14 @@ impl Discovery {
         addresses.sort_unstable();
         addresses.dedup();
         let has_ours = addresses.iter().any(is_our_family);
-        let all = addresses.clone();
         let other_family: Vec<_> =
             addresses.extract_if(.., |addr| has_ours && !is_our_family(addr)).collect();
-        // Unless that holds, some replicas have only one family, and both kinds need the same digest.
-        let hashed = if other_family.len() == addresses.len() { &*addresses } else { &all };
         let is_new = self.listed() != &addresses[..];
-        let is_steady = !is_new && other_family.len() == self.scout.other_family.len();
         self.scout.set_other_family(other_family);
         // Each new digest costs a view, and partial answers may differ every time.
-        if !hashed.is_empty() && (is_steady || self.digest.is_none()) {
-            let texts: Vec<String> = hashed.iter().map(ToString::to_string).collect();
+        if !addresses.is_empty() && (!is_new || self.digest.is_none()) {
+            // Members of 0.1.7 compare this with their own digest, so its input must not change.
+            let texts: Vec<String> = addresses.iter().map(ToString::to_string).collect();
             self.digest = blake3::hash(texts.join(",").as_bytes()).as_bytes().first_chunk().copied();
         }
         self.listing = Some((listing, now));

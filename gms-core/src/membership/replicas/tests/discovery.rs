@@ -144,13 +144,11 @@ fn the_other_family_is_silent_if_it_has_more_replicas() {
     for (count, silent) in [(1, 0), (3, 3)] {
         let others = (1..=count).map(|n| format!("[fd00::{n}]:7790").parse().unwrap());
         let both = Listing { addresses: others.chain([addr(0)]).collect(), ..listing(0, &[0]) };
-        let [mut ours, theirs] = [addr(0), both.addresses[0]].map(|own| {
-            let mut discovery = Discovery::new(own);
-            discovery.handle_listing(at(0), both.clone());
-            discovery
-        });
+        let mut ours = Discovery::new(addr(0));
+        ours.handle_listing(at(0), both);
+        assert_eq!(ours.digest, with_listed(&[0]).digest, "0.1.7 hashes only its own family");
         round(&mut ours, 1);
-        assert_eq!((ours.has_tried_other_family(), ours.digest == theirs.digest), (silent == 0, silent > 0));
+        assert_eq!(ours.has_tried_other_family(), silent == 0);
         (1..20).for_each(|n| drop(round(&mut ours, n * 50)));
         assert_eq!((ours.has_tried_other_family(), ours.silent().len()), (true, silent));
     }
