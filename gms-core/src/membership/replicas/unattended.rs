@@ -37,7 +37,8 @@ impl Discovery {
     pub(crate) fn reaches_most(&self, view: &View) -> bool {
         let listed = self.listed().iter().filter(|addr| **addr != self.own).count() + 1;
         let reached = view.len() + self.refused().len();
-        // A name that lists only this replica says nothing about the others.
-        reached > 1 && reached * 2 > listed && self.listing.as_ref().is_some_and(|(it, _)| it.is_complete)
+        // An empty answer says nothing about the others.
+        (reached > 1 && reached * 2 > listed || self.lists_only_itself())
+            && self.listing.as_ref().is_some_and(|(it, _)| it.is_complete)
     }
 }

@@ -230,6 +230,15 @@ impl Discovery {
         self.scout.is_balanced
     }
 
+    /// Whether `--join` leads to this replica, and to no other.
+    pub(crate) fn lists_only_itself(&self) -> bool {
+        let is_own = |addr: &SocketAddr| {
+            *addr == self.own || self.peers.get(addr).is_some_and(|peer| peer.reached_self_at.is_some())
+        };
+        let listed = self.listed();
+        !listed.is_empty() && listed.iter().all(is_own) && self.scout.other_family.len() <= listed.len()
+    }
+
     fn lists_member_of(&self, view: &View) -> bool {
         view.records().any(|member| self.is_listed(canonical(member.endpoint.addr)))
     }

@@ -166,3 +166,15 @@ fn a_coordinator_finds_a_second_cluster_behind_a_balancer() {
     discovery.keep_outsiders(&view, &[].into());
     assert_eq!(discovery.unanswered(), [addr(7)]);
 }
+
+//= docs/protocol.md#rp-41
+#[test]
+fn a_lone_replica_lacks_nobody_if_only_it_is_listed() {
+    let view = view_of(1);
+    for (hosts, is_whole) in [(&[0][..], true), (&[], false), (&[1], false), (&[0, 1], false)] {
+        assert_eq!(with_listed(hosts).reaches_most(&view), is_whole, "{hosts:?}");
+    }
+    let mut discovery = Discovery::new(addr(0));
+    discovery.handle_listing(at(0), Listing { is_complete: false, ..listing(0, &[0]) });
+    assert!(!discovery.reaches_most(&view));
+}
