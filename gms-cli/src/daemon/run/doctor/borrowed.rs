@@ -1,7 +1,7 @@
 //! Gives a doctor without settings those of the running member, because status advises plain `gms doctor`.
 //!
-//! It takes only what the tests of the network need. Any local user may have opened the HTTP port, so the
-//! answer chooses no program to run and no file to write.
+//! It takes only what the tests of the network need. The answer still chooses files to read and addresses to
+//! contact, and any local user may have opened the port. So only a member of this user, or of root, counts.
 
 use std::fs::File;
 use std::net::SocketAddr;
@@ -9,9 +9,12 @@ use std::path::{Path, PathBuf};
 
 use clap::ValueEnum as _;
 use gms_api::Config;
+use gms_api::client::Client;
 use gms_api::convert::variant_name;
 use gms_core::seeds::DEFAULT_PORT;
 
+use super::ask::PATIENCE;
+use super::listener::trusted_address;
 use super::member::client;
 use super::{access, binding, settings};
 use crate::args::settings::{is_packaged, usual_file};
@@ -48,7 +51,11 @@ pub(super) async fn borrow(args: &RunArgs) -> Result<RunArgs, Skipped> {
     {
         return Err(("that member runs on another host".into(), "run gms doctor there"));
     }
-    let client = client(args).ok_or_else(unknown)?;
+    let Some(at) = trusted_address(args).await else {
+        let next = "run gms doctor as the member's user, or give it the same flags as gms run";
+        return Err(("the member on this host may belong to another user".into(), next));
+    };
+    let client = Client::new(&at).with_timeout(PATIENCE);
     let (config, view) = tokio::try_join!(client.config(), client.view()).map_err(|_| unknown())?;
     let mut args = args.clone();
     args.key = file(&config, config.key.as_deref())?;

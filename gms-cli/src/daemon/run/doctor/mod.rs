@@ -8,6 +8,7 @@ mod borrowed;
 mod cluster;
 mod here;
 mod inbound;
+mod listener;
 mod machine;
 mod member;
 mod path;
