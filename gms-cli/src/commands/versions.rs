@@ -1,7 +1,7 @@
 //! `gms versions`: lists the members' releases, or caps the protocol (*wire*) version before a downgrade.
 
 use gms_api::WireVersions;
-use gms_api::client::Client;
+use gms_api::internal::peek_view;
 use serde::Serialize;
 
 use crate::args::{VersionsArgs, VersionsCommand};
@@ -22,7 +22,7 @@ const LOSSES: [(u8, &str); 2] = [
 pub(crate) fn command(args: &VersionsArgs) -> Result<Code, Failure> {
     if let Some(VersionsCommand::Limit { version, at, secret }) = &args.command {
         let member = remote::writer(at, secret)?;
-        let before = member.ask(Client::view)?.wire_version;
+        let before = member.ask(peek_view)?.wire_version;
         let me = member.ask(async |client| client.limit_wire_version(version.0.map(u8::from)).await)?.member;
         output::one_line(&match version.0 {
             Some(version) => format!("{me} keeps the cluster at wire version {version}: restart {me} last"),
@@ -38,7 +38,7 @@ pub(crate) fn command(args: &VersionsArgs) -> Result<Code, Failure> {
         }
         return Ok(Code::Success);
     }
-    let view = remote::reader(&args.at)?.ask(Client::view)?;
+    let view = remote::reader(&args.at)?.ask(peek_view)?;
     let members = view.members.iter().map(|it| Build {
         name: &it.name,
         build: &it.build,

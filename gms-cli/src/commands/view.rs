@@ -1,7 +1,8 @@
 //! `gms view`: the cluster as one member sees it.
 
-use gms_api::client::Client;
+use gms_api::client::{Client, Error};
 use gms_api::convert::variant_name;
+use gms_api::internal::peek_view;
 use gms_api::{Member, State, View};
 
 use super::watch::watch;
@@ -19,11 +20,11 @@ pub(crate) fn command(args: &ViewArgs) -> Result<Code, Failure> {
     };
     if args.watch {
         return watch(&member, args.json, || {
-            let view = member.ask(Client::view)?;
+            let view = member.ask(cluster_view)?;
             Ok(((view.digest.clone(), member_facts(&view)), filtered(view)))
         });
     }
-    let view = member.ask(Client::view)?;
+    let view = member.ask(cluster_view)?;
     // Exit code 6 tells scripts not to rely on what was printed.
     let code = if matches!(view.state, State::Isolated | State::Unknown(_)) {
         Code::Isolated
@@ -32,6 +33,12 @@ pub(crate) fn command(args: &ViewArgs) -> Result<Code, Failure> {
     };
     output::line(&filtered(view))?;
     Ok(code)
+}
+
+/// Returns the view without held members. The first request has the member test its links, to show who is quiet.
+async fn cluster_view(client: &Client) -> Result<View, Error> {
+    let view = client.view().await?;
+    if view.members_only { peek_view(client).await } else { Ok(view) }
 }
 
 pub(super) fn is_selected(args: &Listing, member: &Member) -> bool {

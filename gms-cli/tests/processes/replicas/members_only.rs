@@ -102,6 +102,10 @@ fn a_balancer_holds_silent_backends_and_gets_the_news() {
     assert_eq!(balancer.get("/v1/members/m1")["quiet"], true);
     assert_eq!(balancer.get("/v1/sd").as_array().unwrap().len(), 5);
     assert_eq!(balancer.get("/v1/view?follows=false")["members"].as_array().unwrap().len(), 2);
+    for line in ["view --json", "view --status alive --json", "versions --json"] {
+        let answer: Value = serde_json::from_str(&stdout(&mut ask(&balancer, line))).unwrap();
+        assert_eq!(answer["members"].as_array().unwrap().len(), 2, "{line}");
+    }
     stdout(&mut ask(&newcomer, "drain"));
     lists_until(dir, "serving", "m0m1m2");
     drop(backends);

@@ -58,7 +58,8 @@ mod tests {
 
     #[test]
     fn a_port_counts_only_if_trusted_users_hold_it() {
-        let row = |ip: &str, state: &str, user: u32| format!("0: {ip}:1E64 0:0 {state} 0:0 0:0 0 {user} 0 1\n");
+        let row =
+            |ip: &str, state: &str, user: u32| format!("0: {ip}:1E64 0:0 {state} 0:0 0:0 0 {user} 0 1\n");
         let (own, any) = (format!("{:08X}", u32::from_ne_bytes([127, 0, 0, 1])), "0".repeat(32));
         for (table, is_trusted) in [
             (row(&own, LISTENS, 0), true),

@@ -21,7 +21,7 @@ pub(super) fn of_view(view: &View) -> Members {
 
 /// Fetches the view, the cluster's member list, over local HTTP. That needs no access to the cluster's key.
 pub(super) async fn ask_member(args: &RunArgs) -> Option<gms_api::View> {
-    member::client(args)?.view().await.ok()
+    gms_api::internal::peek_view(&member::client(args)?).await.ok()
 }
 
 pub(super) fn of_answer(view: gms_api::View) -> Members {
