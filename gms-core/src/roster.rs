@@ -126,9 +126,10 @@ impl Roster {
         // In a reunion they were all alive a moment ago, and hundreds take a while.
         let is_reunion = view.cluster().is_older_than(old.cluster());
         let expected_until = if is_reunion { self.settles_at } else { now + timing.removal_silence() };
+        let size = old.len() + self.held.len();
         for member in old.records_apart_from(view).filter(|it| !view.contains(&it.id)) {
             if let Some((sign, place)) = self.sign_of(now, member, changes).zip(old.place(&member.id)) {
-                self.doubts.hold(now, member.id, sign);
+                self.doubts.hold(now, member.id, sign, size);
                 // It may seem silent only because it changed clusters before we did.
                 let is_unconfirmed = sign == Sign::Unknown && self.doubts.of(&member.id).failures == 0;
                 let kept_until = if is_unconfirmed { now + timing.member_timeout } else { now };

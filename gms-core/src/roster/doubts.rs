@@ -57,6 +57,8 @@ pub(super) struct Doubt {
     pub(super) since: Timestamp,
     /// The size of the list, if half of it fell silent together with this member.
     pub(super) fell_among: Option<usize>,
+    /// The size of the list from which it went missing untimed, unless it has answered since.
+    untimed_among: Option<usize>,
     is_held: bool,
     /// Whether the last answer came from the listed incarnation.
     is_itself: bool,
@@ -98,13 +100,14 @@ impl Doubts {
         self.of(id).fell_among.is_some()
     }
 
-    /// Keeps the doubt of a member that has left the view. `sign` is what the cluster found.
-    pub(super) fn hold(&mut self, now: Timestamp, id: MemberId, sign: Sign) {
+    /// Keeps the doubt of a member that has left a list of `size`. `sign` is what the cluster found.
+    pub(super) fn hold(&mut self, now: Timestamp, id: MemberId, sign: Sign, size: usize) {
         let doubt = self.all.entry(id).or_default();
         doubt.is_held = true;
         if sign != Sign::Unknown && doubt.sign != Sign::Refuses {
             doubt.show(now, sign);
         }
+        doubt.untimed_among = (doubt.sign == Sign::Unknown).then_some(size);
     }
 
     pub(super) fn forget(&mut self, id: &MemberId) {
@@ -148,6 +151,15 @@ impl Doubts {
         let size = size.saturating_sub(self.all.values().filter(is_out).count());
         if self.all.values().filter(|it| is_fresh(it)).count() * 2 >= size {
             for doubt in self.all.values_mut().filter(|it| is_fresh(it)) {
+                doubt.fell_among.get_or_insert(size);
+            }
+        }
+        // A member that owed us no heartbeats is found silent much later than those that fell with it.
+        let silent = self.all.values().filter(|it| it.sign == Sign::Silent);
+        let among = silent.clone().filter(|it| it.fell_among.is_none()).find_map(|it| it.untimed_among);
+        let count = silent.count();
+        if let Some(size) = among.filter(|size| count * 2 >= *size) {
+            for doubt in self.all.values_mut().filter(|it| it.sign == Sign::Silent) {
                 doubt.fell_among.get_or_insert(size);
             }
         }
@@ -216,6 +228,7 @@ impl Doubts {
             }
         };
         (doubt.failures, doubt.is_itself) = (0, !matches!(outcome, ProbeOutcome::Other(_)));
+        doubt.untimed_among = None;
         doubt.show(facts.now, sign);
     }
 }

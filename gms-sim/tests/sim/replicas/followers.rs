@@ -52,6 +52,15 @@ pub(super) fn days_judge_the_followers() {
     assert!(violation.is_none(), "{violation:?}");
 }
 
+#[test]
+#[ignore = "slow, so .ci/run runs it"]
+fn days_with_few_heartbeat_recipients_lose_nobody() {
+    let (_, draw) = gms_sim::mixed::KINDS.iter().find(|(name, _)| *name == "members-only").unwrap();
+    for seed in [930_100_117, 930_100_264] {
+        assert_eq!(run::run(draw(seed)).unwrap().violation, None);
+    }
+}
+
 //= docs/protocol.md#fd-40
 #[test]
 fn a_restarted_member_that_waits_to_join_is_not_quiet() {
