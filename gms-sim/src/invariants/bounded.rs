@@ -49,9 +49,11 @@ mod tests {
 
     #[test]
     fn many_shards_are_no_storm() {
-        let run_for = std::time::Duration::from_secs(8);
-        let scenario = crate::Scenario { members: 3, shards: 1024, run_for, ..crate::Scenario::default() };
-        assert_eq!(crate::run::run(scenario).unwrap().violation, None);
+        let world = formed(2);
+        let scenario = crate::Scenario { shards: 1024, ..world.scenario().clone() };
+        let look = Look { scenario: &scenario, ..world.look() };
+        assert_eq!(Bounded::default().handled(look, 0, 96 + 2048), Ok(()));
+        assert!(Bounded::default().handled(look, 0, 97 + 2048).is_err());
     }
 
     #[test]
