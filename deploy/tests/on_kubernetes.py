@@ -153,7 +153,7 @@ def make_secret(name: str) -> None:
 
 
 def recommended(dns_seconds: int) -> None:
-    release = f"gms helm/gms --wait --set dnsCacheSeconds={dns_seconds}"
+    release = f"gms helm/gms --wait --set minNodes=3,protectKey=true,dnsCacheSeconds={dns_seconds}"
     with step("the first install"):
         make_secret("shop-gms")
         run("kubectl create service clusterip gms-http --tcp=7780")
@@ -239,9 +239,9 @@ def roll_seeds(command: str) -> None:
     print(f"ok {command}", flush=True)
 
 
-def upgrade_released_chart() -> None:
+def upgrade_released_chart(flags: str = "") -> None:
     # The tag replaces the pods even if the charts are alike.
-    roll_seeds("helm upgrade gms helm/gms --reuse-values --set env.GMS_TAG=chart=new")
+    roll_seeds(f"helm upgrade gms helm/gms --reuse-values --set env.GMS_TAG=chart=new {flags}")
 
 
 def new_nodes() -> None:
@@ -252,10 +252,7 @@ def new_nodes() -> None:
     rule = {"requiredDuringSchedulingIgnoredDuringExecution": [apart]}
     billing["spec"]["template"]["spec"]["affinity"] = {"podAntiAffinity": rule}
     lab.kubectl("create", "-f-", input=json.dumps(billing), check=True)
-    upgrade_released_chart()
-    fresh = "helm install fresh helm/gms --dry-run=server"
-    assert "minDomains: 3" in run(fresh)
-    assert "minDomains" not in run(rf"{fresh} --set 'nodeSelector.kubernetes\.io/hostname=node1'")
+    upgrade_released_chart("--set minNodes=3")
     for node in lab.settings()["nodes"]:
         replace_node(node)
     for node in lab.settings()["nodes"]:
@@ -309,15 +306,13 @@ def install_with_restrictions() -> None:
     assert "may share a node" in run(f"helm install --wait {release}")
     run("kubectl create rolebinding team -n team --clusterrole=edit --user=team")
     run(f"helm upgrade {release} --kube-as-user=team")
-    other = "helm install other helm/gms -n team --kube-as-user=team"
-    refuses(other, "set minNodes=3")
-    run(f"{other} --set minNodes=3")
+    run("helm install other helm/gms -n team --kube-as-user=team")
     run("kubectl delete namespace team --wait=false")
     print("ok a long name, a quota, and rights in only one namespace", flush=True)
 
 
 def keep_a_changed_key() -> None:
-    release = "gms helm/gms -n keys"
+    release = "gms helm/gms -n keys --set protectKey=true"
     run(f"helm install {release}")
     change = json.dumps({"stringData": {"key": engine.run(engine.GMS, "keygen")}})
     run(f"kubectl patch secret gms -n keys -p '{change}'")
@@ -336,7 +331,9 @@ def keep_a_changed_key() -> None:
 
 def keep_a_rendered_key() -> None:
     for name, first in ("new", "helm/gms"), ("old", "$KUBELAB/released.tgz"):
-        apply = f"sh -c 'helm template {name} {{}} | kubectl apply -n keys -f- {{}}'".format
+        apply = (
+            f"sh -c 'helm template {name} {{}} --set protectKey=true | kubectl apply -n keys -f- {{}}'".format
+        )
         run(apply(first, ""))
         secret = get(f"secret {name} -n keys")["data"]
         for flags in "", "--server-side --force-conflicts":

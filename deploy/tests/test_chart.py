@@ -20,8 +20,6 @@ FIXED = re.compile(
 )
 # Neither the stored data nor an application depends on these defaults.
 FREE = re.compile(r"\.containers\[gms\]\.(image|resources|\w+Probe)\b")
-# Kubernetes is meant to refuse this, along with the new key. `helm upgrade` renders neither.
-KEY_GUARD = "Secret/orders.type = 'gms/set-existingSecret"
 
 
 def flatten(path: str, value: Any) -> Iterator[str]:
@@ -63,7 +61,9 @@ class Chart(unittest.TestCase):
 
     def test_seeds_wait_for_nodes_and_zones_of_their_own(self) -> None:
         for values, wanted in [
-            ("minNodes=auto", ["hostname"]),
+            ("", []),
+            ("minNodes=null", []),
+            ("minNodes=3", ["hostname"]),
             ("minNodes=3,minZones=3", ["hostname", "zone"]),
             ("minNodes=1", []),
             ("minNodes=3,shareNodes=true", []),
@@ -72,8 +72,29 @@ class Chart(unittest.TestCase):
             strict = [it["topologyKey"].split("/")[1] for it in rules if it.get("minDomains") == 3]
             self.assertEqual(strict, wanted, values)
 
-    def test_each_rendered_key_has_a_type_of_its_own(self) -> None:
-        first, second = self.render()["Secret"], self.render()["Secret"]
+    def test_the_notes_warn_of_shared_nodes_and_ignored_names(self) -> None:
+        with tempfile.TemporaryDirectory() as folder:
+            # `helm template` prints no notes, so an object carries them.
+            chart = shutil.copytree(CHART, Path(folder, "gms"))
+            carrier = 'kind: Notes\ntext: {{ include "gms/templates/NOTES.txt" . | toJson }}'
+            (chart / "templates/notes.yaml").write_text(carrier)
+            self.assertIn("minNodes=3", self.render(chart=chart)["Notes"]["text"])
+            self.assertIn("useNameOverrides", self.render("nameOverride=a", chart=chart)["Notes"]["text"])
+            self.assertNotIn("WARNING", self.render("minNodes=3", chart=chart)["Notes"]["text"])
+
+    def test_values_that_a_release_ignored_change_nothing(self) -> None:
+        values = 'nameOverride="A",fullnameOverride="b",tolerations={},nodeSelector=[],env=[]'
+        values += ',imagePullSecrets="",existingSecret=false,storageClass=false'
+        found = self.objects(run("helm", "template", "orders", CHART, f"--set-json={values}"))
+        self.assertIn(self.render()["StatefulSet"], found)
+
+    def test_names_and_annotations_need_no_quotes(self) -> None:
+        pod = self.pod("existingSecret=1,storageClass=2,podAnnotations.scrape=true,dnsCacheSeconds=")
+        self.assertEqual(pod["spec"]["volumes"][0]["secret"]["secretName"], "1")
+        self.assertEqual(pod["metadata"]["annotations"], {"scrape": "true"})
+
+    def test_each_protected_key_has_a_type_of_its_own(self) -> None:
+        first, second = (self.render("protectKey=true")["Secret"] for _ in range(2))
         self.assertNotEqual(first["type"], second["type"])
         # Argo CD would delete a hook's object, and make it again.
         self.assertNotIn("helm.sh/hook", first["metadata"]["annotations"])
@@ -112,7 +133,7 @@ class Chart(unittest.TestCase):
                 ("nameOverride=gms", "orders-gms"),
                 ("fullnameOverride=voters", "voters"),
             ]:
-                found = self.render(f"gms.{value}", chart=Path(parent))
+                found = self.render(f"gms.{value}", "gms.useNameOverrides=true", chart=Path(parent))
                 self.assertEqual({it["metadata"]["name"] for it in found.values()}, {name})
                 self.assertEqual(found["StatefulSet"], self.render(release=name)["StatefulSet"])
 
@@ -120,7 +141,7 @@ class Chart(unittest.TestCase):
         [schema], [values] = (self.objects(it.read_text()) for it in sorted(CHART.glob("values.*")))
         self.assertEqual(set(schema["properties"]), set(values))
         for value in "image.tag=1", "dnsCacheSeconds=30s", "minNodes=2", "fullnameOverride=A", "env={a}":
-            said = attempt("helm", "template", CHART, f"--set={value}").stderr
+            said = attempt("helm", "template", CHART, f"--set=useNameOverrides=true,{value}").stderr
             self.assertRegex(said, f"(?s)schema.*{re.split('[.=]', value)[0]}")
 
     def render(self, *values: str, release: str = "orders", chart: Path = CHART) -> dict[str, Any]:
@@ -137,7 +158,6 @@ class Chart(unittest.TestCase):
         self.assertFalse(sorted(lost), f"{record / file} has these, and today's chart lacks them")
         objects = {it.split(".")[0] for it in old}
         added = [it for it in new - old if FIXED.match(it) and it.split(".")[0] in objects]
-        added = [it for it in added if not it.startswith(KEY_GUARD)]
         self.assertFalse(sorted(added), f"an upgrade can't add these to {record / file}")
 
     def facts(self, manifest: str) -> set[str]:

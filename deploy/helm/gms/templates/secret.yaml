@@ -1,7 +1,8 @@
-{{- /* A new key would shut out the running pods. So no upgrade, rollback or second rendering may bring one. */}}
+{{- /* A new key would shut out the running pods. With protectKey, no upgrade, rollback or second rendering brings one. */}}
 {{- if not .Values.existingSecret }}
 {{- $name := include "gms.fullname" . }}
 {{- $secret := lookup "v1" "Secret" .Release.Namespace $name }}
+{{- if .Values.protectKey }}
 {{- range lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "template" "spec" "volumes" list }}
   {{- if ne .name "secrets" }}
   {{- else if ne .secret.secretName $name }}
@@ -10,11 +11,12 @@
     {{- fail (printf "the seeds' secret %s is gone: make it again from the files in a seed's /etc/gms" $name) }}
   {{- end }}
 {{- end }}
+{{- end }}
 {{- if and $secret (not (and (dig "data" "key" "" $secret) (dig "data" "http-secret" "" $secret))) }}
-  {{- fail (printf "the secret %s lacks key or http-secret: add them, or set nameOverride or existingSecret" $name) }}
+  {{- fail (printf "the secret %s lacks key or http-secret: add them, or set existingSecret" $name) }}
 {{- end }}
 
-{{- /* The chart of 0.1.7 made the secret part of the release. If it left, Helm 3 could not roll back. */}}
+{{- /* A secret made without protectKey is part of the release. If it left, Helm 3 could not roll back. */}}
 {{- $isInRelease := eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $secret) .Release.Name }}
 {{- if or $isInRelease (not $secret) }}
 apiVersion: v1
@@ -27,6 +29,7 @@ metadata:
 {{- if $secret }}
 data: {{ toJson $secret.data }}
 {{- else }}
+{{- if .Values.protectKey }}
 {{- /* Even an empty list is true. Only a rendering without a cluster gets none. */}}
 {{- if lookup "v1" "Secret" .Release.Namespace "" }}
     # A rollback leaves a hook's object alone, so it can't bring back a retired key.
@@ -34,6 +37,7 @@ data: {{ toJson $secret.data }}
 {{- else }}
 # A secret's type can't change. So Kubernetes refuses to put this key in another's place, and prints the type.
 type: gms/set-existingSecret-to-keep-this-key-{{ randAlphaNum 8 }}
+{{- end }}
 {{- end }}
 data:
   key: {{ printf "gms-key-1:%s\n" (randBytes 32) | b64enc }}

@@ -27,9 +27,9 @@ spec:
     matchLabels: { app: "{{ $name }}" }
   template:
     metadata:
-      labels: {{ merge (dict "app" $name) (.Values.podLabels | default dict) | toJson }}
+      labels: {{ merge (dict "app" $name) (.Values.podLabels | default dict) | include "gms.strings" }}
       {{- with .Values.podAnnotations }}
-      annotations: {{ toJson . }}
+      annotations: {{ include "gms.strings" . }}
       {{- end }}
     spec:
       terminationGracePeriodSeconds: 30
