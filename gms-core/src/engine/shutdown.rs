@@ -18,27 +18,31 @@ use crate::view::View;
 pub struct Shutdown {
     me: MemberId,
     /// Signals reach the members at slightly different times. Until then, an owner that does not
-    /// drain may still start to.
-    gathers_until: Timestamp,
+    /// drain may still start to. It counts from the view with our own drain, since on busy hosts
+    /// the others' drains take as long to be decided.
+    gathers_until: Option<Timestamp>,
 }
 
 impl Shutdown {
     /// Starts the wait of a member that has just asked to drain.
-    pub fn new(now: Timestamp, me: MemberId, view: &View) -> Self {
-        Self { me, gathers_until: now + view.timing().member_timeout / 4 }
+    pub const fn new(me: MemberId) -> Self {
+        Self { me, gathers_until: None }
     }
 
     /// Whether the member may leave. Ask again with each view, and at [`Self::poll_timeout`].
-    pub fn may_leave(&self, now: Timestamp, view: Option<&View>) -> bool {
+    pub fn may_leave(&mut self, now: Timestamp, view: Option<&View>) -> bool {
         let Some(view) = view else { return true };
-        let is_awaited = |owner: &Member| owner.drains || now < self.gathers_until;
         // A view from before our own drain can't tell whether the cluster needs our vote.
-        drains(view, &self.me) && !dependants(view, self.me).any(is_awaited)
+        if !drains(view, &self.me) {
+            return false;
+        }
+        let until = *self.gathers_until.get_or_insert_with(|| now + view.timing().member_timeout / 4);
+        !dependants(view, self.me).any(|owner| owner.drains || now < until)
     }
 
     /// Returns when the answer may change without a new view.
     pub fn poll_timeout(&self, now: Timestamp) -> Option<Timestamp> {
-        (now < self.gathers_until).then_some(self.gathers_until)
+        self.gathers_until.filter(|until| now < *until)
     }
 }
 

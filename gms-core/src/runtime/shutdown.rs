@@ -43,8 +43,8 @@ impl Gms {
     pub async fn drain_and_wait(&self) {
         //= docs/protocol.md#rp-8
         self.parts().1.send(Request::Retire);
-        let (Ok(()), Some(view)) = (self.drain().await, self.view()) else { return };
-        let (shutdown, mut views) = (Shutdown::new(clock::now(), self.me().id, &view), self.watch_view());
+        let Ok(()) = self.drain().await else { return };
+        let (mut shutdown, mut views) = (Shutdown::new(self.me().id), self.watch_view());
         loop {
             let now = clock::now();
             if shutdown.may_leave(now, views.borrow_and_update().as_deref()) {

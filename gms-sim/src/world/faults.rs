@@ -140,8 +140,7 @@ impl World {
             Fault::ShutDown { host } => {
                 let index = self.process_on(host)?;
                 let process = &self.processes[index];
-                let shutdown =
-                    Shutdown::new(process.clock.local(self.now), process.member.id, process.view()?);
+                let shutdown = process.view().map(|_| Shutdown::new(process.member.id))?;
                 self.processes[index].engine.retire();
                 self.command(index, Command::Drain(true));
                 self.queue.push(self.now, Item::Leaves { process: index, shutdown });
@@ -153,7 +152,7 @@ impl World {
     }
 
     /// Lets a member that shuts down leave if it may, and otherwise looks again soon.
-    pub(super) fn leave_when_done(&mut self, index: usize, shutdown: Shutdown) {
+    pub(super) fn leave_when_done(&mut self, index: usize, mut shutdown: Shutdown) {
         let process = &self.processes[index];
         let view = process.node().view().map(|view| &**view);
         if process.may_act(self.now) && !shutdown.may_leave(process.clock.local(self.now), view) {
