@@ -117,9 +117,7 @@ impl EarlyWarning {
     /// Sends the requests, lists and warnings that are due. `crashes` counts the members that are
     /// about to be removed, because their ports refuse.
     pub(crate) fn handle_timeout(&mut self, facts: &Facts, crashes: impl Fn() -> usize, out: &mut Outbox) {
-        if reach::is_large(&facts.view) && self.own.poll_timeout().is_some_and(|at| at <= facts.now) {
-            self.own.handle_crashes(facts, crashes());
-        }
+        self.own.count_crashes(facts, crashes);
         if self.own.handle_timeout(facts, out) {
             self.announcer.handle_change(facts);
             self.review(facts, out);

@@ -32,6 +32,8 @@ const BUDGET_INTERVALS: usize = 8;
 const MISSED_WITHOUT_REQUESTS: u32 = 3;
 /// For how many steps we time no peer after a member of a large view has come or gone.
 const VIEW_STEPS: u32 = 7;
+/// The view that removes this many members exceeds the budget too.
+const MANY_CRASHES: usize = BUDGET_INTERVALS + 2;
 /// How many peers we ask at once to be the witness, when single ones have not responded.
 const WITNESSES_MAX: usize = 32;
 
@@ -68,6 +70,7 @@ pub(super) struct Lateness {
     /// Recent requests to peers that turned out to be alive. Each interval forgives some.
     wasted: usize,
     forgiven_at: Timestamp,
+    has_many_crashes: bool,
     /// The size of the newest view.
     size: Option<usize>,
     /// Until when the timers wait for the members to install that view.
@@ -101,7 +104,7 @@ impl Lateness {
     }
 
     fn must_stop_asking(&self, facts: &Facts) -> bool {
-        reach::is_large(&facts.view) && self.is_over_budget(facts)
+        self.has_many_crashes || reach::is_large(&facts.view) && self.is_over_budget(facts)
     }
 
     /// Sends this round's polls if they are wanted, and otherwise forgets the polled peers.
@@ -177,11 +180,11 @@ impl Lateness {
         self.forget_untimed(facts);
     }
 
-    /// Counts `crashes` as the view that will remove them, if they alone exceed the budget. Every
-    /// member would otherwise handle a warning for each, and get that view seconds later.
-    pub(super) fn handle_crashes(&mut self, facts: &Facts, crashes: usize) {
-        if crashes > BUDGET_INTERVALS + 1 {
-            self.wasted = self.wasted.max(budget(facts) * (crashes - 1));
+    /// Stops the requests while many `crashes` await their removal. Every member would otherwise
+    /// handle a warning for each, and get that view seconds later.
+    pub(super) fn count_crashes(&mut self, facts: &Facts, crashes: impl Fn() -> usize) {
+        if self.has_many_crashes || self.poll_timeout().is_some_and(|at| at <= facts.now) {
+            self.has_many_crashes = reach::is_large(&facts.view) && crashes() >= MANY_CRASHES;
         }
     }
 
