@@ -619,7 +619,7 @@ def members_only_with_release(lab: Lab) -> None:
 
 @scenario()
 def members_only_new_timing_with_release(lab: Lab) -> None:
-    """A cluster of 0.1.7 admits members with another timing, and keeps its own until the last old one goes."""
+    """A cluster of 0.1.7 admits members with another timing, and keeps its own until the last one goes."""
 
     def timings() -> set[str]:
         return {it.get("view")["timing"]["crash_detection"] for it in lab.live}

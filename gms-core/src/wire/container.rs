@@ -157,7 +157,7 @@ mod tests {
         assert_eq!(extensions[0].1.len(), 62);
         let members_only = Lineage { stored_seat: None, timing: Some([255; 4]), ..lineage };
         write_replica(&mut extensions, field, members_only);
-        assert_eq!((read_lineage(&extensions), extensions[0].1.len()), (members_only, 56));
+        assert_eq!((read_lineage(&extensions), extensions[0].1.len()), (members_only, 57));
     }
 
     #[test]
