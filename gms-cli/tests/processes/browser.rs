@@ -141,7 +141,7 @@ fn a_heard_peer_is_not_silent_without_a_majority() {
         let all = view["members"].as_array().unwrap();
         let silence =
             |name: &str| all.iter().find(|it| it["name"] == name).unwrap()["silent_for_ms"].as_u64();
-        silence("m0") > Some(3000) && silence("m2") < Some(650)
+        silence("m0") > Some(3000)
     });
     browser.open(&format!("http://{}/", members[1].http));
     let orange = "document.querySelectorAll('#watches .doubt').length";

@@ -476,11 +476,7 @@ impl InView {
             let is_measured =
                 record.is_expected() || record.is_heard(now, self.facts.timing().member_timeout);
             let polled = self.early_warning.polled_silent_since(record).filter(|_| !record.is_expected());
-            let mut silence = polled.map_or_else(|| record.silence(now), |since| now.since(since));
-            // The heartbeats of a peer that lacks a majority too are no contact, but it is not silent.
-            if let Some(heard) = record.last_heard().filter(|_| self.facts.isolated) {
-                silence = silence.min(now.since(heard));
-            }
+            let silence = polled.map_or_else(|| record.silence(now), |since| now.since(since));
             MemberRow {
                 member: Member::clone(&m.member),
                 joined_in: m.joined_in,

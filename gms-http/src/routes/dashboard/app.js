@@ -99,8 +99,10 @@ function assignSlots() {
 // A member that is cut off can't judge others. It knows only how long they have been silent.
 // Polled members are silent for 0.6 member timeouts even when all is well.
 function distrust(members) {
+  // That silence also grows for a heard peer that lacks a majority too. The early warning tells them apart.
+  const hasWarnings = members.some((member) => member.quiet);
   for (const member of members) {
-    const isSilent = member.quiet || member.silent_for_ms > view.timing.member_timeout_ms * 0.65;
+    const isSilent = hasWarnings ? member.quiet : member.silent_for_ms > view.timing.member_timeout_ms * 0.65;
     member.status = isSilent ? "silent" : "unknown";
   }
 }
