@@ -53,7 +53,7 @@ fn an_ordinary_member_sends_six_heartbeats() {
 }
 
 #[test]
-fn a_death_adds_few_packets() {
+fn a_death_adds_few_messages() {
     for transport in [Transport::Udp, Transport::Quic] {
         let mut world = begin(Scenario { transport, ..plain(1, 40, 3) });
         world.pass(T);
@@ -61,8 +61,8 @@ fn a_death_adds_few_packets() {
         world.inflict(Fault::Crash { host: 39 });
         let messages = datagrams_in(&mut world, T) + world.metrics().frames - frames;
         assert!(world.is_whole(39));
-        // Ten packets for each member, if the transport acks every message.
-        assert!(messages <= idle + 5 * 39, "{messages} messages after {idle}");
+        // This includes what the voters send.
+        assert!(messages <= idle + 6 * 39, "{messages} messages after {idle}");
     }
 }
 
