@@ -6,7 +6,8 @@ use super::*;
 
 /// Returns a members-only cluster. It has no invariants, which would object to a second one.
 fn members_only(members: usize) -> World {
-    let mut world = World::new(site(0, members, vec![BY_COMMAND, Fault::MembersOnly]), Vec::new()).unwrap();
+    let mut world = World::new(site(0, members, vec![BY_COMMAND, Fault::MembersOnly]), Vec::new())
+        .expect("the scenario is valid");
     world.pass(T * 3);
     world
 }
@@ -14,7 +15,7 @@ fn members_only(members: usize) -> World {
 /// Returns four backends, and a balancer on host 4.
 fn with_balancer() -> World {
     let mut world = members_only(4);
-    world.start_changed(4, |setup| setup.replica.as_mut().unwrap().voters = 0);
+    world.start_changed(4, |setup| setup.replica.as_mut().expect("it is a replica").voters = 0);
     world.pass(T * 2);
     world
 }
