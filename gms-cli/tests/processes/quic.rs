@@ -91,8 +91,8 @@ fn a_voter_has_its_priority_before_anybody_joins() {
     gms_lab::require(&["sh", "-c", "[ $(nice -n -20 nice) = -20 ]"]);
     let voter = Member::start_at("m1", "127.0.0.1:0", &[], &QUIC);
     wait_until("the transport's thread is raised", || {
-        let threads = std::fs::read_dir(format!("/proc/{}/task", voter.pid())).unwrap();
-        let mut stats = threads.filter_map(|it| std::fs::read_to_string(it.ok()?.path().join("stat")).ok());
+        let threads = fs::read_dir(format!("/proc/{}/task", voter.pid())).unwrap();
+        let mut stats = threads.filter_map(|it| fs::read_to_string(it.ok()?.path().join("stat")).ok());
         stats.any(|stat| stat.contains("(gms-quic)") && stat.split(' ').nth(18) == Some("-20"))
     });
 }
