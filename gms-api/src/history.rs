@@ -1,5 +1,4 @@
-//! The JSON behind `gms history` and `gms why`: past *views* (versions of the member list), commands and
-//! timelines.
+//! The JSON behind `gms history` and `gms why`: past views, commands and timelines.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

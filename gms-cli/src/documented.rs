@@ -51,7 +51,6 @@ fn pages() -> String {
     text.lines().filter(|line| !line.contains("gms-bench")).map(|line| format!("{line}\n")).collect()
 }
 
-/// All that `pattern` captures in `text`.
 fn found(pattern: &str, text: &str) -> BTreeSet<String> {
     let pattern = Regex::new(pattern).unwrap();
     pattern.captures_iter(text).map(|it| it[1].to_owned()).collect()

@@ -14,7 +14,6 @@ pub(crate) fn read_text(file: &Path) -> io::Result<String> {
     gms_text::read(file, limits::TEXT)
 }
 
-/// The text on stdin.
 pub(crate) fn read_stdin() -> io::Result<String> {
     gms_text::read_from(io::stdin().lock(), limits::TEXT)
 }
@@ -37,7 +36,6 @@ pub(crate) fn read_secret(file: &Path) -> Result<String, Failure> {
     Ok(secret.to_owned())
 }
 
-/// The keys in a file.
 pub(crate) fn read_keys(file: &Path) -> Result<KeyRing, Failure> {
     KeyRing::read(file)
         .map_err(|error| Failure::usage(format!("--key {}: {}", error.file.display(), error.fault)))

@@ -1,6 +1,7 @@
 //! The `gms` program: run a member, ask a running one, watch a cluster survive a death.
 //!
-//! A crate of a binary: nothing here is meant as a library for others.
+//! A crate of a binary: nothing here is meant as a library for others. `docs/glossary.md` defines the terms,
+//! such as *view*.
 
 mod args;
 mod blocking;

@@ -41,7 +41,6 @@ pub(crate) struct Interrupt {
 }
 
 impl Interrupt {
-    /// Begins to watch for signals.
     pub(crate) fn watch() -> Result<Self, Failure> {
         let is_set = Arc::new(AtomicBool::new(false));
         let told = Arc::clone(&is_set);

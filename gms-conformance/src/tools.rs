@@ -90,7 +90,6 @@ pub fn bytes(incoming: &Incoming) -> &Bytes {
     }
 }
 
-/// Reports that a case could not run.
 pub(crate) fn did_not_run(case: &str, why: &str) {
     // The test harness hides what `eprintln!` prints in a test that passes.
     let _ = std::io::stderr().write_all(format!("did not run {case}: {why}\n").as_bytes());

@@ -33,7 +33,6 @@ pub(crate) type Definer = watch::Sender<Definition>;
 #[derive(Default)]
 pub(crate) struct Claims {
     open: Registry<OpenClaim>,
-    /// The rate of new claims.
     new_claims: Rate,
     /// A session renews many claims of one client together.
     sessions: Registry<Arc<sessions::Slot>>,

@@ -1,7 +1,7 @@
 //! Caches a large cluster's member names as JSON, to make `view_installed` events cheap.
 //!
-//! That event lists all members of each new *view* (version of the member list). So the cached text is
-//! patched with the joins and departures, and spliced into the event.
+//! That event lists all members of each new view. So the cached text is patched with the joins and
+//! departures, and spliced into the event.
 
 use gms_api::{Event, EventKind};
 use gms_core::event::ViewChange;

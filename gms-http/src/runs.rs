@@ -3,7 +3,7 @@
 //! Output is too large to replicate. So each member stores the runs of its own host, and sends the others a
 //! [`Question`] when a user asks. The HTTP interface's other requests between members use the same channel.
 //!
-//! A *role* is a job's internal name. The *view* is the cluster's replicated list of members and jobs.
+//! A *role* is a job's internal name.
 
 mod definitions;
 mod folder;

@@ -59,7 +59,6 @@ pub(crate) fn send(shared: &Arc<Shared>, batch: &mut Vec<Outgoing>) -> Option<()
     Some(())
 }
 
-/// Queues a frame to an address.
 pub(crate) fn send_frame(shared: &Arc<Shared>, to: SocketAddr, frame: QueuedFrame) {
     if shared.shutdown.is_closing() {
         return frame.settle(Err(SendFailure::NotQueued));

@@ -51,7 +51,6 @@ impl Drop for Unstarted {
     }
 }
 
-/// Starts the thread.
 pub(crate) fn start(startup: Startup) -> io::Result<Arc<Shared>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let (runtime, mut unstarted) = (runtime.handle().clone(), Unstarted(Some(runtime)));

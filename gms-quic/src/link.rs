@@ -79,7 +79,6 @@ impl Link {
         }
     }
 
-    /// Returns the peer's certificate chain.
     pub(crate) fn chain(&self) -> Vec<CertificateDer<'static>> {
         self.connection
             .peer_identity()

@@ -212,7 +212,6 @@ impl Peers {
         matches!(self.by_addr.get(&to), Some(Peer::Dialling { dial, .. }) if Arc::ptr_eq(dial, attempt))
     }
 
-    /// The connection with this serial.
     pub(crate) fn by_serial(&self, serial: u64) -> Option<Arc<Link>> {
         self.links.get(&serial).cloned()
     }

@@ -138,7 +138,6 @@ impl TlsFault {
         TlsError::File { part, file: file.to_owned(), fault: self }
     }
 
-    /// Converts an I/O error.
     pub(crate) fn unreadable(error: &io::Error) -> Self {
         Self::Unreadable(match error.kind() {
             io::ErrorKind::NotFound => "there is no such file".into(),
@@ -148,7 +147,6 @@ impl TlsFault {
         })
     }
 
-    /// Converts a PEM parsing error.
     pub(crate) fn damaged(error: &pem::Error) -> Self {
         Self::Damaged(match error {
             pem::Error::MissingSectionEnd { .. } => "a section has no end".into(),

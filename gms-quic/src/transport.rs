@@ -458,7 +458,6 @@ impl Drop for QuicTransport {
     }
 }
 
-/// A task handle that aborts the task when it is dropped.
 pub(crate) struct AbortOnDrop<T>(pub(crate) JoinHandle<T>);
 
 impl<T> AbortOnDrop<T> {

@@ -164,7 +164,6 @@ impl Connection {
         (self.proven, self.frame_awaited_since.unwrap_or(self.active_at))
     }
 
-    /// Updates the counters for a connection that has closed.
     pub(crate) fn count_end(&self, end: &End, counters: &Counters) {
         if matches!(self.purpose, Purpose::Probe { .. } | Purpose::Watch { .. }) {
             return;

@@ -169,17 +169,14 @@ impl KeyRing {
         self.entries.first().and_then(Option::as_ref)
     }
 
-    /// Returns the key with this fingerprint.
     pub(crate) fn find(&self, fingerprint: Fingerprint) -> Option<&Key> {
         self.entries.iter().flatten().find(|key| key.fingerprint == fingerprint)
     }
 
-    /// Whether it has any key.
     pub(crate) fn has_key(&self) -> bool {
         self.entries.iter().any(Option::is_some)
     }
 
-    /// Returns whether the ring accepts messages with this protection.
     pub(crate) fn accepts(&self, protection: Protection) -> bool {
         self.protections().contains(&protection)
     }

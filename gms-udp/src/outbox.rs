@@ -87,7 +87,6 @@ impl Outbox {
         Self { lead: Some(lead), ..Self::default() }
     }
 
-    /// Creates an outbox that writes only `lead`.
     pub(crate) fn with_lead_alone(lead: u8) -> Self {
         Self { lead: Some(lead), alone: true, ..Self::default() }
     }

@@ -181,7 +181,6 @@ impl Streams {
         }
     }
 
-    /// Handles the timers that are due at `now`.
     pub(crate) fn handle_timeout(&mut self, now: Timestamp) {
         while let Some(&(at, serial)) = self.timers.first()
             && at <= now

@@ -1,7 +1,7 @@
 //! Builds the *verdict* of `gms status` on a cluster's health, and predicts what the loss of a host would stop.
 //!
-//! Both start from what one member knows, its [`LocalState`]. That includes the *view*, the replicated list of
-//! members and jobs. A *survey* adds the other members' *reports* on their own links, disks and keys.
+//! Both start from what one member knows, its [`LocalState`]. That includes the view. A *survey* adds the
+//! other members' *reports* on their own links, disks and keys.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

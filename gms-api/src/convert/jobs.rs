@@ -1,5 +1,4 @@
-//! Builds the answer of `/v1/roles`, which `gms jobs` prints, from the cluster's replicated state (the
-//! *view*).
+//! Builds the answer of `/v1/roles`, which `gms jobs` prints, from the view.
 //!
 //! A *role* is a job, lock or shard with one owner at a time. Its *candidates* are the processes that want
 //! it, and its *mark* is what the view keeps of its past. A member that is cut off has a *stale* view.

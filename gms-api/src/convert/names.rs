@@ -47,7 +47,6 @@ impl Names {
         self.view = Some((view.cluster(), view.number()));
     }
 
-    /// The names of these members alone.
     pub(super) fn subset<'a>(&self, ids: impl Iterator<Item = &'a MemberId>) -> Self {
         let mut known = BTreeMap::new();
         for id in ids {

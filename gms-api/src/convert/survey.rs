@@ -1,9 +1,8 @@
 //! Chooses which members to ask about their health, and turns their replies into warnings.
 //!
-//! `gms status` gives a *verdict* on the whole cluster's health. All members share the *view*, the list of
-//! members and jobs, but each knows only its own links, disk and keys. So the member that gives the verdict
-//! first takes a *survey*: it asks the others for their *reports*. This module does no I/O, so that
-//! `gms-http` and the simulator share it.
+//! `gms status` gives a *verdict* on the whole cluster's health. All members share the view, but each knows
+//! only its own links, disk and keys. So the member that gives the verdict first takes a *survey*: it asks
+//! the others for their *reports*. This module does no I/O, so that `gms-http` and the simulator share it.
 //!
 //! The hard case is a missing report. A voter or a job's host that should reply and does not may be hung or
 //! cut off, so the verdict does not count on it for a failover. A member that can't reply, because it is too

@@ -41,7 +41,6 @@ pub struct TimeoutAdvice {
 }
 
 impl TimeoutAdvice {
-    /// Combines the delays of the named members.
     pub(crate) fn of(members: &[(String, Delays)]) -> Option<Self> {
         let worst = |time: fn(&Delays) -> Duration| {
             let (time, name) = members.iter().map(|(name, delays)| (time(delays), name)).max()?;

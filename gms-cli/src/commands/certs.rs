@@ -17,7 +17,6 @@ use crate::{output, remote};
 const CERT_MODE: u32 = 0o644;
 const KEY_MODE: u32 = 0o600;
 
-/// `gms certs`
 pub(crate) fn command(args: &CertsArgs) -> Result<Code, Failure> {
     match &args.what {
         CertsCommand::Ca { out, valid_for } => {

@@ -23,7 +23,6 @@ use crate::daemon::run::{check_access, check_addresses, check_bounds, take_priva
 use crate::exit::{Code, Failure};
 use crate::{output, package};
 
-/// `gms config`
 pub(crate) fn command(args: &ConfigArgs) -> Result<Code, Failure> {
     let run = all_flags();
     match &args.command {

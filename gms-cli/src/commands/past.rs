@@ -1,6 +1,6 @@
 //! `gms why` and `gms history`, which read a member's record of past changes.
 //!
-//! A *view* is one version of the member list. The API calls a job a *role*.
+//! The API calls a job a *role*.
 
 use gms_api::client::{Error, ErrorKind};
 

@@ -19,7 +19,6 @@ use super::run;
 use crate::args::CronArgs;
 use crate::exit::{Code, Failure};
 
-/// `gms cron`
 pub(crate) fn command(args: CronArgs) -> Result<Code, Failure> {
     if args.check {
         return check::command(&args);

@@ -29,7 +29,6 @@ pub(super) use text::{line, lost_lines};
 /// Log lines that wait for stderr.
 const QUEUE_LINES: usize = 1024;
 
-/// Starts logging.
 pub(super) fn start(filter: &Targets, format: LogFormat) -> Result<LineSink, Failure> {
     let lost: fn(u64) -> String = match format {
         LogFormat::Text => |count| warning(&lost_lines(count, "log lines")),

@@ -11,7 +11,7 @@ pub(crate) fn event_line(event: &Event, paint: Paint) -> String {
 
 /// Removes from an event what people need not read, and returns whether anything is left.
 ///
-/// The cluster records each job run and each lock in two or more *views* (versions of the member list).
+/// The cluster records each job run and each lock in two or more views.
 /// Their events would crowd out all others.
 pub(crate) fn keep_news(kind: &mut Kind) -> bool {
     let Kind::ViewInstalled { changes, .. } = kind else { return true };

@@ -1,7 +1,7 @@
 //! What `gms status` prints: the causes of the problems, or with `--verbose` all that the member found.
 //!
-//! The member has already judged the cluster, and this module lays out the text. *Voters* are the members that
-//! count towards a majority. A *view* is a numbered version of the member list.
+//! The member has already judged the cluster, and this module lays out the text. *Voters* are the members
+//! that count towards a majority.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Formats the output of `gms why` (a *story*) and of `gms history` (past *views* of the member list).
+//! Formats the output of `gms why` (a *story*) and of `gms history` (past views).
 
 use gms_api::{JobStory, PastView, Story, StoryLine, Verdict};
 

@@ -1,7 +1,7 @@
 //! Formats a member's answers as tables: members, seeds, keys, certificates and versions.
 //!
-//! A *view* is a numbered version of the member list. *Voters* count towards a majority. They are either fixed
-//! addresses (*seeds*), or chosen automatically among *replicas*, whose non-voters are *spares*.
+//! *Voters* count towards a majority. They are either fixed addresses (*seeds*), or chosen automatically
+//! among *replicas*, whose non-voters are *spares*.
 
 use gms_api::internal::is_personal_seat;
 use gms_api::{Certificates, Keys, Member, MemberStatus, Seeds, Service, State, Tags, View, Voters};
@@ -60,7 +60,6 @@ pub(crate) fn aligned<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
     rows.iter().map(line).collect()
 }
 
-/// The status of a member in a word.
 pub(crate) fn member_status(member: &Member) -> &str {
     match member.status {
         MemberStatus::Alive if member.quiet == Some(true) => "quiet",
@@ -182,7 +181,6 @@ pub(crate) fn seeds_table(seeds: &Seeds, paint: Paint) -> String {
     out
 }
 
-/// The members with their keys.
 pub(crate) fn keys_table(Keys { me, keys, members, .. }: &Keys, paint: Paint) -> String {
     let rows = members.iter().map(|it| [it.name.clone(), it.addr.clone(), cell(it.key.as_ref())]);
     let table = table(["NAME", "ADDRESS", "KEY"], rows, paint);

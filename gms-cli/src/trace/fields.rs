@@ -1,7 +1,7 @@
 //! Picks the JSON fields that `--trace` records for each protocol message. Large payloads are only
 //! summarised.
 //!
-//! A *view* is a numbered member list. A change applies to the view `base`, and `makes` the next one.
+//! A change applies to the view `base`, and `makes` the next one.
 
 use gms_api::Millis;
 use gms_api::convert::{Names, variant_name};
@@ -18,7 +18,6 @@ use serde_json::{Value, json};
 /// A line, whose fields keep their order.
 pub(super) type Object = serde_json::Map<String, Value>;
 
-/// Adds a datagram's fields to `object`.
 pub(super) fn datagram_fields(object: &mut Object, body: &DatagramBody, names: &Names) {
     let fields = match body {
         DatagramBody::Heartbeat { answers } => match answers {

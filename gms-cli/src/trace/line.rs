@@ -25,7 +25,6 @@ pub(crate) struct Line {
     pub(crate) peer_id: Option<String>,
     /// The other end's address.
     pub(crate) peer_addr: Option<String>,
-    /// The message's number.
     pub(crate) number: u64,
     /// What an event says, if it has all the fields of this release.
     #[serde(skip)]

@@ -21,7 +21,6 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 pub(crate) struct Reported {
     /// The host, from 1.
     pub(crate) host: usize,
-    /// The event's name.
     pub(crate) event: String,
     /// All of it.
     pub(crate) value: Value,
@@ -144,7 +143,6 @@ impl Cluster {
         Self { members, lab, launch: Box::new(launch), send, lines, history: Vec::new(), chatter: Vec::new() }
     }
 
-    /// The names of the members on these hosts.
     pub(crate) fn names(&self, hosts: impl IntoIterator<Item = usize>) -> BTreeSet<String> {
         hosts.into_iter().map(name).collect()
     }
@@ -154,7 +152,6 @@ impl Cluster {
         self.history.len()
     }
 
-    /// What was reported since `mark`.
     pub(crate) fn since(&self, mark: usize) -> &[Reported] {
         &self.history[mark..]
     }

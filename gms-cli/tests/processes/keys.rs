@@ -4,7 +4,6 @@ use crate::support::*;
 
 const OTHER_KEY: &str = "does not have the same cluster key";
 
-/// The text of a new key.
 fn new_key() -> String {
     printed(&["keygen"])
 }

@@ -2,8 +2,7 @@
 //! advice.
 //!
 //! The story starts shortly before the member's last removal. It includes the pauses and isolation of the
-//! member that answers, since those can make a healthy peer look dead. A *view* is a numbered version of the
-//! member list.
+//! member that answers, since those can make a healthy peer look dead.
 
 use std::sync::{Arc, PoisonError};
 

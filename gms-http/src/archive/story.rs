@@ -1,7 +1,7 @@
 //! Turns the stored events about one member into the timeline of sentences that `gms why` prints.
 //!
-//! A suspected member gets a *final check*, whose *verdict* says whether it is alive. The *evidence* lists the
-//! suspicions and probes behind the verdict. A *view* is a numbered version of the member list.
+//! A suspected member gets a *final check*, whose *verdict* says whether it is alive. The *evidence* lists
+//! the suspicions and probes behind the verdict.
 
 use std::sync::Arc;
 

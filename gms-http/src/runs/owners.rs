@@ -146,7 +146,7 @@ impl RunKeeper {
     ///
     /// This ends the claims that came before their job did. It never returns, and keeps the member alive.
     pub async fn compare_owners(self) {
-        // The token of the last view (version of the replicated state) for which all members have answered.
+        // The token of the last view for which all members have answered.
         let mut compared = None;
         loop {
             if tokio::time::timeout(LOOK_EVERY, self.register.news.notified()).await.is_ok() {

@@ -1,8 +1,8 @@
 //! Completes a job's list of runs with those that no host has a final record of.
 //!
 //! A host that dies leaves its run marked as running, or takes the record with it. A missed run has no host
-//! at all. The cluster's replicated state (the *view*) and this member's history fill these in. A run is
-//! known by its scheduled time (*slot*), its attempt, and the fencing token of its owner.
+//! at all. The view and this member's history fill these in. A run is known by its scheduled time (*slot*),
+//! its attempt, and the fencing token of its owner.
 
 use std::cmp::Reverse;
 

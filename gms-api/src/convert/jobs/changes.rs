@@ -1,4 +1,4 @@
-//! Compares two *views*, versions of the cluster's replicated state, and lists what happened to each job.
+//! Compares two views, and lists what happened to each job.
 //!
 //! Views hold only state, so events and `gms why` get their moves, runs and failures from this comparison. A
 //! *turn* is one period of ownership, known by its token. A *mark* is a job's record in the view. A *role*
@@ -239,7 +239,6 @@ impl JobDiff<'_> {
         }
     }
 
-    /// Records operators' commands.
     fn record_commands(&mut self, before: &Progress, now: &Progress) {
         let name = label(self.role);
         let begins = |field: fn(&Progress) -> bool| field(now) && !field(before);

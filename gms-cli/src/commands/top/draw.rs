@@ -33,7 +33,6 @@ Events are in UTC, the newest first. `gms events` prints them with their dates.
 /// A line and how it sounds.
 type Row = (String, Tone);
 
-/// Draws everything.
 pub(super) fn draw(screen: &mut Screen, frame: &mut Frame<'_>) {
     let area = frame.area();
     let (width, height) = (usize::from(area.width), usize::from(area.height));

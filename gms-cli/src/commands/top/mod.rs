@@ -20,7 +20,6 @@ use screen::Screen;
 /// How often the screen is drawn without news.
 const PERIOD: Duration = Duration::from_secs(1);
 
-/// `gms top`
 pub(crate) fn command(args: &TopArgs) -> Result<Code, Failure> {
     let args = &TopArgs { at: remote::located(&args.at) };
     let is_terminal = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();

@@ -60,7 +60,6 @@ pub(crate) fn serve(
     })
 }
 
-/// `gms lock`
 pub(crate) fn lock(args: &LockArgs) -> Result<Code, Failure> {
     let program = args.program()?;
     let path = Path::new(&program[0]);

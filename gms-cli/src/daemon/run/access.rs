@@ -92,7 +92,6 @@ fn is_here(seed: &str) -> bool {
 /// The key that this member uses.
 #[derive(Clone)]
 pub(super) struct OwnKey {
-    /// Its file.
     pub(super) file: Option<PathBuf>,
     /// The keys in use; none over QUIC.
     pub(super) keys: Option<Keys>,

@@ -39,7 +39,6 @@ pub(super) fn add_tag(builder: Builder, args: &RunArgs) -> Result<Builder, Failu
     }
 }
 
-/// Starts the member's check, if it has one.
 pub(super) fn start(gms: &Gms, args: &RunArgs) -> Result<Option<Checker>, Failure> {
     let Some((command, settings)) = args.service.check() else { return Ok(None) };
     let (passes, verdicts) = watch::channel(false);

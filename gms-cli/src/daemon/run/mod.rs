@@ -60,7 +60,6 @@ const FLUSH: Duration = Duration::from_millis(500);
 /// How long scheduled runs may hold up a member that a signal has told to leave.
 const RUNS_MAX: Duration = Duration::from_secs(15 * 60);
 
-/// `gms run`
 pub(crate) fn command(args: RunArgs) -> Result<Code, Failure> {
     // More than `gms lead` takes, whose program inherits the limit.
     open_files::raise_to(open_files::WITH_CLIENTS);
@@ -430,7 +429,6 @@ enum SignalAction {
 struct Leaving(Option<Timestamp>);
 
 impl Leaving {
-    /// A signal came.
     fn signalled(&mut self, now: Timestamp) -> SignalAction {
         match self.0 {
             None => {

@@ -70,7 +70,6 @@ impl Opened {
         }
     }
 
-    /// Its keys, over a transport that has some.
     pub(super) fn keys(&self) -> Option<Keys> {
         match self {
             Self::Udp(transport) => Some(transport.keys()),

@@ -24,7 +24,6 @@ const PORT_TRIES: usize = 100;
 /// A member's process. Dropping it kills it and waits for its end.
 #[derive(Debug)]
 pub(super) struct Member {
-    /// Its name.
     pub(super) name: String,
     /// Its trace.
     pub(super) trace: PathBuf,
@@ -106,7 +105,6 @@ impl Member {
         Ok(member)
     }
 
-    /// Sends it a signal.
     pub(super) fn signal(&self, signal: Signal) -> Result<(), Failure> {
         let pid = Pid::from_child(&self.process);
         kill_process(pid, signal).map_err(|error| {
@@ -162,7 +160,6 @@ pub(super) enum Message {
     Event {
         /// The member's index, in the order of starting.
         member: usize,
-        /// The event.
         object: Box<Event>,
     },
     /// A member's process closed its stdout.

@@ -1,6 +1,6 @@
 //! Starts the member processes of `gms demo`, and tracks their state from the events that they print.
 //!
-//! The demo waits for conditions on that state, such as all members having the same *view* (member list).
+//! The demo waits for conditions on that state, such as all members having the same view.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
@@ -151,7 +151,6 @@ impl Cluster {
         self.inbox
     }
 
-    /// The process of the member with this name.
     pub(super) fn member(&self, name: &str) -> Result<&Member, Failure> {
         let member = self.members.iter().find(|m| m.name == name);
         member.ok_or_else(|| Failure::fault(format!("{name} is no member of the demo: please report this")))

@@ -1,7 +1,7 @@
 //! Runs one round of `gms demo`, and measures how fast the cluster drops failed members.
 //!
-//! The round starts real processes, and waits until they agree on a *view* (the member list). It then signals
-//! the *victims*, and waits for a view without them. All times come from the members' trace files.
+//! The round starts real processes, and waits until they agree on a view. It then signals the *victims*, and
+//! waits for a view without them. All times come from the members' trace files.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -43,7 +43,6 @@ pub(super) struct Death {
     pub(super) noticed: Vec<String>,
     /// The sequence diagram of the messages after the fault.
     pub(super) sequence: Sequence,
-    /// The fault.
     pub(super) fault: Fault,
     /// What went wrong.
     pub(super) problem: Option<String>,

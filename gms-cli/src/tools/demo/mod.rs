@@ -40,7 +40,6 @@ const DIAGRAM_HELP: &str = "\
 Messages between members, in ms since the fault. An arrow begins at o and ends at > or <.
 x: lost, +: passes by, *: an event at this member, #: the fault";
 
-/// `gms demo`
 pub(crate) fn command(args: &DemoArgs) -> Result<Code, Failure> {
     let plan = Plan::of(args)?;
     let format = args.diagram.as_deref().map(|file| Format::of("--diagram", file)).transpose()?;

@@ -132,7 +132,6 @@ fn key_file(args: &DemoArgs) -> Result<Option<PathBuf>, Failure> {
     absolute.map(Some).map_err(|error| Failure::usage(format!("--key {}: {error}", file.display())))
 }
 
-/// The name of member `n`.
 pub(super) fn member_name(n: usize) -> String {
     format!("m{}", n + 1)
 }

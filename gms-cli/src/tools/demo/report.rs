@@ -1,7 +1,7 @@
 //! Formats the results of one round of `gms demo`, a [`Death`], as text and as JSON.
 //!
-//! A round makes some members fail (the *victims*). It measures how long each survivor takes to get a *view*,
-//! or member list, without them.
+//! A round makes some members fail (the *victims*). It measures how long each survivor takes to get a view
+//! without them.
 
 use std::time::Duration;
 

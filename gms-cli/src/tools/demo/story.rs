@@ -14,7 +14,6 @@ pub(super) struct Story {
 }
 
 impl Story {
-    /// Prints the story, or nothing.
     pub(super) fn new(is_printed: bool) -> Self {
         Self { is_printed, paint: Paint(output::colour()) }
     }

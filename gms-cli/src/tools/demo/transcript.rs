@@ -73,7 +73,6 @@ impl Transcript {
         }
     }
 
-    /// Follows these members' traces.
     pub(super) fn follow(&mut self, traces: Vec<(String, PathBuf)>) {
         self.tails = traces
             .into_iter()

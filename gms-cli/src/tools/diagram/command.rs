@@ -27,7 +27,6 @@ const AFTERMATH_NS: u64 = 20_000_000;
 /// Incidents that are named when they are left out.
 const LEFT_OUT_MAX: usize = 10;
 
-/// `gms diagram`
 pub(crate) fn command(args: &DiagramArgs) -> Result<Code, Failure> {
     let format = args.out.as_deref().map(|file| Format::of("--out", file)).transpose()?;
     let traces = Traces::read(&args.traces)?;

@@ -31,7 +31,6 @@ pub(crate) struct Mark {
     pub(crate) at_ns: u64,
     /// The name of the member that it happened to.
     pub(crate) lane: String,
-    /// What.
     pub(crate) text: String,
 }
 
@@ -58,7 +57,6 @@ pub(crate) struct Row {
 pub(crate) enum RowKind {
     /// Arrows with one label: from one sender to several, or from several on one side to one.
     Arrows {
-        /// The arrows.
         arrows: Vec<Arrow>,
         /// What they carry.
         label: String,
@@ -67,7 +65,6 @@ pub(crate) enum RowKind {
     Note {
         /// Where.
         lanes: Vec<usize>,
-        /// What.
         text: String,
         /// Whether it comes from a [`Mark`] rather than from a trace.
         is_mark: bool,

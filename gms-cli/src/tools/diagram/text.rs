@@ -7,7 +7,6 @@ use super::model::{Arrow, Row, RowKind, Sequence};
 
 /// Columns of the time in front.
 const TIME_WIDTH: usize = 12;
-/// Narrowest lane.
 const LANE_WIDTH_MIN: usize = 7;
 
 /// Draws the diagram.

@@ -52,7 +52,6 @@ impl Traces {
         Ok(traces)
     }
 
-    /// The lines of all members.
     pub(super) fn lines(&self) -> impl Iterator<Item = &Line> {
         self.members.values().flatten()
     }

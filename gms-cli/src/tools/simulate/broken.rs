@@ -48,7 +48,6 @@ pub(super) struct Broken {
     is_cut: bool,
     steps: Vec<String>,
     command: String,
-    /// Whether the command reads the scenario from stdin.
     reads_stdin: bool,
 }
 

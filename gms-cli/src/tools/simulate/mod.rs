@@ -26,7 +26,6 @@ use plan::Plan;
 use progress::Progress;
 use trace::TraceFile;
 
-/// `gms simulate`
 pub(crate) fn command(args: &SimulateArgs) -> Result<Code, Failure> {
     if args.ready.published.as_deref() == Some("list") {
         let names = plan::names();

@@ -14,7 +14,6 @@ use crate::{files, output};
 
 /// The default cluster size. It is large enough that one death does not involve every member.
 const MEMBERS: usize = 20;
-/// The default time of the faults.
 const DEFAULT_FAULT_TIME: Duration = Duration::from_secs(10);
 /// Mixed into the seed, so that the choice of victims is independent of the simulator's other random draws.
 const VICTIM_SALT: u64 = 0x7669_6374_696d_7300;

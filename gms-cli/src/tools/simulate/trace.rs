@@ -35,7 +35,6 @@ impl<W> Clone for Shared<W> {
 }
 
 impl<W: Write> Shared<W> {
-    /// Lines to this writer.
     pub(super) fn new(writer: W) -> Self {
         Self { target: Arc::new(Mutex::new(Target { writer, failed: None })) }
     }

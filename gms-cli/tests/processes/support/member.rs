@@ -6,7 +6,6 @@ use std::sync::mpsc::{Receiver, channel};
 
 use super::*;
 
-/// A running member.
 pub(crate) struct Member {
     pub(crate) name: String,
     pub(crate) addr: String,
@@ -133,7 +132,6 @@ impl Member {
         self.wait_lease();
     }
 
-    /// Waits for an event of this name.
     pub(crate) fn wait_event(&mut self, name: &str) -> Value {
         self.wait(|e| e["event"] == name)
     }

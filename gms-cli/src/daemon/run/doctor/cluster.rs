@@ -1,8 +1,7 @@
 //! `gms doctor`: checks whether the running cluster would admit this member.
 //!
-//! It compares the settings with the cluster's *view*, the agreed member list. The name must be free, and the
-//! timing must match. If this host is a *seed*, a fixed address in `--join`, its vote (*seat*) must be free
-//! too.
+//! It compares the settings with the cluster's view. The name must be free, and the timing must match. If
+//! this host is a *seed*, a fixed address in `--join`, its vote (*seat*) must be free too.
 
 use std::net::SocketAddr;
 

@@ -92,7 +92,6 @@ impl Finding {
     }
 }
 
-/// `gms doctor`
 pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
     // `readable` lacks the files that this user can't read. `skipped` is why the network is not checked, with advice.
     let (mut findings, mut readable, mut skipped) = (Vec::new(), args.clone(), None);

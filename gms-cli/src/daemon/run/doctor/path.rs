@@ -43,7 +43,7 @@ pub(super) async fn look(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
     // One round probes all of these. The answers come in the same order.
     let probed = [seed_addresses.clone(), claimed_addresses(here, &seeds), vec![here.reachable()]].concat();
     let mut heard = ask(&*transport, &question, &probed).await;
-    // The witness is the member to ask for the view, the cluster's member list.
+    // The witness is the member to ask for the view.
     let witness = cluster::witness(args, &probed, &heard);
     // The last answer is from the member's own port. Of the others, keep only those of the seeds.
     let heard_here = heard.pop().unwrap_or_default();

@@ -19,7 +19,7 @@ pub(super) fn of_view(view: &View) -> Members {
     view.records().map(|member| (member.name.clone(), member.access())).collect()
 }
 
-/// Fetches the view, the cluster's member list, over local HTTP. That needs no access to the cluster's key.
+/// Fetches the view over local HTTP. That needs no access to the cluster's key.
 pub(super) async fn ask_member(args: &RunArgs) -> Option<gms_api::View> {
     gms_api::internal::peek_view(&member::client(args)?).await.ok()
 }
