@@ -188,9 +188,10 @@ impl Peers {
     /// The backoff counts from the start of the dial. One that timed out has waited long enough,
     /// and a further pause would prolong an outage.
     pub(crate) fn dial_failed(&mut self, started: Timestamp, to: SocketAddr, attempt: &Arc<Dial>) -> Waiting {
-        let is_current = self.is_dialling(to, attempt);
-        let Some(Peer::Dialling { waiting, failures, .. }) = self.by_addr.get_mut(&to).filter(|_| is_current)
-        else {
+        if !self.is_dialling(to, attempt) {
+            return Waiting::default();
+        }
+        let Some(Peer::Dialling { waiting, failures, .. }) = self.by_addr.get_mut(&to) else {
             return Waiting::default();
         };
         let (waiting, failures) = (mem::take(waiting), *failures);

@@ -144,10 +144,11 @@ async fn connect(shared: &Shared, link: &Link, patience: Duration) -> Option<Tcp
     let mut stream = watch::connect_from(&shared.source, link.peer).and_then(TcpStream::from_std).ok()?;
     timeout(shared.limits.connect, stream.write_all(&hello)).await.ok()?.ok()?;
     timeout(patience, stream.read_exact(&mut answer)).await.ok()?.ok()?;
-    (answer == access.welcome).then(|| {
-        access.set_open();
-        stream
-    })
+    if answer != access.welcome {
+        return None;
+    }
+    access.set_open();
+    Some(stream)
 }
 
 /// Returns whether the peer of `link` has answered over TCP, or does now.

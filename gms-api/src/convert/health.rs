@@ -88,9 +88,8 @@ impl LocalState {
         let mut problems = replicas::local_problems(&self.status, &report, view.members_only);
         match replicas::misfit(view, &report) {
             // A replica that waits has a problem for that.
-            Some(note) if note.kind == KEPT_OUT => {
-                view.notes.extend((!self.status.is_stale()).then_some(note))
-            }
+            Some(note) if note.kind == KEPT_OUT && self.status.is_stale() => {}
+            Some(note) if note.kind == KEPT_OUT => view.notes.push(note),
             problem => problems.extend(problem),
         }
         outsiders::add(view, &self.status, &report);

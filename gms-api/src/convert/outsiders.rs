@@ -14,7 +14,10 @@ use crate::{View, Warning};
 
 /// Adds what a replica has found at the listed addresses.
 pub(super) fn add(view: &mut View, status: &Status, report: &ReplicaReport) {
-    let Some(members) = status.view.as_deref().filter(|_| !status.is_stale()) else { return };
+    if status.is_stale() {
+        return;
+    }
+    let Some(members) = status.view.as_deref() else { return };
     let (found, own) = (&report.outsiders, status.me.endpoint.addr);
     // Some may have joined since the last round.
     let outside = |all: &[SocketAddr]| {

@@ -137,7 +137,8 @@ pub(super) fn failed_members(view: &View, history: &History, now_ms: u64) -> imp
         Some(Warning::new("member_missing", what, next))
     };
     // The survivors are still on their way while a cluster is new.
-    let vanished = note(cluster::vanished(view, history, now_ms), "went missing in an outage")
-        .filter(|_| view.state == State::Member);
-    note(cluster::failed(view, history, now_ms), "failed").into_iter().chain(vanished)
+    let vanished =
+        if view.state == State::Member { cluster::vanished(view, history, now_ms) } else { Vec::new() };
+    let failed = cluster::failed(view, history, now_ms);
+    note(failed, "failed").into_iter().chain(note(vanished, "went missing in an outage"))
 }

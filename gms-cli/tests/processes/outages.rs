@@ -91,7 +91,7 @@ impl Outage {
             let is_set = outage.is_next(&members[0].http(JOB, "").1, 0);
             (0..hosts).for_each(|host| outage.wait_stored(host));
             drop(members);
-            if let Some(left) = Duration::from_secs(due).checked_sub(now()).filter(|_| is_set) {
+            if is_set && let Some(left) = Duration::from_secs(due).checked_sub(now()) {
                 std::thread::sleep(left);
                 return outage;
             }

@@ -56,8 +56,8 @@ async fn a_path_too_narrow_for_quic_is_named() {
     tokio::spawn(async move {
         let mut packet = [0; 2048];
         while let Ok((length, from)) = narrow.recv_from(&mut packet).await {
-            if let Some(answer) =
-                gms_net::strangers::answer_to_udp(&packet[..length]).filter(|_| length <= 1172)
+            if length <= 1172
+                && let Some(answer) = gms_net::strangers::answer_to_udp(&packet[..length])
             {
                 narrow.send_to(&answer, from).await.unwrap();
             }

@@ -198,6 +198,6 @@ fn tangled_names(facts: &Facts<'_>) -> Option<Words> {
     let count = |wanted: SeedAnswer| answers.iter().filter(|(_, answer)| *answer == wanted).count();
     let summary =
         format!("{} is in no cluster yet: the names in --join don't lead to one voter each.", facts.view.me);
-    (count(SeedAnswer::TwoProcesses) > 0 || count(SeedAnswer::ThisProcess) > 1)
-        .then(|| (summary, Vec::new(), event::advice(&answers)))
+    let is_tangled = count(SeedAnswer::TwoProcesses) > 0 || count(SeedAnswer::ThisProcess) > 1;
+    is_tangled.then(|| (summary, Vec::new(), event::advice(&answers)))
 }

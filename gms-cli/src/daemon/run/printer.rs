@@ -82,7 +82,10 @@ impl<F: Feed> Printer<F> {
 
     fn handle_events(self: &Arc<Self>) {
         let (mut feed, waker) = (self.feed(), Waker::from(Arc::clone(self)));
-        let Some(feed) = feed.as_mut().filter(|_| !self.has_ended.load(SeqCst)) else { return };
+        let Some(feed) = feed.as_mut() else { return };
+        if self.has_ended.load(SeqCst) {
+            return;
+        }
         for _ in 0..BATCH {
             let Poll::Ready(has_more) = feed.poll_event(&mut Context::from_waker(&waker)) else { return };
             if !has_more {

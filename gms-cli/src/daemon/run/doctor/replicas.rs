@@ -69,7 +69,7 @@ pub(super) fn judge(
     // A members-only replica that reaches nobody works alone, which says nothing about the others.
     let is_alone = view.is_none_or(|view| view.len() == 1);
     let is_shut_in = args.member.members_only && is_alone && are_all_silent(heard);
-    let verdict = clusters(args, heard, running.filter(|_| !is_shut_in));
+    let verdict = clusters(args, heard, if is_shut_in { None } else { running });
     let has_answers = heard.iter().any(|it| it.info.is_some());
     if is_alone && !has_answers && args.member.voters != Some(1) {
         findings.extend(loopback_name(args, listed));
