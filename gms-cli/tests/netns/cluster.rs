@@ -234,15 +234,13 @@ impl Cluster {
     /// Waits until each of `hosts` has reported, after `mark`, a view without `gone`, with the rest of `hosts`.
     pub(crate) fn until_removed(&mut self, mark: usize, hosts: &[usize], gone: &BTreeSet<String>) {
         let what = format!("{hosts:?} install a view without {gone:?}");
-        let hosts: Vec<usize> = hosts.to_vec();
         let stay = self.names(hosts.iter().copied());
-        let gone = gone.clone();
-        self.until(&what, move |history| {
+        self.until(&what, |history| {
             hosts.iter().all(|host| {
                 let view = last_view(&history[mark..], *host);
                 view.is_some_and(|view| {
                     let members = view.names("members");
-                    members.is_superset(&stay) && members.is_disjoint(&gone)
+                    members.is_superset(&stay) && members.is_disjoint(gone)
                 })
             })
         });

@@ -43,8 +43,7 @@ fn members_with_a_key_drop_a_killed_one() {
     assert!(run(&["keygen", "--out", &file]).status.success());
     assert_eq!(report(&["--key", &file])["ok"], true);
     fs::write(&file, "no key").unwrap();
-    let output = run(&["demo", "--key", &file]);
-    assert_eq!(output.status.code(), Some(2), "{}", String::from_utf8_lossy(&output.stderr));
+    ends_with(2, &["demo", "--key", &file], &[]);
 }
 
 #[test]

@@ -3,18 +3,14 @@
 use std::net::SocketAddr;
 
 use gms_conformance::victim::{self, Victim};
-use gms_core::transport::{Incoming, ProbeReply, Transport, WatchEnd};
+use gms_core::transport::{Destination, Incoming, ProbeReply, Transport, WatchEnd};
 use gms_quic::QuicTransport;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::support::*;
 
-/// What the process to be killed runs: a transport that says where it is, and waits.
-#[gms_lab::test]
-async fn the_victim_of_another_test() {
-    if let Some(at) = victim::word() {
-        victim::serve(&QuicTransport::bind(CLUSTER, &at).await.unwrap()).await;
-    }
+fn start_victim() -> Victim {
+    Victim::start("conformance::the_victim_of_the_suite", "quic")
 }
 
 /// A member whose TCP port another program has.
@@ -53,9 +49,8 @@ async fn breaks_with(victim: Victim, watcher: &QuicTransport) -> SocketAddr {
 //= docs/protocol.md#fd-29
 #[gms_lab::test]
 async fn a_killed_process_breaks_a_watch_without_a_packet() {
-    let victim = Victim::start("watches::the_victim_of_another_test", "127.0.0.1:0");
     let watcher = open().await;
-    let dead = breaks_with(victim, &watcher).await;
+    let dead = breaks_with(start_victim(), &watcher).await;
     assert_eq!(in_time(watcher.watch(dead)).await, WatchEnd::Refused);
 }
 
@@ -63,9 +58,8 @@ async fn a_killed_process_breaks_a_watch_without_a_packet() {
 //= docs/protocol.md#fd-21
 #[gms_lab::test]
 async fn a_refused_tcp_connection_proves_a_death() {
-    let victim = Victim::start("watches::the_victim_of_another_test", "127.0.0.1:0");
     let watcher = open().await;
-    let dead = breaks_with(victim, &watcher).await;
+    let dead = breaks_with(start_victim(), &watcher).await;
     let _silent = std::net::UdpSocket::bind(dead).unwrap();
     assert_eq!(in_time(watcher.probe(dead, "?".into(), LONG)).await, ProbeReply::Refused);
 }
@@ -86,7 +80,7 @@ async fn a_stranger_can_hold_no_tcp_connection() {
 #[gms_lab::test]
 async fn strangers_leave_room_for_a_watch() {
     const STRANGERS: usize = 300;
-    let victim = Victim::start("watches::the_victim_of_another_test", "127.0.0.1:0");
+    let victim = start_victim();
     let mut strangers = Vec::new();
     for _ in 0..STRANGERS {
         strangers.push(tokio::net::TcpStream::connect(victim.addr).await.unwrap());
@@ -97,10 +91,9 @@ async fn strangers_leave_room_for_a_watch() {
 //= docs/protocol.md#fd-30
 #[gms_lab::test]
 async fn a_datagram_on_a_connection_to_a_killed_process_is_reported_as_unreachable() {
-    let victim = Victim::start("watches::the_victim_of_another_test", "127.0.0.1:0");
+    let victim = start_victim();
     let transport = open().await;
-    let connected = gms_core::transport::Destination::Address(victim.addr);
-    in_time(transport.send_frame(connected, "hello".into(), LONG)).await.unwrap();
+    in_time(transport.send_frame(Destination::Address(victim.addr), "hello".into(), LONG)).await.unwrap();
     let dead = victim.kill();
     transport.send(&mut vec![datagram(dead, "heartbeat")]).await.unwrap();
     until(&transport, |i| *i == Incoming::Unreachable { to: dead }).await;
@@ -109,10 +102,9 @@ async fn a_datagram_on_a_connection_to_a_killed_process_is_reported_as_unreachab
 
 #[gms_lab::test]
 async fn a_dead_neighbour_costs_the_others_no_datagram() {
-    let victim = Victim::start("watches::the_victim_of_another_test", "127.0.0.1:0");
+    let victim = start_victim();
     let (one, two) = (open().await, open().await);
-    let connected = gms_core::transport::Destination::Address(victim.addr);
-    in_time(one.send_frame(connected, "hello".into(), LONG)).await.unwrap();
+    in_time(one.send_frame(Destination::Address(victim.addr), "hello".into(), LONG)).await.unwrap();
     works_with(&one, &two).await;
     let dead = victim.kill();
     for i in 0..50_u8 {
@@ -125,9 +117,8 @@ async fn a_dead_neighbour_costs_the_others_no_datagram() {
 //= docs/protocol.md#fd-29
 #[gms_lab::test]
 async fn a_process_started_again_at_the_same_address_ends_the_old_connections_at_once() {
-    let victim = Victim::start("watches::the_victim_of_another_test", "127.0.0.1:0");
     let watcher = open().await;
-    let at = breaks_with(victim, &watcher).await;
+    let at = breaks_with(start_victim(), &watcher).await;
     let again = QuicTransport::bind(CLUSTER, &at.to_string()).await.unwrap();
     let heartbeats = async {
         loop {
@@ -173,8 +164,7 @@ async fn watches_count_only_while_tcp_gets_through() {
 #[gms_lab::test]
 async fn a_single_use_connection_needs_no_tcp() {
     let (asker, asked) = (open().await, open().await);
-    let deadline = std::time::Duration::from_secs(30);
-    asker.send_frame_fresh(addr(&asked), vec![1].into(), deadline).await.unwrap();
+    asker.send_frame_fresh(addr(&asked), vec![1].into(), LONG).await.unwrap();
     // Each round gives the refusal of the TCP connection time to arrive.
     for _ in 0..5 {
         works_with(&asker, &asked).await;

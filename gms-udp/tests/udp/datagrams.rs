@@ -96,9 +96,7 @@ async fn when_the_reader_is_behind_the_newest_datagrams_are_dropped_and_counted(
     // A check is read after the datagrams that arrived before it.
     let probe = one.probe(addr(&two), "all read?".into(), LONG);
     let asked = async {
-        while two.stats().datagrams_received < 50 {
-            tokio::task::yield_now().await;
-        }
+        eventually(|| two.stats().datagrams_received >= 50).await;
         let mut arrived = Vec::new();
         while !arrived.iter().any(|i| matches!(i, Incoming::Check { .. })) {
             two.receive(&mut arrived).await.unwrap();
