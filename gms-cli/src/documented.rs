@@ -172,9 +172,12 @@ fn the_readme_quotes_the_measured_times() {
     let items: Vec<_> = speed.lines().filter(|line| line.starts_with("| [")).collect();
     assert!(!items.is_empty(), "{speed}");
     for item in items {
-        let page = found(r"\((docs/benchmarks/\w+\.md)\)", item).pop_first().expect("a link to a table");
-        let (quoted, measured) = (found(TIME, item), found(TIME, &read(&page)));
+        let link = found(r"\((docs/benchmarks/[^)]+)\)", item).pop_first().expect("a link to a table");
+        let (page, anchor) = link.split_once('#').expect("a link to a section");
+        let (text, heading) = (read(page).to_lowercase(), anchor.replace('-', " ") + "\n");
+        let section = text.split("\n## ").find(|section| section.starts_with(&heading)).expect(&link);
+        let (quoted, measured) = (found(TIME, item), found(TIME, section));
         assert!(!quoted.is_empty(), "{item}");
-        assert!(quoted.is_subset(&measured), "{page} lacks {:?}", &quoted - &measured);
+        assert!(quoted.is_subset(&measured), "{link} lacks {:?}", &quoted - &measured);
     }
 }

@@ -353,11 +353,12 @@ fn the_headline_goes_on_after_a_failed_part() {
     let line = format!("headline --quick --only=leave,quic --baseline=/bin/true --gms {out}/gms --out {out}");
     let (_, complained) = dir.run(&line, 1);
     assert!(complained.ends_with("--only leave\n"), "{complained}");
+    let page = dir.read("scale.md");
     for (part, has_failed) in [("leave", true), ("quic", false)] {
-        let page = dir.read(&format!("{part}.md"));
-        assert_eq!(page.contains("This run failed"), has_failed, "{page}");
+        let section = page.split("\n## ").find(|section| section.starts_with(part)).expect(&page);
+        assert_eq!(section.contains("This run failed"), has_failed, "{page}");
         for text in [" commit", " with Linux ", "\ngms-bench scale ", "\n| 10 | gms run | "] {
-            assert!(page.contains(text), "{text}: {page}");
+            assert!(section.contains(text), "{text}: {page}");
         }
         assert!(!page.contains(out) && dir.json(&format!("{part}.json")).is_object(), "{page}");
     }

@@ -1,7 +1,9 @@
-//! `gms-bench headline`: runs the measurements that the manual quotes, and writes a page for each.
+//! `gms-bench headline`: runs the measurements that the manual quotes, and renews its tables.
 //!
 //! Each part is another command of this program, in a process of its own, so a failure ends only
 //! that part. The part `criterion` runs `cargo bench` instead.
+
+mod page;
 
 use std::fs::{self, File};
 use std::io;
@@ -27,17 +29,36 @@ const PATIENCE: Duration = Duration::from_secs(35 * 60);
 /// How long a part may take to clean up after SIGTERM.
 const GRACE: Duration = Duration::from_secs(30);
 
-/// One measurement, which gets its own page.
+/// One measurement, which gets a section of a page.
 struct Part {
-    /// Its name for `--only`, and the name of its page.
+    /// Its name for `--only`, for its section and for its raw results.
     name: &'static str,
-    title: &'static str,
+    page: &'static str,
     command: &'static str,
     /// The extra flags for a full measurement.
     full: &'static str,
     /// The extra flags with `--quick`.
     quick: &'static str,
+    /// What another section or a chart already shows, for [`page::abridge`].
+    omitted: &'static [&'static str],
 }
+
+/// What every section omits.
+const OMITTED: &[&str] = &[
+    // The pages explain these once.
+    "Each member is a process in its own",
+    "Note: chitchat rests",
+    "Note: up to",
+    "Note: a cluster serves",
+    "- A run fails",
+    // These follow from the tables.
+    "## Where others do better",
+    "- crash, ",
+    "- host-loss, ",
+    "![time to notice",
+    "| members | system | a kill /",
+    "serf / GMS",
+];
 
 const CARGO_BENCH: &str = "cargo bench -p gms-bench --bench transports";
 const QUICK_COMPARE: &str =
@@ -48,122 +69,140 @@ const QUICK_SCALE: &str = "--members 10 --kills 1 --member-timeout 2s --idle-for
 const PARTS: [Part; 17] = [
     Part {
         name: "criterion",
-        title: "Criterion: UDP beside QUIC",
+        page: "speed",
         command: CARGO_BENCH,
         full: "",
         quick: "",
+        omitted: &["| kill to removal"],
     },
     Part {
         name: "heartbeats",
-        title: "Heartbeats beside bare sockets",
+        page: "cost",
         command: "limits",
         full: "--peers 1000 --repeats 10 --time 300ms",
         quick: "--peers 4 --repeats 1 --time 50ms",
+        omitted: &[],
     },
     Part {
         name: "takeover",
-        title: "Takeover beside other systems",
+        page: "jobs",
         command: "takeover --peers",
         full: "--cases kill,handover,host-loss --case-time 15s",
         quick: "--cases handover --settings default --repeats 1",
+        omitted: &["least", "median", "largest"],
     },
     Part {
         name: "detection",
-        title: "Detection beside gossip libraries",
+        page: "speed",
         command: "compare --strict --scenarios crash,host-loss",
         full: "--repeats 5",
         quick: QUICK_COMPARE,
+        omitted: &[],
     },
     Part {
         name: "hundred",
-        title: "A lost host among 100",
-        command: "compare --strict --scenarios host-loss",
+        page: "speed",
+        // Beside the other clusters, 100 members over QUIC saturate two cores.
+        command: "compare --strict --scenarios host-loss --transports udp",
         full: "--members 100 --repeats 5",
         quick: QUICK_COMPARE,
+        omitted: &["![at a glance"],
     },
     Part {
         name: "warning",
-        title: "The early warning",
+        page: "speed",
         command: "accuracy --systems lan,quic --conditions loss0",
         full: "--clusters 8 --for 5s",
         quick: "--clusters 1 --for 1s",
+        omitted: &["condition", "removed after", "member-hours", "false", "healthy"],
     },
     Part {
         name: "reaction",
-        title: "Time until a follower's program starts",
+        page: "speed",
         command: "reaction",
         full: "--repeats 5",
         quick: "--repeats 1",
+        omitted: &[],
     },
     Part {
         name: "reaction-100",
-        title: "Time until a follower's program starts, among 100",
+        page: "speed",
         command: "reaction",
         full: "--members 100 --repeats 5",
         quick: "--repeats 1",
+        omitted: &[],
     },
     Part {
         name: "recovery",
-        title: "Members only, beside serf",
+        page: "speed",
         command: "recovery",
         full: "--repeats 5",
         quick: "--repeats 1 --partition 20s",
+        omitted: &["| one member is killed"],
     },
     Part {
         name: "accuracy",
-        title: "Speed against mistakes",
+        page: "accuracy",
         command: "accuracy",
         full: "--clusters 8 --for 100s",
         quick: "--systems local --conditions pauses --clusters 1 --for 2s",
+        omitted: &["warned after", "removed after", "| **all**"],
     },
     Part {
         name: "cost",
-        title: "An idle member beside gossip libraries",
+        page: "cost",
         command: "compare --strict --scenarios idle",
         full: "--repeats 1 --settle 3s --idle-for 10s",
         quick: QUICK_COMPARE,
+        omitted: &[],
     },
     Part {
         name: "cron",
-        title: "Idle jobs of a crontab",
+        page: "jobs",
         command: "cron --only idle",
         full: "--idle-for 5s",
         quick: "--idle 3 --idle-for 200ms --member-timeout 2s",
+        omitted: &[],
     },
     Part {
         name: "leave",
-        title: "A leave over QUIC",
+        page: "scale",
         command: "scale --peers none --transport quic --systems program --faults leave",
         full: "--members 50 --idle-for 3s",
         quick: QUICK_SCALE,
+        omitted: &["| members | system | starting", "| members | system | idle"],
     },
     Part {
         name: "scale",
-        title: "Small and medium clusters",
+        page: "scale",
         command: "scale --peers none --systems bare,program --idle-baseline",
-        full: "--members 10,100",
+        full: "--members 100",
         quick: QUICK_SCALE,
+        omitted: &["| 100 | gms run | a lost host"],
     },
     Part {
         name: "replicas",
-        title: "Replacing a voter",
+        page: "speed",
         command: "replicas",
         full: "--pairs 6",
         quick: "--members 10 --pairs 1",
+        omitted: &["noticed:"],
     },
     Part {
         name: "quic",
-        title: "Large clusters over QUIC",
+        page: "scale",
         command: "scale --peers none --transport quic --faults kill,freeze,lose-host",
-        full: "--members 100,300 --patience 1m",
+        full: "--systems bare,program --members 100,300 --patience 1m",
         quick: QUICK_SCALE,
+        omitted: &[],
     },
     Part {
         name: "thousand",
-        title: "The largest cluster",
+        page: "scale",
         command: "scale --peers none --faults kill,freeze,lose-host,kill-coordinator,kill-tenth --idle-baseline",
-        full: "--members 1000 --patience 1m",
+        full: "--systems bare,program --members 1000 --patience 1m",
         quick: QUICK_SCALE,
+        omitted: &[],
     },
 ];
 
@@ -270,11 +309,11 @@ struct Bench<'a> {
 }
 
 impl Bench<'_> {
-    /// Runs a part and writes its page. Returns why it failed, if it did. `busy` is the CPU use
+    /// Runs a part and renews its section. Returns why it failed, if it did. `busy` is the CPU use
     /// before it, in percent.
     fn measure(&self, part: &Part, busy: Option<u64>) -> io::Result<Option<String>> {
         let scratch = tempfile::Builder::new().prefix("gms-bench-").tempdir()?;
-        let (mut command, line, versions) = self.prepare(part, scratch.path());
+        let (mut command, line) = self.prepare(part, scratch.path());
         tell(&format!("{}: {line}", part.name));
         let (stdout, begun, ticks) = (scratch.path().join("stdout"), clock::now(), Ticks::now());
         let fault = self.wait(part, command.stdin(Stdio::null()).stdout(File::create(&stdout)?))?;
@@ -283,9 +322,9 @@ impl Bench<'_> {
         }
         let (took, machine) = (clock::now().since(begun).as_secs(), Machine::here().text());
         let stolen = ticks.percent_since(|ticks| ticks.stolen);
-        let busy = busy.map(|busy| {
-            format!(" The machine was {busy} % busy at the start, and {stolen} % of its CPU time was stolen.")
-        });
+        let busy = busy.map(|busy| format!(" CPU: {busy} % busy before, {stolen} % stolen."));
+        let is_unoptimised = cfg!(debug_assertions) && !part.runs(CARGO_BENCH);
+        let build = if is_unoptimised { " `gms-bench` was unoptimised." } else { "" };
         let note = fault.as_ref().map(|why| format!("**This run failed:** {why}.\n\n"));
         let [busy, note] = [busy, note].map(Option::unwrap_or_default);
         let output = fs::read_to_string(stdout)?;
@@ -293,28 +332,27 @@ impl Bench<'_> {
         let text = &output[output.find(summary::INTRODUCTION).unwrap_or(0)..];
         // Drop the report's own title and machine description, because the page has both.
         let tables = text.strip_prefix("# ").and_then(|rest| rest.splitn(3, "\n\n").nth(2)).unwrap_or(text);
-        let page = format!(
-            "# {}\n\n`gms-bench headline` wrote this page at {}, on {machine}.{busy}{versions} This command \
-             took {took} s, not counting its build:\n\n```sh\n{line}\n```\n\n{note}{tables}",
-            part.title, self.commit,
+        // Any row may explain a failure.
+        let omitted = if fault.is_none() { [OMITTED, part.omitted].concat() } else { Vec::new() };
+        let tables = page::abridge(tables, &omitted);
+        let section = format!(
+            "```sh\n{line}\n```\n\nTook {took} s at {}, on {machine}.{busy}{build}\n\n{note}{tables}",
+            self.commit,
         );
-        fs::write(self.args.out.join(part.name).with_extension("md"), page)?;
-        keep_files(part, tables, scratch.path(), &self.args.out)?;
+        let path = self.args.out.join(part.page).with_extension("md");
+        let old = if path.exists() { fs::read_to_string(&path)? } else { format!("# {}\n", part.page) };
+        fs::write(path, page::with_section(&old, part.name, &section))?;
+        keep_files(part, &tables, scratch.path(), &self.args.out)?;
         Ok(fault)
     }
 
-    /// Returns a part's command, the line that its page shows for it, and sentences on the builds
-    /// that it measures.
-    fn prepare(&self, part: &Part, out: &Path) -> (Command, String, String) {
-        let mut versions = String::new();
+    /// Returns a part's command, and the line that its section shows for it.
+    fn prepare(&self, part: &Part, out: &Path) -> (Command, String) {
         if part.runs(CARGO_BENCH) {
             let mut command = cargo_bench();
             // Cargo does not pass SIGTERM on to a benchmark, so its whole group gets the signal.
             command.env("CRITERION_HOME", out).process_group(0);
-            return (command, CARGO_BENCH.into(), versions);
-        }
-        if cfg!(debug_assertions) {
-            versions += " `gms-bench` itself was unoptimised.";
+            return (command, CARGO_BENCH.into());
         }
         let mut line = format!("{} {}", part.command, if self.args.quick { part.quick } else { part.full });
         let mut command = Command::new(&self.myself);
@@ -322,9 +360,9 @@ impl Bench<'_> {
         if !part.runs("cron") {
             command.arg("--out").arg(out);
         }
-        for (flag, subject, build, is_taken) in [
-            ("--gms", "The measured build", &self.gms, part.takes_gms()),
-            ("--baseline", "The baseline", &self.args.baseline, part.takes_baseline()),
+        for (flag, build, is_taken) in [
+            ("--gms", &self.gms, part.takes_gms()),
+            ("--baseline", &self.args.baseline, part.takes_baseline()),
         ] {
             if is_taken && let Some(build) = build {
                 // Without a slash, it would be looked up in PATH.
@@ -333,10 +371,9 @@ impl Bench<'_> {
                 let version = version.as_deref().unwrap_or("unknown");
                 command.arg(flag).arg(build);
                 line += &format!(" {flag} gms-{version}");
-                versions += &format!(" {subject} is gms {version}.");
             }
         }
-        (command, format!("gms-bench {line}"), versions)
+        (command, format!("gms-bench {line}"))
     }
 
     fn wait(&self, part: &Part, command: &mut Command) -> io::Result<Option<String>> {
@@ -374,13 +411,14 @@ fn cargo_bench() -> Command {
     cargo
 }
 
-/// Copies a part's raw results, its own chart, and the charts that its tables show.
+/// Copies a part's raw results, and the charts that its page shows.
 fn keep_files(part: &Part, tables: &str, from: &Path, to: &Path) -> io::Result<()> {
     for file in fs::read_dir(from)? {
         let name = file?.file_name().to_string_lossy().into_owned();
         let kept = match name.rsplit_once('.') {
             Some((_, "json")) => format!("{}.json", part.name),
-            Some((stem, "svg")) if stem == part.name || tables.contains(&name) => name.clone(),
+            // The report of `takeover` does not link to its chart.
+            Some((stem, "svg")) if stem == "takeover" || tables.contains(&name) => name.clone(),
             _ => continue,
         };
         fs::copy(from.join(name), to.join(kept))?;
@@ -402,6 +440,15 @@ mod tests {
     use clap::Parser as _;
 
     use super::*;
+
+    #[test]
+    fn the_manual_has_a_section_for_every_part() {
+        for part in &PARTS {
+            let path = format!("{}/../../docs/benchmarks/{}.md", env!("CARGO_MANIFEST_DIR"), part.page);
+            let old = fs::read_to_string(path).unwrap();
+            assert!(page::with_section(&old, part.name, "").len() < old.len(), "{}", part.name);
+        }
+    }
 
     #[test]
     fn every_part_is_a_valid_command() {
