@@ -46,10 +46,6 @@ pub(crate) struct Facts {
     pub(crate) startup_grace_ends: Timestamp,
     /// Whether any installed view has shown that the cluster [is established](View::is_established).
     pub(crate) is_established: bool,
-    /// Whether this replica has changed clusters, and still waits for the members of its former one.
-    pub(crate) is_arriving: bool,
-    /// Until when the leases of that former cluster may last.
-    pub(crate) rests_until: Timestamp,
     /// Whether the cluster only lists its members. Its leases promise nothing, so they stay hidden.
     pub(crate) is_members_only: bool,
     /// How many live voters ahead of us in the coordinator succession we may skip. It grows by one
@@ -72,8 +68,6 @@ impl Facts {
             is_established: view.is_established(),
             view,
             contacts,
-            is_arriving: false,
-            rests_until: now,
             is_members_only: false,
             isolated: true,
             regained_at: None,
@@ -98,11 +92,6 @@ impl Facts {
         // `planted!` lets a test inject a bug here.
         planted!(JoinersDontRest => if self.view.number() > 1 { return; });
         self.startup_grace_ends = self.now + rest;
-    }
-
-    /// Whether this member gets a lease once a majority of the voters acks it.
-    pub(crate) fn may_get_lease(&self) -> bool {
-        self.now >= self.startup_grace_ends.max(self.rests_until) && self.is_established && !self.leaving
     }
 
     /// Returns cluster time, if known: the latest time that a majority of the voters' clocks has

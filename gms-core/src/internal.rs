@@ -29,8 +29,9 @@ pub use crate::serving::{Choice, HEALTH_TAG, PARTIAL, RECENT, Service, UNCHECKED
 pub use crate::wire::words::{Mistake, RUNS_AS};
 pub use crate::worker::crontab::{Reload, must_forget};
 
-use crate::roles::RoleMark;
+use crate::roles::{RoleChange, RoleMark};
 use crate::seeds::{SeedList, SeedName};
+use crate::view::lift::ClusterChange;
 use crate::wire::Feature;
 use crate::wire::container::Capability;
 use crate::{Member, View};
@@ -94,6 +95,11 @@ pub fn trusts_dns(member: &Member) -> Option<bool> {
 /// Whether a job's state comes from a line of a crontab.
 pub const fn is_from_crontab(mark: &RoleMark) -> bool {
     mark.is_from_crontab()
+}
+
+/// Returns the first row of a change that lifts its cluster's tokens to `epoch`.
+pub fn lift_row(epoch: u64) -> RoleChange {
+    ClusterChange::Lift { epoch }.encode()
 }
 
 /// Returns the records of `view` that may differ in `other`, without comparing all of them.

@@ -202,7 +202,7 @@ impl Node {
     pub fn state(&self) -> State {
         match &self.phase {
             Phase::Joining(_) => State::Joining,
-            Phase::InView(member) => member.state(),
+            Phase::InView(member) => member.state(self.is_arriving()),
             Phase::Stopped(state, _) => *state,
         }
     }
@@ -275,7 +275,7 @@ impl Node {
         }
         self.start_step(now);
         self.is_in_batch &= !matches!(input, Input::Timeout);
-        if self.handle_meeting(&input) {
+        if self.handle_reunion_message(&input) {
             return self.settle();
         }
         self.show_to_replica(&input);
@@ -388,7 +388,8 @@ impl Node {
                 if let Some(replica) = &mut self.replica {
                     replica.follow_view(member, &mut self.out);
                 }
-                member.advance(&mut self.out);
+                let step = self.replica.as_ref().and_then(|it| it.step_after(member.facts.view.id()));
+                member.advance(step, &mut self.out);
             }
             self.follow_roles();
             let looped = self.drain_actions();
@@ -481,7 +482,7 @@ impl Node {
     /// Bootstraps a cluster, and sends its first view to the other members.
     //= docs/protocol.md#st-5
     fn bootstrap(&mut self, mut first: FirstView) {
-        if self.replica.as_ref().is_some_and(|replica| replica.is_members_only()) {
+        if self.is_members_only() {
             first.rest = std::time::Duration::ZERO;
         }
         // `rest` is the startup grace period, in which an earlier cluster's leases expire.
@@ -502,11 +503,20 @@ impl Node {
             debug_assert!(false, "an incarnation joins once");
             return;
         };
-        let mut member = InView::new(self.now, &self.config, joining.joiner, first, self.rng.u64(..));
+        let mut member = InView::new(
+            self.now,
+            &self.config,
+            joining.joiner,
+            first,
+            self.is_members_only(),
+            self.rng.u64(..),
+        );
         member.admission.members_max = self.members_max;
         member.early_warning = EarlyWarning::new(self.is_followed, self.needs_handshakes);
         member.heritage = InheritedSnapshot::new(self.last_snapshot.take());
-        self.replica.iter_mut().for_each(|replica| replica.enter(&mut member));
+        if let Some(until) = self.replica.as_mut().and_then(|replica| replica.enter(&member.facts)) {
+            member.delay_lease(until);
+        }
         self.phase = Phase::InView(Box::new(member));
         self.handle_timeout_in_view();
     }
@@ -691,7 +701,7 @@ impl Node {
         if let Phase::InView(member) = &self.phase
             && member.has_joined()
         {
-            return member.status(now);
+            return member.status(now, self.is_arriving());
         }
         let seeds = self.seeds();
         let nobody = QuorumReport {

@@ -33,6 +33,8 @@ pub(crate) struct QuorumState {
     quorum: QuorumWatch,
     /// Whether the startup grace period was still running at the last timeout.
     is_in_grace_period: bool,
+    /// Until when leases may last in the cluster that this replica has left for the present one.
+    pub(crate) former_leases_end: Timestamp,
     /// When a stopped clock was last detected. Acks of earlier datagrams don't count.
     acks_count_from: Timestamp,
     /// The earliest time to request acks again. `None` unless this member owns a role.
@@ -48,6 +50,7 @@ impl QuorumState {
             leases: Leases::default(),
             quorum: QuorumWatch::default(),
             is_in_grace_period: true,
+            former_leases_end: Timestamp::ZERO,
             acks_count_from: Timestamp::ZERO,
             renews_from: None,
         }
@@ -74,9 +77,16 @@ impl QuorumState {
         self.leases.current(now)
     }
 
+    /// Whether this member gets a lease once a majority of the voters acks it.
+    fn may_get_lease(&self, facts: &Facts) -> bool {
+        facts.now >= facts.startup_grace_ends.max(self.former_leases_end)
+            && facts.is_established
+            && !facts.leaving
+    }
+
     /// Whether acks are urgent: contact is lost or about to lapse, or a lease only lacks acks.
     pub(crate) fn needs_acks(&self, facts: &Facts) -> bool {
-        let may_act = facts.may_get_lease();
+        let may_act = self.may_get_lease(facts);
         self.isolation.runs_out(facts.now, facts.timing()) || may_act && self.lease(facts.now).is_none()
     }
 
@@ -128,7 +138,7 @@ impl QuorumState {
         if facts.is_cut_off() {
             facts.cut_off_at = Some(facts.now);
         }
-        let may_act = facts.may_get_lease() && !facts.isolated;
+        let may_act = self.may_get_lease(facts) && !facts.isolated;
         if change == Some(IsolationChange::Connected) {
             facts.regained_at = Some(facts.now);
         }

@@ -21,6 +21,7 @@ use crate::member::{Member, MemberId};
 use crate::roles::{self, Move, RoleChange, RoleTracker};
 use crate::seeds::{SeedChange, quorum};
 use crate::time::Timestamp;
+use crate::view::lift::ClusterChange;
 use crate::view::{Change, Crashed, Expelled, Having, ViewId};
 
 use super::admission::{self, Admissible, Roster};
@@ -40,8 +41,8 @@ pub(crate) struct Agenda<'a> {
     pub(crate) roles: &'a RoleTracker,
     /// The plan for voters that replace themselves.
     pub(crate) voters: &'a Voters,
-    /// The rows of a change that reunites two clusters, or sets a new timing. It goes first, and alone.
-    pub(crate) reunion_step: &'a [RoleChange],
+    /// It goes first, and alone.
+    pub(crate) replica_step: Option<&'a ReplicaStep>,
     /// When this member last saw a new voter.
     pub(crate) last_seated: Timestamp,
     /// Until when other running final checks are likely to prove that their members are gone.
@@ -50,17 +51,36 @@ pub(crate) struct Agenda<'a> {
     pub(crate) check_ends_before: &'a dyn Fn(Timestamp) -> Option<Timestamp>,
 }
 
+/// A view change that a reunion of two clusters, or a new timing, needs.
+#[derive(Debug)]
+pub(crate) enum ReplicaStep {
+    Cluster(ClusterChange),
+    /// Adds these job rows, which come from a younger cluster.
+    CopySchedules(Vec<RoleChange>),
+}
+
+impl ReplicaStep {
+    fn change(&self, facts: &Facts, tracker: &RoleTracker) -> Change {
+        let mut change = match self {
+            Self::Cluster(what) => Change::of_cluster(&facts.view, facts.me.id, what),
+            Self::CopySchedules(rows) => {
+                Change { roles: rows.clone(), ..Change::empty(&facts.view, facts.me.id) }
+            }
+        };
+        if change.is_lift() {
+            change.roles.extend(roles::job_rows(facts, &change, &tracker.restorer, &[]));
+        }
+        change
+    }
+}
+
 /// The change to propose now, or what to wait for.
 //= docs/protocol.md#vw-1
 pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, votes: &RemovalVoteRequests) -> Plan {
-    let mut change = Change::empty(&facts.view, facts.me.id);
-    if !agenda.reunion_step.is_empty() {
-        change.roles = agenda.reunion_step.to_vec();
-        if change.lifts_to().is_some() {
-            change.roles.extend(roles::job_rows(facts, &change, &agenda.roles.restorer, &[]));
-        }
-        return Plan::Ready(change);
+    if let Some(step) = agenda.replica_step {
+        return Plan::Ready(step.change(facts, agenda.roles));
     }
+    let mut change = Change::empty(&facts.view, facts.me.id);
     let voters_stay_until = voters_stay_until(facts, agenda);
     let may_go = |id: &MemberId| {
         !facts.view.is_holder(id) || voters_stay_until.is_none() && !agenda.voters.holds_leavers(facts)

@@ -53,7 +53,7 @@ use crate::message::{Echo, Flags};
 use crate::model::proof::WatchEnd;
 use crate::node::channels::Channels;
 use crate::roles;
-use crate::roles::{RoleChange, RoleTracker};
+use crate::roles::RoleTracker;
 use crate::seeds::SeedName;
 use crate::time::Timestamp;
 use crate::time::timer::{Earliest, WakeReason};
@@ -99,8 +99,6 @@ pub(super) struct InView {
     voters: Voters,
     /// The seat that this member was last offered, and when.
     offer: Option<(SeedName, Timestamp)>,
-    /// The rows of the change that a reunion or a new timing needs next, for the installed view.
-    pub(super) reunion_step: Vec<RoleChange>,
     /// Where the older cluster is, once this one has decided its end.
     pub(super) yields_to: Option<SocketAddr>,
 
@@ -125,7 +123,14 @@ impl InView {
     /// # Panics
     ///
     /// If that view does not contain it.
-    pub(super) fn new(now: Timestamp, config: &Config, joiner: Joiner, first: FirstView, seed: u64) -> Self {
+    pub(super) fn new(
+        now: Timestamp,
+        config: &Config,
+        joiner: Joiner,
+        first: FirstView,
+        is_members_only: bool,
+        seed: u64,
+    ) -> Self {
         let mut rng = fastrand::Rng::with_seed(seed);
         let Joiner { me, mut past, clock, seeds, .. } = joiner;
         if me.stores_seeds() {
@@ -133,7 +138,7 @@ impl InView {
         }
         let me = first.view.member(&me.id).expect("a member installs only views that contain it").clone();
         let mut member = Self {
-            facts: Facts { clock, ..Facts::new(now, me, Arc::new(first.view)) },
+            facts: Facts { clock, is_members_only, ..Facts::new(now, me, Arc::new(first.view)) },
             health: Health::new(rng.u64(..)),
             early_warning: EarlyWarning::default(),
             quorum_state: QuorumState::new(now),
@@ -152,7 +157,6 @@ impl InView {
             last_seated: now,
             voters: Voters::default(),
             offer: None,
-            reunion_step: Vec::new(),
             yields_to: None,
             seeds,
             past,
@@ -447,15 +451,16 @@ impl InView {
         next.get()
     }
 
-    /// Returns the member's lifecycle state.
-    pub(super) fn state(&self) -> State {
+    /// Returns the member's lifecycle state. A replica `is_arriving` while it waits for the members and
+    /// leases of its former cluster.
+    pub(super) fn state(&self, is_arriving: bool) -> State {
         if self.facts.leaving {
             State::Leaving
         } else if !self.has_joined() {
             State::Joining
         } else if self.facts.isolated {
             State::Isolated
-        } else if self.quorum_state.lease(self.facts.now).is_some() && !self.facts.is_arriving {
+        } else if self.quorum_state.lease(self.facts.now).is_some() && !is_arriving {
             State::Member
         } else {
             // In contact but without a lease, as while a new cluster waits for old leases to end.
@@ -497,7 +502,7 @@ impl InView {
     }
 
     /// Builds the full status report.
-    pub(super) fn status(&self, now: Timestamp) -> Status {
+    pub(super) fn status(&self, now: Timestamp, is_arriving: bool) -> Status {
         let lease = self.quorum_state.lease(now);
         let quorum = quorum_watch::report(&self.facts, |id| self.health.is_suspect(id));
         let seeds =
@@ -518,7 +523,7 @@ impl InView {
         let outdated = self.facts.view.records().filter(|m| !has_list(m));
         Status {
             me: self.facts.me.clone(),
-            state: match self.state() {
+            state: match self.state(is_arriving) {
                 // After a pause, the lease may have expired before the node has run again.
                 State::Member if lease.is_none() => State::Isolated,
                 state => state,

@@ -21,6 +21,7 @@ use crate::io::Input;
 use crate::io::outbox::Outbox;
 use crate::member::{ClusterId, canonical};
 use crate::membership::joining::Joining;
+use crate::membership::plan::ReplicaStep;
 use crate::membership::replicas::ReplicaSetup;
 use crate::membership::replicas::arrival::{LastList, Newcomers};
 use crate::membership::replicas::changeover::{self, Changeover};
@@ -32,7 +33,7 @@ use crate::membership::replicas::outsiders::OutsiderLog;
 use crate::membership::replicas::report::{
     BootstrapError, BootstrapProgress, Census, Doubts, LoopbackName, ReplicaReport, Wait,
 };
-use crate::membership::replicas::reunion::{Meetings, obstacle};
+use crate::membership::replicas::reunion::{Reunions, obstacle};
 use crate::membership::seed_table::{Channel, SeedTable};
 use crate::memo::Memo;
 use crate::memo::durable::Storage;
@@ -42,6 +43,7 @@ use crate::seeds::label::Label;
 use crate::seeds::personal::{Mode, Origin};
 use crate::seeds::{SeedList, SeedName};
 use crate::time::Timestamp;
+use crate::view::ViewId;
 use crate::wire::container::ReplicaField;
 
 use super::in_view::InView;
@@ -57,13 +59,15 @@ pub(crate) struct Replica {
     pub(crate) discovery: Discovery,
     changeover: Changeover,
     founding: Founding,
-    meetings: Meetings,
+    reunions: Reunions,
+    /// The change that this coordinator should propose, and the view for which it was planned.
+    step: Option<(ViewId, ReplicaStep)>,
     /// The latest end of the leases that a reunion has cut short.
     winds_down_until: Timestamp,
     newcomers: Newcomers,
     last_list: LastList,
     /// Until when a new coordinator asks outsiders at a faster pace.
-    hurries_until: Timestamp,
+    fast_rounds_until: Timestamp,
     /// The call that puts the lists of a cluster out of use, once that has decided its end.
     last_call: Option<SeedList>,
     pending: Option<SeedList>,
@@ -80,11 +84,12 @@ impl Replica {
             discovery: Discovery::new(own),
             changeover: Changeover::new(timing),
             founding: Founding::default(),
-            meetings: Meetings::default(),
+            reunions: Reunions::default(),
+            step: None,
             winds_down_until: Timestamp::ZERO,
             newcomers: Newcomers::default(),
             last_list: LastList::default(),
-            hurries_until: Timestamp::ZERO,
+            fast_rounds_until: Timestamp::ZERO,
             last_call: None,
             pending: None,
             next_round_at: Timestamp::ZERO,
@@ -98,7 +103,7 @@ impl Replica {
         self.discovery.remember(member.facts.others().map(|m| m.endpoint.addr));
         self.founding.handle_view();
         self.outsiders = OutsiderLog::default();
-        self.meetings = Meetings::default();
+        self.reunions = Reunions::default();
         //= docs/protocol.md#rp-26
         if let Some(winner) = member.yields_to {
             self.wind_down(&member.facts);
@@ -108,8 +113,9 @@ impl Replica {
         }
     }
 
-    pub(super) const fn is_members_only(&self) -> bool {
-        self.setup.members_only
+    /// Returns the change to propose on top of the `installed` view.
+    pub(super) fn step_after(&self, installed: ViewId) -> Option<&ReplicaStep> {
+        self.step.as_ref().filter(|(base, _)| *base == installed).map(|(_, step)| step)
     }
 
     pub(crate) fn has_order(&self, now: Timestamp) -> bool {
@@ -166,7 +172,7 @@ impl Replica {
     }
 
     /// Looks for a cluster to join, or starts one.
-    fn advance_free(&mut self, now: Timestamp, joining: &mut Joining, rng: &mut Rng, out: &mut Outbox) {
+    fn advance_joining(&mut self, now: Timestamp, joining: &mut Joining, rng: &mut Rng, out: &mut Outbox) {
         self.choose_cluster(now, joining);
         let joiner = &mut joining.joiner;
         if now >= self.next_round_at {
@@ -218,15 +224,20 @@ impl Replica {
         }
     }
 
-    /// Looks for a way back into a working cluster, and abandons the view if that takes a new id.
-    fn advance_isolated(&mut self, member: &mut InView, rng: &mut Rng, out: &mut Outbox) {
-        member.reunion_step.clear();
+    /// Looks for a way back into a working cluster. If that takes a new id, returns why to abandon the view.
+    fn advance_isolated(
+        &mut self,
+        member: &InView,
+        rng: &mut Rng,
+        out: &mut Outbox,
+    ) -> Option<ExclusionCause> {
+        self.step = None;
         let (facts, t) = (&member.facts, member.facts.timing().member_timeout);
         // Overloaded voters isolate all members at once. A search by hundreds would add to that.
         // And a joiner, which has no contact yet, would act on responses from before its join.
         let hurries = facts.is_members_only && member.has_joined() && !facts.is_non_voter_in_large_view();
         if member.alone_for() < t / 2 && !hurries {
-            return;
+            return None;
         }
         if facts.now >= self.next_round_at {
             self.remember(member);
@@ -254,15 +265,16 @@ impl Replica {
         if other_cluster(member, discovery.working()).is_some()
             || permission == Permission::Found && facts.is_members_only
         {
-            member.abandon(ExclusionCause::OtherCluster);
+            Some(ExclusionCause::OtherCluster)
         } else if discovery.working().next().is_some() {
             // Our own cluster works, and we are fetching its view.
+            None
         } else if permission == Permission::Call
             || newer.is_some_and(|info| matches!(info.seeds.origin(), Origin::Call | Origin::Recovery))
         {
-            member.abandon(ExclusionCause::Recovered);
-        } else if newer.is_some() {
-            member.abandon(ExclusionCause::MajorityElsewhere);
+            Some(ExclusionCause::Recovered)
+        } else {
+            newer.map(|_| ExclusionCause::MajorityElsewhere)
         }
     }
 }
@@ -277,6 +289,14 @@ fn other_cluster<'a>(
 }
 
 impl Node {
+    pub(super) fn is_members_only(&self) -> bool {
+        self.replica.as_ref().is_some_and(|replica| replica.setup.members_only)
+    }
+
+    pub(super) fn is_arriving(&self) -> bool {
+        self.replica.as_ref().is_some_and(|replica| replica.last_list.is_arriving())
+    }
+
     /// Makes a new node a replica. `stored` is the last list that the process has asked to store.
     pub(crate) fn become_replica(&mut self, mut replica: Box<Replica>, stored: Option<SeedList>) {
         let Phase::Joining(joining) = &mut self.phase else { return };
@@ -363,15 +383,22 @@ impl Node {
 
     fn advance_replica(&mut self) {
         let Some(replica) = &mut self.replica else { return };
-        if let Phase::InView(member) = &self.phase {
-            replica.discovery.follow_view(&member.facts.view);
-        }
         match &mut self.phase {
-            Phase::Joining(joining) => replica.advance_free(self.now, joining, &mut self.rng, &mut self.out),
-            Phase::InView(member) if member.facts.isolated => {
-                replica.advance_isolated(member, &mut self.rng, &mut self.out)
+            Phase::Joining(joining) => {
+                replica.advance_joining(self.now, joining, &mut self.rng, &mut self.out)
             }
-            Phase::InView(member) => replica.advance_in_contact(member, &mut self.out),
+            Phase::InView(member) => {
+                replica.discovery.follow_view(&member.facts.view);
+                let reason_to_abandon = if member.facts.isolated {
+                    replica.advance_isolated(member, &mut self.rng, &mut self.out)
+                } else {
+                    replica.follow_arrivals(member, &mut self.out);
+                    replica.advance_in_contact(member, &mut self.out)
+                };
+                if let Some(cause) = reason_to_abandon {
+                    member.abandon(cause);
+                }
+            }
             Phase::Stopped(..) => {}
         }
     }
@@ -486,8 +513,8 @@ impl Node {
             now >= since + lag + member.facts.timing().member_timeout * 2
         };
         let lag = || if replica.setup.uses_dns() { USUAL_DNS_LAG } else { Duration::ZERO };
-        let second =
-            other_cluster(member, replica.discovery.all_working()).or_else(|| replica.meetings.acting_twin());
+        let second = other_cluster(member, replica.discovery.all_working())
+            .or_else(|| replica.reunions.compatible_cluster());
         Some(ReplicaReport {
             has_clashed: false,
             other_timing: changeover::report(&member.facts, &self.config.timing),
@@ -501,11 +528,11 @@ impl Node {
             is_dead_end: replica.discovery.is_dead_end(now, member.facts.timing().member_timeout, lag),
             is_unlisted: replica.unlisted_since.zip(replica.setup.trust_dns).is_some_and(is_overdue),
             second_cluster: second.map(|(addr, _)| addr),
-            meeting: second.map(|found| replica.meetings.report(&member.facts, &replica.discovery, found)),
+            meeting: second.map(|found| replica.reunions.report(&member.facts, &replica.discovery, found)),
             lifted_to: replica.newcomers.lifted_to,
             winds_down_until: replica.winds_down_until,
             reunion: replica.newcomers.last_reunion(now),
-            awaits_former_members: member.facts.is_arriving,
+            awaits_former_members: replica.last_list.is_arriving(),
             misfits: replica.discovery.misfits(),
         })
     }

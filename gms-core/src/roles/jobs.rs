@@ -321,7 +321,7 @@ impl NextJobs<'_> {
         let is_preempted = || Ranking::in_view(view, role).challengers(*id).any(|(m, _)| Some(m) == to);
         Some(match (self.facts.view.member_after(self.change, id), reported) {
             // A lift is not the owner's fault.
-            _ if self.change.lifts_to().is_some() => return None,
+            _ if self.change.is_lift() => return None,
             (None, _) if self.change.removes_crashed(id) => Cause::Crashed,
             (None, _) if self.change.evicts(id) => Cause::Removed,
             (None, _) => Cause::Left,

@@ -1,59 +1,79 @@
-//! The two view changes with which clusters of replicas reunite: the *lift* and the *end*.
+//! The view changes that concern a cluster as a whole: a *lift*, an *end*, and a new timing.
 //!
-//! A store that has seen a younger cluster's tokens rejects those of the older one. So the older
-//! cluster lifts its *epoch*, the base of its tokens, and takes every role from its owner. The result
-//! looks like a cluster that has just bootstrapped, so the same rules make it [last](super::established),
-//! and older releases can still join it. The younger cluster then decides its end.
+//! The first two reunite clusters of replicas. A store that has seen a younger cluster's tokens rejects
+//! those of the older one. So the older cluster lifts its *epoch*, the base of its tokens, and takes every
+//! role from its owner. The result looks like a cluster that has just bootstrapped, so the same rules make
+//! it [last](super::established), and older releases can still join it. The younger cluster then decides
+//! its end.
 //!
-//! A change has no field for either. It says so in the name of a job row, which no table keeps.
-//! A members-only cluster changes its timing in the same way.
+//! The released [`Change`] can't gain a field. So a [`ClusterChange`] travels in the name of the first
+//! role row, which no table keeps. Only this module knows that.
 
 use std::net::SocketAddr;
-use std::str::FromStr;
 
 use crate::config::Timing;
+use crate::member::MemberId;
 use crate::model::token::Token;
 use crate::wire::decode::{read_value, value_bytes};
 
 use super::table::{Owner, RoleChange};
 use super::{Change, ChangeError, View};
 
-const LIFT: &str = "\0\0lift ";
-const END: &str = "\0\0end ";
-const RETIME: &str = "\0\0retime ";
+/// No role's name starts like this.
+const PREFIX: &str = "\0\0";
+
+/// What a view change does to the cluster as a whole.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum ClusterChange {
+    /// All turns end, and tokens count from `epoch`.
+    Lift { epoch: u64 },
+    /// The cluster ends, and its members join the older one at `winner`.
+    End { winner: SocketAddr },
+    /// A members-only cluster takes this timing.
+    Retime(Timing),
+}
+
+impl ClusterChange {
+    pub(crate) fn encode(&self) -> RoleChange {
+        let (kind, value) = match self {
+            Self::Lift { epoch } => ("lift", epoch.to_string()),
+            Self::End { winner } => ("end", winner.to_string()),
+            Self::Retime(timing) => ("retime", value_bytes(timing).into_iter().map(char::from).collect()),
+        };
+        RoleChange::owner(format!("{PREFIX}{kind} {value}"), Owner::Free)
+    }
+
+    fn decode(row: &RoleChange) -> Option<Self> {
+        match row.role.strip_prefix(PREFIX)?.split_once(' ')? {
+            ("lift", epoch) => Some(Self::Lift { epoch: epoch.parse().ok()? }),
+            ("end", winner) => Some(Self::End { winner: winner.parse().ok()? }),
+            ("retime", timing) => {
+                let bytes: Option<Vec<u8>> = timing.chars().map(|it| u8::try_from(it).ok()).collect();
+                Some(Self::Retime(read_value(&bytes?)?.0))
+            }
+            _ => None,
+        }
+    }
+}
 
 impl Change {
-    /// Returns the epoch to which this change lifts its cluster.
-    pub(crate) fn lifts_to(&self) -> Option<u64> {
-        self.marker(LIFT)
+    /// Creates a change of `base` that does only `what`.
+    pub(crate) fn of_cluster(base: &View, coordinator: MemberId, what: &ClusterChange) -> Self {
+        let mut roles = vec![what.encode()];
+        if matches!(what, ClusterChange::Lift { .. }) {
+            let owned = base.each_role().filter(|role| role.member().is_some());
+            roles.extend(owned.map(|role| RoleChange::owner(&role.name, Owner::Blocked)));
+        }
+        Self { roles, ..Self::empty(base, coordinator) }
     }
 
-    /// Returns where the older cluster is, if this change ends its own.
-    pub(crate) fn yields_to(&self) -> Option<SocketAddr> {
-        self.marker(END)
+    pub(crate) fn cluster_change(&self) -> Option<ClusterChange> {
+        ClusterChange::decode(self.roles.first()?)
     }
 
-    /// Returns the timing that this change gives its cluster.
-    pub(super) fn new_timing(&self) -> Option<Timing> {
-        let bytes: Option<Vec<u8>> =
-            self.marker::<String>(RETIME)?.chars().map(|it| u8::try_from(it).ok()).collect();
-        Some(read_value(&bytes?)?.0)
+    pub(crate) fn is_lift(&self) -> bool {
+        matches!(self.cluster_change(), Some(ClusterChange::Lift { .. }))
     }
-
-    fn marker<T: FromStr>(&self, prefix: &str) -> Option<T> {
-        self.roles.first()?.role.strip_prefix(prefix)?.parse().ok()
-    }
-}
-
-/// Returns the rows of a change that ends a cluster.
-pub(crate) fn end_rows(winner: SocketAddr) -> Vec<RoleChange> {
-    vec![RoleChange::owner(format!("{END}{winner}"), Owner::Free)]
-}
-
-/// Returns the rows of a change to this timing.
-pub(crate) fn timing_rows(timing: &Timing) -> Vec<RoleChange> {
-    let bytes = String::from_iter(value_bytes(timing).into_iter().map(char::from));
-    vec![RoleChange::owner(format!("{RETIME}{bytes}"), Owner::Free)]
 }
 
 impl View {
@@ -72,13 +92,6 @@ impl View {
         crate::config::plain_name(&self.cluster_name).is_none()
     }
 
-    /// Returns the rows of a change that lifts this cluster to `epoch`.
-    pub(crate) fn lift_rows(&self, epoch: u64) -> Vec<RoleChange> {
-        let owned = self.each_role().filter(|role| role.member().is_some());
-        let blocked = owned.map(|role| RoleChange::owner(&role.name, Owner::Blocked));
-        [RoleChange::owner(format!("{LIFT}{epoch}"), Owner::Free)].into_iter().chain(blocked).collect()
-    }
-
     //= docs/protocol.md#rp-24
     pub(super) fn lift(&mut self, epoch: u64) -> Result<(), ChangeError> {
         // A turn's token counts from the epoch, so it would change under its owner.
@@ -87,5 +100,22 @@ impl View {
         }
         (self.epoch, self.seeds) = (epoch, self.seeds.decided_by(Token(epoch + 1)));
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lift_and_an_end_keep_their_released_encoding() {
+        let end = ClusterChange::End { winner: "10.0.0.1:7".parse().unwrap() };
+        for (change, name) in
+            [(ClusterChange::Lift { epoch: 12 }, "\0\0lift 12"), (end, "\0\0end 10.0.0.1:7")]
+        {
+            let row = RoleChange::owner(name, Owner::Free);
+            assert_eq!(change.encode(), row);
+            assert_eq!(ClusterChange::decode(&row), Some(change));
+        }
     }
 }

@@ -89,7 +89,7 @@ fn digest_of(base: &View, change: &ViewChange, coordinator: MemberId) -> Digest 
         ..Change::empty(base, coordinator)
     };
     if epoch(&change.view) != epoch(base) {
-        made.roles.insert(0, RoleChange::owner(format!("\0\0lift {}", epoch(&change.view)), Owner::Free));
+        made.roles.insert(0, gms_core::internal::lift_row(epoch(&change.view)));
         made.seeds = None;
     }
     made.digest()

@@ -70,7 +70,7 @@ impl Fixture {
     fn plan(&self) -> Plan {
         let check_ends_before = |limit: Timestamp| self.running.filter(|ends| *ends <= limit);
         let agenda = Agenda {
-            reunion_step: &[],
+            replica_step: None,
             requests: &self.requests,
             verdicts: &self.verdicts.iter().map(|(member, verdict)| (member, verdict)).collect::<Vec<_>>(),
             admissible: &|| self.admissible.clone(),

@@ -43,17 +43,25 @@ pub(crate) struct LastList {
     earlier: VecDeque<Arc<View>>,
     /// When its cluster was last known to work.
     worked_at: Timestamp,
-    /// The former members that the present cluster lacks, and until when to wait for them.
-    awaited: (BTreeSet<SocketAddr>, Timestamp),
-    /// Whether `--join` leads through a balancer, which may keep each host on its own side.
-    pub(crate) is_balanced: bool,
+    /// `Some` while this member holds back.
+    arrival: Option<Arrival>,
     /// Where members went missing, and when. The newest comes first.
     lost: VecDeque<(SocketAddr, Timestamp)>,
 }
 
+/// What a member waits for after it has changed clusters.
+#[derive(Debug)]
+struct Arrival {
+    /// The former members that the present cluster lacks.
+    awaited: BTreeSet<SocketAddr>,
+    gives_up_at: Timestamp,
+    former_leases_end: Timestamp,
+}
+
 impl LastList {
-    /// Notes that this member shows its view as current.
-    pub(crate) fn show(&mut self, facts: &Facts) {
+    /// Notes that this member shows its view as current. `is_balanced` says whether `--join` leads
+    /// through a load balancer, which may keep each host on its own side.
+    pub(crate) fn show(&mut self, facts: &Facts, is_balanced: bool) {
         self.worked_at = facts.now;
         let old = self.view.replace(Arc::clone(&facts.view));
         if let Some(old) = old.as_ref().filter(|old| old.cluster() != facts.view.cluster()) {
@@ -61,7 +69,7 @@ impl LastList {
             self.earlier.push_front(Arc::clone(old));
         }
         let Some(old) =
-            old.filter(|old| (facts.is_members_only || self.is_balanced) && !Arc::ptr_eq(old, &facts.view))
+            old.filter(|old| (facts.is_members_only || is_balanced) && !Arc::ptr_eq(old, &facts.view))
         else {
             return;
         };
@@ -84,14 +92,16 @@ impl LastList {
         self.lost.iter().filter(|(_, at)| facts.now.since(*at) < DAY).map(|(addr, _)| *addr).collect()
     }
 
-    /// Has a member hold back in the cluster that it has just entered, if it must.
+    /// Has a member hold back in the cluster that it has just entered, if it must. If so, returns
+    /// until when the leases of its former cluster may last.
     //= docs/protocol.md#rp-28
-    pub(crate) fn enter(&mut self, facts: &mut Facts, discovery: &Discovery) {
-        planted!(ArrivalsDontWait => return);
-        let Some(last) = self.view.as_ref().filter(|it| it.cluster() != facts.view.cluster()) else { return };
+    pub(crate) fn enter(&mut self, facts: &Facts, discovery: &Discovery) -> Option<Timestamp> {
+        self.arrival = None;
+        planted!(ArrivalsDontWait => return None);
+        let last = self.view.as_ref().filter(|it| it.cluster() != facts.view.cluster())?;
         // In a cluster that has replaced ours, the startup grace period does the same.
         if facts.is_members_only || discovery.yielded.is_none() && !is_return(facts, last.cluster()) {
-            return;
+            return None;
         }
         let mut awaited = addresses_of(last);
         awaited.retain(|addr| !discovery.seems_dead(addr));
@@ -102,24 +112,33 @@ impl LastList {
             }
         }
         let timing = facts.timing();
-        self.awaited = (awaited, facts.now + timing.member_timeout * HOLD);
+        let gives_up_at = facts.now + timing.member_timeout * HOLD;
         // A former member may have missed the end, and still own a role that only our side wants.
-        facts.rests_until = self.worked_at + timing.removal_silence();
-        facts.is_arriving = true;
+        let former_leases_end = self.worked_at + timing.removal_silence();
+        self.arrival = Some(Arrival { awaited, gives_up_at, former_leases_end });
+        Some(former_leases_end)
     }
 
     /// Notes who has arrived.
     pub(crate) fn handle_view(&mut self, view: &View) {
+        let Some(arrival) = &mut self.arrival else { return };
         // After a short partition, the older cluster still lists the incarnations that left it.
         for member in view.records().filter(|m| !self.earlier.iter().any(|list| list.contains(&m.id))) {
-            self.awaited.0.remove(&canonical(member.endpoint.addr));
+            arrival.awaited.remove(&canonical(member.endpoint.addr));
         }
     }
 
-    /// Whether the member must still hold back.
-    pub(crate) fn holds(&self, facts: &Facts) -> bool {
-        let (awaited, until) = &self.awaited;
-        facts.now < facts.rests_until || !awaited.is_empty() && facts.now < *until
+    /// Whether the member still holds back.
+    pub(crate) const fn is_arriving(&self) -> bool {
+        self.arrival.is_some()
+    }
+
+    /// Stops holding back if the wait is over. Returns whether it stopped just now.
+    pub(crate) fn finish_arrival(&mut self, now: Timestamp) -> bool {
+        let is_over = |it: &mut Arrival| {
+            now >= it.former_leases_end && (it.awaited.is_empty() || now >= it.gives_up_at)
+        };
+        self.arrival.take_if(is_over).is_some()
     }
 }
 

@@ -12,8 +12,7 @@ use crate::config::{Timing, TimingConflict, TimingOverrides};
 use crate::facts::Facts;
 use crate::member::Member;
 use crate::time::Timestamp;
-use crate::view::lift;
-use crate::view::table::RoleChange;
+use crate::view::lift::ClusterChange;
 use crate::wire::container::TimingDigest;
 use crate::wire::decode::value_bytes;
 
@@ -70,25 +69,22 @@ impl Changeover {
         Self { settings: settings.clone(), bridge: None, step: None }
     }
 
-    /// Returns the rows of the next view change, if one is due.
+    /// Returns the next view change, if one is due.
     //= docs/protocol.md#rp-40
-    pub(crate) fn next_step(&mut self, facts: &Facts) -> Vec<RoleChange> {
+    pub(crate) fn next_step(&mut self, facts: &Facts) -> Option<ClusterChange> {
         let (present, planned) = (facts.timing(), self.step.take());
         let goal = match &self.bridge {
             Some((bridge, goal)) if bridge == present => Some(goal.clone()),
             _ => wanted(&self.settings, present),
         };
-        let Some(goal) = goal.filter(|it| it != present && holdouts(facts).next().is_none()) else {
-            return Vec::new();
-        };
+        let goal = goal.filter(|it| it != present && holdouts(facts).next().is_none())?;
         let next = towards(present, &goal);
         if next != goal {
             self.bridge = Some((next.clone(), goal));
         }
         let due = planned.filter(|it| it.0 == next).map_or(facts.now + present.member_timeout, |it| it.1);
-        let rows = if facts.now >= due { lift::timing_rows(&next) } else { Vec::new() };
-        self.step = Some((next, due));
-        rows
+        self.step = Some((next.clone(), due));
+        (facts.now >= due).then_some(ClusterChange::Retime(next))
     }
 }
 

@@ -17,6 +17,7 @@ use std::net::SocketAddr;
 use crate::facts::Facts;
 use crate::io::outbox::Outbox;
 use crate::member::{ClusterId, Endpoint, Member, MemberId, ShortId};
+use crate::membership::plan::ReplicaStep;
 use crate::membership::seed_change::has_stored_list;
 use crate::membership::seed_table::{Channel, SeedTable};
 use crate::membership::view_transfer::whole_view;
@@ -25,8 +26,8 @@ use crate::message::{Asked, ClusterInfo, Frame, FrameBody, Installation};
 use crate::model::token::Token;
 use crate::seeds::personal::Mode;
 use crate::time::Timestamp;
-use crate::view::table::RoleChange;
-use crate::view::{View, ViewId, lift};
+use crate::view::lift::ClusterChange;
+use crate::view::{View, ViewId};
 
 use super::discovery::{Discovery, cluster_of};
 use obstacle::{Obstacle, most_voters};
@@ -90,11 +91,11 @@ struct Probe {
     on_stream: Option<MemberId>,
 }
 
-/// The clusters that this coordinator has met.
+/// This coordinator's progress with each other cluster that it knows.
 #[derive(Debug, Default)]
-pub(crate) struct Meetings(BTreeMap<ClusterId, Other>);
+pub(crate) struct Reunions(BTreeMap<ClusterId, Other>);
 
-impl Meetings {
+impl Reunions {
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -197,9 +198,9 @@ impl Meetings {
         has_sent
     }
 
-    /// Returns the rows of the next view change, if a reunion needs one. `foreign` is the largest
+    /// Returns the next view change, if a reunion needs one. `foreign` is the largest
     /// token that our members have used in other clusters.
-    pub(crate) fn next_step(&mut self, facts: &Facts, mut foreign: Token) -> Vec<RoleChange> {
+    pub(crate) fn next_step(&mut self, facts: &Facts, mut foreign: Token) -> Option<ReplicaStep> {
         let (view, mut copy) = (&*facts.view, Vec::new());
         let acts = facts.now >= facts.startup_grace_ends;
         for (cluster, other) in &mut self.0 {
@@ -217,17 +218,22 @@ impl Meetings {
                 let rows = view.job_rows(&other.schedules.missing(view, &shown.view));
                 copy = if copy.is_empty() { rows } else { copy };
             } else if other.probe.has_passed(facts.now, &shown.view) && is_ready(&shown.view, view) {
-                return lift::end_rows(shown.view.coordinator().endpoint.addr);
+                let winner = shown.view.coordinator().endpoint.addr;
+                return Some(ReplicaStep::Cluster(ClusterChange::End { winner }));
             }
         }
-        if acts { lift_above(facts, foreign).unwrap_or(copy) } else { Vec::new() }
+        let copy = (!copy.is_empty()).then_some(ReplicaStep::CopySchedules(copy));
+        if acts { lift_above(facts, foreign).map(ReplicaStep::Cluster).or(copy) } else { None }
     }
 
     /// Returns a cluster that already acts, and has shown that it belongs with ours.
-    pub(crate) fn acting_twin(&self) -> Option<(SocketAddr, ClusterId)> {
-        let is_twin =
+    pub(crate) fn compatible_cluster(&self) -> Option<(SocketAddr, ClusterId)> {
+        let is_compatible =
             |other: &Other| other.obstacle.is_none() && other.shown.as_ref().is_some_and(|it| it.acts);
-        self.0.iter().find(|(_, other)| is_twin(other)).map(|(cluster, it)| (it.coordinator.addr, *cluster))
+        self.0
+            .iter()
+            .find(|(_, other)| is_compatible(other))
+            .map(|(cluster, it)| (it.coordinator.addr, *cluster))
     }
 
     /// Says how the reunion with `cluster` goes.
@@ -312,9 +318,9 @@ fn is_ready(older: &View, younger: &View) -> bool {
         && most_voters(older, |voter| has_stored_list(older, voter) && stays(voter))
 }
 
-/// Returns the rows of a lift, if some of our tokens don't exceed `foreign`.
+/// Returns a lift, if some of our tokens don't exceed `foreign`.
 //= docs/protocol.md#rp-24
-fn lift_above(facts: &Facts, foreign: Token) -> Option<Vec<RoleChange>> {
+fn lift_above(facts: &Facts, foreign: Token) -> Option<ClusterChange> {
     planted!(NoLift => return None);
     let view = &facts.view;
     let never_reunites = |voter: &Member| voter.lineage().join_digest.is_none();
@@ -325,5 +331,5 @@ fn lift_above(facts: &Facts, foreign: Token) -> Option<Vec<RoleChange>> {
     let above = Token(foreign.max(view.token()).0.saturating_add(TOKEN_HEADROOM));
     // The clock also covers clusters that we have not met yet. Tokens should not overtake it.
     let epoch = Token::epoch(facts.clock.unix_us(facts.now).saturating_sub(view.number()), above);
-    (Token(epoch) <= Token::MAX).then(|| view.lift_rows(epoch))
+    (Token(epoch) <= Token::MAX).then_some(ClusterChange::Lift { epoch })
 }

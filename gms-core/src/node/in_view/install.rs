@@ -14,7 +14,7 @@ use crate::io::ReplyHandle;
 use crate::io::outbox::Outbox;
 use crate::member::{Member, MemberId};
 use crate::membership::leaving::Departures;
-use crate::membership::plan::Agenda;
+use crate::membership::plan::{Agenda, ReplicaStep};
 use crate::message::{Asked, Decided, FrameBody, Head, Installation};
 use crate::model::token::Token;
 use crate::roles;
@@ -119,7 +119,6 @@ impl InView {
     fn install(&mut self, next: Arc<View>, change: Option<&Change>, out: &mut Outbox) {
         assert!(next.contains(&self.facts.me.id), "a member installs only views that contain it");
         assert!(next.id() > self.facts.view.id(), "views never go back");
-        self.reunion_step.clear();
         let changes_nobody = change.is_some_and(Change::is_empty);
         if !changes_nobody {
             // A voter must stop acking a suspect for a while before it votes to remove it. Carry
@@ -272,8 +271,8 @@ impl InView {
     }
 
     /// Drives this member's proposal for the next view as far as it can go now.
-    pub(in crate::node) fn advance(&mut self, out: &mut Outbox) {
-        if self.leaving.is_decided() || self.is_quiescent() {
+    pub(in crate::node) fn advance(&mut self, replica_step: Option<&ReplicaStep>, out: &mut Outbox) {
+        if self.leaving.is_decided() || replica_step.is_none() && self.is_quiescent() {
             return;
         }
         let health = &self.health;
@@ -286,7 +285,7 @@ impl InView {
             admissible: &|| self.admission.admissible(&self.facts),
             roles: &self.roles,
             voters: &self.voters,
-            reunion_step: &self.reunion_step,
+            replica_step,
             last_seated: self.last_seated,
             proof_expected_until: health.proof_expected_until(&self.facts),
             check_ends_before: &|limit| health.latest_check_end_before(&self.facts, limit),
@@ -307,7 +306,6 @@ impl InView {
             && self.admission.is_idle(&self.facts)
             && !self.roles.is_due()
             && self.voters.step.is_none()
-            && self.reunion_step.is_empty()
     }
 
     /// Installs and broadcasts a change that this member proposed and a majority accepted.

@@ -15,6 +15,7 @@ use crate::membership::replicas::voters::Findings;
 use crate::model::token::Token;
 use crate::seeds::SeedName;
 use crate::time::Timestamp;
+use crate::view::lift::ClusterChange;
 use crate::view::{Change, Having};
 use crate::wire::container::{JoinDigest, Lineage, ReplicaField};
 
@@ -106,6 +107,11 @@ impl InView {
         });
     }
 
+    /// Takes no lease before `until`, when those of this replica's former cluster have ended.
+    pub(in crate::node) const fn delay_lease(&mut self, until: Timestamp) {
+        self.quorum_state.former_leases_end = until;
+    }
+
     /// Returns how long this member has been without a majority.
     pub(in crate::node) fn alone_for(&self) -> Duration {
         self.quorum_state.alone_for(self.facts.now)
@@ -119,13 +125,13 @@ impl InView {
 
     /// Whether this member has voted for a lift, which ends its turns even before it is decided.
     pub(in crate::node) fn has_voted_for_lift(&self) -> bool {
-        self.agreement.acceptor.accepted().is_some_and(|vote| vote.change.lifts_to().is_some())
+        self.agreement.acceptor.accepted().is_some_and(|vote| vote.change.is_lift())
     }
 
     /// Abandons the view if this decided change ends the cluster. Returns whether it does.
     //= docs/protocol.md#rp-26
     pub(super) fn ends_with(&mut self, change: &Change) -> bool {
-        let Some(winner) = change.yields_to() else { return false };
+        let Some(ClusterChange::End { winner }) = change.cluster_change() else { return false };
         self.yields_to = Some(winner);
         self.abandon(ExclusionCause::OtherCluster);
         true

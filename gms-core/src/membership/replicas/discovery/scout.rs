@@ -145,7 +145,7 @@ impl Discovery {
 
     /// Checks once in each member timeout whether `--join` would lead a newcomer to a member of `view`.
     //= docs/protocol.md#rp-20
-    pub(crate) fn check_entrance(
+    pub(crate) fn check_join_addresses(
         &mut self,
         now: Timestamp,
         view: &View,

@@ -126,7 +126,8 @@ fn an_address_is_a_dead_end_unless_a_member_answers_there() {
     {
         let (mut discovery, view, mut sent) = (with_listed(&[listed]), view_of(3), 0);
         for ms in (0..=12_000).step_by(500) {
-            let asked = scouted(&mut discovery, |it, out| it.check_entrance(at(ms), &view, &table(), out));
+            let asked =
+                scouted(&mut discovery, |it, out| it.check_join_addresses(at(ms), &view, &table(), out));
             sent += usize::from(asked.is_some());
             asked
                 .zip(responder)
