@@ -27,6 +27,7 @@ pub use ids::{AccusationId, CheckId, RequestId};
 #[doc(hidden)]
 pub use note::{Note, NoteBody, QuietList};
 pub use refusal::JoinRefusal;
+pub(crate) use v2::{MemberDatagram, MemberRequest};
 pub use zeros::Zeros;
 
 /// Largest datagram: fits any path without fragments.

@@ -1,19 +1,48 @@
-//! Two messages of wire version 2, encoded as special cases of version 1 messages.
+//! The messages of later wire versions that travel as special cases of version 1 messages.
 //!
 //! The released message enums can't gain variants. Each new message therefore reuses an old variant
-//! with values that older builds ignore.
+//! with values that older builds ignore. A member decodes what it receives into a [`MemberDatagram`] or a
+//! [`MemberRequest`], which have one variant for each meaning.
+
+use std::sync::Arc;
 
 use crate::evidence::Finding;
 use crate::member::{Member, MemberId};
 use crate::seeds::SeedName;
+use crate::view::ViewId;
 
 use super::change_request::ChangeRequest;
-use super::datagram::DatagramBody;
+use super::datagram::{Answers, DatagramBody, SuspectRequest};
 use super::frame::FrameBody;
-use super::ids::CheckId;
+use super::ids::{AccusationId, CheckId, RequestId};
 
 /// No check has this id, so an older build ignores the reply.
 const UNSOLICITED: CheckId = CheckId(0);
+
+/// What a datagram between members means. [`DatagramBody`] documents the variants that it shares.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum MemberDatagram<'a> {
+    Heartbeat(Answers),
+    HeartbeatRequest { target: MemberId, request: RequestId },
+    SuspectMembers { accusation: AccusationId, requests: &'a [SuspectRequest] },
+    FinalCheckPassed { member: MemberId },
+    VerifyRequest { check: CheckId, suspect: MemberId },
+    VerifyReply { check: CheckId, suspect: MemberId, finding: Finding },
+    AbsenceReport { owner: MemberId },
+    NotAMember { view: ViewId },
+    Discovery,
+}
+
+/// What a [`ChangeRequest`] from a member means.
+#[derive(PartialEq, Eq, Debug)]
+pub(crate) enum MemberRequest {
+    /// A request for the next view, whose sender has yet to be checked.
+    Change(ChangeRequest),
+    /// The sender's new record, as its difference from an earlier one.
+    RecordDelta(Arc<Member>),
+    /// A request that the member `to` become a voter.
+    SeatOffer { to: MemberId, seat: SeedName },
+}
 
 impl DatagramBody {
     /// Builds a report to a voter that `owner` can't work on its roles (jobs and locks).
@@ -21,11 +50,26 @@ impl DatagramBody {
         Self::VerifyReply { check: UNSOLICITED, suspect: owner, finding: Finding::Silent }
     }
 
-    /// The owner, if this is an [absence report](Self::absence_report).
-    pub(crate) const fn absent_owner(&self) -> Option<MemberId> {
-        match self {
-            Self::VerifyReply { check: UNSOLICITED, suspect, finding: Finding::Silent } => Some(*suspect),
-            _ => None,
+    pub(crate) fn meaning(&self) -> MemberDatagram<'_> {
+        match *self {
+            Self::Heartbeat { answers } => MemberDatagram::Heartbeat(answers),
+            Self::HeartbeatRequest { target, request, .. } => {
+                MemberDatagram::HeartbeatRequest { target, request }
+            }
+            Self::SuspectMembers { accusation, ref requests } => {
+                MemberDatagram::SuspectMembers { accusation, requests }
+            }
+            Self::FinalCheckPassed { member } => MemberDatagram::FinalCheckPassed { member },
+            Self::VerifyRequest { check, suspect } => MemberDatagram::VerifyRequest { check, suspect },
+            Self::VerifyReply { check, suspect, finding } => {
+                if check == UNSOLICITED && finding == Finding::Silent {
+                    MemberDatagram::AbsenceReport { owner: suspect }
+                } else {
+                    MemberDatagram::VerifyReply { check, suspect, finding }
+                }
+            }
+            Self::NotAMember { view } => MemberDatagram::NotAMember { view },
+            Self::FindCoordinator { .. } | Self::Coordinator(_) => MemberDatagram::Discovery,
         }
     }
 }
@@ -40,13 +84,21 @@ impl FrameBody {
             Member { seat: Some(seat.clone()), ..Member::new(member.id, &member.name, member.endpoint) };
         Self::Request(ChangeRequest::Update(offer.into()))
     }
+}
 
-    /// The seat, if this is a [seat offer](Self::seat_offer) to `me`.
-    pub(crate) fn offered_seat(&self, me: &MemberId) -> Option<&SeedName> {
-        match self {
-            Self::Request(ChangeRequest::Update(offer)) if offer.id == *me => offer.seat.as_ref(),
-            _ => None,
+impl ChangeRequest {
+    pub(crate) fn into_meaning(self, sender: MemberId) -> MemberRequest {
+        if let Self::Update(record) = &self {
+            if record.id == sender && record.is_delta() {
+                return MemberRequest::RecordDelta(Arc::clone(record));
+            }
+            if record.id != sender
+                && let Some(seat) = &record.seat
+            {
+                return MemberRequest::SeatOffer { to: record.id, seat: seat.clone() };
+            }
         }
+        MemberRequest::Change(self)
     }
 }
 
@@ -63,13 +115,17 @@ mod tests {
             finding: Finding::Silent,
         };
         assert_eq!(DatagramBody::absence_report(id(1)), reply(0));
-        assert_eq!([0, 1].map(|check| reply(check).absent_owner()), [Some(id(1)), None]);
+        assert_eq!(reply(0).meaning(), MemberDatagram::AbsenceReport { owner: id(1) });
+        assert!(matches!(reply(1).meaning(), MemberDatagram::VerifyReply { .. }));
     }
 
     #[test]
     fn a_seat_is_offered_to_one_member() {
         let seat = SeedName::parse("a:1").unwrap();
-        let offer = FrameBody::seat_offer(&member(1), &seat);
-        assert_eq!([1, 2].map(|n| offer.offered_seat(&id(n))), [Some(&seat), None]);
+        let FrameBody::Request(offer) = FrameBody::seat_offer(&member(1), &seat) else {
+            panic!("no request")
+        };
+        assert_eq!(offer.clone().into_meaning(id(2)), MemberRequest::SeatOffer { to: id(1), seat });
+        assert!(matches!(offer.into_meaning(id(1)), MemberRequest::Change(_)), "the sender's own record");
     }
 }

@@ -259,3 +259,9 @@ fn stream_test(facts: &Facts) -> FrameBody {
         seeds: facts.view.seeds().clone(),
     }
 }
+
+/// Returns the sender of `body`, if that is a member's response to a [`stream_test`].
+pub(super) fn stream_test_responder(facts: &Facts, body: &FrameBody) -> Option<MemberId> {
+    let FrameBody::Coordinator(info) = body else { return None };
+    (info.asked == Asked::default() && facts.view.contains(&info.sender)).then_some(info.sender)
+}

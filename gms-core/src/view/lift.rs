@@ -87,7 +87,7 @@ impl View {
         Ok(())
     }
 
-    /// Only a members-only cluster has none.
+    /// Whether the cluster gives leases, as all but members-only clusters do.
     pub(crate) fn has_leases(&self) -> bool {
         crate::config::plain_name(&self.cluster_name).is_none()
     }

@@ -12,7 +12,7 @@ use crate::facts::contacts::Contact;
 use crate::health::early_warning;
 use crate::io::DropCause;
 use crate::io::outbox::Outbox;
-use crate::message::{Answers, Datagram, DatagramBody, Head};
+use crate::message::{Answers, Datagram, DatagramBody, Head, MemberDatagram};
 use crate::time::Timestamp;
 use crate::view::reach;
 use crate::wire::Feature;
@@ -75,9 +75,9 @@ impl InView {
         datagram: &Datagram,
         out: &mut Outbox,
     ) -> Contact {
-        let Datagram { head, body } = datagram;
+        let (head, body) = (&datagram.head, datagram.body.meaning());
         let answers = match body {
-            DatagramBody::Heartbeat { answers } => *answers,
+            MemberDatagram::Heartbeat(answers) => answers,
             _ => Answers::Nothing,
         };
         let was_deaf = self.skips_acks(index);
@@ -112,15 +112,15 @@ impl InView {
         }
     }
 
-    fn handle_body(&mut self, contact: &Contact, header: &Head, body: &DatagramBody, out: &mut Outbox) {
+    fn handle_body(&mut self, contact: &Contact, header: &Head, body: MemberDatagram<'_>, out: &mut Outbox) {
         let from = contact.from;
         // `planted!` lets a test inject a bug here.
-        planted!(HearsayIsContact => if let DatagramBody::FinalCheckPassed { member } = body
-            && let Some(record) = self.facts.contacts.get_mut(member) {
+        planted!(HearsayIsContact => if let MemberDatagram::FinalCheckPassed { member } = body
+            && let Some(record) = self.facts.contacts.get_mut(&member) {
             record.move_by(self.facts.now, std::time::Duration::MAX);
         });
         match body {
-            DatagramBody::Heartbeat { answers: Answers::Nothing } => {
+            MemberDatagram::Heartbeat(Answers::Nothing) => {
                 let responds = self.heartbeats.handle_heartbeat(&self.facts, from);
                 if responds {
                     out.datagram(from, DatagramBody::Heartbeat { answers: Answers::Nothing });
@@ -132,35 +132,34 @@ impl InView {
                     early_warning::respond(from, out);
                 }
             }
-            DatagramBody::Heartbeat { .. }
-            | DatagramBody::FindCoordinator { .. }
-            | DatagramBody::Coordinator(_) => {}
-            DatagramBody::HeartbeatRequest { target, request, .. } => {
-                self.health.handle_heartbeat_request(&self.facts, from, *target, *request, out);
+            MemberDatagram::Heartbeat(Answers::Request(_) | Answers::Accusation(_))
+            | MemberDatagram::Discovery => {}
+            MemberDatagram::HeartbeatRequest { target, request } => {
+                self.health.handle_heartbeat_request(&self.facts, from, target, request, out);
             }
-            DatagramBody::SuspectMembers { accusation, requests } => {
+            MemberDatagram::SuspectMembers { accusation, requests } => {
                 let flags = contact.flags;
-                self.health.handle_suspect_members(&self.facts, from, flags, *accusation, requests, out);
+                self.health.handle_suspect_members(&self.facts, from, flags, accusation, requests, out);
             }
-            DatagramBody::FinalCheckPassed { member } => {
-                self.health.handle_final_check_passed(&self.facts, from, *member, out);
+            MemberDatagram::FinalCheckPassed { member } => {
+                self.health.handle_final_check_passed(&self.facts, from, member, out);
             }
-            DatagramBody::VerifyRequest { check, suspect } => {
-                self.health.handle_verify_request(&self.facts, contact, *check, *suspect, out);
+            MemberDatagram::VerifyRequest { check, suspect } => {
+                self.health.handle_verify_request(&self.facts, contact, check, suspect, out);
             }
-            body if let Some(owner) = body.absent_owner() => {
+            MemberDatagram::AbsenceReport { owner } => {
                 // The sender reports that the owner of a job or lock is absent. Ignore a report
                 // from another view, since the owner's entry in the view may have changed.
                 if header.view == self.facts.view.id() {
                     self.roles.absences.handle_report(&self.facts, from, owner, None);
                 }
             }
-            DatagramBody::VerifyReply { check, suspect, finding } => {
-                self.health.handle_verify_reply(&self.facts, from, *check, *suspect, *finding, out);
+            MemberDatagram::VerifyReply { check, suspect, finding } => {
+                self.health.handle_verify_reply(&self.facts, from, check, suspect, finding, out);
             }
-            DatagramBody::NotAMember { view } => {
-                if *view >= self.facts.view.id() {
-                    self.catch_up.note(&self.facts, *view, Some(from));
+            MemberDatagram::NotAMember { view } => {
+                if view >= self.facts.view.id() {
+                    self.catch_up.note(&self.facts, view, Some(from));
                     // The sender has removed us, so its acks must no longer support our lease. They
                     // have normally expired by now, but not if our clock was stopped.
                     //= docs/protocol.md#fd-26
@@ -224,13 +223,14 @@ impl InView {
 ///
 /// The sender of `NotAMember` does not know us, so it can't number the message. Verification
 /// messages name their check, so a late one is harmless. They also come in bursts, and dropping a
-/// reordered one would delay a removal.
+/// reordered one would delay a removal. An absence report counts only in the view in which it was sent.
 //= docs/protocol.md#fd-3
-const fn is_accepted_late(body: &DatagramBody) -> bool {
+const fn is_accepted_late(body: MemberDatagram<'_>) -> bool {
     matches!(
         body,
-        DatagramBody::NotAMember { .. }
-            | DatagramBody::VerifyRequest { .. }
-            | DatagramBody::VerifyReply { .. }
+        MemberDatagram::NotAMember { .. }
+            | MemberDatagram::VerifyRequest { .. }
+            | MemberDatagram::VerifyReply { .. }
+            | MemberDatagram::AbsenceReport { .. }
     )
 }

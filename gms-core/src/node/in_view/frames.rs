@@ -18,7 +18,8 @@ use crate::facts::Facts;
 use crate::io::ReplyHandle;
 use crate::io::outbox::Outbox;
 use crate::member::{Member, MemberId};
-use crate::message::{Asked, ChangeRequest, Frame, FrameBody, Refusal};
+use crate::message::{ChangeRequest, Frame, FrameBody, MemberRequest, Refusal};
+use crate::node::channels;
 use crate::time::Timestamp;
 use crate::view::{Digest, ViewId};
 use crate::wire::Feature;
@@ -34,13 +35,8 @@ impl InView {
         out: &mut Outbox,
     ) {
         let Frame { head, body } = frame;
-        if let FrameBody::Coordinator(info) = &body
-            && info.asked == Asked::default()
-            && self.facts.view.contains(&info.sender)
-        {
-            // This responds to the discovery request with which we test a stream that seems
-            // blocked.
-            return self.channels.trust_streams(&info.sender);
+        if let Some(member) = channels::stream_test_responder(&self.facts, &body) {
+            return self.channels.trust_streams(&member);
         }
         if self.handle_discovery_frame((from, reply), &head, &body, out) {
             return;
@@ -118,19 +114,7 @@ impl InView {
             FrameBody::Heard { base, member, .. } if base == installed => {
                 self.health.handle_heard(&self.facts, member, from, out);
             }
-            FrameBody::Request(ChangeRequest::Update(delta)) if delta.is_delta() && delta.id == from => {
-                self.handle_delta(delta);
-            }
-            FrameBody::Request(request) if request.may_come_from(&from) => {
-                //= docs/protocol.md#vw-23
-                if let ChangeRequest::Unfinished { base, .. } = request {
-                    // The sender asks for a new view to clear the votes of an unfinished round. It
-                    // may just have missed the view that finished that round.
-                    self.views.send_newer(&self.facts, from, base, out);
-                }
-                self.requests.add(&self.facts, request);
-            }
-            ref body if let Some(seat) = body.offered_seat(&self.facts.me.id) => self.handle_seat_offer(seat),
+            FrameBody::Request(request) => self.handle_request(from, request.into_meaning(from), out),
             FrameBody::Install(installation) => {
                 self.handle_installation(Some(from), installation, out);
                 for (requester, question) in self.catch_up.take_early(&self.facts) {
@@ -148,6 +132,29 @@ impl InView {
                 }
             }
             body => self.handle_ballot_frame(from, reply, body, out),
+        }
+    }
+
+    fn handle_request(&mut self, from: MemberId, request: MemberRequest, out: &mut Outbox) {
+        match request {
+            MemberRequest::Change(request) => {
+                if !request.may_come_from(&from) {
+                    return;
+                }
+                //= docs/protocol.md#vw-23
+                if let ChangeRequest::Unfinished { base, .. } = request {
+                    // The sender asks for a new view to clear the votes of an unfinished round. It
+                    // may just have missed the view that finished that round.
+                    self.views.send_newer(&self.facts, from, base, out);
+                }
+                self.requests.add(&self.facts, request);
+            }
+            MemberRequest::RecordDelta(delta) => self.handle_delta(delta),
+            MemberRequest::SeatOffer { to, seat } => {
+                if self.facts.is_me(&to) {
+                    self.handle_seat_offer(&seat);
+                }
+            }
         }
     }
 
