@@ -6,14 +6,12 @@
 //! loss, doubling, reordering and crashes: nothing happens to a crashed member any more. No wait
 //! has a length.
 //!
-//! A member with a "seat" is a voter, and a "wish" is a change that a proposer wants. To show that
-//! the check can fail, tests inject bugs: a `Flaw` into the model, or a `Planted` into the real
-//! code.
+//! A member with a "seat" is a voter, and a "wish" is a change that a proposer wants.
 
 use stateright::{Model, Property};
 
 use super::report::{breaks, holds, large_holds};
-use super::voters::{Decision, Flaw, World};
+use super::voters::{Decision, FIRST_VIEW, Flaw, World};
 use super::{is_full, number_of, numbered, plant, untimed};
 use crate::membership::acceptor::Acceptor;
 use crate::planted::Planted;
@@ -60,6 +58,8 @@ enum Step {
 const ONE_VIEW: &str = "no two views have one number";
 const LINKED: &str = "each decision stands on the view decided before";
 const HELD: &str = "a leaver is let go when a majority has the view without it";
+const TAKEN_OVER: &str = "a successor finishes what it found";
+const SPREAD: &str = "everybody holds the last view";
 
 impl Agreement {
     fn first_view(&self) -> View {
@@ -82,12 +82,8 @@ impl Agreement {
         world.voters().zip(&self.rounds).all(|(voter, most)| voter.proposer.round() <= *most)
     }
 
-    fn members(&self) -> usize {
-        usize::from(self.seats + self.others)
-    }
-
     fn last_view(&self) -> u64 {
-        2 + self.views
+        FIRST_VIEW + self.views
     }
 }
 
@@ -96,7 +92,7 @@ impl Model for Agreement {
     type Action = Step;
 
     fn init_states(&self) -> Vec<World> {
-        vec![World::new(&Arc::new(self.first_view()), self.members())]
+        vec![World::new(&Arc::new(self.first_view()), usize::from(self.seats + self.others))]
     }
 
     fn actions(&self, world: &World, steps: &mut Vec<Step>) {
@@ -110,12 +106,9 @@ impl Model for Agreement {
                 steps.push(Step::Yield { who });
             }
         }
-        steps.extend(world.sent().enumerate().map(|(place, e)| Step::Arrive {
-            place,
-            from: e.from,
-            to: e.to,
-            what: e.body.name(),
-        }));
+        for (place, it) in world.sent().enumerate() {
+            steps.push(Step::Arrive { place, from: it.from, to: it.to, what: it.body.name() });
+        }
         if self.flaw == Flaw::Forgetful {
             steps.extend((0..usize::from(self.seats)).map(|who| Step::Forget { who }));
         }
@@ -140,16 +133,12 @@ impl Model for Agreement {
     fn properties(&self) -> Vec<Property<Self>> {
         let mut properties = vec![
             Property::always(ONE_VIEW, |_, world: &World| {
-                let decided = |d: &Decision, number| d.makes.0 == number;
-                let is_one = world
-                    .decisions
-                    .windows(2)
-                    .all(|d| d[0].makes != d[1].makes || d[0].digest == d[1].digest);
-                is_one
-                    && world.voters().filter(|v| v.view.number() > 2).all(|v| {
-                        let mut made = world.decisions.iter().filter(|d| decided(d, v.view.number()));
-                        made.any(|d| d.digest == v.view.digest())
-                    })
+                let agree = |a: &Decision, b: &Decision| a.makes != b.makes || a.digest == b.digest;
+                let is_decided = |view: &View| {
+                    world.decisions.iter().any(|d| d.makes.0 == view.number() && d.digest == view.digest())
+                };
+                world.decisions.windows(2).all(|pair| agree(&pair[0], &pair[1]))
+                    && world.voters().all(|v| v.view.number() <= FIRST_VIEW || is_decided(&v.view))
             }),
             Property::always(LINKED, |model: &Self, world: &World| {
                 let first = model.first_view().digest();
@@ -160,26 +149,16 @@ impl Model for Agreement {
             }),
         ];
         if self.proposers.len() > 1 {
-            properties.push(Property::sometimes(
-                "a successor finishes what it found",
-                |model: &Self, world: &World| {
-                    let first = model.first_view();
-                    let wishes = |who| (0..model.wishes).map(move |w| (who, w));
-                    let of_first = |d: &Decision| {
-                        wishes(model.proposers[0])
-                            .any(|(who, w)| model.wish(&first, who, w).digest() == d.digest)
-                    };
-                    world.decisions.iter().any(|d| d.by != model.proposers[0] && of_first(d))
-                },
-            ));
+            properties.push(Property::sometimes(TAKEN_OVER, |model: &Self, world: &World| {
+                let (view, first) = (model.first_view(), model.proposers[0]);
+                let mut by_others = world.decisions.iter().filter(|d| d.by != first);
+                by_others.any(|d| (0..model.wishes).any(|n| model.wish(&view, first, n).digest() == d.digest))
+            }));
         }
         if self.spreads {
-            properties.push(Property::sometimes(
-                "everybody holds the last view",
-                |model: &Self, world: &World| {
-                    world.voters().all(|v| v.gone || v.view.number() == model.last_view())
-                },
-            ));
+            properties.push(Property::sometimes(SPREAD, |model: &Self, world: &World| {
+                world.voters().all(|v| v.gone || v.view.number() == model.last_view())
+            }));
         }
         if self.leaver.is_some() {
             properties.push(Property::always(HELD, |model: &Self, world: &World| {
@@ -286,9 +265,7 @@ fn leavers_are_let_go_when_a_majority_has_the_new_view() {
     holds("one of four leaves", Agreement { leaver: Some(3), seats: 4, ..leave.clone() });
     holds("a member without a seat leaves", Agreement { leaver: Some(3), others: 1, ..leave.clone() });
     if is_full() {
-        holds(
-            "the coordinator leaves, 2 ballots",
-            Agreement { proposers: vec![0, 1], rounds: vec![0, 1, 0], ..leave },
-        );
+        let contested = Agreement { proposers: vec![0, 1], rounds: vec![0, 1, 0], ..leave };
+        holds("the coordinator leaves, 2 ballots", contested);
     }
 }

@@ -8,12 +8,9 @@
 //! no cluster is "free". A member may "act" while it has a lease, which needs acks ("echoes") from
 //! a majority within the member timeout T. A new cluster first "rests" for at least the longer
 //! removal timeout R, so that old leases expire.
-//!
-//! Tests inject bugs that the checker must find: a `Flaw` into the model, or a `Planted` into the
-//! real code.
 
 mod admitting;
-mod code;
+mod fingerprint;
 mod process;
 mod setting;
 mod world;
@@ -22,8 +19,8 @@ use stateright::{Model, Property};
 
 use super::report::{breaks, dead_end, holds, large_holds};
 use super::{is_full, plant};
-use setting::{Flaw, Joins, Setting, three};
-use world::World;
+use setting::{Flaw, Joins, Setting, Timeouts, three};
+use world::{Hosts, World, contains};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Step {
@@ -33,17 +30,16 @@ enum Step {
     Restart(usize),
     /// The second process echoes what the first sends now.
     Echo(usize, usize),
-    /// A free process founds a cluster with others. The second number has a bit for each of them.
-    Found(usize, u8),
+    /// A free process founds a cluster with these others.
+    Found(usize, Hosts),
     /// A first view arrives.
     Install(usize),
-    /// A member asks the seeds and gives its view up if there is a reason. The second number has a
-    /// bit for each seed that answers.
-    Ask(usize, u8),
+    /// A member gets answers from these seeds, and abandons its view if they give a reason.
+    Ask(usize, Hosts),
     /// A member gives its view up without a reason.
-    LetGo(usize),
-    /// A member proposes to let in the process at the second seat. The third member votes first.
-    Propose(usize, usize, usize),
+    AbandonView(usize),
+    /// A member proposes to admit `joiner`, and `voter` votes first.
+    Propose { who: usize, joiner: usize, voter: usize },
     /// The second member votes for what the first has proposed.
     Vote(usize, usize),
     /// A member has the votes of a majority.
@@ -62,7 +58,7 @@ impl Model for Setting {
 
     fn init_states(&self) -> Vec<World> {
         let _planted = plant(self.planted);
-        vec![if self.first.is_some() { World::in_one_cluster(self) } else { World::new(self) }]
+        vec![if self.first_cluster.is_some() { World::in_one_cluster(self) } else { World::new(self) }]
     }
 
     fn actions(&self, world: &World, steps: &mut Vec<Step>) {
@@ -73,14 +69,14 @@ impl Model for Setting {
         for who in all() {
             let may_restart = self.restarts.is_none_or(|most| world.restarts < most);
             steps.extend(may_restart.then_some(Step::Restart(who)));
-            let sets = (1..1_u8 << self.seeds.len()).filter(|set| set & 1 << who == 0);
+            let sets = (1..1_u8 << self.seeds.len()).filter(|set| !contains(*set, who));
             if world.is_free(who) {
-                let is_free = |set: &u8| all().all(|n| set & 1 << n == 0 || world.is_free(n));
+                let is_free = |set: &Hosts| all().all(|n| !contains(*set, n) || world.is_free(n));
                 steps.extend(sets.filter(is_free).map(|set| Step::Found(who, set)));
                 continue;
             }
             steps.extend(sets.map(|set| Step::Ask(who, set)));
-            steps.extend(self.lets_go_any_time.then_some(Step::LetGo(who)));
+            steps.extend(self.abandons_freely.then_some(Step::AbandonView(who)));
             steps.extend(all().filter(|by| world.may_echo(who, *by)).map(|by| Step::Echo(who, by)));
             if self.joins != Joins::Never {
                 self.add_joins(world, who, steps);
@@ -98,8 +94,8 @@ impl Model for Setting {
             Step::Found(who, with) => next.found(self, who, with),
             Step::Install(place) => next.install(place),
             Step::Ask(who, of) => next.ask(self, who, of),
-            Step::LetGo(who) => next.let_go(self, who),
-            Step::Propose(who, joiner, with) => next.propose(self, who, joiner, with),
+            Step::AbandonView(who) => next.abandon_view(self, who),
+            Step::Propose { who, joiner, voter } => next.propose(self, who, joiner, voter),
             Step::Vote(of, who) => next.vote(of, who),
             Step::Decide(who) => next.decide(who),
             Step::Learn(who, from) => next.learn(who, from),
@@ -113,7 +109,7 @@ impl Model for Setting {
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
             Property::always(ONE_ACTS, |_, world: &World| world.acting.len() <= 1),
-            Property::always(GROWS, |_, world: &World| !world.went_back),
+            Property::always(GROWS, |_, world: &World| !world.token_went_back),
             Property::always(ONE_VIEW, |_, world: &World| !world.has_two_views()),
             Property::sometimes("a later incarnation acts", |_, world: &World| world.has_later_acted),
         ]
@@ -129,8 +125,8 @@ impl Setting {
         }
         steps.extend(others().filter(|from| !world.is_free(*from)).map(|from| Step::Learn(who, from)));
         for joiner in others().filter(|joiner| world.is_free(*joiner)) {
-            let voters = others().filter(|with| *with != joiner && !world.is_free(*with));
-            steps.extend(voters.map(|with| Step::Propose(who, joiner, with)));
+            let voters = others().filter(|voter| *voter != joiner && !world.is_free(*voter));
+            steps.extend(voters.map(|voter| Step::Propose { who, joiner, voter }));
         }
     }
 }
@@ -140,7 +136,7 @@ impl Setting {
 fn stuck(name: &str, setting: &Setting, is_for_all: bool) -> Option<Vec<Step>> {
     let needed = if is_for_all { setting.seeds.len() } else { setting.seeds.len() / 2 + 1 };
     let is_well = |world: &World| world.acting.len() == 1 && world.acting_processes(setting) >= needed;
-    dead_end(name, setting, is_well, |step| !matches!(step, Step::Restart(_) | Step::LetGo(_)))
+    dead_end(name, setting, is_well, |step| !matches!(step, Step::Restart(_) | Step::AbandonView(_)))
 }
 
 #[test]
@@ -150,9 +146,10 @@ fn stuck(name: &str, setting: &Setting, is_for_all: bool) -> Option<Vec<Step>> {
 fn two_clusters_never_act_at_the_same_time() {
     large_holds("clusters", three());
     if is_full() {
-        holds("clusters, all begin free", Setting { first: None, ..three() });
-        holds("clusters, T of 2 ticks", Setting { spans: (2, 3), first: Some((2, 3)), ..three() });
-        holds("clusters, members let go at any time", Setting { lets_go_any_time: true, ..three() });
+        holds("clusters, all begin free", Setting { first_cluster: None, ..three() });
+        let timeouts = Timeouts { member: 2, removal: 3 };
+        holds("clusters, T of 2 ticks", Setting { timeouts, first_cluster: Some(timeouts), ..three() });
+        holds("clusters, members let go at any time", Setting { abandons_freely: true, ..three() });
         holds("clusters, clocks a tick apart", Setting { behind: [0, 1, 1], ..three() });
         holds("clusters, T was longer before", longer_before());
     }
@@ -187,19 +184,21 @@ fn clusters_let_in_processes_that_restarted() {
 /// All processes begin in a cluster with a longer T than they have configured now. They do not
 /// restart.
 fn longer_before() -> Setting {
-    Setting { first: Some((3, 4)), restarts: Some(0), lets_go_any_time: true, ..three() }
+    let first_cluster = Some(Timeouts { member: 3, removal: 4 });
+    Setting { first_cluster, restarts: Some(0), abandons_freely: true, ..three() }
 }
 
 #[test]
 #[ignore = "takes long: it searches many states"]
 fn flaws_of_clusters_are_found() {
-    let goes_on = Setting { flaw: Flaw::GoesOnServing, restarts: Some(0), lets_go_any_time: true, ..three() };
+    let goes_on = Setting { flaw: Flaw::GoesOnServing, restarts: Some(0), abandons_freely: true, ..three() };
     breaks("clusters, members go on serving", goes_on, ONE_ACTS);
     let forgets = Setting { flaw: Flaw::ForgetsLeases, ..longer_before() };
     breaks("clusters, leases are forgotten", forgets, ONE_ACTS);
     if is_full() {
-        let (spans, behind) = ((2, 3), [0, 2, 2]);
-        let old = Setting { flaw: Flaw::OldEchoesEndRest, spans, behind, first: None, ..three() };
+        let (timeouts, behind) = (Timeouts { member: 2, removal: 3 }, [0, 2, 2]);
+        let flaw = Flaw::OldEchoesEndRest;
+        let old = Setting { flaw, timeouts, behind, first_cluster: None, ..three() };
         breaks("clusters, old echoes end the rest", old, GROWS);
     }
 }
@@ -208,7 +207,7 @@ fn flaws_of_clusters_are_found() {
 #[ignore = "takes long: it searches many states"]
 fn clusters_need_their_assumptions() {
     breaks("clusters, clocks R apart", Setting { behind: [0, 2, 2], ..three() }, GROWS);
-    let restarts = Setting { restarts: None, lets_go_any_time: false, ..longer_before() };
+    let restarts = Setting { restarts: None, abandons_freely: false, ..longer_before() };
     breaks("clusters, T was longer before a restart", restarts, ONE_ACTS);
 }
 
@@ -218,11 +217,8 @@ fn clusters_need_their_assumptions() {
 fn faults_planted_in_the_machines_of_clusters_are_found() {
     use crate::planted::Planted;
     breaks("clusters, NoRest", Setting { planted: &[Planted::NoRest], ..three() }, ONE_ACTS);
-    breaks(
-        "clusters, EpochWithoutClock",
-        Setting { planted: &[Planted::EpochWithoutClock], ..three() },
-        GROWS,
-    );
+    let without_clock = Setting { planted: &[Planted::EpochWithoutClock], ..three() };
+    breaks("clusters, EpochWithoutClock", without_clock, GROWS);
     let stays = Setting { planted: &[Planted::NeverLetsGo], ..three() };
     assert!(stuck("recovery, NeverLetsGo", &stays, false).is_some());
 }

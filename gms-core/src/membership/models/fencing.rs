@@ -5,9 +5,6 @@
 //! That member is the "victim". It is "in contact", and has its lease, while a majority of the
 //! voters (the "holders" of seats) has acked it within the member timeout T. A voter grants a fence
 //! after the removal timeout R of silence. An operator may also "expel" a member, without fences.
-//!
-//! Tests inject bugs that the checker must find: a `Flaw` into the model, or a `Planted` into the
-//! real code.
 
 use stateright::{Model, Property};
 
@@ -24,29 +21,37 @@ struct Fenced {
     base: usize,
     /// The view without the victim, if it is expelled.
     without: Option<usize>,
-    /// The most ticks, and the most datagrams in each direction. `None`: runs of any length.
-    bound: Option<(u64, usize, usize)>,
+    /// `None` allows runs of any length.
+    bound: Option<Bound>,
 }
 
+/// The most ticks of a run, and the most datagrams in each direction.
+#[derive(Clone, Copy, Debug)]
+struct Bound {
+    ticks: u64,
+    datagrams: usize,
+}
+
+/// The first number is a member's index. Heartbeats go from the victim to that member, and acks back.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Step {
     Wait,
-    /// The victim sends a datagram to this peer.
-    Speak(usize),
-    /// This peer receives the victim's datagram.
-    Hear(usize),
-    /// This peer sends the victim an ack.
-    Answer(usize),
-    /// The victim receives this peer's ack.
-    Learn(usize),
+    SendHeartbeat(usize),
+    ReceiveHeartbeat(usize),
+    SendAck(usize),
+    ReceiveAck(usize),
     /// The proposer asks this peer for a fence.
     Ask(usize),
     Accept(usize),
+    /// The member installs the view with the second number.
     Install(usize, usize),
 }
 
 const WARNED: &str = "nobody may propose to remove the victim for silence while it is in contact";
 const IN_TIME: &str = "an expelled victim is without contact within T";
+const IN_CONTACT: &str = "the victim is in contact";
+const REMOVABLE: &str = "its removal may be proposed";
+const BEHIND: &str = "its removal may be proposed while it is in an older view";
 
 impl Model for Fenced {
     type State = World;
@@ -57,17 +62,17 @@ impl Model for Fenced {
     }
 
     fn actions(&self, world: &World, steps: &mut Vec<Step>) {
-        let start = self.setting.silence + 1;
-        let (ticks, spoken, answered) = self.bound.unwrap_or((u64::MAX - start, usize::MAX, usize::MAX));
-        if world.tick < start + ticks {
+        let start = self.setting.removal_ticks + 1;
+        let may_send = |sent: usize| self.bound.is_none_or(|bound| sent < bound.datagrams);
+        if self.bound.is_none_or(|bound| world.tick < start + bound.ticks) {
             steps.push(Step::Wait);
         }
         for who in self.setting.others() {
-            steps.push(Step::Learn(who));
+            steps.push(Step::ReceiveAck(who));
             if world.knows_victim(&self.setting, who) {
-                steps.push(Step::Hear(who));
-                steps.extend((world.spoken() < spoken).then_some(Step::Speak(who)));
-                steps.extend((world.answered() < answered).then_some(Step::Answer(who)));
+                steps.push(Step::ReceiveHeartbeat(who));
+                steps.extend(may_send(world.heartbeats()).then_some(Step::SendHeartbeat(who)));
+                steps.extend(may_send(world.acks).then_some(Step::SendAck(who)));
             }
             if self.setting.asks && world.peer(self.setting.proposer).view >= self.base {
                 steps.push(Step::Ask(who));
@@ -88,52 +93,46 @@ impl Model for Fenced {
         let setting = &self.setting;
         let happens = match step {
             Step::Wait => {
-                next.wait();
+                next.tick += 1;
                 true
             }
-            Step::Speak(who) => next.speak(setting, who),
-            Step::Hear(who) => next.hear(setting, who),
-            Step::Answer(who) => next.answer(setting, who),
-            Step::Learn(who) => next.learn(setting, who),
+            Step::SendHeartbeat(who) => next.send_heartbeat(setting, who),
+            Step::ReceiveHeartbeat(who) => next.receive_heartbeat(setting, who),
+            Step::SendAck(who) => next.send_ack(setting, who),
+            Step::ReceiveAck(who) => next.receive_ack(setting, who),
             Step::Ask(who) => next.ask(setting, who),
             Step::Accept(who) => next.accept(setting, who),
             Step::Install(who, number) => next.install(setting, who, number),
         };
         happens.then(|| {
-            next.encode(setting);
+            next.update_fingerprint(setting);
             next
         })
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        let mut properties =
-            vec![Property::sometimes("the victim is in contact", |model: &Self, now: &World| {
-                now.is_connected(&model.setting)
-            })];
+        let mut properties = vec![Property::sometimes(IN_CONTACT, |model: &Self, now: &World| {
+            now.is_connected(&model.setting)
+        })];
         if self.setting.asks {
             properties.extend([
                 Property::always(WARNED, |model: &Self, now: &World| {
-                    !now.is_ready(&model.setting) || !now.is_connected(&model.setting)
+                    !now.may_remove(&model.setting) || !now.is_connected(&model.setting)
                 }),
-                Property::sometimes("its removal may be proposed", |model: &Self, now: &World| {
-                    now.is_ready(&model.setting)
-                }),
+                Property::sometimes(REMOVABLE, |model: &Self, now: &World| now.may_remove(&model.setting)),
             ]);
             if !self.setting.changes.is_empty() {
-                properties.push(Property::sometimes(
-                    "its removal may be proposed while it is in an older view",
-                    |model: &Self, now: &World| {
-                        let setting = &model.setting;
-                        let base = now.peer(setting.proposer).view;
-                        now.is_ready(setting) && now.peer(setting.victim).view < base
-                    },
-                ));
+                properties.push(Property::sometimes(BEHIND, |model: &Self, now: &World| {
+                    let setting = &model.setting;
+                    let base = now.peer(setting.proposer).view;
+                    now.may_remove(setting) && now.peer(setting.victim).view < base
+                }));
             }
         }
         if self.without.is_some() {
             properties.push(Property::always(IN_TIME, |model: &Self, now: &World| {
                 let old = model.without.and_then(|number| now.decided_for(number));
-                old.is_none_or(|age| age < model.setting.lapse) || !now.is_connected(&model.setting)
+                old.is_none_or(|age| age < model.setting.lease_ticks) || !now.is_connected(&model.setting)
             }));
         }
         properties
@@ -147,7 +146,7 @@ fn one_view(others: u8, victim: usize, ticks: u64) -> Fenced {
 }
 
 /// The victim may stay in the first of three views while the others go on.
-fn three_views(bound: (u64, usize, usize)) -> Fenced {
+fn three_views(bound: Bound) -> Fenced {
     let join = |n| move |change: &mut Change| change.joined.push(member(n).into());
     let setting = Setting::new(0, 0, 1, 1).then(join(20)).then(join(21));
     bounded(setting, 2, bound)
@@ -155,11 +154,11 @@ fn three_views(bound: (u64, usize, usize)) -> Fenced {
 
 /// A holder dies, and a member that had no seat takes over its seat. The victim may have heard from
 /// the dead one last.
-fn seat_passes(bound: (u64, usize, usize)) -> Fenced {
+fn seat_passes(bound: Bound) -> Fenced {
     bounded(Setting::new(1, 0, 1, 1).then_seat_passes(2, 3), 1, bound)
 }
 
-fn bounded(setting: Setting, base: usize, bound: (u64, usize, usize)) -> Fenced {
+fn bounded(setting: Setting, base: usize, bound: Bound) -> Fenced {
     Fenced { setting: Setting { is_bounded: true, ..setting }, base, without: None, bound: Some(bound) }
 }
 
@@ -187,7 +186,7 @@ fn with(flaw: Flaw, mut model: Fenced) -> Fenced {
 //= docs/protocol.md#vw-21
 fn a_member_knows_before_its_removal_for_silence() {
     large_holds("fences", one_view(0, 0, 1));
-    let bound = if is_full() { (3, 4, 4) } else { (2, 3, 3) };
+    let bound = if is_full() { Bound { ticks: 3, datagrams: 4 } } else { Bound { ticks: 2, datagrams: 3 } };
     large_holds("fences, the victim has no seat", bounded(Setting::new(1, 3, 1, 1), 0, bound));
     if is_full() {
         holds("fences, R of 2 ticks", one_view(0, 0, 2));
@@ -226,7 +225,7 @@ fn faults_planted_in_the_machines_of_fences_are_found() {
         model.setting.planted = planted;
         breaks(&format!("fences, {planted:?}"), model, WARNED);
     }
-    let mut model = seat_passes((1, 1, 1));
+    let mut model = seat_passes(Bound { ticks: 1, datagrams: 1 });
     model.setting.planted = &[Planted::NewcomersFence];
     breaks("fences of newcomers", model, WARNED);
 }
@@ -236,7 +235,7 @@ fn faults_planted_in_the_machines_of_fences_are_found() {
 //= docs/protocol.md#st-4
 #[ignore = "slow, so .ci/run runs it"]
 fn a_member_in_an_older_view_knows_too() {
-    let bound = if is_full() { (2, 2, 2) } else { (1, 1, 1) };
+    let bound = if is_full() { Bound { ticks: 2, datagrams: 2 } } else { Bound { ticks: 1, datagrams: 1 } };
     large_holds("fences after a seat passed", seat_passes(bound));
     breaks("fences of new holders", with(Flaw::NewHolderGrants, seat_passes(bound)), WARNED);
     large_holds("fences two views on", three_views(bound));

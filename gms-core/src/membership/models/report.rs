@@ -1,4 +1,7 @@
-//! Running a model, and reporting what it explored.
+//! Runs a model as a test, and prints how many states it explored.
+//!
+//! A search that finds nothing may have looked in the wrong place. So a sound model must also reach
+//! its interesting states, and a model with an injected bug must break a named property.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::Debug;
@@ -15,6 +18,13 @@ const THREADS: usize = 2;
 /// After about this many steps, the short form of a large model stops.
 const SHORT_STEPS: usize = 5_000;
 
+/// A model that several threads can search, and whose counterexamples can be printed.
+pub(super) trait Checkable: Model<State: Data + Hash, Action: Data> + Send + Sync + 'static {}
+impl<M: Model<State: Data + Hash, Action: Data> + Send + Sync + 'static> Checkable for M {}
+
+pub(super) trait Data: Clone + Debug + PartialEq + Send + Sync {}
+impl<T: Clone + Debug + PartialEq + Send + Sync> Data for T {}
+
 /// Prints what a run explored: `cargo test -- --nocapture` shows it.
 struct Summary<'a>(&'a str);
 
@@ -30,45 +40,25 @@ impl<M: Model> Reporter<M> for Summary<'_> {
         }
     }
 
-    fn report_discoveries(&mut self, _: &M, _: BTreeMap<&'static str, ReportDiscovery<M>>)
-    where
-        M::Action: Debug + PartialEq,
-        M::State: Debug + Hash + PartialEq,
-    {
-    }
+    fn report_discoveries(&mut self, _: &M, _: BTreeMap<&'static str, ReportDiscovery<M>>) {}
 
     fn delay(&self) -> Duration {
         Duration::from_millis(20)
     }
 }
 
-fn run<M>(name: &str, checker: CheckerBuilder<M>) -> impl Checker<M>
-where
-    M: Model + Send + Sync + 'static,
-    M::State: Clone + Debug + Hash + PartialEq + Send + Sync,
-    M::Action: Clone + Debug + PartialEq,
-{
+fn run<M: Checkable>(name: &str, checker: CheckerBuilder<M>) -> impl Checker<M> {
     checker.threads(THREADS).spawn_bfs().join_and_report(&mut Summary(name))
 }
 
 /// Explores all of `model`: everything it calls *always* holds, everything it calls *sometimes* is
 /// reached.
-pub(super) fn holds<M>(name: &str, model: M)
-where
-    M: Model + Send + Sync + 'static,
-    M::State: Clone + Debug + Hash + PartialEq + Send + Sync,
-    M::Action: Clone + Debug + PartialEq,
-{
+pub(super) fn holds<M: Checkable>(name: &str, model: M) {
     run_safely(name, model.checker()).assert_properties();
 }
 
 /// Like [`holds`] in the long runs. Otherwise it checks only the states nearest to the start.
-pub(super) fn large_holds<M>(name: &str, model: M)
-where
-    M: Model + Send + Sync + 'static,
-    M::State: Clone + Debug + Hash + PartialEq + Send + Sync,
-    M::Action: Clone + Debug + PartialEq,
-{
+pub(super) fn large_holds<M: Checkable>(name: &str, model: M) {
     if is_full() {
         return holds(name, model);
     }
@@ -77,12 +67,7 @@ where
 }
 
 /// Runs the checker, and fails at the first state that breaks an *always* property.
-fn run_safely<M>(name: &str, checker: CheckerBuilder<M>) -> impl Checker<M>
-where
-    M: Model + Send + Sync + 'static,
-    M::State: Clone + Debug + Hash + PartialEq + Send + Sync,
-    M::Action: Clone + Debug + PartialEq,
-{
+fn run_safely<M: Checkable>(name: &str, checker: CheckerBuilder<M>) -> impl Checker<M> {
     let checker = run(name, checker.finish_when(HasDiscoveries::AnyFailures));
     for (property, path) in checker.discoveries() {
         let is_failure = checker.discovery_classification(property).to_string() == "counterexample";
@@ -92,12 +77,7 @@ where
 }
 
 /// Explores `model`, which has a flaw, until `property` breaks.
-pub(super) fn breaks<M>(name: &str, model: M, property: &'static str)
-where
-    M: Model + Send + Sync + 'static,
-    M::State: Clone + Debug + Hash + PartialEq + Send + Sync,
-    M::Action: Clone + Debug + PartialEq,
-{
+pub(super) fn breaks<M: Checkable>(name: &str, model: M, property: &'static str) {
     let checker = run(name, model.checker().finish_when(HasDiscoveries::AnyOf([property].into())));
     let Some(path) = checker.discovery(property) else {
         panic!("{name}: {property:?} holds in all of {} states", checker.unique_state_count());
@@ -107,17 +87,12 @@ where
 
 /// Searches for a dead end: a state that can't reach any `is_well` state by `is_usual` steps alone.
 /// Returns the steps that lead to the dead end.
-pub(super) fn dead_end<M>(
+pub(super) fn dead_end<M: Checkable>(
     name: &str,
     model: &M,
     is_well: impl Fn(&M::State) -> bool,
     is_usual: impl Fn(&M::Action) -> bool,
-) -> Option<Vec<M::Action>>
-where
-    M: Model,
-    M::State: Hash,
-    M::Action: Clone,
-{
+) -> Option<Vec<M::Action>> {
     let mut states = model.init_states();
     let mut known: HashMap<u64, usize> = states.iter().map(digest_of).zip(0..).collect();
     // For each state: the step that first reached it, and its predecessors by usual steps.

@@ -6,7 +6,7 @@
 //! off, and had heard of any newer list. Each step may add or remove any seed, as concurrent
 //! operators would. The production rule allows or rejects it.
 //!
-//! A list's "stamp" orders it among the decided lists, and its "place" is its index in `lists`.
+//! A list's "stamp" orders it among the decided lists.
 //! `--join` is the list on a host's command line. A process in no cluster is "free", and may
 //! "found" (bootstrap) one. A `Flaw` is an injected bug that the checker must find.
 
@@ -44,7 +44,7 @@ enum Flaw {
 struct World {
     /// In the order of their stamps. The first is every host's `--join`, and the last is in force.
     lists: Vec<Hosts>,
-    /// For each host, the place of the oldest list that it may start with.
+    /// For each host, the index of the oldest list that it may start with.
     disks: Vec<usize>,
 }
 
@@ -54,7 +54,7 @@ enum Step {
     Store(u8),
     /// The cluster adds or removes this seed.
     Change(u8),
-    /// The cluster dies, and a new one is founded with the list at this place.
+    /// The cluster dies, and a new one is founded with the list at this index.
     Found(usize),
     /// The host loses its directory, and its `--join` is the list in force.
     Lose(u8),
@@ -91,46 +91,41 @@ fn is_majority(hosts: Hosts, list: Hosts) -> bool {
 fn is_allowed(list: Hosts, stored: Hosts, host: u8) -> bool {
     let change = if list & 1 << host == 0 { SeedChange::Add } else { SeedChange::Remove }(seed(host));
     let concerned = list | 1 << host;
-    (1..=concerned).filter(|members| members & !concerned == 0 && is_majority(*members, list)).any(
-        |members| {
-            let founder = each(members & list).next().unwrap();
-            let records = each(members).map(|n| {
-                let mut record = seated(n);
-                // The first view has stamp 1.
-                record.set_stored_stamp(Token((stored >> n & 1).into()));
-                record
-            });
-            let terms = Founding {
-                epoch: 0,
-                seeds: seeds(list),
-                founder: id(founder),
-                ..terms(CLUSTER, 1, timing())
-            };
-            let facts = Facts::of(View::founding(terms, records.collect()).unwrap(), founder);
-            seed_change::next_list(&facts, &change, seeds(list).names()).is_ok()
-        },
-    )
+    let subsets = (1..=concerned).filter(|members| members & !concerned == 0);
+    subsets.filter(|members| is_majority(*members, list)).any(|members| {
+        let founder = each(members & list).next().unwrap();
+        let records = each(members).map(|n| {
+            let mut record = seated(n);
+            // The first view has stamp 1.
+            record.set_stored_stamp(Token((stored >> n & 1).into()));
+            record
+        });
+        let terms =
+            Founding { epoch: 0, seeds: seeds(list), founder: id(founder), ..terms(CLUSTER, 1, timing()) };
+        let facts = Facts::of(View::founding(terms, records.collect()).unwrap(), founder);
+        seed_change::next_list(&facts, &change, seeds(list).names()).is_ok()
+    })
 }
 
 impl World {
     fn in_force(&self) -> (usize, Hosts) {
-        let place = self.lists.len() - 1;
-        (place, self.lists[place])
+        let index = self.lists.len() - 1;
+        (index, self.lists[index])
     }
 
     fn hosts(&self, has: impl Fn(usize) -> bool) -> Hosts {
         self.disks.iter().enumerate().map(|(host, disk)| u8::from(has(*disk)) << host).sum()
     }
 
-    /// The seeds of the list at `place` that may use it while they are free.
-    fn founders(&self, place: usize) -> Hosts {
-        self.lists[place] & self.hosts(|disk| disk <= place || self.lists[disk] == self.lists[place])
+    /// The seeds of the list at `index` that may use it while they are free.
+    fn founders(&self, index: usize) -> Hosts {
+        self.lists[index] & self.hosts(|disk| disk <= index || self.lists[disk] == self.lists[index])
     }
 
     fn can_split(&self) -> bool {
         let (newest, running) = self.in_force();
-        (0..newest).any(|place| {
-            let (list, founders) = (self.lists[place], self.founders(place));
+        (0..newest).any(|index| {
+            let (list, founders) = (self.lists[index], self.founders(index));
             let splits = |free: Hosts| is_majority(free & founders, list) && is_majority(!free, running);
             is_majority(founders, list) && (1..=founders).any(splits)
         })
@@ -145,27 +140,23 @@ impl Setting {
             Flaw::ComparesNames => world.lists[disk] == list,
             _ => disk == newest,
         });
-        *self
-            .allowed
-            .lock()
-            .unwrap()
-            .entry((list, stored, host))
-            .or_insert_with(|| is_allowed(list, stored, host))
+        let mut allowed = self.allowed.lock().unwrap();
+        *allowed.entry((list, stored, host)).or_insert_with(|| is_allowed(list, stored, host))
     }
 
     /// The oldest list that a host can come to use after it has lost its directory.
     fn after_loss(&self, world: &World, host: u8) -> usize {
         let (newest, list) = world.in_force();
-        let adopts = |place: &usize| {
+        let adopts = |index: &usize| {
             let mut me = seated(host);
             if self.flaw != Flaw::EmptyAdopts {
                 me.set_stored_stamp(Token::NONE);
             }
-            let (own, other) = (seeds(list), seeds(world.lists[*place]).decided_by(Token(1)));
+            let (own, other) = (seeds(list), seeds(world.lists[*index]).decided_by(Token(1)));
             other.supersedes(&own) && stored_seeds::may_adopt(&me, &own, &other)
         };
         let others = each(list & !(1 << host)).map(|other| world.disks[usize::from(other)]);
-        others.filter(|place| *place < newest).filter(adopts).min().unwrap_or(newest)
+        others.filter(|index| *index < newest).filter(adopts).min().unwrap_or(newest)
     }
 }
 
@@ -185,7 +176,7 @@ impl Model for Setting {
         );
         if newest < self.decisions {
             steps.extend((0..self.hosts).filter(|host| self.may_change(world, *host)).map(Step::Change));
-            let can_found = |place: &usize| is_majority(world.founders(*place), world.lists[*place]);
+            let can_found = |index: &usize| is_majority(world.founders(*index), world.lists[*index]);
             steps.extend((0..=newest).filter(can_found).map(Step::Found));
         }
     }
@@ -196,7 +187,7 @@ impl Model for Setting {
         match step {
             Step::Store(host) => next.disks[usize::from(host)] = newest,
             Step::Change(host) => next.lists.push(list ^ 1 << host),
-            Step::Found(place) => next.lists.push(world.lists[place]),
+            Step::Found(index) => next.lists.push(world.lists[index]),
             Step::Lose(host) if self.flaw == Flaw::StaleJoin => next.disks[usize::from(host)] = 0,
             Step::Lose(host) => next.disks[usize::from(host)] = self.after_loss(world, host),
         }

@@ -22,6 +22,9 @@ use voter::Voter;
 /// Everything happens at one moment: no wait has a length.
 const NOW: Timestamp = Timestamp::from_millis(1);
 
+/// The number of the view in which a run begins.
+pub(super) const FIRST_VIEW: u64 = 2;
+
 /// A decision: who made it, for which base, and which view it makes.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub(super) struct Decision {
@@ -34,6 +37,7 @@ pub(super) struct Decision {
 /// Everybody's state, the messages sent, and the decisions made so far.
 #[derive(Clone, Debug)]
 pub(super) struct World {
+    // Each item comes with its hash, so that a step rehashes only what it changes.
     voters: Vec<(u64, Arc<Voter>)>,
     sent: Vec<(u64, Arc<Envelope>)>,
     pub(super) decisions: Vec<Decision>,
@@ -97,21 +101,21 @@ impl World {
     /// The message at `place` arrives, and its receiver goes on with what it had begun.
     pub(super) fn arrive(&mut self, place: usize, flaw: Flaw) {
         let envelope = Arc::clone(&self.sent[place].1);
-        self.take(envelope.to, envelope.from, envelope.body.clone(), flaw);
+        self.receive(envelope.to, envelope.from, envelope.body.clone(), flaw);
         self.advance(envelope.to, &|| Plan::Wait(None), true, flaw);
-        self.forget_the_useless();
+        self.drop_obsolete_messages();
     }
 
     /// `who` proposes `change`, if it can propose now.
     pub(super) fn act(&mut self, who: usize, change: &Change, flaw: Flaw) {
         self.advance(who, &|| Plan::Ready(change.clone()), false, flaw);
-        self.forget_the_useless();
+        self.drop_obsolete_messages();
     }
 
     /// A proposer has no reason to propose any more.
     pub(super) fn yield_office(&mut self, who: usize, flaw: Flaw) {
-        self.go_on(who, &MayPropose::No, &|| Plan::Nothing, flaw);
-        self.forget_the_useless();
+        self.run_proposer(who, &MayPropose::No, &|| Plan::Nothing, flaw);
+        self.drop_obsolete_messages();
     }
 
     /// Runs `who`'s proposer. With `is_reaction`, it may continue a ballot but not start one.
@@ -123,17 +127,17 @@ impl World {
             Some(_) => MayPropose::AsSuccessor,
             None => MayPropose::No,
         };
-        self.go_on(who, &may_propose, plan, flaw);
+        self.run_proposer(who, &may_propose, plan, flaw);
     }
 
-    fn go_on(&mut self, who: usize, may_propose: &MayPropose, plan: &dyn Fn() -> Plan, flaw: Flaw) {
+    fn run_proposer(&mut self, who: usize, may_propose: &MayPropose, plan: &dyn Fn() -> Plan, flaw: Flaw) {
         if self.voter(who).has_decided_to_leave(who) {
             return;
         }
         let me = seated(numbered(who));
         let mut out = Outbox::default();
         let decided = self.change_voter(who, |voter| {
-            let is_first = voter.view.number() == 2;
+            let is_first = voter.view.number() == FIRST_VIEW;
             let own =
                 (flaw == Flaw::OwnSeeds && who == 0 && is_first).then(|| Arc::new(own_seeds(&voter.view)));
             let facts = facts(&me, own.as_ref().unwrap_or(&voter.view));
@@ -166,15 +170,15 @@ impl World {
         }
         let answers_itself = !own.is_empty();
         for body in own {
-            self.take(who, who, body, flaw);
+            self.receive(who, who, body, flaw);
         }
         if answers_itself {
             self.advance(who, &|| Plan::Wait(None), true, flaw);
         }
     }
 
-    /// A member takes a message, as `node/in_view/frames.rs` has it.
-    fn take(&mut self, who: usize, from: usize, body: FrameBody, flaw: Flaw) {
+    /// A member handles a message, as `node/in_view/frames.rs` has it.
+    fn receive(&mut self, who: usize, from: usize, body: FrameBody, flaw: Flaw) {
         if self.voter(who).gone {
             return;
         }
@@ -243,7 +247,7 @@ impl World {
             }
             if !change.left.is_empty() {
                 voter.departures = Some(departures);
-                voter.holders.clear();
+                voter.installed_by.clear();
                 if next.contains(&me) {
                     voter.installed(who, next.id(), &mut out);
                 }

@@ -3,11 +3,8 @@
 //! The model covers the acks ("echoes") on which the victim's lease rests, and the removal votes
 //! ("fences") and views by which the others remove it. Events happen at whole ticks, in any order
 //! within a tick. A datagram may take any time, or be lost.
-//!
-//! A view is a numbered member list, and the "holder" of a seat is a voter. A `Flaw` or a "planted"
-//! fault is an injected bug that the checker must find.
 
-mod code;
+mod fingerprint;
 mod setting;
 
 pub(super) use setting::{Flaw, Setting};
@@ -33,7 +30,7 @@ const CHECK: CheckId = CheckId(1);
 struct Flight {
     head: Head,
     /// The tick in which the victim sent this datagram or, for an ack, the acked datagram.
-    sent: Option<u64>,
+    sent: u64,
 }
 
 /// One member.
@@ -60,21 +57,21 @@ pub(super) struct World {
     peers: Vec<Arc<Peer>>,
     fencing: RemovalVoteRequests,
     /// Number of datagrams that the others have sent to the victim.
-    answered: usize,
+    pub(super) acks: usize,
     /// When each change was decided.
     decided: Vec<Option<u64>>,
-    code: u64,
+    fingerprint: u64,
 }
 
 impl Hash for World {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.code.hash(state);
+        self.fingerprint.hash(state);
     }
 }
 
 impl PartialEq for World {
     fn eq(&self, other: &Self) -> bool {
-        self.code == other.code
+        self.fingerprint == other.fingerprint
     }
 }
 
@@ -96,34 +93,24 @@ impl World {
             Arc::new(Peer { contacts, ..Peer::default() })
         };
         let mut world = Self {
-            tick: setting.silence + 1,
+            tick: setting.removal_ticks + 1,
             peers: (0..setting.members).map(peer).collect(),
             fencing: RemovalVoteRequests::default(),
-            answered: 0,
+            acks: 0,
             decided: vec![None; setting.changes.len()],
-            code: 0,
+            fingerprint: 0,
         };
-        world.encode(setting);
+        world.update_fingerprint(setting);
         world
     }
 
     /// Number of datagrams that the victim has sent.
-    pub(super) fn spoken(&self) -> usize {
+    pub(super) fn heartbeats(&self) -> usize {
         self.peers.iter().map(|p| p.sent.len()).sum()
-    }
-
-    /// Number of datagrams that were sent to the victim.
-    pub(super) const fn answered(&self) -> usize {
-        self.answered
     }
 
     pub(super) fn peer(&self, who: usize) -> &Peer {
         &self.peers[who]
-    }
-
-    /// A tick passes.
-    pub(super) const fn wait(&mut self) {
-        self.tick += 1;
     }
 
     /// Whether `who` is alive and the victim is in its view.
@@ -140,7 +127,7 @@ impl World {
     }
 
     /// The victim sends to `who`. An earlier datagram that is still on its way is lost.
-    pub(super) fn speak(&mut self, setting: &Setting, who: usize) -> bool {
+    pub(super) fn send_heartbeat(&mut self, setting: &Setting, who: usize) -> bool {
         let flags = Flags { isolated: !self.is_connected(setting), ..Flags::default() };
         let now = at(self.tick);
         let victim = Arc::make_mut(&mut self.peers[setting.victim]);
@@ -150,12 +137,12 @@ impl World {
         let tick = self.tick;
         let peer = Arc::make_mut(&mut self.peers[who]);
         peer.sent.push(tick);
-        peer.from_victim = Some(Flight { head, sent: Some(tick) });
+        peer.from_victim = Some(Flight { head, sent: tick });
         true
     }
 
     /// The victim's datagram arrives at `who`.
-    pub(super) fn hear(&mut self, setting: &Setting, who: usize) -> bool {
+    pub(super) fn receive_heartbeat(&mut self, setting: &Setting, who: usize) -> bool {
         let now = at(self.tick);
         let peer = Arc::make_mut(&mut self.peers[who]);
         let Some(flight) = peer.from_victim.take() else { return false };
@@ -167,7 +154,7 @@ impl World {
     }
 
     /// `who` sends to the victim, with the echo that it would give.
-    pub(super) fn answer(&mut self, setting: &Setting, who: usize) -> bool {
+    pub(super) fn send_ack(&mut self, setting: &Setting, who: usize) -> bool {
         let now = at(self.tick);
         let peer = Arc::make_mut(&mut self.peers[who]);
         let victim = id(numbered(setting.victim));
@@ -188,14 +175,14 @@ impl World {
             head.accepted = None;
         }
         let Some(echo) = head.echo else { return false };
-        let sent = peer.sent[usize::try_from(echo.number).expect("few datagrams") - 1];
-        peer.to_victim = Some(Flight { head, sent: Some(sent) });
-        self.answered += 1;
+        let sent = peer.heartbeat_sent_at(echo.number);
+        peer.to_victim = Some(Flight { head, sent });
+        self.acks += 1;
         true
     }
 
     /// The datagram of `who` arrives at the victim.
-    pub(super) fn learn(&mut self, setting: &Setting, who: usize) -> bool {
+    pub(super) fn receive_ack(&mut self, setting: &Setting, who: usize) -> bool {
         let now = at(self.tick);
         let Some(flight) = Arc::make_mut(&mut self.peers[who]).to_victim.take() else { return false };
         let victim = Arc::make_mut(&mut self.peers[setting.victim]);
@@ -214,7 +201,7 @@ impl World {
         self.fencing.sync(&facts, &targets, &mut Outbox::default());
         let peer = Arc::make_mut(&mut self.peers[who]);
         let is_silent =
-            peer.contacts.get(&victim).is_some_and(|r| r.silence(now) >= setting.ticks_of_silence());
+            peer.contacts.get(&victim).is_some_and(|r| r.silence(now) >= setting.removal_timeout());
         if peer.view != base || !is_silent || !setting.is_holder(who, base) {
             return false;
         }
@@ -271,8 +258,8 @@ impl World {
         peer.view = number;
         let takes_seat = setting.is_holder(who, number) && !setting.is_holder(who, old);
         if takes_seat && setting.flaw != Flaw::NewHolderGrants {
-            peer.grants_from = self.tick + setting.silence;
-            peer.fences.grant_from(now + setting.ticks_of_silence());
+            peer.grants_from = self.tick + setting.removal_ticks;
+            peer.fences.grant_from(now + setting.removal_timeout());
         }
         if who == setting.proposer {
             self.fencing.reset();
@@ -281,7 +268,7 @@ impl World {
     }
 
     /// Whether the victim's removal for silence may be proposed.
-    pub(super) fn is_ready(&self, setting: &Setting) -> bool {
+    pub(super) fn may_remove(&self, setting: &Setting) -> bool {
         let _planted = plant(setting.planted);
         let facts = self.peers[setting.proposer].facts(setting, setting.proposer, at(self.tick));
         self.fencing.state(&facts, &id(numbered(setting.victim))) == RemovalVoteState::Ready
@@ -307,6 +294,11 @@ impl World {
 }
 
 impl Peer {
+    /// The tick in which the victim sent it this heartbeat. Numbers start at 1.
+    fn heartbeat_sent_at(&self, number: u64) -> u64 {
+        self.sent[usize::try_from(number).expect("few datagrams") - 1]
+    }
+
     fn facts(&self, setting: &Setting, who: usize, now: Timestamp) -> Facts {
         let view = &setting.views[self.view];
         Facts::with_contacts(now, &member(numbered(who)), view, self.contacts.clone())

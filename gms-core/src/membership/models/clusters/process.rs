@@ -1,8 +1,5 @@
-//! One seed in the model of successive clusters. It is a member of one cluster, or in none
-//! ("free").
-//!
-//! A member may "act" while it has a lease, which rests on acks ("echoes") from a majority of the
-//! voters. A `Flaw` is a bug that a test injects, and that the checker must find.
+//! One seed in the model of successive clusters: its state as a member, and what it remembers after
+//! it abandons a view. The production code decides whether it has a lease, and so may act.
 
 use super::admitting::Proposal;
 use super::setting::{Flaw, Setting, at};
@@ -12,9 +9,9 @@ use crate::membership::models::numbered;
 use crate::membership::past::Past;
 use crate::testing::*;
 
-/// What a process does as a member.
+/// A process's state as a member of one cluster.
 #[derive(Clone, Debug)]
-pub(super) struct Service {
+pub(super) struct MemberState {
     pub(super) view: Arc<View>,
     pub(super) contacts: Contacts,
     /// When it installed its first view.
@@ -24,7 +21,7 @@ pub(super) struct Service {
     pub(super) proposal: Option<Proposal>,
 }
 
-impl Service {
+impl MemberState {
     pub(super) fn new(now: Timestamp, view: Arc<View>, startup_grace_ends: Timestamp) -> Self {
         let contacts = Contacts::since(now, &view);
         Self { view, contacts, began: now, startup_grace_ends, acceptor: Acceptor::default(), proposal: None }
@@ -92,43 +89,42 @@ impl Service {
 pub(super) struct Process {
     pub(super) me: Arc<Member>,
     pub(super) past: Past,
-    pub(super) service: Option<Service>,
+    pub(super) member: Option<MemberState>,
     /// The membership that it should have abandoned. Set only with `Flaw::GoesOnServing`.
-    pub(super) old_service: Option<(MemberId, Service)>,
+    pub(super) old_member: Option<(MemberId, MemberState)>,
 }
 
 impl Process {
     /// A process that has just started at `host`.
     pub(super) fn new(host: usize, id: MemberId) -> Self {
         let me = Member { id, ..seated(numbered(host)) };
-        Self { me: Arc::new(me), past: Past::default(), service: None, old_service: None }
+        Self { me: Arc::new(me), past: Past::default(), member: None, old_member: None }
     }
 
-    pub(super) fn cluster(&self) -> Option<ClusterId> {
-        self.service.as_ref().map(|service| service.view.cluster())
+    pub(super) fn view(&self) -> Option<&Arc<View>> {
+        self.member.as_ref().map(|member| &member.view)
     }
 
     /// The largest fencing token that it knows.
     pub(super) fn token(&self) -> Token {
-        let served = self.service.as_ref().map(|service| service.view.token());
-        self.past.token.max(served.unwrap_or_default())
+        self.past.token.max(self.view().map(|view| view.token()).unwrap_or_default())
     }
 
-    /// Everything that it serves: more than one cluster only with a flaw.
-    pub(super) fn services(&self) -> impl Iterator<Item = (&MemberId, &Service)> {
-        let old = self.old_service.as_ref().map(|(id, service)| (id, service));
-        self.service.as_ref().map(|service| (&self.me.id, service)).into_iter().chain(old)
+    /// Its id and state in each cluster. Only a flaw gives it more than one.
+    pub(super) fn memberships(&self) -> impl Iterator<Item = (&MemberId, &MemberState)> {
+        let old = self.old_member.as_ref().map(|(id, member)| (id, member));
+        self.member.as_ref().map(|member| (&self.me.id, member)).into_iter().chain(old)
     }
 
     /// Abandons its view and starts over under a new id.
-    pub(super) fn let_go(&mut self, now: Timestamp, id: MemberId, flaw: Flaw) {
-        let Some(service) = self.service.take() else { return };
-        self.past = self.past.after(now, &service.view, service.startup_grace_ends);
+    pub(super) fn abandon_view(&mut self, now: Timestamp, id: MemberId, flaw: Flaw) {
+        let Some(member) = self.member.take() else { return };
+        self.past = self.past.after(now, &member.view, member.startup_grace_ends);
         if flaw == Flaw::ForgetsLeases {
             self.past.leases_end = Timestamp::ZERO;
         }
         if flaw == Flaw::GoesOnServing {
-            self.old_service = Some((self.me.id, service));
+            self.old_member = Some((self.me.id, member));
         }
         self.me = Arc::new(Member { id, ..Member::clone(&self.me) });
     }
@@ -137,12 +133,12 @@ impl Process {
     /// it.
     pub(super) fn describe(&self, setting: &Setting, host: usize, tick: u64, asked: Asked) -> ClusterInfo {
         let now = at(tick);
-        let membership = self.service.as_ref().map(|service| Membership {
-            cluster: service.view.cluster(),
-            coordinator: service.view.coordinator().id,
-            endpoint: service.view.coordinator().endpoint,
-            view: service.view.id(),
-            isolated: !service.is_in_contact(now, &self.me.id),
+        let membership = self.member.as_ref().map(|member| Membership {
+            cluster: member.view.cluster(),
+            coordinator: member.view.coordinator().id,
+            endpoint: member.view.coordinator().endpoint,
+            view: member.view.id(),
+            isolated: !member.is_in_contact(now, &self.me.id),
         });
         ClusterInfo {
             cluster_name: "test".into(),
@@ -157,9 +153,9 @@ impl Process {
         }
     }
 
-    /// What the machines of a member look at.
-    pub(super) fn facts(&self, now: Timestamp, service: &Service) -> Facts {
-        let isolated = !service.is_in_contact(now, &self.me.id);
-        Facts { isolated, ..Facts::with_contacts(now, &self.me, &service.view, service.contacts.clone()) }
+    /// The input of a member's state machines.
+    pub(super) fn facts(&self, now: Timestamp, member: &MemberState) -> Facts {
+        let isolated = !member.is_in_contact(now, &self.me.id);
+        Facts { isolated, ..Facts::with_contacts(now, &self.me, &member.view, member.contacts.clone()) }
     }
 }

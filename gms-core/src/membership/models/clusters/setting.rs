@@ -1,8 +1,7 @@
 //! The fixed parameters of the model of successive clusters: seeds, durations, clocks, and the
 //! injected bug (the "flaw") that the checker must find.
 //!
-//! T is the member timeout, for which an ack supports a lease. R is the longer removal timeout. A
-//! process is "free" while it is in no cluster, and "lets go" when it abandons its cluster's view.
+//! A process is *free* while it is in no cluster.
 
 use crate::planted::Planted;
 use crate::testing::*;
@@ -36,14 +35,23 @@ pub(super) enum Joins {
     Late,
 }
 
+/// A cluster's timeouts, in ticks.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Timeouts {
+    /// T, for which an ack supports a lease.
+    pub(super) member: u64,
+    /// R, for which a new cluster waits before it acts.
+    pub(super) removal: u64,
+}
+
 /// What does not change during a run.
 #[derive(Clone, Debug)]
 pub(super) struct Setting {
     pub(super) seeds: SeedList,
-    /// T and R of new clusters, in ticks.
-    pub(super) spans: (u64, u64),
-    /// T and R of the cluster in which all processes are when a run begins. `None`: all begin free.
-    pub(super) first: Option<(u64, u64)>,
+    /// The timeouts of new clusters.
+    pub(super) timeouts: Timeouts,
+    /// The timeouts of the cluster in which all processes begin. `None`: all begin free.
+    pub(super) first_cluster: Option<Timeouts>,
     /// By how many ticks the clock of each host is behind.
     pub(super) behind: [u64; 3],
     /// The most restarts of processes; `None` for any number.
@@ -52,23 +60,23 @@ pub(super) struct Setting {
     pub(super) ticks: Option<u64>,
     pub(super) joins: Joins,
     /// Whether members give their views up at any time, and not only for the reasons in the rules.
-    pub(super) lets_go_any_time: bool,
+    pub(super) abandons_freely: bool,
     pub(super) flaw: Flaw,
     /// Bugs injected into the production code.
     pub(super) planted: &'static [Planted],
 }
 
-/// Three seeds in one cluster. T is a tick, and R is two.
+/// Three seeds in one cluster.
 pub(super) fn three() -> Setting {
     Setting {
         seeds: seeds_of(3),
-        spans: (1, 2),
-        first: Some((1, 2)),
+        timeouts: Timeouts { member: 1, removal: 2 },
+        first_cluster: Some(Timeouts { member: 1, removal: 2 }),
         behind: [0; 3],
         restarts: None,
         ticks: None,
         joins: Joins::Never,
-        lets_go_any_time: false,
+        abandons_freely: false,
         flaw: Flaw::None,
         planted: &[],
     }
@@ -77,13 +85,13 @@ pub(super) fn three() -> Setting {
 impl Setting {
     /// The tick in which a run begins: there is time before it.
     pub(super) const fn first_tick(&self) -> u64 {
-        10 * self.spans.0
+        10 * self.timeouts.member
     }
 
     pub(super) fn timing(&self) -> Timing {
         let ticks = |ticks: u64| TICK * u32::try_from(ticks).expect("few ticks");
-        let (member_timeout, check_timeout) = (ticks(self.spans.0), ticks(self.spans.1 - self.spans.0));
-        Timing { member_timeout, check_timeout, ..timing() }
+        let Timeouts { member, removal } = self.timeouts;
+        Timing { member_timeout: ticks(member), check_timeout: ticks(removal - member), ..timing() }
     }
 
     /// The wall clock of `host`, in microseconds since 1970.

@@ -2,15 +2,14 @@
 //!
 //! One process runs at each seed address (a "seat", worth one vote). It "serves" a cluster as a
 //! member, or is "free". A member may "act" while it has a lease, which rests on acks ("echoes")
-//! from a majority. Each transition returns whether it was possible. Sets of processes are bit
-//! masks.
+//! from a majority. Each transition returns whether it was possible.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
 
 use fastrand::Rng;
 
-use super::process::{Process, Service};
+use super::process::{MemberState, Process};
 use super::setting::{Flaw, Setting, at};
 use crate::config::TimingOverrides;
 use crate::membership::abandon;
@@ -19,6 +18,13 @@ use crate::membership::joiner::Joiner;
 use crate::membership::models::{number_of, numbered};
 use crate::membership::seed_table::{SeedTable, asked};
 use crate::testing::*;
+
+/// A set of hosts, with one bit for each.
+pub(super) type Hosts = u8;
+
+pub(super) const fn contains(hosts: Hosts, host: usize) -> bool {
+    hosts & (1 << host) != 0
+}
 
 /// A view on its way to a free process.
 #[derive(Clone, Debug)]
@@ -41,31 +47,30 @@ pub(super) struct World {
     /// Clusters in which somebody may act.
     pub(super) acting: Vec<ClusterId>,
     /// The largest token with which somebody could act so far, and its cluster.
-    pub(super) newest: Option<(Token, ClusterId)>,
+    pub(super) largest_used: Option<(Token, ClusterId)>,
     /// Whether a cluster acted with a fencing token no larger than another cluster had used.
-    pub(super) went_back: bool,
+    pub(super) token_went_back: bool,
     /// Whether an incarnation that came later could act.
     pub(super) has_later_acted: bool,
-    ids: u32,
-    pub(super) code: u64,
+    incarnations: u32,
+    fingerprint: u64,
 }
 
 impl Hash for World {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.code.hash(state);
+        self.fingerprint.hash(state);
     }
 }
 
 impl PartialEq for World {
     fn eq(&self, other: &Self) -> bool {
-        self.code == other.code
+        self.fingerprint == other.fingerprint
     }
 }
 
 impl fmt::Debug for World {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let served: Vec<_> =
-            self.processes.iter().map(|p| p.service.as_ref().map(|s| s.view.token())).collect();
+        let served: Vec<_> = self.processes.iter().map(|p| p.view().map(|view| view.token())).collect();
         write!(f, "tick {}, serving {served:?}, acting {:?}", self.tick, self.acting)
     }
 }
@@ -85,13 +90,13 @@ impl World {
     /// All processes in one cluster, past its startup grace period. Each has just heard the others.
     pub(super) fn in_one_cluster(setting: &Setting) -> Self {
         let mut world = Self::new(setting);
-        let spans = setting.first.unwrap_or(setting.spans);
+        let timeouts = setting.first_cluster.unwrap_or(setting.timeouts);
         let everybody_else = (1 << setting.seeds.len()) - 2;
-        assert!(world.found(&Setting { spans, ..setting.clone() }, 0, everybody_else), "they are free");
+        assert!(world.found(&Setting { timeouts, ..setting.clone() }, 0, everybody_else), "they are free");
         while !world.invitations.is_empty() {
             world.install(0);
         }
-        world.tick += spans.1;
+        world.tick += timeouts.removal;
         world.began = world.tick;
         let all = 0..world.processes.len();
         for (who, by) in all.clone().flat_map(|who| all.clone().map(move |by| (who, by))) {
@@ -104,19 +109,19 @@ impl World {
     }
 
     fn draw_id(&mut self, host: usize) -> MemberId {
-        self.ids += 1;
+        self.incarnations += 1;
         let mut bytes = [0xff; 16];
         bytes[0] = numbered(host);
-        bytes[1..5].copy_from_slice(&self.ids.to_be_bytes());
+        bytes[1..5].copy_from_slice(&self.incarnations.to_be_bytes());
         MemberId::from_bytes(bytes)
     }
 
     pub(super) fn is_free(&self, who: usize) -> bool {
-        self.processes[who].service.is_none()
+        self.processes[who].member.is_none()
     }
 
-    pub(super) fn service_mut(&mut self, who: usize) -> &mut Service {
-        Arc::make_mut(&mut self.processes[who]).service.as_mut().expect("a member")
+    pub(super) fn member_mut(&mut self, who: usize) -> &mut MemberState {
+        Arc::make_mut(&mut self.processes[who]).member.as_mut().expect("a member")
     }
 
     pub(super) const fn wait(&mut self) -> bool {
@@ -138,10 +143,10 @@ impl World {
         if who == by {
             return false;
         }
-        let Some(service) = &asking.service else { return false };
-        answering.services().any(|(id, other)| {
-            let is_same = other.view.cluster() == service.view.cluster();
-            is_same && service.view.contains(id) && other.view.contains(&asking.me.id)
+        let Some(member) = &asking.member else { return false };
+        answering.memberships().any(|(id, other)| {
+            let is_same = other.view.cluster() == member.view.cluster();
+            is_same && member.view.contains(id) && other.view.contains(&asking.me.id)
         })
     }
 
@@ -150,57 +155,56 @@ impl World {
         let now = at(self.tick);
         let mut answering = Process::clone(&self.processes[by]);
         let asking = Arc::make_mut(&mut self.processes[who]);
-        let service = asking.service.as_mut().expect("a member");
-        let is_same = |other: &Service| other.view.cluster() == service.view.cluster();
-        match (&mut answering.service, &mut answering.old_service) {
+        let member = asking.member.as_mut().expect("a member");
+        let is_same = |other: &MemberState| other.view.cluster() == member.view.cluster();
+        match (&mut answering.member, &mut answering.old_member) {
             (Some(other), _) if is_same(other) => {
-                service.exchange(now, &asking.me.id, &answering.me.id, other)
+                member.exchange(now, &asking.me.id, &answering.me.id, other)
             }
-            (_, Some((id, other))) => service.exchange(now, &asking.me.id, id, other),
+            (_, Some((id, other))) => member.exchange(now, &asking.me.id, id, other),
             _ => unreachable!("one of them serves the same cluster"),
         }
         self.processes[by] = Arc::new(answering);
         true
     }
 
-    /// What `who` knows after it asked the seeds at `tick` and those in the set `of` answered.
-    fn answers(&self, setting: &Setting, who: usize, of: u8, tick: u64) -> SeedTable {
+    /// What `who` knows after it asked the seeds at `tick` and got replies from `answering`.
+    fn answers(&self, setting: &Setting, who: usize, answering: Hosts, tick: u64) -> SeedTable {
         let mut seeds = SeedTable::new(&self.processes[who].me, "test", &setting.seeds, None);
-        for (host, process) in self.processes.iter().enumerate().filter(|(host, _)| of & 1 << host != 0) {
-            let asked = asked(at(tick), host);
-            seeds.hear(at(tick), &process.describe(setting, host, tick, asked));
+        for host in (0..self.processes.len()).filter(|host| contains(answering, *host)) {
+            seeds.hear(at(tick), &self.processes[host].describe(setting, host, tick, asked(at(tick), host)));
         }
         seeds
     }
 
     /// A member asks the seeds, and gives its view up if there is a reason.
-    pub(super) fn ask(&mut self, setting: &Setting, who: usize, of: u8) -> bool {
+    pub(super) fn ask(&mut self, setting: &Setting, who: usize, answering: Hosts) -> bool {
         let now = at(self.tick);
         let process = &self.processes[who];
         if setting.flaw == Flaw::NeverLetsGo {
             return false;
         }
-        let Some(service) = &process.service else { return false };
-        let seeds = self.answers(setting, who, of, self.tick);
-        let alone_for = service.isolation(now, &process.me.id).lasted(now);
-        abandon::reason(&process.facts(now, service), &seeds, true, alone_for).is_some()
-            && self.let_go(setting, who)
+        let Some(member) = &process.member else { return false };
+        let seeds = self.answers(setting, who, answering, self.tick);
+        let alone_for = member.isolation(now, &process.me.id).lasted(now);
+        abandon::reason(&process.facts(now, member), &seeds, true, alone_for).is_some()
+            && self.abandon_view(setting, who)
     }
 
-    pub(super) fn let_go(&mut self, setting: &Setting, who: usize) -> bool {
+    pub(super) fn abandon_view(&mut self, setting: &Setting, who: usize) -> bool {
         let id = self.draw_id(who);
-        Arc::make_mut(&mut self.processes[who]).let_go(at(self.tick), id, setting.flaw);
+        Arc::make_mut(&mut self.processes[who]).abandon_view(at(self.tick), id, setting.flaw);
         true
     }
 
     /// A free process founds a cluster with the free processes in the set `with`, if these are
     /// enough.
-    pub(super) fn found(&mut self, setting: &Setting, who: usize, with: u8) -> bool {
+    pub(super) fn found(&mut self, setting: &Setting, who: usize, with: Hosts) -> bool {
         let process = Arc::clone(&self.processes[who]);
         let mut founding = Bootstrap::default();
         // A seed waits for other seeds to bootstrap first. So run it twice: in the past, to start
         // that wait, and now, with the wait over and the others' join requests received.
-        let earlier = self.tick - 2 * setting.spans.0 - 1;
+        let earlier = self.tick - 2 * setting.timeouts.member - 1;
         let mut first = None;
         for tick in [earlier, self.tick] {
             let joiner = Joiner {
@@ -214,16 +218,17 @@ impl World {
             };
             assert_eq!(first, None, "nobody had asked it yet");
             first = founding.advance(at(tick), &joiner, &mut Rng::with_seed(1), &mut Outbox::default());
-            for (_, other) in self.processes.iter().enumerate().filter(|(host, _)| with & 1 << host != 0) {
+            for (_, other) in self.processes.iter().enumerate().filter(|(host, _)| contains(with, *host)) {
                 founding.handle_join(&other.me, &joiner.overrides);
             }
         }
         let Some(first) = first else { return false };
         let (view, startup_grace_ends) = (Arc::new(first.view), at(self.tick) + first.rest);
-        let ids: Vec<MemberId> = view.records().map(|m| m.id).filter(|id| *id != process.me.id).collect();
-        ids.into_iter().for_each(|id| self.invite(id, &view, startup_grace_ends));
-        let service = Service::new(at(self.tick), view, startup_grace_ends);
-        Arc::make_mut(&mut self.processes[who]).service = Some(service);
+        for other in view.records().filter(|other| other.id != process.me.id) {
+            self.invite(other.id, &view, startup_grace_ends);
+        }
+        let member = MemberState::new(at(self.tick), view, startup_grace_ends);
+        Arc::make_mut(&mut self.processes[who]).member = Some(member);
         true
     }
 
@@ -241,8 +246,8 @@ impl World {
     pub(super) fn install(&mut self, place: usize) -> bool {
         let Invitation { host, view, startup_grace_ends, .. } =
             Invitation::clone(&self.invitations.remove(place));
-        let service = Service::new(at(self.tick), view, startup_grace_ends);
-        Arc::make_mut(&mut self.processes[host]).service = Some(service);
+        let member = MemberState::new(at(self.tick), view, startup_grace_ends);
+        Arc::make_mut(&mut self.processes[host]).member = Some(member);
         self.drop_useless_invitations();
         true
     }
@@ -250,40 +255,44 @@ impl World {
     /// An incarnation serves one cluster, and a cluster without a majority never gets one again.
     fn drop_useless_invitations(&mut self) {
         let processes = &self.processes;
-        self.invitations.retain(|i| processes[i.host].me.id == i.id && processes[i.host].service.is_none());
-        let before = self.invitations.clone();
-        self.invitations.retain(|i| is_alive(&i.view, processes, &before));
+        self.invitations.retain(|i| processes[i.host].me.id == i.id && processes[i.host].member.is_none());
+        self.invitations = self.invitations.iter().filter(|i| self.is_alive(&i.view)).cloned().collect();
     }
 
     /// Whether a majority of `view` serves its cluster, or may yet begin to.
     pub(super) fn is_alive(&self, view: &View) -> bool {
-        is_alive(view, &self.processes, &self.invitations)
+        let is_same = |other: &Arc<View>| other.cluster() == view.cluster();
+        let is_invited = |id: &MemberId| self.invitations.iter().any(|i| i.id == *id && is_same(&i.view));
+        view.is_majority(|id| {
+            let process = self.processes.iter().find(|p| p.me.id == *id);
+            process.is_some_and(|p| p.view().is_some_and(is_same) || is_invited(id))
+        })
     }
 
     /// Works out who may act, and what makes this state different from others.
     pub(super) fn settle(&mut self, setting: &Setting) {
         self.drop_useless_invitations();
         self.acting.clear();
-        let services = self.processes.iter().flat_map(|process| process.services());
-        for (id, service) in services.filter(|(id, service)| service.may_act(at(self.tick), id, setting.flaw))
+        let memberships = self.processes.iter().flat_map(|process| process.memberships());
+        for (id, member) in memberships.filter(|(id, member)| member.may_act(at(self.tick), id, setting.flaw))
         {
-            let (token, cluster) = (service.view.token(), service.view.cluster());
+            let (token, cluster) = (member.view.token(), member.view.cluster());
             if !self.acting.contains(&cluster) {
                 self.acting.push(cluster);
             }
-            let (largest, by) = self.newest.unwrap_or((token, cluster));
+            let (largest, by) = self.largest_used.unwrap_or((token, cluster));
             self.has_later_acted |= number_of_incarnation(id) > setting.seeds.len();
-            self.went_back |= by != cluster && token <= largest;
+            self.token_went_back |= by != cluster && token <= largest;
             if token >= largest {
-                self.newest = Some((token, cluster));
+                self.largest_used = Some((token, cluster));
             }
         }
-        self.encode(setting);
+        self.fingerprint = self.compute_fingerprint(setting);
     }
 
     /// Whether two members have different views with one number.
     pub(super) fn has_two_views(&self) -> bool {
-        let views = || self.processes.iter().filter_map(|p| p.service.as_ref()).map(|service| &service.view);
+        let views = || self.processes.iter().filter_map(|p| p.view());
         let differ =
             |a: &View, b: &View| a.cluster() == b.cluster() && a.id() == b.id() && a.digest() != b.digest();
         views().any(|a| views().any(|b| differ(a, b)))
@@ -292,7 +301,7 @@ impl World {
     /// The number of processes that may act.
     pub(super) fn acting_processes(&self, setting: &Setting) -> usize {
         let may_act =
-            |p: &&Arc<Process>| p.services().any(|(id, s)| s.may_act(at(self.tick), id, setting.flaw));
+            |p: &&Arc<Process>| p.memberships().any(|(id, s)| s.may_act(at(self.tick), id, setting.flaw));
         self.processes.iter().filter(may_act).count()
     }
 }
@@ -301,13 +310,4 @@ impl World {
 fn number_of_incarnation(id: &MemberId) -> usize {
     let [_, a, b, c, d, ..] = *id.as_bytes();
     usize::try_from(u32::from_be_bytes([a, b, c, d])).expect("32 bits")
-}
-
-fn is_alive(view: &View, processes: &[Arc<Process>], invitations: &[Arc<Invitation>]) -> bool {
-    let is_invited =
-        |id: &MemberId| invitations.iter().any(|i| i.id == *id && i.view.cluster() == view.cluster());
-    view.is_majority(|id| {
-        let process = processes.iter().find(|p| p.me.id == *id);
-        process.is_some_and(|p| p.cluster() == Some(view.cluster()) || is_invited(id))
-    })
 }

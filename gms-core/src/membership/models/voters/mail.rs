@@ -11,10 +11,10 @@ use crate::testing::*;
 
 /// A message that was sent once and may arrive from then on.
 #[derive(Clone, Debug)]
-pub(in crate::membership::models) struct Envelope {
-    pub(in crate::membership::models) from: usize,
-    pub(in crate::membership::models) to: usize,
-    pub(in crate::membership::models) body: FrameBody,
+pub(crate) struct Envelope {
+    pub(crate) from: usize,
+    pub(crate) to: usize,
+    pub(crate) body: FrameBody,
 }
 
 impl Hash for Envelope {
@@ -50,7 +50,7 @@ impl World {
     }
 
     /// Drops announcements of decided views unless `spreads`, and rejections unless `refuses`.
-    pub(in crate::membership::models) fn withhold(&mut self, spreads: bool, refuses: bool) {
+    pub(crate) fn withhold(&mut self, spreads: bool, refuses: bool) {
         self.sent.retain(|(_, e)| match &e.body {
             FrameBody::Install(_) => spreads,
             FrameBody::Refused { .. } => refuses,
@@ -60,50 +60,46 @@ impl World {
 
     /// Drops messages that can no longer have an effect, so that the checker can merge states that
     /// differ only in such messages.
-    pub(super) fn forget_the_useless(&mut self) {
-        let mut sent = std::mem::take(&mut self.sent);
-        let is_answered = |e: &Envelope, all: &[(u64, Arc<Envelope>)], ballot: Ballot| {
-            all.iter().any(|(_, a)| {
-                let is_refusal = matches!(&a.body, FrameBody::Refused { ballot: b, .. } if *b == ballot);
-                is_refusal && a.from == e.to && a.to == e.from
-            })
+    pub(super) fn drop_obsolete_messages(&mut self) {
+        self.sent = self.sent.iter().filter(|(_, envelope)| self.may_matter(envelope)).cloned().collect();
+    }
+
+    fn may_matter(&self, e: &Envelope) -> bool {
+        let receiver = self.voter(e.to);
+        let held = receiver.view.id();
+        let is_refused = |asked: Ballot| {
+            let mut answers = self.sent().filter(|it| it.from == e.to && it.to == e.from);
+            answers.any(|it| matches!(&it.body, FrameBody::Refused { ballot, .. } if *ballot == asked))
         };
-        let all = sent.clone();
-        sent.retain(|(_, e)| {
-            let receiver = self.voter(e.to);
-            let held = receiver.view.id();
-            let wants_refusal =
-                |ballot| self.voter(e.from).proposer.is_at(ballot) && !is_answered(e, &all, ballot);
-            let promised = |ballot| receiver.acceptor.promised().map(|p| p.cmp(&ballot));
-            match &e.body {
-                _ if receiver.gone => false,
-                FrameBody::Promise { ballot, base, .. } => match promised(*ballot) {
-                    _ if *base != held => *base > held,
-                    None | Some(Ordering::Less) => true,
-                    Some(Ordering::Equal) => false,
-                    Some(Ordering::Greater) => wants_refusal(*ballot),
-                },
-                FrameBody::Prepare { ballot, change } => match promised(*ballot) {
-                    _ if change.base != held => change.base > held,
-                    Some(Ordering::Greater) => wants_refusal(*ballot),
-                    _ => receiver.acceptor.accepted().is_none_or(|a| a.ballot != *ballot),
-                },
-                FrameBody::Promised { base, .. }
-                | FrameBody::Accepted { base, .. }
-                | FrameBody::Refused { base, .. } => {
-                    let from = id(numbered(e.from));
-                    *base == held && receiver.proposer.awaits(&from, &e.body)
-                }
-                FrameBody::Install(Installation::Changes(changes)) => {
-                    changes.iter().any(|d| d.change.base >= held)
-                }
-                FrameBody::Installed { view } => {
-                    let awaited = receiver.departures.as_ref().is_some_and(|d| d.view().id() == *view);
-                    awaited && !receiver.holders.contains(&e.from)
-                }
-                _ => true,
+        let wants_refusal = |ballot| self.voter(e.from).proposer.is_at(ballot) && !is_refused(ballot);
+        let promised = |ballot| receiver.acceptor.promised().map(|p| p.cmp(&ballot));
+        match &e.body {
+            _ if receiver.gone => false,
+            FrameBody::Promise { ballot, base, .. } => match promised(*ballot) {
+                _ if *base != held => *base > held,
+                None | Some(Ordering::Less) => true,
+                Some(Ordering::Equal) => false,
+                Some(Ordering::Greater) => wants_refusal(*ballot),
+            },
+            FrameBody::Prepare { ballot, change } => match promised(*ballot) {
+                _ if change.base != held => change.base > held,
+                Some(Ordering::Greater) => wants_refusal(*ballot),
+                _ => receiver.acceptor.accepted().is_none_or(|a| a.ballot != *ballot),
+            },
+            FrameBody::Promised { base, .. }
+            | FrameBody::Accepted { base, .. }
+            | FrameBody::Refused { base, .. } => {
+                let from = id(numbered(e.from));
+                *base == held && receiver.proposer.awaits(&from, &e.body)
             }
-        });
-        self.sent = sent;
+            FrameBody::Install(Installation::Changes(changes)) => {
+                changes.iter().any(|d| d.change.base >= held)
+            }
+            FrameBody::Installed { view } => {
+                let awaited = receiver.departures.as_ref().is_some_and(|d| d.view().id() == *view);
+                awaited && !receiver.installed_by.contains(&e.from)
+            }
+            _ => true,
+        }
     }
 }

@@ -15,22 +15,22 @@ use crate::testing::*;
 
 /// One member: its votes, and its attempts to decide.
 #[derive(Clone)]
-pub(in crate::membership::models) struct Voter {
-    pub(in crate::membership::models) view: Arc<View>,
-    pub(in crate::membership::models) acceptor: Acceptor,
-    pub(in crate::membership::models) proposer: Proposer,
-    pub(in crate::membership::models) departures: Option<Departures>,
+pub(crate) struct Voter {
+    pub(crate) view: Arc<View>,
+    pub(crate) acceptor: Acceptor,
+    pub(crate) proposer: Proposer,
+    pub(crate) departures: Option<Departures>,
     /// Members that reported to have the view for which leavers wait.
-    pub(in crate::membership::models) holders: Vec<usize>,
+    pub(crate) installed_by: Vec<usize>,
     /// It has left and does nothing any more.
-    pub(in crate::membership::models) gone: bool,
+    pub(crate) gone: bool,
 }
 
 impl Hash for Voter {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let accepted = self.acceptor.accepted().map(|a| (a.ballot, a.digest));
         (self.view.digest(), self.acceptor.promised(), accepted, &self.proposer).hash(state);
-        (self.departures.is_some(), &self.holders, self.gone).hash(state);
+        (self.departures.is_some(), &self.installed_by, self.gone).hash(state);
     }
 }
 
@@ -42,13 +42,13 @@ impl fmt::Debug for Voter {
 }
 
 impl Voter {
-    pub(in crate::membership::models) fn new(view: &Arc<View>) -> Self {
+    pub(crate) fn new(view: &Arc<View>) -> Self {
         Self {
             view: Arc::clone(view),
             acceptor: Acceptor::default(),
             proposer: Proposer::default(),
             departures: None,
-            holders: Vec::new(),
+            installed_by: Vec::new(),
             gone: false,
         }
     }
@@ -77,9 +77,9 @@ impl Voter {
 
     pub(super) fn installed(&mut self, from: usize, view: ViewId, out: &mut Outbox) {
         let Some(departures) = self.departures.as_mut().filter(|d| d.view().id() == view) else { return };
-        if !self.holders.contains(&from) {
-            self.holders.push(from);
-            self.holders.sort_unstable();
+        if !self.installed_by.contains(&from) {
+            self.installed_by.push(from);
+            self.installed_by.sort_unstable();
         }
         let all_go = departures.handle_installed(id(numbered(from)), out);
         if all_go {

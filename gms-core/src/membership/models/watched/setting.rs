@@ -1,9 +1,6 @@
-//! The fixed parameters of the removal model: members, views, durations, and the injected bug
-//! (the "flaw") that the checker must find.
+//! The fixed parameters of the removal model: members, views, timeouts and injected bugs.
 //!
-//! The "victim" is the member that the others try to remove. Its lease rests on acks ("echoes")
-//! from the voters (the "holders" of seats), each valid for the member timeout T. A voter grants a
-//! removal vote ("fence") after the removal timeout R of silence.
+//! The *victim* is the member that the others try to remove.
 
 use super::{TICK, numbered};
 use crate::planted::Planted;
@@ -11,7 +8,7 @@ use crate::testing::*;
 
 /// A bug injected into the model. The production code is unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::membership::models) enum Flaw {
+pub(crate) enum Flaw {
     None,
     /// A voter does not record its acks, so it grants a fence without waiting for them to expire.
     EchoUnnoted,
@@ -31,36 +28,35 @@ pub(in crate::membership::models) enum Flaw {
 
 /// What does not change during a run.
 #[derive(Clone, Debug)]
-pub(in crate::membership::models) struct Setting {
+pub(crate) struct Setting {
     /// The views, each made by the change before it.
-    pub(in crate::membership::models) views: Vec<Arc<View>>,
+    pub(crate) views: Vec<Arc<View>>,
     /// The same with T as the victim's clock measures it.
-    pub(in crate::membership::models) views_of_victim: Vec<Arc<View>>,
-    pub(in crate::membership::models) changes: Vec<Arc<Change>>,
-    pub(in crate::membership::models) members: usize,
-    pub(in crate::membership::models) victim: usize,
-    pub(in crate::membership::models) proposer: usize,
+    pub(crate) views_of_victim: Vec<Arc<View>>,
+    pub(crate) changes: Vec<Arc<Change>>,
+    pub(crate) members: usize,
+    pub(crate) victim: usize,
+    pub(crate) proposer: usize,
     /// A member that is dead before anybody accepts the first change.
-    pub(in crate::membership::models) dies: Option<usize>,
-    /// T of the victim, in ticks of the others.
-    pub(in crate::membership::models) lapse: u64,
-    /// R, in ticks.
-    pub(in crate::membership::models) silence: u64,
+    pub(crate) dies: Option<usize>,
+    /// The member timeout T, for which an ack supports the victim's lease, in ticks of the others.
+    pub(crate) lease_ticks: u64,
+    /// The silence R after which a voter grants a removal vote.
+    pub(crate) removal_ticks: u64,
     /// Whether fences are asked for.
-    pub(in crate::membership::models) asks: bool,
+    pub(crate) asks: bool,
     /// Whether voters stop acking a deaf victim. Older releases do not.
-    pub(in crate::membership::models) skips_deaf: bool,
+    pub(crate) skips_deaf: bool,
     /// Whether a run is bounded. If so, the time and the number of datagrams belong to a state.
-    pub(in crate::membership::models) is_bounded: bool,
-    pub(in crate::membership::models) flaw: Flaw,
+    pub(crate) is_bounded: bool,
+    pub(crate) flaw: Flaw,
     /// Bugs injected into the production code.
-    pub(in crate::membership::models) planted: &'static [Planted],
+    pub(crate) planted: &'static [Planted],
 }
 
 impl Setting {
-    /// Three members with a seat, and `others` without one. T and R are in ticks; `lapse` is T on
-    /// the victim's clock.
-    pub(in crate::membership::models) fn new(others: u8, victim: usize, lapse: u64, silence: u64) -> Self {
+    /// Three members with a seat, and `others` without one.
+    pub(crate) fn new(others: u8, victim: usize, lease_ticks: u64, removal_ticks: u64) -> Self {
         let timing = |ticks: u64| Timing {
             member_timeout: TICK * u32::try_from(ticks).expect("few ticks"),
             check_timeout: TICK,
@@ -69,15 +65,15 @@ impl Setting {
         };
         let view = |ticks| Arc::new(view_with(3 + others, 3, timing(ticks)));
         Self {
-            views: vec![view(silence - 1)],
-            views_of_victim: vec![view(lapse)],
+            views: vec![view(removal_ticks - 1)],
+            views_of_victim: vec![view(lease_ticks)],
             changes: Vec::new(),
             members: usize::from(3 + others),
             victim,
             proposer: usize::from(victim == 0),
             dies: None,
-            lapse,
-            silence,
+            lease_ticks,
+            removal_ticks,
             asks: true,
             skips_deaf: false,
             is_bounded: false,
@@ -88,7 +84,7 @@ impl Setting {
 
     /// One more view, made by what `fill` puts into a change.
     #[must_use]
-    pub(in crate::membership::models) fn then(mut self, fill: impl FnOnce(&mut Change)) -> Self {
+    pub(crate) fn then(mut self, fill: impl FnOnce(&mut Change)) -> Self {
         let last = self.views.last().expect("there is a first view");
         let mut change = Change::empty(last, id(numbered(self.proposer)));
         fill(&mut change);
@@ -102,7 +98,7 @@ impl Setting {
 
     /// One more view, in which the dead member `old` has left its seat to `new`.
     #[must_use]
-    pub(in crate::membership::models) fn then_seat_passes(self, old: u8, new: u8) -> Self {
+    pub(crate) fn then_seat_passes(self, old: u8, new: u8) -> Self {
         let holder = Member { seat: Some(seed(old)), version: 1, ..member(new) };
         let mut setting = self.then(|change| {
             change.left.push(id(old));
@@ -121,11 +117,11 @@ impl Setting {
         self.views[number].is_holder(&id(numbered(who)))
     }
 
-    pub(in crate::membership::models) fn others(&self) -> impl Iterator<Item = usize> {
+    pub(crate) fn others(&self) -> impl Iterator<Item = usize> {
         (0..self.members).filter(|who| *who != self.victim)
     }
 
-    pub(super) fn ticks_of_silence(&self) -> Duration {
+    pub(super) fn removal_timeout(&self) -> Duration {
         self.views[0].timing().removal_silence()
     }
 }
