@@ -12,13 +12,20 @@ use crate::harness::Hit;
 pub(super) const MILD_LOSS: u8 = 2;
 
 /// The cluster under some faults.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Conditions<'a> {
     pub(super) faults: Vec<&'a Fault>,
-    /// Each list of seeds that may have applied, and how many of `faults` had begun by its end.
-    pub(super) lists: Vec<(Holders, usize)>,
+    /// Each list of voters that may have applied.
+    pub(super) lists: Vec<VoterList>,
     /// The round's clients. `None` if the members run the job themselves.
     pub(super) workload: Option<Workload>,
+}
+
+#[derive(Debug)]
+pub(super) struct VoterList {
+    pub(super) places: Holders,
+    /// How many of the faults had begun by its end.
+    pub(super) faults: usize,
 }
 
 impl Conditions<'_> {
@@ -62,10 +69,9 @@ impl Conditions<'_> {
     /// other.
     fn can_own(&self, place: usize) -> bool {
         !self.has(|fault| *fault == Fault::Drain(place))
-            && self.lists.iter().all(|(list, faults)| {
-                let then =
-                    Conditions { faults: self.faults[..*faults].into(), lists: Vec::new(), workload: None };
-                then.is_with_majority(place, list)
+            && self.lists.iter().all(|list| {
+                let then = Self { faults: self.faults[..list.faults].into(), ..Self::default() };
+                then.is_with_majority(place, &list.places)
             })
     }
 
@@ -85,13 +91,10 @@ impl Conditions<'_> {
         let mut majorities =
             (0_usize..1 << seeds.len()).filter(|bits| bits.count_ones() as usize > list.len() / 2);
         majorities.any(|bits| {
-            let group = || {
-                (0..seeds.len())
-                    .filter(move |seat| bits >> seat & 1 == 1)
-                    .map(|seat| seeds[seat])
-                    .chain([place])
-            };
-            group().all(|from| self.runs(from) && group().all(|to| from == to || self.reaches(from, to)))
+            let chosen = (0..seeds.len()).filter(|index| bits & (1_usize << index) != 0);
+            let group: Vec<usize> = chosen.map(|index| seeds[index]).chain([place]).collect();
+            let reaches_all = |from: usize| group.iter().all(|to| from == *to || self.reaches(from, *to));
+            group.iter().all(|from| self.runs(*from) && reaches_all(*from))
         })
     }
 

@@ -142,15 +142,8 @@ impl Follower {
         };
         let running = line.map(|line| cluster.start(place, &name, &line)).transpose()?;
         let process = running.map(Service::new).unwrap_or_default();
-        Ok(Self {
-            name,
-            place,
-            has_fallback,
-            history: History::default(),
-            serving: serves.then(Vec::new),
-            process,
-            lists,
-        })
+        let serving = serves.then(Vec::new);
+        Ok(Self { name, place, has_fallback, history: History::default(), serving, process, lists })
     }
 
     pub(super) fn has_list(&self) -> bool {

@@ -15,7 +15,7 @@
 
 use std::ops::Range;
 
-use super::conditions::Conditions;
+use super::conditions::{Conditions, VoterList};
 use super::replicas::{Holders, LAG, is_lost};
 use super::report::{CLIENTS, Check, DEATHS, INTACT, RECOVERING, Report, Verdict};
 use super::stalls::STALLED;
@@ -43,7 +43,7 @@ pub(super) struct Phase {
 }
 
 /// The faults and commands since the cluster was last fully healthy.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Record {
     pub(super) t: u64,
     /// How many seeds there were at the start.
@@ -62,27 +62,19 @@ pub(super) struct Record {
 impl Record {
     pub(super) fn new(t: u64, seeds: usize, start: u64) -> Self {
         let phases = vec![Phase { change: start..start, faults: Vec::new() }];
-        Self {
-            t,
-            seeds,
-            voters: Vec::new(),
-            trusts_dns: false,
-            workload: None,
-            phases,
-            moved: Vec::new(),
-            pause: 0,
-        }
+        Self { t, seeds, phases, ..Self::default() }
     }
 
     /// Returns the check that applies in a phase, with its time limit or the reason why there is
     /// none.
     pub(super) fn promise(&self, phase: usize) -> (Check, Result<u64, &'static str>) {
         let (now, so_far) = (self.conditions(phase..phase + 1), self.conditions(0..phase + 1));
-        // Lost packets cost retransmissions, and a new seed list delays removals for 1.25 T.
+        let first_voters = || so_far.lists[0].places.iter().flatten();
+        let has_new_voters = so_far.lists.iter().any(|list| !list.places.iter().flatten().eq(first_voters()));
+        // Lost packets cost retransmissions, and a new seed list delays removals for 1.25 T. Replicas
+        // change their list after a fault, so that can delay only a second fault's removal.
         let is_slowed = so_far.has(|fault| matches!(fault, Fault::Loss(..) | Fault::ChangeSeeds))
-            // Replicas change their list after a fault, so that can delay only a second fault's removal.
-            || (so_far.lists.iter().any(|(list, _)| !list.iter().flatten().eq(so_far.lists[0].0.iter().flatten()))
-                && so_far.has(|fault| fault != so_far.faults[0]));
+            || (has_new_voters && so_far.has(|fault| fault != so_far.faults[0]));
         let is_intact = (0..HOSTS).any(|place| so_far.can_work(place));
         let (check, limit) = match (now.has(|fault| !fault.is_instant()), is_intact && !is_slowed) {
             (true, true) => (Check::OwnerUnderFault, INTACT),
@@ -90,12 +82,11 @@ impl Record {
             (false, true) => (Check::OwnerAfterHealing, INTACT),
             (false, false) => (Check::RecoveryAfterHealing, RECOVERING),
         };
-        // The array is [member, outer watchdog, inner watchdog, program]. A watchdog is a
-        // *guardian*.
+        // The member runs, but its program or a guardian (watchdog process) is frozen.
         let hangs = |fault: &Fault| matches!(fault, Fault::Signal(_, [Hit::Nothing, below @ ..]) if below.contains(&Hit::Stop));
-        let needs_founding = now.lists.iter().any(|(list, _)| is_lost(list));
+        let needs_founding = now.lists.iter().any(|list| is_lost(&list.places));
         let mut voters =
-            now.lists[0].0.iter().flatten().filter(|place| !self.voters.is_empty() || **place < SEEDS);
+            now.lists[0].places.iter().flatten().filter(|place| !self.voters.is_empty() || **place < SEEDS);
         let time = (limit + self.workload.map_or(0, |_| CLIENTS)) * self.t + PROGRAM_START + self.pause;
         let limit = if now.has(hangs) {
             Err("a running member's program or guardian was frozen")
@@ -125,7 +116,7 @@ impl Record {
         let (since, list) = self.voters.iter().rfind(|(since, _)| *since <= end)?;
         let delay = since.checked_sub(self.phases[phase].change.end)?;
         let mut then = self.conditions(phase..phase + 1);
-        then.lists = vec![(list.clone(), then.faults.len())];
+        then.lists = vec![VoterList { places: list.clone(), faults: then.faults.len() }];
         // A list that appears at once may be older than the fault, and a lost seat is no agreement.
         let is_agreed = delay > self.t / 10 && !list.contains(&None);
         (is_agreed && list.iter().flatten().any(|place| then.can_work(*place))).then_some(delay)
@@ -139,10 +130,12 @@ impl Record {
         let (mut faults, mut lists) = (Vec::new(), Vec::new());
         for phase in phases {
             faults.extend(&self.phases[phase].faults);
-            lists.extend(self.voters_in(phase).map(|list| (list.clone(), faults.len())));
+            let faults = faults.len();
+            lists.extend(self.voters_in(phase).cloned().map(|places| VoterList { places, faults }));
         }
         if self.voters.is_empty() {
-            lists.extend(seeds.map(|seeds| ((0..seeds).map(Some).collect(), faults.len())));
+            let fixed = seeds.map(|count| (0..count).map(Some).collect::<Holders>());
+            lists.extend(fixed.map(|places| VoterList { places, faults: faults.len() }));
         }
         Conditions { faults, lists, workload: self.workload }
     }
@@ -197,9 +190,8 @@ impl Judge<'_> {
                 }
                 report.add(check, verdict);
             }
-            for stint in
-                self.stints.iter().filter(|it| it.first < end && stopped_at(it) >= phase.change.start)
-            {
+            let is_in_phase = |it: &&Stint| it.first < end && stopped_at(it) >= phase.change.start;
+            for stint in self.stints.iter().filter(is_in_phase) {
                 report.add(Check::Undisturbed, self.undisturbed(index, stint, end));
             }
         }
@@ -236,10 +228,8 @@ impl Judge<'_> {
         }
         // A short phase without a gap proves nothing: the old owner may only have been using up its
         // lease.
-        if longest.is_none()
-            && time.end < time.start + limit.min(INTACT * self.record.t)
-            && time.end < self.end
-        {
+        let is_short = time.end < time.start + limit.min(INTACT * self.record.t);
+        if longest.is_none() && is_short && time.end < self.end {
             doubt = doubt.or(Some(TOO_SHORT));
         }
         let waited = longest.unwrap_or(0) as f64 / self.record.t as f64;
@@ -269,15 +259,14 @@ impl Judge<'_> {
     fn undisturbed(&self, phase: usize, stint: &Stint, end: u64) -> Verdict {
         let (so_far, at) = (self.record.conditions(0..phase + 1), stopped_at(stint));
         let (cut, brief) = (self.brief_cut(phase), self.record.t * BRIEF / 100);
+        let has_move = so_far.has(|fault| matches!(fault, Fault::Move(_)));
         if self.record.claim() == Some(Claim::BusyLock) {
             Verdict::Exempt("the holders of a busy lock stop by themselves")
         } else if so_far.is_client_hit(stint.place) {
             Verdict::Exempt("the client or its path was hit")
         } else if so_far.members(stint.place).into_iter().any(|member| so_far.is_hit(member)) {
             Verdict::Exempt("the owner's member or program was killed, frozen, drained or removed")
-        } else if self.record.moved.contains(&stint.token)
-            && so_far.has(|fault| matches!(fault, Fault::Move(_)))
-        {
+        } else if has_move && self.record.moved.contains(&stint.token) {
             Verdict::Exempt("an operator moved the job")
         } else if !so_far.can_keep(stint.place) && self.record.workload.is_some() {
             Verdict::Exempt("one of the client's members was out of reach, or had lost its majority")

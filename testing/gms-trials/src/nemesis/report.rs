@@ -213,9 +213,8 @@ impl Report {
 
     /// Fails a run that has excused most deaths, because it proves little.
     pub(super) fn require_judged_deaths(&mut self) {
-        if let Some((judged, all)) =
-            self.deaths().filter(|(judged, all)| *all >= DEATHS_MIN && judged * 2 <= *all)
-        {
+        let Some((judged, all)) = self.deaths() else { return };
+        if all >= DEATHS_MIN && judged * 2 <= all {
             self.add_finding(&format!("only {judged} of {all} deaths were judged"));
         }
     }

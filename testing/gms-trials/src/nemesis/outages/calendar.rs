@@ -10,8 +10,6 @@
 //!
 //! A log or a notice must report each slot that did not run. But a report alone excuses nothing: an
 //! injected outage, an operator's command or the job's options must also explain the loss.
-//!
-//! All times are in nanoseconds: since 1970 for slots, and on the boot clock for everything else.
 
 mod accounts;
 mod in_memory;
@@ -27,10 +25,13 @@ use std::time::{Duration, UNIX_EPOCH};
 use self::notices::Notice;
 use self::orders::Orders;
 use self::run_log::{Fields, Logged};
-use self::timetable::{Edit, Timetable};
+use self::timetable::{Edit, Timetable, WallTime};
 use super::crontab::{LONGEST_RUN, Policy, RUN_TIMEOUT, START_WITHIN, STOP_TIMEOUT, period, role};
 use crate::harness::{Writes, nanos};
 use crate::nemesis::report::{Check, Report, Verdict};
+
+/// Nanoseconds of the boot clock, which no injected clock fault changes.
+type BootTime = u64;
 
 const SECOND: u64 = 1_000_000_000;
 /// The tolerance for a line's timestamp. It allows for a clock that is being adjusted.
@@ -50,7 +51,7 @@ pub(super) const KINDS: [&str; 7] = [
 #[derive(Clone, Debug)]
 struct Span {
     round: u64,
-    time: Range<u64>,
+    time: Range<BootTime>,
     cause: Cause,
 }
 
@@ -66,31 +67,31 @@ pub(super) enum Cause {
 pub(in crate::nemesis) struct Calendar {
     jobs: BTreeMap<String, Job>,
     /// The wall clock when the boot clock was 0.
-    booted: u64,
+    booted: WallTime,
     /// The margin around an outage. A run that was due or ended this close to one may be affected.
     slack: u64,
     /// Whether the member timeout is so short that a busy machine may make an owner lose its job.
-    pub(super) is_hurried: bool,
+    pub(super) has_short_timeout: bool,
     /// The start of the checked period. Earlier slots need not run.
-    begins: u64,
+    begins: WallTime,
     outages: Vec<Span>,
     /// The part of each outage until its hosts were started again.
-    pub(super) downtimes: Vec<Range<u64>>,
+    pub(super) downtimes: Vec<Range<BootTime>>,
     /// The hosts that lost their state directory or stayed down, each with that outage's downtime.
-    pub(super) lost_hosts: Vec<(String, Range<u64>)>,
+    pub(super) lost_hosts: Vec<(String, Range<BootTime>)>,
     /// When a host ran the older build.
-    older: Vec<Range<u64>>,
+    older: Vec<Range<BootTime>>,
     /// The host whose clock is a little behind, and since when.
-    pub(super) slow_clock: Option<(String, u64)>,
+    pub(super) slow_clock: Option<(String, BootTime)>,
     /// How far such a clock is behind.
     pub(super) lag: u64,
     /// Each version (*edition*) of the crontab, and the moment after which no run may use an older
     /// one.
-    editions: Vec<(u64, u64)>,
+    editions: Vec<(u64, BootTime)>,
     /// The periods in which a host was drained, and so must start no run.
-    drains: Vec<(String, Range<u64>)>,
+    drains: Vec<(String, Range<BootTime>)>,
     /// When a hung run last wrote.
-    pub(super) hung_at: u64,
+    pub(super) hung_at: BootTime,
     pub(super) writes: Writes,
 }
 
@@ -98,15 +99,15 @@ pub(in crate::nemesis) struct Calendar {
 struct Job {
     policy: Policy,
     timetable: Timetable,
-    slots: BTreeMap<u64, Slot>,
+    slots: BTreeMap<WallTime, Slot>,
     /// The run that began last.
     newest: Run,
-    began_at: u64,
+    began_at: BootTime,
     orders: Orders,
     notices: Vec<Notice>,
     /// For each new cluster that started without the job's state, the last time that it does not
     /// cover.
-    foundings: BTreeSet<u64>,
+    foundings: BTreeSet<WallTime>,
 }
 
 #[derive(Debug, Default)]
@@ -114,7 +115,7 @@ struct Slot {
     is_manual: bool,
     attempts: Vec<Attempt>,
     /// When a hook first received a notice about it.
-    noticed_at: Option<u64>,
+    noticed_at: Option<BootTime>,
     /// The attempt that a notice names, or 0. Its program may never have begun.
     noticed_attempt: u32,
     /// The logged results. This is a set, because a new owner logs the latest result again.
@@ -135,8 +136,8 @@ enum Outcome {
 struct Attempt {
     number: u32,
     host: String,
-    began: u64,
-    last_line: u64,
+    began: BootTime,
+    last_line: BootTime,
     hangs: bool,
     end: Option<End>,
 }
@@ -147,11 +148,15 @@ enum End {
     Failure,
 }
 
-/// The token, slot and attempt of a run.
-type Run = (u64, u64, u32);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+struct Run {
+    token: u64,
+    time: WallTime,
+    attempt: u32,
+}
 
 /// The result of checking a line: the violation, if any, or `None` if it can't be parsed.
-type Followed = Option<Result<(), &'static str>>;
+type Checked = Option<Result<(), &'static str>>;
 
 impl Calendar {
     pub(super) fn new(policies: &[Policy], booted: u64, slack: u64) -> Self {
@@ -160,55 +165,60 @@ impl Calendar {
             (role(number), Job { policy: *policy, timetable, ..Job::default() })
         };
         let jobs = policies.iter().enumerate().map(job).collect();
-        Self { jobs, booted, slack, begins: u64::MAX, ..Self::default() }
+        Self { jobs, booted: WallTime(booted), slack, begins: WallTime(u64::MAX), ..Self::default() }
+    }
+
+    const fn boot_time(&self, time: WallTime) -> BootTime {
+        time.0.saturating_sub(self.booted.0)
     }
 
     /// Every time from this moment on has to be accounted for.
-    pub(super) const fn begin(&mut self, at: u64) {
+    pub(super) fn begin(&mut self, at: BootTime) {
         self.begins = self.booted + at;
     }
 
-    pub(super) fn add_outage(&mut self, round: u64, time: Range<u64>, cause: Cause) {
+    pub(super) fn add_outage(&mut self, round: u64, time: Range<BootTime>, cause: Cause) {
         self.outages.push(Span { round, time, cause });
     }
 
-    pub(super) fn begin_older_build(&mut self, at: u64) {
+    pub(super) fn begin_older_build(&mut self, at: BootTime) {
         self.older.push(at.saturating_sub(self.slack)..u64::MAX);
     }
 
-    pub(super) fn end_older_build(&mut self, at: u64) {
+    pub(super) fn end_older_build(&mut self, at: BootTime) {
         self.older.iter_mut().for_each(|time| time.end = time.end.min(at));
     }
 
     /// Records that all hosts have had this edition of the crontab since `at`.
-    pub(super) fn add_edition(&mut self, edition: u64, at: u64) {
+    pub(super) fn add_edition(&mut self, edition: u64, at: BootTime) {
         self.editions.push((edition, at + self.patience()));
     }
 
     /// Records the start of a rollout that sets the job's period to `seconds`, or `removes` its
     /// line.
-    pub(super) fn begin_change(&mut self, job: usize, seconds: u64, removes: bool, at: u64) {
+    pub(super) fn begin_change(&mut self, job: usize, seconds: u64, removes: bool, at: BootTime) {
         let (now, job) = (self.booted + at, self.job(job));
         // The new schedule also applies to slots that are waiting for an unfinished run.
-        let is_open = job.slots.get(&job.newest.1).is_some_and(|slot| !slot.is_over());
-        let start = if is_open { now.min(job.timetable.after(job.newest.1)) } else { now };
-        job.timetable.edits.push(Edit { time: start..u64::MAX, period: seconds * SECOND, removes });
+        let is_open = job.slots.get(&job.newest.time).is_some_and(|slot| !slot.is_over());
+        let start = if is_open { now.min(job.timetable.after(job.newest.time)) } else { now };
+        let time = start..WallTime(u64::MAX);
+        job.timetable.edits.push(Edit { time, period: seconds * SECOND, removes });
     }
 
     /// Records that the job's owner has the new line. Adds a margin, because a new schedule skips
     /// its first times.
-    pub(super) fn end_change(&mut self, job: usize, at: u64) {
+    pub(super) fn end_change(&mut self, job: usize, at: BootTime) {
         let end = self.booted + at + self.patience();
         if let Some(edit) = self.job(job).timetable.edits.last_mut() {
             edit.time.end = end;
         }
     }
 
-    pub(super) fn drain(&mut self, host: String, at: u64) {
+    pub(super) fn drain(&mut self, host: String, at: BootTime) {
         self.drains.push((host, at + self.slack..u64::MAX));
     }
 
-    pub(super) fn undrain(&mut self, at: u64) {
+    pub(super) fn undrain(&mut self, at: BootTime) {
         if let Some((_, time)) = self.drains.last_mut() {
             time.end = time.end.min(at.saturating_sub(PRECISION));
         }
@@ -228,31 +238,31 @@ impl Calendar {
     }
 
     /// When this slot could first start: it was due, and no hung run blocked it.
-    fn ready_at(&self, job: &Job, time: u64) -> u64 {
+    fn ready_at(&self, job: &Job, time: WallTime) -> BootTime {
         let attempts = job.slots.range(..=time).flat_map(|(_, slot)| &slot.attempts);
         let hung = attempts.rev().find(|attempt| attempt.hangs);
-        hung.map_or(0, |attempt| attempt.last_line).max(time.saturating_sub(self.booted))
+        hung.map_or(0, |attempt| attempt.last_line).max(self.boot_time(time))
     }
 
     /// How long this time may have waited for its start while nothing was down.
-    fn wait_of(&self, job: &Job, time: u64) -> u64 {
-        self.booted + self.ready_at(job, time) - time + self.patience()
+    fn wait_of(&self, job: &Job, time: WallTime) -> u64 {
+        (self.booted + self.ready_at(job, time)).0 - time.0 + self.patience()
     }
 
     /// The causes of the outages that cover the whole interval, within `slack`.
-    fn outages_over(&self, from: u64, until: u64) -> impl Iterator<Item = Cause> {
+    fn outages_over(&self, from: BootTime, until: BootTime) -> impl Iterator<Item = Cause> {
         let covers =
             move |span: &&Span| span.time.start <= from + self.slack && until <= span.time.end + self.slack;
         self.outages.iter().filter(covers).map(|span| span.cause)
     }
 
-    fn is_in_outage(&self, from: u64, until: u64) -> bool {
+    fn is_in_outage(&self, from: BootTime, until: BootTime) -> bool {
         self.outages_over(from, until).next().is_some()
     }
 
     /// Checks the next line from a program or hook. The shared file has them in their true order.
     pub(super) fn add_line(&mut self, line: &str, report: &mut Report) {
-        match self.follow(line, report).unwrap_or(Err("makes no sense")) {
+        match self.check_line(line, report).unwrap_or(Err("makes no sense")) {
             Ok(()) => self.writes.in_turn += 1,
             Err(fault) => {
                 self.writes.wrong += 1;
@@ -261,7 +271,7 @@ impl Calendar {
         }
     }
 
-    fn follow(&mut self, line: &str, report: &mut Report) -> Followed {
+    fn check_line(&mut self, line: &str, report: &mut Report) -> Checked {
         let words: Vec<&str> = line.split_whitespace().collect();
         let at = nanos(Duration::try_from_secs_f64(words.first()?.parse().ok()?).ok()?);
         match words[1..] {
@@ -271,36 +281,37 @@ impl Calendar {
                 if let [until] = until {
                     time = time.max(self.jobs.get(role)?.timetable.newest_at(slot_of(until)?));
                 }
-                let notice = Notice { at, time, attempt, outcome: outcome.into(), code: code.into(), count };
-                self.jobs.get_mut(role)?.add_notice(notice);
+                let job = self.jobs.get_mut(role)?;
                 report.count(&format!("notice {outcome}"));
+                let (outcome, exit_code) = (outcome.into(), code.into());
+                job.add_notice(Notice { received_at: at, time, attempt, outcome, exit_code, count });
             }
             [what, role, time, token, attempt, manual, edition, host] => {
-                let run = (token.parse().ok()?, slot_of(time)?, attempt.parse().ok()?);
+                let run = Run::parse(time, token, attempt)?;
                 if what == "begin" {
-                    let origin = (edition.parse().ok()?, host);
-                    return self.follow_start(at, role, run, manual.parse().ok()?, origin);
+                    let (is_manual, edition) = (manual.parse().ok()?, edition.parse().ok()?);
+                    return self.check_start(at, role, run, is_manual, edition, host);
                 }
                 if what == "hang" {
                     self.hung_at = at;
                 }
-                return self.jobs.get_mut(role)?.follow_work(at, what, run, report);
+                return self.jobs.get_mut(role)?.check_work(at, what, run, report);
             }
             _ => return None,
         }
         Some(Ok(()))
     }
 
-    /// `origin` is the edition of the run's crontab, and its host.
-    fn follow_start(
+    fn check_start(
         &mut self,
-        at: u64,
+        at: BootTime,
         role: &str,
         run: Run,
         is_manual: bool,
-        origin: (u64, &str),
-    ) -> Followed {
-        let (job, time, (edition, host)) = (self.jobs.get_mut(role)?, run.1, origin);
+        edition: u64,
+        host: &str,
+    ) -> Checked {
+        let (time, due, job) = (run.time, self.boot_time(run.time), self.jobs.get_mut(role)?);
         let attempt = Attempt { host: host.into(), began: at, last_line: at, ..Attempt::default() };
         let order = job.begin(run, is_manual, attempt);
         // A notice of missed times may have named this run before it began.
@@ -311,10 +322,9 @@ impl Calendar {
         let is_late = self.booted + at > time + nanos(START_WITHIN) + self.slack;
         let is_slow = self.slow_clock.as_ref().is_some_and(|(slow, since)| slow == host && *since < at);
         let is_early_there = is_slow && self.booted + at + PRECISION < time + self.lag;
-        let is_paused = job.orders.forbid(time.saturating_sub(self.booted));
         let faults = [
             (is_manual && manual_runs > job.orders.requests, "is a manual run that nobody asked for"),
-            (!is_manual && is_paused, "ran although its job was paused"),
+            (!is_manual && job.orders.forbid(due), "ran although its job was paused"),
             (is_outdated, "comes from an old crontab"),
             (is_drained, "comes from a drained host"),
             (self.booted + at + PRECISION < time, "began before its time"),
@@ -346,7 +356,7 @@ impl Calendar {
                 let (job, mut time) = (self.jobs.get_mut(&role)?, slot_of(&before)?);
                 let mut left = count;
                 while left > 0 {
-                    time = job.timetable.newest_at(time.checked_sub(1)?);
+                    time = job.timetable.before(time)?;
                     let slot = job.slots.entry(time).or_default();
                     // During an edit, the count may refer to the old or the new schedule.
                     if slot.attempt() > 0 && job.timetable.is_optional(job.timetable.after(time), 0) {
@@ -367,15 +377,16 @@ impl Calendar {
 
     /// Lists the runs that were due by `at` and have not ended. Running a later slot counts as
     /// catching up.
-    pub(super) fn behind(&self, at: u64) -> impl Iterator<Item = String> {
+    pub(super) fn behind(&self, at: BootTime) -> impl Iterator<Item = String> {
         self.jobs.iter().filter_map(move |(role, job)| {
-            let (due, newest) = (job.timetable.newest_at(self.booted + at), job.newest.1);
+            let (due, newest) = (job.timetable.newest_at(self.booted + at), job.newest.time);
             let has_run = job.slots.range(due..).any(|(_, slot)| !slot.is_manual && slot.is_over());
             if due >= self.begins && !has_run {
                 // Don't wait for a slot that a pause or an edit excuses. The final check counts
                 // that excuse.
                 let wait = self.wait_of(job, due);
-                if !job.orders.excuse(due - self.booted, wait) && job.timetable.edit_at(due, wait).is_none() {
+                let met_a_pause = job.orders.excuse(self.boot_time(due), wait);
+                if !met_a_pause && job.timetable.edit_at(due, wait).is_none() {
                     return Some(describe(role, due));
                 }
             }
@@ -391,12 +402,12 @@ impl Calendar {
     }
 
     /// Accounts for each time that was due by `end`, for each manual run, and for each notice.
-    pub(super) fn judge(&mut self, end: u64, report: &mut Report) {
+    pub(super) fn judge(&mut self, end: BootTime, report: &mut Report) {
         let times = self.begins..=self.booted + end;
         for job in self.jobs.values_mut() {
-            let mut time = job.timetable.after(self.begins - 1);
+            let mut time = job.timetable.after(WallTime(self.begins.0 - 1));
             // A notice may also count times after the end.
-            while time <= job.notices.iter().map(|notice| notice.time).fold(*times.end(), u64::max) {
+            while time <= job.notices.iter().map(|notice| notice.time).fold(*times.end(), WallTime::max) {
                 job.slots.entry(time).or_default();
                 time = job.timetable.after(time);
             }
@@ -405,7 +416,7 @@ impl Calendar {
         for (role, job) in &self.jobs {
             for (time, slot) in &job.slots {
                 if times.contains(time) && (slot.is_manual || job.timetable.has(*time)) {
-                    self.judge_time(role, job, (*time, slot), report);
+                    self.judge_time(role, job, *time, slot, report);
                 }
             }
             for notice in job.notices.iter().filter(|it| times.contains(&it.time) && !self.is_true(job, it)) {
@@ -416,7 +427,7 @@ impl Calendar {
         }
     }
 
-    fn judge_time(&self, role: &str, job: &Job, (time, slot): (u64, &Slot), report: &mut Report) {
+    fn judge_time(&self, role: &str, job: &Job, time: WallTime, slot: &Slot, report: &mut Report) {
         let broken = |fault| Verdict::Broken(format!("{} {fault}", describe(role, time)));
         report.round = self.round_of(time);
         match self.account_for(job, time, slot) {
@@ -427,13 +438,14 @@ impl Calendar {
             Err(fault) => report.add(Check::Schedule, broken(fault)),
         }
         // `account_for` has already judged the slots that left no trace.
-        let was_owed = slot.attempt() > 0 || (slot.is_named() && !self.is_edited_away(job, time, slot));
+        let was_owed =
+            slot.attempt() > 0 || (slot.is_reported_lost() && !self.is_edited_away(job, time, slot));
         if job.policy.has_hook && !slot.has_succeeded() && was_owed {
-            report.add_notice(self.judge_silence(job, time, slot).unwrap_or_else(broken));
+            report.add_notice(self.judge_hook(job, time, slot).unwrap_or_else(broken));
         }
     }
 
-    fn round_of(&self, time: u64) -> u64 {
+    fn round_of(&self, time: WallTime) -> u64 {
         let near = self.outages.iter().find(|outage| self.booted + outage.time.end >= time);
         near.or_else(|| self.outages.last()).map_or(0, |outage| outage.round)
     }
@@ -442,20 +454,21 @@ impl Calendar {
 impl Job {
     /// Notes the start of a run, and checks that it may follow the one before.
     fn begin(&mut self, run: Run, is_manual: bool, attempt: Attempt) -> Result<(), &'static str> {
-        let (token, time, number) = run;
+        let Run { token, time, attempt: number } = run;
         let (slot, before) = (self.slots.entry(time).or_default(), self.newest);
         (self.newest, self.began_at, slot.is_manual) = (run, attempt.began, is_manual);
         slot.attempts.push(Attempt { number, ..attempt });
         first_of(&[
-            (token < before.0, "has a smaller token than the run before"),
-            (time < before.1, "goes back to an earlier time"),
-            (time == before.1 && number <= before.2, "repeats a time without a higher attempt"),
+            (token < before.token, "has a smaller token than the run before"),
+            (time < before.time, "goes back to an earlier time"),
+            (time == before.time && number <= before.attempt, "repeats a time without a higher attempt"),
             (!is_manual && !self.timetable.has(time), "has a time that is not in the schedule"),
         ])
     }
 
-    fn follow_work(&mut self, at: u64, what: &str, run: Run, report: &mut Report) -> Followed {
-        let attempt = self.slots.get_mut(&run.1)?.attempts.iter_mut().rfind(|it| it.number == run.2)?;
+    fn check_work(&mut self, at: BootTime, what: &str, run: Run, report: &mut Report) -> Checked {
+        let attempt =
+            self.slots.get_mut(&run.time)?.attempts.iter_mut().rfind(|it| it.number == run.attempt)?;
         attempt.last_line = at;
         match what {
             "end" => attempt.end = Some(End::Success),
@@ -484,12 +497,18 @@ impl Job {
         if notice.attempt > slot.attempt() {
             // The cluster granted an attempt whose program never began. That still fulfils a manual
             // request.
-            self.began_at = notice.at;
+            self.began_at = notice.received_at;
             slot.is_manual = !self.timetable.has(notice.time);
         }
         slot.noticed_attempt = slot.noticed_attempt.max(notice.attempt);
         self.notices.push(notice);
         self.match_notices();
+    }
+}
+
+impl Run {
+    fn parse(time: &str, token: &str, attempt: &str) -> Option<Self> {
+        Some(Self { token: token.parse().ok()?, time: slot_of(time)?, attempt: attempt.parse().ok()? })
     }
 }
 
@@ -508,7 +527,7 @@ impl Slot {
     }
 
     /// Whether GMS has said that it did not finish.
-    fn is_named(&self) -> bool {
+    fn is_reported_lost(&self) -> bool {
         self.noticed_at.is_some() || self.results.iter().any(|it| !matches!(it, Outcome::Finished { .. }))
     }
 
@@ -549,12 +568,12 @@ fn first_of(faults: &[(bool, &'static str)]) -> Result<(), &'static str> {
     faults.iter().find(|(is_there, _)| *is_there).map_or(Ok(()), |(_, fault)| Err(*fault))
 }
 
-fn slot_of(time: &str) -> Option<u64> {
-    humantime::parse_rfc3339(time).ok()?.duration_since(UNIX_EPOCH).ok().map(nanos)
+fn slot_of(time: &str) -> Option<WallTime> {
+    humantime::parse_rfc3339(time).ok()?.duration_since(UNIX_EPOCH).ok().map(nanos).map(WallTime)
 }
 
-fn describe(role: &str, slot: u64) -> String {
-    format!("{role} of {}", humantime::format_rfc3339(UNIX_EPOCH + Duration::from_nanos(slot)))
+fn describe(role: &str, slot: WallTime) -> String {
+    format!("{role} of {}", humantime::format_rfc3339(UNIX_EPOCH + Duration::from_nanos(slot.0)))
 }
 
 #[cfg(test)]

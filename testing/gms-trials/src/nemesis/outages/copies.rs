@@ -29,7 +29,8 @@ const KEEPS: &str = "No job loses its pause, its counts or a due time";
 const NAMED: &str = "Status names each job that is held back, and one command lets it run";
 const UNDECIDED: &str = "too few hosts have the job, and too few have removed it";
 
-/// The number of jobs. A crontab is modelled as a `u8`, with one bit for each job.
+/// A set of jobs, such as those of a crontab, with one bit for each.
+type JobSet = u8;
 const JOBS: usize = 8;
 /// This job is on all hosts at first, and gets paused.
 const PAUSED: usize = 0;
@@ -51,8 +52,8 @@ const STEPS: [Step; 5] =
 /// The jobs that a host has, and those that it has removed.
 #[derive(Clone, Copy, Default, Debug)]
 struct Host {
-    has: u8,
-    removed: u8,
+    has: JobSet,
+    removed: JobSet,
 }
 
 /// A model of the hosts' files and their history.
@@ -61,9 +62,9 @@ struct Copies {
     hosts: [Host; 3],
     /// The last state of each renamed host, under its old name.
     away: Vec<Host>,
-    ever_removed: u8,
+    ever_removed: JobSet,
     /// Each file that a host has had.
-    files: Vec<u8>,
+    files: Vec<JobSet>,
 }
 
 /// What the judge remembers of a job from one step to the next.
@@ -79,8 +80,12 @@ struct Job {
     is_held_back: bool,
 }
 
+const fn contains(set: JobSet, job: usize) -> bool {
+    set & (1 << job) != 0
+}
+
 impl Copies {
-    fn set(&mut self, place: usize, file: u8, has_new_name: bool) {
+    fn set(&mut self, place: usize, file: JobSet, has_new_name: bool) {
         let host = &mut self.hosts[place];
         if has_new_name {
             self.away.push(std::mem::take(host));
@@ -91,16 +96,15 @@ impl Copies {
     }
 
     fn has(&self, job: usize) -> bool {
-        self.hosts.iter().any(|host| host.has >> job & 1 == 1)
+        self.hosts.iter().any(|host| contains(host.has, job))
     }
 
-    /// Returns `true` if the job must run, `false` if it must not, and `None` if GMS promises
-    /// neither.
-    fn promise(&self, job: usize) -> Option<bool> {
+    /// Returns `false` if the job must not run, and `None` if GMS promises neither.
+    fn must_run(&self, job: usize) -> Option<bool> {
         let all = || self.hosts.iter().chain(&self.away);
-        let count = |set: fn(&Host) -> u8| all().filter(|host| set(host) >> job & 1 == 1).count();
+        let count = |set: fn(&Host) -> JobSet| all().filter(|host| contains(set(host), job)).count();
         let (having, removers) = (count(|host| host.has), count(|host| host.removed));
-        if self.ever_removed >> job & 1 == 0 || 2 * having > all().count() {
+        if !contains(self.ever_removed, job) || 2 * having > all().count() {
             return self.has(job).then_some(true);
         }
         (removers >= having).then_some(false)
@@ -122,7 +126,10 @@ impl Outages {
         // Some hosts have lines of their own. In a quarter of the rounds, the files have little in
         // common.
         let (common, own) = (rng.u8(..), if rng.u8(..4) == 0 { u8::MAX } else { rng.u8(..) & rng.u8(..) });
-        ALL.into_iter().for_each(|place| copies.set(place, common ^ own & rng.u8(..) | 1 << PAUSED, false));
+        for place in ALL {
+            let differences = own & rng.u8(..);
+            copies.set(place, (common ^ differences) | (1 << PAUSED), false);
+        }
         self.deploy(Step::Restart, &ALL, &copies, &mut jobs, &mut rng)?;
         self.order(0, &["jobs", "pause", &jobs[PAUSED].name])?;
         self.wait(1.0)?;
@@ -138,7 +145,7 @@ impl Outages {
             if hosts.start == 0 {
                 rng.shuffle(&mut places);
             }
-            let changed = rng.u8(..) & rng.u8(..) | 1 << rng.usize(..JOBS);
+            let changed = (rng.u8(..) & rng.u8(..)) | (1 << rng.usize(..JOBS));
             let file = match step {
                 Step::Edit => Some(copies.hosts[places[0]].has ^ changed),
                 Step::OlderFile | Step::OlderFileAndNewName => rng.choice(&copies.files).copied(),
@@ -173,7 +180,7 @@ impl Outages {
             self.site.stop(places, CLIENT..MEMBER)?;
         }
         for &place in places {
-            let file = Vec::from_iter((0..JOBS).filter(|job| copies.hosts[place].has >> job & 1 == 1));
+            let file = Vec::from_iter((0..JOBS).filter(|job| contains(copies.hosts[place].has, *job)));
             let lines: String = file.iter().map(|job| self.line_of(&jobs[*job].name)).collect();
             self.site.write_crontab(place, &lines)?;
             self.site.journal.note(&format!("  {step:?}: {} has {file:?}", self.site.hosts[place].name));
@@ -189,18 +196,19 @@ impl Outages {
     fn judge_jobs(&mut self, copies: &Copies, jobs: &mut [Job; JOBS]) -> Result<(), Failure> {
         let (start, names) = (now(), jobs.each_ref().map(|job| job.name.clone()));
         let listed = (0..JOBS).filter(|job| *job != PAUSED && copies.has(*job));
-        let (owed, others): (Vec<_>, _) = listed.partition(|job| copies.promise(*job) == Some(true));
+        let (owed, others): (Vec<_>, _) = listed.partition(|job| copies.must_run(*job) == Some(true));
         let [owed, others] = [owed, others].map(|jobs| Vec::from_iter(jobs.iter().map(|job| &*names[*job])));
         let late = self.idle(&owed, (RECOVERING + CLIENTS) as f64)?;
         let before = names.each_ref().map(|name| self.work_of(name));
         let (resting, roles) = (self.idle(&others, 1.0)?, self.ask::<Roles>(0, "roles"));
         for (index, job) in jobs.iter_mut().enumerate() {
-            let (name, promise, work) = (&*names[index], copies.promise(index), self.work_of(&names[index]));
+            let (name, must_run, work) =
+                (&*names[index], copies.must_run(index), self.work_of(&names[index]));
             // A job that hosts have removed may start anew.
-            job.is_paused &= promise == Some(true);
+            job.is_paused &= must_run == Some(true);
             let rests = work == job.stopped_at.unwrap_or(before[index]);
-            job.stopped_at = (job.is_paused || promise == Some(false)).then_some(work);
-            match promise {
+            job.stopped_at = (job.is_paused || must_run == Some(false)).then_some(work);
+            match must_run {
                 _ if job.is_paused => self.judge(KEEPS, now(), rests, format!("{name} lost its pause")),
                 Some(true) if index == PAUSED => {}
                 Some(true) => self.judge(RUNS, start, !late.contains(&name), format!("{name} does not run")),
@@ -264,7 +272,7 @@ mod tests {
     #[test]
     fn old_names_count_among_the_hosts() {
         // Each step gives a host a file with the job or without it, and perhaps a new name.
-        for (steps, promise) in [
+        for (steps, must_run) in [
             (&[(0, 1, false)][..], Some(true)),
             (&[(0, 1, false), (1, 1, false), (2, 1, false), (0, 0, false)], Some(true)),
             (&[(0, 1, false), (1, 1, false), (0, 0, false)], Some(false)),
@@ -273,7 +281,7 @@ mod tests {
         ] {
             let mut copies = Copies::default();
             steps.iter().for_each(|(place, file, is_new)| copies.set(*place, *file, *is_new));
-            assert_eq!(copies.promise(0), promise, "{steps:?}");
+            assert_eq!(copies.must_run(0), must_run, "{steps:?}");
         }
     }
 }

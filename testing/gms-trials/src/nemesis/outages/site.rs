@@ -308,10 +308,8 @@ impl Site {
             for &place in places {
                 let host = &mut self.hosts[place];
                 host.start_at = None;
-                if next(host)
-                    .and_then(|unit| host.daemons[unit].take_if(|it| it.service.reap().is_some()))
-                    .is_some()
-                {
+                let Some(unit) = next(host) else { continue };
+                if host.daemons[unit].take_if(|it| it.service.reap().is_some()).is_some() {
                     stop_next(host);
                 }
             }

@@ -33,7 +33,8 @@ impl Nemesis {
         let stints = &self.hosts.cluster.turns.stints;
         let is_new = stint == 0 || stints[stint - 1].token != stints[stint].token;
         if let Some(workload) = self.workload.filter(|_| is_new) {
-            *self.report.turns.entry(workload.clients[stints[stint].place].0.language()).or_default() += 1;
+            let (worker, _) = workload.clients[stints[stint].place];
+            *self.report.turns.entry(worker.language()).or_default() += 1;
         }
     }
 

@@ -39,9 +39,8 @@ impl Nemesis {
         let title = if is_whole { AFTER_HEALING } else { UNDER_FAULTS };
         let view = self.current_view(place);
         let mut behind = Vec::new();
-        for (index, follower) in
-            self.followers.iter().enumerate().filter(|(_, it)| it.place == place && it.serving.is_none())
-        {
+        let local = self.followers.iter().enumerate().filter(|(_, it)| it.place == place);
+        for (index, follower) in local.filter(|(_, it)| it.serving.is_none()) {
             if view.is_none() {
                 self.report.add_follower(title, Verdict::Exempt("its member had no current list"));
             } else if follower.has_fallback && !is_whole {
@@ -53,10 +52,8 @@ impl Nemesis {
         let Some(view) = view else { return Ok(()) };
         let (asked, deadline) = (now(), self.after(1.0));
         loop {
-            for index in behind
-                .extract_if(.., |index| self.followers[*index].history.matches(&view))
-                .collect::<Vec<_>>()
-            {
+            let caught_up = behind.extract_if(.., |index| self.followers[*index].history.matches(&view));
+            for index in Vec::from_iter(caught_up) {
                 self.report.add_follower(title, Verdict::Held(0.0));
                 if is_whole {
                     self.followers[index].history.confirm();
@@ -74,10 +71,8 @@ impl Nemesis {
         // version.
         let has_stood = self.current_view(place).is_some_and(|newest| newest["token"] == view["token"]);
         for index in behind {
-            let late = format!(
-                "the follower {} lacks the list of view {}",
-                self.followers[index].name, view["view"]
-            );
+            let name = &self.followers[index].name;
+            let late = format!("the follower {name} lacks the list of view {}", view["view"]);
             let verdict = if has_stood { Verdict::Broken(late) } else { Verdict::Exempt("the view changed") };
             self.report.add_follower(title, verdict);
         }

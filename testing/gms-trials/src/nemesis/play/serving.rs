@@ -18,13 +18,12 @@ const KEEPS_ALL: &str = "A serving list keeps all members if all checks fail";
 
 impl Nemesis {
     pub(super) fn judge_serving(&mut self, is_whole: bool) -> Result<(), Failure> {
-        let all =
-            Vec::from_iter((0..self.followers.len()).filter(|it| self.followers[*it].serving.is_some()));
+        let all = self.serving_followers();
         if all.is_empty() {
             return Ok(());
         }
         if is_whole {
-            return self.fail_all_checks(&all);
+            return self.fail_all_checks();
         }
         for place in 0..HOSTS {
             let mut own = all.clone();
@@ -36,24 +35,28 @@ impl Nemesis {
         Ok(())
     }
 
+    fn serving_followers(&self) -> Vec<usize> {
+        (0..self.followers.len()).filter(|it| self.followers[*it].serving.is_some()).collect()
+    }
+
     /// Fails the checks in an order that changes with the round, and then lets all pass.
-    fn fail_all_checks(&mut self, followers: &[usize]) -> Result<(), Failure> {
+    fn fail_all_checks(&mut self) -> Result<(), Failure> {
         let mut order = Vec::from_iter(0..HOSTS);
         order.rotate_left(self.report.round as usize % HOSTS);
-        self.expect_serving(FOLLOWS_CHECKS, followers, &order)?;
+        self.expect_serving(FOLLOWS_CHECKS, &order)?;
         for lists in self.followers.iter_mut().filter_map(|it| it.serving.as_mut()) {
             lists.drain(..lists.len().saturating_sub(1));
         }
         for (step, place) in order.iter().enumerate() {
             self.set_health(*place, "failing")?;
             match &order[step + 1..] {
-                [] => self.expect_serving(KEEPS_ALL, followers, &order)?,
-                passing => self.expect_serving(FOLLOWS_CHECKS, followers, passing)?,
+                [] => self.expect_serving(KEEPS_ALL, &order)?,
+                passing => self.expect_serving(FOLLOWS_CHECKS, passing)?,
             }
         }
         for (step, place) in order.iter().enumerate() {
             self.set_health(*place, "passing")?;
-            self.expect_serving(FOLLOWS_CHECKS, followers, &order[..=step])?;
+            self.expect_serving(FOLLOWS_CHECKS, &order[..=step])?;
         }
         for follower in self.followers.iter().filter(|it| it.serving.iter().flatten().any(Vec::is_empty)) {
             let finding = format!("health checks emptied the list of the follower {}", follower.name);
@@ -64,11 +67,9 @@ impl Nemesis {
 
     /// Sets the tag of a check. A real one would add processes, which the faults would take for the job.
     fn set_health(&mut self, place: usize, verdict: &str) -> Result<(), Failure> {
-        let deadline = self.after(super::STUCK);
+        let (deadline, tag) = (self.after(super::STUCK), format!("gms.health={verdict}"));
         // After a stall of the machine, a member may refuse for a moment.
-        while let Err(failure) =
-            self.hosts.cluster.gms(place, &["tag", "set", &format!("gms.health={verdict}")])
-        {
+        while let Err(failure) = self.hosts.cluster.gms(place, &["tag", "set", &tag]) {
             if now() > deadline {
                 return Err(failure);
             }
@@ -77,15 +78,10 @@ impl Nemesis {
         Ok(())
     }
 
-    fn expect_serving(
-        &mut self,
-        title: &'static str,
-        followers: &[usize],
-        places: &[usize],
-    ) -> Result<(), Failure> {
+    fn expect_serving(&mut self, title: &'static str, places: &[usize]) -> Result<(), Failure> {
         let mut names = Vec::from_iter(places.iter().copied().map(name));
         names.sort();
-        self.await_serving(title, followers.to_vec(), &names, |_| true)
+        self.await_serving(title, self.serving_followers(), &names, |_| true)
     }
 
     fn judge_serving_at(&mut self, place: usize, followers: Vec<usize>) -> Result<(), Failure> {

@@ -9,7 +9,7 @@
 //! cluster may never learn of it, and repeats the run. Such a case gets an *excuse*: the report
 //! counts it as not judged, rather than as passed.
 
-use super::{Attempt, Calendar, Cause, End, Job, Outcome, PRECISION, SECOND, Slot};
+use super::{Attempt, BootTime, Calendar, Cause, End, Job, Outcome, PRECISION, SECOND, Slot, WallTime};
 use crate::harness::nanos;
 use crate::nemesis::outages::crontab::{LONGEST_RUN, RETRY_DELAY, START_WITHIN};
 
@@ -24,11 +24,13 @@ pub(super) const REMOVED: &str = "a time that was still open when its line was r
 const SHORT_TIMEOUT: &str =
     "a run that was cut short or late without an outage, with a member timeout below 3 s";
 
-/// A slot's outcome and its excuse, if it needs one. An error describes a violation.
-pub(super) type Account = Result<(&'static str, Option<&'static str>), &'static str>;
+type Excuse = &'static str;
+pub(super) type Violation = &'static str;
+/// A slot's outcome and its excuse, if it needs one.
+pub(super) type Account = Result<(&'static str, Option<Excuse>), Violation>;
 
 impl Calendar {
-    pub(super) fn account_for(&self, job: &Job, time: u64, slot: &Slot) -> Account {
+    pub(super) fn account_for(&self, job: &Job, time: WallTime, slot: &Slot) -> Account {
         slot.check_results(slot.has_succeeded())?;
         let excuse = self.check_attempts(job, slot)?;
         let (kind, other) = match slot.attempts.last() {
@@ -49,7 +51,7 @@ impl Calendar {
 
     /// Checks that each attempt was allowed to end as it did, and to be repeated. Returns any
     /// excuse.
-    fn check_attempts(&self, job: &Job, slot: &Slot) -> Result<Option<&'static str>, &'static str> {
+    fn check_attempts(&self, job: &Job, slot: &Slot) -> Result<Option<Excuse>, Violation> {
         let (policy, mut excuse, mut failures, mut cuts) = (job.policy, None, 0, 0);
         for (index, attempt) in slot.attempts.iter().enumerate() {
             let (at, next) = (attempt.last_line, slot.attempts.get(index + 1));
@@ -69,7 +71,7 @@ impl Calendar {
                     } else if self.was_lost_in_a_stop(attempt) {
                         LOST_WITH_ITS_HOST
                     } else {
-                        self.unless_older(at, "ran again after it had finished")?
+                        self.excuse_older_build(at, "ran again after it had finished")?
                     });
                 }
             } else if attempt.has_failed(policy) {
@@ -90,8 +92,8 @@ impl Calendar {
                 let is_needless = causes.iter().all(|cause| *cause == Cause::StopOfOne && outlasts_a_stop);
                 // If the run was neither retried nor reported, `account_for_loss` reports that
                 // worse violation.
-                if is_needless && (next.is_some() || slot.is_named()) {
-                    excuse = self.unless_hurried("was cut short needlessly")?;
+                if is_needless && (next.is_some() || slot.is_reported_lost()) {
+                    excuse = self.excuse_short_timeout("was cut short needlessly")?;
                 }
                 cuts += u32::from(!is_planned);
                 if next.is_some() && cuts >= policy.attempts() {
@@ -117,7 +119,7 @@ impl Calendar {
             && !slot.logged_retries.contains(&attempt.number)
     }
 
-    fn account_for_failure(&self, job: &Job, time: u64, slot: &Slot, last: &Attempt) -> Account {
+    fn account_for_failure(&self, job: &Job, time: WallTime, slot: &Slot, last: &Attempt) -> Account {
         let failures = slot.attempts.iter().filter(|attempt| attempt.has_failed(job.policy)).count();
         if failures > job.policy.retries as usize {
             return Ok((if last.end.is_some() { "failed" } else { "timed out" }, None));
@@ -126,7 +128,7 @@ impl Calendar {
         // An outage may have delayed the retry until `latest`.
         let outages = self.outages.iter().filter(|outage| outage.time.start <= retry_at + self.slack);
         let latest = outages.map(|outage| outage.time.end).fold(retry_at, u64::max) + self.slack;
-        let newer = job.slots.range(time + 1..).next().map_or(u64::MAX, |(newer, _)| *newer);
+        let newer = job.slots.range(time + 1..).next().map_or(WallTime(u64::MAX), |(newer, _)| *newer);
         let mut over_at = job.timetable.after(time).min(newer);
         if job.policy.has_start_within && !slot.is_manual {
             over_at = over_at.min(time + nanos(START_WITHIN));
@@ -145,8 +147,8 @@ impl Calendar {
     }
 
     /// Accounts for a slot that never began, or whose last attempt was cut short.
-    fn account_for_loss(&self, job: &Job, time: u64, slot: &Slot) -> Account {
-        let (due, next) = (time - self.booted, job.timetable.after(time) - self.booted);
+    fn account_for_loss(&self, job: &Job, time: WallTime, slot: &Slot) -> Account {
+        let (due, next) = (self.boot_time(time), self.boot_time(job.timetable.after(time)));
         let ready = self.ready_at(job, time);
         let wait = self.wait_of(job, time);
         let met_a_pause = !slot.is_manual && job.orders.excuse(due, wait);
@@ -154,7 +156,7 @@ impl Calendar {
         if self.is_edited_away(job, time, slot) {
             return Ok(("edited away", None));
         }
-        if !slot.is_named() {
+        if !slot.is_reported_lost() {
             let unknown = "is unknown: it never finished";
             return match edit {
                 _ if slot.attempt() == 0 && job.timetable.is_removed(time) => Ok(("removed", None)),
@@ -162,7 +164,7 @@ impl Calendar {
                 _ if slot.attempt() > 0 => Err(unknown),
                 _ if job.orders.excuse(due, 0) => Ok(("paused", None)),
                 None if !met_a_pause => Err(unknown),
-                _ => Ok(("missed", Some(self.unless_older(due, unknown)?))),
+                _ => Ok(("missed", Some(self.excuse_older_build(due, unknown)?))),
             };
         }
         let granted = slot.attempt().max(slot.noticed_attempt);
@@ -187,29 +189,29 @@ impl Calendar {
         if granted > 0 || is_held_up_until(due + nanos(START_WITHIN)) {
             return Ok((kind, None));
         }
-        Ok((kind, self.unless_hurried("was skipped needlessly")?))
+        Ok((kind, self.excuse_short_timeout("was skipped needlessly")?))
     }
 
-    pub(super) fn is_edited_away(&self, job: &Job, time: u64, slot: &Slot) -> bool {
+    pub(super) fn is_edited_away(&self, job: &Job, time: WallTime, slot: &Slot) -> bool {
         slot.attempt() == 0 && !slot.is_manual && job.timetable.is_optional(time, self.wait_of(job, time))
     }
 
     /// Whether the job was removed while this slot was open. A removed job loses its open run and
     /// its notices.
-    pub(super) fn met_a_removal(&self, job: &Job, time: u64, slot: &Slot) -> bool {
+    pub(super) fn met_a_removal(&self, job: &Job, time: WallTime, slot: &Slot) -> bool {
         let lasted =
-            slot.attempts.last().map_or(0, |last| (self.booted + last.last_line).saturating_sub(time));
+            slot.attempts.last().map_or(0, |last| (self.booted + last.last_line).0.saturating_sub(time.0));
         let wait = self.wait_of(job, time).max(lasted + self.patience());
         job.timetable.edit_at(time, wait).is_some_and(|edit| edit.removes)
     }
 
-    pub(super) fn unless_older(&self, at: u64, fault: &'static str) -> Result<&'static str, &'static str> {
+    pub(super) fn excuse_older_build(&self, at: BootTime, fault: Violation) -> Result<Excuse, Violation> {
         if self.older.iter().any(|time| time.contains(&at)) { Ok(OLDER_BUILD) } else { Err(fault) }
     }
 
     /// Excuses `fault` if the member timeout is so short that a busy machine can make an owner lose
     /// its job.
-    const fn unless_hurried(&self, fault: &'static str) -> Result<Option<&'static str>, &'static str> {
-        if self.is_hurried { Ok(Some(SHORT_TIMEOUT)) } else { Err(fault) }
+    const fn excuse_short_timeout(&self, fault: Violation) -> Result<Option<Excuse>, Violation> {
+        if self.has_short_timeout { Ok(Some(SHORT_TIMEOUT)) } else { Err(fault) }
     }
 }

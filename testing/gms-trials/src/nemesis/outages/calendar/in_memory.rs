@@ -11,7 +11,7 @@
 use std::io;
 use std::path::Path;
 
-use super::{Attempt, Calendar, Job, Outcome, Slot, describe, slot_of};
+use super::{Attempt, Calendar, Job, Outcome, Run, Slot, WallTime, describe};
 use crate::harness::{ROLE, RUNS, nanos};
 use crate::nemesis::report::{Check, Report, Verdict};
 use crate::nemesis::workload::PERIOD;
@@ -59,7 +59,7 @@ fn read_files(folder: &Path) -> io::Result<(String, String)> {
 fn read(logs: &str, runs: &str) -> Result<Job, (String, &'static str)> {
     let parse = |line: &str| {
         let [time, token, attempt] = line.split(' ').collect::<Vec<_>>()[..] else { return None };
-        Some((token.parse().ok()?, slot_of(time)?, attempt.parse().ok()?))
+        Run::parse(time, token, attempt)
     };
     let (mut job, mut calendar) = (Job::default(), Calendar::default());
     job.timetable.step = nanos(PERIOD);
@@ -77,7 +77,7 @@ fn read(logs: &str, runs: &str) -> Result<Job, (String, &'static str)> {
 }
 
 impl Job {
-    fn account_by_log(&self, time: u64, is_newest: bool) -> Result<&'static str, &'static str> {
+    fn account_by_log(&self, time: WallTime, is_newest: bool) -> Result<&'static str, &'static str> {
         let nothing = Slot::default();
         let slot = self.slots.get(&time).unwrap_or(&nothing);
         let result = match Vec::from_iter(&slot.results)[..] {
@@ -101,7 +101,7 @@ impl Job {
     }
 
     /// A founding excuses only the times after the old cluster's last result.
-    fn is_before_founding(&self, time: u64) -> bool {
+    fn is_before_founding(&self, time: WallTime) -> bool {
         let next = self.foundings.range(time..).next();
         next.is_some_and(|until| self.slots.range(time..=*until).all(|(_, later)| later.results.is_empty()))
     }
@@ -124,7 +124,7 @@ mod tests {
         let line = |fields| format!(r#"{{"fields":{{"role":"job","run":{fields}}}}}"#) + "\n";
         let logs: String = logged.iter().map(line).collect();
         let job = read(&logs.replace('@', "1970-01-01T00:00:"), &runs).map_err(|(_, fault)| fault)?;
-        job.account_by_log(2 * SECOND, false)
+        job.account_by_log(WallTime(2 * SECOND), false)
     }
 
     #[test]

@@ -263,7 +263,7 @@ fn no_retry_repeats_only_after_a_planned_stop() {
 fn only_an_outage_cuts_a_run_short() {
     let cut = Story { lines: &[&[FIRST[0]], &RETRY], ..Story::with(|it| it.has_finish_timeout = true) };
     cut.breaks("cut short needlessly");
-    Story { operate: Some(|it| it.is_hurried = true), ..cut }.is_excused("a run that was cut short");
+    Story { operate: Some(|it| it.has_short_timeout = true), ..cut }.is_excused("a run that was cut short");
     let stopped = Story { outage: Some((6, 9, Cause::StopOfOne)), ..cut };
     stopped.breaks("cut short needlessly");
     Story { policy: Policy::default(), ..stopped }.holds();
