@@ -203,6 +203,40 @@ def address_reused_by(lab: Lab, finder: str) -> None:
     stay_apart(lab, *two_sites(lab, finder))
 
 
+@scenario("auto", "never")
+def strangers_restart(lab: Lab, reunite: str) -> None:
+    """Staging lists one address of production, and its replicas return one after another."""
+    lab.flags += f" --reunite {reunite}"
+    production, staging = two_sites(lab, "younger")
+    lab.heal()
+    token = production[0].get("view")["token"]
+    lab.lose(*staging)
+    [first] = restart(lab, staging[:1])
+    until("the reason", lambda: "another site" in sh(f"gms status {first.at} 2>&1 || true"))
+    used = lab.turns()[-1].token
+    staging = [first, *restart(lab, staging[1:])]
+    lab.settle(without=production)
+    until("staging's owner", lambda: lab.turns()[-1].token > used)
+    assert production[0].get("view")["token"] == token
+    stay_apart(lab, production, staging)
+
+
+@scenario("diskless", "0.1.6")
+def lone_founder_restarts(lab: Lab, how: str) -> None:
+    """Its --join or its release keeps it apart. It restarts as status advises, and names no lease."""
+    lab.found(3)
+    if how == "diskless":
+        lab.flags, lab.dns.private = "", {4: [1, 4]}
+    [founder] = start_behind_cut(lab, "gms" if how == "diskless" else "bin/gms-0.1.6")
+    lab.heal()
+    until("both reports", lambda: sum("second_cluster" in it.problems() for it in lab.live) > 1)
+    lab.holds("two clusters", lambda: len(founder.get("view")["members"]) == 1, 2 * T)
+    lab.stop(founder)
+    lab.dns.private = {}
+    restart(lab, [founder])
+    one_owner(lab)
+
+
 @scenario()
 def reunite_never(lab: Lab) -> None:
     lab.flags += " --reunite never"
@@ -301,6 +335,27 @@ def nightly(lab: Lab, script: str, flags: str = "") -> tuple[Side, Side]:
     spawn("tick", f"env TZ=UTC gms lead tick {second[0].at} {flags} --schedule", *job)
     until("the second schedule", lambda: progress(second[0]).get("next_ms"))
     return voters, second
+
+
+@scenario("pause", "retry", "notice")
+def returning_voters_bring_their(lab: Lab, what: str) -> None:
+    """They lose power, and return to find only the second cluster."""
+    flags = f"--retries 1 --retry-delay {15 * T}s" if what == "retry" else ""
+    voters, [second] = nightly(lab, "test -e mended", flags)
+    [slot] = written("runs")
+    if what == "pause":
+        sh(f"gms jobs pause tick {voters[0].at}")
+    lab.lose(*voters)
+    Path("mended").touch()
+    lab.heal()
+    restart(lab, voters)
+    if what == "pause":
+        until("the pause", lambda: "paused" in sh(f"gms status {second.at} || true"))
+    elif what == "retry":
+        until("the second attempt", lambda: written("runs") == [slot, slot])
+    else:
+        until("the notice", lambda: slot in written("notices"))
+    lab.settle()
 
 
 @scenario("run", "retry", "notice")

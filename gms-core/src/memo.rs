@@ -267,6 +267,8 @@ pub(crate) struct InheritedSnapshot {
     pub(crate) has_acted: bool,
     /// Whether this cluster's schedules have taken the place of the inherited ones.
     pub(crate) is_outdated: bool,
+    /// The newest epoch that a majority is known to have stored.
+    established_epoch: Option<u64>,
 }
 
 impl InheritedSnapshot {
@@ -276,6 +278,9 @@ impl InheritedSnapshot {
 
     pub(crate) fn follow(&mut self, view: &View, has_lease: bool, is_restoring: bool) {
         self.has_acted |= has_lease;
+        if self.established_epoch != Some(view.epoch) && (has_lease || view.is_established()) {
+            self.established_epoch = Some(view.epoch);
+        }
         self.is_outdated |= view.has_own_schedules() || has_lease && !is_restoring;
     }
 
@@ -305,7 +310,12 @@ impl InheritedSnapshot {
         // Until this member gets a lease, the previous cluster's leases may still be running.
         let still_binding = if self.has_acted { None } else { inherited };
         let older_grace = still_binding.map_or(Duration::ZERO, |snapshot| snapshot.rest);
-        let own = is_own.then(|| Schedules::of(newest, me, view, vote.map(|(_, ballot)| ballot)));
+        let mut own = is_own.then(|| Schedules::of(newest, me, view, vote.map(|(_, ballot)| ballot)));
+        // The next cluster may start below a lift that few voters have stored. Its schedules must outrank these.
+        //= docs/protocol.md#rp-24
+        if let Some((own, epoch)) = own.as_mut().zip(self.established_epoch) {
+            own.token = Token(epoch + newest.number());
+        }
         //= docs/protocol.md#rp-25
         let lease = (self.has_acted && view.seeds().has_personal_seat())
             .then(|| LastLease { cluster: view.cluster(), token: view.token() });
@@ -367,5 +377,21 @@ mod tests {
         let is_intact =
             |it: Memo| Memo::decode(&it.encode())?.schedules.map(|it| it.speaks_for(&holder, &view));
         assert_eq!([memo, as_read_by_older].map(is_intact), [Some(true), Some(false)]);
+    }
+
+    #[test]
+    //= docs/protocol.md#rp-24
+    fn schedules_rank_below_a_lift_until_it_is_established() {
+        let (mut view, mut inherited) = (view_of(3), InheritedSnapshot::default());
+        inherited.follow(&view, true, false);
+        let before = view.token();
+        view.epoch += 4_500_000;
+        let tokens = |inherited: &InheritedSnapshot| {
+            let snapshot = inherited.next(&member(0), &view, None, true).unwrap();
+            (snapshot.token, snapshot.schedules.unwrap().token)
+        };
+        assert_eq!(tokens(&inherited), (view.token(), before));
+        inherited.follow(&view, true, false);
+        assert_eq!(tokens(&inherited), (view.token(), view.token()));
     }
 }

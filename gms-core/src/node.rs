@@ -514,7 +514,11 @@ impl Node {
         member.admission.members_max = self.members_max;
         member.early_warning = EarlyWarning::new(self.is_followed, self.needs_handshakes);
         member.heritage = InheritedSnapshot::new(self.last_snapshot.take());
-        if let Some(until) = self.replica.as_mut().and_then(|replica| replica.enter(&member.facts)) {
+        if let Some(until) = self
+            .replica
+            .as_mut()
+            .and_then(|replica| replica.enter(&member.facts, member.heritage.snapshot.as_ref()))
+        {
             member.delay_lease(until);
         }
         self.phase = Phase::InView(Box::new(member));

@@ -267,6 +267,10 @@ faults! {
     NoLift,
     /// rp-27: the older cluster takes any progress that begins later, even one without a run.
     LaterBeginningWins,
+    /// rp-42: a replica joins a second cluster, and forgets the schedules of its own.
+    JoinersDropPauses,
+    /// rp-43: a restarting replica joins any cluster that works.
+    RestartsJoinStrangers,
     /// rp-26: the younger cluster tests its links to the older one only in the first member timeout.
     ProbesOnlyOnce,
     /// The tokens that joiners have used in another cluster are ignored.

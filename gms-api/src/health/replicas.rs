@@ -85,7 +85,12 @@ pub(crate) fn explain_wait(
             }
             (
                 "no_majority",
-                Wait::Unresolved | Wait::Mismatch(_) | Wait::DnsLag | Wait::LastChance(_) | Wait::RollCall(_),
+                Wait::Unresolved
+                | Wait::OtherSite(_)
+                | Wait::Mismatch(_)
+                | Wait::DnsLag
+                | Wait::LastChance(_)
+                | Wait::RollCall(_),
             ) => {
                 *first = no_majority(view, seeds, Some(&why), next);
             }

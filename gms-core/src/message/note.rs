@@ -79,6 +79,8 @@ pub enum NoteBody {
     Stopped(Vec<StoppedTurn>),
     /// The members that the sender, a voter, does not hear. It goes in a datagram.
     Quiet(QuietList),
+    /// The encoded state of a job in the sender's former cluster, for the coordinator to copy.
+    Schedule(String),
     /// A note of a later build. It is ignored.
     Unknown {
         /// The tag that identifies the note's type.

@@ -25,7 +25,7 @@ use crate::membership::plan::ReplicaStep;
 use crate::membership::replicas::ReplicaSetup;
 use crate::membership::replicas::arrival::{LastList, Newcomers};
 use crate::membership::replicas::changeover::{self, Changeover};
-use crate::membership::replicas::discovery::{Discovery, Listing, Response, cluster_of};
+use crate::membership::replicas::discovery::{Discovery, Listing, Response, Site, cluster_of};
 use crate::membership::replicas::founding::{Founding, Permission, Situation};
 use crate::membership::replicas::lookups::USUAL_DNS_LAG;
 use crate::membership::replicas::order::OrderRequest;
@@ -33,6 +33,7 @@ use crate::membership::replicas::outsiders::OutsiderLog;
 use crate::membership::replicas::report::{
     BootstrapError, BootstrapProgress, Census, Doubts, LoopbackName, ReplicaReport, Wait,
 };
+use crate::membership::replicas::reunion::offers::Offer;
 use crate::membership::replicas::reunion::{Reunions, obstacle};
 use crate::membership::seed_table::{Channel, SeedTable};
 use crate::memo::Memo;
@@ -60,6 +61,10 @@ pub(crate) struct Replica {
     changeover: Changeover,
     founding: Founding,
     reunions: Reunions,
+    site: Site,
+    /// The voters of this process's last cluster, until it is in the next.
+    former_voters: Option<SeedList>,
+    offer: Offer,
     /// The change that this coordinator should propose, and the view for which it was planned.
     step: Option<(ViewId, ReplicaStep)>,
     /// The latest end of the leases that a reunion has cut short.
@@ -85,6 +90,9 @@ impl Replica {
             changeover: Changeover::new(timing),
             founding: Founding::default(),
             reunions: Reunions::default(),
+            site: Site::default(),
+            former_voters: None,
+            offer: Offer::default(),
             step: None,
             winds_down_until: Timestamp::ZERO,
             newcomers: Newcomers::default(),
@@ -152,6 +160,11 @@ impl Replica {
     fn choose_cluster(&mut self, now: Timestamp, Joining { joiner, .. }: &mut Joining) {
         let mut chosen = std::mem::take(&mut joiner.seeds.chosen);
         let own = self.pending.as_ref().unwrap_or_else(|| joiner.seeds.list());
+        if own.origin() == Origin::Call {
+            self.site.give_up();
+        }
+        self.site.wait(now, joiner.timing.member_timeout, &self.setup, &self.discovery);
+        self.site.mark_strangers(&self.setup, own, &mut self.discovery);
         self.discovery.choose(now, joiner.timing.member_timeout / 4, own, &mut chosen);
         joiner.seeds.chosen = chosen;
     }
@@ -257,7 +270,8 @@ impl Replica {
         };
         let permission =
             if list.has_personal_seat() { self.founding.advance(at, rng) } else { Permission::Nothing };
-        let mut infos = discovery.responses().map(|(_, response)| &response.info);
+        let mut infos =
+            discovery.responses().filter(|(addr, _)| !discovery.is_stranger(addr)).map(|(_, it)| &it.info);
         // Our seat outlives this incarnation, so a newer list can still count on our vote.
         //= docs/protocol.md#rp-3
         let newer =
@@ -304,6 +318,11 @@ impl Node {
         (joining.may_bootstrap, joining.found_replicas) = (false, Some(Vec::new()));
         replica.discovery.own = canonical(self.me.endpoint.addr);
         replica.discovery.forget_scouts();
+        replica.site.set_cluster(self.last_snapshot.as_ref().and_then(|it| Some(it.last_lease?.cluster)));
+        // A cluster that has decided its end has nothing left to offer.
+        if replica.former_voters.is_none() && replica.last_call.is_none() {
+            replica.former_voters = stored.clone().filter(|list| list.origin() == Origin::Cluster);
+        }
         // The list counts once it is stored again: the last process may have died before its sync.
         replica.pending = replica.last_call.take().or(stored).filter(SeedList::has_personal_seat);
         replica.next_round_at = self.now;
@@ -361,7 +380,9 @@ impl Node {
         if let Phase::Joining(joining) = &mut self.phase {
             joining.found_replicas = Some(replica.discovery.summary());
             replica.choose_cluster(self.now, joining);
-            replica.consider_list(joining.joiner.seeds.list(), info);
+            if !replica.discovery.is_stranger(&addr) {
+                replica.consider_list(joining.joiner.seeds.list(), info);
+            }
         }
         // This comes first, because the response may take back the permission to bootstrap.
         self.advance_replica();
@@ -389,6 +410,11 @@ impl Node {
             }
             Phase::InView(member) => {
                 replica.discovery.follow_view(&member.facts.view);
+                replica.site.mark_strangers(
+                    &replica.setup,
+                    member.facts.view.seeds(),
+                    &mut replica.discovery,
+                );
                 let reason_to_abandon = if member.facts.isolated {
                     replica.advance_isolated(member, &mut self.rng, &mut self.out)
                 } else {

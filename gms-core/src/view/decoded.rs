@@ -154,7 +154,7 @@ impl JobChange {
         (class != Class::Schedule && !role.starts_with(CRONTAB_PREFIX)).then_some((role, mark?.had_standby))
     }
 
-    fn row(&self, has_fields: bool) -> Option<String> {
+    pub(crate) fn row(&self, has_fields: bool) -> Option<String> {
         self.state.as_ref().map(|(class, mark)| v2::job_row(&self.role, *class, mark, has_fields))
     }
 }

@@ -9,21 +9,23 @@
 //!
 //! T is the member timeout.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::config::MEMBERS_MAX;
 use crate::event::{Event, Reunion};
 use crate::facts::Facts;
 use crate::io::outbox::Outbox;
-use crate::member::{ClusterId, canonical};
+use crate::member::{ClusterId, Member, canonical};
+use crate::memo::Summary;
 use crate::model::token::Token;
 use crate::time::Timestamp;
 use crate::view::{View, ViewId};
 use crate::wire::container::LastLease;
 
-use super::discovery::{Discovery, addresses_of};
+use super::discovery::{Discovery, addresses_of, cluster_of};
 use super::reunion::{FOREIGN_MAX, obstacle};
 
 /// How many T a member waits in an older cluster for its former members.
@@ -158,6 +160,8 @@ pub(crate) struct Newcomers {
     /// The largest token that a member has used in another cluster.
     pub(crate) foreign: Token,
     pub(crate) lifted_to: Option<Token>,
+    /// The last token of each member of another cluster, and when the coordinator saw it.
+    outsiders: BTreeMap<SocketAddr, (Token, Timestamp)>,
     unreported: Vec<LastLease>,
     reported: VecDeque<(Reunion, Timestamp)>,
 }
@@ -165,6 +169,42 @@ pub(crate) struct Newcomers {
 impl Newcomers {
     pub(crate) fn has_seen(&self, view: &View) -> bool {
         self.seen == Some((view.cluster(), view.id(), view.epoch))
+    }
+
+    /// Notes the tokens of other clusters, whose members may restart without a snapshot and join this one.
+    pub(crate) fn note_outsiders<'a>(
+        &mut self,
+        facts: &Facts,
+        discovery: &Discovery,
+        views: impl Iterator<Item = &'a View>,
+    ) {
+        if facts.is_members_only {
+            return;
+        }
+        self.outsiders.retain(|_, (_, seen_at)| facts.now.since(*seen_at) < DAY);
+        let responders = discovery.all_working().filter_map(|(addr, response)| {
+            // Tokens start at the clock, so this is the cluster's age. It uses none in its grace period.
+            let age = Duration::from_micros(response.info.unix_us.saturating_sub(response.info.token.0));
+            let is_other = cluster_of(&response.info) != Some(facts.view.cluster());
+            (is_other && age > facts.timing().removal_silence()).then_some((addr, response.info.token))
+        });
+        let members = views.flat_map(|view| addresses_of(view).into_iter().map(|addr| (addr, view.token())));
+        for (addr, token) in responders.chain(members) {
+            if self.outsiders.len() < MEMBERS_MAX || self.outsiders.contains_key(&addr) {
+                self.outsiders.insert(addr, (token, facts.now));
+            }
+        }
+    }
+
+    /// Returns the largest token that a joiner may have used elsewhere, if its record names no lease.
+    fn unnamed_token(&mut self, joiner: &Member, view: &View) -> Option<Token> {
+        let seen = self.outsiders.remove(&canonical(joiner.endpoint.addr)).map(|(token, _)| token);
+        if joiner.lineage().last_lease.is_some() {
+            return None;
+        }
+        // The snapshots of fixed seeds and of 0.1.6 name no cluster. But ours has had no larger token.
+        let stored = Summary::of(joiner).filter(|it| it.has_schedules && it.token > view.token());
+        seen.max(stored.map(|it| it.token)).filter(|token| *token <= FOREIGN_MAX)
     }
 
     /// Reads the records of the joiners.
@@ -181,6 +221,7 @@ impl Newcomers {
         let own = view.place(&facts.me.id).map(|index| view.at(index).joined_in);
         let newest_first = (0..view.len()).rev().map(|index| view.at(index));
         for joiner in newest_first.take_while(|it| seen.is_none_or(|(_, id, _)| it.joined_in > id)) {
+            self.foreign = self.foreign.max(self.unnamed_token(&joiner.member, view).unwrap_or(Token::NONE));
             let Some(lease) = joiner
                 .member
                 .lineage()

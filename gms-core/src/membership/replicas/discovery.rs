@@ -11,6 +11,7 @@
 
 mod preference;
 mod scout;
+mod strangers;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -30,6 +31,7 @@ use crate::wire::container::JoinDigest;
 
 pub(crate) use preference::cluster_of;
 use scout::Scout;
+pub(crate) use strangers::Site;
 
 /// Room for one full cluster that is remembered, and another that is listed.
 const PEERS_MAX: usize = 2 * MEMBERS_MAX;
@@ -73,6 +75,8 @@ pub(super) struct Peer {
     is_remembered: bool,
     /// Whether a lone fixed seed responds there, or a cluster that has ended. This replica joins neither.
     is_unjoinable: bool,
+    /// Whether a replica of [another site](strangers) responds there.
+    is_stranger: bool,
     pub(super) asked_at: Option<Timestamp>,
     /// The requests since the last response, and when the first of them went out.
     misses: u32,
@@ -343,7 +347,7 @@ impl Discovery {
 
     /// Returns the members of the working clusters that this replica could join.
     pub(crate) fn working(&self) -> impl Iterator<Item = (SocketAddr, &Response)> {
-        self.all_working().filter(|(addr, _)| !self.peers[addr].is_unjoinable)
+        self.all_working().filter(|(addr, _)| !self.peers[addr].is_unjoinable && !self.is_stranger(addr))
     }
 
     /// Returns the members that still respond, and say that their cluster has a majority.

@@ -150,9 +150,8 @@ impl Founding {
 
     /// Returns what this process may do now, and notes what it waits for.
     pub(crate) fn advance(&mut self, at: Situation<'_>, rng: &mut Rng) -> Permission {
-        if let Some((addr, response)) = at.discovery.working().max_by_key(|(_, it)| it.asked_at) {
-            let wait = at.discovery.cluster_of_other_family().map_or(Wait::Joining(addr), Wait::OtherFamily);
-            self.handle_working_cluster(response.asked_at, wait);
+        if let Some((seen_at, wait)) = working_cluster(at) {
+            self.handle_working_cluster(seen_at, wait);
             return Permission::Nothing;
         }
         if at.setup.members_only {
@@ -306,6 +305,19 @@ impl Founding {
             Wait::NoCluster
         }
     }
+}
+
+/// If a working cluster rules out a start, returns when it was last seen, and what to wait for.
+fn working_cluster(at: Situation<'_>) -> Option<(Timestamp, Wait)> {
+    if let Some((addr, response)) = at.discovery.working().max_by_key(|(_, it)| it.asked_at) {
+        let wait = at.discovery.cluster_of_other_family().map_or(Wait::Joining(addr), Wait::OtherFamily);
+        return Some((response.asked_at, wait));
+    }
+    // Another site's replicas never agree to a roll call, so only our own voters can go on beside them.
+    //= docs/protocol.md#rp-43
+    let (addr, response) = at.discovery.all_working().find(|(addr, _)| at.discovery.is_stranger(addr))?;
+    let can_resume = at.setup.trust_dns.is_none() && quorum::is_majority(voters_up(at), at.list.len());
+    (!can_resume).then_some((response.asked_at, Wait::OtherSite(addr)))
 }
 
 /// Whether a cluster had this list, as opposed to a call or the list of a new process.

@@ -134,6 +134,8 @@ pub enum Wait {
     Joining(SocketAddr),
     /// The same, but that address is of another IP family than this replica's.
     OtherFamily(SocketAddr),
+    /// The only working cluster, at this address, seems to belong to another site.
+    OtherSite(SocketAddr),
     /// Its state directory has not stored the list of voters.
     Disk,
     /// Enough voters answer, so they can go on without help.
@@ -183,6 +185,10 @@ impl fmt::Display for Wait {
                 let own = if at.is_ipv4() { "IPv6" } else { "IPv4" };
                 write!(f, "a cluster works at {at}, but this replica advertises {own}")
             }
+            Self::OtherSite(at) => write!(
+                f,
+                "the cluster at {at} may be another site's: it has none of this replica's voters, and --join mostly leads elsewhere"
+            ),
             Self::DnsLag => f.write_str("the bootstrap waits for DNS to list this replica"),
             Self::LastChance(Doubts { silent, is_unlisted }) => {
                 let silent = (!silent.is_empty()).then(|| format!("no replica answers at {}", named(silent)));

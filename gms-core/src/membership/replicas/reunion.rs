@@ -9,6 +9,7 @@
 //! would survive a power cut, and until it has reached that one's voters. T is the member timeout.
 
 pub(crate) mod obstacle;
+pub(crate) mod offers;
 mod schedules;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,8 +53,6 @@ pub struct Meeting {
     pub is_younger: bool,
     /// What keeps the two apart, unless they are about to reunite.
     pub obstacle: Option<Obstacle>,
-    /// The jobs that run here, although the other cluster inherited a pause for them.
-    pub ignored_pauses: Vec<String>,
 }
 
 /// Another working cluster.
@@ -174,7 +173,7 @@ impl Reunions {
             other.is_found = false;
             other.shown.take_if(|shown| facts.now >= shown.until);
         }
-        for info in discovery.working().map(|(_, response)| &response.info) {
+        for info in discovery.all_working().map(|(_, response)| &response.info) {
             if !has_fixed_seed(facts, info)
                 && let Some(membership) = &info.membership
                 && let Some(other) = self.meet(facts, membership.cluster, membership.endpoint)
@@ -215,7 +214,7 @@ impl Reunions {
                 other.hopeful_since = facts.now;
             } else if wins {
                 foreign = foreign.max(Token(shown.view.token().0 + 1));
-                let rows = view.job_rows(&other.schedules.missing(view, &shown.view));
+                let rows = view.job_rows(&other.schedules.missing(view, schedules::wanted_in(&shown.view)));
                 copy = if copy.is_empty() { rows } else { copy };
             } else if other.probe.has_passed(facts.now, &shown.view) && is_ready(&shown.view, view) {
                 let winner = shown.view.coordinator().endpoint.addr;
@@ -224,6 +223,11 @@ impl Reunions {
         }
         let copy = (!copy.is_empty()).then_some(ReplicaStep::CopySchedules(copy));
         if acts { lift_above(facts, foreign).map(ReplicaStep::Cluster).or(copy) } else { None }
+    }
+
+    /// Returns the views of the other clusters that already act.
+    pub(crate) fn acting_views(&self) -> impl Iterator<Item = &View> {
+        self.0.values().filter_map(|it| it.shown.as_ref()).filter(|it| it.acts).map(|it| &it.view)
     }
 
     /// Returns a cluster that already acts, and has shown that it belongs with ours.
@@ -256,8 +260,7 @@ impl Reunions {
             Some(it) if it.has_hoped_for(facts, STUCK_AFTER) => Some(Obstacle::Unreachable),
             Some(it) => it.obstacle.clone(),
         };
-        let ignored_pauses = other.map(|it| it.schedules.ignored_pauses.clone()).unwrap_or_default();
-        Meeting { cluster, is_younger: facts.view.cluster().is_older_than(cluster), obstacle, ignored_pauses }
+        Meeting { cluster, is_younger: facts.view.cluster().is_older_than(cluster), obstacle }
     }
 }
 

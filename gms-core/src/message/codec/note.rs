@@ -23,6 +23,7 @@ const STUCK: u8 = 18;
 const SEGMENT: u8 = 19;
 const SEGMENT_ACK: u8 = 20;
 const QUIET: u8 = 21;
+const SCHEDULE: u8 = 22;
 const STOPPED: u8 = 32;
 
 pub(super) fn write(out: &mut Vec<u8>, body: &NoteBody) {
@@ -40,6 +41,7 @@ pub(super) fn write(out: &mut Vec<u8>, body: &NoteBody) {
         NoteBody::SegmentAck { id, index } => (SEGMENT_ACK, &[*id, (*index).into()], &[]),
         NoteBody::NoDatagrams => (NO_DATAGRAMS, &[], &[]),
         NoteBody::Stuck(role) => (STUCK, &[], role.as_bytes()),
+        NoteBody::Schedule(row) => (SCHEDULE, &[], row.as_bytes()),
         NoteBody::Stopped(turns) => (STOPPED, &[], &stopped_bytes(turns)),
         NoteBody::Quiet(QuietList { round, roster, bits }) => (QUIET, &[*round, roster.0, roster.1], bits),
         NoteBody::Unknown { tag, bytes } => (*tag, &[], bytes),
@@ -75,9 +77,8 @@ pub(super) fn read(mut reader: Reader<'_>) -> Result<NoteBody, DecodeError> {
             NoteBody::SegmentAck { id, index }
         }
         NO_DATAGRAMS if reader.rest().is_empty() => NoteBody::NoDatagrams,
-        STUCK => {
-            NoteBody::Stuck(str::from_utf8(reader.rest()).map_err(|_| DecodeError::Malformed)?.to_owned())
-        }
+        STUCK => NoteBody::Stuck(text(reader.rest())?),
+        SCHEDULE => NoteBody::Schedule(text(reader.rest())?),
         QUIET => {
             let (round, roster) = (reader.number()?, (reader.number()?, reader.number()?));
             NoteBody::Quiet(QuietList { round, roster, bits: reader.rest().to_vec() })
@@ -111,6 +112,10 @@ fn read_stopped(mut unread: &[u8]) -> Option<Vec<StoppedTurn>> {
     Some(turns)
 }
 
+fn text(bytes: &[u8]) -> Result<String, DecodeError> {
+    str::from_utf8(bytes).map(str::to_owned).map_err(|_| DecodeError::Malformed)
+}
+
 /// Narrows an integer, and rejects one that is out of range.
 fn small<T: TryFrom<u64>>(number: u64) -> Result<T, DecodeError> {
     T::try_from(number).map_err(|_| DecodeError::Malformed)
@@ -135,7 +140,7 @@ mod tests {
     #[test]
     //= docs/protocol.md#wr-12
     fn every_kind_of_note_has_its_golden_bytes() {
-        let golden: [(NoteBody, &[u8]); 9] = [
+        let golden: [(NoteBody, &[u8]); 10] = [
             (NoteBody::AskMemo, &[0]),
             (NoteBody::Memo(vec![7, 8]), &[1, 7, 8]),
             (NoteBody::Ask { id: 300, bytes: vec![7] }, &[2, 251, 44, 1, 7]),
@@ -143,6 +148,7 @@ mod tests {
             (NoteBody::Piece { id: 5, index: 1, count: 2, bytes: vec![7] }, &[16, 5, 1, 2, 7]),
             (NoteBody::NoDatagrams, &[17]),
             (NoteBody::Stuck("a".into()), &[18, b'a']),
+            (NoteBody::Schedule("a".into()), &[22, b'a']),
             (
                 NoteBody::Quiet(QuietList { round: 5, roster: (40, 3), bits: vec![0, 4] }),
                 &[21, 5, 40, 3, 0, 4],

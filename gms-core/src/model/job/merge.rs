@@ -38,6 +38,25 @@ impl Progress {
             (self.running, self.retry, self.stop_ms) = (other.running, other.retry, other.stop_ms);
         }
     }
+
+    /// Takes the undelivered notices, and reports a slot that was due there before this schedule began.
+    /// `is_new` gets the slot and attempt of each.
+    pub(crate) fn take_notices(&mut self, other: &Self, is_new: impl Fn(u64, u32) -> bool) {
+        // A full queue would fold them, and each would be taken again.
+        let has_room = |it: &Self| it.notices.contains(&None);
+        // A gap is what the other cluster did not know. This one answers for its own slots.
+        for notice in other.notices.into_iter().flatten().filter(|it| !it.is_gap()) {
+            if has_room(self) && is_new(notice.slot_ms, notice.attempt) {
+                self.notify(notice);
+            }
+        }
+        if let Some(due_ms) = other.overdue_ms(self.from_ms).filter(|due_ms| *due_ms <= self.from_ms)
+            && (self.newest_slot_ms(), self.gap, self.missed) == (None, None, 0)
+            && has_room(self)
+        {
+            self.pass_over(due_ms, self.from_ms);
+        }
+    }
 }
 
 #[cfg(test)]
@@ -71,6 +90,18 @@ mod tests {
         let next = merged(due, done);
         assert_eq!((next.last, next.next_ms, next.finished, next.missed), (done.last, Some(300), 1, 1));
         assert_eq!((next.notices[0].unwrap().slot_ms, merged(next, done)), (100, next));
+    }
+
+    #[test]
+    fn a_slot_from_before_the_beginning_is_reported_once() {
+        let mut fresh = begun(150, 200);
+        for _ in 0..2 {
+            fresh.take_notices(&begun(0, 100), |_, _| true);
+            assert_eq!((fresh.missed, fresh.passed_ms, fresh.notices_made), (1, Some(100), 1));
+        }
+        let mut third = begun(0, 200);
+        third.take_notices(&fresh, |_, _| true);
+        assert_eq!(third.notices, fresh.notices);
     }
 
     #[test]

@@ -239,7 +239,7 @@ impl Progress {
     /// Queues a notification. In a full queue it replaces the last one, and includes that one's
     /// count.
     //= docs/protocol.md#sc-11
-    fn notify(&mut self, notice: Notice) {
+    pub(super) fn notify(&mut self, notice: Notice) {
         self.notices_made = self.notices_made.saturating_add(1);
         let index = self.notices.iter().position(Option::is_none).unwrap_or(self.notices.len() - 1);
         let count = notice.count.saturating_add(self.notices[index].map_or(0, |folded| folded.count));

@@ -101,7 +101,7 @@ impl InView {
     }
 
     /// Returns a reason if the message is not addressed to this member.
-    pub(super) fn reason_to_drop(&self, header: &Head) -> Option<DropCause> {
+    pub(in crate::node) fn reason_to_drop(&self, header: &Head) -> Option<DropCause> {
         let me = self.facts.me.id.short();
         if header.cluster != self.facts.view.cluster().tag() {
             Some(DropCause::OtherCluster)

@@ -111,6 +111,8 @@ impl InView {
             NoteBody::SegmentAck { id, index } => {
                 self.channels.handle_segment_ack(&self.facts, from, id, index, out)
             }
+            // A replica has taken it already.
+            NoteBody::Schedule(_) => {}
             NoteBody::Piece { .. } | NoteBody::Segment { .. } | NoteBody::Unknown { .. } => {}
         }
     }

@@ -15,8 +15,10 @@ use crate::membership::plan::ReplicaStep;
 use crate::membership::replicas::outsiders::OutsiderLog;
 use crate::membership::replicas::report::Wait;
 use crate::membership::replicas::reunion::Reunions;
+use crate::membership::replicas::reunion::offers::Offer;
 use crate::membership::seed_table::Channel;
-use crate::message::{Datagram, DatagramBody, Frame, FrameBody};
+use crate::memo::Memo;
+use crate::message::{Datagram, DatagramBody, Frame, FrameBody, Note, NoteBody};
 use crate::node::in_view::InView;
 use crate::node::{Node, Phase};
 use crate::time::Timestamp;
@@ -25,8 +27,11 @@ use super::{Replica, other_cluster};
 
 impl Replica {
     /// Handles a member's first view. If it must wait for a former cluster's leases, returns their end.
-    pub(in crate::node) fn enter(&mut self, facts: &Facts) -> Option<Timestamp> {
+    pub(in crate::node) fn enter(&mut self, facts: &Facts, snapshot: Option<&Memo>) -> Option<Timestamp> {
         self.step = None;
+        let former = snapshot.zip(self.former_voters.take());
+        self.offer =
+            former.and_then(|(snapshot, voters)| Offer::of(facts, snapshot, &voters)).unwrap_or_default();
         // A new cluster should find an existing one before its own members act.
         self.fast_rounds_until = facts.startup_grace_ends;
         if facts.is_members_only {
@@ -71,6 +76,9 @@ impl Replica {
         if member.has_joined() {
             self.newcomers.report(&member.facts, out, |cluster| self.reunions.forget(cluster));
         }
+        if !member.facts.is_coordinator() {
+            self.offer.send(&member.facts, out);
+        }
         if self.last_list.finish_arrival(member.facts.now) {
             member.update_quorum_state(out);
         }
@@ -83,7 +91,10 @@ impl Replica {
     fn plan_step(&mut self, facts: &Facts) {
         if facts.is_coordinator() && !facts.isolated {
             let reunion = self.reunions.next_step(facts, self.newcomers.foreign);
-            let step = reunion.or_else(|| self.changeover.next_step(facts).map(ReplicaStep::Cluster));
+            let offered = facts.view.job_rows(&self.offer.missing(facts.now, &facts.view));
+            let copy = (!offered.is_empty()).then_some(ReplicaStep::CopySchedules(offered));
+            let step =
+                reunion.or(copy).or_else(|| self.changeover.next_step(facts).map(ReplicaStep::Cluster));
             self.step = step.map(|step| (facts.view.id(), step));
         }
     }
@@ -111,10 +122,12 @@ impl Replica {
             && let Some((addr, _)) = second_cluster()
         {
             self.discovery.remember([addr].into_iter());
+            self.site.give_up();
             return Some(ExclusionCause::OtherCluster);
         }
         let has_sent_view = self.reunions.exchange(facts, &mut self.discovery, &member.seeds, out);
         if has_sent_view || is_round_due {
+            self.newcomers.note_outsiders(facts, &self.discovery, self.reunions.acting_views());
             self.plan_step(facts);
         }
         None
@@ -149,6 +162,14 @@ impl Node {
             }
             Input::Frame { frame, .. } => {
                 !member.facts.isolated && reunions.handle_frame(&member.facts, frame)
+            }
+            Input::Note(Note { head, body: NoteBody::Schedule(row) })
+                if member.reason_to_drop(head).is_none()
+                    && member.facts.view.by_short(head.sender).is_some()
+                    && member.facts.is_coordinator() =>
+            {
+                replica.offer.handle_row(&member.facts, row);
+                true
             }
             _ => false,
         };

@@ -100,11 +100,6 @@ fn log_reunion(old: &ReplicaReport, new: &ReplicaReport, members_only: bool) {
     {
         tracing::warn!(target: "gms::replica", "{what} Next: {next}");
     }
-    let [before, now] =
-        [old, new].map(|report| report.meeting.as_ref().map_or(&[][..], |it| &it.ignored_pauses));
-    for job in now.iter().filter(|job| !before.contains(job)) {
-        tracing::warn!(target: "gms::replica", "the other cluster's pause of {job:?} may be outdated, and is ignored: repeat `gms jobs pause` if you need it");
-    }
     if let Some(token) = new.lifted_to
         && new.lifted_to != old.lifted_to
         && !members_only

@@ -7,7 +7,7 @@ use std::panic::catch_unwind;
 
 use gms_core::Token;
 use gms_core::event::State;
-use gms_core::internal::{Obstacle, ReplicaReport};
+use gms_core::internal::{Obstacle, ReplicaReport, Wait};
 use gms_core::protocol::planted::{Planted, plant};
 use gms_sim::scenario::{JobCommand, JobLine, Via};
 
@@ -23,6 +23,8 @@ pub(crate) const CASES: &[(Planted, fn())] = &[
     (Planted::StrangersReunite, sites_with_a_reused_address_stay_apart),
     (Planted::LaterBeginningWins, an_open_run_outlasts_a_cluster_that_ran_nothing),
     (Planted::ProbesOnlyOnce, a_cluster_ends_only_if_it_could_join),
+    (Planted::JoinersDropPauses, returning_voters_bring_their_pause),
+    (Planted::RestartsJoinStrangers, a_site_restarts_beside_strangers),
     (Planted::NoAskingBack, either_side_may_be_the_only_finder),
     (Planted::ReunionDropsPauses, a_pause_on_the_losing_side_survives),
     (Planted::ForgetsFormerMembers, members_only_sides_reunite_without_dns),
@@ -236,6 +238,83 @@ fn a_pause_on_the_losing_side_survives() {
     world.inflict(Fault::Heal);
     world.wait(T * 6, |world| is_one_above(world, 5, used));
     assert!(world.view(0).role_mark("job-0").unwrap().progress.unwrap().paused_ms.is_some());
+}
+
+//= docs/protocol.md#rp-42
+#[test]
+fn returning_voters_bring_their_pause() {
+    let mut world = beside_newcomer(true);
+    world.inflict(Fault::Roles { host: 0, job: 0, command: JobCommand::Pause });
+    world.pass(T);
+    let before = nightly(&world, 0);
+    world.each(0..3, |host| Fault::Crash { host });
+    world.inflict(Fault::Heal);
+    world.each(0..2, |host| Fault::Start { host });
+    world.wait(T * 2, |world| nightly(world, 3).paused_ms.is_some());
+    assert_eq!(nightly(&world, 3).running, before.running);
+
+    world.inflict(Fault::Roles { host: 3, job: 0, command: JobCommand::Resume });
+    world.pass(T * 3);
+    world.inflict(Fault::Start { host: 2 });
+    world.pass(T * 3);
+    assert!(world.is_whole(4) && nightly(&world, 3).paused_ms.is_none());
+}
+
+/// Starts a replica of a second site, whose `--join` has its own hosts and host 0.
+fn start_in_site(world: &mut World, host: Host, site: &[Host]) {
+    let hosts: Vec<_> = [0].iter().chain(site).map(|host| cluster::seed_name(*host)).collect();
+    world.start_changed(host, |setup| setup.replica.as_mut().unwrap().hosts = hosts);
+}
+
+/// Bootstraps such a site beside hosts 0 to 2, and lets the two meet. Returns the largest token in use.
+fn found_site(world: &mut World, site: &[Host]) -> Token {
+    let dns = Fault::Dns { lag: Duration::ZERO, fails: 0.0, lacks: 0.0, omits: site.to_vec() };
+    for &host in site {
+        world.cut(host, 0..3);
+        start_in_site(world, host, site);
+    }
+    let used = split(world, &[site]);
+    world.inflict(Fault::Heal);
+    world.inflict(dns);
+    world.pass(T * 4);
+    used
+}
+
+//= docs/protocol.md#rp-43
+#[test]
+fn a_site_restarts_beside_strangers() {
+    let (mut world, site) = (replicas(0, 3, with_disks(Vec::new())), [3, 4, 5]);
+    found_site(&mut world, &site);
+    let production = world.view(0).token();
+    world.each(site, |host| Fault::Crash { host });
+    start_in_site(&mut world, 3, &site);
+    world.pass(T * 20);
+    assert!(matches!(report(&mut world, 3).waits_for, Some(Wait::OtherSite(_))));
+    start_in_site(&mut world, 4, &site);
+    world.wait(T * 4, |world| turns(world).len() == 2);
+    assert_eq!(world.view(0).token(), production);
+
+    // Both restart, so neither cluster works.
+    world.each(3..5, |host| Fault::Crash { host });
+    world.each(0..3, restart);
+    site.iter().for_each(|host| start_in_site(&mut world, *host, &site));
+    world.pass(T * 6);
+    assert_eq!(([0, 3].map(|host| world.view(host).len()), turns(&world).len()), ([3, 3], 2));
+
+    // A replica that stays alone may just have an outdated `--join`.
+    world.each(site, |host| Fault::Crash { host });
+    start_in_site(&mut world, 3, &site);
+    world.wait(T * 62, |world| world.is_whole(4));
+}
+
+//= docs/protocol.md#rp-25
+#[test]
+fn a_founder_without_a_directory_brings_its_tokens() {
+    let mut world = replicas(0, 3, Vec::new());
+    let used = found_site(&mut world, &[3]);
+    world.inflict(Fault::Crash { host: 3 });
+    world.inflict(Fault::Start { host: 3 });
+    world.wait(T * 4, |world| is_one_above(world, 4, used));
 }
 
 //= docs/protocol.md#rp-29

@@ -1,53 +1,62 @@
-//! Copies to the older cluster what only the younger one knows of the scheduled jobs.
+//! Copies to this cluster what only another one knows of the scheduled jobs.
 //!
-//! The older cluster's schedules go on. It takes over the missing ones, runs that happened, and pauses.
-//! But the younger cluster may have started from a stale directory. So a pause counts only if an
-//! operator ordered it there, and a schedule only if a member there still has its job.
+//! This cluster's schedules go on. It takes over the missing ones, runs that happened, failure notices and
+//! pauses. Nothing records a resume, so a pause may be outdated. It stays all the same: an operator can
+//! see a pause and end it, but can't undo a run.
 
 use std::collections::BTreeSet;
 
 use crate::model::crontab::Hold;
-use crate::model::job::{Class, RoleMark};
+use crate::model::job::{Class, Progress, RoleMark};
 use crate::model::token::Token;
 use crate::view::View;
 use crate::view::decoded::JobChange;
 use crate::wire::Feature;
 
+/// A part of a job's state that is copied at most once.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Item {
+    Schedule,
+    Pause { at_ms: u64 },
+    Notice { slot_ms: u64, attempt: u32 },
+}
+
 /// The copying from one cluster.
 #[derive(Debug, Default)]
 pub(super) struct Schedules {
-    /// The jobs and pauses that our view has had. An operator may have undone them since.
-    taken: BTreeSet<(String, Option<u64>)>,
-    pub(super) ignored_pauses: Vec<String>,
+    /// What our view has had, by job. An operator or a hook may have removed it since.
+    seen: BTreeSet<(String, Item)>,
+}
+
+/// Returns the scheduled jobs that a member of `view` wants. Others may come from a stale directory.
+pub(super) fn wanted_in(view: &View) -> impl Iterator<Item = (&str, &RoleMark)> {
+    let roles = if view.has(Feature::Memos) { view.scheduled_roles() } else { BTreeSet::new() };
+    roles.into_iter().filter_map(|role| Some((role, view.job_state(role)?)))
 }
 
 impl Schedules {
-    /// Returns the changes that the view after `own` needs.
+    /// Returns the changes that the view after `own` needs, given the other cluster's `jobs`.
     //= docs/protocol.md#rp-27
-    pub(super) fn missing(&mut self, own: &View, other: &View) -> Vec<JobChange> {
-        // `planted!` lets a test inject a bug here.
+    pub(super) fn missing<'a>(
+        &mut self,
+        own: &View,
+        jobs: impl Iterator<Item = (&'a str, &'a RoleMark)>,
+    ) -> Vec<JobChange> {
         planted!(ReunionDropsPauses => return Vec::new());
         // A cluster without schedules restores them from its joiners' snapshots.
-        if !own.has_own_schedules() || !own.has(Feature::Memos) || !other.has(Feature::Memos) {
+        if !own.has_own_schedules() || !own.has(Feature::Memos) {
             return Vec::new();
         }
-        let (token, born_ms) =
-            (Token(own.token().0 + 1), other.cluster().birth().unwrap_or(other.epoch) / 1000);
+        let token = Token(own.token().0 + 1);
         let (mut changes, mut room) = (Vec::new(), own.room_for_schedules());
-        self.ignored_pauses.clear();
-        for role in other.scheduled_roles() {
-            let Some(mark @ RoleMark { progress: Some(theirs), .. }) = other.job_state(role) else {
-                continue;
-            };
-            let is_held = mark.listing.as_ref().is_some_and(|it| it.hold == Hold::Held);
-            let pause = theirs.paused_ms.filter(|at_ms| *at_ms >= born_ms && !is_held);
-            let key = (role.to_owned(), pause);
+        for (role, mark) in jobs {
+            let Some(theirs) = &mark.progress else { continue };
             let next = match own.job_state(role) {
                 Some(known @ RoleMark { progress: Some(ours), .. }) => {
-                    // An owner may be about to run the very time that the other cluster has finished.
-                    let may_advance = own.owner_record(role).is_none() && known.schedule == mark.schedule;
+                    self.seen.insert((role.into(), Item::Schedule));
                     let mut next = *ours;
-                    if may_advance {
+                    // An owner may be about to run the very time that the other cluster has finished.
+                    if own.owner_record(role).is_none() && known.schedule == mark.schedule {
                         next.take_result(theirs);
                         planted!(LaterBeginningWins => if theirs.reach() > ours.reach() {
                             next = *theirs;
@@ -57,17 +66,15 @@ impl Schedules {
                     if next != *ours {
                         next = next.renewed(token);
                     }
-                    if pause.is_none() || ours.paused_ms.is_some() {
-                        self.taken.insert(key);
-                    } else if !self.taken.contains(&key) {
-                        (next.paused_ms, next.revision) = (pause, token);
-                    }
-                    if theirs.paused_ms.is_some() && !is_held && pause.or(ours.paused_ms).is_none() {
-                        self.ignored_pauses.push(role.into());
-                    }
-                    (next != *ours).then(|| RoleMark { progress: Some(next), ..known.clone() })
+                    self.note_notices(role, ours);
+                    next.take_notices(theirs, |slot_ms, attempt| {
+                        self.is_new(role, Item::Notice { slot_ms, attempt })
+                    });
+                    next.paused_ms = self.pause(role, ours, mark);
+                    let progress = Some(Progress { revision: token, ..next });
+                    (next != *ours).then(|| RoleMark { progress, ..known.clone() })
                 }
-                None if room > 0 && !self.taken.contains(&key) => {
+                None if room > 0 && self.is_new(role, Item::Schedule) => {
                     room -= 1;
                     Some(RoleMark { progress: Some(theirs.renewed(token)), ..mark.clone() })
                 }
@@ -79,5 +86,27 @@ impl Schedules {
         }
         changes.retain(JobChange::fits);
         changes
+    }
+
+    fn is_new(&self, role: &str, item: Item) -> bool {
+        !self.seen.contains(&(role.into(), item))
+    }
+
+    fn note_notices(&mut self, role: &str, ours: &Progress) {
+        for notice in ours.notices.iter().flatten() {
+            self.seen
+                .insert((role.into(), Item::Notice { slot_ms: notice.slot_ms, attempt: notice.attempt }));
+        }
+    }
+
+    /// Returns since when the job should be paused.
+    fn pause(&mut self, role: &str, ours: &Progress, theirs: &RoleMark) -> Option<u64> {
+        // A crontab pauses a line that too few of its hosts have. That is no operator's order.
+        let is_held = theirs.listing.is_some_and(|it| it.hold == Hold::Held);
+        let (Some(at_ms), false) = (theirs.progress?.paused_ms, is_held) else { return ours.paused_ms };
+        if ours.paused_ms.is_some() {
+            self.seen.insert((role.into(), Item::Pause { at_ms }));
+        }
+        if self.is_new(role, Item::Pause { at_ms }) { Some(at_ms) } else { ours.paused_ms }
     }
 }

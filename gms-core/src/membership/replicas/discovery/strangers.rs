@@ -1,0 +1,108 @@
+//! Keeps a restarting replica out of another site's cluster.
+//!
+//! Staging may share production's key and name, and list one of its addresses. While staging restarts,
+//! production is the only cluster that works. It has none of staging's voters, but neither has a replica's
+//! own cluster after a long absence. `--join` tells the two apart: it leads to most of a replica's own
+//! site, and only to a few *strangers*.
+//!
+//! A `--join` with mostly retired addresses looks the same. So a replica that gets no cluster of its own
+//! joins the strangers in the end, unless it must never reunite.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use crate::member::ClusterId;
+use crate::membership::replicas::{ReplicaSetup, Reunite};
+use crate::message::ClusterInfo;
+use crate::seeds::personal::{Mode, Origin};
+use crate::seeds::{SeedList, quorum};
+use crate::time::Timestamp;
+
+use super::{Discovery, cluster_of};
+
+/// For how many member timeouts a replica waits for its own voters. A reboot may take minutes.
+const WAITS_FOR: u32 = 60;
+
+/// What a replica knows of the site to which it belongs.
+#[derive(Debug, Default)]
+pub(crate) struct Site {
+    /// The cluster in which this replica last had a lease. A newcomer has none, and joins any.
+    cluster: Option<ClusterId>,
+    /// Whether it has given that cluster up, and so is like a newcomer.
+    is_given_up: bool,
+    /// Since when it has been in no view, and has known strangers.
+    waits_since: Option<Timestamp>,
+}
+
+impl Site {
+    pub(crate) fn set_cluster(&mut self, cluster: Option<ClusterId>) {
+        self.is_given_up &= self.cluster == cluster;
+        (self.cluster, self.waits_since) = (cluster, None);
+    }
+
+    pub(crate) const fn give_up(&mut self) {
+        self.is_given_up = true;
+    }
+
+    /// Counts the time for which a replica outside any view has waited beside strangers.
+    pub(crate) fn wait(
+        &mut self,
+        now: Timestamp,
+        timeout: Duration,
+        setup: &ReplicaSetup,
+        discovery: &Discovery,
+    ) {
+        if setup.reunite != Reunite::Never && discovery.peers.values().any(|peer| peer.is_stranger) {
+            self.is_given_up |= now.since(*self.waits_since.get_or_insert(now)) >= timeout * WAITS_FOR;
+        }
+    }
+
+    /// Notes which responses come from strangers, for a replica with the voters `own`.
+    //= docs/protocol.md#rp-43
+    pub(crate) fn mark_strangers(&self, setup: &ReplicaSetup, own: &SeedList, discovery: &mut Discovery) {
+        planted!(RestartsJoinStrangers => return);
+        let has_site = self.cluster.is_some() && !self.is_given_up && own.origin() == Origin::Cluster;
+        let is_wary = has_site && !setup.members_only && setup.reunite != Reunite::Always;
+        let last_cluster = discovery.last_cluster;
+        let is_unknown = |info: &ClusterInfo| {
+            is_wary
+                && (info.seeds.mode(), info.seeds.origin()) == (Mode::Automatic, Origin::Cluster)
+                && own.seats_shared_with(&info.seeds) == 0
+                && info.seeds.seat(&setup.seat).is_none()
+                && cluster_of(info).is_none_or(|it| ![self.cluster, last_cluster].contains(&Some(it)))
+                // The roll call of trusted DNS needs all listed replicas to take the newest list.
+                && (info.is_working() || setup.trust_dns.is_none())
+        };
+        let are_strangers = discovery.responses().any(|(_, it)| is_unknown(&it.info))
+            && !discovery.leads_mostly_to(setup.reunite, is_unknown);
+        for peer in discovery.peers.values_mut() {
+            peer.is_stranger = are_strangers && peer.response.as_ref().is_some_and(|it| is_unknown(&it.info));
+        }
+    }
+}
+
+impl Discovery {
+    /// Whether most addresses of `--join` lead to these replicas, or it leads to most of their voters.
+    fn leads_mostly_to(&self, reunite: Reunite, is_meant: impl Fn(&ClusterInfo) -> bool) -> bool {
+        if self.listed().is_empty() {
+            // A failed lookup says nothing against them. The first lookup is worth waiting for.
+            return self.listing.is_some();
+        }
+        let responses = self.listed().iter().filter_map(|addr| self.response_at(addr));
+        let found: Vec<_> = responses.map(|it| &it.info).filter(|info| is_meant(info)).collect();
+        // Hundreds of addresses take many rounds, so the asked ones stand for all.
+        let is_unasked = |addr: &SocketAddr| self.peers.get(addr).is_some_and(|peer| peer.asked_at.is_none());
+        let asked = self.listed().iter().filter(|addr| !is_unasked(addr)).count();
+        let seats: BTreeSet<_> = found.iter().filter_map(|info| info.seat_name()).collect();
+        let has_majority = |list: &SeedList| {
+            quorum::is_majority(list.names().iter().filter(|seat| seats.contains(seat)).count(), list.len())
+        };
+        found.len() * 2 > asked
+            || reunite != Reunite::Never && found.iter().any(|info| has_majority(&info.seeds))
+    }
+
+    pub(crate) fn is_stranger(&self, addr: &SocketAddr) -> bool {
+        self.peers.get(addr).is_some_and(|peer| peer.is_stranger)
+    }
+}
