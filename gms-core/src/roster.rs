@@ -181,18 +181,15 @@ impl Roster {
         self.held.retain_mut(|held| {
             let doubt = doubts.of(&held.row.member.id);
             let mut is_with_many = doubt.fell_among.is_some_and(|size| fallen * 2 >= size);
-            // `planted!` lets a test inject a bug here.
             planted!(SilentHalfIsDropped => is_with_many = false);
-            if is_with_many || doubt.sign != Sign::Silent {
+            if is_with_many || is_undecided || doubt.sign != Sign::Silent {
                 held.kept_until = now + t;
             }
             // Each answer after a silence, and each silence after an answer, starts the time again.
             let mut since = held.since.max(doubt.since);
             planted!(FlapsDontRenewHold => since = held.since);
             let limit = if doubt.fell_among.is_some() { CUT_OFF } else { FOLLOWS };
-            let stays = doubt.sign != Sign::Refuses
-                && now < since + t * limit
-                && (now < held.kept_until || is_undecided);
+            let stays = doubt.sign != Sign::Refuses && now < since + t * limit && now < held.kept_until;
             if !stays {
                 doubts.forget(&held.row.member.id);
             }

@@ -56,9 +56,13 @@ pub(super) fn days_judge_the_followers() {
 #[test]
 #[ignore = "slow, so .ci/run runs it"]
 fn days_with_few_heartbeat_recipients_lose_nobody() {
-    let (_, draw) = gms_sim::mixed::KINDS.iter().find(|(name, _)| *name == "members-only").unwrap();
-    for seed in [930_100_117, 930_100_264] {
-        assert_eq!(run::run(draw(seed)).unwrap().violation, None);
+    let days = [
+        include_str!("../../followers/few-recipients-1.toml"),
+        include_str!("../../followers/few-recipients-2.toml"),
+        include_str!("../../followers/few-recipients-3.toml"),
+    ];
+    for day in days {
+        assert_eq!(run::run(Scenario::from_toml(day).unwrap()).unwrap().violation, None);
     }
 }
 
