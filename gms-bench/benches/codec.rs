@@ -1,7 +1,7 @@
 //! Times the encoding and decoding of protocol messages.
 //!
-//! It covers several kinds of datagram, and the frame that carries a whole *view*, the agreed list
-//! of members. A `Stage`, one real node among fake peers, supplies realistic contents.
+//! It covers several kinds of datagram, and the frame that carries a whole view. A `Stage`, one
+//! real node among fake peers, supplies realistic contents.
 //!
 //! Run it with `cargo bench -p gms-bench --bench codec`.
 

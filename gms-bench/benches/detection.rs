@@ -1,4 +1,4 @@
-//! Times how long a cluster takes to agree on a new *view*, its list of members.
+//! Times how long a cluster takes to agree on a new view.
 //!
 //! The cases are a killed member, a graceful leave, and 50 members that join at once. `transports`
 //! has freezes, and kills among 10 and 100.

@@ -1,7 +1,7 @@
 //! Times three things that a member's state machine does, without any I/O.
 //!
 //! - It answers a *final check*, the last probe before a suspect is removed.
-//! - It installs a *view*, the agreed cluster state, in which one member joins or leaves.
+//! - It installs a view in which one member joins or leaves.
 //! - It installs a view in which a *role* (a job or lock) starts a new *turn* of ownership.
 //!
 //! A `Stage` holds the one real node and fakes its peers, including the coordinator (leader).

@@ -1,7 +1,7 @@
 //! Times the core's data structures with 10 to 10 000 members.
 //!
-//! A *view* is the agreed list of members. Its order forms a *ring*, in which each member watches
-//! the next one that it does not suspect. `reach` computes who gets a member's heartbeats.
+//! A view's order forms a *ring*, in which each member watches the next one that it does not
+//! suspect. `reach` computes who gets a member's heartbeats.
 //!
 //! Run it with `cargo bench -p gms-bench --bench structures`.
 

@@ -216,7 +216,6 @@ impl Clients {
     ) -> Vec<(String, Token)> {
         let Some(claim) = self.claims.get(&id) else { return Vec::new() };
         let is_meant = |(role, token): &&(String, Token)| {
-            // `planted!` lets a test inject a bug here.
             planted!(ReleaseIgnoresToken => return claim.leases.contains_key(role));
             claim.leases.get(role).is_some_and(|lease| lease.token == *token)
         };

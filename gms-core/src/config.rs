@@ -2,8 +2,8 @@
 //!
 //! Each setting also says what happens when it is too small or too large, and what Geode calls it.
 //!
-//! [`Timing`] belongs to the cluster: it is fixed at bootstrap and replicated in the view (the
-//! agreed member list). [`Config`] belongs to one member. The *seeds* are the voting members.
+//! [`Timing`] belongs to the cluster: it is fixed at bootstrap and replicated in the view.
+//! [`Config`] belongs to one member. The *seeds* are the voting members.
 //!
 //! Members form a ring, in which each is the *watcher* of the next. A watcher checks a silent
 //! member and then reports it to the *coordinator*, the leader, which makes a *final check* before

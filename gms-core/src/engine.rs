@@ -41,14 +41,14 @@ use crate::membership::leaving;
 use crate::membership::past::Past;
 use crate::membership::replicas::lookups::Lookups;
 use crate::membership::replicas::{ReplicaSetup, changeover, members_only_name};
-use crate::memo::TOKEN_HEADROOM;
-use crate::memo::durable::Storage;
 use crate::message::{Note, NoteBody};
 use crate::model::secret::TurnKey;
 use crate::model::token::Token;
 use crate::node::Node;
 use crate::node::replica::Replica;
 use crate::seeds::{SeedList, SeedName};
+use crate::snapshot::TOKEN_HEADROOM;
+use crate::snapshot::durable::Storage;
 use crate::time::Timestamp;
 use crate::view::View;
 use crate::wire::WireVersion;
@@ -56,7 +56,7 @@ use crate::wire::container::{self, Lineage};
 
 pub use crate::io::{CommandError, ForgetError, Input, MoveError, OrderError, Output, SeedsError, Update};
 pub use crate::membership::seed_plan::Target;
-pub use crate::memo::Memo;
+pub use crate::snapshot::Memo;
 use job_commands::JobCommands;
 pub use job_commands::OrderId;
 pub use requests::{ClaimCall, ClaimRelease};
@@ -242,7 +242,6 @@ impl Engine {
                 setup.config.cluster_name = members_only_name(&setup.config.cluster_name);
                 (setup.stores_seeds, setup.stored_seeds, setup.stored_memo) = (false, None, None);
             }
-            // `planted!` lets a test inject a bug here.
             planted!(AddressesAreSeats => replica.seat = SeedName::personal(
                 setup.endpoint.addr.to_string().bytes().fold(0, |sum: u64, byte| sum.wrapping_mul(131) ^ u64::from(byte))
             ));

@@ -1,8 +1,8 @@
 //! The [`Event`]s that a member reports to its application, and its [`Status`].
 //!
-//! A *view* is the agreed member list. The *seeds* are the voting members, and the *coordinator* is
-//! the seed that proposes views. A *role* is a job or lock with one owner at a time, and a *turn*
-//! is one term of ownership.
+//! The *seeds* are the voting members, and the *coordinator* is the seed that proposes
+//! [views](crate::view). A *role* is a job or lock with one owner at a time, and a *turn* is
+//! one term of ownership.
 //!
 //! A member may act for the cluster only while it has a *lease*, which contact with a majority of
 //! the seeds renews. A *token* is a fencing token: a growing number with which a store can reject

@@ -5,9 +5,9 @@
 //! it contacts the suspect, and asks two *verifiers* to do the same. An *incarnation* is one run of
 //! a member, with its own id.
 //!
-//! Removing a member for silence also needs *removal votes* ("fences") from a majority of the
-//! voters. Each promises to stop renewing the suspect's lease. A crash shows sooner: it ends the
-//! *watch connection*, an idle connection that the suspect's neighbour keeps open to it.
+//! Removing a member for silence also needs *removal votes* from a majority of the voters. Each
+//! promises to stop renewing the suspect's lease. A crash shows sooner: it ends the *watch
+//! connection*, an idle connection that the suspect's neighbour keeps open to it.
 //!
 //! All times are durations, because the clocks of different members can't be compared.
 
@@ -38,7 +38,7 @@ pub enum Reason {
     /// The suspect was silent while another member was being checked.
     SilentBesideAnother,
     /// The suspect is silent, and is the coordinator (the leader) or ahead of the checker in the
-    /// line to succeed it. That line is called the "office".
+    /// line to succeed it.
     #[doc(alias = "succession")]
     InOffice,
     /// A fresh connection to its address was refused, and the reporter has no proof of death.

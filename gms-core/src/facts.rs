@@ -1,8 +1,8 @@
 //! The context that all of a member's state machines read: the time, the member's own state, the
-//! view (the agreed member list), and when each peer was last heard. The node keeps it up to date.
+//! view, and when each peer was last heard. The node keeps it up to date.
 //!
-//! Only some members vote. Each vote is a *seat*, and the voter that has it is its *holder*. The
-//! *coordinator* is the voter that leads. The others stand in line to succeed it, oldest first.
+//! Only some members vote. Each vote is a *seat*. The *coordinator* is the voter that leads. The
+//! others stand in line to succeed it, oldest first.
 
 pub(crate) mod contacts;
 pub(crate) mod seat_clocks;
@@ -88,10 +88,9 @@ impl Facts {
 
     /// Sets the time that is left of the startup grace period.
     //= docs/protocol.md#st-7
-    pub(crate) fn set_startup_grace(&mut self, rest: Duration) {
-        // `planted!` lets a test inject a bug here.
+    pub(crate) fn set_startup_grace(&mut self, length: Duration) {
         planted!(JoinersDontRest => if self.view.number() > 1 { return; });
-        self.startup_grace_ends = self.now + rest;
+        self.startup_grace_ends = self.now + length;
     }
 
     /// Returns cluster time, if known: the latest time that a majority of the voters' clocks has
@@ -128,7 +127,7 @@ impl Facts {
     /// send sparingly, because hundreds of others may react to the same event at once.
     //= docs/protocol.md#lv-8
     pub(crate) fn is_non_voter_in_large_view(&self) -> bool {
-        reach::is_large(&self.view) && !self.view.is_holder(&self.me.id)
+        reach::is_large(&self.view) && !self.view.is_voter(&self.me.id)
     }
 
     /// Whether this member is isolated and does not hear a majority either. A peer's silence then
@@ -143,7 +142,7 @@ impl Facts {
         let timeout = self.timing().member_timeout;
         self.regained_at.is_some_and(|at| self.now.since(at) < timeout)
             && reach::is_large(&self.view)
-            && !self.view.is_holder(id)
+            && !self.view.is_voter(id)
             && self.contacts.get(id).is_some_and(|record| record.is_heard(self.now, timeout))
     }
 

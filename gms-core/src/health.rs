@@ -1,7 +1,7 @@
 //! The health monitor: finds dead members, without removing members that are only slow.
 //!
-//! The *view* is the agreed list of members. A few members are *voters*, and one voter is the
-//! *coordinator*, which proposes the next view. T is the member timeout, 5 s by default.
+//! A few members are *voters*, and one voter is the *coordinator*, which proposes the next
+//! [view](crate::view). T is the member timeout, 5 s by default.
 //!
 //! # How a death is found
 //!

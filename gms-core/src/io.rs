@@ -8,8 +8,8 @@
 //! - A *watch* is an idle connection whose end signals a crash.
 //! - The *seeds* are the voting members, and a *role* is a job or lock with one owner at a time.
 //! - The members that ask for a role are its *candidates*. *Shards* are a group of numbered roles.
-//! - The *view* is the agreed member list. A process has a new id (*incarnation*) after each join.
-//! - A *memo* is a snapshot of timing, fencing token and job schedules, for use after a restart.
+//! - A process has a new id (*incarnation*) after each join.
+//! - A *snapshot* ([`Memo`]) has the timing, fencing token and job schedules, for use after a restart.
 //! - `Token` is a fencing token. `FrameToken` and `CommandToken` only match results to requests.
 
 pub(crate) mod outbox;
@@ -21,13 +21,13 @@ pub use crate::event::Misfit;
 use crate::event::{Event, StopReason};
 use crate::evidence::{ProbeOutcome, Verdict};
 use crate::member::{Endpoint, MemberId, RecordFault};
-use crate::memo::Memo;
 use crate::message::{CheckAnswer, CheckRequest, Datagram, Frame, Note, NoteBody};
 use crate::model::claim::{ClaimId, ClaimState};
 use crate::model::proof::WatchReport;
 use crate::model::refusals::{ClaimError, MoveRefusal};
 use crate::model::token::Token;
 use crate::seeds::{RecoveryRefusal, SeedChange, SeedChangeRefusal, SeedList, SeedName};
+use crate::snapshot::Memo;
 use crate::time::Timestamp;
 use crate::wire::{WireVersion, WireVersions};
 

@@ -104,13 +104,13 @@ mod facts;
 mod health;
 mod io;
 mod membership;
-mod memo;
 mod model;
 #[cfg(feature = "runtime")]
 mod platform;
 mod roster;
 #[cfg_attr(not(feature = "runtime"), allow(dead_code, reason = "only the runtime keeps a ledger"))]
 mod serving;
+mod snapshot;
 
 // Public only because an earlier release exported these paths. `#[deprecated]` on a module would
 // also mark its items under their current paths. The checks of the API and of links skip hidden

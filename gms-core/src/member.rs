@@ -1,7 +1,7 @@
 //! A member's record: its id, name, addresses, tags and the roles (jobs and locks) that it wants.
 //!
-//! A member is one incarnation of a process, so a restart gets a new id. Each view (the agreed
-//! member list) holds every member's record. Only the member itself may request a change to it.
+//! A member is one incarnation of a process, so a restart gets a new id. Each view holds every
+//! member's record. Only the member itself may request a change to it.
 //!
 //! The *seeds* are the voting members. Each entry of the seed list is a *seat*, worth one vote.
 

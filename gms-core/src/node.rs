@@ -1,8 +1,8 @@
 //! [`Node`]: the whole protocol of one member, as a state machine without I/O.
 //!
 //! A node has three phases. While *joining*, it queries the seeds (the configured addresses of the
-//! voters), and joins or bootstraps a cluster. Once it has a *view*, the agreed member list, it
-//! runs failure detection and view changes. Finally it stops. This file routes inputs by phase.
+//! voters), and joins or bootstraps a cluster. Once it has a view, it runs failure detection and
+//! view changes. Finally it stops. This file routes inputs by phase.
 //!
 //! A node is one *incarnation*: it has one id and joins once. To rejoin, the process creates a new
 //! node, and passes on the old one's [`Node::past`].
@@ -33,12 +33,12 @@ use crate::membership::past::Past;
 use crate::membership::seed_change;
 use crate::membership::seed_plan::Target;
 use crate::membership::seed_table::Channel;
-use crate::memo::{InheritedSnapshot, Memo};
 use crate::message::{CheckAnswer, DatagramBody, Frame, FrameBody, Installation};
 use crate::roles::Turns;
 use crate::roster::Roster;
 use crate::seeds::SeedProgress;
 use crate::seeds::{RecoveryRefusal, SeedChange, SeedChangeRefusal, SeedList, SeedName};
+use crate::snapshot::{InheritedSnapshot, Memo};
 use crate::time::timer::WakeReason;
 use crate::time::{Timestamp, WallClock};
 use crate::view::View;
@@ -235,7 +235,7 @@ impl Node {
     /// Whether the member has had a lease, and whether its snapshot has this cluster's schedules.
     pub(crate) fn snapshot_stage(&self) -> (bool, bool) {
         let Phase::InView(member) = &self.phase else { return (false, false) };
-        member.heritage.stage()
+        member.inherited.stage()
     }
 
     /// Returns why the last input message was dropped unread, if it was.
@@ -483,15 +483,15 @@ impl Node {
     //= docs/protocol.md#st-5
     fn bootstrap(&mut self, mut first: FirstView) {
         if self.is_members_only() {
-            first.rest = std::time::Duration::ZERO;
+            first.grace_period = std::time::Duration::ZERO;
         }
-        // `rest` is the startup grace period, in which an earlier cluster's leases expire.
-        let FirstView { view, rest } = first.clone();
+        let FirstView { view, grace_period } = first.clone();
         let others: Vec<Member> =
             view.members().iter().map(|m| Member::clone(&m.member)).filter(|m| m.id != self.me.id).collect();
         self.enter(first);
         for member in others {
-            let body = FrameBody::Install(Installation::Whole { view: Box::new(view.clone()), rest });
+            let body =
+                FrameBody::Install(Installation::Whole { view: Box::new(view.clone()), rest: grace_period });
             self.out.frame_to(member.endpoint.check_addr, member.id.short(), body);
         }
     }
@@ -513,11 +513,11 @@ impl Node {
         );
         member.admission.members_max = self.members_max;
         member.early_warning = EarlyWarning::new(self.is_followed, self.needs_handshakes);
-        member.heritage = InheritedSnapshot::new(self.last_snapshot.take());
+        member.inherited = InheritedSnapshot::new(self.last_snapshot.take());
         if let Some(until) = self
             .replica
             .as_mut()
-            .and_then(|replica| replica.enter(&member.facts, member.heritage.snapshot.as_ref()))
+            .and_then(|replica| replica.enter(&member.facts, member.inherited.snapshot.as_ref()))
         {
             member.delay_lease(until);
         }
@@ -629,7 +629,7 @@ impl Node {
                 joining.handle_join(self.now, (&cluster_name, &member), &timing, &mut self.out);
             }
             FrameBody::Install(Installation::Whole { view, rest }) if joining.accepts(self.now, &view) => {
-                self.enter(FirstView { view: *view, rest });
+                self.enter(FirstView { view: *view, grace_period: rest });
             }
             _ => {}
         }

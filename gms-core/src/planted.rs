@@ -13,7 +13,7 @@
 //!
 //! A *role* is a job or lock with one owner at a time, chosen from its *candidates*. A *client* is
 //! another program that holds a role through a member, under a lease from that member. The *seeds*
-//! are the voters, a *view* is the agreed member list, and a *token* is a fencing token.
+//! are the voters, and a *token* is a fencing token.
 
 /// `planted!(Fault => statement)` runs the statement if a test has planted the fault.
 ///
@@ -245,7 +245,7 @@ faults! {
     FormerVotersForget,
     /// rp-17: with trusted DNS, an operator's order founds a new cluster, though most voters are back.
     IntactMajorityStartsOver,
-    /// rp-12: a replica's memo is intact only under the list with which it was made.
+    /// rp-12: a replica's snapshot is intact only under the list with which it was made.
     MemosOfOneListOnly,
     /// rp-6: the list changes again before most voters have stored it.
     ChangesBeforeSync,

@@ -1,7 +1,7 @@
 //! Roles: named jobs that exactly one member does at a time.
 //!
-//! The view (the agreed membership list) names each role's owner. The owner works in a *turn*, one
-//! term of ownership. Each turn has its own fencing token, and never resumes once it has ended.
+//! The view names each role's owner. The owner works in a *turn*, one term of ownership. Each turn
+//! has its own fencing token, and never resumes once it has ended.
 //!
 //! A member requests a role in its *record*, its entry in the view. The member that proposes the
 //! next view also assigns the roles, so one round of consensus decides both. If an old owner may

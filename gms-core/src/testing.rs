@@ -1,7 +1,7 @@
 //! Small builders that tests of several modules share, and the types that most tests need.
 //!
-//! Test members are numbered from 0. A *view* is the agreed member list, a *seed* is a voting
-//! member, and a *seat* is its vote. [`Facts`] is the member state that the protocol's rules read.
+//! Test members are numbered from 0. A *seed* is a voting member, and a *seat* is its vote.
+//! [`Facts`] is the member state that the protocol's rules read.
 
 use std::cell::Cell;
 

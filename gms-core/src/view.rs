@@ -5,9 +5,8 @@
 //! [`Change`] yields the next view.
 //!
 //! Each entry of the seed list is a seat, worth one vote. The member at that address is the seat's
-//! holder, or voter. A majority of all seats, vacant ones included, decides each change. One voter,
-//! the coordinator, normally proposes it. The order in which voters succeed to that post is called
-//! `office`.
+//! voter. A majority of all seats, vacant ones included, decides each change. One voter, the
+//! coordinator, normally proposes it.
 
 mod change;
 pub(crate) mod decoded;
@@ -157,7 +156,7 @@ impl fmt::Display for View {
         for (position, row) in self.members.iter().enumerate() {
             write!(f, "{} {}", if position == 0 { "" } else { "," }, row.member.name)?;
         }
-        match self.office().next() {
+        match self.voters().next() {
             Some(coordinator) => write!(f, " (coordinator {})", coordinator.name),
             None => Ok(()),
         }
@@ -187,7 +186,6 @@ impl View {
             members: MemberPages::default(),
             index: Arc::default(),
         };
-        // `planted!` lets a test inject a bug here.
         planted!(ListKeepsItsStamp => if seeds.is_decided() { nobody.seeds = seeds; });
         let mut first = Change::empty(&nobody, coordinator);
         first.joined = members.into_iter().map(Arc::new).collect();
@@ -254,13 +252,23 @@ impl View {
     /// Returns the voter in each seat, in the order of the seed list, or `None` for a vacant seat.
     #[doc(alias = "voters")]
     pub fn holders(&self) -> impl Iterator<Item = Option<&Member>> {
-        self.index.holders().map(|position| position.map(|position| &*self.members[position].member))
+        self.index.voters_by_seat().map(|position| position.map(|position| &*self.members[position].member))
     }
 
     /// Whether `id` is a voting member, that is, holds a seat.
     #[doc(alias = "is_voter")]
     pub fn is_holder(&self, id: &MemberId) -> bool {
-        self.holders().flatten().any(|m| m.id == *id)
+        self.voters_by_seat().flatten().any(|m| m.id == *id)
+    }
+
+    /// Returns the voter in each seat, or `None` for a vacant one.
+    pub(crate) fn voters_by_seat(&self) -> impl Iterator<Item = Option<&Member>> {
+        self.holders()
+    }
+
+    /// Returns the position of `id` in [`Self::voters`]: 0 for the coordinator.
+    pub(crate) fn succession_rank(&self, id: &MemberId) -> Option<usize> {
+        self.office_place(id)
     }
 
     /// Whether `id` votes on views.
@@ -276,7 +284,7 @@ impl View {
     /// Counts the votes of the members for which `counts` returns true.
     #[doc(alias = "votes")]
     pub fn seats_of(&self, mut counts: impl FnMut(&MemberId) -> bool) -> usize {
-        self.holders().flatten().filter(|m| counts(&m.id)).count()
+        self.voters_by_seat().flatten().filter(|m| counts(&m.id)).count()
     }
 
     /// Whether the members for which `counts` returns true have a majority of all votes.
@@ -398,18 +406,18 @@ impl View {
     }
 
     /// Returns the members that may coordinate, in order of succession. The coordinator comes
-    /// first, then the other voters (seat holders), oldest first.
+    /// first, then the other voters, oldest first.
     #[doc(alias = "succession")]
     //= docs/protocol.md#st-8
     pub fn office(&self) -> impl Iterator<Item = &Member> {
-        self.index.office().map(|position| &*self.members[position].member)
+        self.index.succession().map(|position| &*self.members[position].member)
     }
 
     /// The position of `id` in the succession order: 0 for the coordinator, `None` if `id` holds no
     /// seat.
     #[doc(alias = "succession")]
     pub fn office_place(&self, id: &MemberId) -> Option<usize> {
-        self.office().position(|m| m.id == *id)
+        self.voters().position(|m| m.id == *id)
     }
 
     /// The coordinator that the view names.
@@ -418,7 +426,7 @@ impl View {
     ///
     /// If the view has no voter. Every installed view has one.
     pub fn coordinator(&self) -> &Member {
-        self.office().next().expect("an installed view has holders in a majority of its seats")
+        self.voters().next().expect("an installed view has voters in a majority of its seats")
     }
 
     /// Validates a received view: whether a correct cluster could have produced it.
@@ -436,13 +444,13 @@ impl View {
             && !self.wire_versions().is_empty()
             && self.roles.is_plausible(self)
             && !self.shares_a_seat()
-            && self.index.office().next().is_some()
+            && self.index.succession().next().is_some()
     }
 
     /// Whether two members name the same seat of the seed list as their own.
     fn shares_a_seat(&self) -> bool {
         let claims = self.records_having(Having::Seat).filter_map(|m| self.seeds.seat(m.seat.as_ref()?));
-        claims.count() != self.holders().flatten().count()
+        claims.count() != self.voters_by_seat().flatten().count()
     }
 
     /// Returns the shared pointer to the record of `id`.

@@ -34,8 +34,8 @@ impl WireVersion {
         use Feature::*;
         self >= match feature {
             ProofOfDeath | FramesInDatagrams | Clients | Requests | Jobs | LargeRecords => Self::V2,
-            Notes | Memos => Self::V3,
-            Crontabs | Deltas | Stops | Segments | HoldersWord => Self::V4,
+            Notes | Snapshots => Self::V3,
+            Crontabs | Deltas | Stops | Segments | ClientReleases => Self::V4,
         }
     }
 }
@@ -60,8 +60,8 @@ pub(crate) enum Feature {
     /// Members exchange notes (auxiliary messages). Datagrams and streams are fallbacks for each
     /// other.
     Notes,
-    /// Voting members store snapshots ("memos"), from which a new cluster restores its schedules.
-    Memos,
+    /// Voting members store snapshots, from which a new cluster restores its schedules.
+    Snapshots,
     /// Every member that proposes views tracks edits to crontabs, and balances scheduled jobs
     /// across hosts.
     Crontabs,
@@ -72,7 +72,7 @@ pub(crate) enum Feature {
     /// A message of any length can go in datagrams.
     Segments,
     /// Any member accepts a client's report that it has stopped working in a role.
-    HoldersWord,
+    ClientReleases,
 }
 
 impl Default for WireVersion {
@@ -99,7 +99,7 @@ pub struct WireVersions {
 impl WireVersions {
     /// The wire versions that this build supports.
     pub fn of_this_build() -> Self {
-        // `planted!` lets a test inject other behaviour here: it poses as a future build.
+        // A test can pose as a future release here.
         planted!(NextBuild => return Self { oldest: WireVersion(1), newest: WireVersion(5) });
         Self { oldest: WireVersion(1), newest: WireVersion::V4 }
     }

@@ -77,14 +77,14 @@ impl Stage {
     }
 
     fn head(&self, from: usize, number: u64) -> Head {
-        let echoed = self.sent[from];
+        let acked = self.sent[from];
         Head {
             cluster: self.view.cluster().tag(),
             sender: member(from).id.short(),
             recipient: member(ME).id.short(),
             view: self.view.id(),
             number,
-            echo: (echoed > 0).then_some(Echo { number: echoed, age_us: 100 }),
+            echo: (acked > 0).then_some(Echo { number: acked, age_us: 100 }),
             ..Head::default()
         }
     }

@@ -1,6 +1,6 @@
 //! A member's history of the cluster, for `gms why` and `gms history`.
 //!
-//! It keeps *views* (versions of the member list), suspicions, changes to jobs, and operators' commands.
+//! It keeps views, suspicions, changes to jobs, and operators' commands.
 //!
 //! Nothing here grows without bound: each member has its own short list of events, its *story*, which other
 //! members' events can't push out. With `--history-file`, the same events are on disk and survive a restart.

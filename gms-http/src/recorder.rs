@@ -114,7 +114,7 @@ impl Recorder {
             self.answers_before = answers(&self.gms);
         }
         match &mut kind {
-            // It has missed views (versions of the member list), so the next one has none to be compared with.
+            // It has missed views, so the next one has none to be compared with.
             EventKind::Rejoined(_) => self.view = None,
             EventKind::ViewInstalled { changes, .. } => {
                 if let Core::ViewInstalled(change) = &stamped.event {

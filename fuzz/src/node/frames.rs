@@ -78,7 +78,7 @@ pub fn deliver_quiet_lists(stage: &mut Stage<'_>) {
 
 fn any_body(stage: &mut Stage<'_>, n: usize) -> FrameBody {
     match stage.draw.below(26) {
-        kind @ 0..=4 => about_fences(stage, kind),
+        kind @ 0..=4 => about_removal_votes(stage, kind),
         kind @ 5..=11 => about_seeds(stage, kind),
         kind @ 12..=15 => about_membership(stage, kind, n),
         kind @ 16..=20 => about_agreement(stage, kind, n),
@@ -97,7 +97,7 @@ fn any_body(stage: &mut Stage<'_>, n: usize) -> FrameBody {
     }
 }
 
-fn about_fences(stage: &mut Stage<'_>, kind: usize) -> FrameBody {
+fn about_removal_votes(stage: &mut Stage<'_>, kind: usize) -> FrameBody {
     if kind == 0 {
         let accusation = datagrams::accusation(stage);
         return FrameBody::SuspectMembers { accusation, requests: datagrams::accused(stage) };

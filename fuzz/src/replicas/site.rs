@@ -62,7 +62,7 @@ struct Disk {
     state: u8,
     seat: Option<SeedName>,
     list: Option<SeedList>,
-    memo: Option<Memo>,
+    snapshot: Option<Memo>,
 }
 
 struct Process {
@@ -71,7 +71,7 @@ struct Process {
     /// When the running lookup ends, and what it has found.
     lookup: Option<(Timestamp, SeedName, Vec<SocketAddr>)>,
     list_to_write: Option<SeedList>,
-    memo_to_write: Option<Box<Memo>>,
+    snapshot_to_write: Option<Box<Memo>>,
     has_ended: bool,
 }
 
@@ -108,7 +108,7 @@ impl Site {
         if options & HAS_DISK != 0 {
             seat = disk.seat.get_or_insert(seat).clone();
             (setup.stores_seeds, setup.durable_schedules) = (true, options & 16 != 0);
-            (setup.stored_seeds, setup.stored_memo) = (disk.list.clone(), disk.memo.clone());
+            (setup.stored_seeds, setup.stored_memo) = (disk.list.clone(), disk.snapshot.clone());
         }
         setup.tags = vec![("zone".into(), (options >> 6).to_string())];
         setup.replica = Some(ReplicaSetup {
@@ -127,7 +127,7 @@ impl Site {
             judge,
             lookup: None,
             list_to_write: None,
-            memo_to_write: None,
+            snapshot_to_write: None,
             has_ended: false,
         };
         self.processes[host] = Some(Box::new(process));
@@ -179,14 +179,14 @@ impl Site {
         let mut report = |update| self.mail.push_back((host, Input::Update(update)));
         if disk.state == FAILS {
             process.list_to_write.iter().for_each(|_| report(Update::SeedsStored(Err("full".into()))));
-            process.memo_to_write.iter().for_each(|_| report(Update::MemoStored(Err("full".into()))));
+            process.snapshot_to_write.iter().for_each(|_| report(Update::MemoStored(Err("full".into()))));
         } else if disk.state == WORKS {
             if let Some(list) = process.list_to_write.take() {
                 process.judge.synced.push(list.clone());
                 report(Update::SeedsStored(Ok(disk.list.insert(list).clone())));
             }
-            if let Some(memo) = process.memo_to_write.take() {
-                report(Update::MemoStored(Ok(disk.memo.insert(*memo).token())));
+            if let Some(snapshot) = process.snapshot_to_write.take() {
+                report(Update::MemoStored(Ok(disk.snapshot.insert(*snapshot).token())));
             }
         }
     }
@@ -247,7 +247,7 @@ impl Site {
                 self.mail.push_back((host, Input::ProbeDone { probe, outcome }));
             }
             Output::StoreSeeds(list) => process.list_to_write = Some(list),
-            Output::StoreMemo(memo) => process.memo_to_write = Some(memo),
+            Output::StoreMemo(snapshot) => process.snapshot_to_write = Some(snapshot),
             Output::Event(Event::ViewInstalled(change)) => {
                 process.judge.installs(&change.view, &mut self.reached)
             }

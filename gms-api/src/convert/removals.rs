@@ -64,7 +64,7 @@ mod tests {
     #[test]
     fn evidence_that_is_added_later_gives_the_whole_event() {
         let mut names = Names::default();
-        let [dead, checker, accuser, verifier, fencer] = [1, 2, 3, 4, 5].map(|n| {
+        let [dead, checker, accuser, verifier, voter] = [1, 2, 3, 4, 5].map(|n| {
             let endpoint = Endpoint::single(([127, 0, 1, n], 1).into());
             let member = Member::new(MemberId::from_bytes([n; 16]), format!(r#"{n},"jobs":"#), endpoint);
             names.learn(&member);
@@ -82,7 +82,7 @@ mod tests {
             probe: None,
             verifiers: vec![VerifierReport { by: verifier.id, finding: None }],
             verdict: Verdict::Silent,
-            fenced_by: vec![fencer.id],
+            fenced_by: vec![voter.id],
         });
         let expelled = ExpelledMember { member: accuser, reason: "old".into(), by: "a".into() };
         for (expelled, text) in [(vec![], None), (vec![], Some("said")), (vec![expelled], Some("said"))] {

@@ -1,7 +1,7 @@
 //! Converts the core's [`Status`] into the answers to `/v1/view` and `/v1/seeds`.
 //!
-//! Each vote is a *seat*, and its member is the *holder*. Either fixed addresses (*seeds*) vote, or
-//! *replicas* choose their own voters. A *warning* needs an operator, while a *note* is only advice.
+//! Each vote is a *seat*. Either fixed addresses (*seeds*) vote, or *replicas* choose their own
+//! voters. A *warning* needs an operator, while a *note* is only advice.
 
 use gms_core::config::{self, HeartbeatRecipients};
 use gms_core::event::{self, MemberRow, Misfit, SeedAnswer, SeedRow, Status};

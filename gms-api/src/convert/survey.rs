@@ -8,7 +8,7 @@
 //! cut off, so the verdict does not count on it for a failover. A member that can't reply, because it is too
 //! old or serves no HTTP API, is *unchecked*: the verdict assumes that it works, and names it in a note.
 //!
-//! Other modules call a voter a *seed*, or the *holder* of a *seat*. They call a job a *role*.
+//! Other modules call a voter a *seed*, and a job a *role*.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -170,7 +170,6 @@ impl Survey {
         let absent_because = |what: String| Availability::Absent { problem: Some(what) };
         match self.reply_of(member) {
             Some(Reply::Report(report)) => match report.state {
-                // `Resting` is a new cluster's startup grace period.
                 State::Member | State::Resting => Availability::Available,
                 State::Isolated => {
                     absent_because(format!("{name} has no contact with a majority of the voters."))

@@ -1,7 +1,7 @@
 //! The catalogue of events.
 //!
-//! A *view* is one agreed version of the member list. A member may act for the cluster only with a *lease*,
-//! which a majority of the voters renews. A *role* is a job, lock or shard with one owner at a time.
+//! A member may act for the cluster only with a *lease*, which a majority of the voters renews. A
+//! *role* is a job, lock or shard with one owner at a time.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

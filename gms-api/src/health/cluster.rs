@@ -123,7 +123,7 @@ pub(super) fn missing_seeds(
             continue;
         }
         let name = &seed.name;
-        let holder = seed.member.as_deref().map_or_else(String::new, |member| format!(" ({member})"));
+        let voter = seed.member.as_deref().map_or_else(String::new, |member| format!(" ({member})"));
         let answer = seed.answer.as_deref().unwrap_or("is not in contact");
         let margin = match may_lose {
             _ if is_stuck => "",
@@ -160,7 +160,7 @@ pub(super) fn missing_seeds(
         } else {
             format!("start the member at {name}, or repair its network")
         };
-        let what = format!("Voter {name}{holder} {answer}.{margin}");
+        let what = format!("Voter {name}{voter} {answer}.{margin}");
         let problem = if seed.misfit {
             Warning::new("seed_misfit", what, next)
         } else if view.state == State::Joining && history.views.is_empty() {

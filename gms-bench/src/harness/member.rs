@@ -1,4 +1,4 @@
-//! `gms-bench member`: runs one GMS member, and prints each new *view* (the agreed member list).
+//! `gms-bench member`: runs one GMS member, and prints each new view.
 //!
 //! It uses only the public API. It also starts a *sentinel*, a helper process that lets the sockets
 //! of a crashed member close at once, however much memory it holds. With a hang timeout, the

@@ -1,11 +1,11 @@
 //! A benchmark fixture: one real protocol node among fake peers.
 //!
 //! Measuring one member of a large cluster should not require running all the others. A `Node` is
-//! GMS's state machine, and does no I/O. So a `Stage` gives it a made-up *view* (the agreed member
-//! list), builds the messages that its peers would send, and controls its clock.
+//! GMS's state machine, and does no I/O. So a `Stage` gives it a made-up view, builds the messages
+//! that its peers would send, and controls its clock.
 //!
-//! The node stays connected only while its messages are acknowledged. So each fake heartbeat
-//! *echoes* the sequence number of the node's latest datagram to that peer.
+//! The node stays connected only while its messages are acknowledged. So each fake heartbeat acks
+//! the sequence number of the node's latest datagram to that peer.
 //!
 //! A *place* is an index in the view. The peer at place 0 is the only *seed* (voter), and therefore
 //! the *coordinator* (leader).
@@ -83,8 +83,8 @@ impl Stage {
             }
         }
         // The join completes when the seed acknowledges one of the node's datagrams.
-        let echo = stage.heartbeat(0, 2);
-        stage.receive(0, echo);
+        let ack = stage.heartbeat(0, 2);
+        stage.receive(0, ack);
         stage.drain(|_, _| {});
         assert_eq!(
             stage.node.view().map(|view| view.len()),
@@ -124,7 +124,7 @@ impl Stage {
         (0..self.addresses.len()).filter(|place| *place != ME)
     }
 
-    /// Builds heartbeat `number` of the peer at `from`. It echoes the node's latest datagram.
+    /// Builds heartbeat `number` of the peer at `from`. It acks the node's latest datagram.
     pub fn heartbeat(&self, from: usize, number: u64) -> Datagram {
         heartbeat(&self.view, from, number, self.heard_by(from))
     }
@@ -154,7 +154,7 @@ impl Stage {
         count
     }
 
-    /// Records that the node sent datagram `number` to `place`, so that this peer will echo it.
+    /// Records that the node sent datagram `number` to `place`, so that this peer will ack it.
     pub fn note_sent(&mut self, place: usize, number: u64) {
         if let Some(sent) = self.sent.get_mut(place) {
             *sent = number;
@@ -216,9 +216,8 @@ fn seed(addresses: &[SocketAddr]) -> SeedName {
     SeedName::of_address(addresses[0]).expect("members have usable addresses")
 }
 
-/// Builds a heartbeat from the peer at `from` to the node. It echoes datagram `echoed`, unless that
-/// is 0.
-pub fn heartbeat(view: &View, from: usize, number: u64, echoed: u64) -> Datagram {
+/// Builds a heartbeat from the peer at `from` to the node. It acks datagram `acked`, unless that is 0.
+pub fn heartbeat(view: &View, from: usize, number: u64, acked: u64) -> Datagram {
     let short = |place: usize| view.members()[place].member.id.short();
     let head = Head {
         cluster: view.cluster().tag(),
@@ -226,7 +225,7 @@ pub fn heartbeat(view: &View, from: usize, number: u64, echoed: u64) -> Datagram
         recipient: short(ME),
         view: view.id(),
         number,
-        echo: (echoed > 0).then_some(Echo { number: echoed, age_us: 100_000 }),
+        echo: (acked > 0).then_some(Echo { number: acked, age_us: 100_000 }),
         ..Head::default()
     };
     Datagram { head, body: DatagramBody::Heartbeat { answers: Answers::Nothing } }

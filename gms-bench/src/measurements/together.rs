@@ -1,8 +1,7 @@
 //! A benchmark fixture: a whole GMS cluster in one process, over real sockets on loopback.
 //!
-//! It times how long the members take to agree on a new *view* (member list) after a join or a
-//! leave. With separate processes, the result would include the kernel's time to start and end
-//! them.
+//! It times how long the members take to agree on a new view after a join or a leave. With separate
+//! processes, the result would include the kernel's time to start and end them.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -162,8 +162,8 @@ impl<L: Lines> JsonTrace<L> {
         put(object, "peer_addr", addr.map(|a| a.to_string()));
         put(object, "view", head.view.0);
         put(object, "number", head.number);
-        if let Some(echo) = head.echo {
-            put(object, "echo", echo.number);
+        if let Some(ack) = head.echo {
+            put(object, "echo", ack.number);
         }
         let flags: Vec<&str> = head.flags.names().collect();
         if !flags.is_empty() {

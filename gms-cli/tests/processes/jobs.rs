@@ -178,7 +178,7 @@ fn a_new_cluster_is_unlisted_and_starting() {
 }
 
 #[gms_lab::test(flavor = "multi_thread")]
-async fn nothing_is_running_while_a_cluster_rests() {
+async fn nothing_is_running_during_the_grace_period() {
     let (gms, _) = embedded().await;
     let mut role = gms.role("web").unwrap();
     let _turn = timeout(DEADLINE, role.next()).await.unwrap().unwrap();

@@ -26,7 +26,7 @@ fn without_durability_the_time_is_a_gap() {
 
 #[test]
 #[ignore = "slow, so .ci/run runs it"]
-fn bad_memo_files_are_named_and_never_trusted() {
+fn bad_snapshot_files_are_named_and_never_trusted() {
     type Damage = fn(&mut Vec<u8>);
     let (cut, flip, newer): (Damage, Damage, Damage) =
         (|bytes| bytes.truncate(45), |bytes| bytes[45] ^= 1, |bytes| bytes[11] += 1);
@@ -56,10 +56,10 @@ fn bad_memo_files_are_named_and_never_trusted() {
 
 #[test]
 #[ignore = "needs a released gms"]
-fn a_stay_with_release_0_1_2_leaves_no_intact_memo() {
+fn a_stay_with_release_0_1_2_leaves_no_intact_snapshot() {
     let old = released("GMS_RELEASED");
     let outage = Outage::stopped_before_a_time(1, DURABLE);
-    // It might have run that time, and the memo would not know.
+    // It might have run that time, and the snapshot would not know.
     Member::spawn("m0", outage.cluster.member(build(&old, &["run"]), 0, "")).wait_lease();
     outage.expect_a_gap(&outage.start());
 }
@@ -99,7 +99,7 @@ impl Outage {
         panic!("the job got no schedule within 45 s");
     }
 
-    /// Waits until both copies of a host's memo have the schedule.
+    /// Waits until both copies of a host's snapshot have the schedule.
     fn wait_stored(&self, host: usize) {
         let read = |file| fs::read(self.state(host).join(file)).unwrap_or_default();
         let has_it = |file| String::from_utf8_lossy(&read(file)).contains("@every");

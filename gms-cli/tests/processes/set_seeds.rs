@@ -43,8 +43,8 @@ fn set(cluster: &Cluster, at: usize, seeds: &[usize]) {
 /// Waits until all that run may act in one view with these seeds.
 fn wait_one_cluster(cluster: &Cluster, seeds: &[usize]) {
     wait_one_view(cluster.members());
-    let holder = |n: &usize| cluster.members().find(|it| it.addr == cluster.addrs[*n]).map(|it| &it.name);
-    let wanted: Vec<Value> = seeds.iter().map(|n| json!([cluster.addrs[*n], holder(n)])).collect();
+    let voter = |n: &usize| cluster.members().find(|it| it.addr == cluster.addrs[*n]).map(|it| &it.name);
+    let wanted: Vec<Value> = seeds.iter().map(|n| json!([cluster.addrs[*n], voter(n)])).collect();
     let mut ids = BTreeSet::new();
     for member in cluster.members() {
         member.wait_answer("GET /v1/seeds", |answer| {

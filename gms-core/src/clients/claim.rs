@@ -202,7 +202,6 @@ impl ClientLease {
 /// a cluster with one voter, whose lease never ends: there the wait is 1.25 member timeouts.
 //= docs/protocol.md#cl-1
 pub(super) fn time_to_give(now: Timestamp, node: &Node) -> Duration {
-    // `planted!` lets a test inject a bug here.
     planted!(TimeOutlastsLease => return node.member_timeout());
     node.lease().map_or(Duration::ZERO, |lease| lease.until.since(now)).min(node.member_timeout())
 }

@@ -88,7 +88,6 @@ pub(super) fn obstacle(node: &Node) -> Option<ClaimError> {
         _ if node.lease().is_some() => {
             (node.record_waited() > node.member_timeout() * 3).then_some(ClaimError::NoMajority)
         }
-        // `Resting` is a new cluster's startup grace period.
         State::Member | State::Resting => Some(ClaimError::Starting),
         State::Joining if node.is_starting() => Some(ClaimError::Starting),
         _ => Some(ClaimError::NoMajority),

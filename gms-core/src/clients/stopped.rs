@@ -75,8 +75,7 @@ impl StoppedTurns {
 
 /// Whether the release may free a role, as far as this view shows.
 fn may_count(view: &View, turn: &StoppedTurn) -> bool {
-    // `HoldersWord` means that all members understand such releases.
-    if !view.has(Feature::HoldersWord) {
+    if !view.has(Feature::ClientReleases) {
         return false;
     }
     // This member may lag behind the one that lent the turn.

@@ -305,7 +305,7 @@ fn locks_on_a_schedules_name_take_their_turns() {
 #[test]
 //= docs/protocol.md#sc-7
 fn a_lock_that_hides_a_schedule_causes_no_further_views() {
-    // While the cluster rests, nobody gets the name.
+    // During the grace period, nobody gets the name.
     let mut server = Server::new();
     server.node = Node::new(Config::new("test"), member(0), Past::default(), 1, server.now).unwrap();
     let scheduled = ClaimRequest::role("job").options(RoleOptions::new().schedule("daily"));

@@ -1,10 +1,10 @@
 //! Tracks operators' commands for scheduled jobs ("orders", such as run or pause) until they
 //! finish.
 //!
-//! A command succeeds once a view, the cluster's replicated state, includes it. With durable
-//! schedules, a majority of the voters must also have synced it. Otherwise a power cut could undo a
-//! pause that was already confirmed. If the deadline passes or the member loses its view, the
-//! result is `Unconfirmed`: the command may still take effect.
+//! A command succeeds once a view includes it. With durable schedules, a majority of the voters
+//! must also have synced it. Otherwise a power cut could undo a pause that was already confirmed.
+//! If the deadline passes or the member loses its view, the result is `Unconfirmed`: the command
+//! may still take effect.
 
 use std::collections::VecDeque;
 
@@ -79,7 +79,6 @@ impl PendingCommand {
         if self.rewinds && node.is_ahead(&committed) {
             return Some(Err(OrderError::Ahead));
         }
-        // `planted!` lets a test inject a bug here.
         planted!(OrdersDontWaitForDisks => return Some(Ok(committed)));
         // The revision identifies the view that last changed the job. With durable schedules, it is
         // safe once a majority has synced it.

@@ -156,7 +156,6 @@ impl Engine {
         {
             field.stored = Token(view.epoch);
         }
-        // `planted!` lets a test inject a bug here.
         planted!(AnswersBeforeSync => self.node.use_pending_list(now));
         if let Some(Ok(list)) = &store.outcome
             && !store.is_writing

@@ -81,7 +81,6 @@ impl Engine {
         if !self.node.view().ok_or(CommandError::NotNow)?.contains(member) {
             return Err(CommandError::NoSuchMember);
         }
-        // `Resting` is a new cluster's startup grace period.
         let is_in = matches!(self.node.state(), State::Member | State::Resting);
         if is_in { Ok(()) } else { Err(CommandError::NotNow) }
     }
@@ -169,8 +168,8 @@ impl Engine {
         self.job_commands.advance(now, &self.node);
         self.can_command(&self.record.id)?;
         let view = self.node.view().ok_or(CommandError::NotNow)?;
-        // Job commands need the same wire version as snapshots ("memos").
-        if let Some(old) = view.member_without(Feature::Memos) {
+        // Job commands need the same wire version as snapshots.
+        if let Some(old) = view.member_without(Feature::Snapshots) {
             return Err(OrderError::OldMember(old.name.clone()));
         }
         let progress = view

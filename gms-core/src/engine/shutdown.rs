@@ -1,8 +1,7 @@
 //! Decides when a member that shuts down may leave the cluster.
 //!
-//! A member *drains* to ask its jobs to stop, and waits for a view (the agreed cluster state) in
-//! which it owns no role. Its jobs may run only while it has a *lease*, which a majority of the
-//! seeds (the voting members) renews.
+//! A member *drains* to ask its jobs to stop, and waits for a view in which it owns no role. Its jobs
+//! may run only while it has a *lease*, which a majority of the seeds (the voting members) renews.
 //!
 //! The hard case is a whole cluster that stops at once. Idle seeds would leave first, and so cancel
 //! the jobs that others are finishing. So each member first waits for the view that shows its own
@@ -52,7 +51,7 @@ fn drains(view: &View, member: &MemberId) -> bool {
 
 /// Returns the owners whose turns may end if `me` leaves now.
 fn dependants(view: &View, me: MemberId) -> impl Iterator<Item = &Member> {
-    let is_needed = view.is_holder(&me) && !view.is_majority(|id| *id != me && !drains(view, id));
+    let is_needed = view.is_voter(&me) && !view.is_majority(|id| *id != me && !drains(view, id));
     let owners = view.roles().iter().filter_map(|role| view.member(&role.member()?));
     owners.filter(move |owner| is_needed || owner.id == me)
 }

@@ -1,8 +1,8 @@
 //! Decides when to write the member's snapshot to disk, and which finished writes to report.
 //!
 //! The snapshot ([`Memo`]) carries timing, the fencing token and job schedules across a restart of
-//! the whole cluster. Every lock operation creates a view (a version of the replicated state), so a
-//! write for each view would be too slow. Views that change nothing of importance are skipped.
+//! the whole cluster. Every lock operation creates a view, so a write for each view would be too
+//! slow. Views that change nothing of importance are skipped.
 //!
 //! With durable schedules, a job runs only after a majority of the voters has synced its state. So
 //! a finished write may be reported only if it held this cluster's schedules. A write from before
@@ -11,10 +11,10 @@
 
 use std::sync::Arc;
 
-use crate::memo::{Memo, Schedules, TOKEN_HEADROOM};
 use crate::model::job::Entry;
 use crate::model::token::Token;
 use crate::node::Node;
+use crate::snapshot::{Memo, Schedules, TOKEN_HEADROOM};
 use crate::view::View;
 
 /// Tracks the snapshot writes since the member last joined.
@@ -61,13 +61,13 @@ impl SnapshotStore {
         let (old, old_stage) = self.seen.replace((Arc::clone(view), stage)).unzip();
         // Most views only change locks, and must not cost a copy of all schedules. So skip a view
         // with the same jobs, seed list and wire version, unless this member gained or lost its
-        // vote (`is_holder`). A restart adds `TOKEN_HEADROOM` to the stored token to cover skipped
-        // views. The last condition ends the skipping well before that headroom is used up.
+        // vote. A restart adds `TOKEN_HEADROOM` to the stored token to cover skipped views. The
+        // last condition ends the skipping well before that headroom is used up.
         let is_same = |old: &Arc<View>| {
             Arc::ptr_eq(old, view)
                 || old.has_same_job_rows(view)
                     && (old.seeds(), old.wire_version()) == (view.seeds(), view.wire_version())
-                    && old.is_holder(&node.me().id) == view.is_holder(&node.me().id)
+                    && old.is_voter(&node.me().id) == view.is_voter(&node.me().id)
                     && old.number() / (TOKEN_HEADROOM / 8) == view.number() / (TOKEN_HEADROOM / 8)
         };
         if old_stage == Some(stage) && old.as_ref().is_some_and(is_same) {

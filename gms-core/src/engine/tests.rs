@@ -107,22 +107,23 @@ fn a_member_alone_founds_anew_at_its_new_address() {
     assert!(next.record().drains && next.record().id == id(1));
 }
 
-fn resting(rest: Duration) -> Memo {
+fn snapshot_with_grace(rest: Duration) -> Memo {
     let (timing, wire) = (Timing::default(), WireVersion::COMMON);
     Memo { token: Token(1), timing, rest, wire, schedules: None, results: Vec::new(), last_lease: None }
 }
 
 //= docs/protocol.md#st-7
 #[test]
-fn a_stored_rest_stays_on_disk_until_it_is_over() {
+fn a_stored_grace_period_stays_on_disk_until_it_is_over() {
     let long = Duration::from_secs(20);
-    let mut engine = engine(|setup| (setup.stores_seeds, setup.stored_memo) = (true, Some(resting(long))));
+    let mut engine =
+        engine(|setup| (setup.stores_seeds, setup.stored_memo) = (true, Some(snapshot_with_grace(long))));
     let (mut now, mut written) = (NOW, Vec::new());
     while written.len() < 2 {
         engine.handle(now, Input::Timeout);
         while let Some(output) = engine.poll_output(now) {
-            if let Output::StoreMemo(memo) = output {
-                written.push((memo.rest(), now.since(NOW) >= long));
+            if let Output::StoreMemo(snapshot) = output {
+                written.push((snapshot.rest(), now.since(NOW) >= long));
             }
         }
         let elapsed = now.since(NOW);
@@ -134,10 +135,10 @@ fn a_stored_rest_stays_on_disk_until_it_is_over() {
 }
 
 #[test]
-fn a_stored_rest_does_not_make_a_starting_member_look_cut_off() {
+fn a_stored_grace_period_does_not_make_a_starting_member_look_cut_off() {
     let mut engine = engine(|setup| {
         (setup.config.seeds, setup.endpoint) = (seeds_of(3), Endpoint::single(addr(7)));
-        setup.stored_memo = Some(resting(Duration::from_secs(20)));
+        setup.stored_memo = Some(snapshot_with_grace(Duration::from_secs(20)));
     });
     outputs_of(&mut engine, Input::Timeout);
     let lock = crate::clients::ClaimRequest::lock("l").without_waiting();

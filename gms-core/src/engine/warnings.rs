@@ -2,8 +2,7 @@
 //!
 //! Most concern disks. With durable schedules, a job runs only after a majority of the seeds (the
 //! voting members) has synced its state. So one lagging seed costs redundancy, and a lagging
-//! majority blocks runs. In a [`View`], a *seat* is a seed's vote, and its *holder* is the member
-//! that casts it.
+//! majority blocks runs. In a [`View`], a *seat* is a seed's vote.
 
 use crate::config::Timing;
 use crate::event::{State, Warning};
@@ -35,7 +34,7 @@ impl Lags {
         self.seen = view.token();
         let known = std::mem::take(&mut self.behind);
         let Some(needed) = view.token_to_sync() else { return };
-        for voter in view.holders().flatten() {
+        for voter in view.voters_by_seat().flatten() {
             // A voter that still lacks the same view keeps its start time. If the job that changed
             // in that view was deleted, `needed` can fall, and the voter need only reach that.
             let older = known.get(&voter.id).map(|(token, since)| (needed.min(*token), *since));
@@ -66,7 +65,6 @@ impl Engine {
     /// certificates.
     pub fn warnings(&self, now: Timestamp) -> Vec<Warning> {
         let (mut warnings, state) = (Vec::new(), self.state());
-        // `Resting` is a new cluster's startup grace period.
         if matches!(state, State::Member | State::Resting)
             && let Some(view) = self.node.view()
         {
@@ -99,7 +97,7 @@ impl Engine {
         let voted_in = self
             .node
             .view()
-            .filter(|view| view.has_leases() && view.is_holder(&self.record.id) && !self.setup.stores_seeds);
+            .filter(|view| view.has_leases() && view.is_voter(&self.record.id) && !self.setup.stores_seeds);
         let adopted = voted_in.map(|view| view.timing().member_timeout).filter(|adopted| *adopted > own);
         let snapshot = self.store.snapshot_error.clone().map(Warning::MemoNotStored);
         [seeds, snapshot, adopted.map(Warning::TimingNotStored)].into_iter().flatten().collect()
@@ -115,6 +113,6 @@ impl View {
 }
 
 fn seeds_where(view: &View, is: impl Fn(Option<&Member>) -> bool) -> Vec<SeedName> {
-    let seats = view.seeds().names().iter().zip(view.holders());
+    let seats = view.seeds().names().iter().zip(view.voters_by_seat());
     seats.filter(|(_, voter)| is(*voter)).map(|(name, _)| name.clone()).collect()
 }

@@ -1,6 +1,6 @@
 //! Formats an [`Event`] as one line for a log. Long member lists are shortened to a count.
 //!
-//! In these lines, a *view* is the agreed member list, which the *voters* decide. A
+//! In these lines, the *voters* are the members that decide each [view](crate::view). A
 //! *role* is a job or lock with one owner at a time, and a *token* is a fencing token.
 
 use std::fmt::{self, Write as _};

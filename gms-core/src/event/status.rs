@@ -1,6 +1,6 @@
 //! A snapshot of what a member knows about itself and its cluster, for `gms status` and metrics.
 //!
-//! The *view* is the agreed member list, and the *seeds* are the voting members.
+//! The *seeds* are the voting members.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,4 @@
-//! The payload of `Event::ViewInstalled`: a new view (the agreed member list), and which members
-//! joined or departed.
+//! The payload of `Event::ViewInstalled`: a new view, and which members joined or departed.
 
 use std::sync::Arc;
 

@@ -10,8 +10,8 @@
 //! - the newest datagram that we acked, which delays our vote to remove the member;
 //! - when we sent the datagram that the member acked, which limits our lease.
 //!
-//! The *view* is the agreed list of members. A *lease* is a member's right to act for the cluster,
-//! and lasts only while a majority of the voters keeps acking that member.
+//! A *lease* is a member's right to act for the cluster, and lasts only while a majority of the
+//! voters keeps acking that member.
 
 mod exchange;
 mod links;

@@ -1,9 +1,9 @@
 //! Derives cluster time from the voters' wall clocks, so that one wrong clock can't misfire a job.
 //!
-//! Each seed (a configured address) has a seat, worth one vote, and the member there is its holder,
-//! or voter. This module keeps the last clock reading per seat. Cluster time is the latest time
-//! that a majority of the seats has reached: with clocks at 10:00, 10:01 and 15:00, it is 10:01. So
-//! a minority of fast clocks can't start a scheduled run early.
+//! Each seed (a configured address) has a seat, worth one vote, and the member there is its voter.
+//! This module keeps the last clock reading per seat. Cluster time is the latest time that a
+//! majority of the seats has reached: with clocks at 10:00, 10:01 and 15:00, it is 10:01. So a
+//! minority of fast clocks can't start a scheduled run early.
 //!
 //! When a voter is down, one wrong clock among the rest could hold cluster time back. So a lost
 //! voter's reading still counts for a while, provided that it matches cluster time.
@@ -107,7 +107,7 @@ impl SeatClocks {
     /// Returns all known voters' clocks at `now`. If `me` is a voter, its seat uses `own`.
     pub(crate) fn read(&self, now: Timestamp, view: &View, me: &MemberId, own: WallClock) -> Clocks {
         let (own_us, timing) = (own.unix_us(now), view.timing());
-        let times = view.seeds().names().iter().zip(view.holders()).filter_map(|(seat, voter)| {
+        let times = view.seeds().names().iter().zip(view.voters_by_seat()).filter_map(|(seat, voter)| {
             if voter.is_some_and(|voter| voter.id == *me) {
                 return Some(own_us);
             }
@@ -148,7 +148,6 @@ impl Clocks {
     /// The latest time that a majority of the seats has reached.
     //= docs/protocol.md#sc-12
     pub(crate) fn cluster_time_us(&self) -> Option<u64> {
-        // `planted!` lets a test inject a bug here.
         planted!(OwnClockIsClusterTime => return Some(self.own_us));
         self.latest_first[self.majority - 1]
     }
@@ -175,12 +174,12 @@ impl Clocks {
 
     /// How far this member's clock is ahead of the others, or behind if negative.
     //= docs/protocol.md#sc-13
-    pub(crate) fn own_error_us(&self, is_holder: bool) -> Option<i64> {
+    pub(crate) fn own_error_us(&self, is_voter: bool) -> Option<i64> {
         let reference = match self.cluster_time_us()? {
             time if self.agree() => time,
             // No majority agrees, so we can't tell which clock is right. A non-voter reports no
             // error, and a voter compares itself with a clock that disagrees.
-            _ if !is_holder => self.own_us,
+            _ if !is_voter => self.own_us,
             _ if self.is_near_cluster_time(self.own_us) => self.latest_first[0]?,
             time => time,
         };

@@ -40,7 +40,6 @@ impl Peers {
     //= docs/protocol.md#fd-12
     pub(super) fn timeout(&self, id: &MemberId, timing: &Timing) -> Duration {
         let clearing = self.of(id).clearing.as_ref();
-        // `planted!` lets a test inject a bug here.
         planted!(ClearedIsForgotten => if clearing.is_some() { return Duration::MAX; });
         let times = clearing.map_or(0, |c| c.times);
         timing.member_timeout * (1 << times.saturating_sub(1).min(DOUBLINGS_MAX))

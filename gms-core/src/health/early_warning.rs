@@ -61,7 +61,7 @@ impl EarlyWarning {
             self.last_without_lists = Some(facts.now);
         }
         // If a voter is only slow, requests from a thousand members would overload it.
-        let asks = view.is_holder(&facts.me.id) || !reach::is_large(view) && self.trusts_itself(facts);
+        let asks = view.is_voter(&facts.me.id) || !reach::is_large(view) && self.trusts_itself(facts);
         let polls = reach::is_medium(view) && (self.is_followed || !lists::are_understood(facts));
         self.own.poll_peers(facts, polls, out);
         self.own.plan(facts, asks);

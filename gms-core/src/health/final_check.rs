@@ -213,7 +213,6 @@ impl FinalCheck {
         finding: Finding,
         out: &mut Outbox,
     ) -> bool {
-        // `planted!` lets a test inject a bug here.
         planted!(AliveIsIgnored => if finding == Finding::Alive { return false; });
         let Some(is_new) = self.verifiers.take(by, finding) else { return false };
         // The verifier found another process at the suspect's address. Confirm that ourselves.

@@ -42,7 +42,6 @@ pub(crate) fn heard_until(
     let accepted = pending.map(|p| p.tag);
     // The voter must be in an older view, or in ours with no accepted change that we lack.
     let counts = |shown: Shown| {
-        // `planted!` lets a test inject a bug here.
         planted!(NewerEchoesCount => if shown.view > view.id() { return true; });
         planted!(OtherAcceptedCounts => if shown.view == view.id() { return true; });
         let agrees = shown.accepted.is_none() || shown.accepted == accepted;
@@ -55,7 +54,7 @@ pub(crate) fn heard_until(
         let sent = contacts.get(voter)?.acked(counts)?;
         (sent >= since).then(|| sent + view.timing().member_timeout)
     };
-    quorum::lasts_until(view.seats(), view.holders().flatten().filter_map(|m| until(&m.id)))
+    quorum::lasts_until(view.seats(), view.voters_by_seat().flatten().filter_map(|m| until(&m.id)))
 }
 
 fn votes_itself_out(pending: Option<Pending>) -> bool {

@@ -25,7 +25,6 @@ impl Leases {
     /// Sets the lease's end to `until`. A new lease gets `token`, the current view's fencing token.
     pub(crate) fn update(&mut self, now: Timestamp, until: Timestamp, token: Token, out: &mut Outbox) {
         if let Some(lease) = &mut self.current {
-            // `planted!` lets a test inject a bug here.
             planted!(LeaseResumes => if until > now { lease.until = until; return; });
             if lease.until > now && until > now {
                 lease.until = until;

@@ -29,7 +29,6 @@ impl PauseDetector {
     /// Returns the length of the pause that has just ended, if there was one.
     //= docs/protocol.md#fd-26
     pub(crate) fn observe(&mut self, now: Timestamp, heartbeat_interval: Duration) -> Option<Duration> {
-        // `planted!` lets a test inject a bug here.
         planted!(PauseUnnoticed => return None);
         let planned = self.planned.take()?;
         let late = now.since(planned);

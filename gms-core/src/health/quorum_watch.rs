@@ -50,7 +50,7 @@ fn is_in_contact(facts: &Facts, id: &MemberId) -> bool {
 }
 
 fn report_of(facts: &Facts, is_reachable: impl Fn(&MemberId) -> bool) -> QuorumReport {
-    let seats = facts.view.seeds().names().iter().zip(facts.view.holders());
+    let seats = facts.view.seeds().names().iter().zip(facts.view.voters_by_seat());
     let unreachable = seats.filter(|(_, voter)| voter.is_none_or(|m| !is_reachable(&m.id)));
     let unreachable: Vec<_> = unreachable.map(|(name, _)| name.clone()).collect();
     QuorumReport {

@@ -165,7 +165,6 @@ fn has_failed(facts: &Facts, peers: &Peers, id: &MemberId) -> bool {
 
 //= docs/protocol.md#fd-18
 fn can_judge(facts: &Facts) -> bool {
-    // `planted!` lets a test inject a bug here.
     planted!(IsolatedAccuses => return !facts.hung);
     !facts.isolated && !facts.hung
 }

@@ -152,7 +152,7 @@ impl Fixture {
     }
 
     /// Member `n` acks a datagram that is sent to it now.
-    pub(crate) fn echoes(&mut self, n: u8) {
+    pub(crate) fn acks(&mut self, n: u8) {
         let number = self.sends(n);
         self.hears_with(n, Answers::Nothing, Flags::default(), Some(number));
     }
@@ -162,15 +162,15 @@ impl Fixture {
         self.numbers[usize::from(n)] += 1;
     }
 
-    /// Delivers a heartbeat from member `n` that acks our datagram with the number `echo`.
-    pub(crate) fn hears_with(&mut self, n: u8, answers: Answers, flags: Flags, echo: Option<u64>) -> Contact {
+    /// Delivers a heartbeat from member `n` that acks our datagram with the number `ack`.
+    pub(crate) fn hears_with(&mut self, n: u8, answers: Answers, flags: Flags, ack: Option<u64>) -> Contact {
         self.numbers[usize::from(n)] += 1;
         let head = Head {
             sender: id(n).short(),
             view: self.view.id(),
             flags,
             number: self.numbers[usize::from(n)],
-            echo: echo.map(|number| Echo { number, age_us: 0 }),
+            echo: ack.map(|number| Echo { number, age_us: 0 }),
             ..Head::default()
         };
         let index = self.view.place(&id(n)).expect("a member");

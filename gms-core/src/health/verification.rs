@@ -97,7 +97,6 @@ impl Verifications {
     ) -> bool {
         let Some(v) = self.running.iter_mut().find(|v| v.request.probe == Some(probe)) else { return false };
         v.request.probe = None;
-        // `planted!` lets a test inject a bug here.
         planted!(ResetIsRefusal => if outcome == ProbeOutcome::Reset { v.find(Finding::Refused, out); return true; });
         match finding(facts, outcome) {
             Some(finding) => v.find(finding, out),

@@ -1,16 +1,16 @@
-//! Decides when a member abandons its view (its member list) and starts over under a new id.
+//! Decides when a member abandons its view and starts over under a new id.
 //!
-//! Each seed address is a seat, worth one vote, and the member there is its holder, or voter. Votes
-//! live in memory. So after a majority of the voters has restarted, the old view can never decide
-//! again. Its survivors must abandon it to bootstrap a new cluster with the restarted processes.
-//! A member also abandons its view if the other seeds have formed a new cluster without it.
+//! Each seed address is a seat, worth one vote, and the member there is its voter. Votes live in
+//! memory. So after a majority of the voters has restarted, the old view can never decide again.
+//! Its survivors must abandon it to bootstrap a new cluster with the restarted processes. A member
+//! also abandons its view if the other seeds have formed a new cluster without it.
 //!
 //! Silence may be only a partition, so the rules mostly rely on who responds at the seed addresses.
 //! A mistake costs only availability. One id never serves two clusters, and a new cluster waits
 //! out old leases in a startup grace period (until `startup_grace_ends`).
 //!
 //! A member is "isolated" while it lacks recent acks from a majority of the voters. An "occupant"
-//! is whichever process has just responded at a seed address, holder or not.
+//! is whichever process has just responded at a seed address, voter or not.
 
 use std::time::Duration;
 
@@ -34,7 +34,6 @@ pub(crate) fn reason(
     has_joined: bool,
     alone_for: Duration,
 ) -> Option<ExclusionCause> {
-    // `planted!` lets a test inject a bug here.
     planted!(NeverLetsGo => return None);
     let (view, timing) = (&facts.view, facts.timing());
     if has_lost_its_name(facts, seeds) {
@@ -61,7 +60,7 @@ pub(crate) fn reason(
     if alone_for >= timing.request_interval() && members.any(|m| !m.isolated && is_elsewhere(m.cluster)) {
         return Some(ExclusionCause::OtherCluster);
     }
-    let is_stuck = alone_for >= timing.member_timeout && view.is_holder(&facts.me.id);
+    let is_stuck = alone_for >= timing.member_timeout && view.is_voter(&facts.me.id);
     // The bootstrap never reached a majority, perhaps because a member advertises an unreachable
     // address. Another attempt may succeed with other members.
     let has_failed = !has_joined && view.number() == 1 && alone_for >= timing.member_timeout * 2;
@@ -79,12 +78,12 @@ pub(crate) fn is_wedged(facts: &Facts, seeds: &SeedTable, silent_voters: &[Membe
     let view = &facts.view;
     let occupants = seeds.occupants(facts.now, facts.timing());
     let free: Vec<_> =
-        occupants.filter(|o| o.info.membership.is_none() && !view.is_holder(&o.info.sender)).collect();
+        occupants.filter(|o| o.info.membership.is_none() && !view.is_voter(&o.info.sender)).collect();
     // A "free" occupant is in no cluster. If one responds at a voter's address, that voter has
     // restarted, so don't count it even if it voted earlier.
-    let holders = view.holders().enumerate().filter(|(seat, _)| free.iter().all(|o| o.seat != *seat));
-    let votes = |holder: &Member| facts.is_me(&holder.id) || !silent_voters.contains(&holder.id);
-    let voters = holders.filter(|(_, holder)| holder.is_some_and(votes)).count();
+    let seats = view.voters_by_seat().enumerate().filter(|(seat, _)| free.iter().all(|o| o.seat != *seat));
+    let votes = |voter: &Member| facts.is_me(&voter.id) || !silent_voters.contains(&voter.id);
+    let voters = seats.filter(|(_, voter)| voter.is_some_and(votes)).count();
     let bootstrappers = free.iter().filter(|o| seeds.responds_on_both(facts.now, facts.timing(), o)).count();
     !quorum::is_majority(voters, view.seats()) && quorum::is_majority(voters + bootstrappers, view.seats())
 }
@@ -115,7 +114,7 @@ fn is_majority_up_without_view(facts: &Facts, seeds: &SeedTable) -> bool {
     let view = &facts.view;
     let is_alone = |info: &crate::message::ClusterInfo| info.membership.as_ref().is_none_or(|m| m.isolated);
     let is_ours = |info: &crate::message::ClusterInfo| {
-        info.membership.as_ref().is_some_and(|m| m.cluster == view.cluster()) && view.is_holder(&info.sender)
+        info.membership.as_ref().is_some_and(|m| m.cluster == view.cluster()) && view.is_voter(&info.sender)
     };
     let is_mute = |id: &MemberId| {
         facts.contacts.get(id).is_some_and(|record| !record.is_heard(facts.now, view.timing().member_timeout))

@@ -1,8 +1,8 @@
 //! The Paxos acceptor for the view that follows the installed one.
 //!
-//! Each view (a numbered member list) is one instance of single-decree Paxos (Lamport, "Paxos Made
-//! Simple", 2001). Its value is a change to the previous view, the base. A ballot is a round plus
-//! the proposer's rank in the coordinator succession. Round 0 belongs to the coordinator (rank 0).
+//! Each view is one instance of single-decree Paxos (Lamport, "Paxos Made Simple", 2001). Its value
+//! is a change to the previous view, the base. A ballot is a round plus the proposer's rank in the
+//! coordinator succession. Round 0 belongs to the coordinator (rank 0).
 //!
 //! The state is not persisted. A restarted process has a new id and is not a member, so it never
 //! votes twice. The acceptor does not judge whether a removal is deserved: the proposer collects
@@ -84,7 +84,6 @@ impl Acceptor {
     ///
     /// The higher ballot; nothing changes.
     pub(super) fn promise(&mut self, ballot: Ballot) -> Result<(), Ballot> {
-        // `planted!` lets a test inject a bug here.
         planted!(PromiseForgotten => self.promised = None);
         planted!(AcceptedForgotten => if self.promised.is_some_and(|p| p < ballot) { self.accepted = None; });
         match self.promised {
@@ -134,7 +133,7 @@ impl Acceptor {
 
 /// Whether `requester` is a voter and `ballot` carries its rank in the coordinator succession.
 fn is_ballot_of(view: &View, requester: &MemberId, ballot: Ballot) -> bool {
-    view.office_place(requester).and_then(|index| u32::try_from(index).ok()) == Some(ballot.place)
+    view.succession_rank(requester).and_then(|index| u32::try_from(index).ok()) == Some(ballot.place)
 }
 
 #[cfg(test)]

@@ -1,9 +1,9 @@
 //! The coordinator's side of joining: validates, tests and batches join requests.
 //!
-//! An unreachable joiner would have to be removed again, and each new view (the agreed member
-//! list) costs every member work. So a valid request is first queued. The joiner must respond to
-//! a datagram and to a fresh connection. It is then admissible, and stays queued until a view
-//! contains it. Members other than the acting coordinator only redirect joiners.
+//! An unreachable joiner would have to be removed again, and each new view costs every member work.
+//! So a valid request is first queued. The joiner must respond to a datagram and to a fresh
+//! connection. It is then admissible, and stays queued until a view contains it. Members other than
+//! the acting coordinator only redirect joiners.
 //!
 //! When many processes start at once, they are batched into a few views. A joiner with a seat
 //! (one of the cluster's votes) skips that delay, because the quorum may depend on it. T is the

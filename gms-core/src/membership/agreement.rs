@@ -1,9 +1,9 @@
-//! This member's part in deciding the next view (the agreed member list).
+//! This member's part in deciding the next view.
 //!
-//! Each view is one instance of Paxos, so this module holds an acceptor and a proposer. Removing
-//! a silent member takes an extra step, because it may be alive behind a partition. The proposer
-//! first collects removal votes ("fences" on the wire) from a majority. Each says that the voter
-//! has not heard the suspect for the removal timeout (R), and has stopped renewing its lease.
+//! Each view is one instance of Paxos, so this module holds an acceptor and a proposer. Removing a
+//! silent member takes an extra step, because it may be alive behind a partition. The proposer
+//! first collects removal votes from a majority. Each says that the voter has not heard the suspect
+//! for the removal timeout (R), and has stopped renewing its lease.
 //!
 //! Ballots and votes apply to one view, and only the next view clears them. If a proposer dies
 //! halfway, `unfinished` notices the leftovers, so that this member can request another view.

@@ -7,10 +7,10 @@
 //!
 //! Two seeds may bootstrap at once. A process joins only one cluster per id, so at most one of the
 //! clusters gets a majority, and the other is abandoned. A new cluster also starts with a grace
-//! period (`rest`), in which no member may act while the leases of older clusters expire.
+//! period, in which no member may act while the leases of older clusters expire.
 //!
-//! A view is a numbered member list. An "occupant" is a process that has just responded at a seed
-//! address, and a "companion" is a free seed that has sent us a join request.
+//! An "occupant" is a process that has just responded at a seed address, and a "companion" is a
+//! free seed that has sent us a join request.
 
 use std::time::Duration;
 
@@ -19,10 +19,10 @@ use fastrand::Rng;
 use crate::config::{Timing, TimingOverrides};
 use crate::io::outbox::Outbox;
 use crate::member::{ClusterId, Member, MemberId};
-use crate::memo::Summary;
 use crate::message::{FrameBody, JoinRefusal};
 use crate::model::token::Token;
 use crate::seeds::quorum;
+use crate::snapshot::Summary;
 use crate::time::Timestamp;
 use crate::view::{Founding, View};
 
@@ -33,7 +33,7 @@ use super::seed_table::{Channel, Occupant};
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct FirstView {
     pub(crate) view: View,
-    pub(crate) rest: Duration,
+    pub(crate) grace_period: Duration,
 }
 
 /// A free seed that has sent this one a join request.
@@ -122,8 +122,8 @@ impl Bootstrap {
             self.due = Some(due.min(self.next_request_at));
             return None;
         }
-        // Seeds store snapshots ("memos") of the previous cluster's job schedules, and advertise a
-        // `Summary` of them. Leave out seeds whose wire version is too old for those schedules.
+        // Seeds store snapshots of the previous cluster's job schedules, and advertise a `Summary`
+        // of them. Leave out seeds whose wire version is too old for those schedules.
         let floor = Summary::bootstrap_floor(companions.iter().map(|it| &it.member).chain([&joiner.me]));
         let (companions, old): (Vec<_>, Vec<_>) =
             companions.into_iter().partition(|it| it.member.wire.newest >= floor);
@@ -222,9 +222,9 @@ fn compatible(joiner: &Joiner, agreed: &Timing, companions: &[&Companion], out: 
             .or_else(|| super::admission::clash(&members, member))
         {
             None => members.push(member.clone()),
-            // A build that predates `Memos` would exit on this rejection, although no cluster
+            // A build that predates `Snapshots` would exit on this rejection, although no cluster
             // exists yet. Leave it out without a response.
-            Some(reason) if !member.supports(crate::wire::Feature::Memos) && !reason.is_retriable() => {}
+            Some(reason) if !member.supports(crate::wire::Feature::Snapshots) && !reason.is_retriable() => {}
             Some(reason) => {
                 out.frame_to(
                     member.endpoint.check_addr,
@@ -261,13 +261,12 @@ fn first_view(
     // The previous cluster may have used our own configured timing, with longer leases than
     // `agreed` gives. So wait at least our own removal timeout, which outlasts such a lease.
     let leases_left = leases_left.max(past.leases_end.since(now)).max(timing.removal_silence());
-    Some(FirstView { rest: rest(view.timing(), leases_left), view })
+    Some(FirstView { grace_period: grace_period(view.timing(), leases_left), view })
 }
 
 /// Returns the startup grace period, which must outlast all leases of older clusters.
 //= docs/protocol.md#st-7
-fn rest(timing: &Timing, leases_left: Duration) -> Duration {
-    // `planted!` lets a test inject a bug here.
+fn grace_period(timing: &Timing, leases_left: Duration) -> Duration {
     planted!(NoRest => return Duration::ZERO);
     timing.removal_silence().max(leases_left)
 }

@@ -1,4 +1,4 @@
-//! Fetches views (the agreed, numbered member lists) that this member has missed.
+//! Fetches views that this member has missed.
 //!
 //! Every message header carries the sender's view number. A higher number is only a hint: this
 //! member waits briefly, requests the view from that sender, and then tries the others one by one.
@@ -52,7 +52,6 @@ impl CatchUp {
     /// Schedules a request, because a peer showed a higher number or said that we were removed.
     //= docs/protocol.md#vw-4
     pub(crate) fn note(&mut self, facts: &Facts, shown: ViewId, by: Option<MemberId>) {
-        // `planted!` lets a test inject a bug here.
         planted!(BehindForEver => return);
         let interval = facts.timing().heartbeat_interval;
         let next_request_at = facts.now

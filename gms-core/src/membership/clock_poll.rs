@@ -1,4 +1,4 @@
-//! Polls the wall clocks of the voting members (the seat holders) while scheduled jobs exist.
+//! Polls the wall clocks of the voting members while scheduled jobs exist.
 //!
 //! Schedules follow the time of a majority of the voters, so that one wrong clock can't start a
 //! job early. This module collects the readings, and `seat_clocks` evaluates them. It reuses the
@@ -80,7 +80,7 @@ impl ClockPoll {
                 || view.records_having(Having::Roles).any(Member::has_schedule)
                 || view.is_restoring_schedules()
         };
-        if !(record.has_schedule() || view.is_holder(&facts.me.id) && in_view()) {
+        if !(record.has_schedule() || view.is_voter(&facts.me.id) && in_view()) {
             *self = Self::default();
             return;
         }
@@ -88,7 +88,7 @@ impl ClockPoll {
         if record.clock_error_ms().is_some() || awaits_correction(facts) {
             *round_at = (*round_at).min(facts.now + facts.timing().member_timeout * ROUND_EVERY_IF_WRONG);
         }
-        self.awaited.retain(|id, _| view.is_holder(id));
+        self.awaited.retain(|id, _| view.is_voter(id));
         for voter in other_voters(facts) {
             let reading = voter.seat.as_ref().and_then(|seat| facts.seat_clocks.get(seat));
             if reading.is_none_or(|reading| reading.voter != voter.id) {
@@ -185,7 +185,7 @@ impl ClockPoll {
 /// Whether the voters' clocks disagree and this member is not a voter. A voter announces a step
 /// only to other voters, so this member must poll to learn that the wrong clock was corrected.
 fn awaits_correction(facts: &Facts) -> bool {
-    if facts.view.is_holder(&facts.me.id) {
+    if facts.view.is_voter(&facts.me.id) {
         return false;
     }
     let clocks = facts.seat_clocks.read(facts.now, &facts.view, &facts.me.id, facts.clock);

@@ -1,9 +1,9 @@
 //! The joiner's side of joining: finds a cluster through the seeds, or bootstraps one.
 //!
 //! The process polls its seeds, the configured addresses that each have one vote (a seat). If a
-//! seed reports a working cluster, the process sends join requests to its coordinator. If none
-//! does and the process is itself a seed, it tries to bootstrap. It has joined once it receives a
-//! view (a member list) that contains it; the caller handles that message.
+//! seed reports a working cluster, the process sends join requests to its coordinator. If none does
+//! and the process is itself a seed, it tries to bootstrap. It has joined once it receives a view
+//! that contains it; the caller handles that message.
 //!
 //! The coordinator may be dead or stuck. If it does not respond, the request also goes to the other
 //! seeds, which replace a coordinator that leaves work undone. T is the member timeout.

@@ -1,9 +1,9 @@
 //! Graceful leaving: when this member may stop, and when it may release other leavers.
 //!
-//! A leaver waits, up to a timeout, for a view (an agreed member list) without it. Its own vote
-//! may have decided that view, and votes live only in memory, so stopping early could lose the
-//! decision. The proposer therefore sends the view to the leavers only after a majority of the new
-//! view's voters has installed it. A proposer that is itself leaving waits just as long.
+//! A leaver waits, up to a timeout, for a view without it. Its own vote may have decided that view,
+//! and votes live only in memory, so stopping early could lose the decision. The proposer therefore
+//! sends the view to the leavers only after a majority of the new view's voters has installed it. A
+//! proposer that is itself leaving waits just as long.
 //!
 //! If the other voters are not a majority, no view can remove the leaver, so it stops at once. It
 //! waits briefly only if a newly added seed is about to take its seat (its vote).
@@ -177,7 +177,6 @@ impl Departures {
     }
 
     fn is_held(&self) -> bool {
-        // `planted!` lets a test inject a bug here.
         planted!(LeaversLetGoEarly => return true);
         self.view.is_majority(|m| self.installed_by.contains(m))
     }
@@ -210,8 +209,8 @@ mod tests {
         let leavers = vec![member(4), member(5)];
         let mut departures = Departures::new(Arc::clone(&view), decided.clone(), leavers);
         let mut out = Outbox::default();
-        for holder in [1, 1, 4, 5, 6, 2] {
-            assert!(!departures.handle_installed(id(holder), &mut out));
+        for voter in [1, 1, 4, 5, 6, 2] {
+            assert!(!departures.handle_installed(id(voter), &mut out));
         }
         assert_eq!(out.drain(), []);
         assert!(departures.handle_installed(id(0), &mut out));

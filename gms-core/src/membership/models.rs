@@ -7,7 +7,7 @@
 
 mod agreement;
 mod clusters;
-mod fencing;
+mod removal_votes;
 mod report;
 mod seed_lists;
 mod voters;

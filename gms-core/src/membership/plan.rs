@@ -1,15 +1,14 @@
 //! Builds the next view change from all pending joins, leaves, failures and record updates.
 //!
 //! The failure detector's final check of a suspect ends in a verdict. A member that is proved
-//! `Gone` can be removed at once. One that is only silent first needs removal votes ("fences")
-//! from a majority. The change also reassigns roles, the jobs and locks that have one owner.
+//! `Gone` can be removed at once. One that is only silent first needs removal votes from a
+//! majority. The change also reassigns roles, the jobs and locks that have one owner.
 //!
 //! Every view costs all members work, so the plan may wait briefly to remove members that failed
 //! together. It must also keep a quorum. Each seed has a seat, worth one vote, and running voters
-//! ("holders") must fill a majority of the seats afterwards. Otherwise some removals are postponed.
+//! must fill a majority of the seats afterwards. Otherwise some removals are postponed.
 //!
-//! A view is the agreed cluster state. A "record" is one member's entry in it, which includes the
-//! roles that the member wants.
+//! A "record" is one member's entry in the view, which includes the roles that the member wants.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -83,7 +82,7 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, votes: &RemovalVoteReques
     let mut change = Change::empty(&facts.view, facts.me.id);
     let voters_stay_until = voters_stay_until(facts, agenda);
     let may_go = |id: &MemberId| {
-        !facts.view.is_holder(id) || voters_stay_until.is_none() && !agenda.voters.holds_leavers(facts)
+        !facts.view.is_voter(id) || voters_stay_until.is_none() && !agenda.voters.holds_leavers(facts)
     };
     change.left = agenda.requests.leavers().filter(may_go).collect();
     let is_not_leaving = |expelled: &&Expelled| !change.left.contains(&expelled.member);
@@ -151,7 +150,7 @@ fn voters_stay_until(facts: &Facts, agenda: Agenda<'_>) -> Option<Timestamp> {
     let until = agenda.last_seated + facts.timing().short_silence();
     let mut owners = facts.view.role_owners();
     let is_needed = facts.now < until
-        && agenda.requests.leavers().any(|id| facts.view.is_holder(&id))
+        && agenda.requests.leavers().any(|id| facts.view.is_voter(&id))
         && owners.any(|owner| agenda.requests.leavers().all(|id| id != owner));
     is_needed.then_some(until)
 }
@@ -240,7 +239,7 @@ fn keep_majority(facts: &Facts, change: &mut Change) -> bool {
     // new record in this change takes that voter's name, address or seat.
     let new: Vec<Arc<Member>> = change.joined.iter().chain(&change.updated).cloned().collect();
     let can_stay = |id: &MemberId| {
-        facts.view.is_holder(id)
+        facts.view.is_voter(id)
             && facts.view.member(id).is_some_and(|old| !admission::clashes(new.iter().map(|m| &**m), old))
     };
     while !can_decide_after(facts, change) {
@@ -285,7 +284,7 @@ fn name_coordinator(facts: &Facts, change: &mut Change) {
     }
     let staying =
         || facts.view.records().filter(|m| !loses_seat(m)).map(|m| m.id).filter(|id| !change.removes(id));
-    let voters = || staying().filter(|id| facts.view.is_holder(id));
+    let voters = || staying().filter(|id| facts.view.is_voter(id));
     if let Some(next) = voters().find(|id| facts.is_heard_lately(id)).or_else(|| voters().next()) {
         change.coordinator = next;
     }

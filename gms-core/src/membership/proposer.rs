@@ -1,9 +1,9 @@
 //! The Paxos proposer for the view that follows the installed one.
 //!
-//! Each view (a numbered member list) is one instance of single-decree Paxos among the voters. Its
-//! value is a change to the previous view, the base. The base's coordinator owns round 0 and skips
-//! phase 1, so the usual case takes one round trip. Any other proposer, or a coordinator that was
-//! outbid, first collects promises. A ballot's value is never replaced.
+//! Each view is one instance of single-decree Paxos among the voters. Its value is a change to the
+//! previous view, the base. The base's coordinator owns round 0 and skips phase 1, so the usual
+//! case takes one round trip. Any other proposer, or a coordinator that was outbid, first collects
+//! promises. A ballot's value is never replaced.
 //!
 //! Two proposers could outbid each other forever. So each backs off by its rank (`place`) in the
 //! coordinator succession, the order in which `View::voters` lists the voters.
@@ -105,7 +105,6 @@ impl Proposer {
                 if is_decided(facts, accepted) {
                     return Some(Arc::clone(change));
                 }
-                // `planted!` lets a test inject a bug here.
                 planted!(ValueChanges => if let Plan::Ready(other) = plan() {
                     let (ballot, accepted) = (*ballot, accepted.clone());
                     self.stage = Stage::Accepting { ballot, change: Arc::new(other), accepted };
@@ -243,7 +242,7 @@ impl Proposer {
 
     //= docs/protocol.md#st-8
     fn start_phase_1(&mut self, facts: &Facts, acceptor: &Acceptor, out: &mut Outbox) {
-        let Some(place) = facts.view.office_place(&facts.me.id) else { return };
+        let Some(place) = facts.view.succession_rank(&facts.me.id) else { return };
         let place = u32::try_from(place).unwrap_or(u32::MAX);
         let seen = self.highest.max(acceptor.promised());
         let mut ballot = Ballot { round: seen.map_or(1, |b| b.round.max(1)), place };

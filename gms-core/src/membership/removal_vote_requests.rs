@@ -1,13 +1,13 @@
 //! Collects the removal votes that a proposer needs before it removes a silent member.
 //!
 //! A member that is silent here may still reach others, and hold a lease through them. So the
-//! proposer asks the voters for a removal vote (a "fence" on the wire). A voter grants it once it
-//! has not heard the suspect for the removal timeout (R), and then stops renewing its lease. The
-//! removal needs a majority of all voters. A suspect that is a voter counts towards the total, but
-//! never votes: with three voters, both of the others must grant.
+//! proposer asks the voters for a removal vote. A voter grants it once it has not heard the suspect
+//! for the removal timeout (R), and then stops renewing its lease. The removal needs a majority of
+//! all voters. A suspect that is a voter counts towards the total, but never votes: with three
+//! voters, both of the others must grant.
 //!
-//! Only a new view (the next agreed member list) cancels a granted vote. So the proposer asks only
-//! if a majority looks possible, and proposes a view even if the suspect turns out to be alive.
+//! Only a new view cancels a granted vote. So the proposer asks only if a majority looks possible,
+//! and proposes a view even if the suspect turns out to be alive.
 
 use std::time::Duration;
 
@@ -129,7 +129,6 @@ impl RemovalVoteRequests {
     //= docs/protocol.md#st-4
     pub(crate) fn state(&self, facts: &Facts, member: &MemberId) -> RemovalVoteState {
         let Some(requested) = self.requested.get(member) else { return RemovalVoteState::Open };
-        // `planted!` lets a test inject a bug here.
         planted!(NoFences => return RemovalVoteState::Ready);
         let granted = |m: &MemberId| {
             planted!(SuspectVotes => if m == member { return true; });

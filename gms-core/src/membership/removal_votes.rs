@@ -1,9 +1,9 @@
-//! The voter's side of a removal vote (a "fence" on the wire).
+//! The voter's side of a removal vote (`Fence` on the wire).
 //!
 //! A silent member may be alive, so its lease must expire before it is removed. The lease rests on
-//! acks ("echoes") from a majority of the voters. Each ack counts for the member timeout (T) from
-//! when the acked message was sent. A voter grants the removal once it has neither heard nor acked
-//! the suspect for the longer removal timeout (R). It then sends no more acks until the next view.
+//! acks from a majority of the voters. Each ack counts for the member timeout (T) from when the
+//! acked message was sent. A voter grants the removal once it has neither heard nor acked the
+//! suspect for the longer removal timeout (R). It then sends no more acks until the next view.
 //! Majorities overlap, so a majority of these votes proves that the lease has expired.
 //!
 //! The hard case is a suspect that keeps sending, but says that it is hung or isolated. That counts
@@ -46,7 +46,6 @@ pub(crate) struct RemovalVotes {
 impl Vote {
     /// Whether we still have to report that the suspect was `heard` since the check started.
     fn should_report_heard(&self, heard: bool) -> bool {
-        // `planted!` lets a test inject a bug here.
         planted!(HeardUntold => return false);
         heard && !self.reported_heard
     }

@@ -1,7 +1,7 @@
 //! Pending requests for a view change: to leave, remove a member, update a record, and so on.
 //!
-//! Requests have no response message. The sender ([`OwnRequests`]) repeats each until it installs
-//! a view (the agreed cluster state) that fulfils it. So requests survive a coordinator's crash.
+//! Requests have no response message. The sender ([`OwnRequests`]) repeats each until it installs a
+//! view that fulfils it. So requests survive a coordinator's crash.
 //!
 //! A coordinator may also be alive but do nothing. Retries therefore go to all voters. Each keeps
 //! the request with its age ([`OpenRequests`]), and takes over if it stays open for too long.
@@ -220,7 +220,6 @@ impl OwnRequests {
     /// Requests a view to clear the votes of an unfinished decision. `None` withdraws the request.
     //= docs/protocol.md#vw-23
     pub(crate) fn set_unfinished(&mut self, facts: &Facts, why: Option<UnfinishedReason>) {
-        // `planted!` lets a test inject a bug here.
         planted!(UnfinishedUnsaid => return);
         let request = why.map(|why| ChangeRequest::Unfinished { base: facts.view.id(), why });
         match request {

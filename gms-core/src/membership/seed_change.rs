@@ -37,7 +37,6 @@ pub(crate) fn next_list(
     let members = || view.records();
     if view.seeds().has_personal_seat() {
         check_majority(facts, &next)?;
-        // `planted!` lets a test inject a bug here.
         planted!(SeatsAreSwapped => if let Some(seat) = view.voters().find(|m| m.drains).and_then(|m| m.seat.clone()) {
             return Ok(next.changed(&SeedChange::Remove(seat)).unwrap_or(next));
         });
@@ -54,9 +53,9 @@ pub(crate) fn next_list(
     if !outdated.is_empty() {
         return Err(SeedChangeRefusal::Outdated(outdated));
     }
-    // A seat without a holder belongs to a seed that is not a member, so we can't see which list it
+    // A seat without a voter belongs to a seed that is not a member, so we can't see which list it
     // would start with. The operator must vouch for it in `confirmed`.
-    let vacant = view.seeds().names().iter().zip(view.holders()).filter(|(_, holder)| holder.is_none());
+    let vacant = view.seeds().names().iter().zip(view.voters_by_seat()).filter(|(_, voter)| voter.is_none());
     // The same goes for the "retired" seed, which the previous change removed. It is exempt if all
     // members store their lists on disk, since it then finds no majority for the old list.
     let retired = if members().all(Member::stores_seeds) { None } else { view.retired_seed() };

@@ -67,7 +67,7 @@ fn plan(facts: &Facts, target: &Target) -> Result<SeedProgress, SeedChangeRefusa
     }
     let new = new_seeds(facts, target)?;
     let is_up =
-        |holder: Option<&Member>| holder.is_some_and(|m| facts.is_me(&m.id) || facts.is_heard_lately(&m.id));
+        |voter: Option<&Member>| voter.is_some_and(|m| facts.is_me(&m.id) || facts.is_heard_lately(&m.id));
     // Check the final quorum first. Stopping halfway could leave a list that survives fewer
     // failures than either the old or the new one.
     let seeds = target.seeds.len();
@@ -75,19 +75,19 @@ fn plan(facts: &Facts, target: &Target) -> Result<SeedProgress, SeedChangeRefusa
     if !quorum::is_majority(up, seeds) {
         return Err(SeedChangeRefusal::NoMajority { up, seeds });
     }
-    // A seat's holder is the member that fills it. It is "renamed" if the target lists the same
-    // member under another name. It must then give up its old seat before it takes the new one.
+    // A voter is "renamed" if the target lists the same member under another name. It must then
+    // give up its old seat before it takes the new one.
     let is_renamed =
-        |holder: Option<&Member>| holder.is_some_and(|m| new.iter().any(|(_, new)| new.id == m.id));
-    let seats = view.seeds().names().iter().zip(view.holders());
+        |voter: Option<&Member>| voter.is_some_and(|m| new.iter().any(|(_, new)| new.id == m.id));
+    let seats = view.seeds().names().iter().zip(view.voters_by_seat());
     let surplus = seats.filter(|(name, _)| target.seeds.seat(name).is_none());
-    // Remove vacant seats first, then those of silent holders, then those of renamed holders.
-    let leaving = surplus.min_by_key(|(_, holder)| (is_up(*holder), holder.is_some(), !is_renamed(*holder)));
+    // Remove vacant seats first, then those of silent voters, then those of renamed voters.
+    let leaving = surplus.min_by_key(|(_, voter)| (is_up(*voter), voter.is_some(), !is_renamed(*voter)));
     // Prefer adding to removing, since more seeds survive more failures. But remove an unwanted
     // dead seed first: it raises the quorum and never votes.
     let may_add =
-        view.seats() < SEEDS_MAX && (view.seats() == 1 || leaving.is_none_or(|(_, holder)| is_up(holder)));
-    let coming = new.iter().find(|(_, member)| may_add && !view.is_holder(&member.id));
+        view.seats() < SEEDS_MAX && (view.seats() == 1 || leaving.is_none_or(|(_, voter)| is_up(voter)));
+    let coming = new.iter().find(|(_, member)| may_add && !view.is_voter(&member.id));
     let change = match (coming, leaving) {
         (Some((name, member)), _) if member.seat.as_ref() != Some(name) => {
             return Ok(SeedProgress::Offering(member.id, name.clone()));

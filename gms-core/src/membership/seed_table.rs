@@ -1,6 +1,6 @@
 //! Discovery state: each seed's address, its last response, and which seed this process is.
 //!
-//! Each entry of the seed list is a seat, worth one vote; the member that has it is its holder.
+//! Each entry of the seed list is a seat, worth one vote; the member that has it is its voter.
 //! Joiners use this table to find or bootstrap a cluster. Members use it to notice restarted
 //! voters, and rivals: working clusters with our name but an incompatible seed list. Lists are
 //! compatible ("near") if they differ by at most one entry.
@@ -9,8 +9,7 @@
 //! time and the seed's index (`Asked`), and the response repeats them. A process counts as present
 //! only if it responded to a request sent within the last quarter of a member timeout.
 //!
-//! A view is a cluster's agreed member list. A responder is "isolated" if it is in a cluster, but
-//! has lost contact with a majority of the voters.
+//! A responder is "isolated" if it is in a cluster, but has lost contact with a majority of the voters.
 
 mod configured;
 mod polling;
@@ -120,16 +119,16 @@ impl SeedTable {
         self.outsiders = self.outsiders_among(&self.outsiders);
     }
 
-    /// Notes which seats have a new holder in `view`, whose list this table has adopted.
-    pub(crate) fn note_holders(&mut self, now: Timestamp, view: &View) {
-        for (seed, holder) in self.seeds.iter_mut().zip(view.holders()) {
-            if seed.name.is_personal() && seed.holder.map(|(id, _)| id) != holder.map(|holder| holder.id) {
-                *seed = Seed::new(seed.name.clone(), holder.map(|holder| canonical(holder.endpoint.addr)));
+    /// Notes which seats have a new voter in `view`, whose list this table has adopted.
+    pub(crate) fn note_voters(&mut self, now: Timestamp, view: &View) {
+        for (seed, voter) in self.seeds.iter_mut().zip(view.voters_by_seat()) {
+            if seed.name.is_personal() && seed.voter.map(|(id, _)| id) != voter.map(|voter| voter.id) {
+                *seed = Seed::new(seed.name.clone(), voter.map(|voter| canonical(voter.endpoint.addr)));
             }
-            let holder = holder.map(|holder| holder.id);
-            if seed.holder.map(|(id, _)| id) != holder {
-                seed.holder = holder.map(|id| (id, time_of(asked(now, 0))));
-                seed.filled_at = seed.holder.map(|(_, at)| at).or(seed.filled_at);
+            let voter = voter.map(|voter| voter.id);
+            if seed.voter.map(|(id, _)| id) != voter {
+                seed.voter = voter.map(|id| (id, time_of(asked(now, 0))));
+                seed.filled_at = seed.voter.map(|(_, at)| at).or(seed.filled_at);
             }
         }
     }
@@ -153,7 +152,7 @@ impl SeedTable {
             else {
                 continue;
             };
-            *seed = Seed { holder: seed.holder, ..Seed::new(name.clone(), Some(addr)) };
+            *seed = Seed { voter: seed.voter, ..Seed::new(name.clone(), Some(addr)) };
             is_new = true;
         }
         is_new
@@ -328,7 +327,6 @@ impl SeedTable {
     pub(crate) fn occupants(&self, now: Timestamp, timing: &Timing) -> impl Iterator<Item = Occupant<'_>> {
         let valid = timing.member_timeout / 4;
         let answers = move |heard: &&Heard| {
-            // `planted!` lets a test inject a bug here.
             planted!(HeardIsAnswered => return now.since(heard.at) < valid);
             now.since(heard.asked) < valid
         };
@@ -482,23 +480,23 @@ impl SeedTable {
     //= docs/protocol.md#st-6
     pub(crate) fn lost_seats(&self, now: Timestamp, view: &View) -> usize {
         // A name leads to one process at a time, so any other responder shows the voter is gone.
-        let is_elsewhere = |seat: usize, holder: &Member| {
+        let is_elsewhere = |seat: usize, voter: &Member| {
             let Some(seed) = self.seeds.get(seat) else { return false };
-            let seated_at = seed.holder.map_or(Timestamp::ZERO, |(_, since)| since);
+            let seated_at = seed.voter.map_or(Timestamp::ZERO, |(_, since)| since);
             let recent = seed.responder.filter(|s| now.since(s.asked) < view.timing().member_timeout / 4);
             recent.is_some_and(|responder| match responder.cluster {
-                // We sent the request before we learned of this holder, so the response may come
+                // We sent the request before we learned of this voter, so the response may come
                 // from the process that had the address before it.
-                _ if responder.id != holder.id && responder.asked < seated_at => false,
+                _ if responder.id != voter.id && responder.asked < seated_at => false,
                 Some(cluster) => cluster != view.cluster(),
-                // The holder itself may not have seen its first view yet.
-                None => responder.id != holder.id,
+                // The voter itself may not have seen its first view yet.
+                None => responder.id != voter.id,
             })
         };
-        let is_lost = |(seat, holder): &(usize, Option<&Member>)| {
-            holder.is_none_or(|holder| holder.id != self.me && is_elsewhere(*seat, holder))
+        let is_lost = |(seat, voter): &(usize, Option<&Member>)| {
+            voter.is_none_or(|voter| voter.id != self.me && is_elsewhere(*seat, voter))
         };
-        view.holders().enumerate().filter(is_lost).count()
+        view.voters_by_seat().enumerate().filter(is_lost).count()
     }
 }
 

@@ -27,7 +27,9 @@ pub(crate) fn behind(view: &View) -> Vec<String> {
 /// which is its host's by default, and loopback. A member with such a `--join` is set up correctly.
 //= docs/protocol.md#st-1
 pub(crate) fn aliases(view: &View) -> Vec<SeedName> {
-    let Some(seed) = view.holders().flatten().next().filter(|_| view.seats() == 1) else { return Vec::new() };
+    let Some(seed) = view.voters_by_seat().flatten().next().filter(|_| view.seats() == 1) else {
+        return Vec::new();
+    };
     let with_port = |host| SeedName::parse(&format!("{host}:{}", seed.endpoint.addr.port())).ok();
     [seed.name.as_str(), "localhost", "127.0.0.1", "[::1]"].into_iter().filter_map(with_port).collect()
 }
@@ -64,7 +66,7 @@ pub(crate) fn yields(facts: &Facts, own: &SeedList, requested_with: &SeedList) -
         && !own.is_decided()
         && facts.now < facts.startup_grace_ends
         && facts.view.seats() == 1
-        && facts.view.is_holder(&facts.me.id)
+        && facts.view.is_voter(&facts.me.id)
         && requested_with.len() > 1
         && is_distant(own, requested_with)
 }

@@ -1,9 +1,9 @@
 //! Decides when a voter takes over from a coordinator that is dead, cut off or idle.
 //!
 //! There is no election. The succession order (`View::voters`) is the coordinator, then the other
-//! voters, oldest first. A voter may propose the next view (member list) once each predecessor has
-//! a verdict, or reports that it is cut off from the majority. A suspect gets a verdict when it
-//! fails the "final check", the failure detector's last direct test.
+//! voters, oldest first. A voter may propose the next view once each predecessor has a verdict, or
+//! reports that it is cut off from the majority. A suspect gets a verdict when it fails the "final
+//! check", the failure detector's last direct test.
 //!
 //! A live coordinator may also do nothing, so overdue work lets voters skip ("pass over") their
 //! predecessors one by one. Paxos keeps competing proposers safe.
@@ -41,7 +41,7 @@ pub(super) fn may_propose(
     has_voted: bool,
     has_verdict: impl Fn(&MemberId) -> bool,
 ) -> MayPropose {
-    let Some(rank) = facts.view.office_place(&facts.me.id) else { return MayPropose::No };
+    let Some(rank) = facts.view.succession_rank(&facts.me.id) else { return MayPropose::No };
     if rank == 0 {
         return MayPropose::AsCoordinator;
     }
@@ -76,7 +76,6 @@ fn is_succession_under_way(facts: &Facts, mut voters: impl Iterator<Item = Membe
 /// A view that leaves the work undone does not reset it.
 //= docs/protocol.md#st-8
 pub(crate) fn count_passed_over(facts: &Facts, undone_since: Option<Timestamp>) -> usize {
-    // `planted!` lets a test inject a bug here.
     planted!(IdleCoordinatorStays => return 0);
     let waited = facts.now.since(undone_since.unwrap_or(facts.now));
     let timeout = facts.timing().member_timeout * 2;

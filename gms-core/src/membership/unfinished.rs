@@ -1,10 +1,9 @@
 //! Detects an abandoned decision, so that this member can request a new view to clear it.
 //!
 //! A proposer may stop halfway. Voters are then left with an accepted Paxos value, or with a
-//! removal vote (a "fence"), which stops them from acking the suspect's heartbeats. That suspect
-//! still hears a majority, but without their acks it is "isolated" and has no lease. Only the next
-//! view (the next agreed member list) clears these states, so a member requests one if any of them
-//! lasts too long.
+//! removal vote, which stops them from acking the suspect's heartbeats. That suspect still hears a
+//! majority, but without their acks it is "isolated" and has no lease. Only the next view clears
+//! these states, so a member requests one if any of them lasts too long.
 //!
 //! A one-way link looks the same, and no view fixes it. So the wait starts at the removal timeout
 //! (R), and doubles after each empty view that did not help.
@@ -138,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn patience_ends_with_four_t_without_fences() {
+    fn patience_ends_with_four_t_without_removal_votes() {
         let mut unfinished = Unfinished::default();
         for (quiet, waits) in [(3_900, 2_550), (4_100, 1_300)] {
             let voted = Symptoms { voted_at: Some(at(1_000)), ..NOTHING };

@@ -1,4 +1,4 @@
-//! Sends views (the agreed member lists) to members, joiners and removed processes.
+//! Sends views to members, joiners and removed processes.
 //!
 //! A peer that is slightly behind gets the changes that it missed. Others get the full view. In a
 //! large cluster that would overload the coordinator, so it refers each joiner to another member,
@@ -172,10 +172,10 @@ impl ViewTransfer {
                 FrameBody::Install(Installation::Changes(vec![decided.clone()]))
             } else if is_in_next {
                 joiners += 1;
-                // Once every old member has its share of joiners, use only voters ("holders").
+                // Once every old member has its share of joiners, use only voters.
                 //= docs/protocol.md#lv-5
                 let is_crowd = joiners > JOINERS_PER_GIVER * (old.len() - 1);
-                let may_give = |id: &MemberId| if is_crowd { old.is_holder(id) } else { old.contains(id) };
+                let may_give = |id: &MemberId| if is_crowd { old.is_voter(id) } else { old.contains(id) };
                 self.welcome(facts, &m.id, &|id| may_give(id) && !is_suspect(id))
             } else {
                 FrameBody::Install(whole_view(facts, next))
@@ -197,7 +197,6 @@ pub(super) fn whole_view(facts: &Facts, view: &View) -> Installation {
 
 /// Whether a majority of the voters is known to have the installed view or a newer one.
 fn is_view_held(facts: &Facts) -> bool {
-    // `planted!` lets a test inject a bug here.
     planted!(LeaversLetGoEarly => return true);
     facts.view.is_majority(|id| facts.is_me(id) || facts.has_shown_view(id))
 }
@@ -209,7 +208,7 @@ mod tests {
 
     //= docs/protocol.md#lv-5
     #[test]
-    fn holders_give_a_crowd_its_view() {
+    fn voters_give_a_crowd_its_view() {
         let old = large_view(4, 3, 3);
         let joined = (4..104).map(|n| member(n).into()).collect();
         let (next, decided) = decided(&old, Change { joined, ..Change::empty(&old, id(0)) });

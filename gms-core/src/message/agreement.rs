@@ -1,9 +1,9 @@
-//! The payloads of the messages that decide and distribute views (the agreed member lists).
+//! The payloads of the messages that decide and distribute views.
 //!
 //! Each view is one instance of Paxos, whose value is a change to the previous view, the base.
-//! Removing a silent member first needs a majority of removal votes, called "fences" on the wire.
-//! With such a vote, a voter promises to stop sending the acks that renew that member's lease. The
-//! promise lasts until the next view. The *coordinator* is the leader, and the usual proposer.
+//! Removing a silent member first needs a majority of removal votes. With such a vote, a voter
+//! promises to stop sending the acks that renew that member's lease. The promise lasts until the
+//! next view. The *coordinator* is the leader, and the usual proposer.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! The requests that members send to the coordinator, which proposes the next view.
 //!
-//! They have no response. The sender sees the result in a later view (the agreed cluster state).
+//! They have no response. The sender sees the result in a later view.
 
 use std::sync::Arc;
 

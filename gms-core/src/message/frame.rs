@@ -1,11 +1,11 @@
 //! Frames: the messages that travel on reliable streams.
 //!
-//! They cover joining, deciding the next view (the agreed member list) by Paxos, and distributing
-//! it. `base` is always the view whose successor is being decided.
+//! They cover joining, deciding the next view by Paxos, and distributing it. `base` is always the
+//! view whose successor is being decided.
 //!
 //! A silent suspect first fails the coordinator's final check. Its removal then needs removal votes
-//! from a majority of the voters. On the wire such a vote is a "fence": the voter has not heard the
-//! suspect for the removal timeout, and stops renewing its lease. It is not a fencing token.
+//! from a majority of the voters. Such a vote says that the voter has not heard the suspect for the
+//! removal timeout, and stops renewing its lease. It is not a fencing token.
 //!
 //! The *seeds* are the configured voters, and the *coordinator* is their leader.
 

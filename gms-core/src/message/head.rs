@@ -1,7 +1,7 @@
 //! The header of every message: sender, recipient, the sender's state, and an ack.
 //!
-//! Acks ("echoes") prove two-way contact. A member keeps its lease only while a majority of the
-//! voters acks its recent datagrams. The view number lets a recipient notice that it is behind.
+//! Acks prove two-way contact. A member keeps its lease only while a majority of the voters acks
+//! its recent datagrams. The view number lets a recipient notice that it is behind.
 
 use serde::{Deserialize, Serialize};
 

@@ -26,7 +26,6 @@ impl TurnKey {
 
     /// Whether the turn has the secret that this key gives it.
     pub(crate) fn verifies(&self, turn: &StoppedTurn) -> bool {
-        // `planted!` lets a test inject a bug here.
         planted!(AnySecretReleases => return true);
         // Hashes compare in constant time.
         blake3::hash(&self.secret(&turn.role, turn.token).0) == blake3::hash(&turn.secret.0)

@@ -1,5 +1,4 @@
-//! The fencing token: a number that grows with every view (each agreed version of the cluster's
-//! state), even across restarts of the whole cluster.
+//! The fencing token: a number that grows with every view, even across restarts of the whole cluster.
 //!
 //! Within a cluster, each view adds one. A new cluster may remember nothing of the previous one, so
 //! it starts from the wall clock. That clock may be behind, so the cluster also starts above every
@@ -32,7 +31,6 @@ impl Token {
     /// A view takes far longer than a microsecond, so a cluster never overtakes the clock.
     //= docs/protocol.md#st-10
     pub(crate) fn epoch(unix_us: u64, largest: Self) -> u64 {
-        // `planted!` lets a test inject a bug here.
         planted!(EpochWithoutClock => return EPOCH_STEP);
         planted!(KnownTokensForgotten => return unix_us);
         unix_us.max(largest.0.saturating_add(EPOCH_STEP))

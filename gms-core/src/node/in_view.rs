@@ -1,13 +1,12 @@
-//! The state of a node that has a *view*, the agreed list of members.
+//! The state of a node that has a view.
 //!
 //! [`InView`] owns the state machines for failure detection, view changes and roles (jobs and locks
 //! with one owner). This file routes inputs to them, runs their timers in a fixed order, and builds
 //! the status. The submodules handle each kind of input.
 //!
-//! Each seed (a configured address) has one vote, called a *seat*. The member at that address is
-//! the seat's *holder*, or voter. A member may act while it has a *lease*, which needs recent acks
-//! from a majority of the voters. Without those it is *isolated*. A member's *record* is its entry
-//! in the view.
+//! Each seed (a configured address) has one vote, called a *seat*. The member at that address is the
+//! seat's voter. A member may act while it has a *lease*, which needs recent acks from a majority of
+//! the voters. Without those it is *isolated*. A member's *record* is its entry in the view.
 
 mod clocks;
 mod commands;
@@ -48,13 +47,13 @@ use crate::membership::seed_table::SeedTable;
 use crate::membership::shedding::Shedding;
 use crate::membership::view_transfer::ViewTransfer;
 use crate::membership::{abandon, removal_votes, succession};
-use crate::memo::InheritedSnapshot;
 use crate::message::{Echo, Flags};
 use crate::model::proof::WatchEnd;
 use crate::node::channels::Channels;
 use crate::roles;
 use crate::roles::RoleTracker;
 use crate::seeds::SeedName;
+use crate::snapshot::InheritedSnapshot;
 use crate::time::Timestamp;
 use crate::time::timer::{Earliest, WakeReason};
 use crate::view::ring_order;
@@ -113,7 +112,7 @@ pub(super) struct InView {
     pub(super) seeds: SeedTable,
     past: Past,
     /// What this process remembers of its previous cluster, such as job schedules.
-    pub(super) heritage: InheritedSnapshot,
+    pub(super) inherited: InheritedSnapshot,
     end: Option<End>,
 }
 
@@ -160,13 +159,13 @@ impl InView {
             yields_to: None,
             seeds,
             past,
-            heritage: InheritedSnapshot::default(),
+            inherited: InheritedSnapshot::default(),
             heartbeats: Heartbeats::new(now, config.take_turns),
             end: None,
         };
-        member.facts.set_startup_grace(first.rest);
+        member.facts.set_startup_grace(first.grace_period);
         member.adopt_list();
-        member.seeds.note_holders(now, &member.facts.view);
+        member.seeds.note_voters(now, &member.facts.view);
         member.seeds.restart_polling(now);
         member.roles.handle_view_installed(&member.facts, None);
         member.voters.handle_view_installed(&member.facts, None);
@@ -306,7 +305,7 @@ impl InView {
         let pending = accepted.map(|a| Pending { tag: a.digest.tag(), removes_me: a.change.evicts(&me) });
         self.quorum_state.update(&mut self.facts, pending, out);
         // A replica's snapshot must name this cluster from the first moment in which it may act.
-        self.heritage.has_acted |=
+        self.inherited.has_acted |=
             self.seeds.personal_seat().is_some() && self.quorum_state.lease(self.facts.now).is_some();
     }
 
@@ -415,7 +414,7 @@ impl InView {
     /// off.
     fn recheck_roles(&mut self, out: &mut Outbox) {
         let facts = &self.facts;
-        if facts.view.is_holder(&facts.me.id) {
+        if facts.view.is_voter(&facts.me.id) {
             self.roles.absences.report_owners(facts, out);
             let waiting = roles::waiting_roles(facts, &self.requested_records(), &self.roles);
             self.roles.recheck(facts, waiting, self.agreement.acceptor.accepted().map(|vote| vote.since));
@@ -505,15 +504,14 @@ impl InView {
     pub(super) fn status(&self, now: Timestamp, is_arriving: bool) -> Status {
         let lease = self.quorum_state.lease(now);
         let quorum = quorum_watch::report(&self.facts, |id| self.health.is_suspect(id));
-        let seeds =
-            self.facts.view.holders().zip(self.seeds.responses(now)).map(|(voter, (name, answer))| SeedRow {
-                member: voter.map(|m| m.name.clone()),
-                // A seed with another cluster key may be heard here, although it can't hear us.
-                is_reachable: !(quorum.unreachable.contains(&name)
-                    || self.facts.isolated && answer.is_misfit()),
-                name,
-                answer,
-            });
+        let seats = self.facts.view.voters_by_seat().zip(self.seeds.responses(now));
+        let seeds = seats.map(|(voter, (name, answer))| SeedRow {
+            member: voter.map(|m| m.name.clone()),
+            // A seed with another cluster key may be heard here, although it can't hear us.
+            is_reachable: !(quorum.unreachable.contains(&name) || self.facts.isolated && answer.is_misfit()),
+            name,
+            answer,
+        });
         // A member is outdated if a restart would give it another seed list than the cluster's.
         let aliases = crate::membership::stored_seeds::aliases(&self.facts.view);
         let lists = aliases.into_iter().filter_map(|name| crate::seeds::SeedList::new([name]).ok());

@@ -1,8 +1,8 @@
 //! Turns the state machines' queued actions into outputs for the *driver*, which does the I/O.
 //!
 //! Each message gets a header ([`Head`]) with this member's view and flags. Datagrams and *frames*
-//! (stream messages) to a member also get a sequence number and an ack (`echo`). *Notes*, the
-//! auxiliary messages, get neither.
+//! (stream messages) to a member also get a sequence number and an ack. *Notes*, the auxiliary
+//! messages, get neither.
 //!
 //! If datagrams or streams to a member seem blocked (are *in doubt*), a copy takes the other
 //! channel.

@@ -36,13 +36,13 @@ use crate::membership::replicas::report::{
 use crate::membership::replicas::reunion::offers::Offer;
 use crate::membership::replicas::reunion::{Reunions, obstacle};
 use crate::membership::seed_table::{Channel, SeedTable};
-use crate::memo::Memo;
-use crate::memo::durable::Storage;
 use crate::message::{Asked, ClusterInfo, DatagramBody, FrameBody};
 use crate::model::token::Token;
 use crate::seeds::label::Label;
 use crate::seeds::personal::{Mode, Origin};
 use crate::seeds::{SeedList, SeedName};
+use crate::snapshot::Memo;
+use crate::snapshot::durable::Storage;
 use crate::time::Timestamp;
 use crate::view::ViewId;
 use crate::wire::container::ReplicaField;

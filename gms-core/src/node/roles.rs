@@ -5,8 +5,8 @@
 //! starts a turn when a view names it as the owner and it has a lease, and ends the turn when it
 //! loses either. The requests live in the node, because they must survive the loss of a view.
 //!
-//! The *view* is the agreed member list, and the *lease* is this member's time-limited right to
-//! act. A *client* is another program that takes roles through this member.
+//! The *lease* is this member's time-limited right to act. A *client* is another program that takes
+//! roles through this member.
 
 use std::time::Duration;
 

@@ -30,7 +30,7 @@ fn configured_member_of_three(me: u8, mut config: Config) -> (Node, View) {
     node.handle_input(at(1_000), frame(1, me, &view, 1, whole(&view)));
     assert_eq!(node.view(), None, "nobody has heard it yet");
     let peer = if me == 1 { 2 } else { 1 };
-    node.handle_input(at(1_000), echoing(peer, me, &view, 1));
+    node.handle_input(at(1_000), acking(peer, me, &view, 1));
     assert_eq!(node.view().map(|v| v.id()), Some(view.id()));
     (node, view)
 }
@@ -52,7 +52,7 @@ fn install(change: Change) -> FrameBody {
 }
 
 /// A frame that shows that `from` has got datagram `number`.
-fn echoing(from: u8, to: u8, view: &View, number: u64) -> Input {
+fn acking(from: u8, to: u8, view: &View, number: u64) -> Input {
     let input = frame(from, to, view, 1, FrameBody::Installed { view: view.id() });
     with_head(input, |head| head.echo = ack(number))
 }
@@ -479,7 +479,7 @@ fn an_older_peer_gets_a_heartbeat_for_each_of_its_own() {
     // The size of the view, the sender, and the number of responses. m19 gets our rounds anyway.
     for (size, from, responses) in [(40, 30, 1), (40, 19, 0), (32, 30, 0), (129, 30, 0)] {
         let (mut node, view) = (joiner(20, &mut Config::new("test")), view_with(size, 3, timing()));
-        node.enter(FirstView { view: view.clone(), rest: Duration::ZERO });
+        node.enter(FirstView { view: view.clone(), grace_period: Duration::ZERO });
         reply(&mut node, 1_000, heartbeat(from, 20, &view, 1));
         assert_eq!(
             reply(&mut node, 1_000, heartbeat(from, 20, &view, 2)).len(),

@@ -1,8 +1,8 @@
 //! Finds role owners that are still in the view but can't do their work.
 //!
-//! One voting member ("holder") that hears nothing from an owner knows little, because the other
-//! voters may still renew the owner's lease. So each voter reports silent owners to the others, and
-//! an owner is absent once a majority has reported it.
+//! One voting member that hears nothing from an owner knows little, because the other voters may
+//! still renew the owner's lease. So each voter reports silent owners to the others, and an owner
+//! is absent once a majority has reported it.
 //!
 //! An owner can also be stuck. It has released a role, but can't get the new version of its record
 //! (its entry in the view) to the coordinator. It then reports itself.
@@ -95,7 +95,7 @@ impl Absences {
             if role.as_ref().is_none_or(|role| facts.view.role(role).and_then(Role::member) == Some(owner)) {
                 self.stuck.insert((owner, role));
             }
-        } else if facts.view.is_holder(&from) {
+        } else if facts.view.is_voter(&from) {
             self.missed.insert((owner, from), facts.now);
         }
     }
@@ -132,7 +132,7 @@ fn is_missed_here(facts: &Facts, owner: &MemberId) -> bool {
 
 /// Reports a silent owner to the other voters.
 fn report(facts: &Facts, suspect: MemberId, out: &mut Outbox) {
-    for holder in facts.view.voters().filter(|m| !facts.is_me(&m.id) && m.id != suspect) {
-        out.datagram(holder.id, DatagramBody::absence_report(suspect));
+    for voter in facts.view.voters().filter(|m| !facts.is_me(&m.id) && m.id != suspect) {
+        out.datagram(voter.id, DatagramBody::absence_report(suspect));
     }
 }

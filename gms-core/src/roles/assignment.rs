@@ -436,7 +436,6 @@ impl<'a> Assigner<'a> {
     fn priority(&self, member: &Member, role: &str) -> Option<Merit> {
         let priority =
             self.rankings.get(role).map_or(Some(Merit::PLAIN), |ranking| ranking.priority(member, role));
-        // `planted!` lets a test inject a bug here.
         planted!(PrioritiesIgnored => return priority.map(|_| Merit::PLAIN));
         priority
     }

@@ -5,8 +5,7 @@
 //! program, perhaps on another host, that works through a member.
 //!
 //! A job stops if all its candidates depend on the lost host, or if the remaining voters are no
-//! majority. Each configured *seed* address has one vote, its *seat*. The member that currently
-//! casts that vote is the seat's *holder*.
+//! majority. Each configured *seed* address has one vote, its *seat*.
 //!
 //! A majority is of no use unless its seeds reach each other, and a job's host needs them too. One
 //! member sees only its own links, so the caller adds what the others report.
@@ -128,7 +127,6 @@ impl<'a> Failover<'a> {
 
     /// Returns the host on which all usable candidates for the job depend, if there is one.
     pub fn only_host(&self, role: &str) -> Option<&'a str> {
-        // `planted!` lets a test inject a bug here.
         planted!(StandbysUncounted => return None);
         let view = self.view()?;
         let first = self.fit(view, role).next().or_else(|| owner(view, role))?;
@@ -146,8 +144,8 @@ impl<'a> Failover<'a> {
             return Some(Outage { lost: Some(Majority::Contact), ..Outage::default() });
         };
         let seat = SeedName::parse(name).ok().and_then(|seed| view.seeds().seat(&seed));
-        let holder = seat.and_then(|seat| view.holders().nth(seat)?);
-        let host = NamedHost::named(view, holder.map_or(name, |it| &it.name));
+        let voter = seat.and_then(|seat| view.voters_by_seat().nth(seat)?);
+        let host = NamedHost::named(view, voter.map_or(name, |it| &it.name));
         let jobs = view.job_names();
         // If no member has this name, it may be the host of some clients. The members that serve
         // those clients may run there too, under other names. Assume that their votes are lost.
@@ -206,11 +204,11 @@ impl<'a> Failover<'a> {
         })
     }
 
-    /// The seats whose holders can vote now.
+    /// The seats whose voters can vote now.
     fn voters(&self, view: &'a View) -> impl Iterator<Item = (&'a SeedName, &'a Member)> {
-        let seats = self.status.seeds.iter().zip(view.holders()).filter(|(seed, _)| seed.is_reachable);
-        let held = seats.filter_map(|(seed, holder)| Some((&seed.name, holder?)));
-        held.filter(|(_, holder)| !self.absent.contains(&holder.id))
+        let seats = self.status.seeds.iter().zip(view.voters_by_seat()).filter(|(seed, _)| seed.is_reachable);
+        let held = seats.filter_map(|(seed, voter)| Some((&seed.name, voter?)));
+        held.filter(|(_, voter)| !self.absent.contains(&voter.id))
     }
 
     /// Drops one end of each broken link, so that all remaining seeds reach each other.
@@ -227,17 +225,16 @@ impl<'a> Failover<'a> {
     }
 
     /// Whether this voter is known to fail the condition.
-    fn fails(&self, majority: Majority, seed: &SeedName, holder: &Member) -> bool {
+    fn fails(&self, majority: Majority, seed: &SeedName, voter: &Member) -> bool {
         let is_named = |warning: &Warning| match (majority, warning) {
             (Majority::Disks, Warning::SeedsLag(seeds) | Warning::SchedulesNotStored(seeds)) => {
-                // The runtime names a replica's seat by its holder.
-                seeds.contains(seed) || seeds.contains(&seed.shown(Some(&holder.name)))
+                // The runtime names a replica's seat by its voter.
+                seeds.contains(seed) || seeds.contains(&seed.shown(Some(&voter.name)))
             }
-            (Majority::Certificates, Warning::CertificateExpired { member }) => *member == holder.name,
+            (Majority::Certificates, Warning::CertificateExpired { member }) => *member == voter.name,
             _ => false,
         };
-        majority == Majority::Clocks && holder.clock_error_ms().is_some()
-            || self.warnings.iter().any(is_named)
+        majority == Majority::Clocks && voter.clock_error_ms().is_some() || self.warnings.iter().any(is_named)
     }
 
     /// The candidates that could run a job now.
@@ -282,10 +279,11 @@ impl View {
     }
 
     /// Whether the job has a standby, that is, candidates on at least two hosts. Always `false` if
-    /// the cluster's message format predates `Feature::Memos`, and so can't store the answer.
+    /// the cluster's message format predates `Feature::Snapshots`, and so can't store the answer.
     //= docs/protocol.md#ro-17
     pub(crate) fn has_standby(&self, role: &str) -> bool {
-        self.has(Feature::Memos) && has_two_hosts(self.records_having(Having::Roles), self.requests(), role)
+        self.has(Feature::Snapshots)
+            && has_two_hosts(self.records_having(Having::Roles), self.requests(), role)
     }
 
     /// Whether a job that had two hosts is left with one.

@@ -74,7 +74,7 @@ pub(crate) fn job_rows(
     }
     let mut rows = view.job_rows(&jobs);
     let is_schedule = |job: &JobChange| matches!(job.state, Some((Class::Schedule, _)));
-    if view.has(Feature::Memos)
+    if view.has(Feature::Snapshots)
         && (terms.is_some() || jobs.iter().any(is_schedule) || view.has_own_schedules())
     {
         let new = view.terms_after(change, terms.unwrap_or_default(), next_token(view));
@@ -279,7 +279,6 @@ impl NextJobs<'_> {
         let is_fit =
             self.requests.of(&owner.id).candidates(owner.job_index(role)?).first()?.report.unfit.is_none();
         let stays = inputs.change.is_none() && view.role(role)?.to.is_none() && !owner.drains && is_fit;
-        // `planted!` lets a test inject a bug here.
         planted!(OwnersClockDecides => return stays.then_some(new));
         (stays && is_due).then_some(new)
     }

@@ -104,7 +104,6 @@ pub(super) fn even_out<'a>(
     // move.
     by_owner.iter_mut().for_each(|(_, shards)| shards.sort_by_key(|held| std::cmp::Reverse(held.since)));
     let mut changes = Vec::new();
-    // `planted!` lets a test inject a bug here.
     planted!(SharesStayUneven => return changes);
     while let Some(to) = candidates.iter().min_by_key(|m| loads.fewest(group, m.id)) {
         let few = loads.fewest(group, to.id);

@@ -219,7 +219,6 @@ impl Planner {
         now_ms: u64,
         slot_after: impl Fn(u64) -> Option<u64>,
     ) -> Step {
-        // `planted!` lets a test inject a bug here.
         planted!(AlarmsWaitForRun => return Step::Wait(None));
         // Recording a skip takes a round of consensus. That is worthwhile only if the owner
         // delivers notices or limits late starts. Otherwise the next start counts the missed slots.

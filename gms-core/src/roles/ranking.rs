@@ -136,10 +136,10 @@ impl<'a> Ranking<'a> {
     /// among them if another of its client programs is a better candidate.
     //= docs/protocol.md#ro-14
     pub(super) fn challengers(&self, owner: MemberId) -> impl DoubleEndedIterator<Item = (MemberId, Merit)> {
-        let holder = self.candidates.iter().find(|(id, _)| *id == owner);
-        let to_beat = holder.map_or(Merit { priority: i32::MAX, ..Merit::PLAIN }, |it| self.merit(it));
+        let incumbent = self.candidates.iter().find(|(id, _)| *id == owner);
+        let to_beat = incumbent.map_or(Merit { priority: i32::MAX, ..Merit::PLAIN }, |it| self.merit(it));
         let lacks_schedule =
-            self.schedule.is_some() && holder.is_some_and(|(_, candidacy)| candidacy.schedule.is_none());
+            self.schedule.is_some() && incumbent.is_some_and(|(_, candidacy)| candidacy.schedule.is_none());
         self.eligible().filter_map(move |candidate| {
             let ((id, candidacy), merit) = (candidate, self.merit(candidate));
             let has_better_host = !candidacy.report.failing

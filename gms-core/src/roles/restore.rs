@@ -3,7 +3,7 @@
 //! A cluster that loses its majority is replaced by a new one, which must not repeat a finished
 //! run. So each member keeps a snapshot (`Memo`) with the state (`RoleMark`) of each scheduled job.
 //! Every voter fetches the snapshots, because any voter may have to propose the view that restores
-//! the jobs. The cluster has a fixed number of votes, or *seats*, and a voter is a seat's *holder*.
+//! the jobs. The cluster has a fixed number of votes, or *seats*.
 //!
 //! A snapshot is *intact* if it reflects every run that its seat agreed to. There are two outcomes:
 //!
@@ -19,12 +19,12 @@
 use crate::facts::Facts;
 use crate::io::outbox::Outbox;
 use crate::member::{Member, MemberId};
-use crate::memo::{Memo, Schedules, Summary};
 use crate::message::NoteBody;
 use crate::model::job::{Class, Progress, RoleMark, Terms};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::seeds::quorum;
+use crate::snapshot::{Memo, Schedules, Summary};
 use crate::time::Timestamp;
 use crate::view::View;
 use crate::view::decoded::{JobChange, SCHEDULES_MAX};
@@ -72,15 +72,16 @@ impl Restorer {
     pub(super) fn awaits_snapshots(&self, facts: &Facts) -> bool {
         let view = &facts.view;
         let is_new =
-            facts.now < facts.startup_grace_ends && view.has(Feature::Memos) && !view.has_own_schedules();
+            facts.now < facts.startup_grace_ends && view.has(Feature::Snapshots) && !view.has_own_schedules();
         // A replica founds a cluster alone, and the others bring their snapshots afterwards.
-        let expects_more = view.holders().any(|holder| holder.is_none()) || view.seeds().has_personal_seat();
+        let expects_more =
+            view.voters_by_seat().any(|voter| voter.is_none()) || view.seeds().has_personal_seat();
         self.is_restoring() || is_new && expects_more || !facts.is_established
     }
 
     /// Requests the missing snapshots. `own` is this member's.
     pub(crate) fn fetch(&mut self, facts: &Facts, own: Option<&Memo>, out: &mut Outbox) {
-        if self.is_restoring() && facts.view.is_holder(&facts.me.id) {
+        if self.is_restoring() && facts.view.is_voter(&facts.me.id) {
             if facts.now >= facts.startup_grace_ends && self.after_grace_ms.is_none() {
                 self.after_grace_ms = facts.schedules_start_ms();
             }
@@ -107,7 +108,7 @@ impl Restorer {
         let token = |m: &Member| Summary::of(m).filter(|it| it.has_schedules).map(|it| it.token);
         // The `witness` is the member with the newest schedules, if it is not a voter. It is asked
         // in addition to the voters.
-        let witness = view.records().max_by_key(|m| token(m)).filter(|m| !view.is_holder(&m.id));
+        let witness = view.records().max_by_key(|m| token(m)).filter(|m| !view.is_voter(&m.id));
         let sources = view.voters().filter(|m| Summary::of(m).is_some()).chain(witness);
         sources.filter(|m| !self.snapshots.contains_key(&m.id))
     }
@@ -120,12 +121,11 @@ impl Restorer {
         // A snapshot read from disk can be intact only if the schedules were durable. Otherwise a
         // run may have started before the disk recorded it.
         let is_durable = newest.is_some_and(|newest| newest.is_durable);
-        let is_intact = |holder: &&Member| {
-            let snapshot = self.snapshots.get(&holder.id).and_then(Option::as_ref);
-            snapshot.is_some_and(|snapshot| snapshot.is_intact(holder, view, is_durable))
+        let is_intact = |voter: &&Member| {
+            let snapshot = self.snapshots.get(&voter.id).and_then(Option::as_ref);
+            snapshot.is_some_and(|snapshot| snapshot.is_intact(voter, view, is_durable))
         };
         let intact = view.voters().filter(is_intact).count();
-        // `planted!` lets a test inject a bug here.
         planted!(OneMemoIsEnough => if intact > 0 { return Some(true) });
         let (waited, is_urgent) = (facts.now.since(self.since?), holds_up_handover(view));
         if quorum::is_majority(intact, view.seats()) {
@@ -139,8 +139,8 @@ impl Restorer {
         }
         // Too few snapshots are intact. Wait long if the missing voters could complete a majority.
         // Otherwise wait briefly for outstanding responses, or not at all if there are none.
-        let vacant = view.holders().filter(Option::is_none).count();
-        let to_come = vacant + self.missing(view).filter(|m| view.is_holder(&m.id)).count();
+        let vacant = view.voters_by_seat().filter(Option::is_none).count();
+        let to_come = vacant + self.missing(view).filter(|m| view.is_voter(&m.id)).count();
         let timeout = if quorum::is_majority(intact + to_come, view.seats()) {
             timing.member_timeout * if is_durable { DURABLE_WAIT } else { WAIT }
         } else {
@@ -156,7 +156,7 @@ impl Restorer {
     fn awaits_result(&self, view: &View, newest: &Schedules) -> bool {
         let is_to_come = |host: &str| {
             self.missing(view).any(|member| member.name == host)
-                || view.holders().any(|holder| holder.is_none())
+                || view.voters_by_seat().any(|voter| voter.is_none())
                     && view.records().all(|member| member.name != host)
         };
         newest.is_from_disk

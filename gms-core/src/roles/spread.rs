@@ -41,7 +41,7 @@ impl Steadiness {
     pub(super) fn follow(&mut self, facts: &Facts) {
         let (view, known) = (&facts.view, std::mem::take(&mut self.0));
         // Only voters propose views, and a single job needs no balancing.
-        if !view.is_holder(&facts.me.id) || view.schedule_count() < 2 {
+        if !view.is_voter(&facts.me.id) || view.schedule_count() < 2 {
             return;
         }
         for record in view.records_having(Having::Roles) {

@@ -30,7 +30,6 @@ pub(super) fn has_stopped(
     change: &Change,
     (owner, role, turn): (MemberId, &str, Token),
 ) -> bool {
-    // `planted!` lets a test inject a bug here.
     planted!(RemovedHasStopped => return true);
     let crashed = change.crashed.iter().find(|crashed| crashed.member == owner);
     // A silent member lost its lease before the voters agreed to remove it.

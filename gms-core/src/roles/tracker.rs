@@ -102,7 +102,7 @@ impl RoleTracker {
         // The next recheck finds out whether they still wait.
         self.waiting_since = None;
         self.is_due = view.has_roles();
-        self.recheck_at = (self.is_due && view.is_holder(&facts.me.id)).then_some(facts.now);
+        self.recheck_at = (self.is_due && view.is_voter(&facts.me.id)).then_some(facts.now);
     }
 
     /// Stores the clients' releases that carry the secret of a role's last turn.
@@ -123,10 +123,8 @@ impl RoleTracker {
 
     /// Whether the client of this turn has said that it has stopped.
     pub(super) fn is_released(&self, facts: &Facts, role: &str, turn: Token) -> bool {
-        // `planted!` lets a test inject a bug here.
         planted!(WordOutlivesTurn => return self.released.contains_key(role));
-        // `HoldersWord` means that all members support such releases by clients.
-        self.released.get(role) == Some(&turn) && facts.view.has(Feature::HoldersWord)
+        self.released.get(role) == Some(&turn) && facts.view.has(Feature::ClientReleases)
     }
 
     /// Notes that `member` reports itself cut off from the majority, in the view `shown`.
@@ -174,7 +172,7 @@ impl RoleTracker {
 
     /// Schedules an immediate recheck, if this member is a voter and the view has roles.
     pub(crate) fn recheck_now(&mut self, facts: &Facts) {
-        if facts.view.has_roles() && facts.view.is_holder(&facts.me.id) {
+        if facts.view.has_roles() && facts.view.is_voter(&facts.me.id) {
             self.recheck_at = Some(facts.now);
         }
     }

@@ -104,7 +104,6 @@ impl TurnFacts<'_> {
     /// Returns the roles that this member can't own if the change that it voted for is decided.
     //= docs/protocol.md#ro-4
     fn taken(&self) -> BTreeSet<&str> {
-        // `planted!` lets a test inject a bug here.
         planted!(VoterKeepsItsTurn => return BTreeSet::new());
         let changes = self.accepted.iter().flat_map(|change| &change.roles);
         let is_taken = |owner: Owner| owner != Owner::Member(self.me);
@@ -407,7 +406,7 @@ impl Turns {
 
     /// The key for the secrets of clients' turns, if every member of the view would accept those.
     pub(crate) fn key_in(&self, view: &View) -> Option<TurnKey> {
-        if view.has(Feature::HoldersWord) { self.key } else { None }
+        if view.has(Feature::ClientReleases) { self.key } else { None }
     }
 
     /// Records why a turn is given up, for causes that the proposer can't see.

@@ -441,7 +441,6 @@ impl Builder {
             Ok(dir)
         })?;
         setup.stored_seeds = state_dir.as_ref().and_then(|dir| dir.stored.clone());
-        // The memo is the snapshot of the last cluster's timing, fencing token and job schedules.
         setup.stored_memo = state_dir.as_ref().and_then(|dir| dir.snapshot.clone());
         let configured = setup.config.seeds.clone();
         let lookup = if self.prefers_ipv4 { resolve::ipv4_first_lookup() } else { resolve::system_lookup() };

@@ -142,7 +142,7 @@ impl Sample {
         };
         let mut columns = [[Duration::MAX; SEEDS_MAX]; 3];
         for (n, (overdue, round_trip)) in
-            facts.view.holders().flatten().filter_map(|it| of_voter(&it.id)).enumerate()
+            facts.view.voters_by_seat().flatten().filter_map(|it| of_voter(&it.id)).enumerate()
         {
             (columns[0][n], columns[1][n], columns[2][n]) = (overdue, round_trip, overdue.max(round_trip));
         }
@@ -150,7 +150,7 @@ impl Sample {
             times.sort_unstable();
             times[quorum::needed(facts.view.seats()) - 1]
         });
-        let ids = facts.view.holders().flatten().map(|it| it.id).chain([facts.me.id]);
+        let ids = facts.view.voters_by_seat().flatten().map(|it| it.id).chain([facts.me.id]);
         (delay < Duration::MAX).then(|| Self {
             parties: ids.map(|id| u128::from_le_bytes(*id.as_bytes())).fold(0, u128::wrapping_add),
             delay,

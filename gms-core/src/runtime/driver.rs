@@ -10,9 +10,9 @@
 //! deadline.
 //!
 //! The engine wraps a *node*, the protocol state of one *incarnation* (one member id). A removed
-//! member rejoins as a new incarnation. The *view* is the agreed member list. A *role* is a job or
-//! lock with one owner at a time, a *claim* is a registration for one, and a *turn* is one term of
-//! owning it. Members exchange datagrams, *frames* (stream messages) and auxiliary *notes*.
+//! member rejoins as a new incarnation. A *role* is a job or lock with one owner at a time, a
+//! *claim* is a registration for one, and a *turn* is one term of owning it. Members exchange
+//! datagrams, *frames* (stream messages) and auxiliary *notes*.
 
 mod addresses;
 mod family;
@@ -635,7 +635,7 @@ impl Driver {
                 drop(self.state_writer.as_ref().map(|to| to.send(Write::Seeds(list))))
             }
             Output::StoreMemo(snapshot) => {
-                drop(self.state_writer.as_ref().map(|to| to.send(Write::Memo(snapshot))))
+                drop(self.state_writer.as_ref().map(|to| to.send(Write::Snapshot(snapshot))))
             }
             Output::Claim(id, state) => self.notify_listener(now, id, state),
             Output::Ended(reason) => self.node_ended(now, reason),

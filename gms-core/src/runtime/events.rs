@@ -1,8 +1,8 @@
 //! Delivers a member's events to any number of readers, through a bounded ring buffer.
 //!
-//! The event loop never waits for a reader, so a slow one loses events. If it lost a view (a new
-//! member list), its own list would be wrong from then on. So each buffered event also points to
-//! the last view before it, and a lagging reader gets one event that sums up the views it missed.
+//! The event loop never waits for a reader, so a slow one loses events. If it lost a view, its own
+//! list would be wrong from then on. So each buffered event also points to the last view before it,
+//! and a lagging reader gets one event that sums up the views it missed.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;

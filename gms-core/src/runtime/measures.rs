@@ -1,7 +1,7 @@
 //! Latency histograms for the event loop, heartbeats and failure detection.
 //!
 //! The loop records them, and `Gms::stats` reads them. A *final check* is the last test of a
-//! suspect. If it fails, the cluster agrees on a view (a member list) without that member.
+//! suspect. If it fails, the cluster agrees on a view without that member.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

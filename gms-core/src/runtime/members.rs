@@ -1,8 +1,8 @@
 //! The member list as a stream of additions, updates and removals.
 //!
-//! It compares the newest view (the agreed member list) with the last one that the reader saw.
-//! Unlike the event stream, it has no buffer that could overflow. A view does not say why members
-//! went, so the event loop publishes the latest departures with it.
+//! It compares the newest view with the last one that the reader saw. Unlike the event stream, it
+//! has no buffer that could overflow. A view does not say why members went, so the event loop
+//! publishes the latest departures with it.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;

@@ -43,7 +43,7 @@ pub(super) struct SeedPriority {
 impl SeedPriority {
     /// Raises the priority if `me` is a voter among many members. Call it on the member's thread.
     pub(super) fn handle_view(&mut self, view: &View, me: &MemberId, transport: &dyn Transport) {
-        if self.is_wanted && view.len() > threshold(transport) && view.is_holder(me) {
+        if self.is_wanted && view.len() > threshold(transport) && view.is_voter(me) {
             self.raise(transport);
         }
         // Warn only in a large cluster. A small one works well enough at normal priority.

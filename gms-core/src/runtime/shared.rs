@@ -1,8 +1,8 @@
 //! The state that the event loop (the driver) shares with the application's handles.
 //!
-//! The loop publishes the view (the agreed members and role owners) and the lease as one atomic
-//! snapshot. Handles read it without a lock, so they can't delay the loop. The loop may be stuck
-//! when the lease expires, so readers compare the expiry with the clock themselves.
+//! The loop publishes the view and the lease as one atomic snapshot. Handles read it without a
+//! lock, so they can't delay the loop. The loop may be stuck when the lease expires, so readers
+//! compare the expiry with the clock themselves.
 //!
 //! The *lease* is the member's time-limited right to work on its *roles*: jobs and locks with one
 //! owner at a time. *Shards* are a group of numbered roles.

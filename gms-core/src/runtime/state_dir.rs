@@ -27,10 +27,10 @@ use std::time::Duration;
 
 use crate::clock;
 use crate::io::Update;
-use crate::memo::Memo;
 use crate::runtime::durable;
 use crate::runtime::request::{Request, RequestQueue};
 use crate::seeds::{SeedList, SeedName};
+use crate::snapshot::Memo;
 
 pub(super) use addresses::LastAddresses;
 use snapshot_files::SnapshotFiles;
@@ -55,7 +55,7 @@ const WRITE_RETRY: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) enum Write {
     Seeds(SeedList),
-    Memo(Box<Memo>),
+    Snapshot(Box<Memo>),
     Addresses(LastAddresses),
     /// The writer drops this once it has tried all earlier writes.
     Flush(tokio::sync::oneshot::Sender<()>),
@@ -159,7 +159,7 @@ impl StateDir {
             for write in first.into_iter().chain(writes.try_iter()) {
                 match write {
                     Write::Seeds(newer) => list = Some(newer),
-                    Write::Memo(newer) => snapshot = Some(newer),
+                    Write::Snapshot(newer) => snapshot = Some(newer),
                     Write::Addresses(newer) => addresses = Some(newer),
                     Write::Flush(done) => flushes.push(done),
                 }

@@ -1,8 +1,8 @@
 //! Stores the largest fencing token, so that tokens keep growing even if all clocks are set back.
 //!
-//! Each view (a version of the cluster's state) raises the token by one. A new cluster starts at
-//! the wall clock in microseconds, or 1000 above the largest known token if that is larger. After a
-//! restart of all members, only a disk still knows that token.
+//! Each view raises the token by one. A new cluster starts at the wall clock in microseconds, or
+//! 1000 above the largest known token if that is larger. After a restart of all members, only a
+//! disk still knows that token.
 //!
 //! Locks can create views faster than a disk syncs. So after the first few hundred views, the file
 //! stores a token well ahead of the current one, and is rewritten when half of that headroom is

@@ -5,7 +5,7 @@
 //! handovers, look-alike role names and expiring certificates.
 //!
 //! A *role* is a job or lock with one owner at a time. In a *handover*, the cluster has asked the
-//! owner to end its *turn* (its term of ownership). The *view* lists the members and the owners.
+//! owner to end its *turn* (its term of ownership).
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -12,7 +12,7 @@ use super::join::{PREFIX, after_prefix};
 pub(crate) enum Label<'a> {
     /// The name or address of the member that has a vote.
     Voter(&'a str),
-    /// A vote whose holder is unknown.
+    /// A vote whose voter is unknown.
     LostVoter,
     /// All hosts of `--join any:`. There is at least one.
     AnyOf(&'a [SeedName]),
@@ -21,7 +21,7 @@ pub(crate) enum Label<'a> {
 impl Label<'_> {
     pub(crate) fn into_name(self) -> SeedName {
         SeedName(match self {
-            Self::Voter(holder) => holder.to_owned(),
+            Self::Voter(voter) => voter.to_owned(),
             Self::LostVoter => "a lost voter".to_owned(),
             Self::AnyOf(hosts) => format!("{PREFIX}{}{}", hosts[0], if hosts.len() > 1 { ",…" } else { "" }),
         })
@@ -30,9 +30,9 @@ impl Label<'_> {
 
 impl SeedName {
     /// Returns how a report names this seat: a personal one by the member that holds it.
-    pub(crate) fn shown(&self, holder: Option<&str>) -> Self {
+    pub(crate) fn shown(&self, voter: Option<&str>) -> Self {
         if self.is_personal() {
-            holder.map_or(Label::LostVoter, Label::Voter).into_name()
+            voter.map_or(Label::LostVoter, Label::Voter).into_name()
         } else {
             self.clone()
         }

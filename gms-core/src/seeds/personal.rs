@@ -107,7 +107,6 @@ impl SeedList {
     /// lists without an operator, who could make room first.
     //= docs/protocol.md#rp-16
     pub(crate) fn reuses_disk_space(&self) -> bool {
-        // `planted!` lets a test inject a bug here.
         planted!(FullDiskBlocksList => return false);
         self.has_personal_seat()
     }

@@ -8,7 +8,6 @@ use crate::time::Timestamp;
 /// Whether `part` is more than half of `seats`. Exactly half is no majority.
 //= docs/protocol.md#st-2
 pub fn is_majority(part: usize, seats: usize) -> bool {
-    // `planted!` lets a test inject a bug here.
     planted!(HalfIsMajority => return part * 2 >= seats);
     part * 2 > seats
 }

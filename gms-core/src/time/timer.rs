@@ -2,7 +2,7 @@
 //!
 //! Every deadline has a reason, so that a log can say why the node woke up.
 //!
-//! A *view* is the agreed member list. The *seeds* vote on it, and the *coordinator* leads them.
+//! The *seeds* vote on each view, and the *coordinator* leads them.
 
 use crate::time::Timestamp;
 

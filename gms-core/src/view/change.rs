@@ -224,7 +224,7 @@ impl View {
             // role table, which an old build would mistake for roles, so drop those rows.
             next.roles = Arc::new(next.each_role().cloned().collect());
         }
-        if self.has(Feature::Memos) && !next.has(Feature::Memos) {
+        if self.has(Feature::Snapshots) && !next.has(Feature::Snapshots) {
             // The cluster falls below wire version 3, so drop the job fields that came with it.
             next.drop_job_fields();
         }
@@ -234,8 +234,7 @@ impl View {
         if next.wire_versions().is_empty() {
             return Err(ChangeError::WireVersions);
         }
-        // `office` lists the voting members.
-        if next.index.office().next().is_none() {
+        if next.index.succession().next().is_none() {
             return Err(ChangeError::NobodyDecides);
         }
         Ok(next)

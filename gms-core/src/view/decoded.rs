@@ -10,7 +10,7 @@
 //!
 //! In names, a *wish* is a role request, a *mark* is a job's state, and a *turn* is one term of
 //! ownership. `Terms` is unrelated: it holds the cluster's schedule settings. Wire version 3
-//! (`Feature::Memos`) adds fields to job state, and `has_fields` says whether those are in use.
+//! (`Feature::Snapshots`) adds fields to job state, and `has_fields` says whether those are in use.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -237,7 +237,7 @@ impl View {
     /// Returns the jobs that are missing or different in `other`.
     pub(crate) fn jobs_unlike<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a StoredJob> {
         // Shared pages can be skipped only if both views' wire versions decode them the same way.
-        let is_read_alike = self.has(Feature::Memos) == other.has(Feature::Memos);
+        let is_read_alike = self.has(Feature::Snapshots) == other.has(Feature::Snapshots);
         let all = (!is_read_alike).then(|| self.job_pages()).into_iter().flatten();
         let own = is_read_alike.then(|| self.roles.pages_apart_from(&other.roles)).into_iter().flatten();
         let jobs = all.chain(own.map(|page| self.jobs_in(page))).flat_map(|jobs| &jobs.list);
@@ -289,7 +289,7 @@ impl View {
         let mut rows = BTreeMap::new();
         for change in changes {
             let old = self.job_with_row(&change.role).map(|(_, row)| row.name.clone());
-            let new = change.row(self.has(Feature::Memos));
+            let new = change.row(self.has(Feature::Snapshots));
             if old != new {
                 // The state is part of the row's name, so a new state needs a new row. Setting the
                 // old row to `Free` deletes it. `Blocked` keeps the new one without an owner.
@@ -342,7 +342,7 @@ impl View {
     }
 
     fn jobs_in<'a>(&self, page: &'a Page<Role>) -> &'a Jobs {
-        let has_fields = self.has(Feature::Memos);
+        let has_fields = self.has(Feature::Snapshots);
         page.summary.jobs[usize::from(has_fields)].get_or_init(|| Jobs::decode(&page.rows, has_fields))
     }
 

@@ -23,14 +23,13 @@ impl View {
     /// voters die.
     //= docs/protocol.md#rp-15
     pub(crate) fn is_established(&self) -> bool {
-        // `planted!` lets a test inject a bug here.
         planted!(StampBeforeToken => return true);
         if !self.seeds().has_personal_seat() || !self.has_first_list() {
             return true;
         }
         let has_stored = |voter: &Member, token| voter.replica().is_some_and(|it| it.stored >= token);
         // A voter that has stored the list has seen the majority in an earlier view.
-        self.office().any(|voter| has_stored(voter, self.seeds().stamp()))
+        self.voters().any(|voter| has_stored(voter, self.seeds().stamp()))
             || self.is_majority(|id| self.member(id).is_some_and(|it| has_stored(it, Token(self.epoch))))
     }
 }

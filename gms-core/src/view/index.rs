@@ -19,9 +19,9 @@ pub(crate) struct Index {
     /// Sorted by short id. Duplicates occur only in an invalid view; the oldest then comes first.
     by_short: Arc<[(ShortId, u32)]>,
     /// For each seat, the position of its voter, or `None` if it is vacant.
-    holders: Box<[Option<u32>]>,
+    voters_by_seat: Box<[Option<u32>]>,
     /// The voters' positions in succession order: the coordinator, then the others, oldest first.
-    office: Box<[u32]>,
+    succession: Box<[u32]>,
     /// The versions that all members speak; `None` without members.
     wire: Option<WireVersions>,
     pub(super) requests: RequestTable,
@@ -42,12 +42,12 @@ impl Index {
         seeds: &SeedList,
         coordinator: &MemberId,
     ) -> Self {
-        let mut holders = vec![None; seeds.len()].into_boxed_slice();
+        let mut voters_by_seat = vec![None; seeds.len()].into_boxed_slice();
         let mut succession = Vec::new();
         for (position, record) in members.having(Having::Seat) {
             let position = position as u32;
             let seat = record.seat.as_ref().and_then(|name| seeds.seat(name));
-            if let Some(slot @ None) = seat.map(|seat| &mut holders[seat]) {
+            if let Some(slot @ None) = seat.map(|seat| &mut voters_by_seat[seat]) {
                 *slot = Some(position);
                 let at = if record.id == *coordinator { 0 } else { succession.len() };
                 succession.insert(at, position);
@@ -55,8 +55,8 @@ impl Index {
         }
         Self {
             by_short: self.by_short_after(gone, members),
-            holders,
-            office: succession.into(),
+            voters_by_seat,
+            succession: succession.into(),
             wire: members.wire(),
             requests: self.requests.clone(),
         }
@@ -91,8 +91,8 @@ impl Index {
     }
 
     /// Returns the position of each seat's voter, in the order of the seed list.
-    pub(super) fn holders(&self) -> impl Iterator<Item = Option<usize>> {
-        self.holders.iter().map(|position| position.map(|position| position as usize))
+    pub(super) fn voters_by_seat(&self) -> impl Iterator<Item = Option<usize>> {
+        self.voters_by_seat.iter().map(|position| position.map(|position| position as usize))
     }
 
     /// The wire versions that all members speak.
@@ -101,8 +101,8 @@ impl Index {
     }
 
     /// Returns the voters' positions in succession order.
-    pub(super) fn office(&self) -> impl Iterator<Item = usize> {
-        self.office.iter().map(|position| *position as usize)
+    pub(super) fn succession(&self) -> impl Iterator<Item = usize> {
+        self.succession.iter().map(|position| *position as usize)
     }
 }
 

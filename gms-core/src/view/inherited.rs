@@ -1,8 +1,8 @@
 //! A summary of a member's previous cluster, carried in its record.
 //!
-//! After losing its majority, a cluster is bootstrapped again. Each process keeps a snapshot (a
-//! "memo") of its last view, and advertises this summary of it. The new cluster uses the summaries
-//! to inherit the timing, keep fencing tokens growing, and learn of job schedules to restore.
+//! After losing its majority, a cluster is bootstrapped again. Each process keeps a snapshot of its
+//! last view, and advertises this summary of it. The new cluster uses the summaries to inherit the
+//! timing, keep fencing tokens growing, and learn of job schedules to restore.
 
 use serde::{Deserialize, Serialize};
 
@@ -22,7 +22,7 @@ pub(crate) struct Summary {
 }
 
 impl Extension for Summary {
-    const NUMBER: u8 = v3::MEMO_SUMMARY;
+    const NUMBER: u8 = v3::SNAPSHOT_SUMMARY;
 }
 
 impl Summary {

@@ -1,7 +1,7 @@
 //! A persistent list, split into reference-counted pages.
 //!
-//! Each view (one version of the cluster state) stores its members and roles this way, and shares
-//! all unchanged pages with the previous view.
+//! Each view stores its members and roles this way, and shares all unchanged pages with the
+//! previous view.
 //!
 //! Rows point all over the heap, so scanning a thousand costs more than the rest of a view change.
 //! Each page therefore has a summary of its rows, which lets most queries skip most pages.

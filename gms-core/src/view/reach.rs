@@ -77,7 +77,7 @@ fn near(view: &View, me: usize, neighbours: impl Iterator<Item = usize>) -> Opti
     // Outside medium views, older releases apply that to replicas only, and both ends must agree.
     let offered = view
         .records_having(Having::Seat)
-        .filter(|m| !view.is_holder(&m.id) && (is_medium(view) || m.replica().is_some()));
+        .filter(|m| !view.is_voter(&m.id) && (is_medium(view) || m.replica().is_some()));
     indices.extend(offered.filter_map(|m| view.place(&m.id)));
     if indices.contains(&me) {
         return None;

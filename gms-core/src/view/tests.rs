@@ -108,21 +108,21 @@ fn the_digest_tells_bases_ids_and_kinds_apart() {
     }
 }
 
-fn office(view: &View) -> Vec<MemberId> {
-    view.office().map(|m| m.id).collect()
+fn succession(view: &View) -> Vec<MemberId> {
+    view.voters().map(|m| m.id).collect()
 }
 
 #[test]
 //= docs/protocol.md#st-8
-fn the_named_coordinator_comes_first_in_office() {
+fn the_named_coordinator_comes_first_in_the_succession() {
     let view = view_with(5, 3, timing());
-    assert_eq!(office(&view), [id(0), id(1), id(2)], "members without a seat never coordinate");
+    assert_eq!(succession(&view), [id(0), id(1), id(2)], "members without a seat never coordinate");
     let next = view.apply(&Change::empty(&view, id(2))).unwrap();
-    assert_eq!(office(&next), [id(2), id(0), id(1)]);
-    assert_eq!((next.coordinator().id, next.office_place(&id(1))), (id(2), Some(2)));
-    assert_eq!(next.office_place(&id(4)), None);
+    assert_eq!(succession(&next), [id(2), id(0), id(1)]);
+    assert_eq!((next.coordinator().id, next.succession_rank(&id(1))), (id(2), Some(2)));
+    assert_eq!(next.succession_rank(&id(4)), None);
     let same = next.apply(&Change::empty(&next, id(2))).unwrap();
-    assert_eq!(office(&same), office(&next), "the oldest does not take over again");
+    assert_eq!(succession(&same), succession(&next), "the oldest does not take over again");
 }
 
 #[test]
@@ -131,13 +131,13 @@ fn vacant_seats_count_in_the_total() {
     let view = view_of(3);
     let left = Change { left: vec![id(0)], ..Change::empty(&view, id(1)) };
     let next = view.apply(&left).unwrap();
-    let holders: Vec<_> = next.holders().map(|m| m.map(|m| m.id)).collect();
-    assert_eq!(holders, [None, Some(id(1)), Some(id(2))]);
+    let voters: Vec<_> = next.voters_by_seat().map(|m| m.map(|m| m.id)).collect();
+    assert_eq!(voters, [None, Some(id(1)), Some(id(2))]);
     assert_eq!((next.seats(), next.seats_of(|_| true)), (3, 2));
     assert!(next.is_majority(|_| true) && !next.is_majority(|m| *m == id(1)));
     let successor = Member { seat: Some(seed(0)), ..member(7) };
     let refilled = next.apply(&joining(&next, successor)).unwrap();
-    assert!(refilled.is_holder(&id(7)));
+    assert!(refilled.is_voter(&id(7)));
 }
 
 #[test]
@@ -150,12 +150,12 @@ fn somebody_holds_a_seat_in_every_view() {
 
 #[test]
 //= docs/protocol.md#st-2
-fn a_seat_has_one_holder() {
+fn a_seat_has_one_voter() {
     let view = view_of(3);
     let rival = Member { seat: Some(seed(1)), ..member(7) };
     assert_eq!(view.apply(&joining(&view, rival.clone())), Err(ChangeError::SeatTaken));
     let successor = Change { crashed: vec![crashed(id(1))], ..joining(&view, rival.clone()) };
-    assert!(view.apply(&successor).unwrap().is_holder(&id(7)));
+    assert!(view.apply(&successor).unwrap().is_voter(&id(7)));
     let mut forged = view.clone();
     forged.members = forged.members.with([ViewMember { member: rival.into(), joined_in: view.id() }]);
     assert!(!forged.indexed().is_plausible());
@@ -176,7 +176,7 @@ fn members_may_change_only_seat_and_tags() {
     assert_eq!(next.member(&id(1)).unwrap().tags, tags);
     assert_eq!(next.members()[1].joined_in, view.members()[1].joined_in);
     let member = |n| Member { version: 1, ..member(n) };
-    assert!(!update(member(1)).unwrap().is_holder(&id(1)), "it gives its seat back");
+    assert!(!update(member(1)).unwrap().is_voter(&id(1)), "it gives its seat back");
     let renamed = Member { name: "other".into(), ..member(1) };
     let moved = Member { endpoint: member(9).endpoint, ..member(1) };
     for record in [renamed, moved, member(9)] {
@@ -292,19 +292,18 @@ proptest! {
             prop_assert_eq!(next.id(), view.id().next());
             prop_assert_eq!(next.digest(), change.digest());
             prop_assert_ne!(next.digest(), view.digest());
-            let holders = next.records();
-            let mut office: Vec<_> = holders.filter(|m| next.is_holder(&m.id)).collect();
-            office.sort_by_key(|m| m.id != coordinator);
-            prop_assert!(next.is_plausible() && !office.is_empty());
-            prop_assert_eq!(next.office().collect::<Vec<_>>(), &office[..]);
-            for (place, m) in office.iter().enumerate() {
-                prop_assert_eq!(next.office_place(&m.id), Some(place));
+            let mut succession: Vec<_> = next.records().filter(|m| next.is_voter(&m.id)).collect();
+            succession.sort_by_key(|m| m.id != coordinator);
+            prop_assert!(next.is_plausible() && !succession.is_empty());
+            prop_assert_eq!(next.voters().collect::<Vec<_>>(), &succession[..]);
+            for (place, m) in succession.iter().enumerate() {
+                prop_assert_eq!(next.succession_rank(&m.id), Some(place));
             }
-            prop_assert_eq!(next.seats_of(|_| true), office.len());
+            prop_assert_eq!(next.seats_of(|_| true), succession.len());
             for gone in view.members().iter().filter(|m| change.removes(&m.member.id)) {
                 prop_assert_eq!(next.place(&gone.member.id), None);
                 prop_assert_eq!(next.by_short(gone.member.id.short()), None);
-                prop_assert_eq!(next.office_place(&gone.member.id), None);
+                prop_assert_eq!(next.succession_rank(&gone.member.id), None);
             }
             for (place, m) in next.members().iter().enumerate() {
                 prop_assert_eq!(next.place(&m.member.id), Some(place));

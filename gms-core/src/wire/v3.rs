@@ -75,7 +75,7 @@ pub(crate) trait Extension: Serialize + DeserializeOwned {
 }
 
 /// The extension that summarizes a member's stored snapshot of the schedules.
-pub(crate) const MEMO_SUMMARY: u8 = 3;
+pub(crate) const SNAPSHOT_SUMMARY: u8 = 3;
 /// The extension that reports what a member has synced to disk.
 pub(crate) const STORAGE: u8 = 4;
 /// The extension that reports who may send commands to a member.

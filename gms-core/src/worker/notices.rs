@@ -55,7 +55,6 @@ impl Notifier {
         }
         let notice @ Notice { number, .. } = self.current.expect("a hook runs for a notice");
         self.tries += 1;
-        // `planted!` lets a test inject a bug here.
         planted!(FailedNoticeIsDropped => return std::mem::take(self).current);
         match result {
             Ok(()) => cx.log(Event::NoticeSent),

@@ -91,7 +91,6 @@ impl UpdateOutbox {
     /// Restarts delivery after the turn or the claim has ended, because the member may have lost
     /// the update.
     pub(super) fn start_over(&mut self) {
-        // `planted!` lets a test inject a bug here.
         planted!(ResultsAreSentOnce => self.is_result = false);
         self.withdraw();
         if !self.is_last || self.has_only_copy() {

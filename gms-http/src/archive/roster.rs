@@ -1,7 +1,7 @@
 //! Finds the members that died during an outage, and the seeds that another host has replaced.
 //!
 //! *Seeds* are the members at the fixed addresses of `--join`, and each has a vote (*seat*). When most of
-//! them fail, the cluster can't change its member list (*view*), so it records no death. The seeds later form
+//! them fail, the cluster can't change its view, so it records no death. The seeds later form
 //! a new cluster. A member of the old one that is absent from the new one is *lost*.
 //!
 //! The hard case is a power cut of all hosts, after which no process remembers the old cluster. So
@@ -30,7 +30,7 @@ const QUEUE: usize = 256;
 pub(super) struct Roster {
     /// The members other than seeds. Only a seed with a file lists them.
     workers: Vec<String>,
-    /// The last holder's name by seat, unless it left as planned.
+    /// The last voter's name by seat, unless it left as planned.
     pub(super) seats: BTreeMap<String, String>,
     /// The lost members, each with the Unix time in seconds at which its absence was noticed.
     pub(super) lost: BTreeMap<String, u64>,
@@ -112,20 +112,20 @@ impl Roster {
         replaced
     }
 
-    /// Updates `seats`. Returns each failed holder whose seat another member now has, with that member.
+    /// Updates `seats`. Returns each failed voter whose seat another member now has, with that member.
     fn follow_seats(&mut self, change: &ViewChange) -> Vec<(String, String)> {
         let (view, mut replaced) = (&change.view, Vec::new());
-        // A holder has failed if it is absent from the view, and did not leave as planned.
+        // A voter has failed if it is absent from the view, and did not leave as planned.
         let mut failed = std::mem::take(&mut self.seats);
         failed
             .retain(|_, name| view.by_name(name).is_none() && change.left.iter().all(|it| it.name != *name));
-        for (seat, holder) in view.seeds().names().iter().zip(view.holders()) {
-            let (failed_holder, holder) = (failed.remove(seat.as_str()), holder.map(|it| it.name.clone()));
-            if let (Some(old), Some(new)) = (&failed_holder, &holder) {
+        for (seat, voter) in view.seeds().names().iter().zip(view.holders()) {
+            let (failed_voter, voter) = (failed.remove(seat.as_str()), voter.map(|it| it.name.clone()));
+            if let (Some(old), Some(new)) = (&failed_voter, &voter) {
                 replaced.push((old.clone(), new.clone()));
             }
-            // An empty seat keeps the name of its failed holder.
-            if let Some(name) = holder.or(failed_holder) {
+            // An empty seat keeps the name of its failed voter.
+            if let Some(name) = voter.or(failed_voter) {
                 self.seats.insert(seat.to_string(), name);
             }
         }

@@ -1,7 +1,7 @@
 //! Runs one GMS member in a minimal program, as the other libraries in the comparison are run.
 //!
-//! It prints a line for each new *view*, the agreed list of members. Each transport has its own
-//! binary, so that neither includes the other's code.
+//! It prints a line for each new view. Each transport has its own binary, so that neither includes
+//! the other's code.
 //!
 //! Three settings come before the common arguments: the member timeout and the heartbeat interval
 //! in milliseconds, and the number of heartbeat recipients. `-` selects a default.

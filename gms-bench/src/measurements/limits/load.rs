@@ -27,11 +27,11 @@ use crate::measurements::stage::{FIRST_NUMBER, ME, Stage, heartbeat};
 /// The number of heartbeats in one send call.
 const SEGMENTS: u64 = 8;
 
-/// The largest sequence number that a heartbeat acknowledges (*echoes*).
+/// The largest sequence number that a heartbeat acknowledges.
 ///
 /// Segments must be equally long, and numbers up to this one encode to the same length. The node's
 /// number grows by only one a second.
-const ECHOED_MAX: u64 = 250;
+const ACKED_MAX: u64 = 250;
 
 /// The thread publishes its CPU time once in this many sends, about every 0.1 ms.
 const PLACES_PER_LOOK: usize = 32;
@@ -105,9 +105,9 @@ impl Load {
             let mut sent = 0;
             while !stop.load(Ordering::Relaxed) {
                 for (socket, place) in sockets.iter().zip(&places) {
-                    let echoed = heard[*place].load(Ordering::Relaxed).clamp(1, ECHOED_MAX);
+                    let acked = heard[*place].load(Ordering::Relaxed).clamp(1, ACKED_MAX);
                     // What is not sent counts as lost below.
-                    let _ = socket.send_to(writer.segments(*place, number, echoed), to);
+                    let _ = socket.send_to(writer.segments(*place, number, acked), to);
                     sent += SEGMENTS;
                     let mut rests = 0;
                     while sent - taken.load(Ordering::Relaxed).min(sent) >= window {
@@ -157,11 +157,11 @@ struct Writer {
 
 impl Writer {
     /// The heartbeats of one call, numbered from `first`.
-    fn segments(&mut self, place: usize, first: u64, echoed: u64) -> &[u8] {
+    fn segments(&mut self, place: usize, first: u64, acked: u64) -> &[u8] {
         self.bytes.clear();
         for number in first..first + SEGMENTS {
             self.plain.clear();
-            encode_datagram(&heartbeat(&self.view, place, number, echoed), &mut self.plain)
+            encode_datagram(&heartbeat(&self.view, place, number, acked), &mut self.plain)
                 .expect("a heartbeat fits");
             match &mut self.cipher {
                 Some(cipher) => cipher.seal(place, &self.plain, &mut self.bytes),

@@ -22,7 +22,7 @@ impl ReplicaLog {
         if mode(view.seeds()) != Mode::Automatic {
             return self.logged.clear();
         }
-        let mut votes: Vec<_> = view.holders().map(|holder| Some(holder?.name.clone())).collect();
+        let mut votes: Vec<_> = view.holders().map(|voter| Some(voter?.name.clone())).collect();
         votes.sort_unstable();
         // This check comes first, because the electorate reads every member of the view.
         if votes == self.logged {

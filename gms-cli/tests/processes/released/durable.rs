@@ -63,7 +63,7 @@ fn there_and_back(variable: &str, version: u64, prefix: &str) {
     let mut jobs = Jobs::start(old, prefix);
     (0..3).for_each(|n| jobs.replace(n, CURRENT));
     wait_wire_version(&jobs.cluster, 4);
-    // Nobody remembers anything now, so each build must trust the memos of the other.
+    // Nobody remembers anything now, so each build must trust the snapshots of the other.
     jobs.kill_all_and_start(old);
     jobs.kill_all_and_start(CURRENT);
     wait_wire_version(&jobs.cluster, 4);

@@ -41,7 +41,7 @@ fn stored_seeds_win(file: &str) {
 }
 
 #[test]
-fn a_state_directory_opens_with_its_memo_and_its_runs() {
+fn a_state_directory_opens_with_its_snapshot_and_its_runs() {
     each_since(V0_1_3, state_opens);
 }
 
@@ -55,7 +55,7 @@ fn open_state(release: &str) -> (TempDir, Member) {
 
 fn state_opens(release: &str) {
     let (_dir, mut member) = open_state(release);
-    // There is no token file and no member timeout here, so both come from the memo.
+    // There is no token file and no member timeout here, so both come from the snapshot.
     let stored: u64 = recorded(release, "token").trim().parse().unwrap();
     assert!(member.wait_event("joined")["token"].as_u64().unwrap() > stored);
     let job = |name: &str| member.get(&format!("/v1/roles/{name}"))["job"].take();
@@ -71,7 +71,8 @@ fn state_opens(release: &str) {
         }
     }
 
-    // Only an intact memo lets the cluster count the times since then as missed. Otherwise they are unknown.
+    // Only an intact snapshot lets the cluster count the times since then as missed. Otherwise they are
+    // unknown.
     let before = job("tick")["progress"].take();
     let mut lead = command(&format!("lead tick --log error --at {} --schedule", member.http));
     let _lead = Guard(lead.args(["@every 1s", "--", "true"]).spawn().unwrap());
@@ -94,7 +95,7 @@ fn a_stored_roster_still_misses_its_worker() {
 #[test]
 fn a_kept_result_closes_its_run() {
     each_since(V0_1_4, |release| {
-        // The memo has this run as open. Its result is only among those appended to the memo.
+        // The snapshot has this run as open. Its result is only among those appended to the snapshot.
         let (_dir, member) = open_state(release);
         let progress = || member.get("/v1/roles/kept")["job"]["progress"].take();
         let closed = until("the result", progress, |progress| progress["last"].is_object());
@@ -116,7 +117,7 @@ fn an_older_crontab_revives_no_removed_job() {
         };
         let _newer = start("after.crontab");
         member.wait_answer("GET /v1/roles/stays", |role| role["owner"].is_string());
-        // Only the memo says that this version is older. Otherwise no host would have removed the job.
+        // Only the snapshot says that this version is older. Otherwise no host would have removed the job.
         let _older = start("before.crontab");
         member.wait_answer("GET /v1/roles/removed", |role| role["job"]["state"] == "dropped");
     });

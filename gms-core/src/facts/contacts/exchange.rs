@@ -5,9 +5,9 @@
 //! headers carry an ack ([`Echo`]): the newest number that it received, and how long ago. That also
 //! gives the round trip and the packet loss.
 //!
-//! The hard case is a peer with a newer *view* (agreed member list) than ours. That view may remove
-//! us, so the peer's acks count for our lease only once we have caught up. We therefore keep the
-//! newest ack for each of several states that the peer has [`Shown`].
+//! The hard case is a peer with a newer view than ours. That view may remove us, so the peer's acks
+//! count for our lease only once we have caught up. We therefore keep the newest ack for each of
+//! several states that the peer has [`Shown`].
 
 use std::time::Duration;
 
@@ -189,7 +189,6 @@ impl Exchange {
         // Date the ack by when it was written. We may have read it much later.
         self.sample_outbound_loss(ack.number, at.min(sent + held));
         let shown = Shown { view: header.view, accepted: header.accepted };
-        // `planted!` lets a test inject a bug here.
         planted!(EchoCountsFromArrival => self.remember_ack(Acked { shown, sent: at }, installed));
         self.remember_ack(Acked { shown, sent }, installed);
         Some(Proof { sent, uncounted: held.mul_f32(SLOWEST_CLOCK).saturating_sub(at.since(sent)) })
@@ -223,7 +222,7 @@ impl Exchange {
             let oldest = counting().min_by_key(|index| self.acks[*index].sent);
             let spare = if counting().count() > 1 { oldest } else { None };
             let furthest = (0..ACK_MEMORY).rfind(|index| !counts(&self.acks[*index]));
-            self.acks.remove(spare.or(furthest).expect("each echo counts or does not"));
+            self.acks.remove(spare.or(furthest).expect("each ack counts or does not"));
         }
         // Most members show one state or two.
         self.acks.reserve_exact(1);

@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn datagrams_not_echoed_in_time_are_lost() {
+    fn datagrams_not_acked_in_time_are_lost() {
         let mut link = Link::new();
         for number in 1..=20 {
             link.count_ack(number, number % 4 != 0);

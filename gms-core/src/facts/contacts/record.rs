@@ -269,7 +269,6 @@ impl Record {
     ) -> Contact {
         let period = if self.expected { interval } else { interval * POLL_INTERVALS };
         let fresh = self.exchange_mut().take_number(header.number, received_at, period);
-        // `planted!` lets a test inject a bug here.
         planted!(StaleIsContact => return self.handle_header(header, installed, answers, true, received_at));
         self.handle_header(header, installed, answers, fresh, received_at)
     }

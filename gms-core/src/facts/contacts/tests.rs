@@ -82,7 +82,7 @@ fn an_old_number_stays_old_when_its_sender_comes_in_again() {
 }
 
 #[test]
-fn isolated_and_sick_members_are_echoed_only() {
+fn isolated_and_sick_members_are_acked_only() {
     for flags in [Flags { isolated: true, ..Flags::default() }, Flags { sick: true, ..Flags::default() }] {
         let mut contacts = contacts();
         let contact = contacts.hear(&Head { flags, ..head(1, 3) }, at(40));
@@ -104,7 +104,7 @@ fn streams_have_numbers_of_their_own() {
 }
 
 #[test]
-fn an_echo_proves_when_a_datagram_was_sent() {
+fn an_ack_proves_when_a_datagram_was_sent() {
     let mut contacts = contacts();
     let number = contacts.at_mut(1).next_number(at(100));
     let head = Head { echo: Some(Echo { number, age_us: 1_000 }), ..head(1, 1) };
@@ -118,7 +118,7 @@ fn an_echo_proves_when_a_datagram_was_sent() {
 }
 
 #[test]
-fn an_echo_of_nothing_sent_proves_nothing() {
+fn an_ack_of_nothing_sent_proves_nothing() {
     let mut contacts = contacts();
     contacts.at_mut(1).next_number(at(100));
     let forged = Head { echo: ack(2), ..head(1, 1) };
@@ -179,15 +179,15 @@ fn the_newest_32_send_times_are_known() {
     for n in 1..=100_u64 {
         assert_eq!(contacts.at_mut(1).next_number(at(n)), n);
     }
-    let mut echoed = |number: u64, carrier: u64| {
+    let mut acked = |number: u64, carrier: u64| {
         contacts.hear(&Head { echo: ack(number), ..head(1, carrier) }, at(200)).sent_after()
     };
-    assert_eq!(echoed(68, 1), None, "33 numbers back");
-    assert_eq!(echoed(69, 2), Some(at(69)));
-    assert_eq!(echoed(96, 3), Some(at(96)));
-    assert_eq!(echoed(97, 4), Some(at(97)));
-    assert_eq!(echoed(100, 5), Some(at(100)));
-    assert_eq!(echoed(101, 6), None);
+    assert_eq!(acked(68, 1), None, "33 numbers back");
+    assert_eq!(acked(69, 2), Some(at(69)));
+    assert_eq!(acked(96, 3), Some(at(96)));
+    assert_eq!(acked(97, 4), Some(at(97)));
+    assert_eq!(acked(100, 5), Some(at(100)));
+    assert_eq!(acked(101, 6), None);
 }
 
 #[test]

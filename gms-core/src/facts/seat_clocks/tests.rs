@@ -4,7 +4,7 @@ use crate::testing::{id, timing, view_with};
 const HOUR: i64 = 3_600_000_000;
 /// The true time at the origin of the monotonic clock.
 const BASE: i64 = 100 * HOUR;
-/// A slow answer. The holder reads its clock at the start of it or at the end.
+/// A slow answer. The voter reads its clock at the start of it or at the end.
 const ROUND_TRIP: Duration = Duration::from_millis(200);
 
 fn t_us() -> i64 {

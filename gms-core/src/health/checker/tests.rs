@@ -107,9 +107,9 @@ fn each_sign_of_life_ends_the_check() {
     answered_isolated.hears_with(3, request, flags, None);
     assert!(answered_isolated.lines().contains(&String::from("1000 ! m3 passed")));
 
-    let mut echoed = checking();
-    echoed.echoes(3);
-    assert!(echoed.lines().contains(&String::from("1000 ! m3 passed")));
+    let mut acked = checking();
+    acked.acks(3);
+    assert!(acked.lines().contains(&String::from("1000 ! m3 passed")));
 
     let mut connected = checking();
     connected.probe_brings(ProbeOutcome::Ok);

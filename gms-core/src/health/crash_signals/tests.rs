@@ -7,23 +7,23 @@ use crate::model::proof::{WatchEnd, WatchReport};
 use crate::testing::*;
 
 /// Member `me` of `len`, at rest after a heartbeat of everybody.
-fn resting(len: u8, me: u8) -> Fixture {
-    rested(Fixture::new(len, me))
+fn idle(len: u8, me: u8) -> Fixture {
+    run_idle(Fixture::new(len, me))
 }
 
 fn strict(len: u8, me: u8) -> Fixture {
     let timing = Timing { crash_detection: CrashDetection::Strict, ..timing() };
-    rested(Fixture::in_view(view_with(len, len, timing), me))
+    run_idle(Fixture::in_view(view_with(len, len, timing), me))
 }
 
-fn rested(test: Fixture) -> Fixture {
+fn run_idle(test: Fixture) -> Fixture {
     let others: Vec<u8> = (0..).take(test.view.len()).filter(|n| id(*n) != test.me.id).collect();
     test.after(100, &others)
 }
 
 /// Member 2 of five, whose watch connection to 3 has just ended.
 fn watch_ended(end: impl Into<WatchReport>) -> Fixture {
-    let mut test = resting(5, 2);
+    let mut test = idle(5, 2);
     test.watches();
     test.watch_ends(end);
     test
@@ -32,7 +32,7 @@ fn watch_ended(end: impl Into<WatchReport>) -> Fixture {
 #[test]
 //= docs/protocol.md#fd-29
 fn the_watch_connection_follows_the_watched_member() {
-    let mut test = resting(5, 1);
+    let mut test = idle(5, 1);
     assert_eq!(test.watches(), ["0 watch m2"]);
     test.with(|h, s, out| h.handle_command_suspect(s, id(2), out));
     test.settle();
@@ -60,7 +60,7 @@ fn a_broken_watch_starts_a_probe() {
 
 #[test]
 fn a_watch_that_keeps_breaking_costs_little() {
-    let mut test = resting(5, 2);
+    let mut test = idle(5, 2);
     for _ in 0..5 {
         test.watch_ends(WatchEnd::Broken);
         test.settle();
@@ -165,7 +165,7 @@ fn a_reset_probe_is_repeated_seven_times() {
 #[test]
 //= docs/protocol.md#fd-30
 fn an_unreachable_datagram_starts_a_probe() {
-    let mut test = resting(6, 2);
+    let mut test = idle(6, 2);
     test.finds_nobody_at(5);
     test.finds_nobody_at(5);
     test.finds_nobody_at(2);
@@ -183,7 +183,7 @@ fn an_unreachable_datagram_starts_a_probe() {
 
 #[test]
 fn forged_errors_start_few_probes() {
-    let mut test = resting(64, 0);
+    let mut test = idle(64, 0);
     (1..64).for_each(|n| test.finds_nobody_at(n));
     (1..64).for_each(|n| test.finds_nobody_at(n));
     assert_eq!(test.lines_with("connect").len(), 63);
@@ -201,7 +201,7 @@ fn forged_errors_start_few_probes() {
 #[test]
 fn isolated_and_hung_members_do_not_probe() {
     for (isolated, sick) in [(true, false), (false, true)] {
-        let mut test = resting(5, 2);
+        let mut test = idle(5, 2);
         (test.isolated, test.hung) = (isolated, sick);
         test.watch_ends(WatchEnd::Broken);
         test.finds_nobody_at(4);
@@ -211,7 +211,7 @@ fn isolated_and_hung_members_do_not_probe() {
 
 #[test]
 fn a_suspect_is_not_probed_again() {
-    let mut test = resting(5, 2);
+    let mut test = idle(5, 2);
     test.with(|h, s, out| h.handle_command_suspect(s, id(4), out));
     test.lines();
     test.finds_nobody_at(4);
@@ -220,7 +220,7 @@ fn a_suspect_is_not_probed_again() {
 
 #[test]
 fn a_reported_member_is_not_probed() {
-    let mut test = resting(5, 2);
+    let mut test = idle(5, 2);
     test.hears_accusation(1, 1, &[4], Flags::default());
     test.lines();
     test.finds_nobody_at(4);
@@ -232,7 +232,7 @@ fn a_reported_member_is_not_probed() {
 
 #[test]
 fn a_verifier_starts_no_second_probe() {
-    let mut test = resting(5, 2);
+    let mut test = idle(5, 2);
     let contact = test.hears(0);
     test.with(|h, s, out| h.handle_verify_request(s, &contact, CheckId(7), id(4), out));
     assert_eq!(test.lines_with("connect"), ["100 connect m4"]);
@@ -242,7 +242,7 @@ fn a_verifier_starts_no_second_probe() {
 
 #[test]
 fn a_removal_ends_the_probe() {
-    let mut test = resting(5, 2);
+    let mut test = idle(5, 2);
     test.finds_nobody_at(4);
     test.lines();
     test.installs_without(&[4]);
@@ -251,7 +251,7 @@ fn a_removal_ends_the_probe() {
 
 /// The coordinator of six, told at 100 by member 2 that the address of 3 refused it.
 fn told_of_a_refusal() -> Fixture {
-    let mut test = resting(6, 0);
+    let mut test = idle(6, 0);
     tells_of_a_refusal(&mut test);
     test
 }
@@ -302,7 +302,7 @@ fn an_unreachable_datagram_shortens_no_grace() {
 #[test]
 //= docs/protocol.md#fd-21
 fn one_refusal_and_an_unreachable_datagram_prove_nothing() {
-    let mut test = resting(5, 0);
+    let mut test = idle(5, 0);
     test.hears_accusation(2, 1, &[3], Flags::default());
     test.finds_nobody_at(3);
     test.probe_brings(ProbeOutcome::Refused);

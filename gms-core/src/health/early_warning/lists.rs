@@ -66,7 +66,7 @@ pub(super) struct Announcer {
 
 impl Announcer {
     fn is_active(facts: &Facts) -> bool {
-        are_needed(&facts.view) && facts.view.is_holder(&facts.me.id) && knows_lists(&facts.me)
+        are_needed(&facts.view) && facts.view.is_voter(&facts.me.id) && knows_lists(&facts.me)
     }
 
     pub(super) fn handle_change(&mut self, facts: &Facts) {
@@ -126,7 +126,7 @@ impl Announcer {
         let list = encode(&facts.view, self.round, silent);
         for to in facts.others().filter(|it| !silent.contains(&it.id) && !self.returned.contains_key(&it.id))
         {
-            planted!(QuietListsStayHome => if !facts.view.is_holder(&to.id) { continue; });
+            planted!(QuietListsStayHome => if !facts.view.is_voter(&to.id) { continue; });
             if knows_lists(to) {
                 out.note(to.id, NoteBody::Quiet(list.clone()));
             }
@@ -173,7 +173,7 @@ impl Lists {
     pub(super) fn receive(&mut self, facts: &Facts, from: MemberId, list: &QuietList) -> bool {
         let last = self.by_voter.get(&from);
         if facts.now < self.ignores_until
-            || !facts.view.is_holder(&from)
+            || !facts.view.is_voter(&from)
             || last.is_some_and(|it| it.round >= list.round)
         {
             return false;
@@ -200,7 +200,7 @@ impl Lists {
         // A list expires only if its voter goes on without it. A lost voter has taken nothing back.
         self.by_voter.retain(|voter, list| {
             let outlived = |it: &Record| it.last_heard().unwrap_or_default().since(list.at);
-            facts.view.is_holder(voter)
+            facts.view.is_voter(voter)
                 && facts.contacts.get(voter).is_some_and(|it| outlived(it) < facts.timing().member_timeout)
         });
         if self.by_voter.is_empty() && own.is_empty() {

@@ -81,7 +81,6 @@ impl FinalCheck {
 
     /// Whether another member confirms the refusal, or the cluster has no third member to do so.
     fn is_refusal_confirmed(&self, facts: &Facts) -> bool {
-        // `planted!` lets a test inject a bug here.
         planted!(OneRefusalIsProof => return true);
         facts.view.len() <= 2 || self.have_others_seen_it_gone(facts)
     }

@@ -2,8 +2,8 @@ use super::*;
 use crate::health::quorum_state::QuorumState;
 use crate::testing::*;
 
-/// Member `from` shows `view` and `accepted`, and echoes what was sent to it at `sent`.
-fn echo(contacts: &mut Contacts, from: u8, sent: u64, view: ViewId, accepted: Option<DigestTag>) {
+/// Member `from` shows `view` and `accepted`, and acks what was sent to it at `sent`.
+fn hear_ack(contacts: &mut Contacts, from: u8, sent: u64, view: ViewId, accepted: Option<DigestTag>) {
     let number = contacts.send(from, at(sent));
     let head = Head { view, accepted, echo: ack(number), ..head(from, 0, &view_of(1), number) };
     contacts.hear(&head, at(sent + 1));
@@ -13,7 +13,7 @@ fn contacts(view: &View) -> Contacts {
     Contacts::since(at(0), view)
 }
 
-/// Until when member `me` is in contact, of whatever age the echoes are.
+/// Until when member `me` is in contact, of whatever age the acks are.
 fn until(view: &View, me: u8, contacts: &Contacts) -> Timestamp {
     heard_until(view, &id(me), contacts, None, Timestamp::ZERO)
 }
@@ -31,11 +31,11 @@ fn the_only_seed_is_in_contact_for_ever() {
 fn a_seeds_own_seat_counts_towards_the_majority() {
     let view = view_of(5);
     let mut contacts = contacts(&view);
-    echo(&mut contacts, 0, 500, view.id(), None);
+    hear_ack(&mut contacts, 0, 500, view.id(), None);
     assert_eq!(until(&view, 4, &contacts), Timestamp::ZERO, "2 of 5");
-    echo(&mut contacts, 1, 300, view.id(), None);
+    hear_ack(&mut contacts, 1, 300, view.id(), None);
     assert_eq!(until(&view, 4, &contacts), at(1_300), "T after the older datagram was sent");
-    echo(&mut contacts, 2, 400, view.id(), None);
+    hear_ack(&mut contacts, 2, 400, view.id(), None);
     assert_eq!(until(&view, 4, &contacts), at(1_400));
 }
 
@@ -45,11 +45,11 @@ fn only_seeds_keep_a_member_in_contact() {
     for view in [view_with(8, 3, timing()), large_view(8, 3, 2)] {
         let mut contacts = contacts(&view);
         for other in [3, 4, 6, 7] {
-            echo(&mut contacts, other, 500, view.id(), None);
+            hear_ack(&mut contacts, other, 500, view.id(), None);
         }
-        echo(&mut contacts, 0, 500, view.id(), None);
+        hear_ack(&mut contacts, 0, 500, view.id(), None);
         assert_eq!(until(&view, 5, &contacts), Timestamp::ZERO, "one of three seeds");
-        echo(&mut contacts, 2, 400, view.id(), None);
+        hear_ack(&mut contacts, 2, 400, view.id(), None);
         assert_eq!(until(&view, 5, &contacts), at(1_400));
     }
 }
@@ -61,7 +61,7 @@ fn vacant_seats_count_against_the_majority() {
     let view = view_of(4);
     let (next, _) = leave(&view, &[0, 1]);
     let mut contacts = contacts(&next);
-    echo(&mut contacts, 2, 500, next.id(), None);
+    hear_ack(&mut contacts, 2, 500, next.id(), None);
     assert_eq!(until(&next, 3, &contacts), Timestamp::ZERO, "2 of 4 seats, although nobody else is left");
 }
 
@@ -71,9 +71,9 @@ fn leases_need_acks_after_the_grace_period() {
     let view = view_of(3);
     let mut contacts = contacts(&view);
     let lease = |me, contacts: &Contacts| heard_until(&view, &id(me), contacts, None, at(600));
-    echo(&mut contacts, 0, 599, view.id(), None);
+    hear_ack(&mut contacts, 0, 599, view.id(), None);
     assert_eq!((until(&view, 2, &contacts), lease(2, &contacts)), (at(1_599), Timestamp::ZERO));
-    echo(&mut contacts, 1, 600, view.id(), None);
+    hear_ack(&mut contacts, 1, 600, view.id(), None);
     assert_eq!((until(&view, 2, &contacts), lease(2, &contacts)), (at(1_600), at(1_600)));
     let alone = view_of(1);
     let contacts = self::contacts(&alone);
@@ -82,21 +82,21 @@ fn leases_need_acks_after_the_grace_period() {
 
 #[test]
 //= docs/protocol.md#st-3
-fn echoes_under_a_newer_view_do_not_count() {
+fn acks_under_a_newer_view_do_not_count() {
     let view = view_of(3);
     let mut contacts = contacts(&view);
-    echo(&mut contacts, 0, 500, view.id().next(), None);
+    hear_ack(&mut contacts, 0, 500, view.id().next(), None);
     assert_eq!(until(&view, 2, &contacts), Timestamp::ZERO);
 }
 
 #[test]
 //= docs/protocol.md#st-3
-fn an_echo_under_an_older_view_still_counts() {
+fn an_ack_under_an_older_view_still_counts() {
     let view = view_of(4);
     let (next, _) = leave(&view, &[1]);
     let mut contacts = contacts(&view);
-    echo(&mut contacts, 0, 500, view.id(), None);
-    echo(&mut contacts, 3, 400, view.id(), None);
+    hear_ack(&mut contacts, 0, 500, view.id(), None);
+    hear_ack(&mut contacts, 3, 400, view.id(), None);
     contacts.install(&next, at(600));
     assert_eq!(until(&next, 2, &contacts), at(1_400));
 }
@@ -107,7 +107,7 @@ fn an_accepted_change_must_be_accepted_here_too() {
     let view = view_of(3);
     let accepted = Change::empty(&view, id(0)).digest().tag();
     let mut contacts = contacts(&view);
-    echo(&mut contacts, 0, 500, view.id(), Some(accepted));
+    hear_ack(&mut contacts, 0, 500, view.id(), Some(accepted));
     let with = |tag, contacts: &Contacts| {
         let pending = Some(Pending { tag, removes_me: false });
         heard_until(&view, &id(2), contacts, pending, Timestamp::ZERO)
@@ -115,7 +115,7 @@ fn an_accepted_change_must_be_accepted_here_too() {
     assert_eq!(until(&view, 2, &contacts), Timestamp::ZERO, "nothing accepted here");
     assert_eq!(with(DigestTag([1; 8]), &contacts), Timestamp::ZERO, "another change accepted here");
     assert_eq!(with(accepted, &contacts), at(1_500));
-    echo(&mut contacts, 1, 600, view.id(), None);
+    hear_ack(&mut contacts, 1, 600, view.id(), None);
     assert_eq!(with(accepted, &contacts), at(1_600), "m1 has accepted nothing");
 }
 
@@ -124,8 +124,8 @@ fn an_accepted_change_must_be_accepted_here_too() {
 fn accepting_ones_own_removal_isolates_at_once() {
     let view = view_of(3);
     let mut contacts = contacts(&view);
-    echo(&mut contacts, 0, 500, view.id(), None);
-    echo(&mut contacts, 1, 500, view.id(), None);
+    hear_ack(&mut contacts, 0, 500, view.id(), None);
+    hear_ack(&mut contacts, 1, 500, view.id(), None);
     let pending = Some(Pending { tag: DigestTag([1; 8]), removes_me: true });
     assert_eq!(heard_until(&view, &id(2), &contacts, pending, Timestamp::ZERO), Timestamp::ZERO);
 }
@@ -148,7 +148,7 @@ fn first_contact_and_each_loss_are_reported_once() {
 
 #[test]
 //= docs/protocol.md#st-3
-fn an_old_echo_ends_no_isolation() {
+fn an_old_ack_ends_no_isolation() {
     let mut isolation = Isolation::new(at(0));
     isolation.update(at(5_000), at(6_000), &timing());
     assert_eq!(isolation.update(at(6_000), at(6_000), &timing()), Some(IsolationChange::Isolated));
@@ -186,7 +186,7 @@ fn isolation_begins_with_the_end_of_contact() {
 fn heard_names_both_directions() {
     let view = view_of(3);
     let mut contacts = contacts(&view);
-    echo(&mut contacts, 1, 500, view.id(), None);
+    hear_ack(&mut contacts, 1, 500, view.id(), None);
     let span = Duration::from_secs(1);
     let both = heard(&view, &id(0), &contacts, at(600), span);
     assert_eq!(both, (vec![member(1).name], vec![member(1).name]));
@@ -199,7 +199,7 @@ fn a_leaver_reports_isolation_only_after_silence() {
     for (is_leaving, expected) in [(false, [1, 0, 0]), (true, [0, 1, 0])] {
         let (mut facts, mut out) = (Facts::of(view_of(3), 0), Outbox::default());
         let mut state = QuorumState::new(at(0));
-        echo(&mut facts.contacts, 1, 100, facts.view.id(), None);
+        hear_ack(&mut facts.contacts, 1, 100, facts.view.id(), None);
         (facts.now, facts.leaving) = (at(200), is_leaving);
         state.update(&mut facts, None, &mut out);
         facts.hears(1_050, 2, 1);

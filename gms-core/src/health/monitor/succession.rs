@@ -28,7 +28,7 @@ impl Health {
     //= docs/protocol.md#fd-11
     //= docs/protocol.md#fd-17
     pub(crate) fn is_acting_checker(&self, facts: &Facts) -> bool {
-        let Some(index) = facts.view.office_place(&facts.me.id) else { return false };
+        let Some(index) = facts.view.succession_rank(&facts.me.id) else { return false };
         let before_me = facts.view.voters().take(index).map(|m| m.id);
         // The longer work stays undone, the more healthy predecessors we skip too (`passed_over`).
         before_me.filter(|id| !self.is_unfit_to_check(facts, id)).count() <= facts.passed_over
@@ -161,7 +161,6 @@ impl Health {
     /// Whether a final check of `id` can start: it has neither a running check nor a verdict.
     fn is_open(&self, id: &MemberId) -> bool {
         let peer = self.peers.of(id);
-        // `planted!` lets a test inject a bug here.
         planted!(ChecksReplaceEachOther => return peer.verdict.is_none());
         peer.final_check.is_none() && peer.verdict.is_none()
     }

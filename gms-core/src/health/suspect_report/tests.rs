@@ -139,7 +139,7 @@ fn the_successor_checks_a_reported_coordinator() {
 
     let mut third = Fixture::new(5, 2).after(1200, &[1, 3, 4]);
     third.hears_accusation(4, 9, &[0], Flags::default());
-    assert!(third.lines_with("connect").is_empty(), "the second is still in office");
+    assert!(third.lines_with("connect").is_empty(), "the second still comes first");
     let leaving = Flags { leaving: true, ..Flags::default() };
     third.hears_with(1, Answers::Nothing, leaving, None);
     third.hears_accusation(4, 9, &[0], Flags::default());
@@ -368,7 +368,7 @@ fn one_that_becomes_isolated_repeats_no_accusation() {
 fn accusers_outside_the_view_count_no_more() {
     let mut test = Fixture::new(6, 1);
     test.hears_accusation(4, 9, &[0], Flags::default());
-    assert_eq!(test.lines_with("connect").len(), 1, "without 0, 1 is in office");
+    assert_eq!(test.lines_with("connect").len(), 1, "without 0, 1 comes first");
     let is_acting = |test: &mut Fixture| test.with(|h, s, _| h.is_acting_checker(s));
     assert!(is_acting(&mut test));
     test.installs_without(&[4]);

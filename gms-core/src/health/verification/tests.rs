@@ -49,9 +49,9 @@ fn a_verifier_reports_life_at_once() {
     answered.answers(3);
     assert_eq!(answered.lines(), ["300 stop connect", "300 m3 is alive to m0"]);
 
-    let mut echoed = verifying();
-    echoed.echoes(3);
-    assert_eq!(echoed.lines(), ["300 stop connect", "300 m3 is alive to m0"]);
+    let mut acked = verifying();
+    acked.acks(3);
+    assert_eq!(acked.lines(), ["300 stop connect", "300 m3 is alive to m0"]);
 }
 
 #[test]

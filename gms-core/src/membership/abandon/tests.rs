@@ -59,17 +59,17 @@ fn a_vacant_seat_is_lost() {
 
 #[test]
 //= docs/protocol.md#st-6
-fn a_seat_is_not_lost_to_its_holders_predecessor() {
+fn a_seat_is_not_lost_to_its_voters_predecessor() {
     let mut test = Fixture::new(View::clone(&leave(&view_of(3), &[2]).0), 0);
     test.answers(1, isolated(in_cluster(11, OTHER, 1, 9)));
     test.facts.at(10_010);
-    test.seeds.note_holders(test.facts.now, &test.facts.view);
+    test.seeds.note_voters(test.facts.now, &test.facts.view);
     assert_eq!(test.in_contact(), None);
 
     let successor = ClusterInfo { seeds: test.facts.view.seeds().clone(), ..stranger(12) };
     test.facts.at(10_030);
     test.seeds.hear(test.facts.now, &answer(successor, 1, 10_020));
-    test.seeds.note_holders(test.facts.now, &test.facts.view);
+    test.seeds.note_voters(test.facts.now, &test.facts.view);
     assert_eq!(test.in_contact(), Some(ExclusionCause::MajorityRestarted));
 }
 
@@ -79,10 +79,10 @@ fn a_seat_is_lost_to_strangers_only() {
     let mut test = Fixture::new(view_of(3), 0);
     test.answers(1, stranger(1));
     test.answers(2, stranger(2));
-    assert_eq!(test.in_contact(), None, "the holders have not received their view yet");
+    assert_eq!(test.in_contact(), None, "the voters have not received their view yet");
     test.answers(1, in_cluster(11, CLUSTER, 1, 9));
     test.answers(2, in_cluster(12, CLUSTER, 1, 9));
-    assert_eq!(test.in_contact(), None, "there is a newer view, which has other holders");
+    assert_eq!(test.in_contact(), None, "there is a newer view, which has other voters");
     test.answers(1, isolated(in_cluster(11, OTHER, 1, 9)));
     test.answers(2, isolated(in_cluster(12, OTHER, 1, 9)));
     assert_eq!(test.in_contact(), Some(ExclusionCause::MajorityRestarted));
@@ -121,7 +121,7 @@ fn isolated_members_give_way_to_a_working_cluster() {
     assert_eq!(test.alone_for(T * 9), None, "its own cluster works: contact will be back");
 }
 
-/// Two of five seats restarted, and the last one is down: three of the view's holders would be needed.
+/// Two of five seats restarted, and the last one is down: three of the view's voters would be needed.
 #[test]
 //= docs/protocol.md#st-6
 fn a_majority_elsewhere_ends_views_after_t() {
@@ -133,7 +133,7 @@ fn a_majority_elsewhere_ends_views_after_t() {
     assert_eq!(test.alone_for(T), Some(ExclusionCause::MajorityElsewhere));
     assert_eq!(test.alone_for(T - Duration::from_nanos(1)), None);
     test.answers(3, isolated(in_cluster(3, CLUSTER, 0, 2)));
-    assert_eq!(test.alone_for(T * 9), None, "three holders can go on as soon as they hear each other");
+    assert_eq!(test.alone_for(T * 9), None, "three voters can go on as soon as they hear each other");
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn a_minority_waits_for_ever() {
     assert_eq!(test.alone_for(T * 99), None, "with one other seat it could found nothing");
 }
 
-/// A holder was heard and heard nothing. The survivor took it for one that is there, and waited for ever.
+/// A voter was heard and heard nothing. The survivor took it for one that is there, and waited for ever.
 #[test]
 //= docs/protocol.md#st-6
 fn who_is_only_heard_is_not_up() {
@@ -154,7 +154,7 @@ fn who_is_only_heard_is_not_up() {
     assert_eq!(test.alone_for(T), Some(ExclusionCause::MajorityElsewhere));
 }
 
-/// Every new founding is without contact until the first echo.
+/// Every new founding is without contact until the first ack.
 #[test]
 //= docs/protocol.md#st-6
 fn a_founder_waits_t_for_its_companions() {
@@ -201,6 +201,6 @@ fn only_seats_with_streams_can_found_anew() {
     assert!(!is_wedged_without(&test, &[1, 3, 4]), "the new process answers by datagram alone");
     test.seeds.note_channel(&info, Channel::Stream);
     assert!(is_wedged_without(&test, &[1, 3, 4]));
-    assert!(!is_wedged_without(&test, &[1, 4]), "three holders vote");
+    assert!(!is_wedged_without(&test, &[1, 4]), "three voters vote");
     assert!(!is_wedged_without(&test, &[2, 3, 4]), "the old and the new process share one seat");
 }

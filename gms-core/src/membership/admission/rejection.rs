@@ -8,7 +8,7 @@
 //! final only if the existing member proves to be alive after the request arrived.
 //!
 //! The wire version is the version of the network protocol. Each build supports a range of them. A
-//! member's "record" is its entry in the view, the agreed member list.
+//! member's "record" is its entry in the view.
 
 use crate::facts::Facts;
 use crate::member::{Member, canonical};

@@ -580,7 +580,7 @@ fn a_roster_finds_every_kind_of_clash() {
 
 #[test]
 //= docs/protocol.md#wr-7
-fn an_old_build_joins_only_during_the_rest() {
+fn an_old_build_joins_only_during_the_grace_period() {
     let old = Member { wire: WireVersions { oldest: WireVersion(1), newest: WireVersion(1) }, ..member(9) };
     let mut facts = Facts::of(view_of(3), 0);
     facts.set_startup_grace(Duration::from_secs(1));

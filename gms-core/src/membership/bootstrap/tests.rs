@@ -80,12 +80,12 @@ fn asked(out: &mut Outbox) -> Vec<SocketAddr> {
 //= docs/protocol.md#st-5
 fn the_first_seat_founds_with_its_companions() {
     let mut test = Fixture::met(0, &[1, 2]);
-    let FirstView { view, rest } = test.advance(1_000).expect("all are there");
+    let FirstView { view, grace_period } = test.advance(1_000).expect("all are there");
     assert_eq!(view.records().collect::<Vec<_>>(), [&seated(0), &seated(1), &seated(2)]);
     assert_eq!((view.id(), view.coordinator().id, view.seats()), (ViewId(1), id(0), 3));
     assert_eq!((view.cluster_name(), view.timing()), ("test", &timing()));
     assert_eq!(view.seeds().stamp(), view.token(), "the founding decides the list");
-    assert_eq!(rest, R);
+    assert_eq!(grace_period, R);
     let mut other = Fixture::met(0, &[1, 2]);
     other.rng = Rng::with_seed(2);
     assert_ne!(other.advance(1_000).unwrap().view.cluster(), view.cluster());
@@ -203,10 +203,10 @@ fn a_new_cluster_outwaits_every_old_lease() {
     let mut test = Fixture::met(0, &[1]);
     test.answers(1_000, 2, ClusterInfo { lease_left: T * 75, ..stranger(2) });
     assert_eq!(test.advance(1_000), None);
-    assert_eq!(test.advance(1_050).unwrap().rest, T * 75, "though m2 is not in it");
+    assert_eq!(test.advance(1_050).unwrap().grace_period, T * 75, "though m2 is not in it");
     let mut test = Fixture::met(0, &[1, 2]);
     test.joiner.past.leases_end = at(31_000);
-    assert_eq!(test.advance(1_000).unwrap().rest, T * 30);
+    assert_eq!(test.advance(1_000).unwrap().grace_period, T * 30);
 }
 
 /// Everything restarts within one unit of the clock, or with a clock that was set back.
@@ -229,12 +229,15 @@ fn tokens_begin_above_every_known_one() {
 #[test]
 //= docs/protocol.md#st-5
 fn a_founder_adopts_what_only_its_companions_set() {
-    for (t, rest) in [(T * 2, R * 2), (T / 2, R)] {
+    for (t, grace_period) in [(T * 2, R * 2), (T / 2, R)] {
         let mut test = Fixture::met(0, &[1, 2]);
         let set = TimingOverrides { member_timeout: Some(t), ..TimingOverrides::default() };
         [1, 2].into_iter().for_each(|n| test.founding.handle_join(&seated(n), &set));
         let first = test.advance(1_000).expect("all fit");
-        assert_eq!((first.view.len(), first.view.timing(), first.rest), (3, &set.resolve().unwrap(), rest));
+        assert_eq!(
+            (first.view.len(), first.view.timing(), first.grace_period),
+            (3, &set.resolve().unwrap(), grace_period)
+        );
     }
 }
 

@@ -362,7 +362,7 @@ fn the_next_view_makes_a_joiner_ask_again() {
     test.passes(1_030);
     assert_eq!(test.joins(), [], "nothing has changed");
     test.answers(1_031, 0, in_cluster(0, CLUSTER, 6, 8));
-    assert_eq!(test.joins(), [addr(6)], "it has come into office");
+    assert_eq!(test.joins(), [addr(6)], "it has become the coordinator");
     test.answers(1_060, 0, in_cluster(0, CLUSTER, 6, 9));
     assert_eq!(test.joins(), [], "it takes its time to let this one in");
 }

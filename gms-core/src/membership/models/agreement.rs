@@ -1,6 +1,5 @@
-//! Model check of the Paxos that decides each view (a numbered member list). Any proposer may act
-//! at any time, yet no two views may get the same number. The rules are vw-2, vw-3, vw-8 and st-2
-//! in docs/protocol.md.
+//! Model check of the Paxos that decides each view. Any proposer may act at any time, yet no two
+//! views may get the same number. The rules are vw-2, vw-3, vw-8 and st-2 in docs/protocol.md.
 //!
 //! A message once sent may arrive at any later step, any number of times, or never. This covers
 //! loss, doubling, reordering and crashes: nothing happens to a crashed member any more. No wait
@@ -122,7 +121,7 @@ impl Model for Agreement {
                 let change = self.wish(&world.voter(who).view, who, wish);
                 next.act(who, &change, self.flaw);
             }
-            Step::Yield { who } => next.yield_office(who, self.flaw),
+            Step::Yield { who } => next.stop_proposing(who, self.flaw),
             Step::Arrive { place, .. } => next.arrive(place, self.flaw),
             Step::Forget { who } => next.change_voter(who, |voter| voter.acceptor = Acceptor::default()),
         }

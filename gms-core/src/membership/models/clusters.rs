@@ -4,10 +4,9 @@
 //! clusters. Members of two clusters must never act at the same time, and fencing tokens must grow
 //! from one cluster to the next.
 //!
-//! A view is an agreed member list. Each seed address is a "seat" with one vote, and a process in
-//! no cluster is "free". A member may "act" while it has a lease, which needs acks ("echoes") from
-//! a majority within the member timeout T. A new cluster first "rests" for at least the longer
-//! removal timeout R, so that old leases expire.
+//! Each seed address is a "seat" with one vote, and a process in no cluster is "free". A member may "act"
+//! while it has a lease, which needs acks from a majority within the member timeout T. A new cluster starts
+//! with a grace period of at least the longer removal timeout R, so that old leases expire.
 
 mod admitting;
 mod fingerprint;
@@ -28,8 +27,8 @@ enum Step {
     Wait,
     /// The process at a seat dies, and a new one starts there.
     Restart(usize),
-    /// The second process echoes what the first sends now.
-    Echo(usize, usize),
+    /// The second process acks what the first sends now.
+    Ack(usize, usize),
     /// A free process founds a cluster with these others.
     Found(usize, Hosts),
     /// A first view arrives.
@@ -77,7 +76,7 @@ impl Model for Setting {
             }
             steps.extend(sets.map(|set| Step::Ask(who, set)));
             steps.extend(self.abandons_freely.then_some(Step::AbandonView(who)));
-            steps.extend(all().filter(|by| world.may_echo(who, *by)).map(|by| Step::Echo(who, by)));
+            steps.extend(all().filter(|by| world.may_ack(who, *by)).map(|by| Step::Ack(who, by)));
             if self.joins != Joins::Never {
                 self.add_joins(world, who, steps);
             }
@@ -90,7 +89,7 @@ impl Model for Setting {
         let happens = match step {
             Step::Wait => next.wait(),
             Step::Restart(host) => next.restart(host),
-            Step::Echo(who, by) => next.echo(who, by),
+            Step::Ack(who, by) => next.ack(who, by),
             Step::Found(who, with) => next.found(self, who, with),
             Step::Install(place) => next.install(place),
             Step::Ask(who, of) => next.ask(self, who, of),
@@ -197,9 +196,9 @@ fn flaws_of_clusters_are_found() {
     breaks("clusters, leases are forgotten", forgets, ONE_ACTS);
     if is_full() {
         let (timeouts, behind) = (Timeouts { member: 2, removal: 3 }, [0, 2, 2]);
-        let flaw = Flaw::OldEchoesEndRest;
+        let flaw = Flaw::OldAcksEndGracePeriod;
         let old = Setting { flaw, timeouts, behind, first_cluster: None, ..three() };
-        breaks("clusters, old echoes end the rest", old, GROWS);
+        breaks("clusters, old acks end the grace period", old, GROWS);
     }
 }
 

@@ -1,8 +1,7 @@
 //! The state of the Paxos model: members that vote and propose, and the messages between them.
 //!
-//! Each decision applies a change to one view (a numbered member list), the "base", to make the
-//! next. `Promise` is the request of phase 1, and `Prepare` that of phase 2. The seed list is the
-//! set of voters, and `office_place` is a voter's rank in the coordinator succession.
+//! Each decision applies a change to one view, the "base", to make the next. `Promise` is the
+//! request of phase 1, and `Prepare` that of phase 2. The seed list is the set of voters.
 
 mod mail;
 mod voter;
@@ -113,7 +112,7 @@ impl World {
     }
 
     /// A proposer has no reason to propose any more.
-    pub(super) fn yield_office(&mut self, who: usize, flaw: Flaw) {
+    pub(super) fn stop_proposing(&mut self, who: usize, flaw: Flaw) {
         self.run_proposer(who, &MayPropose::No, &|| Plan::Nothing, flaw);
         self.drop_obsolete_messages();
     }
@@ -121,7 +120,7 @@ impl World {
     /// Runs `who`'s proposer. With `is_reaction`, it may continue a ballot but not start one.
     fn advance(&mut self, who: usize, plan: &dyn Fn() -> Plan, is_reaction: bool, flaw: Flaw) {
         let voter = self.voter(who);
-        let may_propose = match voter.view.office_place(&id(numbered(who))) {
+        let may_propose = match voter.view.succession_rank(&id(numbered(who))) {
             Some(_) if is_reaction && voter.proposer.is_idle() => MayPropose::No,
             Some(0) => MayPropose::AsCoordinator,
             Some(_) => MayPropose::AsSuccessor,

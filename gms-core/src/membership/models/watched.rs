@@ -1,8 +1,8 @@
 //! The state of the removal model: one member that some can't hear (the victim), and its peers.
 //!
-//! The model covers the acks ("echoes") on which the victim's lease rests, and the removal votes
-//! ("fences") and views by which the others remove it. Events happen at whole ticks, in any order
-//! within a tick. A datagram may take any time, or be lost.
+//! The model covers the acks on which the victim's lease rests, and the removal votes and views by
+//! which the others remove it. Events happen at whole ticks, in any order within a tick. A datagram
+//! may take any time, or be lost.
 
 mod fingerprint;
 mod setting;
@@ -39,14 +39,14 @@ pub(super) struct Peer {
     /// Its view, as a place in the setting's list.
     pub(super) view: usize,
     contacts: Contacts,
-    fences: RemovalVotes,
+    removal_votes: RemovalVotes,
     acceptor: Acceptor,
     /// The victim's datagram to it, and its datagram to the victim.
     from_victim: Option<Flight>,
     to_victim: Option<Flight>,
     /// When the victim sent each of its datagrams to it.
     sent: Vec<u64>,
-    /// The tick from which it grants fences.
+    /// The tick from which it grants removal votes.
     grants_from: u64,
 }
 
@@ -55,7 +55,7 @@ pub(super) struct Peer {
 pub(super) struct World {
     pub(super) tick: u64,
     peers: Vec<Arc<Peer>>,
-    fencing: RemovalVoteRequests,
+    vote_requests: RemovalVoteRequests,
     /// Number of datagrams that the others have sent to the victim.
     pub(super) acks: usize,
     /// When each change was decided.
@@ -95,7 +95,7 @@ impl World {
         let mut world = Self {
             tick: setting.removal_ticks + 1,
             peers: (0..setting.members).map(peer).collect(),
-            fencing: RemovalVoteRequests::default(),
+            vote_requests: RemovalVoteRequests::default(),
             acks: 0,
             decided: vec![None; setting.changes.len()],
             fingerprint: 0,
@@ -149,11 +149,11 @@ impl World {
         let Some(place) = peer.contacts.index_of(flight.head.sender) else { return false };
         let contact = peer.contacts.handle_datagram(place, &flight.head, Answers::Nothing, now);
         let facts = peer.facts(setting, who, now);
-        peer.fences.handle_contact(&facts, &contact, &mut Outbox::default());
+        peer.removal_votes.handle_contact(&facts, &contact, &mut Outbox::default());
         true
     }
 
-    /// `who` sends to the victim, with the echo that it would give.
+    /// `who` sends to the victim, with the ack that it would give.
     pub(super) fn send_ack(&mut self, setting: &Setting, who: usize) -> bool {
         let now = at(self.tick);
         let peer = Arc::make_mut(&mut self.peers[who]);
@@ -161,21 +161,21 @@ impl World {
         let Some(place) = peer.contacts.index_of(victim.short()) else { return false };
         let number = peer.contacts.at_mut(place).next_number(now);
         let mut head = peer.head(setting, who, setting.victim, number);
-        let is_withheld = peer.fences.withholds_ack(&victim) && setting.flaw != Flaw::EchoAfterGrant;
+        let is_withheld = peer.removal_votes.withholds_ack(&victim) && setting.flaw != Flaw::AckAfterGrant;
         let is_deaf = setting.skips_deaf && peer.contacts.at(place).is_deaf(setting.views[0].timing());
         head.echo = match setting.flaw {
             _ if is_withheld => None,
             Flaw::DeafStaysDeaf if is_deaf => peer.contacts.clone().take_ack(place, now),
             _ if is_deaf => None,
-            Flaw::EchoUnnoted => peer.contacts.clone().take_ack(place, now),
+            Flaw::AckNotRecorded => peer.contacts.clone().take_ack(place, now),
             _ => peer.contacts.take_ack(place, now),
         };
         if setting.flaw == Flaw::BlindTally {
             head.view = setting.views[0].id();
             head.accepted = None;
         }
-        let Some(echo) = head.echo else { return false };
-        let sent = peer.heartbeat_sent_at(echo.number);
+        let Some(ack) = head.echo else { return false };
+        let sent = peer.heartbeat_sent_at(ack.number);
         peer.to_victim = Some(Flight { head, sent });
         self.acks += 1;
         true
@@ -191,27 +191,27 @@ impl World {
         true
     }
 
-    /// The proposer asks `who` for a fence, and has the answer.
+    /// The proposer asks `who` for a removal vote, and has the answer.
     pub(super) fn ask(&mut self, setting: &Setting, who: usize) -> bool {
         let now = at(self.tick);
         let base = self.peers[setting.proposer].view;
         let victim = id(numbered(setting.victim));
         let targets = [FenceTarget { member: victim, check: CHECK, age: Duration::ZERO }];
         let facts = self.peers[setting.proposer].facts(setting, setting.proposer, now);
-        self.fencing.sync(&facts, &targets, &mut Outbox::default());
+        self.vote_requests.sync(&facts, &targets, &mut Outbox::default());
         let peer = Arc::make_mut(&mut self.peers[who]);
         let is_silent =
             peer.contacts.get(&victim).is_some_and(|r| r.silence(now) >= setting.removal_timeout());
-        if peer.view != base || !is_silent || !setting.is_holder(who, base) {
+        if peer.view != base || !is_silent || !setting.is_voter(who, base) {
             return false;
         }
         let mut out = Outbox::default();
         let facts = peer.facts(setting, who, now);
-        peer.fences.handle_vote_request(&facts, id(numbered(setting.proposer)), &targets, &mut out);
+        peer.removal_votes.handle_vote_request(&facts, id(numbered(setting.proposer)), &targets, &mut out);
         for action in out.drain() {
             if let Action::Frame { body: FrameBody::Fenced { member, check, .. }, .. } = action {
                 for by in setting.others().filter(|by| *by == who || setting.flaw == Flaw::OneGrant) {
-                    self.fencing.handle_vote_granted(id(numbered(by)), &member, check);
+                    self.vote_requests.handle_vote_granted(id(numbered(by)), &member, check);
                 }
             }
         }
@@ -222,7 +222,7 @@ impl World {
     pub(super) fn accept(&mut self, setting: &Setting, who: usize) -> bool {
         let number = self.peers[who].view;
         let Some(change) = setting.changes.get(number) else { return false };
-        let may_vote = setting.is_holder(who, number) && !self.is_dead(setting, who);
+        let may_vote = setting.is_voter(who, number) && !self.is_dead(setting, who);
         if self.peers[who].acceptor.accepted().is_some() || !may_vote {
             return false;
         }
@@ -252,17 +252,17 @@ impl World {
             return false;
         }
         let peer = Arc::make_mut(&mut self.peers[who]);
-        peer.fences.lift_all();
+        peer.removal_votes.lift_all();
         peer.contacts.install(view, now);
         peer.acceptor = Acceptor::default();
         peer.view = number;
-        let takes_seat = setting.is_holder(who, number) && !setting.is_holder(who, old);
-        if takes_seat && setting.flaw != Flaw::NewHolderGrants {
+        let takes_seat = setting.is_voter(who, number) && !setting.is_voter(who, old);
+        if takes_seat && setting.flaw != Flaw::NewVoterGrants {
             peer.grants_from = self.tick + setting.removal_ticks;
-            peer.fences.grant_from(now + setting.removal_timeout());
+            peer.removal_votes.grant_from(now + setting.removal_timeout());
         }
         if who == setting.proposer {
-            self.fencing.reset();
+            self.vote_requests.reset();
         }
         true
     }
@@ -271,7 +271,7 @@ impl World {
     pub(super) fn may_remove(&self, setting: &Setting) -> bool {
         let _planted = plant(setting.planted);
         let facts = self.peers[setting.proposer].facts(setting, setting.proposer, at(self.tick));
-        self.fencing.state(&facts, &id(numbered(setting.victim))) == RemovalVoteState::Ready
+        self.vote_requests.state(&facts, &id(numbered(setting.victim))) == RemovalVoteState::Ready
     }
 
     /// Whether the victim takes itself to be in contact with a majority.

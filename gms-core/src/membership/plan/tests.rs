@@ -3,13 +3,13 @@ use crate::testing::*;
 
 const CHECK: CheckId = CheckId(7);
 
-/// m0, in office in a view of eight, a little more than R after it installed that view and heard everybody.
+/// m0, the coordinator of a view of eight, a little more than R after it installed that view and heard everybody.
 struct Fixture {
     facts: Facts,
     requests: OpenRequests,
     verdicts: Vec<(MemberId, VerdictInForce)>,
     admissible: Admissible,
-    fencing: RemovalVoteRequests,
+    removal_votes: RemovalVoteRequests,
     roles: RoleTracker,
     running: Option<Timestamp>,
     proof_expected_until: Option<Timestamp>,
@@ -30,7 +30,7 @@ impl Fixture {
             requests: OpenRequests::default(),
             verdicts: Vec::new(),
             admissible: Admissible::default(),
-            fencing: RemovalVoteRequests::default(),
+            removal_votes: RemovalVoteRequests::default(),
             roles: RoleTracker::default(),
             running: None,
             proof_expected_until: None,
@@ -49,14 +49,16 @@ impl Fixture {
         self.verdicts.push((id(n), verdict));
     }
 
-    /// Asks for the fences of everybody who is silent, and gets those of `n` from `granters`.
-    fn fence(&mut self, n: u8, granters: &[u8]) {
+    /// Asks for the removal votes of everybody who is silent, and gets those of `n` from `granters`.
+    fn collect_votes(&mut self, n: u8, granters: &[u8]) {
         let silent = self.verdicts.iter().filter(|(_, verdict)| verdict.evidence.verdict != Verdict::Gone);
         let age = self.facts.now.since(at(1_000));
         let silent: Vec<_> =
             silent.map(|(member, _)| FenceTarget { member: *member, check: CHECK, age }).collect();
-        self.fencing.sync(&self.facts, &silent, &mut Outbox::default());
-        granters.iter().for_each(|granter| self.fencing.handle_vote_granted(id(*granter), &id(n), CHECK));
+        self.removal_votes.sync(&self.facts, &silent, &mut Outbox::default());
+        granters
+            .iter()
+            .for_each(|granter| self.removal_votes.handle_vote_granted(id(*granter), &id(n), CHECK));
     }
 
     fn ask(&mut self, request: ChangeRequest) {
@@ -80,7 +82,7 @@ impl Fixture {
             proof_expected_until: self.proof_expected_until,
             check_ends_before: &check_ends_before,
         };
-        build(&self.facts, agenda, &self.fencing)
+        build(&self.facts, agenda, &self.removal_votes)
     }
 
     fn empty(&self) -> Change {
@@ -121,22 +123,22 @@ fn each_member_goes_for_one_reason() {
     test.ask(ChangeRequest::Remove(expelled(2)));
     test.condemn(1, Verdict::Gone);
     test.condemn(2, Verdict::Silent);
-    test.fence(2, &[0, 3, 4]);
+    test.collect_votes(2, &[0, 3, 4]);
     let change = Change { left: vec![id(1)], expelled: vec![expelled(2)], ..test.empty() };
     assert_eq!(test.plan(), Plan::Ready(change));
 }
 
 #[test]
 //= docs/protocol.md#st-4
-fn a_silent_member_is_removed_with_fences() {
+fn a_silent_member_is_removed_with_removal_votes() {
     let mut test = Fixture::new();
     test.condemn(4, Verdict::Silent);
     assert_eq!(test.plan(), Plan::Wait(None));
-    test.fence(4, &[0, 1]);
+    test.collect_votes(4, &[0, 1]);
     assert_eq!(test.plan(), Plan::Wait(Some(at(1_310))), "two of five seats; others may answer until then");
     test.facts.at(1_310);
     assert_eq!(test.plan(), Plan::Wait(None));
-    test.fence(4, &[2]);
+    test.collect_votes(4, &[2]);
     let change = Change { crashed: vec![crash(4, Verdict::Silent, &[0, 1, 2])], ..test.empty() };
     assert_eq!(test.plan(), Plan::Ready(change), "three of five seats");
 }
@@ -146,7 +148,7 @@ fn a_silent_member_is_removed_with_fences() {
 fn a_silent_member_waits_for_running_checks() {
     let mut test = Fixture::new();
     test.condemn(4, Verdict::Silent);
-    test.fence(4, &[0, 1, 2]);
+    test.collect_votes(4, &[0, 1, 2]);
     test.running = Some(at(1_500));
     assert_eq!(test.plan(), Plan::Wait(Some(at(1_500))));
     test.running = Some(at(1_501));
@@ -155,11 +157,11 @@ fn a_silent_member_waits_for_running_checks() {
 
 #[test]
 //= docs/protocol.md#vw-1
-fn a_fenced_removal_waits_for_pending_fences() {
+fn a_removal_for_silence_waits_for_pending_votes() {
     let mut test = Fixture::new();
     test.condemn(4, Verdict::Silent);
     test.condemn(5, Verdict::Silent);
-    test.fence(4, &[0, 1, 2]);
+    test.collect_votes(4, &[0, 1, 2]);
     assert_eq!(test.plan(), Plan::Wait(Some(at(1_310))));
     test.facts.at(1_310);
     let change = Change { crashed: vec![crash(4, Verdict::Silent, &[0, 1, 2])], ..test.empty() };
@@ -168,11 +170,11 @@ fn a_fenced_removal_waits_for_pending_fences() {
 
 #[test]
 //= docs/protocol.md#vw-1
-fn a_prompt_change_takes_fenced_members_along() {
+fn a_prompt_change_also_removes_members_that_were_voted_out() {
     let mut test = Fixture::new();
     test.condemn(4, Verdict::Silent);
     test.condemn(5, Verdict::Silent);
-    test.fence(4, &[0, 1, 2]);
+    test.collect_votes(4, &[0, 1, 2]);
     test.running = Some(at(1_400));
     test.ask(ChangeRequest::Leave(id(1)));
     let crashed = vec![crash(4, Verdict::Silent, &[0, 1, 2])];
@@ -183,16 +185,16 @@ fn a_prompt_change_takes_fenced_members_along() {
 #[test]
 //= docs/protocol.md#vw-21
 //= docs/protocol.md#vw-23
-fn empty_changes_lift_fences_and_finish_views() {
+fn empty_changes_lift_removal_votes_and_finish_views() {
     let mut finish = Fixture::new();
     let base = finish.facts.view.id();
     finish.ask(ChangeRequest::Unfinished { base, why: UnfinishedReason::Fenced });
     assert_eq!(finish.plan(), Plan::Ready(finish.empty()));
     let mut lift = Fixture::new();
     lift.condemn(4, Verdict::Silent);
-    lift.fence(4, &[]);
+    lift.collect_votes(4, &[]);
     lift.verdicts.clear();
-    lift.fence(4, &[]);
+    lift.collect_votes(4, &[]);
     assert_eq!(lift.plan(), Plan::Ready(lift.empty()));
 }
 
@@ -217,7 +219,7 @@ fn a_restarted_member_replaces_its_former_incarnation() {
     let again = Arc::new(Member { id: id(40), ..member(4) });
     test.admissible.joiners = vec![Arc::clone(&again)];
     test.condemn(4, Verdict::Silent);
-    assert_eq!(test.plan(), Plan::Wait(None), "without fences the former one stays");
+    assert_eq!(test.plan(), Plan::Wait(None), "without removal votes the former one stays");
     test.verdicts.clear();
     test.condemn(4, Verdict::Gone);
     let change = Change { crashed: vec![crash(4, Verdict::Gone, &[])], joined: vec![again], ..test.empty() };
@@ -239,7 +241,7 @@ fn leavers_stay_until_the_others_are_a_majority() {
 
 #[test]
 //= docs/protocol.md#st-2
-fn holders_without_a_view_do_not_count() {
+fn voters_without_a_view_do_not_count() {
     let mut test = Fixture::with(3, 3);
     test.facts = Facts::of(View::clone(&test.facts.view), 0);
     test.facts.hears(1_200, 1, 1);
@@ -263,12 +265,12 @@ fn needed_members_make_no_empty_views() {
 
 #[test]
 //= docs/protocol.md#st-2
-fn of_two_sick_holders_one_stays() {
+fn of_two_sick_voters_one_stays() {
     let mut test = Fixture::with(3, 3);
     test.condemn(1, Verdict::Silent);
     test.condemn(2, Verdict::Silent);
-    test.fence(1, &[0, 2]);
-    test.fence(2, &[0, 1]);
+    test.collect_votes(1, &[0, 2]);
+    test.collect_votes(2, &[0, 1]);
     let one = Change { crashed: vec![crash(1, Verdict::Silent, &[0, 2])], ..test.empty() };
     assert_eq!(test.plan(), Plan::Ready(one), "both together would leave one of three seats");
 }
@@ -287,7 +289,7 @@ fn a_leaving_coordinator_names_its_successor() {
     assert_eq!(test.plan(), Plan::Ready(change(1)), "nobody was heard lately");
 }
 
-/// Member `n` as the holder of the seat of member `seat`.
+/// Member `n` as the voter in the seat of member `seat`.
 fn at_seat(n: u8, seat: u8) -> Member {
     Member { seat: Some(seed(seat)), version: 1, ..member(n) }
 }
@@ -310,7 +312,7 @@ fn a_vacant_seat_goes_to_one_member() {
     test.update(at_seat(5, 1));
     let change = Change { updated: vec![at_seat(3, 2).into()], ..test.empty() };
     assert_eq!(test.plan(), Plan::Ready(change.clone()));
-    assert!(test.facts.view.apply(&change).unwrap().is_holder(&id(3)));
+    assert!(test.facts.view.apply(&change).unwrap().is_voter(&id(3)));
     test.admissible.joiners.push(seated(2).into());
     let change = Change { joined: vec![seated(2).into()], ..test.empty() };
     assert_eq!(test.plan(), Plan::Ready(change), "a joiner comes first");
@@ -318,7 +320,7 @@ fn a_vacant_seat_goes_to_one_member() {
 
 #[test]
 //= docs/protocol.md#st-2
-fn a_new_holder_lets_another_leave() {
+fn a_new_voter_lets_another_leave() {
     let mut test = with_a_vacant_seat();
     test.ask(ChangeRequest::Leave(id(1)));
     assert_eq!(test.plan(), Plan::Nothing);
@@ -340,7 +342,7 @@ fn a_removed_member_gets_no_new_record() {
     let mut test = Fixture::new();
     test.update(Member { version: 1, ..test.facts.view.member(&id(2)).unwrap().clone() });
     test.condemn(2, Verdict::Silent);
-    test.fence(2, &[0, 1, 3]);
+    test.collect_votes(2, &[0, 1, 3]);
     let Plan::Ready(change) = test.plan() else { panic!("{:?}", test.plan()) };
     assert_eq!((change.crashed.len(), change.updated.len()), (1, 0));
     assert!(test.facts.view.apply(&change).is_ok());

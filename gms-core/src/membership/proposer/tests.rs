@@ -1,7 +1,7 @@
 use super::*;
 use crate::testing::*;
 
-/// The first ballot of the second in office.
+/// The first ballot of the second in the succession.
 const FIRST: Ballot = Ballot { round: 1, place: 1 };
 
 fn promise(view: &View, ballot: Ballot) -> FrameBody {
@@ -19,12 +19,12 @@ struct Fixture {
 }
 
 impl Fixture {
-    /// The first in office, with a leave of m2 to propose.
+    /// The first in the succession, with a leave of m2 to propose.
     fn coordinator() -> Self {
         Self::new(0, MayPropose::AsCoordinator)
     }
 
-    /// The second in office, which found the first one silent.
+    /// The second in the succession, which found the first one silent.
     fn successor() -> Self {
         Self::new(1, MayPropose::AsSuccessor)
     }
@@ -131,7 +131,7 @@ fn a_majority_of_seats_decides() {
 
 #[test]
 //= docs/protocol.md#st-8
-fn a_successor_asks_holders_of_seats_for_promises() {
+fn a_successor_asks_the_voters_for_promises() {
     let mut test = Fixture::successor();
     let asked = promise(&test.facts.view, FIRST);
     assert_eq!(test.sends(100), to_each(&[0, 1, 2], &asked), "it collects meanwhile");
@@ -255,7 +255,7 @@ fn a_coordinator_with_votes_needs_both_phases() {
 }
 
 #[test]
-fn a_member_stops_proposing_without_office() {
+fn a_member_stops_proposing_when_it_no_longer_leads() {
     let mut test = Fixture::preparing();
     test.may_propose = MayPropose::No;
     assert_eq!(test.sends(400), []);
@@ -265,7 +265,7 @@ fn a_member_stops_proposing_without_office() {
 
 #[test]
 //= docs/protocol.md#vw-8
-fn a_ballot_in_flight_outlasts_the_office() {
+fn a_ballot_in_flight_outlasts_the_right_to_propose() {
     let mut test = Fixture::preparing();
     test.may_propose = MayPropose::No;
     assert_eq!(test.sends(101), []);

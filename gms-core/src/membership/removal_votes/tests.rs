@@ -8,33 +8,33 @@ const SUSPECT: u8 = 2;
 
 struct Fixture {
     facts: Facts,
-    fences: RemovalVotes,
+    votes: RemovalVotes,
     out: Outbox,
 }
 
 /// T is 1 s in these tests, R 1.25 s.
 fn test() -> Fixture {
-    Fixture { facts: Facts::of(view_of(4), ME), fences: RemovalVotes::default(), out: Outbox::default() }
+    Fixture { facts: Facts::of(view_of(4), ME), votes: RemovalVotes::default(), out: Outbox::default() }
 }
 
 impl Fixture {
     fn ask(&mut self, now: u64, age: u64) -> Vec<FrameBody> {
         let target = FenceTarget { member: id(SUSPECT), check: CHECK, age: Duration::from_millis(age) };
-        self.fences.handle_vote_request(self.facts.at(now), id(ASKER), &[target], &mut self.out);
+        self.votes.handle_vote_request(self.facts.at(now), id(ASKER), &[target], &mut self.out);
         self.answers()
     }
 
-    /// The suspect is heard at `now`; `echoes` is when this member sent what it echoes.
-    fn hear(&mut self, now: u64, echoes: Option<u64>, flags: Flags) -> Vec<FrameBody> {
-        let echo = echoes.and_then(|sent| ack(self.facts.contacts.send(SUSPECT, at(sent))));
+    /// The suspect is heard at `now`; `acked` is when this member sent what it acks.
+    fn hear(&mut self, now: u64, acked: Option<u64>, flags: Flags) -> Vec<FrameBody> {
+        let echo = acked.and_then(|sent| ack(self.facts.contacts.send(SUSPECT, at(sent))));
         let head = Head { flags, echo, ..head(SUSPECT, ME, &self.facts.view, now) };
         let contact = self.facts.contacts.hear(&head, at(now));
-        self.fences.handle_contact(self.facts.at(now), &contact, &mut self.out);
+        self.votes.handle_contact(self.facts.at(now), &contact, &mut self.out);
         self.answers()
     }
 
     fn timeout(&mut self, now: u64) -> Vec<FrameBody> {
-        self.fences.handle_timeout(self.facts.at(now), &mut self.out);
+        self.votes.handle_timeout(self.facts.at(now), &mut self.out);
         self.answers()
     }
 
@@ -45,13 +45,13 @@ impl Fixture {
         bodies
     }
 
-    fn echo_given(&mut self, now: u64) -> bool {
-        let is_withheld = self.fences.withholds_ack(&id(SUSPECT));
+    fn gives_ack(&mut self, now: u64) -> bool {
+        let is_withheld = self.votes.withholds_ack(&id(SUSPECT));
         !is_withheld && self.facts.contacts.take_ack(usize::from(SUSPECT), at(now)).is_some()
     }
 }
 
-fn fenced(test: &Fixture) -> FrameBody {
+fn granted(test: &Fixture) -> FrameBody {
     FrameBody::Fenced { base: test.facts.view.id(), member: id(SUSPECT), check: CHECK }
 }
 
@@ -66,38 +66,38 @@ fn heard(test: &Fixture) -> FrameBody {
 
 #[test]
 //= docs/protocol.md#vw-20
-fn a_really_silent_member_is_fenced_at_once() {
+fn a_vote_against_a_really_silent_member_is_granted_at_once() {
     let mut test = test();
     test.hear(100, None, Flags::default());
-    assert!(test.echo_given(110));
-    assert_eq!(test.ask(1_500, 250), [fenced(&test)]);
-    assert!(!test.echo_given(1_510));
+    assert!(test.gives_ack(110));
+    assert_eq!(test.ask(1_500, 250), [granted(&test)]);
+    assert!(!test.gives_ack(1_510));
 }
 
 #[test]
 //= docs/protocol.md#vw-20
-fn a_fence_is_granted_unasked_after_r() {
+fn a_removal_vote_is_granted_unasked_after_r() {
     let mut test = test();
     test.hear(800, None, Flags::default());
     assert_eq!(test.ask(1_500, 250), [not_yet(&test, 550)]);
-    assert_eq!(test.fences.poll_timeout(&test.facts), Some(at(2_050)));
+    assert_eq!(test.votes.poll_timeout(&test.facts), Some(at(2_050)));
     assert_eq!(test.timeout(2_049), []);
-    assert_eq!(test.timeout(2_050), [fenced(&test)]);
-    assert_eq!(test.fences.poll_timeout(&test.facts), None);
+    assert_eq!(test.timeout(2_050), [granted(&test)]);
+    assert_eq!(test.votes.poll_timeout(&test.facts), None);
 }
 
 #[test]
 //= docs/protocol.md#vw-20
-fn the_last_echo_must_be_r_old() {
+fn the_last_ack_must_be_r_old() {
     let mut test = test();
     let isolated = Flags { isolated: true, ..Flags::default() };
     test.hear(1_000, None, isolated);
-    assert!(test.echo_given(1_000));
+    assert!(test.gives_ack(1_000));
     assert_eq!(test.ask(1_500, 250), [not_yet(&test, 750)]);
-    // It holds: from here on nothing is echoed, so the grant comes.
+    // It holds: from here on nothing is acked, so the grant comes.
     test.hear(1_600, None, isolated);
-    assert!(!test.echo_given(1_610));
-    assert_eq!(test.timeout(2_250), [fenced(&test)]);
+    assert!(!test.gives_ack(1_610));
+    assert_eq!(test.timeout(2_250), [granted(&test)]);
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn contact_since_the_check_began_is_told() {
     let mut test = test();
     test.hear(1_400, Some(1_390), Flags::default());
     assert_eq!(test.ask(1_500, 250), [heard(&test)]);
-    assert!(test.fences.is_empty());
+    assert!(test.votes.is_empty());
 }
 
 #[test]
@@ -115,11 +115,11 @@ fn contact_before_the_grant_ends_the_hold() {
     let mut test = test();
     let isolated = Flags { isolated: true, ..Flags::default() };
     test.hear(1_000, None, isolated);
-    assert!(test.echo_given(1_000));
+    assert!(test.gives_ack(1_000));
     test.ask(1_500, 250);
-    assert!(!test.echo_given(1_510));
+    assert!(!test.gives_ack(1_510));
     assert_eq!(test.hear(1_700, Some(1_600), Flags::default()), [heard(&test)]);
-    assert!(test.echo_given(1_710));
+    assert!(test.gives_ack(1_710));
     assert_eq!(test.timeout(9_000), []);
 }
 
@@ -133,53 +133,53 @@ fn a_late_datagram_is_no_contact() {
 
 #[test]
 //= docs/protocol.md#vw-21
-fn contact_does_not_undo_a_fence() {
+fn contact_does_not_undo_a_removal_vote() {
     let mut test = test();
-    assert_eq!(test.ask(1_500, 250), [fenced(&test)]);
+    assert_eq!(test.ask(1_500, 250), [granted(&test)]);
     assert_eq!(test.hear(1_700, Some(1_600), Flags::default()), [heard(&test)]);
-    assert!(!test.echo_given(1_710), "still withheld");
-    assert_eq!(test.ask(1_800, 550), [fenced(&test)]);
-    assert_eq!(test.fences.oldest_grant(), Some(at(1_500)));
+    assert!(!test.gives_ack(1_710), "still withheld");
+    assert_eq!(test.ask(1_800, 550), [granted(&test)]);
+    assert_eq!(test.votes.oldest_grant(), Some(at(1_500)));
 }
 
 #[test]
 //= docs/protocol.md#vw-21
-fn a_newer_view_lifts_all_fences() {
+fn a_newer_view_lifts_all_removal_votes() {
     let mut test = test();
     test.hear(100, None, Flags::default());
     test.ask(1_500, 250);
-    test.fences.lift_all();
-    assert!(test.echo_given(1_510));
-    assert!(test.fences.is_empty());
+    test.votes.lift_all();
+    assert!(test.gives_ack(1_510));
+    assert!(test.votes.is_empty());
 }
 
 #[test]
 fn the_accused_itself_says_that_it_is_heard() {
     let mut test = test();
     let target = FenceTarget { member: id(ME), check: CHECK, age: Duration::ZERO };
-    test.fences.handle_vote_request(test.facts.at(9), id(ASKER), &[target], &mut test.out);
+    test.votes.handle_vote_request(test.facts.at(9), id(ASKER), &[target], &mut test.out);
     let expected = FrameBody::Heard { base: test.facts.view.id(), member: id(ME), check: CHECK };
     assert_eq!(test.answers(), [expected]);
 }
 
 #[test]
 //= docs/protocol.md#st-4
-fn a_new_holder_grants_nothing_for_r() {
+fn a_new_voter_grants_nothing_for_r() {
     let mut test = test();
     test.hear(100, None, Flags::default());
-    test.fences.grant_from(at(2_250));
-    assert_eq!(test.ask(1_500, 250), [not_yet(&test, 750)], "the former holder may have echoed the suspect");
-    assert!(!test.echo_given(1_510), "it echoes nothing meanwhile");
-    assert_eq!(test.fences.poll_timeout(&test.facts), Some(at(2_250)));
-    assert_eq!(test.timeout(2_250), [fenced(&test)]);
+    test.votes.grant_from(at(2_250));
+    assert_eq!(test.ask(1_500, 250), [not_yet(&test, 750)], "the former voter may have acked the suspect");
+    assert!(!test.gives_ack(1_510), "it acks nothing meanwhile");
+    assert_eq!(test.votes.poll_timeout(&test.facts), Some(at(2_250)));
+    assert_eq!(test.timeout(2_250), [granted(&test)]);
 }
 
 #[test]
 //= docs/protocol.md#st-4
 fn new_views_do_not_shorten_the_wait() {
     let mut test = test();
-    test.fences.grant_from(at(2_250));
-    test.fences.lift_all();
+    test.votes.grant_from(at(2_250));
+    test.votes.lift_all();
     assert_eq!(test.ask(1_500, 250), [not_yet(&test, 750)]);
 }
 

@@ -19,8 +19,8 @@ use crate::event::{Event, Reunion};
 use crate::facts::Facts;
 use crate::io::outbox::Outbox;
 use crate::member::{ClusterId, Member, canonical};
-use crate::memo::Summary;
 use crate::model::token::Token;
+use crate::snapshot::Summary;
 use crate::time::Timestamp;
 use crate::view::{View, ViewId};
 use crate::wire::container::LastLease;
@@ -89,7 +89,6 @@ impl LastList {
     /// Returns the addresses outside `--join` at which a cluster may find its other part.
     //= docs/protocol.md#rp-31
     pub(crate) fn former_members(&self, facts: &Facts) -> BTreeSet<SocketAddr> {
-        // `planted!` lets a test inject a bug here.
         planted!(ForgetsFormerMembers => return BTreeSet::new());
         self.lost.iter().filter(|(_, at)| facts.now.since(*at) < DAY).map(|(addr, _)| *addr).collect()
     }

@@ -18,9 +18,9 @@ use super::voters::choice::Electorate;
 pub(crate) fn next_step(facts: &Facts, confirmed: &[SeedName]) -> Result<SeedProgress, SeedChangeRefusal> {
     let view = &facts.view;
     let is_up = |m: &Member| facts.is_me(&m.id) || facts.is_heard_lately(&m.id);
-    let fixed = view.seeds().names().iter().zip(view.holders()).filter(|(name, _)| !name.is_personal());
-    let Some((outgoing, holder)) =
-        fixed.min_by_key(|(_, holder)| (holder.is_some_and(is_up), holder.is_some()))
+    let fixed =
+        view.seeds().names().iter().zip(view.voters_by_seat()).filter(|(name, _)| !name.is_personal());
+    let Some((outgoing, voter)) = fixed.min_by_key(|(_, voter)| (voter.is_some_and(is_up), voter.is_some()))
     else {
         return Ok(SeedProgress::Done);
     };
@@ -35,7 +35,7 @@ pub(crate) fn next_step(facts: &Facts, confirmed: &[SeedName]) -> Result<SeedPro
     let spare = electorate.spares.iter().filter(|m| is_up(m)).min_by_key(|m| !names_own(m));
     let may_vote = |m: &Member| m.replica().is_some_and(|replica| replica.voters > 0);
     // A dead seed raises the majority and never votes, so it goes first.
-    let has_room = view.seats() <= electorate.wanted && holder.is_some_and(is_up);
+    let has_room = view.seats() <= electorate.wanted && voter.is_some_and(is_up);
     let change = match spare {
         Some(spare) if has_room => match &spare.seat {
             Some(seat) if seat.is_personal() => SeedChange::Add(seat.clone()),

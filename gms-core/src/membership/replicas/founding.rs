@@ -136,7 +136,6 @@ impl Founding {
     /// Returns a new call with this stamp.
     //= docs/protocol.md#rp-9
     pub(crate) fn make_call(&mut self, setup: &ReplicaSetup, stamp: Token, rng: &mut Rng) -> SeedList {
-        // `planted!` lets a test inject a bug here.
         planted!(CallNamesFounder => return self.call.insert(SeedList::call(setup.seat.clone(), stamp)).clone());
         // With our own seat in it, we could restart and bootstrap without the roll call.
         self.call.insert(SeedList::call(SeedName::personal(rng.u64(..)), stamp)).clone()

@@ -68,7 +68,6 @@ impl Host {
         if !had_failed && let Err(error) = &answer {
             work.failures.push((self.name.clone(), error.clone()));
         }
-        // `planted!` lets a test inject a bug here.
         planted!(SlowLookupsSeemFresh => started_at = now);
         self.last = Some((started_at, answer));
         true

@@ -22,10 +22,10 @@ use crate::membership::plan::ReplicaStep;
 use crate::membership::seed_change::has_stored_list;
 use crate::membership::seed_table::{Channel, SeedTable};
 use crate::membership::view_transfer::whole_view;
-use crate::memo::TOKEN_HEADROOM;
 use crate::message::{Asked, ClusterInfo, Frame, FrameBody, Installation};
 use crate::model::token::Token;
 use crate::seeds::personal::Mode;
+use crate::snapshot::TOKEN_HEADROOM;
 use crate::time::Timestamp;
 use crate::view::lift::ClusterChange;
 use crate::view::{View, ViewId};
@@ -187,7 +187,6 @@ impl Reunions {
         self.0.retain(|_, other| other.is_found || other.shown.is_some());
         let mut has_sent = false;
         for other in self.0.values_mut() {
-            // `planted!` lets a test inject a bug here.
             planted!(NoAskingBack => other.asks_until = Timestamp::ZERO);
             if facts.now >= other.send_at && (other.is_found || facts.now < other.asks_until) {
                 other.send(facts, discovery, table, out);

@@ -39,7 +39,6 @@ impl RollCall {
     }
 
     fn agrees(&self, response: &Response) -> bool {
-        // `planted!` lets a test inject a bug here.
         planted!(AnyListAgrees => return response.info.membership.is_none());
         response.info.membership.is_none() && response.info.seeds == self.list
     }

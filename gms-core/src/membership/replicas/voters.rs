@@ -80,7 +80,6 @@ pub(crate) fn are_automatic(view: &View) -> bool {
 /// Whether a voter that leaves must wait until its seat has a successor, or is gone.
 //= docs/protocol.md#rp-8
 pub(crate) fn awaits_handover(facts: &Facts) -> bool {
-    // `planted!` lets a test inject a bug here.
     planted!(NoHandover => return false);
     !facts.isolated && are_automatic(&facts.view) && Electorate::of(&facts.view).has_lasting_voter_or_spare()
 }
@@ -115,21 +114,21 @@ impl Voters {
         let since = |m: &Member| (m.id, self.named.get(&m.id).copied().unwrap_or(now));
         self.named = view.records_having(Having::Seat).map(since).collect();
         let changed = old.filter(|old| old.seeds() != view.seeds());
-        // On the way back to fixed seeds, an operator removes a seat to offer its holder another.
-        for voter in changed.into_iter().flat_map(View::voters).filter(|voter| !view.is_holder(&voter.id)) {
+        // On the way back to fixed seeds, an operator removes a seat to offer its voter another.
+        for voter in changed.into_iter().flat_map(View::voters).filter(|voter| !view.is_voter(&voter.id)) {
             self.skipped.insert(voter.id, now + t);
         }
         // The first step waits a moment. The news of a death goes first, and replicas that were
         // stopped together have time to say so.
         let is_busy = self.undone_since.is_some() || changed.is_some();
         let due = if is_busy { now } else { now + facts.timing().request_interval() };
-        self.due = view.is_holder(&facts.me.id).then(|| self.due.map_or(due, |known| known.min(due)));
+        self.due = view.is_voter(&facts.me.id).then(|| self.due.map_or(due, |known| known.min(due)));
         if changed.is_some() || self.due.is_none() {
             (self.undone_since, self.ready_since) = (None, None);
         }
         // Busy locks make a stream of views, which must not keep a leaver waiting.
         let leavers =
-            |view: &View| view.holders().map(|it| it.map(|m| (m.id, leaves(m)))).collect::<Vec<_>>();
+            |view: &View| view.voters_by_seat().map(|it| it.map(|m| (m.id, leaves(m)))).collect::<Vec<_>>();
         self.releases_leavers &= old.is_some_and(|old| leavers(old) == leavers(view));
         self.step = None;
     }
@@ -157,7 +156,7 @@ impl Voters {
         (self.step, self.releases_leavers, self.due) = (None, false, None);
         self.expire(facts);
         if facts.isolated
-            || !view.is_holder(&facts.me.id)
+            || !view.is_voter(&facts.me.id)
             || !are_automatic(view)
             || findings.restores_schedules && awaits_old_voters(facts)
         {
@@ -172,7 +171,7 @@ impl Voters {
             |m: &Member| is_up(m) && !(findings.is_doubtful)(&m.id) && !self.skipped.contains_key(&m.id);
         let electorate = Electorate::of(view);
         let chosen = electorate.choose(&is_fit, &|m| self.arrival(view, m).is_some());
-        let incoming: Vec<&Member> = chosen.iter().copied().filter(|m| !view.is_holder(&m.id)).collect();
+        let incoming: Vec<&Member> = chosen.iter().copied().filter(|m| !view.is_voter(&m.id)).collect();
         self.send_offers(facts, if findings.is_acting { &incoming } else { &[] }, out);
 
         //= docs/protocol.md#rp-8

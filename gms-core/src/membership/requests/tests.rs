@@ -52,12 +52,12 @@ fn requests_are_repeated_until_answered() {
 
 #[test]
 //= docs/protocol.md#st-8
-fn every_holder_hears_of_ignored_requests() {
+fn every_voter_hears_of_ignored_requests() {
     let mut facts = facts();
     let mut requests = OwnRequests::default();
     let body = FrameBody::Request(leave(1));
     requests.start(facts.at(100), leave(1));
-    assert_eq!(asked(&mut requests, facts.at(100), 2), to_each(&[2], &body), "it is in office here");
+    assert_eq!(asked(&mut requests, facts.at(100), 2), to_each(&[2], &body), "it coordinates here");
     for now in [300, 500] {
         assert_eq!(asked(&mut requests, facts.at(now), 2), to_each(&[0, 1, 2], &body), "at {now}");
     }
@@ -69,7 +69,7 @@ fn every_holder_hears_of_ignored_requests() {
 
 #[test]
 //= docs/protocol.md#st-8
-fn steady_views_keep_no_request_from_the_holders() {
+fn steady_views_keep_no_request_from_the_voters() {
     let mut facts = facts();
     let mut requests = OwnRequests::default();
     requests.start(facts.at(100), leave(1));

@@ -161,7 +161,7 @@ impl SeedTable {
         // on that as soon as the response arrives. Clear the flag, or the status shown to operators
         // would keep reporting the old response.
         self.polled_mut().for_each(|seed| seed.is_rival = false);
-        if !facts.view.is_holder(&facts.me.id) {
+        if !facts.view.is_voter(&facts.me.id) {
             return;
         }
         if facts.now < facts.startup_grace_ends {
@@ -173,7 +173,7 @@ impl SeedTable {
         if let Some(seat) = held.filter(|seat| self.own_seat() != Some(*seat)) {
             self.poll_seat(facts.now, seat, out);
         }
-        for (seat, _) in facts.view.holders().enumerate().filter(|(_, holder)| holder.is_none()) {
+        for (seat, _) in facts.view.voters_by_seat().enumerate().filter(|(_, voter)| voter.is_none()) {
             self.poll_seat(facts.now, seat, out);
             if let Some((seed, answer)) = self.take_mismatch(seat) {
                 out.event(Event::SeedMisfit { seed, answer });

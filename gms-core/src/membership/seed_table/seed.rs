@@ -48,8 +48,8 @@ pub(super) struct Seed {
     pub(super) responded_at: Timestamp,
     pub(super) responder: Option<Responder>,
     /// The member that has this seed's vote in our view, and when we learned that.
-    pub(super) holder: Option<(MemberId, Timestamp)>,
-    /// When this seat was last filled. Unlike `holder`, it outlasts that voter's removal.
+    pub(super) voter: Option<(MemberId, Timestamp)>,
+    /// When this seat was last filled. Unlike `voter`, it outlasts that voter's removal.
     pub(super) filled_at: Option<Timestamp>,
     pub(super) heard: Option<Heard>,
     pub(super) responded: LastResponses,
@@ -74,7 +74,7 @@ impl Seed {
             answer,
             responded_at: Timestamp::ZERO,
             responder: None,
-            holder: None,
+            voter: None,
             filled_at: None,
             heard: None,
             responded: LastResponses::default(),

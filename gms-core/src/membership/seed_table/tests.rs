@@ -81,9 +81,9 @@ fn answers_to_questions_never_asked_change_nothing() {
 fn a_voter_that_has_joined_no_longer_seems_to_wait() {
     let mut table = table(0);
     table.hear(at(1_010), &answer(stranger(1), 1, 1_000));
-    table.note_holders(at(1_020), &view_of(3));
+    table.note_voters(at(1_020), &view_of(3));
     assert_eq!(table.responses(at(1_030))[1].1, SeedAnswer::NoAnswer);
-    table.note_holders(at(1_040), &changed(&view_of(3), |it| it.left = vec![id(1)]));
+    table.note_voters(at(1_040), &changed(&view_of(3), |it| it.left = vec![id(1)]));
     assert_eq!(table.responses(at(1_050))[1].1, SeedAnswer::NoAnswer, "it was removed");
     table.hear(at(1_110), &answer(stranger(8), 1, 1_100));
     assert_eq!(table.responses(at(1_120))[1].1, SeedAnswer::NotInCluster, "it has restarted");

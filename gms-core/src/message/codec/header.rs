@@ -2,18 +2,18 @@
 //! every heartbeat passes through it. Sizes are in bytes, and brackets mark optional fields:
 //!
 //! ```text
-//! version 1 | flags 1 | cluster 8 | sender 8 | recipient 8 | view n | [accepted 8] | number n | [echo number n, age n]
+//! version 1 | flags 1 | cluster 8 | sender 8 | recipient 8 | view n | [accepted 8] | number n | [ack number n, age n]
 //! ```
 //!
 //! `n` is a varint as bincode writes it: one byte up to 250, else 251, 252 or 253 followed by 2, 4
 //! or 8 little-endian bytes.
 //!
 //! `view` is the id of the sender's membership view, and `accepted` identifies a proposal that it
-//! has accepted for the next one. `number` is a sequence number. The echo is an ack: it names a
-//! message from the recipient, and how long ago that arrived.
+//! has accepted for the next one. `number` is a sequence number. The ack names a message from the
+//! recipient, and how long ago that arrived.
 //!
 //! Flag bits 0 to 3 give the sender's state: isolated, sick (hung), paused, leaving. Bits 4 and 5
-//! announce `accepted` and the echo. Bit 6 marks a frame, and bit 7 a note (see [`Family`]).
+//! announce `accepted` and the ack. Bit 6 marks a frame, and bit 7 a note (see [`Family`]).
 
 use crate::member::{ClusterTag, ShortId};
 use crate::message::codec::DecodeError;
@@ -26,7 +26,7 @@ const SICK: u8 = 1 << 1;
 const PAUSED: u8 = 1 << 2;
 const LEAVING: u8 = 1 << 3;
 const HAS_ACCEPTED: u8 = 1 << 4;
-const HAS_ECHO: u8 = 1 << 5;
+const HAS_ACK: u8 = 1 << 5;
 const STREAM: u8 = 1 << 6;
 const NOTE: u8 = 1 << 7;
 
@@ -71,11 +71,11 @@ pub(super) fn write(out: &mut Vec<u8>, head: &Head, family: Family) {
         out.extend_from_slice(tag);
     }
     write_number(out, head.number);
-    if let Some(echo) = &head.echo {
-        write_number(out, echo.number);
-        write_number(out, u64::from(echo.age_us));
+    if let Some(ack) = &head.echo {
+        write_number(out, ack.number);
+        write_number(out, u64::from(ack.age_us));
     }
-    // `planted!` lets a test inject a bug here, or in this case the behaviour of a future release.
+    // A test can pose as a future release here.
     planted!(NextBuild => out.extend((head.wire > WireVersion(4)).then_some(NEXT_FIELD)));
 }
 
@@ -96,7 +96,7 @@ pub(super) fn read(reader: &mut Reader<'_>, family: Family) -> Result<Head, Deco
     let view = ViewId(reader.number()?);
     let accepted = if bits & HAS_ACCEPTED != 0 { Some(DigestTag(reader.array()?)) } else { None };
     let number = reader.number()?;
-    let echo = if bits & HAS_ECHO != 0 {
+    let echo = if bits & HAS_ACK != 0 {
         let number = reader.number()?;
         let age_us = reader.number_of_32_bits()?;
         Some(Echo { number, age_us })
@@ -121,7 +121,7 @@ fn flag_bits(head: &Head, family: Family) -> u8 {
         | bit(paused, PAUSED)
         | bit(leaving, LEAVING)
         | bit(head.accepted.is_some(), HAS_ACCEPTED)
-        | bit(head.echo.is_some(), HAS_ECHO)
+        | bit(head.echo.is_some(), HAS_ACK)
         | bit(family == Family::Frame, STREAM)
         | bit(family == Family::Note, NOTE)
 }

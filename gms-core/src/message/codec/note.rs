@@ -1,7 +1,7 @@
 //! Encodes and decodes the body of a note, an auxiliary message between members.
 //!
-//! Notes carry, for example, snapshots of the job schedules (memos) and fragments of large messages
-//! (pieces and segments). [`NoteBody`] describes each kind.
+//! Notes carry, for example, snapshots of the job schedules and fragments of large messages (pieces
+//! and segments). [`NoteBody`] describes each kind.
 //!
 //! A body is a one-byte tag, the varints that this tag requires, and opaque bytes up to the end. An
 //! unknown tag decodes to `Unknown`, which members ignore. So a new kind of note needs no new wire

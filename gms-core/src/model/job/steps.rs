@@ -180,7 +180,6 @@ impl Progress {
                     .filter(|run| run.slot_ms == slot_ms && (run.is_manual || !is_paused))?;
                 (run.attempt, run.turn) = (run.attempt.checked_add(1)?, new.turn);
                 (run.started_ms, run.ended_ms, run.took_ms, self.retry) = (new.started_ms, 0, None, None);
-                // `planted!` lets a test inject a bug here.
                 planted!(RetryKeepsAttempt => run.attempt -= 1);
             }
             //= docs/protocol.md#sc-10

@@ -39,15 +39,15 @@ impl InView {
     pub(super) fn check_clocks(&mut self) {
         let mut error_us = Some(0);
         let clocks = self.clocks(self.facts.now);
-        // These are the readings of the voters' clocks. A voter is the holder of a seat.
+        // These are the readings of the voters' clocks.
         let mut readings = std::mem::take(&mut self.facts.seat_clocks);
         if let Some(clocks) = clocks {
             let is_heard = |id: &MemberId| self.facts.is_heard_lately(id);
             readings.forget_wrong(&self.facts.view, &clocks, is_heard);
             self.facts.seat_clocks = readings;
             self.follow_schedules();
-            let is_holder = self.facts.view.is_holder(&self.facts.me.id);
-            error_us = if self.facts.isolated { None } else { clocks.own_error_us(is_holder) };
+            let is_voter = self.facts.view.is_voter(&self.facts.me.id);
+            error_us = if self.facts.isolated { None } else { clocks.own_error_us(is_voter) };
         }
         let Some(error_ms) = error_us.map(|us| us / 1_000) else { return };
         let (t, error) = (self.facts.timing().member_timeout, Duration::from_millis(error_ms.unsigned_abs()));

@@ -1,12 +1,12 @@
 //! Carries out the commands of the application and the operator on a member.
 //!
 //! Most commands become requests to the coordinator. Many change this member's *record*, its entry
-//! in the view (the agreed member list), and take effect with a later view. The record holds the
-//! member's tags and its *wishes*, the roles that it wants. A *role* is a job or lock with one
-//! owner at a time, and a *turn* is one term of ownership.
+//! in the view, and take effect with a later view. The record holds the member's tags and its
+//! *wishes*, the roles that it wants. A *role* is a job or lock with one owner at a time, and a
+//! *turn* is one term of ownership.
 //!
 //! This file also changes the seed list, one seed at a time. Each seed is an address with one vote,
-//! called a *seat*. A member becomes the seat's *holder*, a voter, by naming it in its record.
+//! called a *seat*. A member becomes the seat's voter by naming it in its record.
 
 use crate::event::{ExclusionCause, StopReason};
 use crate::io::Command;
@@ -201,7 +201,7 @@ impl InView {
     }
 
     fn may_take(&self, seat: Option<&SeedName>) -> bool {
-        !self.facts.view.is_holder(&self.facts.me.id) && self.facts.others().all(|m| m.seat.as_ref() != seat)
+        !self.facts.view.is_voter(&self.facts.me.id) && self.facts.others().all(|m| m.seat.as_ref() != seat)
     }
 
     /// Abandons a newly bootstrapped one-seed cluster if a request shows that we belong to a larger

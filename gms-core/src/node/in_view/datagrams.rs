@@ -1,10 +1,9 @@
 //! Validates incoming datagrams, and routes them to the state machines.
 //!
 //! Any process may send discovery requests. Other datagrams must name this cluster and this member.
-//! The header is handled first. It is a sign of life, and shows the sender's *view* (its version of
-//! the agreed member list). It also carries an ack, which renews our *lease*, the right to act. The
-//! body of a duplicate or reordered datagram (one that is not `fresh`) is normally dropped, because
-//! senders repeat whatever matters.
+//! The header is handled first. It is a sign of life, and shows the sender's view. It also carries
+//! an ack, which renews our *lease*, the right to act. The body of a duplicate or reordered
+//! datagram (one that is not `fresh`) is normally dropped, because senders repeat whatever matters.
 
 use std::net::SocketAddr;
 
@@ -114,7 +113,6 @@ impl InView {
 
     fn handle_body(&mut self, contact: &Contact, header: &Head, body: MemberDatagram<'_>, out: &mut Outbox) {
         let from = contact.from;
-        // `planted!` lets a test inject a bug here.
         planted!(HearsayIsContact => if let MemberDatagram::FinalCheckPassed { member } = body
             && let Some(record) = self.facts.contacts.get_mut(&member) {
             record.move_by(self.facts.now, std::time::Duration::MAX);

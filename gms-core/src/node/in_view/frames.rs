@@ -8,8 +8,7 @@
 //! - `Fence` requests a vote to remove a silent member. `Fenced` grants it, `NotYet` defers it, and
 //!   `Heard` says that the member is alive.
 //!
-//! A *view* is the agreed list of members, with one *record* for each. Only a few members vote:
-//! such a voter is the *holder* of a *seat*.
+//! A view has one *record* for each member.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -100,7 +99,7 @@ impl InView {
             }
             FrameBody::Fence { base, base_digest, members } => {
                 let is_base = self.check_base(from, base, base_digest, out);
-                if is_base && self.facts.view.is_holder(&self.facts.me.id) {
+                if is_base && self.facts.view.is_voter(&self.facts.me.id) {
                     self.agreement.removal_votes.handle_vote_request(&self.facts, from, &members, out);
                 }
             }
@@ -198,7 +197,6 @@ impl InView {
                 self.agreement.proposer.handle_promise(from, ballot, accepted);
             }
             FrameBody::Prepare { ballot, change } => {
-                // `planted!` lets a test inject a bug here.
                 planted!(VotesAhead => if change.base > installed {
                     return send_vote(from, reply, Some(FrameBody::Accepted { ballot, base: change.base }), out);
                 });

@@ -1,8 +1,8 @@
 //! Installs decided views, and distributes those that this member's own proposals decide.
 //!
-//! A view is the agreed list of members. It normally arrives as a *change* to the previous view,
-//! its *base*, linked by a digest. A member that finds a gap requests what it lacks. Installing a
-//! view updates every state machine, and a view without this member ends its membership.
+//! A view normally arrives as a *change* to the previous view, its *base*, linked by a digest. A
+//! member that finds a gap requests what it lacks. Installing a view updates every state machine,
+//! and a view without this member ends its membership.
 //!
 //! The hard case is a voter that leaves. If the proposer died, the others might still need its
 //! vote. So leavers get the view only after a majority has confirmed it with `Installed`.
@@ -69,7 +69,6 @@ impl InView {
         }
         if change.removes(&self.facts.me.id) {
             let (view, cause) = (change.makes(), ExclusionCause::of(change, &self.facts.me.id));
-            // `planted!` lets a test inject a bug here.
             planted!(ExcludedGoesOn => return out.event(Event::Excluded { view, cause }));
             self.end = Some(End::Excluded(view, cause));
             return;
@@ -133,7 +132,7 @@ impl InView {
         }
         self.heartbeats.update_recipients(&mut self.facts);
         self.take_over_seats(&old);
-        self.seeds.note_holders(self.facts.now, &self.facts.view);
+        self.seeds.note_voters(self.facts.now, &self.facts.view);
         self.catch_up.handle_view_installed(self.facts.view.id());
         if self.has_joined() {
             let update = ViewChange::between(&old, &self.facts.view, change);
@@ -177,7 +176,7 @@ impl InView {
     /// Adopts the new view's seed list and our own record, our entry in the view.
     ///
     /// A seed is a configured address with one vote, called a seat. The member whose record names
-    /// the seat is its holder, or voter.
+    /// the seat is its voter.
     //= docs/protocol.md#st-4
     fn take_over_seats(&mut self, old: &View) {
         let id = self.facts.me.id;
@@ -186,7 +185,7 @@ impl InView {
         if *me != self.facts.me {
             self.facts.me = me.clone();
         }
-        if self.facts.view.is_holder(&id) {
+        if self.facts.view.is_voter(&id) {
             self.offer = None;
         }
         let is_new_list = self.facts.view.seeds() != old.seeds();
@@ -202,7 +201,7 @@ impl InView {
         if self.facts.view.seeds().len() > old.seeds().len() {
             self.leaving.handle_seed_added(&self.facts);
         }
-        if self.facts.view.holders().flatten().any(|voter| !old.is_holder(&voter.id)) {
+        if self.facts.view.voters_by_seat().flatten().any(|voter| !old.is_voter(&voter.id)) {
             self.last_seated = self.facts.now;
         }
         // In a sparse view, most members have no acks from a future voter yet. Treat it like a

@@ -1,8 +1,8 @@
 //! Routes *notes*: auxiliary messages between members, which may be lost or duplicated.
 //!
-//! Notes carry snapshots of an earlier cluster (*memos*), application requests, and reports about
-//! *roles*: jobs and locks with one owner at a time. When streams are blocked, notes also carry
-//! longer messages in datagrams, split into pieces or acked segments.
+//! Notes carry snapshots of an earlier cluster, application requests, and reports about *roles*:
+//! jobs and locks with one owner at a time. When streams are blocked, notes also carry longer
+//! messages in datagrams, split into pieces or acked segments.
 
 use std::collections::BTreeSet;
 

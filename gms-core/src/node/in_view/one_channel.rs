@@ -1,7 +1,7 @@
 //! Keeps roles (jobs and locks) moving when a member has datagrams but no streams.
 //!
-//! A role has one owner, named in the *view*, the agreed member list. Each member asks for roles in
-//! its *record*, its entry in the view. The voters (`is_holder`) decide views.
+//! A role has one owner, named in the view. Each member asks for roles in its *record*, its entry
+//! in the view. The voters decide views.
 //!
 //! Stream messages normally fall back on datagrams. That fails below protocol version 3
 //! (`Feature::Notes`), and for some very long messages. The member then looks healthy and keeps its
@@ -38,7 +38,7 @@ impl InView {
             // Give the normal delivery time to succeed first.
             && held < self.roles.installed_ago(facts, facts.timing().request_interval())
             && view.has(Feature::FramesInDatagrams)
-            && view.is_holder(&facts.me.id)
+            && view.is_voter(&facts.me.id)
             && view.roles_of(from).next().is_some();
         if needs_help {
             // One by one, so that each has a whole datagram.

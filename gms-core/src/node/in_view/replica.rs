@@ -49,7 +49,7 @@ impl InView {
     /// Notes an offer of our personal seat. An operator's offer of a fixed seat goes first.
     pub(super) fn handle_personal_offer(&mut self) {
         if self.offered_seat().is_none_or(SeedName::is_personal)
-            && !self.facts.view.is_holder(&self.facts.me.id)
+            && !self.facts.view.is_voter(&self.facts.me.id)
         {
             self.offer = self.seeds.personal_seat().map(|seat| (seat.clone(), self.facts.now));
         }
@@ -59,7 +59,7 @@ impl InView {
     //= docs/protocol.md#rp-1
     fn seat_to_name(&self) -> Option<&SeedName> {
         let (view, me) = (&self.facts.view, &self.facts.me);
-        if view.is_holder(&me.id) {
+        if view.is_voter(&me.id) {
             return me.seat.as_ref();
         }
         let is_listed = |seat: &SeedName| view.seeds().seat(seat).is_some();

@@ -1,9 +1,9 @@
-//! Maintains this member's snapshot (*memo*), and exchanges snapshots with other members.
+//! Maintains this member's snapshot, and exchanges snapshots with other members.
 //!
-//! Views (the agreed member lists) live in memory, so a cluster that loses its majority bootstraps
-//! again from nothing. Each process therefore keeps a snapshot of its last view (`heritage`), with
-//! the fencing token and the job schedules. Its *record*, its entry in the new view, has a
-//! [`Summary`] of that. The voters (*holders*) fetch the snapshots, and restore the schedules.
+//! Views live in memory, so a cluster that loses its majority bootstraps again from nothing. Each
+//! process therefore keeps a snapshot of its last view, with the fencing token and the job
+//! schedules. Its *record*, its entry in the new view, has a [`Summary`] of that. The voters fetch
+//! the snapshots, and restore the schedules.
 //!
 //! The hard case is a joiner whose snapshot has a larger token than the new cluster. Tokens must
 //! only grow, so the voters bootstrap once more if the cluster is still in its startup grace
@@ -12,10 +12,10 @@
 use crate::event::ExclusionCause;
 use crate::io::outbox::Outbox;
 use crate::member::MemberId;
-use crate::memo::durable::Storage;
-use crate::memo::{Memo, Summary, TOKEN_HEADROOM};
 use crate::message::NoteBody;
 use crate::model::token::Token;
+use crate::snapshot::durable::Storage;
+use crate::snapshot::{Memo, Summary, TOKEN_HEADROOM};
 
 use super::{End, InView};
 
@@ -26,7 +26,7 @@ impl InView {
         let view = &self.facts.view;
         let vote = if with_vote { self.agreement.acceptor.accepted() } else { None };
         let next = vote.and_then(|vote| Some((view.apply(&vote.change).ok()?, vote.ballot)));
-        self.heritage.next(
+        self.inherited.next(
             &self.facts.me,
             view,
             next.as_ref().map(|(next, ballot)| (next, *ballot)),
@@ -37,10 +37,10 @@ impl InView {
     /// Updates the snapshot state after each view, and once per heartbeat interval.
     pub(super) fn update_snapshots(&mut self) {
         let view = &self.facts.view;
-        self.heritage.follow(view, self.lease().is_some(), self.roles.restorer.is_restoring());
+        self.inherited.follow(view, self.lease().is_some(), self.roles.restorer.is_restoring());
         let is_offered =
             || Summary::of(self.own_requests.record(&self.facts)).is_some_and(|it| it.has_schedules);
-        if self.heritage.is_outdated && view.terms().is_none() && is_offered() {
+        if self.inherited.is_outdated && view.terms().is_none() && is_offered() {
             // This cluster's schedules have replaced those in our snapshot. Below protocol version
             // 3, the view has no schedule settings (`terms`) to record that. Withdraw the snapshot,
             // or the voters could restore it after an upgrade.
@@ -56,10 +56,9 @@ impl InView {
     /// with a stale copy, so it need not hold them up.
     //= docs/protocol.md#sc-9
     fn sync_in_memory(&mut self) {
-        // `planted!` lets a test inject a bug here.
         planted!(WitnessBlocksRuns => return);
         let (me, view) = (&self.facts.me, &self.facts.view);
-        if !me.stores_seeds() && view.has_durable_schedules() && view.is_holder(&me.id) {
+        if !me.stores_seeds() && view.has_durable_schedules() && view.is_voter(&me.id) {
             self.handle_snapshot_stored(view.token());
         }
     }
@@ -71,7 +70,7 @@ impl InView {
     //= docs/protocol.md#st-10
     fn yield_to_larger_token(&mut self) {
         let facts = &self.facts;
-        if facts.now >= facts.startup_grace_ends || !facts.view.is_holder(&facts.me.id) {
+        if facts.now >= facts.startup_grace_ends || !facts.view.is_voter(&facts.me.id) {
             return;
         }
         let known = self.past.token.max(facts.view.token());
@@ -83,13 +82,13 @@ impl InView {
     }
 
     pub(super) fn fetch_snapshots(&mut self, out: &mut Outbox) {
-        self.roles.restorer.fetch(&self.facts, self.heritage.snapshot.as_ref(), out);
+        self.roles.restorer.fetch(&self.facts, self.inherited.snapshot.as_ref(), out);
         self.roles.recheck_snapshots();
     }
 
     pub(super) fn handle_snapshot_request(&self, from: MemberId, out: &mut Outbox) {
-        if self.facts.view.is_holder(&from)
-            && let Some(snapshot) = &self.heritage.snapshot
+        if self.facts.view.is_voter(&from)
+            && let Some(snapshot) = &self.inherited.snapshot
         {
             out.note(from, NoteBody::Memo(snapshot.encode()));
         }

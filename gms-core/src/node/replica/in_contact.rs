@@ -17,10 +17,10 @@ use crate::membership::replicas::report::Wait;
 use crate::membership::replicas::reunion::Reunions;
 use crate::membership::replicas::reunion::offers::Offer;
 use crate::membership::seed_table::Channel;
-use crate::memo::Memo;
 use crate::message::{Datagram, DatagramBody, Frame, FrameBody, Note, NoteBody};
 use crate::node::in_view::InView;
 use crate::node::{Node, Phase};
+use crate::snapshot::Memo;
 use crate::time::Timestamp;
 
 use super::{Replica, other_cluster};

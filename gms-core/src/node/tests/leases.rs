@@ -20,7 +20,7 @@ fn lines<const N: usize>(expected: [(u64, &str); N]) -> Vec<(Timestamp, String)>
 
 #[test]
 //= docs/protocol.md#st-7
-fn a_lone_founder_acts_after_the_rest() {
+fn a_lone_founder_acts_after_the_grace_period() {
     let mut config = Config::new("test");
     config.timing.member_timeout = Some(Duration::from_secs(1));
     let mut node =
@@ -58,13 +58,13 @@ fn a_node_ends_once() {
 #[test]
 //= docs/protocol.md#st-3
 //= docs/protocol.md#st-7
-fn a_lease_needs_an_echo_after_the_rest() {
+fn a_lease_needs_an_ack_after_the_grace_period() {
     let (mut node, view) = member_of_three(2);
     let to_m0 = pick!((_, Output::Send { to, datagram }) if to == addr(0) => datagram.head.number);
     let last = run(&mut node, 1_800).into_iter().filter_map(to_m0).max().expect("it sends heartbeats");
     run(&mut node, 1_900);
     // Sent at 1.8 s, and the rest ends at 2.25 s.
-    node.handle_input(at(1_900), echo_of(&view, 1_900, 2, last));
+    node.handle_input(at(1_900), ack_of(&view, 1_900, 2, last));
     assert_eq!(events(run(&mut node, 2_249)), []);
     let asks = |(when, output): &(Timestamp, Output)| match output {
         Output::Send { to, datagram: Datagram { head, body: DatagramBody::HeartbeatRequest { .. } } } => {
@@ -76,7 +76,7 @@ fn a_lease_needs_an_echo_after_the_rest() {
     let sent: Vec<_> = asked.iter().map(|(when, to, _)| (*when, *to)).collect();
     assert_eq!(sent, [(at(2_250), addr(0)), (at(2_250), addr(1))], "it waits for no heartbeat");
     assert_eq!(node.lease(), None);
-    node.handle_input(at(2_260), echo_of(&view, 2_260, 3, asked[0].2));
+    node.handle_input(at(2_260), ack_of(&view, 2_260, 3, asked[0].2));
     let lease = node.lease().expect("m0 has answered");
     assert_eq!((lease.token, lease.until), (view.token(), at(3_250)));
     let expected = lines([
@@ -96,17 +96,17 @@ fn a_lease_needs_an_echo_after_the_rest() {
 fn a_clock_that_stood_still_ends_the_lease() {
     let (mut node, view) = member_of_three(2);
     let sent = newest_to_m0(&run(&mut node, 2_250));
-    node.handle_input(at(2_260), echo_of(&view, 2_260, 1, sent));
+    node.handle_input(at(2_260), ack_of(&view, 2_260, 1, sent));
     assert!(node.lease().is_some());
     run(&mut node, 2_260);
     let echo = Some(Echo { number: sent, age_us: 60_000_000 });
-    node.handle_input(at(2_290), with_head(echo_of(&view, 2_290, 2, sent), |head| head.echo = echo));
+    node.handle_input(at(2_290), with_head(ack_of(&view, 2_290, 2, sent), |head| head.echo = echo));
     assert_eq!(node.lease(), None);
     let said = run(&mut node, 2_290);
     let sent = newest_to_m0(&said);
     let said: Vec<_> = events(said).into_iter().map(|(_, what)| what).collect();
     assert_eq!(said, ["Paused { lasted: 47.96s }", "isolated", "LeaseEnded { token: Token(1001) }"]);
-    node.handle_input(at(2_291), echo_of(&view, 2_291, 3, sent));
+    node.handle_input(at(2_291), ack_of(&view, 2_291, 3, sent));
     assert!(node.lease().is_some_and(|lease| lease.number == 2), "m0 was asked at once");
 }
 
@@ -117,9 +117,9 @@ fn newest_to_m0(outputs: &[(Timestamp, Output)]) -> u64 {
     sent.map(|datagram| datagram.head.number).max().expect("something was sent")
 }
 
-/// A heartbeat with this number, read at `millis`, by which member 0 shows member 2 that it has got datagram `echo`.
-fn echo_of(view: &View, millis: u64, number: u64, echo: u64) -> Input {
-    let head = Head { echo: ack(echo), ..head(0, 2, view, number) };
+/// A heartbeat with this number, read at `millis`, by which member 0 shows member 2 that it has got datagram `acked`.
+fn ack_of(view: &View, millis: u64, number: u64, acked: u64) -> Input {
+    let head = Head { echo: ack(acked), ..head(0, 2, view, number) };
     let datagram = Datagram { head, body: DatagramBody::Heartbeat { answers: Answers::Nothing } };
     Input::Datagram { from: addr(0), received_at: at(millis), datagram }
 }

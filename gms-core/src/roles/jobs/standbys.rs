@@ -23,7 +23,6 @@ impl<'a> NextJobs<'a> {
     /// Returns the jobs that have a standby after the change, and whose state does not say so yet.
     //= docs/protocol.md#ro-17
     pub(super) fn new_standbys(&self) -> Vec<&'a str> {
-        // `planted!` lets a test inject a bug here.
         planted!(StandbysAreNotedLate => return Vec::new());
         let view = &self.facts.view;
         // A job that is leaving its crontab needs no standby.
@@ -71,7 +70,8 @@ impl<'a> NextJobs<'a> {
     }
 
     fn has_standby(&self, role: &str) -> bool {
-        self.facts.view.has(Feature::Memos) && has_two_hosts(self.hosts.iter().copied(), self.requests, role)
+        self.facts.view.has(Feature::Snapshots)
+            && has_two_hosts(self.hosts.iter().copied(), self.requests, role)
     }
 
     /// Whether members quit the job in this change, and all of them have finished.

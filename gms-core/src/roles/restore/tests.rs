@@ -1,8 +1,8 @@
 use super::*;
-use crate::memo::InheritedSnapshot;
-use crate::memo::durable::Storage;
 use crate::roles::testing::Fixture;
 use crate::roles::{Gap, Outcome, Run, job_rows};
+use crate::snapshot::InheritedSnapshot;
+use crate::snapshot::durable::Storage;
 use crate::testing::*;
 
 fn cluster() -> Fixture {
@@ -42,21 +42,21 @@ fn running(is_durable: bool) -> Fixture {
     test
 }
 
-fn memo(test: &Fixture, n: u8, vote: Option<&Change>) -> Memo {
+fn snapshot(test: &Fixture, n: u8, vote: Option<&Change>) -> Memo {
     let view = &test.facts.view;
     let next = vote.map(|change| view.apply(change).unwrap());
     let vote = next.as_ref().map(|next| (next, Ballot { round: 0, place: 0 }));
     InheritedSnapshot::default().next(view.member(&id(n)).unwrap(), view, vote, true).unwrap()
 }
 
-/// A new cluster whose members have brought these memos.
+/// A new cluster whose members have brought these snapshots.
 fn heir(snapshots: &[(u8, Memo)]) -> Fixture {
     let mut test = cluster();
-    for (n, memo) in snapshots {
-        test.install(test.amended(&id(*n), |member| member.set_extension(Some(&memo.summary()))));
+    for (n, snapshot) in snapshots {
+        test.install(test.amended(&id(*n), |member| member.set_extension(Some(&snapshot.summary()))));
     }
-    for (n, memo) in snapshots {
-        test.tracker.restorer.handle_snapshot(&test.facts, id(*n), &memo.encode());
+    for (n, snapshot) in snapshots {
+        test.tracker.restorer.handle_snapshot(&test.facts, id(*n), &snapshot.encode());
     }
     test
 }
@@ -76,7 +76,7 @@ fn open_slot(snapshots: &[(u8, Memo)]) -> Option<u64> {
 //= docs/protocol.md#sc-8
 fn a_majority_goes_on_from_the_newest_vote() {
     let old = running(false);
-    let snapshots = [(0, memo(&old, 0, None)), (1, memo(&old, 1, Some(&start(&old, 20))))];
+    let snapshots = [(0, snapshot(&old, 0, None)), (1, snapshot(&old, 1, Some(&start(&old, 20))))];
     assert_eq!(open_slot(&snapshots), Some(20));
     let mut new = heir(&snapshots);
     assert!(new.facts.view.is_restoring_schedules());
@@ -89,8 +89,8 @@ fn a_majority_goes_on_from_the_newest_vote() {
 
 #[test]
 #[cfg(feature = "runtime")]
-fn a_memo_from_before_a_downgrade_locks_no_older_member_out() {
-    let mut stored = memo(&running(true), 0, None).for_disk(&member(0));
+fn a_snapshot_from_before_a_downgrade_locks_no_older_member_out() {
+    let mut stored = snapshot(&running(true), 0, None).for_disk(&member(0));
     assert!(heir(&[(0, stored.clone())]).facts.view.wire_floor() > WireVersion::COMMON);
     stored.distrust();
     assert_eq!(heir(&[(0, stored)]).facts.view.wire_floor(), WireVersion::COMMON);
@@ -98,7 +98,7 @@ fn a_memo_from_before_a_downgrade_locks_no_older_member_out() {
 
 #[test]
 //= docs/protocol.md#sc-8
-fn founders_without_a_memo_wait_for_a_missing_seed_while_they_rest() {
+fn founders_without_a_snapshot_wait_for_a_missing_seed_in_the_grace_period() {
     let mut new = cluster();
     new.facts.startup_grace_ends = new.facts.now + new.facts.timing().removal_silence();
     assert!(!new.tracker.restorer.awaits_snapshots(&new.facts), "all seeds are there");
@@ -118,8 +118,8 @@ fn no_order_returns_after_a_rollback() {
     let job = JobChange { role: "job".into(), state: Some((Class::Schedule, mark)) };
     old.install(Change { roles: old.facts.view.job_rows(&[job]), ..old.empty() });
     for rolled_back in 1..=3 {
-        let mut snapshots = [0, 1, 2].map(|n| (n, memo(&old, n, None).for_disk(&member(0))));
-        snapshots[..rolled_back].iter_mut().for_each(|(_, memo)| memo.distrust());
+        let mut snapshots = [0, 1, 2].map(|n| (n, snapshot(&old, n, None).for_disk(&member(0))));
+        snapshots[..rolled_back].iter_mut().for_each(|(_, snapshot)| snapshot.distrust());
         let it = restored(&heir(&snapshots)).unwrap();
         // One seed alone can't have run the job.
         let expected = if rolled_back == 1 { (Some(11), Some(12), false) } else { (None, None, true) };
@@ -136,15 +136,15 @@ fn the_largest_token_takes_no_run_back() {
     let (mut ahead, mut further) = (running(false), running(false));
     further.install(start(&further, 20));
     (0..3).for_each(|_| ahead.install(ahead.empty()));
-    assert_eq!(open_slot(&[(0, memo(&ahead, 0, None)), (1, memo(&further, 1, None))]), Some(20));
+    assert_eq!(open_slot(&[(0, snapshot(&ahead, 0, None)), (1, snapshot(&further, 1, None))]), Some(20));
 }
 
 #[test]
 //= docs/protocol.md#sc-8
 fn a_minority_keeps_the_counts_and_reports_the_gap() {
     let old = running(false);
-    let of_another_seat = (1, memo(&old, 2, None));
-    let progress = restored(&heir(&[(0, memo(&old, 0, None)), of_another_seat])).unwrap();
+    let of_another_seat = (1, snapshot(&old, 2, None));
+    let progress = restored(&heir(&[(0, snapshot(&old, 0, None)), of_another_seat])).unwrap();
     assert_eq!((progress.gap, progress.through_ms()), (Some(Gap { from_ms: 20, until_ms: 100 }), 100));
     assert_eq!((progress.finished, progress.interrupted), (10, 1));
     assert_eq!(progress.last_result().unwrap().1, Outcome::Interrupted);
@@ -152,7 +152,7 @@ fn a_minority_keeps_the_counts_and_reports_the_gap() {
 
 #[test]
 fn schedules_wait_a_while_for_a_seed_that_may_make_a_majority() {
-    let mut new = heir(&[(0, memo(&running(false), 0, None))]);
+    let mut new = heir(&[(0, snapshot(&running(false), 0, None))]);
     new.install(Change { left: vec![id(2)], ..new.empty() });
     let wait = (new.facts.timing().member_timeout * WAIT).as_millis() as u64;
     new.hear(wait - 1, None);
@@ -163,14 +163,14 @@ fn schedules_wait_a_while_for_a_seed_that_may_make_a_majority() {
 
 #[test]
 //= docs/protocol.md#sc-9
-fn disks_count_only_while_the_newest_memo_is_durable() {
-    let on_disk = |test: &Fixture, n| (n, memo(test, n, None).for_disk(&member(0)));
+fn disks_count_only_while_the_newest_snapshot_is_durable() {
+    let on_disk = |test: &Fixture, n| (n, snapshot(test, n, None).for_disk(&member(0)));
     let mut old = running(true);
     let durable = [on_disk(&old, 0), on_disk(&old, 1)];
     assert_eq!(open_slot(&durable), Some(10));
     [1, 2].into_iter().for_each(|n| store(&mut old, n, false));
     assert_eq!(open_slot(&[durable[0].clone(), on_disk(&old, 1)]), None);
-    assert_eq!(open_slot(&[durable[0].clone(), (1, memo(&old, 1, None))]), None);
+    assert_eq!(open_slot(&[durable[0].clone(), (1, snapshot(&old, 1, None))]), None);
 }
 
 #[test]

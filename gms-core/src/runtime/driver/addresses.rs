@@ -232,7 +232,7 @@ impl Driver {
         self.engine.note_seat();
     }
 
-    /// Whether the member reaches a majority. `Resting` is a new cluster's startup grace period.
+    /// Whether the member reaches a majority.
     pub(super) fn is_in_contact(&self) -> bool {
         matches!(self.engine.node().state(), State::Member | State::Resting)
     }
@@ -314,8 +314,8 @@ impl Driver {
             return names.to_vec();
         };
         let cares = view.len() <= SMALL_VIEW || now.since(self.addresses.since) < NEW_FOR;
-        // A seat's holder is the member that casts its vote. Without one, that seed is missing.
-        let vacant = names.iter().zip(view.holders()).filter(|(_, holder)| cares && holder.is_none());
+        // The seed of a vacant seat is missing.
+        let vacant = names.iter().zip(view.voters_by_seat()).filter(|(_, voter)| cares && voter.is_none());
         vacant.map(|(name, _)| name.clone()).collect()
     }
 

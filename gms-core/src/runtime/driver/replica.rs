@@ -211,9 +211,9 @@ impl Driver {
         match &mut event {
             Event::Reunited(_) => self.shared.counters.reunions.add_one(),
             Event::QuorumLost(report) | Event::QuorumRegained(report) => {
-                report.unreachable.iter_mut().for_each(|seat| self.name_holder(seat));
+                report.unreachable.iter_mut().for_each(|seat| self.name_voter(seat));
             }
-            Event::ClockDiffers { seed, .. } | Event::SeedMisfit { seed, .. } => self.name_holder(seed),
+            Event::ClockDiffers { seed, .. } | Event::SeedMisfit { seed, .. } => self.name_voter(seed),
             Event::Waiting { seeds, refusal } => {
                 if let Some(search) = self.search(seeds)
                     && let Some(replica) = &mut self.replica
@@ -265,19 +265,19 @@ impl Driver {
         self.announce(now, Event::ViewInstalled(Arc::new(change)));
     }
 
-    pub(super) fn name_holders_in(&self, warnings: &mut [Warning]) {
+    pub(super) fn name_voters_in(&self, warnings: &mut [Warning]) {
         use Warning::{SchedulesNotStored, SchedulesWait, SeedsLag};
         for warning in warnings {
             if let SchedulesWait(seats) | SchedulesNotStored(seats) | SeedsLag(seats) = warning {
-                seats.iter_mut().for_each(|seat| self.name_holder(seat));
+                seats.iter_mut().for_each(|seat| self.name_voter(seat));
             }
         }
     }
 
-    fn name_holder(&self, seat: &mut SeedName) {
+    fn name_voter(&self, seat: &mut SeedName) {
         let node = self.engine.node();
-        let holder = node.view().and_then(|view| view.holders().nth(view.seeds().seat(seat)?)?);
-        let name = holder.map(|it| it.name.clone()).or_else(|| Some(node.address_of_seat(seat)?.to_string()));
+        let voter = node.view().and_then(|view| view.voters_by_seat().nth(view.seeds().seat(seat)?)?);
+        let name = voter.map(|it| it.name.clone()).or_else(|| Some(node.address_of_seat(seat)?.to_string()));
         *seat = seat.shown(name.as_deref());
     }
 }

@@ -4,8 +4,7 @@
 //! or by another program (a client). Each has a [`Listener`], which is notified when a *turn* (one
 //! term of ownership) starts or ends. An *order* is an operator's command for a scheduled job.
 //!
-//! A *role* is a job or lock with one owner at a time. A client renews many claims at once in a
-//! *session*. The *view* is the cluster's agreed state, including the owners of roles.
+//! A *role* is a job or lock with one owner at a time. A client renews many claims at once in a *session*.
 
 use std::sync::Arc;
 
@@ -59,7 +58,7 @@ impl Driver {
             Request::Warnings(reply) => {
                 let mut warnings = self.warnings.list(now, &self.engine.node().status(now));
                 warnings.extend(self.engine.warnings(now));
-                self.name_holders_in(&mut warnings);
+                self.name_voters_in(&mut warnings);
                 reply.send(warnings);
             }
             Request::Command { member, command, reply } => {

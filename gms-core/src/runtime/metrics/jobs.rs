@@ -1,7 +1,7 @@
 //! The metrics of each job. Their label is `role`, because Prometheus sets `job` itself.
 //!
-//! They come from the view, the cluster's replicated state. A *gap* is a period for which a
-//! restarted cluster can't tell whether scheduled runs took place.
+//! They come from the view. A *gap* is a period for which a restarted cluster can't tell whether
+//! scheduled runs took place.
 //!
 //! A job runs on one member at a time, its *owner*. The *candidates* are those that offer to run
 //! it. A *notice* reports a failed run, a missed run or a gap.
@@ -22,9 +22,9 @@ impl List {
         let is_mine = |job: &JobStatus<'_>| job.owner.is_some_and(|owner| owner.id == status.me.id);
         let mut jobs = Vec::new();
         if let Some(view) = view {
-            // To limit the time series of a large cluster, only its voters (`is_holder`) export
-            // every job. Other members export the jobs that they own.
-            let exports_all = view.len() <= CONTACTS_VIEW_MAX || view.is_holder(&status.me.id);
+            // To limit the time series of a large cluster, only its voters export every job. Other
+            // members export the jobs that they own.
+            let exports_all = view.len() <= CONTACTS_VIEW_MAX || view.is_voter(&status.me.id);
             let labelled = |name: String| (view.group_of(&name).unwrap_or(&name).to_owned(), view.job(&name));
             jobs.extend(
                 view.job_names().into_iter().map(labelled).filter(|(_, job)| exports_all || is_mine(job)),

@@ -58,11 +58,11 @@ impl LastAddresses {
     pub(in crate::runtime) fn set_voters(&mut self, view: &View, own: SocketAddr) -> bool {
         let before = self.clone();
         self.0.retain(|name, _| !name.is_personal() || view.seeds().seat(name).is_some());
-        for (seat, holder) in view.seeds().names().iter().zip(view.holders()) {
+        for (seat, voter) in view.seeds().names().iter().zip(view.voters_by_seat()) {
             if seat.is_personal()
-                && let Some(holder) = holder
+                && let Some(voter) = voter
             {
-                self.0.insert(seat.clone(), (holder.endpoint.addr, holder.endpoint.addr == own));
+                self.0.insert(seat.clone(), (voter.endpoint.addr, voter.endpoint.addr == own));
             }
         }
         *self != before

@@ -11,8 +11,8 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-use crate::memo::Memo;
 use crate::runtime::durable;
+use crate::snapshot::Memo;
 
 const NAMES: [&str; 2] = ["memo.a", "memo.b"];
 /// Starts each file. The format, a serial number, the snapshot's length, a checksum and the

@@ -22,7 +22,7 @@ async fn start(network: &MemoryNetwork, n: u8, builder: Builder) -> Gms {
 async fn until_voters(gms: &Gms, names: &[&str]) {
     let has_them = |view: &View| {
         view.seats() == names.len()
-            && view.holders().all(|it| it.is_some_and(|it| names.contains(&&*it.name)))
+            && view.voters_by_seat().all(|it| it.is_some_and(|it| names.contains(&&*it.name)))
     };
     soon(gms.watch_view().wait_for(|view| view.as_deref().is_some_and(has_them))).await.unwrap();
 }

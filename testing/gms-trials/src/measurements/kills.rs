@@ -2,8 +2,8 @@
 //! once.
 //!
 //! Each sample starts a new cluster and sends SIGKILL to random victims. The time runs until every
-//! survivor has a *view* (agreed member list) without them. With `--baseline`, two builds get the
-//! same victims and timing, in alternating order.
+//! survivor has a view without them. With `--baseline`, two builds get the same victims and timing,
+//! in alternating order.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -2,9 +2,9 @@
 //! they notice the kill as soon as a cluster with fixed seeds does.
 //!
 //! Two clusters of `gms run` stand side by side, and lose a voter in turn. The times come from the
-//! survivors' events about each *view* (agreed member list). Those events don't name the voters. So
-//! the benchmark asks the coordinator until it has three again, and takes its view of that moment.
-//! That view may be later than the promotion, but never earlier. A *place* is a member's index.
+//! survivors' events about each view. Those events don't name the voters. So the benchmark asks the
+//! coordinator until it has three again, and takes its view of that moment. That view may be later
+//! than the promotion, but never earlier. A *place* is a member's index.
 
 use std::fs::File;
 use std::path::PathBuf;
@@ -184,14 +184,13 @@ impl Side {
     /// with the coordinator first, and the token of its view.
     fn until_voters(&mut self, at: usize, victim: Option<usize>) -> Result<(Vec<usize>, u64), Failure> {
         let size = self.members.len();
-        let holder = |seat: &Value| {
+        let voter = |seat: &Value| {
             (0..size)
                 .find(|it| seat["reachable"] == true && seat["member"] == name(*it) && Some(*it) != victim)
         };
         self.cluster.wait_for("no full list of voters", SELDOM * 2, |cluster| {
             let seats = cluster.json(at, "seeds")["seeds"].take();
-            let voters: Option<Vec<usize>> =
-                seats.as_array().and_then(|all| all.iter().map(holder).collect());
+            let voters: Option<Vec<usize>> = seats.as_array().and_then(|all| all.iter().map(voter).collect());
             let Some(mut voters) = voters.filter(|all| all.len() == VOTERS) else { return Ok(None) };
             let view = cluster.json(at, "view");
             voters.sort_by_key(|place| view["coordinator"] != name(*place));

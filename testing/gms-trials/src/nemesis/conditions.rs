@@ -4,7 +4,7 @@
 //! and a majority of the *seeds* (voters) are running and can all reach each other. If a separate
 //! *client* process does the work, that must also reach such a member. A *place* is a host's index.
 
-use super::replicas::Holders;
+use super::replicas::VoterPlaces;
 use super::{Fault, Workload};
 use crate::harness::Hit;
 
@@ -23,7 +23,7 @@ pub(super) struct Conditions<'a> {
 
 #[derive(Debug)]
 pub(super) struct VoterList {
-    pub(super) places: Holders,
+    pub(super) places: VoterPlaces,
     /// How many of the faults had begun by its end.
     pub(super) faults: usize,
 }
@@ -85,7 +85,7 @@ impl Conditions<'_> {
         })
     }
 
-    fn is_with_majority(&self, place: usize, list: &Holders) -> bool {
+    fn is_with_majority(&self, place: usize, list: &VoterPlaces) -> bool {
         let seeds = Vec::from_iter(list.iter().flatten().copied());
         // Try each majority of the voters, as a bit mask.
         let mut majorities =

@@ -16,7 +16,7 @@
 use std::ops::Range;
 
 use super::conditions::{Conditions, VoterList};
-use super::replicas::{Holders, LAG, is_lost};
+use super::replicas::{LAG, VoterPlaces, is_lost};
 use super::report::{CLIENTS, Check, DEATHS, INTACT, RECOVERING, Report, Verdict};
 use super::stalls::STALLED;
 use super::{Claim, Fault, HOSTS, PathFault, SEEDS, Workload};
@@ -49,7 +49,7 @@ pub(super) struct Record {
     /// How many seeds there were at the start.
     pub(super) seeds: usize,
     /// Each list of voters that replicas have had, and when it was first seen. Empty with fixed seeds.
-    pub(super) voters: Vec<(u64, Holders)>,
+    pub(super) voters: Vec<(u64, VoterPlaces)>,
     pub(super) trusts_dns: bool,
     pub(super) workload: Option<Workload>,
     pub(super) phases: Vec<Phase>,
@@ -134,14 +134,14 @@ impl Record {
             lists.extend(self.voters_in(phase).cloned().map(|places| VoterList { places, faults }));
         }
         if self.voters.is_empty() {
-            let fixed = seeds.map(|count| (0..count).map(Some).collect::<Holders>());
+            let fixed = seeds.map(|count| (0..count).map(Some).collect::<VoterPlaces>());
             lists.extend(fixed.map(|places| VoterList { places, faults: faults.len() }));
         }
         Conditions { faults, lists, workload: self.workload }
     }
 
     /// The lists that replicas had during a phase.
-    fn voters_in(&self, phase: usize) -> impl Iterator<Item = &Holders> {
+    fn voters_in(&self, phase: usize) -> impl Iterator<Item = &VoterPlaces> {
         let start = self.phases[phase].change.start;
         let end = self.phases.get(phase + 1).map_or(u64::MAX, |next| next.change.start);
         // The first replica stores a list a moment before the others can vote with it.

@@ -18,10 +18,10 @@ use crate::harness::{Cluster, Failure, name, now};
 pub(super) const LAG: Duration = Duration::from_secs(1);
 
 /// The place that holds each seat of a list. `None` marks a seat whose replica is permanently gone.
-pub(super) type Holders = Vec<Option<usize>>;
+pub(super) type VoterPlaces = Vec<Option<usize>>;
 
 /// Whether a list can never have a majority again.
-pub(super) fn is_lost(list: &Holders) -> bool {
+pub(super) fn is_lost(list: &VoterPlaces) -> bool {
     list.iter().flatten().count() <= list.len() / 2
 }
 
@@ -47,8 +47,8 @@ pub(super) struct Replicas {
     pub(super) split: Option<Split>,
     disks: Vec<Disk>,
     seats: Vec<String>,
-    pub(super) holders: Holders,
-    /// When `holders` last changed.
+    pub(super) voters: VoterPlaces,
+    /// When `voters` last changed.
     pub(super) since: u64,
 }
 
@@ -102,17 +102,17 @@ impl Replicas {
             std::array::from_fn(|place| cluster.text_of(&format!("{}/{file}", self.directory(place))))
         };
         let (lists, own_seats) = (files("seeds"), files("seat"));
-        let holder = |seat: &String| own_seats.iter().position(|text| text.contains(seat));
+        let voter = |seat: &String| own_seats.iter().position(|text| text.contains(seat));
         let (_, newest) = lists.iter().filter_map(|text| parse(text)).max().unwrap_or_default();
         // A founder first spreads a list in which nobody sits. If that counted, a needless founding
         // would excuse its own outage.
-        if newest.iter().any(|seat| holder(seat).is_some()) {
+        if newest.iter().any(|seat| voter(seat).is_some()) {
             self.seats = newest;
         }
-        let holders: Holders = self.seats.iter().map(holder).collect();
-        let has_changed = holders != self.holders;
+        let voters: VoterPlaces = self.seats.iter().map(voter).collect();
+        let has_changed = voters != self.voters;
         if has_changed {
-            (self.holders, self.since) = (holders, now());
+            (self.voters, self.since) = (voters, now());
         }
         has_changed
     }

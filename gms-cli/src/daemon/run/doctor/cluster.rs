@@ -45,7 +45,7 @@ pub(super) fn seat(seed: &Seed, view: &View, running: Option<&Running<'_>>) -> O
     let mut seats = view.seeds().names().iter().zip(view.holders());
     Some(match seats.find(|(name, _)| name.as_str() == seed.name)?.1 {
         None => Seat::Vacant,
-        Some(holder) if running.is_some_and(|member| member.hears(&holder.name)) => Seat::HeldAndReachesUs,
+        Some(voter) if running.is_some_and(|member| member.hears(&voter.name)) => Seat::HeldAndReachesUs,
         Some(_) => Seat::Held,
     })
 }
@@ -74,8 +74,8 @@ pub(super) fn judge(
     }
     for seed in seeds.iter().filter(|seed| seed.is_here) {
         let holds = |member: &&Member| member.seat.as_ref().is_some_and(|seat| seat.as_str() == seed.name);
-        if let Some(holder) = view.holders().flatten().find(holds).filter(is_another) {
-            let what = format!("{} is held by {:?} at {}", seed.name, holder.name, holder.endpoint.addr);
+        if let Some(voter) = view.holders().flatten().find(holds).filter(is_another) {
+            let what = format!("{} is held by {:?} at {}", seed.name, voter.name, voter.endpoint.addr);
             let next = "stop that member, or correct --seat or what the seed's name resolves to";
             findings.push(Finding::new(Grade::Problem, "seat", what, next));
         }

@@ -285,10 +285,10 @@ fn a_removal_waits_until_all_have_answered() {
     let mut test = after_a_proved_death();
     let wait =
         |test: &Fixture| test.health.proof_expected_until(test).map(|at| at.since(test.now).as_millis());
-    [1, 3, 5].into_iter().for_each(|n| test.echoes(n));
+    [1, 3, 5].into_iter().for_each(|n| test.acks(n));
     assert_eq!(wait(&test), Some(10));
     test.finds_nobody_at(4);
     assert_eq!(wait(&test), Some(40));
-    test.echoes(4);
+    test.acks(4);
     assert_eq!(wait(&test), None);
 }

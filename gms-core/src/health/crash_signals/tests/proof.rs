@@ -56,7 +56,7 @@ fn wire_version_one_carries_no_proof() {
 
 #[test]
 fn proof_after_the_refusal_is_reported_too() {
-    let mut test = resting(5, 2);
+    let mut test = idle(5, 2);
     test.finds_nobody_at(3);
     test.probe_brings(ProbeOutcome::Refused);
     test.settle();
@@ -66,7 +66,7 @@ fn proof_after_the_refusal_is_reported_too() {
 
 #[test]
 fn proof_survives_recent_probes_and_quick_restarts() {
-    let mut test = resting(5, 2);
+    let mut test = idle(5, 2);
     test.finds_nobody_at(3);
     test.probe_brings(ProbeOutcome::Ok);
     test.watch_ends(WatchReport::proved());
@@ -86,7 +86,7 @@ fn an_answer_refutes_the_proof() {
 
 #[test]
 fn proof_after_a_slow_stop_is_reported() {
-    let mut test = resting(5, 2);
+    let mut test = idle(5, 2);
     test.finds_nobody_at(3);
     test.probe_brings(ProbeOutcome::TimedOut);
     test.pass(900, &[0, 1, 4]);

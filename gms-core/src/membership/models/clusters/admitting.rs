@@ -36,11 +36,11 @@ impl World {
             return false;
         }
         let mut change = Change::empty(&member.view, me);
-        // Another process answers there, so the former holder is dead.
-        change.left.extend(member.view.by_name(&newcomer.name).map(|holder| holder.id));
+        // Another process answers there, so the former voter is dead.
+        change.left.extend(member.view.by_name(&newcomer.name).map(|former| former.id));
         change.joined.push(newcomer);
         let place =
-            member.view.office_place(&me).and_then(|place| u32::try_from(place).ok()).expect("a holder");
+            member.view.succession_rank(&me).and_then(|place| u32::try_from(place).ok()).expect("a voter");
         let is_untouched = member.acceptor.promised().is_none();
         let (ballot, found) = if place == 0 && is_untouched {
             (ROUND_ZERO, None)
@@ -53,8 +53,7 @@ impl World {
         self.vote(who, who) && (setting.joins == Joins::Late || self.vote(who, voter) && self.decide(who))
     }
 
-    /// Whether `who` is the first voter in the coordinator succession (`office`) that is in contact
-    /// with a majority.
+    /// Whether `who` is the first voter in the coordinator succession that is in contact with a majority.
     fn coordinates(&self, who: usize) -> bool {
         let now = at(self.tick);
         let is_able = |voter: &Member| {
@@ -70,7 +69,7 @@ impl World {
     fn votes_on(&self, who: usize, voter: usize) -> bool {
         let Some(base) = self.processes[who].view() else { return false };
         let Some(held) = self.processes[voter].view() else { return false };
-        base.digest() == held.digest() && held.is_holder(&self.processes[voter].me.id)
+        base.digest() == held.digest() && held.is_voter(&self.processes[voter].me.id)
     }
 
     /// `who` and `voter` promise the next ballot of `who`. Returns it, and the change that one of

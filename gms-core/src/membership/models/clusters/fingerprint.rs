@@ -82,7 +82,7 @@ impl StateHasher<'_> {
         let (view, grace_ends) = (&member.view, member.startup_grace_ends);
         let cluster = intern(&mut self.clusters, view.cluster());
         let isolated_for = member.isolation(self.now, id).lasted(self.now).min(view.timing().member_timeout);
-        let voters = view.holders().zip(&self.world.processes);
+        let voters = view.voters_by_seat().zip(&self.world.processes);
         let still_running: Vec<_> =
             voters.map(|(voter, process)| voter.map(|it| it.id == process.me.id)).collect();
         let contact_left = self.ticks_until(member.heard_until(id, Timestamp::ZERO));
@@ -114,7 +114,7 @@ impl StateHasher<'_> {
     fn live_acks(&mut self, member: &MemberState) -> BTreeSet<LiveAck> {
         let view = &member.view;
         let mut acks = BTreeSet::new();
-        for record in view.holders().flatten().filter_map(|voter| member.contacts.get(&voter.id)) {
+        for record in view.voters_by_seat().flatten().filter_map(|voter| member.contacts.get(&voter.id)) {
             // Each ack shows its sender's view and accepted change. Only this filter gets to see them all.
             let mut all_shown = Vec::new();
             record.acked(|shown| {

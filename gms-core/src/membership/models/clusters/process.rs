@@ -57,7 +57,8 @@ impl MemberState {
 
     /// Whether `me` may act, as `health/quorum_state.rs` has it.
     pub(super) fn may_act(&self, now: Timestamp, me: &MemberId, flaw: Flaw) -> bool {
-        let since = if flaw == Flaw::OldEchoesEndRest { Timestamp::ZERO } else { self.startup_grace_ends };
+        let since =
+            if flaw == Flaw::OldAcksEndGracePeriod { Timestamp::ZERO } else { self.startup_grace_ends };
         now >= self.startup_grace_ends && self.heard_until(me, since) > now
     }
 

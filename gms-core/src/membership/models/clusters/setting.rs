@@ -20,7 +20,7 @@ pub(super) enum Flaw {
     /// A process that gives its view up forgets that others may still act.
     ForgetsLeases,
     /// Acks of datagrams sent during a new cluster's startup grace period count towards a lease.
-    OldEchoesEndRest,
+    OldAcksEndGracePeriod,
     /// A member never gives its view up.
     NeverLetsGo,
 }

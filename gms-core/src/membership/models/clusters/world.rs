@@ -1,8 +1,8 @@
 //! The state and transitions of the model of successive clusters: all processes and their actions.
 //!
 //! One process runs at each seed address (a "seat", worth one vote). It "serves" a cluster as a
-//! member, or is "free". A member may "act" while it has a lease, which rests on acks ("echoes")
-//! from a majority. Each transition returns whether it was possible.
+//! member, or is "free". A member may "act" while it has a lease, which rests on acks from a
+//! majority. Each transition returns whether it was possible.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -100,8 +100,8 @@ impl World {
         world.began = world.tick;
         let all = 0..world.processes.len();
         for (who, by) in all.clone().flat_map(|who| all.clone().map(move |by| (who, by))) {
-            if world.may_echo(who, by) {
-                world.echo(who, by);
+            if world.may_ack(who, by) {
+                world.ack(who, by);
             }
         }
         world.settle(setting);
@@ -138,7 +138,7 @@ impl World {
     }
 
     /// Whether both serve one cluster and have each other in their views.
-    pub(super) fn may_echo(&self, who: usize, by: usize) -> bool {
+    pub(super) fn may_ack(&self, who: usize, by: usize) -> bool {
         let (asking, answering) = (&self.processes[who], &self.processes[by]);
         if who == by {
             return false;
@@ -150,8 +150,8 @@ impl World {
         })
     }
 
-    /// `by` echoes what `who` sends now.
-    pub(super) fn echo(&mut self, who: usize, by: usize) -> bool {
+    /// `by` acks what `who` sends now.
+    pub(super) fn ack(&mut self, who: usize, by: usize) -> bool {
         let now = at(self.tick);
         let mut answering = Process::clone(&self.processes[by]);
         let asking = Arc::make_mut(&mut self.processes[who]);
@@ -223,7 +223,7 @@ impl World {
             }
         }
         let Some(first) = first else { return false };
-        let (view, startup_grace_ends) = (Arc::new(first.view), at(self.tick) + first.rest);
+        let (view, startup_grace_ends) = (Arc::new(first.view), at(self.tick) + first.grace_period);
         for other in view.records().filter(|other| other.id != process.me.id) {
             self.invite(other.id, &view, startup_grace_ends);
         }

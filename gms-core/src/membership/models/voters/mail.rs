@@ -1,7 +1,7 @@
 //! The network of the Paxos model: the messages in flight, and which can still have an effect.
 //!
 //! `Promise` is the request of phase 1, and `Prepare` that of phase 2. A message's `base` is the
-//! view (the numbered member list) whose successor is being decided.
+//! view whose successor is being decided.
 
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};

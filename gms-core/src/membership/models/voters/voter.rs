@@ -1,7 +1,7 @@
 //! One member in the Paxos model: how it votes, proposes and installs decided views.
 //!
-//! A view is a numbered member list. A leaving member may stop only after a majority has installed
-//! the view without it. The proposer tracks that in `departures`.
+//! A leaving member may stop only after a majority has installed the view without it. The proposer
+//! tracks that in `departures`.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};

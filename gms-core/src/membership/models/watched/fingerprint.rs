@@ -25,9 +25,10 @@ impl World {
 
     fn hash_peer(&self, setting: &Setting, who: usize) -> u64 {
         let peer = &self.peers[who];
-        let paxos = (peer.view, peer.acceptor.accepted().is_some(), setting.is_holder(who, peer.view));
+        let paxos = (peer.view, peer.acceptor.accepted().is_some(), setting.is_voter(who, peer.view));
         let may_vote_in = peer.grants_from.saturating_sub(self.tick);
-        let removal_votes = (may_vote_in, peer.fences.oldest_grant().is_some(), peer.fences.is_empty());
+        let removal_votes =
+            (may_vote_in, peer.removal_votes.oldest_grant().is_some(), peer.removal_votes.is_empty());
         let record = self.peers[setting.victim].contacts.get(&id(numbered(who)));
         let ack_age = |shown: Shown| {
             let sent = record.and_then(|it| it.acked(|other| other == shown));
@@ -51,7 +52,7 @@ impl World {
             let received = next_ack.map(|ack| Duration::from_micros(u64::from(ack.age_us)));
             let acked = record.newest_acked().map(|time| now.since(time));
             let ages = [Some(record.silence(now)), received, acked];
-            let is_withheld = next_ack.is_some() && peer.fences.withholds_ack(&victim);
+            let is_withheld = next_ack.is_some() && peer.removal_votes.withholds_ack(&victim);
             (ages.map(|age| capped_ticks(age, setting.removal_ticks)), record.newest_view().0, is_withheld)
         });
         Some(digest_of(&(heartbeat_age, setting.skips_deaf.then_some(deafness), grounds_for_vote)))

@@ -10,17 +10,17 @@ use crate::testing::*;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Flaw {
     None,
-    /// A voter does not record its acks, so it grants a fence without waiting for them to expire.
-    EchoUnnoted,
+    /// A voter does not record its acks, so it grants a removal vote without waiting for them to expire.
+    AckNotRecorded,
     /// A voter acks a deaf victim, and assumes that those acks are lost.
     DeafStaysDeaf,
-    /// A member that granted a fence goes on echoing.
-    EchoAfterGrant,
+    /// A member that granted a removal vote goes on acking.
+    AckAfterGrant,
     /// One grant counts as everybody's.
     OneGrant,
-    /// A member grants fences as soon as it holds a seat.
-    NewHolderGrants,
-    /// A victim that has accepted its own expulsion goes on counting echoes in its view.
+    /// A member grants removal votes as soon as it holds a seat.
+    NewVoterGrants,
+    /// A victim that has accepted its own expulsion goes on counting acks in its view.
     ExpelledCounts,
     /// The victim does not see that others have another view, or accepted another change.
     BlindTally,
@@ -43,7 +43,7 @@ pub(crate) struct Setting {
     pub(crate) lease_ticks: u64,
     /// The silence R after which a voter grants a removal vote.
     pub(crate) removal_ticks: u64,
-    /// Whether fences are asked for.
+    /// Whether removal votes are asked for.
     pub(crate) asks: bool,
     /// Whether voters stop acking a deaf victim. Older releases do not.
     pub(crate) skips_deaf: bool,
@@ -99,10 +99,10 @@ impl Setting {
     /// One more view, in which the dead member `old` has left its seat to `new`.
     #[must_use]
     pub(crate) fn then_seat_passes(self, old: u8, new: u8) -> Self {
-        let holder = Member { seat: Some(seed(old)), version: 1, ..member(new) };
+        let voter = Member { seat: Some(seed(old)), version: 1, ..member(new) };
         let mut setting = self.then(|change| {
             change.left.push(id(old));
-            change.updated.push(holder.into());
+            change.updated.push(voter.into());
         });
         setting.dies = Some(usize::from(old));
         setting
@@ -113,8 +113,8 @@ impl Setting {
     }
 
     /// Whether `who` holds a seat in view `number`.
-    pub(super) fn is_holder(&self, who: usize, number: usize) -> bool {
-        self.views[number].is_holder(&id(numbered(who)))
+    pub(super) fn is_voter(&self, who: usize, number: usize) -> bool {
+        self.views[number].is_voter(&id(numbered(who)))
     }
 
     pub(crate) fn others(&self) -> impl Iterator<Item = usize> {

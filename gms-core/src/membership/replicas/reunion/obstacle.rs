@@ -108,7 +108,6 @@ fn settings_fit(older: &View, younger: &View) -> bool {
 //= docs/protocol.md#rp-22
 pub(super) fn between(older: &View, younger: &View) -> Option<Obstacle> {
     let is_shared = |digest| {
-        // `planted!` lets a test inject a bug here.
         planted!(StrangersReunite => return true);
         [older, younger].iter().all(|view| most_voters(view, |it| it.lineage().join_digest == Some(digest)))
     };

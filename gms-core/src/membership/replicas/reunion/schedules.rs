@@ -30,7 +30,7 @@ pub(super) struct Schedules {
 
 /// Returns the scheduled jobs that a member of `view` wants. Others may come from a stale directory.
 pub(super) fn wanted_in(view: &View) -> impl Iterator<Item = (&str, &RoleMark)> {
-    let roles = if view.has(Feature::Memos) { view.scheduled_roles() } else { BTreeSet::new() };
+    let roles = if view.has(Feature::Snapshots) { view.scheduled_roles() } else { BTreeSet::new() };
     roles.into_iter().filter_map(|role| Some((role, view.job_state(role)?)))
 }
 
@@ -44,7 +44,7 @@ impl Schedules {
     ) -> Vec<JobChange> {
         planted!(ReunionDropsPauses => return Vec::new());
         // A cluster without schedules restores them from its joiners' snapshots.
-        if !own.has_own_schedules() || !own.has(Feature::Memos) {
+        if !own.has_own_schedules() || !own.has(Feature::Snapshots) {
             return Vec::new();
         }
         let token = Token(own.token().0 + 1);

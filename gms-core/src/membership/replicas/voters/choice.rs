@@ -1,12 +1,12 @@
 //! Chooses which replicas should vote, and the next change of the list towards them.
 //!
-//! Each vote is a *seat*, and the replica that has it is its *holder*. The list changes by one seat
-//! at a time. A dead voter's seat stays vacant until a successor is ready, so deaths never make the
-//! majority smaller. Only voters that leave can shrink the list, because they vote for that first.
+//! Each vote is a *seat*. The list changes by one seat at a time. A dead voter's seat stays vacant
+//! until a successor is ready, so deaths never make the majority smaller. Only voters that leave
+//! can shrink the list, because they vote for that first.
 
 use crate::member::Member;
-use crate::memo::durable::Storage;
 use crate::seeds::{SEEDS_MAX, SeedChange, SeedName};
+use crate::snapshot::durable::Storage;
 use crate::view::View;
 
 /// The tag whose values the voters spread over.
@@ -57,7 +57,7 @@ impl<'a> Electorate<'a> {
             view.has_durable_schedules() || view.is_majority(|id| view.member(id).is_some_and(wants_durable));
         let needs_durable = is_durable && view.records().any(|m| setting(m) > 0 && wants_durable(m));
         let rules = Self { wanted, spares: Vec::new(), view, needs_durable };
-        let spares = view.records().filter(|m| rules.is_eligible(m) && !view.is_holder(&m.id)).collect();
+        let spares = view.records().filter(|m| rules.is_eligible(m) && !view.is_voter(&m.id)).collect();
         Self { spares, ..rules }
     }
 
@@ -83,7 +83,7 @@ impl<'a> Electorate<'a> {
         let mut pool: Vec<&Member> = self.view.voters().filter(|voter| !leaves(voter)).collect();
         let mut openings = self.wanted.saturating_sub(pool.iter().filter(|m| self.is_eligible(m)).count());
         pool.extend(self.spares.iter().filter(|spare| is_up(spare)));
-        let needs_opening = |m: &Member| !self.view.is_holder(&m.id) && is_new(m);
+        let needs_opening = |m: &Member| !self.view.is_voter(&m.id) && is_new(m);
         let mut chosen: Vec<&Member> = Vec::new();
         while chosen.len() < self.wanted {
             // The pool's order breaks ties: the coordinator, and then the oldest.
@@ -91,7 +91,7 @@ impl<'a> Electorate<'a> {
                 is_ineligible: !self.is_eligible(m),
                 is_drained: m.drains,
                 chosen_in_same_zone: chosen.iter().filter(|other| other.tag(ZONE) == m.tag(ZONE)).count(),
-                is_spare: !self.view.is_holder(&m.id),
+                is_spare: !self.view.is_voter(&m.id),
                 is_down: !is_up(m),
                 names_no_seat: m.seat.is_none(),
             };
@@ -116,8 +116,8 @@ impl<'a> Electorate<'a> {
             return None;
         }
         let view = self.view;
-        let seats = || view.seeds().names().iter().zip(view.holders());
-        let vacant = seats().find(|(_, holder)| holder.is_none()).map(|(name, _)| name);
+        let seats = || view.seeds().names().iter().zip(view.voters_by_seat());
+        let vacant = seats().find(|(_, voter)| voter.is_none()).map(|(name, _)| name);
         // Leavers have the least time. The coordinator goes last, so that it finishes the others.
         let unchosen = view.voters().filter(|voter| chosen.iter().all(|m| m.id != voter.id));
         let outgoing = unchosen.min_by_key(|voter| (!leaves(voter), voter.id == view.coordinator().id));

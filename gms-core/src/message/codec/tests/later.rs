@@ -4,8 +4,6 @@
 
 use super::arbitrary::message_of_seed;
 use super::{head, hex, seed_list};
-use crate::memo::durable::Storage;
-use crate::memo::{Memo, Summary};
 use crate::message::codec::decode_message;
 use crate::model::candidacy::{Candidacy, Report, Unfit};
 use crate::model::job::{
@@ -14,6 +12,8 @@ use crate::model::job::{
 };
 use crate::model::request::{Kind, Requests, RoleRequest};
 use crate::model::secret::{StoppedTurn, TurnSecret};
+use crate::snapshot::durable::Storage;
+use crate::snapshot::{Memo, Summary};
 use crate::testing::*;
 use crate::wire::decode::value_bytes;
 use crate::wire::v2;
@@ -21,7 +21,7 @@ use crate::wire::v3::{ClockError, write_extension};
 
 pub(super) fn lines() -> String {
     let notes = notes().map(|(name, bytes)| format!("note {name} {}\n", hex(&bytes)));
-    let values = [rows(), extensions(), updates(), memos(), appended()].concat();
+    let values = [rows(), extensions(), updates(), snapshots(), appended()].concat();
     let values = values.iter().map(|(name, bytes)| format!("value {name} {}\n", hex(bytes)));
     // These come first, because the names of their seeds for the fuzzer have their line numbers.
     version_4().into_iter().chain(notes).chain(values).collect()
@@ -190,8 +190,8 @@ fn updates() -> Vec<Example> {
     entries.into_iter().chain(orders).chain(ends).map(example).collect()
 }
 
-fn memos() -> Vec<Example> {
-    let memo = |seed| Memo {
+fn snapshots() -> Vec<Example> {
+    let snapshot = |seed| Memo {
         last_lease: None,
         token: Token(300),
         timing: message_of_seed(seed),
@@ -200,12 +200,12 @@ fn memos() -> Vec<Example> {
         schedules: Some(message_of_seed(seed)),
         results: Vec::new(),
     };
-    // A memo counts as intact only if it has the tag of the seed list.
+    // A snapshot counts as intact only if it has the tag of the seed list.
     let tag = ("seeds-tag".into(), value_bytes(&seed_list(3, 20).tag()));
-    (1..=4).map(|seed| ("memo".into(), memo(seed).encode())).chain([tag]).collect()
+    (1..=4).map(|seed| ("memo".into(), snapshot(seed).encode())).chain([tag]).collect()
 }
 
-/// What follows the bytes that release 0.1.3 reads of a row and of a memo.
+/// What follows the bytes that release 0.1.3 reads of a row and of a snapshot.
 fn appended() -> Vec<Example> {
     let mut progress =
         Progress { has_orders: true, passed_ms: Some(1), notices_made: 2, ..Progress::default() };
@@ -213,7 +213,7 @@ fn appended() -> Vec<Example> {
     let mark = RoleMark { progress: Some(progress), ..RoleMark::default() };
     let row = v2::job_row("job", Class::Schedule, &mark, true);
     assert_eq!(v2::read_job_row(&row, true).2, Some(mark));
-    let memo = Memo {
+    let snapshot = Memo {
         last_lease: None,
         token: Token(7),
         timing: timing(),
@@ -222,6 +222,6 @@ fn appended() -> Vec<Example> {
         schedules: None,
         results: vec![("job".into(), Entry::new(Token(9), Token(10), Action::End(Outcome::Killed(11))))],
     };
-    assert_eq!(Memo::decode(&memo.encode()).as_ref(), Some(&memo));
-    vec![("row-passed".into(), row.into_bytes()), ("memo-results".into(), memo.encode())]
+    assert_eq!(Memo::decode(&snapshot.encode()).as_ref(), Some(&snapshot));
+    vec![("row-passed".into(), row.into_bytes()), ("memo-results".into(), snapshot.encode())]
 }

@@ -2,7 +2,7 @@
 //!
 //! Each cluster size gets tables of detection times, false removals under packet loss, and idle
 //! cost. Then come the *curve*, which sets traffic against detection time, and a list of the cases
-//! in which another system beats GMS. A *view* is one version of GMS's agreed member list.
+//! in which another system beats GMS.
 
 use super::outcome::{Idle, Noticed};
 use super::report::{Cell, Report};

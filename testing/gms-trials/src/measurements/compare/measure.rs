@@ -6,8 +6,8 @@
 //! hit. Dropping a healthy member counts as a false report. Scenarios without victims measure idle
 //! cost, or false reports under packet loss.
 //!
-//! A *place* is a member's index. In GMS, a *view* is one version of the agreed member list, the
-//! *seeds* are the voters, and the *coordinator* is their leader.
+//! A *place* is a member's index. In GMS, the *seeds* are the voters, and the *coordinator* is their
+//! leader.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

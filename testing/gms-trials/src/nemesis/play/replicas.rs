@@ -34,7 +34,7 @@ impl Nemesis {
     }
 
     fn voters(&self) -> Vec<usize> {
-        let votes = |place: &usize| self.hosts.replicas.iter().any(|it| it.holders.contains(&Some(*place)));
+        let votes = |place: &usize| self.hosts.replicas.iter().any(|it| it.voters.contains(&Some(*place)));
         (0..HOSTS).filter(votes).collect()
     }
 
@@ -43,12 +43,12 @@ impl Nemesis {
         let Some(replicas) = &mut self.hosts.replicas else { return };
         self.record.trusts_dns = replicas.trusts_dns;
         if self.record.voters.is_empty() {
-            self.record.voters.push((0, replicas.holders.clone()));
+            self.record.voters.push((0, replicas.voters.clone()));
         }
         if replicas.read(&self.hosts.cluster) {
-            self.record.voters.push((replicas.since, replicas.holders.clone()));
+            self.record.voters.push((replicas.since, replicas.voters.clone()));
             let names =
-                Vec::from_iter(replicas.holders.iter().map(|it| it.map_or_else(|| "gone".into(), name)));
+                Vec::from_iter(replicas.voters.iter().map(|it| it.map_or_else(|| "gone".into(), name)));
             self.note(&format!("  voters: {}", names.join(", ")));
         }
     }
@@ -58,7 +58,7 @@ impl Nemesis {
         let replicas = self.hosts.replicas.as_ref()?;
         // The survivors need time to notice the loss, and to store a list that is on its way.
         let is_needed =
-            !replicas.trusts_dns && is_lost(&replicas.holders) && now() > replicas.since + 2 * self.record.t;
+            !replicas.trusts_dns && is_lost(&replicas.voters) && now() > replicas.since + 2 * self.record.t;
         let hides_nobody = |fault: &Fault| fault.is_instant() || (0..HOSTS).any(|place| fault.ends(place));
         let is_up_or_gone = |place: usize| match &self.hosts.lives[place] {
             // Unlike `gms view`, this succeeds at a member without a majority.
@@ -102,7 +102,7 @@ impl Nemesis {
                 let mut seats = seats.as_array().into_iter().flatten();
                 seats.any(|seat| seat["member"] == name(*place) && seat["reachable"] == true)
             };
-            if replicas.holders.len() == SEEDS && voters.len() == SEEDS && voters.iter().all(is_seated) {
+            if replicas.voters.len() == SEEDS && voters.len() == SEEDS && voters.iter().all(is_seated) {
                 self.report.add_replica(VOTERS_BACK, Verdict::Held(0.0));
                 // A change of the list delays removals, which must not reach into the next round.
                 return self.wait_until(replicas.since + (CALM * self.record.t as f64) as u64);

@@ -1,9 +1,9 @@
 //! Durable schedules: a job's owner acts on a new state only once a majority has it on disk.
 //!
 //! Otherwise a power cut could erase a run's record, and the run would repeat. Votes never wait for
-//! a disk. Instead, each voting member ("holder") publishes the token (the sequence number) of the
-//! newest view that it has synced. A job's *revision* is the token of the view that last changed
-//! it, so comparing the two shows whether its state is safe.
+//! a disk. Instead, each voting member publishes the token (the sequence number) of the newest view
+//! that it has synced. A job's *revision* is the token of the view that last changed it, so
+//! comparing the two shows whether its state is safe.
 //!
 //! A majority turns durability on or off; [`Terms`] holds the setting. After it is turned off, runs
 //! still wait until a majority has synced that change. Otherwise a later cluster would trust stale
@@ -37,10 +37,10 @@ impl Storage {
 }
 
 /// Returns the newest view that a voter counts as having synced.
-fn synced(holder: &Member, terms: Terms) -> Token {
+fn synced(voter: &Member, terms: Terms) -> Token {
     // While durability is being turned off, a voter without a state directory (`stores_seeds` is
     // false) counts as fully synced. So if disks hang, voters can restart without them.
-    if terms.is_durable || holder.stores_seeds() { Storage::of(holder).synced } else { Token::MAX }
+    if terms.is_durable || voter.stores_seeds() { Storage::of(voter).synced } else { Token::MAX }
 }
 
 impl View {
@@ -53,11 +53,10 @@ impl View {
     /// Returns the newest revision of a schedule's state that an owner may act on.
     //= docs/protocol.md#sc-9
     pub(crate) fn safe_revision(&self) -> Token {
-        // `planted!` lets a test inject a bug here.
         planted!(RunsDontWaitForDisks => return Token::MAX);
         let Some(terms) = self.terms().filter(|terms| terms.since != Token::NONE) else { return Token::MAX };
         let mut all: Vec<Token> =
-            self.holders().map(|it| it.map_or(Token::NONE, |it| synced(it, terms))).collect();
+            self.voters_by_seat().map(|it| it.map_or(Token::NONE, |it| synced(it, terms))).collect();
         all.sort_unstable();
         // Take the newest view that a majority has synced. Nothing is safe until that includes the
         // last change of the setting (`since`). After that, all is safe if durability is off.
@@ -75,9 +74,9 @@ impl View {
     }
 
     /// Whether a voter has yet to sync the view with this token.
-    pub(crate) fn awaits_sync(&self, holder: &Member, token: Token) -> bool {
-        planted!(WitnessBlocksRuns => if !holder.stores_seeds() { return false });
-        self.terms().is_some_and(|terms| synced(holder, terms) < token)
+    pub(crate) fn awaits_sync(&self, voter: &Member, token: Token) -> bool {
+        planted!(WitnessBlocksRuns => if !voter.stores_seeds() { return false });
+        self.terms().is_some_and(|terms| synced(voter, terms) < token)
     }
 
     /// Returns the durability setting after `change`, whose view has this token.
@@ -88,10 +87,10 @@ impl View {
         };
         // Only a majority for the opposite value changes the setting, so a voter that is down
         // changes nothing.
-        if is_majority(&|holder| Storage::of(holder).wants_durable != old.is_durable) {
+        if is_majority(&|voter| Storage::of(voter).wants_durable != old.is_durable) {
             return Terms { is_durable: !old.is_durable, since: token };
         }
-        let is_off = !old.is_durable && is_majority(&|holder| synced(holder, old) >= old.since);
+        let is_off = !old.is_durable && is_majority(&|voter| synced(voter, old) >= old.since);
         if is_off { Terms::default() } else { old }
     }
 }

@@ -1,10 +1,10 @@
-//! Model check of removal votes, or "fences" (st-3, st-4, vw-20, vw-21).
+//! Model check of removal votes (st-3, st-4, vw-20, vw-21).
 //!
 //! A member must know that it has lost its lease before the others remove it for silence.
 //!
 //! That member is the "victim". It is "in contact", and has its lease, while a majority of the
-//! voters (the "holders" of seats) has acked it within the member timeout T. A voter grants a fence
-//! after the removal timeout R of silence. An operator may also "expel" a member, without fences.
+//! voters has acked it within the member timeout T. A voter grants a removal vote after the removal
+//! timeout R of silence. An operator may also "expel" a member, without removal votes.
 
 use stateright::{Model, Property};
 
@@ -15,9 +15,9 @@ use crate::testing::*;
 
 /// Bounds of a run, on top of its setting.
 #[derive(Clone, Debug)]
-struct Fenced {
+struct Removal {
     setting: Setting,
-    /// The first view in which fences are asked for.
+    /// The first view in which removal votes are asked for.
     base: usize,
     /// The view without the victim, if it is expelled.
     without: Option<usize>,
@@ -40,7 +40,7 @@ enum Step {
     ReceiveHeartbeat(usize),
     SendAck(usize),
     ReceiveAck(usize),
-    /// The proposer asks this peer for a fence.
+    /// The proposer asks this peer for a removal vote.
     Ask(usize),
     Accept(usize),
     /// The member installs the view with the second number.
@@ -53,7 +53,7 @@ const IN_CONTACT: &str = "the victim is in contact";
 const REMOVABLE: &str = "its removal may be proposed";
 const BEHIND: &str = "its removal may be proposed while it is in an older view";
 
-impl Model for Fenced {
+impl Model for Removal {
     type State = World;
     type Action = Step;
 
@@ -141,29 +141,29 @@ impl Model for Fenced {
 
 /// One view for ever. The victim's T lasts as long as the others' R, which is the most by which
 /// clocks may differ.
-fn one_view(others: u8, victim: usize, ticks: u64) -> Fenced {
-    Fenced { setting: Setting::new(others, victim, ticks, ticks), base: 0, without: None, bound: None }
+fn one_view(others: u8, victim: usize, ticks: u64) -> Removal {
+    Removal { setting: Setting::new(others, victim, ticks, ticks), base: 0, without: None, bound: None }
 }
 
 /// The victim may stay in the first of three views while the others go on.
-fn three_views(bound: Bound) -> Fenced {
+fn three_views(bound: Bound) -> Removal {
     let join = |n| move |change: &mut Change| change.joined.push(member(n).into());
     let setting = Setting::new(0, 0, 1, 1).then(join(20)).then(join(21));
     bounded(setting, 2, bound)
 }
 
-/// A holder dies, and a member that had no seat takes over its seat. The victim may have heard from
+/// A voter dies, and a member that had no seat takes over its seat. The victim may have heard from
 /// the dead one last.
-fn seat_passes(bound: Bound) -> Fenced {
+fn seat_passes(bound: Bound) -> Removal {
     bounded(Setting::new(1, 0, 1, 1).then_seat_passes(2, 3), 1, bound)
 }
 
-fn bounded(setting: Setting, base: usize, bound: Bound) -> Fenced {
-    Fenced { setting: Setting { is_bounded: true, ..setting }, base, without: None, bound: Some(bound) }
+fn bounded(setting: Setting, base: usize, bound: Bound) -> Removal {
+    Removal { setting: Setting { is_bounded: true, ..setting }, base, without: None, bound: Some(bound) }
 }
 
 /// The last of three members is expelled, after `before` other changes.
-fn expulsion(before: u8, ticks: u64) -> Fenced {
+fn expulsion(before: u8, ticks: u64) -> Removal {
     let mut setting = Setting::new(0, 2, ticks, 1);
     for n in 0..before {
         setting = setting.then(|change| change.joined.push(member(20 + n).into()));
@@ -171,10 +171,10 @@ fn expulsion(before: u8, ticks: u64) -> Fenced {
     let setting = setting.then(|change| change.expelled.push(expelled(2)));
     let setting = Setting { asks: false, ..setting };
     let without = Some(setting.changes.len());
-    Fenced { setting, base: 0, without, bound: None }
+    Removal { setting, base: 0, without, bound: None }
 }
 
-fn with(flaw: Flaw, mut model: Fenced) -> Fenced {
+fn with(flaw: Flaw, mut model: Removal) -> Removal {
     model.setting.flaw = flaw;
     model
 }
@@ -185,12 +185,12 @@ fn with(flaw: Flaw, mut model: Fenced) -> Fenced {
 //= docs/protocol.md#vw-20
 //= docs/protocol.md#vw-21
 fn a_member_knows_before_its_removal_for_silence() {
-    large_holds("fences", one_view(0, 0, 1));
+    large_holds("removal votes", one_view(0, 0, 1));
     let bound = if is_full() { Bound { ticks: 3, datagrams: 4 } } else { Bound { ticks: 2, datagrams: 3 } };
-    large_holds("fences, the victim has no seat", bounded(Setting::new(1, 3, 1, 1), 0, bound));
+    large_holds("removal votes, the victim has no seat", bounded(Setting::new(1, 3, 1, 1), 0, bound));
     if is_full() {
-        holds("fences, R of 2 ticks", one_view(0, 0, 2));
-        holds("fences, the victim has no seat, runs of any length", one_view(1, 3, 1));
+        holds("removal votes, R of 2 ticks", one_view(0, 0, 2));
+        holds("removal votes, the victim has no seat, runs of any length", one_view(1, 3, 1));
     }
 }
 
@@ -200,34 +200,34 @@ fn a_member_knows_before_its_removal_for_silence() {
 fn a_deaf_member_knows_before_its_removal() {
     let mut model = one_view(0, 2, 1);
     model.setting.skips_deaf = true;
-    breaks("fences, acks taken for lost", with(Flaw::DeafStaysDeaf, model.clone()), WARNED);
-    large_holds("fences, no acks for the deaf", model);
+    breaks("removal votes, acks taken for lost", with(Flaw::DeafStaysDeaf, model.clone()), WARNED);
+    large_holds("removal votes, no acks for the deaf", model);
 }
 
 #[test]
-fn flaws_of_fences_are_found() {
-    for flaw in [Flaw::EchoUnnoted, Flaw::EchoAfterGrant, Flaw::OneGrant] {
-        breaks(&format!("fences, {flaw:?}"), with(flaw, one_view(0, 2, 1)), WARNED);
+fn flaws_of_removal_votes_are_found() {
+    for flaw in [Flaw::AckNotRecorded, Flaw::AckAfterGrant, Flaw::OneGrant] {
+        breaks(&format!("removal votes, {flaw:?}"), with(flaw, one_view(0, 2, 1)), WARNED);
     }
     let slow = Setting::new(0, 2, 2, 1);
-    breaks("fences, a clock too slow", Fenced { setting: slow, ..one_view(0, 2, 1) }, WARNED);
+    breaks("removal votes, a clock too slow", Removal { setting: slow, ..one_view(0, 2, 1) }, WARNED);
 }
 
 #[test]
 #[cfg(feature = "planted")]
 #[ignore = "slow, so .ci/run runs it"]
-fn faults_planted_in_the_machines_of_fences_are_found() {
+fn faults_planted_in_the_machines_of_removal_votes_are_found() {
     use crate::planted::Planted;
     let faults: [&[Planted]; 3] =
         [&[Planted::EchoNotWaitedFor], &[Planted::NoFences], &[Planted::SuspectVotes]];
     for planted in faults {
         let mut model = one_view(0, 2, 1);
         model.setting.planted = planted;
-        breaks(&format!("fences, {planted:?}"), model, WARNED);
+        breaks(&format!("removal votes, {planted:?}"), model, WARNED);
     }
     let mut model = seat_passes(Bound { ticks: 1, datagrams: 1 });
     model.setting.planted = &[Planted::NewcomersFence];
-    breaks("fences of newcomers", model, WARNED);
+    breaks("removal votes of newcomers", model, WARNED);
 }
 
 #[test]
@@ -236,9 +236,9 @@ fn faults_planted_in_the_machines_of_fences_are_found() {
 #[ignore = "slow, so .ci/run runs it"]
 fn a_member_in_an_older_view_knows_too() {
     let bound = if is_full() { Bound { ticks: 2, datagrams: 2 } } else { Bound { ticks: 1, datagrams: 1 } };
-    large_holds("fences after a seat passed", seat_passes(bound));
-    breaks("fences of new holders", with(Flaw::NewHolderGrants, seat_passes(bound)), WARNED);
-    large_holds("fences two views on", three_views(bound));
+    large_holds("removal votes after a seat passed", seat_passes(bound));
+    breaks("removal votes of new voters", with(Flaw::NewVoterGrants, seat_passes(bound)), WARNED);
+    large_holds("removal votes two views on", three_views(bound));
 }
 
 #[test]

@@ -1,13 +1,12 @@
-//! The snapshot ("memo") that a member carries from one cluster to the next.
+//! The snapshot that a member carries from one cluster to the next.
 //!
 //! A cluster that loses its majority is replaced by a newly bootstrapped one. The new cluster must
 //! use larger fencing tokens, wait out the old leases, and repeat no finished run. So each member
 //! keeps the last token, timing, wire version and schedules. With a state directory, they also
 //! survive a restart.
 //!
-//! The member advertises a short [`Summary`] for the bootstrap. The schedules are too large for
-//! that, so the voters fetch them afterwards. Each configured *seed* address has one vote, its
-//! *seat*, and the member that casts it is the seat's *holder*.
+//! The member advertises a short [`Summary`] for the bootstrap. The schedules are too large for that,
+//! so the voters fetch them afterwards. Each configured *seed* address has one vote, its *seat*.
 //!
 //! A view may be decided just before the cluster fails, without being installed. So the snapshot
 //! also includes the schedules that the member has only voted for.
@@ -196,7 +195,7 @@ impl Schedules {
             token: view.token(),
             vote,
             seeds: seeds_of(base),
-            seat: if base.is_holder(&me.id) { me.seat.clone() } else { None },
+            seat: if base.is_voter(&me.id) { me.seat.clone() } else { None },
             is_from_disk: false,
             // A view that was only voted for may never be decided, so both views must be durable.
             is_durable: base.has_durable_schedules() && view.has_durable_schedules(),
@@ -232,19 +231,19 @@ impl Schedules {
         self.seeds == Some(SeedsTag::default())
     }
 
-    /// Whether the snapshot has every vote cast for the seat of `holder`. One from disk has only
+    /// Whether the snapshot has every vote cast for the seat of `voter`. One from disk has only
     /// what that seat reported as synced.
     //= docs/protocol.md#sc-8
-    pub(crate) fn is_intact(&self, holder: &Member, view: &View, trusts_disks: bool) -> bool {
-        self.speaks_for(holder, view) && (trusts_disks || !self.is_from_disk)
+    pub(crate) fn is_intact(&self, voter: &Member, view: &View, trusts_disks: bool) -> bool {
+        self.speaks_for(voter, view) && (trusts_disks || !self.is_from_disk)
     }
 
-    fn speaks_for(&self, holder: &Member, view: &View) -> bool {
+    fn speaks_for(&self, voter: &Member, view: &View) -> bool {
         let has_same_seat = self.seat.is_some()
             && self.seeds == seeds_of(view)
-            && (self.seeds.is_none() || self.seat == holder.seat);
+            && (self.seeds.is_none() || self.seat == voter.seat);
         planted!(MemosOfOneListOnly => return has_same_seat);
-        if !self.outlasts_list || !holder.seat.as_ref().is_some_and(SeedName::is_personal) {
+        if !self.outlasts_list || !voter.seat.as_ref().is_some_and(SeedName::is_personal) {
             return has_same_seat;
         }
         // Nobody else has ever voted for a personal seat, so it does not matter under which list its
@@ -298,7 +297,6 @@ impl InheritedSnapshot {
         vote: Option<(&View, Ballot)>,
         has_joined: bool,
     ) -> Option<Memo> {
-        // `planted!` lets a test inject a bug here.
         planted!(VotesAreNotKept => if vote.is_some() { return self.next(me, view, None, has_joined) });
         let newest = vote.map_or(view, |(next, _)| next);
         let is_own = self.is_outdated || newest.has_own_schedules();
@@ -345,7 +343,7 @@ impl View {
     /// Returns whether this new cluster is still collecting the schedules of the previous one. No
     /// scheduled job has an owner until it is done.
     pub fn is_restoring_schedules(&self) -> bool {
-        self.has(Feature::Memos)
+        self.has(Feature::Snapshots)
             && !self.has_own_schedules()
             && self.records_having(Having::Inheritance).next().is_some()
     }
@@ -369,14 +367,14 @@ mod tests {
 
     #[test]
     //= docs/protocol.md#rp-12
-    fn an_older_release_ties_memos_to_their_list() {
-        let (view, holder) = (view_of(3), Member { seat: Some(SeedName::personal(1)), ..member(0) });
-        let mut memo = InheritedSnapshot::default().next(&holder, &view, None, true).unwrap();
-        memo.schedules = Some(Schedules { outlasts_list: true, ..Schedules::default() });
-        let (as_read_by_older, _): (Memo, Vec<Vec<u8>>) = read_large_value(&memo.encode()).unwrap();
+    fn an_older_release_ties_snapshots_to_their_list() {
+        let (view, voter) = (view_of(3), Member { seat: Some(SeedName::personal(1)), ..member(0) });
+        let mut snapshot = InheritedSnapshot::default().next(&voter, &view, None, true).unwrap();
+        snapshot.schedules = Some(Schedules { outlasts_list: true, ..Schedules::default() });
+        let (as_read_by_older, _): (Memo, Vec<Vec<u8>>) = read_large_value(&snapshot.encode()).unwrap();
         let is_intact =
-            |it: Memo| Memo::decode(&it.encode())?.schedules.map(|it| it.speaks_for(&holder, &view));
-        assert_eq!([memo, as_read_by_older].map(is_intact), [Some(true), Some(false)]);
+            |it: Memo| Memo::decode(&it.encode())?.schedules.map(|it| it.speaks_for(&voter, &view));
+        assert_eq!([snapshot, as_read_by_older].map(is_intact), [Some(true), Some(false)]);
     }
 
     #[test]
