@@ -356,6 +356,7 @@ def returning_voters_bring_their(lab: Lab, what: str) -> None:
     else:
         until("the notice", lambda: slot in written("notices"))
     lab.settle()
+    sh(f"gms jobs ack tick {second.at}")
 
 
 @scenario("run", "retry", "notice")

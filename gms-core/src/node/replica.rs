@@ -163,7 +163,7 @@ impl Replica {
         if own.origin() == Origin::Call {
             self.site.give_up();
         }
-        self.site.wait(now, joiner.timing.member_timeout, &self.setup, &self.discovery);
+        self.site.wait(now, joiner.timing.member_timeout, self.setup.reunite, &self.discovery);
         self.site.mark_strangers(&self.setup, own, &mut self.discovery);
         self.discovery.choose(now, joiner.timing.member_timeout / 4, own, &mut chosen);
         joiner.seeds.chosen = chosen;
@@ -252,6 +252,7 @@ impl Replica {
         if member.alone_for() < t / 2 && !hurries {
             return None;
         }
+        self.site.wait(facts.now, t, self.setup.reunite, &self.discovery);
         if facts.now >= self.next_round_at {
             self.remember(member);
             let interval = if facts.is_non_voter_in_large_view() { t } else { t / 5 };
@@ -318,7 +319,7 @@ impl Node {
         (joining.may_bootstrap, joining.found_replicas) = (false, Some(Vec::new()));
         replica.discovery.own = canonical(self.me.endpoint.addr);
         replica.discovery.forget_scouts();
-        replica.site.set_cluster(self.last_snapshot.as_ref().and_then(|it| Some(it.last_lease?.cluster)));
+        replica.site.inherit(self.last_snapshot.as_ref().and_then(|it| Some(it.last_lease?.cluster)));
         // A cluster that has decided its end has nothing left to offer.
         if replica.former_voters.is_none() && replica.last_call.is_none() {
             replica.former_voters = stored.clone().filter(|list| list.origin() == Origin::Cluster);

@@ -102,7 +102,7 @@ impl ReplicaReport {
                 "give this host an address of the cluster's IP version, use --bind [::], and check --advertise".into()
             }
             Wait::OtherSite(_) => {
-                "take that address out of --join and DNS, and start this replica's voters; or, to join that cluster now, restart with its addresses in --join".into()
+                "take that address out of --join and DNS, and start this replica's voters; or, to join that cluster now, restart with an empty --state-dir".into()
             }
             Wait::Mismatch(_) => "give all replicas the same settings; gms doctor finds the difference".into(),
             Wait::Disk => "wait, or repair --state-dir".into(),

@@ -25,7 +25,7 @@ use crate::time::Timestamp;
 use crate::view::{View, ViewId};
 use crate::wire::container::LastLease;
 
-use super::discovery::{Discovery, addresses_of, cluster_of};
+use super::discovery::{Discovery, Response, addresses_of, cluster_of};
 use super::reunion::{FOREIGN_MAX, obstacle};
 
 /// How many T a member waits in an older cluster for its former members.
@@ -151,6 +151,15 @@ fn is_return(facts: &Facts, former: ClusterId) -> bool {
         && facts.now >= facts.startup_grace_ends
 }
 
+/// A member of another cluster that acts.
+#[derive(Debug)]
+struct Outsider {
+    lease: LastLease,
+    /// Only a view shows it.
+    name: Option<String>,
+    seen_at: Timestamp,
+}
+
 /// What the members of this cluster have brought from others.
 #[derive(Debug, Default)]
 pub(crate) struct Newcomers {
@@ -159,8 +168,8 @@ pub(crate) struct Newcomers {
     /// The largest token that a member has used in another cluster.
     pub(crate) foreign: Token,
     pub(crate) lifted_to: Option<Token>,
-    /// The last token of each member of another cluster, and when the coordinator saw it.
-    outsiders: BTreeMap<SocketAddr, (Token, Timestamp)>,
+    /// The members of other clusters that this one has seen as the coordinator.
+    outsiders: BTreeMap<SocketAddr, Outsider>,
     unreported: Vec<LastLease>,
     reported: VecDeque<(Reunion, Timestamp)>,
 }
@@ -180,24 +189,40 @@ impl Newcomers {
         if facts.is_members_only {
             return;
         }
-        self.outsiders.retain(|_, (_, seen_at)| facts.now.since(*seen_at) < DAY);
-        let responders = discovery.all_working().filter_map(|(addr, response)| {
-            // Tokens start at the clock, so this is the cluster's age. It uses none in its grace period.
-            let age = Duration::from_micros(response.info.unix_us.saturating_sub(response.info.token.0));
-            let is_other = cluster_of(&response.info) != Some(facts.view.cluster());
-            (is_other && age > facts.timing().removal_silence()).then_some((addr, response.info.token))
-        });
-        let members = views.flat_map(|view| addresses_of(view).into_iter().map(|addr| (addr, view.token())));
-        for (addr, token) in responders.chain(members) {
-            if self.outsiders.len() < MEMBERS_MAX || self.outsiders.contains_key(&addr) {
-                self.outsiders.insert(addr, (token, facts.now));
+        self.outsiders.retain(|_, it| facts.now.since(it.seen_at) < DAY);
+        let mut note = |addr: SocketAddr, lease: LastLease, name: Option<&String>| {
+            let known = self.outsiders.remove(&addr).filter(|it| it.lease.cluster == lease.cluster);
+            let name = name.cloned().or_else(|| known?.name);
+            if self.outsiders.len() < MEMBERS_MAX {
+                self.outsiders.insert(addr, Outsider { lease, name, seen_at: facts.now });
             }
+        };
+        for (addr, Response { info, .. }) in discovery.all_working() {
+            // Tokens start at the clock, so this is the cluster's age. It uses none in its grace period.
+            let age = Duration::from_micros(info.unix_us.saturating_sub(info.token.0));
+            if let Some(cluster) = cluster_of(info)
+                && age > facts.timing().removal_silence()
+            {
+                note(addr, LastLease { cluster, token: info.token }, None);
+            }
+        }
+        for view in views {
+            let lease = LastLease { cluster: view.cluster(), token: view.token() };
+            view.records().for_each(|it| note(canonical(it.endpoint.addr), lease, Some(&it.name)));
         }
     }
 
     /// Returns the largest token that a joiner may have used elsewhere, if its record names no lease.
     fn unnamed_token(&mut self, joiner: &Member, view: &View) -> Option<Token> {
-        let seen = self.outsiders.remove(&canonical(joiner.endpoint.addr)).map(|(token, _)| token);
+        // We may have joined that very cluster since, or a newcomer may have got the address.
+        let is_joiner = |it: &Outsider| {
+            it.lease.cluster != view.cluster() && it.name.as_ref().is_none_or(|name| *name == joiner.name)
+        };
+        let seen = self
+            .outsiders
+            .remove(&canonical(joiner.endpoint.addr))
+            .filter(is_joiner)
+            .map(|it| it.lease.token);
         if joiner.lineage().last_lease.is_some() {
             return None;
         }

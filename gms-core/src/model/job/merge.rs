@@ -50,10 +50,12 @@ impl Progress {
                 self.notify(notice);
             }
         }
-        if let Some(due_ms) = other.overdue_ms(self.from_ms).filter(|due_ms| *due_ms <= self.from_ms)
-            && (self.newest_slot_ms(), self.gap, self.missed) == (None, None, 0)
-            && has_room(self)
-        {
+        if (self.newest_slot_ms(), self.gap, self.missed) != (None, None, 0) || !has_room(self) {
+            return;
+        }
+        if let Some(gap) = other.gap.filter(|it| it.from_ms <= self.from_ms && is_new(it.from_ms, 0)) {
+            self.add_gap(gap.from_ms, gap.until_ms.min(self.from_ms));
+        } else if let Some(due_ms) = other.overdue_ms(self.from_ms).filter(|due_ms| *due_ms <= self.from_ms) {
             self.pass_over(due_ms, self.from_ms);
         }
     }
@@ -99,6 +101,10 @@ mod tests {
             fresh.take_notices(&begun(0, 100), |_, _| true);
             assert_eq!((fresh.missed, fresh.passed_ms, fresh.notices_made), (1, Some(100), 1));
         }
+        let (mut unsure, mut second) = (begun(0, 100), begun(150, 200));
+        unsure.restart_after_gap(180);
+        second.take_notices(&unsure, |_, _| true);
+        assert_eq!(second.gap.map(|it| (it.from_ms, it.until_ms)), Some((100, 150)));
         let mut third = begun(0, 200);
         third.take_notices(&fresh, |_, _| true);
         assert_eq!(third.notices, fresh.notices);

@@ -310,15 +310,16 @@ impl Progress {
         self.give_up_run();
         self.skip_until(until_ms);
         if first <= until_ms && was_due {
-            self.gap = Some(Gap { from_ms: self.gap.map_or(first, |older| older.from_ms), until_ms });
-            planted!(GapsAreSilent => return);
-            // Report the gap as `Interrupted`, because older members can't read a new kind of
-            // outcome.
-            self.notify(Notice {
-                until_ms: Some(until_ms),
-                ..Notice::new(0, first, 0, Outcome::Interrupted, 1)
-            });
+            self.add_gap(first, until_ms);
         }
+    }
+
+    pub(super) fn add_gap(&mut self, first: u64, until_ms: u64) {
+        self.gap = Some(Gap { from_ms: self.gap.map_or(first, |older| older.from_ms), until_ms });
+        planted!(GapsAreSilent => return);
+        // Report the gap as `Interrupted`, because older members can't read a new kind of
+        // outcome.
+        self.notify(Notice { until_ms: Some(until_ms), ..Notice::new(0, first, 0, Outcome::Interrupted, 1) });
     }
 
     /// Applies an operator's command in the view with the token `revision`. `turn` is the owner's

@@ -12,6 +12,7 @@ use crate::facts::Facts;
 use crate::io::Input;
 use crate::io::outbox::Outbox;
 use crate::membership::plan::ReplicaStep;
+use crate::membership::replicas::Reunite;
 use crate::membership::replicas::outsiders::OutsiderLog;
 use crate::membership::replicas::report::Wait;
 use crate::membership::replicas::reunion::Reunions;
@@ -29,6 +30,9 @@ impl Replica {
     /// Handles a member's first view. If it must wait for a former cluster's leases, returns their end.
     pub(in crate::node) fn enter(&mut self, facts: &Facts, snapshot: Option<&Memo>) -> Option<Timestamp> {
         self.step = None;
+        if self.site.joins_strangers || self.setup.reunite == Reunite::Never {
+            self.former_voters = None;
+        }
         let former = snapshot.zip(self.former_voters.take());
         self.offer =
             former.and_then(|(snapshot, voters)| Offer::of(facts, snapshot, &voters)).unwrap_or_default();
@@ -83,6 +87,7 @@ impl Replica {
             member.update_quorum_state(out);
         }
         if member.state(self.last_list.is_arriving()) == State::Member {
+            self.site.handle_lease(member.facts.view.cluster());
             self.last_list.show(&member.facts, self.discovery.is_balanced());
         }
     }

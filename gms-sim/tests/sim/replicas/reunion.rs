@@ -102,6 +102,15 @@ fn the_oldest_of_three_remains() {
     }
     world.pass(T * 2);
     assert_eq!(report(&mut world, 0).second_cluster, None);
+
+    // A former coordinator of a younger cluster has no reason to lift again.
+    let epoch = |world: &World| world.view(3).token().0 - world.view(3).number();
+    let lifted = epoch(&world);
+    for host in (0..8).filter(|host| *host != 3) {
+        world.inflict(Fault::Leave { host });
+        world.pass(T * 2);
+    }
+    assert_eq!((world.view(3).len(), epoch(&world)), (1, lifted));
 }
 
 //= docs/protocol.md#rp-21
@@ -286,6 +295,8 @@ fn a_site_restarts_beside_strangers() {
     let (mut world, site) = (replicas(0, 3, with_disks(Vec::new())), [3, 4, 5]);
     found_site(&mut world, &site);
     let production = world.view(0).token();
+    world.each(4..6, |host| Fault::Crash { host });
+    world.pass(T * 5);
     world.each(site, |host| Fault::Crash { host });
     start_in_site(&mut world, 3, &site);
     world.pass(T * 20);

@@ -31,30 +31,40 @@ pub(crate) struct Site {
     cluster: Option<ClusterId>,
     /// Whether it has given that cluster up, and so is like a newcomer.
     is_given_up: bool,
-    /// Since when it has been in no view, and has known strangers.
+    /// Whether it did so to join strangers, which must not get its schedules.
+    pub(crate) joins_strangers: bool,
+    /// Since when it has been without a majority, and has known strangers.
     waits_since: Option<Timestamp>,
 }
 
 impl Site {
-    pub(crate) fn set_cluster(&mut self, cluster: Option<ClusterId>) {
-        self.is_given_up &= self.cluster == cluster;
-        (self.cluster, self.waits_since) = (cluster, None);
+    /// Takes the cluster that a snapshot names, unless this process has had a lease itself.
+    pub(crate) fn inherit(&mut self, cluster: Option<ClusterId>) {
+        self.cluster = self.cluster.or(cluster);
+    }
+
+    /// Notes that this replica has a lease in `cluster`.
+    pub(crate) fn handle_lease(&mut self, cluster: ClusterId) {
+        *self = Self { cluster: Some(cluster), ..Self::default() };
     }
 
     pub(crate) const fn give_up(&mut self) {
         self.is_given_up = true;
     }
 
-    /// Counts the time for which a replica outside any view has waited beside strangers.
+    /// Counts the time for which a replica without a majority has waited beside strangers.
     pub(crate) fn wait(
         &mut self,
         now: Timestamp,
         timeout: Duration,
-        setup: &ReplicaSetup,
+        reunite: Reunite,
         discovery: &Discovery,
     ) {
-        if setup.reunite != Reunite::Never && discovery.peers.values().any(|peer| peer.is_stranger) {
-            self.is_given_up |= now.since(*self.waits_since.get_or_insert(now)) >= timeout * WAITS_FOR;
+        if reunite != Reunite::Never
+            && discovery.peers.values().any(|peer| peer.is_stranger)
+            && now.since(*self.waits_since.get_or_insert(now)) >= timeout * WAITS_FOR
+        {
+            (self.is_given_up, self.joins_strangers) = (true, true);
         }
     }
 
@@ -75,7 +85,7 @@ impl Site {
                 && (info.is_working() || setup.trust_dns.is_none())
         };
         let are_strangers = discovery.responses().any(|(_, it)| is_unknown(&it.info))
-            && !discovery.leads_mostly_to(setup.reunite, is_unknown);
+            && !discovery.leads_mostly_to(is_unknown);
         for peer in discovery.peers.values_mut() {
             peer.is_stranger = are_strangers && peer.response.as_ref().is_some_and(|it| is_unknown(&it.info));
         }
@@ -84,7 +94,7 @@ impl Site {
 
 impl Discovery {
     /// Whether most addresses of `--join` lead to these replicas, or it leads to most of their voters.
-    fn leads_mostly_to(&self, reunite: Reunite, is_meant: impl Fn(&ClusterInfo) -> bool) -> bool {
+    fn leads_mostly_to(&self, is_meant: impl Fn(&ClusterInfo) -> bool) -> bool {
         if self.listed().is_empty() {
             // A failed lookup says nothing against them. The first lookup is worth waiting for.
             return self.listing.is_some();
@@ -98,8 +108,9 @@ impl Discovery {
         let has_majority = |list: &SeedList| {
             quorum::is_majority(list.names().iter().filter(|seat| seats.contains(seat)).count(), list.len())
         };
-        found.len() * 2 > asked
-            || reunite != Reunite::Never && found.iter().any(|info| has_majority(&info.seeds))
+        // While a site restarts, its own name may not resolve.
+        let is_complete = self.listing.as_ref().is_some_and(|(listing, _)| listing.is_complete);
+        is_complete && found.len() * 2 > asked || found.iter().any(|info| has_majority(&info.seeds))
     }
 
     pub(crate) fn is_stranger(&self, addr: &SocketAddr) -> bool {

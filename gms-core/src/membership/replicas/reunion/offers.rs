@@ -55,21 +55,23 @@ impl Offer {
             earlier.clone().any(|it| was_voter(&it.member) && former_token(&it.member).is_none());
         let newest = view.records().max_by_key(|it| Summary::of(it).map(|summary| summary.token))?;
         let will_restore = !view.has_own_schedules() && former_token(newest).is_some();
-        if view.cluster() == former || has_gone_on || will_restore {
+        if view.cluster() == former || will_restore {
             return None;
         }
         let known = earlier.clone().filter_map(|it| former_token(&it.member)).max().unwrap_or(Token::NONE);
         // Founders from that cluster have continued its runs, or have reported a gap.
-        let only_pauses =
-            earlier.clone().any(|it| it.joined_in == ViewId(1) && former_token(&it.member).is_some());
+        let only_pauses = has_gone_on
+            || earlier.clone().any(|it| it.joined_in == ViewId(1) && former_token(&it.member).is_some());
         let may_lack_runs = only_pauses || schedules.is_from_disk && !schedules.is_durable;
+        // A pause from after this cluster's start shows that the two ran side by side.
+        let pauses_from_ms = if has_gone_on { view.cluster().birth()? / 1000 } else { 0 };
         let jobs = schedules.rows.iter().filter_map(|row| {
             let (role, mut mark) = JobChange::read_schedule(row)?;
             let progress = mark.progress.as_mut().filter(|it| it.revision > known)?;
             if may_lack_runs {
                 progress.restart_after_gap(facts.clock.unix_us(facts.now) / 1000);
             }
-            (!only_pauses || progress.paused_ms.is_some()).then(|| (role.to_owned(), mark))
+            (!only_pauses || progress.paused_ms >= Some(pauses_from_ms)).then(|| (role.to_owned(), mark))
         });
         let until = facts.now + facts.timing().member_timeout * OFFERS_FOR;
         Some(Self { jobs: jobs.collect(), until, ..Self::default() })
