@@ -10,6 +10,12 @@
 //!   [`agreement`] votes on it. Removing a silent member first needs [`removal_votes`].
 //! - Distributing: [`view_transfer`] sends views, and [`catch_up`] fetches missed ones.
 //! - Ending: [`leaving`] is the graceful exit. [`abandon`] drops a view that has lost quorum.
+//! - Paxos: [`proposer`] and [`acceptor`] are its two sides. [`succession`] replaces the coordinator,
+//!   [`unfinished`] finds abandoned decisions, and [`removal_vote_requests`] collects removal votes.
+//! - Changing voters: [`seed_plan`] picks the steps, [`seed_change`] checks each, and [`stored_seeds`]
+//!   covers lists on disk. [`recovery`] lets an operator go on after a majority is lost.
+//! - State: [`joiner`] before joining, [`past`] across ids, and [`history`] for recent changes.
+//! - Support: [`shedding`] limits a flood of joiners, and [`clock_poll`] reads the voters' clocks.
 //! - Without fixed addresses: [`replicas`] lets the voters replace themselves.
 
 pub(crate) mod abandon;

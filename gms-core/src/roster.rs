@@ -46,6 +46,7 @@ pub struct Shown {
 #[derive(Debug)]
 struct Held {
     row: ViewMember,
+    /// When the hold began.
     since: Timestamp,
     /// From when it counts as silent, if no probe has had a result.
     expected_until: Timestamp,
@@ -168,11 +169,19 @@ impl Roster {
         }
     }
 
-    /// Drops the held members for which no reason is left.
+    /// Drops the held members for which no reason is left. There are three reasons to keep one:
+    ///
+    /// - It fell silent with half of the list, and that many are still missing: we may be cut off.
+    /// - It answers probes, so it may be about to join.
+    /// - Some held member has no probe result yet.
+    ///
+    /// A member goes T after its last reason, or at once if its host refuses. It also goes when its
+    /// [`Sign`] has stayed the same for [`CUT_OFF`] T if it fell with half, or else for [`FOLLOWS`] T.
     //= docs/protocol.md#rp-32
     fn release(&mut self, facts: &Facts) {
         let (now, t, doubts) = (facts.now, facts.timing().member_timeout, &mut self.doubts);
         for held in self.held.iter().filter(|it| now >= it.expected_until) {
+            // Stop waiting for a probe result: without one, it counts as silent.
             doubts.give_up(now, &held.row.member.id);
         }
         let fallen = doubts.count_fallen(facts, facts.view.len() + self.held.len());

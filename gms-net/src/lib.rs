@@ -13,6 +13,7 @@
 
 pub mod admission;
 pub mod answers;
+// Many datagrams in one system call. Public only so that gms-udp and gms-bench can share it.
 #[doc(hidden)]
 pub mod batch;
 pub mod counters;

@@ -98,7 +98,8 @@ extern "C" fn run(descriptors: *mut c_void) -> c_int {
             break;
         }
     }
-    // Another thread may have sent a beat since the crash, and the dump may take longer than the hang timeout.
+    // Zero turns hang detection off, because a core dump may outlast the hang timeout. The crash handler
+    // did so already, but a beat from another thread may have turned it on again.
     BEATS.store(0, Ordering::Relaxed);
     let _ = close_range(3, c_uint::MAX, 0);
     0

@@ -61,7 +61,8 @@ fn variable(flag: &str) -> String {
     format!("GMS_{}", flag.to_uppercase().replace('-', "_"))
 }
 
-/// A warning is not enough for `leave`: its user relies on the exit to stop work that is unsafe without a majority.
+/// Parses `--quorum-loss`. Its former value `leave` made a member exit without a majority. That is an
+/// error, not a warning, because its user relies on the exit to stop unsafe work.
 fn only_wait(value: &str) -> Result<(), &'static str> {
     match value {
         "wait" => Ok(()),

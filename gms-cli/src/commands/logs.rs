@@ -71,6 +71,7 @@ fn missed_lines(args: &LogsArgs, all: &Runs, from_ms: &mut u64, until_ms: u64) -
         // Scripts take each line of JSON for a run.
         if (*from_ms..=until_ms).contains(slot_ms) && !args.json {
             let (start, time) = (if args.list { "" } else { "==> " }, timestamp(*slot_ms));
+            // With `before`, the missed times precede `slot_ms`. Otherwise it is the last of them.
             lines += &match (before, count) {
                 (false, 1) => format!("{start}{time:.0}: missed\n"),
                 (false, _) => format!("{start}{time:.0}: missed, as the last of {count} times\n"),

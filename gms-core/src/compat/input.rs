@@ -18,7 +18,7 @@ pub use crate::io::{
 };
 pub use crate::model::proof::WatchEnd;
 
-/// An input to the protocol: a message, an I/O result, a command or a timeout.
+/// An input to the protocol: a message, an I/O result or a command.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Input {
     /// A datagram was read.

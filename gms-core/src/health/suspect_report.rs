@@ -23,7 +23,7 @@ use crate::time::Timestamp;
 /// Largest view in which all members get the reports.
 const EVERYONE_VIEW_MAX: usize = 9;
 
-/// One report, also called a round, for all members that became suspects at the same time.
+/// The resend state of one report (or *round*). Members that became suspects together share a report.
 #[derive(Debug)]
 struct OutgoingReport {
     id: AccusationId,

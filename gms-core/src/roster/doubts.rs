@@ -39,7 +39,7 @@ pub(crate) struct Hearing<'a> {
     pub(crate) is_followed: bool,
 }
 
-/// What a member's address shows.
+/// Which of the module's three cases holds at a member's address. `Unknown` means no result yet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) enum Sign {
     #[default]

@@ -118,6 +118,7 @@ impl Context {
         let [cluster, own] = [reported, self.clock]
             .map(|WallClockSample(ms, at)| Duration::from_millis(ms) + self.now.since(at));
         // The member may be on another host, and a run must not start early by this host's clock.
+        // A clock that lags by more than the member timeout counts as wrong, and delays no run.
         if owners_time(cluster, own, member.member_timeout) == own { self.clock } else { reported }
     }
 

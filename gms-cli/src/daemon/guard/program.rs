@@ -30,6 +30,7 @@ pub(crate) struct Program {
     pub(crate) linger: Duration,
     /// Whether the threads and helper processes that stop it ask for real-time priority.
     pub(crate) realtime: bool,
+    /// Whether its output passes through pipes of `gms`, which fill [`Terms::output`].
     pub(crate) captures_output: bool,
     /// Whether its lines get the job's name. Those of a single program may go into a script's pipe, and get none.
     pub(crate) labels_output: bool,
@@ -50,10 +51,13 @@ pub(crate) type Remaining = Box<dyn Fn() -> Duration + Send + Sync>;
 pub(crate) struct Terms {
     /// The turn's fencing token, which the program gets as `GMS_TOKEN`.
     pub(crate) token: u64,
+    /// The cluster's member timeout, from which the guard derives its own timing.
     pub(crate) member_timeout: Duration,
     pub(crate) remaining: Remaining,
     pub(crate) variables: Vec<(&'static str, String)>,
+    /// For a crontab's line: the user, shell, environment and stdin that cron would give it.
     pub(crate) launch: Option<Launch>,
+    /// The end of this run's captured output, for `gms jobs logs`.
     pub(crate) output: Tail,
     /// Reports events, such as a suspended program, to the job's state machine.
     pub(crate) tell: Box<dyn Fn(JobInput) + Send + Sync>,

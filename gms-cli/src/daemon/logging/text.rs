@@ -12,7 +12,8 @@ use tracing_subscriber::registry::LookupSpan;
 
 use crate::render::{Paint, Tone};
 
-/// One line, without its end. `tracing` lets newlines through, and escape codes in most fields.
+/// Formats a log line, without the final newline. Escapes `text`, because `tracing` lets newlines and
+/// terminal codes through.
 pub(crate) fn line(at: Timestamp, level: &str, text: &str, tone: Tone, paint: Paint) -> String {
     let rest = format!("{level:5} {}", escape(text));
     format!("{} {}", paint.dim(&format!("{at:.3}")), paint.tone(tone, &rest))

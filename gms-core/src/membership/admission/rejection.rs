@@ -92,7 +92,8 @@ fn may_lower_version(facts: &Facts, joiner: &Member) -> bool {
 /// Returns the member that has the joiner's name or seat at a different address.
 pub(super) fn namesake<'a>(facts: &'a Facts, joiner: &Member) -> Option<&'a Member> {
     let (mut members, number) = (facts.view.records(), joiner.seat_number());
-    // A spare names no seat yet, but a copy of its directory would later vote beside it.
+    // A process started from a copy of a replica's state directory has the same seat number. Compare
+    // that too: a spare (a replica without a vote) names no seat yet, but both could later vote as one.
     //= docs/protocol.md#rp-1
     let is_clone = |m: &Member| number.is_some() && m.seat_number() == number;
     members.find(|m| {

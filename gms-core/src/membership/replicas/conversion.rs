@@ -39,6 +39,8 @@ pub(crate) fn next_step(facts: &Facts, confirmed: &[SeedName]) -> Result<SeedPro
     let change = match spare {
         Some(spare) if has_room => match &spare.seat {
             Some(seat) if seat.is_personal() => SeedChange::Add(seat.clone()),
+            // The spare must name a seat in its record before the list can add it, so ask it to.
+            // The offer carries a placeholder, because a replica names its own seat.
             _ => return Ok(SeedProgress::Offering(spare.id, SeedName::nobody())),
         },
         _ if view.seats() == 1 || !view.records().any(may_vote) => return Err(SeedChangeRefusal::NoSpare),
