@@ -63,7 +63,8 @@ impl Net {
                 // collide.
                 let [high, low] = u16::try_from(std::process::id() % (1 << 15)).unwrap_or(0).to_be_bytes();
                 let host = (place % ADDRESSES + 1) as u8;
-                // Further hosts reuse the addresses, above the ports of all members and their HTTP.
+                // After `ADDRESSES` hosts the addresses repeat. Each repeat moves up by `3 * PORTS`,
+                // past the member ports and HTTP ports of the earlier hosts.
                 let port = port + (place / ADDRESSES) as u16 * 3 * PORTS;
                 SocketAddr::from((Ipv4Addr::new(127, 64 + high, low, host), port))
             }

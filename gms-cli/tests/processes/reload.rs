@@ -1,4 +1,6 @@
-//! What a member refuses at SIGHUP shows in `gms status`. `keys` and `certificates` try the cluster's own secrets.
+//! A member reloads its files at SIGHUP. `gms status` must report what it refused or did not apply.
+//!
+//! The modules `keys` and `certificates` test the reload of cluster keys and member certificates.
 
 use crate::advice::follow;
 use crate::support::*;

@@ -1,4 +1,7 @@
-//! The suite that every transport must pass.
+//! Runs `gms-conformance`, the test suite of the `Transport` contract, against `QuicTransport`.
+//!
+//! `suite!` generates the tests. The adapter `Quic` gives them transports, a *victim* (a child process
+//! to kill) and *babblers* (servers whose answers break the protocol).
 
 use std::net::SocketAddr;
 
@@ -42,7 +45,8 @@ impl Kind for Quic {
     }
 }
 
-/// A process to be killed.
+/// The victim's entry point: `Victim::start` re-executes this binary to run only this test.
+/// `word()` returns the second argument of that call, or `None` in an ordinary test run.
 #[tokio::test]
 async fn the_victim_of_the_suite() {
     if victim::word().is_some() {
@@ -50,7 +54,7 @@ async fn the_victim_of_the_suite() {
     }
 }
 
-/// Somebody who answers every packet with Version Negotiation.
+/// Starts a UDP server that answers every packet with Version Negotiation.
 async fn speaker_of_no_version() -> Babbler {
     let socket = UdpSocket::bind("127.0.0.1:0").await.expect("a free port");
     let addr = socket.local_addr().expect("it is bound");

@@ -1,4 +1,7 @@
-//! The suite that every transport must pass.
+//! Runs `gms-conformance`, the test suite of the `Transport` contract, against `UdpTransport`.
+//!
+//! `suite!` generates the tests. The adapter `Udp` gives them transports, a *victim* (a child process
+//! to kill) and *babblers* (servers whose answers break the protocol).
 
 use std::net::SocketAddr;
 
@@ -12,10 +15,10 @@ use gms_udp::{Key, KeyRing, UdpTransport};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;
 
-/// With a cluster key, or without any.
+/// A configuration of the transport. The suite runs once for each constant below.
 struct Udp {
     keyed: bool,
-    /// Whether its loop runs as a task, as on a member's thread.
+    /// Whether the caller runs the I/O loop as a task, as a member does, instead of the transport's thread.
     is_handed_over: bool,
 }
 
@@ -73,7 +76,8 @@ impl Kind for Udp {
     }
 }
 
-/// A process to be killed.
+/// The victim's entry point: `Victim::start` re-executes this binary to run only this test.
+/// `word()` returns the second argument of that call, or `None` in an ordinary test run.
 #[tokio::test]
 async fn the_victim_of_the_suite() {
     if let Some(word) = victim::word() {
@@ -81,7 +85,7 @@ async fn the_victim_of_the_suite() {
     }
 }
 
-/// Somebody who says this to everybody who connects.
+/// Starts a TCP server that writes `said` to each connection, and keeps it open.
 async fn babbler(what: &'static str, said: &'static [u8]) -> Babbler {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let addr = listener.local_addr().expect("it is bound");
@@ -89,7 +93,7 @@ async fn babbler(what: &'static str, said: &'static [u8]) -> Babbler {
     tasks.spawn(async move {
         let mut open = Vec::new();
         while let Ok((mut stream, _)) = listener.accept().await {
-            // Whoever asked goes as soon as it sees that.
+            // The write may fail, because the transport hangs up at the first invalid bytes.
             let _ = stream.write_all(said).await;
             open.push(stream);
         }
@@ -120,7 +124,7 @@ mod handed_over {
     }
 }
 
-/// The guide lets a transport put off its work until `receive`, so the suite must call that.
+/// `docs/guide/extending.md` lets a transport defer work until `receive`, so the suite must call that.
 mod lazy {
     use std::sync::Mutex;
     use std::time::Duration;

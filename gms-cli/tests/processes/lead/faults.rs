@@ -1,4 +1,10 @@
-//! What becomes of the program when its host is cut off, or those who watch over it fail.
+//! `gms lead` must end its program when its host is cut off, or when a supervising process fails.
+//!
+//! The process tree is: member (`gms lead`), outer guardian, inner guardian, program. `scene.line()`
+//! returns the first three. Each is a subreaper, so it adopts the orphans below it.
+//!
+//! A `Scene` has two more seeds, which `cut` freezes and `heal` resumes. The shell loop `WORK` records
+//! its pid and fencing token, and `scene.program(n)` returns those of start `n`, from 0.
 
 use super::*;
 
@@ -55,11 +61,13 @@ fn the_kernel_need_not_list_children() {
 
 #[test]
 fn an_orphan_without_its_environment_is_found() {
+    // The member recognizes a job's processes by `GMS_ROLE`. Without it, only the start time is left.
     let program = format!("env -u GMS_ROLE setsid sh -c '{WORK}' & wait");
     let scene = Scene::start("2s", &[], &["--", "sh", "-c", &program]);
     let (worker, _) = scene.program(0);
     let [member, outer, inner] = scene.line();
-    // Nobody may act before the worker is the member's own child.
+    // The member and the outer guardian are frozen first. Otherwise they would react to a guardian's
+    // death, and kill the worker before it is the member's own child.
     let hits = [(member, Signal::STOP), (outer, Signal::STOP), (inner, Signal::KILL), (outer, Signal::KILL)];
     hits.into_iter().for_each(|(process, signal)| send_signal(process, signal).unwrap());
     wait_until("the member has adopted the worker", || children(member).contains(&worker));

@@ -136,6 +136,7 @@ impl Jobs {
         self.cluster.members().for_each(|member| wait_ready(member, 3));
         self.cluster.members().for_each(wait_three_voters);
         self.run_by_hand(n);
+        // The scheduled job, at index 0, must get past both its earlier and its present progress.
         let finished = |progress: &Value| progress["finished"].as_u64();
         let ticked = finished(&self.progress[0]).max(finished(&self.progress()[0]));
         let now = until("a scheduled run", || self.progress(), |now| finished(&now[0]) > ticked);

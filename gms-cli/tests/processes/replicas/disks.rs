@@ -21,9 +21,11 @@ fn a_voter_with_a_full_disk_hands_over() {
     // Only the member's own namespace has that file system.
     let disk = format!("/proc/{}/cwd/disk", cluster.lines("pid")[0]);
     fs::write(format!("{disk}/filler"), vec![1; 1 << 20]).expect_err("the disk is too small");
+    // Replacing m2 by m3 makes m1 store a new voter list on its full disk.
     killed.end_by(Signal::KILL);
     let _spare = cluster.replica(3, &[0], "");
     wait_voters(&first, &["m0", "m1", "m3"]);
+    // m2 returns as a spare, so m1 can hand its vote over when it leaves.
     let _successor = cluster.replica(2, &[0], "");
     assert_eq!(full.end_by(Signal::TERM), Some(0));
     wait_voters(&first, &["m0", "m2", "m3"]);

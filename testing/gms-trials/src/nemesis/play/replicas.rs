@@ -24,6 +24,8 @@ impl Nemesis {
     pub(in crate::nemesis) fn draw_for_replicas(&mut self, seed: u64, number: u64) -> Option<Round> {
         let voters = self.voters();
         let replicas = self.hosts.replicas.as_mut()?;
+        // `full` lists the hosts with full disks. A `split` is a partition with a false `gms bootstrap`
+        // on the side without a majority. It replaces the round's steps.
         (replicas.full, replicas.split) = plan::draw_troubles(seed, number, &voters);
         let (mut round, disposable) = plan::draw_with_replicas(seed, number, voters);
         replicas.disposable = disposable;
