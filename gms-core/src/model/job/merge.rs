@@ -3,7 +3,7 @@
 //! This progress stays the record, so nothing here drops its open run, its retry or a notice. Each
 //! cluster began the schedule at its own time, and a later beginning is no sign that anything ran.
 
-use super::{Outcome, Progress, Run};
+use super::{Notice, Outcome, Progress, Run};
 
 impl Progress {
     /// The slot of the newest run, open or closed.
@@ -44,8 +44,13 @@ impl Progress {
     pub(crate) fn take_notices(&mut self, other: &Self, is_new: impl Fn(u64, u32) -> bool) {
         // A full queue would fold them, and each would be taken again.
         let has_room = |it: &Self| it.notices.contains(&None);
+        // Such a run is not repeated, because a later one has started here.
+        let overtaken =
+            other.running.filter(|it| it.slot_ms <= self.from_ms && Some(it.slot_ms) < self.newest_slot_ms());
+        let outcome = other.retry.map_or(Outcome::Interrupted, |retry| retry.outcome);
+        let overtaken = overtaken.map(|run| Notice::new(0, run.slot_ms, run.attempt, outcome, 1));
         // A gap is what the other cluster did not know. This one answers for its own slots.
-        for notice in other.notices.into_iter().flatten().filter(|it| !it.is_gap()) {
+        for notice in other.notices.into_iter().flatten().filter(|it| !it.is_gap()).chain(overtaken) {
             if has_room(self) && is_new(notice.slot_ms, notice.attempt) {
                 self.notify(notice);
             }
@@ -114,5 +119,8 @@ mod tests {
     fn a_run_from_before_the_beginning_is_taken() {
         let (fresh, open) = (begun(150, 200), Progress { running: Some(run(100)), ..begun(0, 200) });
         assert_eq!(merged(fresh, open).running, open.running);
+        let mut later = Progress { running: Some(run(200)), ..fresh };
+        later.take_notices(&open, |_, _| true);
+        assert_eq!(later.notices[0], Some(Notice::new(1, 100, 1, Outcome::Interrupted, 1)));
     }
 }
