@@ -1,4 +1,4 @@
-//! Addresses: IPv6, and one transport for both families.
+//! Conformance cases for IPv6, and for one transport that serves both IPv4 and IPv6.
 
 use std::net::{Ipv6Addr, SocketAddr, UdpSocket};
 

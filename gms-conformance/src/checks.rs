@@ -1,4 +1,6 @@
-//! Checks: what each outcome looks like.
+//! Conformance cases for *checks*, in which `Transport::probe` asks a peer whether it is alive. A transport
+//! must tell an answer, a refusal, a timeout and garbage apart. The *reader* is the caller of the peer's
+//! `receive`.
 
 use gms_core::transport::{CheckHandle, Incoming, ProbeReply, Transport as _};
 
@@ -12,7 +14,7 @@ pub async fn answered(kind: &impl Kind) {
     assert_eq!(ask(&one, &two, "me").await, ProbeReply::Answer("me".into()));
 }
 
-/// Whoever is at the address now answers, though one was there before with whom there are connections.
+/// A new transport at an old address answers, despite earlier connections to its predecessor.
 pub async fn other_incarnation(kind: &impl Kind) {
     let (one, two) = (kind.open().await, kind.open().await);
     works(&one, &two).await;
@@ -25,7 +27,7 @@ pub async fn other_incarnation(kind: &impl Kind) {
     works(&one, &again).await;
 }
 
-/// Where nobody listens a check is refused, though somebody was there a moment ago with whom there are connections.
+/// A check of a closed transport is refused, despite earlier connections to it.
 pub async fn refused(kind: &impl Kind) {
     let (one, two) = (kind.open().await, kind.open().await);
     works(&one, &two).await;
@@ -42,7 +44,7 @@ pub async fn accepted_but_silent(kind: &impl Kind) {
     assert_eq!(in_time(one.probe(check_addr(&two), "who?".into(), SHORT)).await, ProbeReply::TimedOut);
 }
 
-/// Whoever answers what no member answers is no answer, and no sign that nobody is there; afterwards checks are as before.
+/// A malformed reply counts as garbage, not as an answer or a refusal. Later checks still work.
 pub async fn garbage(kind: &impl Kind) {
     let (one, two) = (kind.open().await, kind.open().await);
     let babblers = kind.babblers().await;

@@ -1,4 +1,4 @@
-//! Datagrams: with source and time, whole, in batches, and harmless where nobody is.
+//! Conformance cases for datagrams: source and arrival time, size limit, batches and closed destinations.
 
 use gms_core::clock;
 use gms_core::transport::{DATAGRAM_BYTES_MAX, Incoming, Transport as _};
@@ -26,11 +26,11 @@ pub async fn size_limit(kind: &impl Kind) {
     assert_eq!(bytes(&receive_one(&two).await), &largest);
 }
 
-/// A batch is emptied and arrives, each to whom it goes.
+/// `send` empties the batch, and each datagram reaches its own destination.
 pub async fn batches(kind: &impl Kind) {
     let (one, two, three) = (kind.open().await, kind.open().await, kind.open().await);
     for _ in 0..2 {
-        // A first word each, so that whoever makes connections has them.
+        // Warm up, so that a transport that needs connections has opened them.
         works(&one, &two).await;
         works(&one, &three).await;
     }
@@ -45,7 +45,7 @@ pub async fn batches(kind: &impl Kind) {
     }
 }
 
-/// Datagrams to where nobody is harm nothing, and cost others nothing.
+/// Datagrams to a closed address cause no error, and no loss for other destinations.
 pub async fn nobody_there(kind: &impl Kind) {
     let (one, two, nobody) = (kind.open().await, kind.open().await, nobody(kind).await);
     works(&one, &two).await;

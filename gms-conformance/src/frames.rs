@@ -1,4 +1,5 @@
-//! Frames: whole, in order, with an answer on the way back, and an end to every wait.
+//! Conformance cases for *frames*, a transport's reliable messages. They must arrive whole and in order, and
+//! every send must finish or fail.
 
 use std::sync::Arc;
 
@@ -41,7 +42,7 @@ pub async fn slow_reader(kind: &impl Kind) {
     read_slowly(&one, &two, 60, 256 << 10, 50).await;
 }
 
-/// An answer goes back to whoever sent the frame, also where that has no address of record.
+/// The receiver can reply through the frame's handle, without knowing the sender's address.
 pub async fn answers(kind: &impl Kind) {
     let (one, two) = (kind.open().await, kind.open().await);
     in_time(one.send_frame(to(&two), "question".into(), LONG)).await.unwrap();
@@ -57,7 +58,7 @@ pub async fn refusal(kind: &impl Kind) {
     assert_eq!(failure, Err(SendFailure::Refused));
 }
 
-/// Where the other side goes away in the middle, every wait ends, and everybody else is served.
+/// If the receiver closes midway, every pending send returns, and other peers stay reachable.
 pub async fn broken_midway(kind: &impl Kind) {
     let (one, two, three) = (Arc::new(kind.open().await), kind.open().await, kind.open().await);
     let tasks = spawn_frames(&one, to(&two), vec![vec![1; 1 << 20]; 20], LONG / 3);

@@ -46,21 +46,21 @@ use gms_core::transport::Transport;
 pub use tools::{LONG, SHORT};
 use victim::Victim;
 
-/// A kind of transport.
+/// A factory for the transport under test, which also says what that transport supports.
 #[async_trait]
 pub trait Kind: Send + Sync {
-    /// Its type.
+    /// The transport under test.
     type Transport: Transport;
 
-    /// Opens one, at an address where another of this kind was closed, or anywhere.
+    /// Opens a transport at `at`, where an earlier one was closed, or at any free address for `None`.
     async fn open_at(&self, at: Option<SocketAddr>) -> Self::Transport;
 
-    /// Opens one anywhere.
+    /// Opens a transport at any free address.
     async fn open(&self) -> Self::Transport {
         self.open_at(None).await
     }
 
-    /// Starts a process with one, which a case stops or kills. Default: none, and those cases do not run.
+    /// Starts a process with a transport, for cases to freeze or kill. Default: none, and they do not run.
     fn victim(&self) -> Option<Victim> {
         None
     }
@@ -82,8 +82,7 @@ pub trait Kind: Send + Sync {
         None
     }
 
-    /// Those who listen where a member is expected, and answer what no member answers. Default: nobody, and the case does
-    /// not run.
+    /// Starts fake peers that send malformed answers. Default: none, and `checks::garbage` does not run.
     async fn babblers(&self) -> Vec<Babbler> {
         Vec::new()
     }
@@ -95,13 +94,13 @@ pub trait Kind: Send + Sync {
     }
 }
 
-/// Somebody who answers a check with rubbish.
+/// A fake peer that answers a liveness check with malformed bytes.
 pub struct Babbler {
-    /// Where.
+    /// The address at which it listens.
     pub addr: SocketAddr,
     /// What it does, for the message of a case that fails.
     pub what: &'static str,
-    /// What goes on until it is dropped.
+    /// Keeps the fake peer running until this is dropped.
     pub keeps: Box<dyn Any + Send>,
 }
 

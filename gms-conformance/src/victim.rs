@@ -1,4 +1,7 @@
-//! A process to be killed: a test's own binary, started to run one of its tests that opens a transport and waits.
+//! The *victim*: a child process with an open transport, for cases that must kill or freeze a real peer.
+//!
+//! `Victim::start` runs the test binary again, with a filter for one test. That test learns from `word` that it
+//! is the child, opens a transport and calls `serve`. The parent reads the child's address from stderr.
 
 use std::io::{Read as _, Write as _};
 use std::net::SocketAddr;
@@ -10,13 +13,13 @@ use gms_core::transport::{Incoming, Transport};
 use crate::Kind;
 use crate::tools::{addr, did_not_run};
 
-/// Set for the process: what the starter has to say to it.
+/// The environment variable that marks the child and carries the parent's argument.
 const WORD: &str = "GMS_TEST_VICTIM";
 
-/// What it answers to every check.
+/// The victim's answer to every liveness check.
 pub const ANSWER: &str = "the victim";
 
-/// The incarnation that it serves.
+/// The member ID with which the victim identifies itself.
 pub(crate) const MEMBER: MemberId = MemberId::from_bytes([7; 16]);
 
 /// A process with a transport. Killed when it is dropped, at the latest.
@@ -32,7 +35,7 @@ impl Victim {
     ///
     /// # Panics
     ///
-    /// Where it does not start, or ends before it listens.
+    /// If the child does not start, or exits before it listens.
     pub fn start(test: &str, word: &str) -> Self {
         let mut process = Command::new(std::env::current_exe().unwrap())
             .args(["--exact", test, "--nocapture"])
@@ -56,11 +59,11 @@ impl Victim {
         Self { process, addr }
     }
 
-    /// Kills it; returns where it listened, as soon as nobody does any more.
+    /// Kills the process, waits for its exit, and returns its former address.
     ///
     /// # Panics
     ///
-    /// Where it can't be killed.
+    /// If the process can't be killed.
     pub fn kill(mut self) -> SocketAddr {
         self.process.kill().unwrap();
         self.process.wait().unwrap();
@@ -70,11 +73,11 @@ impl Victim {
 
 #[cfg(unix)]
 impl Victim {
-    /// Stops it, so that it does nothing and yet is there; says whether there is a way to.
+    /// Freezes the process with SIGSTOP. Returns `true`, because this platform supports that.
     ///
     /// # Panics
     ///
-    /// Where it has ended.
+    /// If the process has exited.
     pub fn stop(&self) -> bool {
         use nix::sys::wait::{WaitPidFlag, waitpid};
         self.signal(nix::sys::signal::Signal::SIGSTOP);
@@ -83,11 +86,11 @@ impl Victim {
         true
     }
 
-    /// Lets it go on.
+    /// Resumes the process after `stop`.
     ///
     /// # Panics
     ///
-    /// Where it has ended.
+    /// If the process has exited.
     pub fn wake(&self) {
         self.signal(nix::sys::signal::Signal::SIGCONT);
     }
@@ -103,12 +106,12 @@ impl Victim {
 
 #[cfg(not(unix))]
 impl Victim {
-    /// Stops it, so that it does nothing and yet is there; says whether there is a way to, which is not so here.
+    /// Returns `false`, because this platform can't freeze a process.
     pub fn stop(&self) -> bool {
         false
     }
 
-    /// Lets it go on.
+    /// Resumes the process after `stop`.
     pub fn wake(&self) {}
 }
 
@@ -128,17 +131,17 @@ pub(crate) fn victim_for(kind: &impl Kind, case: &str) -> Option<Victim> {
     victim
 }
 
-/// In the test that [`Victim::start`] names: what the starter has to say. `None` where it runs like any other test, and has
-/// nothing to do.
+/// In the child, returns the `word` given to [`Victim::start`]. In an ordinary test run it returns `None`, and
+/// the calling test has nothing to do.
 pub fn word() -> Option<String> {
     std::env::var(WORD).ok()
 }
 
-/// In the same test: says where the transport listens, receives, and answers checks with [`ANSWER`], until the process is killed.
+/// Runs the child: prints its address, and answers checks with [`ANSWER`] until it is killed.
 ///
 /// # Panics
 ///
-/// Where nobody hears that.
+/// If stderr can't be written.
 pub async fn serve(transport: &impl Transport) {
     transport.identify(MEMBER);
     std::io::stderr().write_all(format!("\nlistens at {}\n", addr(transport)).as_bytes()).unwrap();

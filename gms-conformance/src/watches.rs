@@ -1,4 +1,5 @@
-//! Watches, and what else tells that a process died: what is a sign, and what is none.
+//! Conformance cases for *watches*, connections that a member holds to notice a peer's death early. A transport
+//! must tell an orderly close, a crash and a freeze apart. The *victim* is a child process to kill or freeze.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use crate::Kind;
 use crate::tools::*;
 use crate::victim::{ANSWER, MEMBER, victim_for};
 
-/// Datagrams to a killed process of which one must bring its death to light, long before its silence does.
+/// The transport must notice that a process was killed within this many datagrams to it.
 const HEARTBEATS_MAX: usize = 10;
 
 /// A transport that is closed in order says goodbye to those who watch it.

@@ -1,4 +1,4 @@
-//! The transport as a whole: floods, many peers, closing.
+//! Conformance cases for a whole transport: floods, many peers, cancelled calls and closing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use gms_core::transport::{Destination, Incoming, ProbeReply, SendFailure, Transp
 use crate::Kind;
 use crate::tools::*;
 
-/// Datagrams that nobody can read as fast as they come keep no check and no frame from its reader.
+/// A flood of datagrams must not starve checks and frames.
 pub async fn flood(kind: &impl Kind) {
     let (one, two, three) = (Arc::new(kind.open().await), kind.open().await, kind.open().await);
     works(&*one, &two).await;

@@ -1,4 +1,4 @@
-//! What strangers can do to a cluster with certificates: change counters, and take a bounded amount of memory.
+//! Floods from *strangers*, peers without a valid certificate, must change no view and take bounded memory.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests fail the test")]
 

@@ -1,4 +1,4 @@
-//! What a connection costs in memory.
+//! Bounds the heap that one end of a QUIC connection takes, measured in a full mesh of transports.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests fail the test")]
 
@@ -12,7 +12,7 @@ use support::*;
 #[global_allocator]
 static ALLOCATOR: dhat::Alloc = dhat::Alloc;
 
-/// Each has a connection with each other.
+/// The number of transports in the mesh.
 const MEMBERS: usize = 8;
 /// Heap for one end of a connection that has carried frames and datagrams.
 const BYTES_MAX: usize = 48 << 10;

@@ -1,4 +1,5 @@
-//! Out of descriptors. Alone in its process, whose limit it lowers.
+//! A transport that runs out of file descriptors must report a local fault, and recover afterwards. This test
+//! is a separate program, because it lowers the limit of its whole process.
 #![cfg(target_os = "linux")]
 
 #[path = "udp/support.rs"]

@@ -1,4 +1,5 @@
-//! Members as processes, one on each host of a [`Lab`], and what they report.
+//! `Cluster`, the fixture for network faults. It runs one member in each network namespace of a [`Lab`], and
+//! collects their JSON events in one history. A `mark` is an index into that history.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -22,7 +23,7 @@ pub(crate) struct Reported {
     /// The host, from 1.
     pub(crate) host: usize,
     pub(crate) event: String,
-    /// All of it.
+    /// The whole event as JSON.
     pub(crate) value: Value,
 }
 
@@ -218,7 +219,7 @@ impl Cluster {
         while self.take(deadline.saturating_duration_since(Instant::now())) {}
     }
 
-    /// Fails the test if somebody else than `allowed` was removed since `mark` in anybody's eyes.
+    /// Fails the test if an event since `mark` reports an expulsion, or removes a member outside `allowed`.
     pub(crate) fn assert_removed_at_most(&self, mark: usize, allowed: &BTreeSet<String>) {
         let wrong: Vec<_> = self
             .since(mark)

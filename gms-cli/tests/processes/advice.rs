@@ -1,4 +1,5 @@
-//! Doing what status advises clears each problem.
+//! Tests that the advice of `gms status` works. Each problem code needs a test that causes the problem, follows
+//! the advice and sees it clear. This file checks that by scanning the sources.
 
 mod endings;
 mod hosts;

@@ -1,4 +1,4 @@
-//! The demo, as a stranger starts it.
+//! Runs `gms demo`, which starts a local cluster and fails a member. Checks its reports and its cleanup.
 
 use std::process::Output;
 use std::sync::{Mutex, PoisonError};

@@ -1,4 +1,9 @@
-//! `gms lead`: a program on exactly one of three members.
+//! Tests that `gms lead` runs a program on exactly one member. The submodules also cover `gms lock` and `gms
+//! cron`.
+//!
+//! A *turn* is one period of owning the job. The process tree is `gms lead` (the supervisor) → outer guardian →
+//! inner guardian → program, and each of the first three can stop the program alone. The *sentinel* is another
+//! child of the member, which closes its sockets when it dies.
 
 mod at;
 mod claims;
@@ -33,7 +38,7 @@ use crate::support::*;
 use host::{Host, T, both_ways};
 use scene::{Scene, WORK, expect_end, works};
 
-/// A program that writes who it is every few milliseconds, until it is told to stop.
+/// Appends its fencing token and its member's index to the file `out` every 5 ms, until SIGTERM.
 const PROGRAM: &str = r#"trap 'exit 0' TERM; while :; do echo "$GMS_TOKEN $WHO" >> out; sleep 0.005; done"#;
 
 /// The signals that `gms` passes on to its program.
@@ -158,7 +163,7 @@ fn is_sentinel(process: Pid) -> bool {
     fs::read_to_string(format!("/proc/{process}/comm")).is_ok_and(|name| name == "gms-sentinel\n")
 }
 
-/// Whether it is there, and not only waits for its parent to take note of its end.
+/// Whether the process exists and is no zombie.
 fn is_running(pid: Pid) -> bool {
     !arguments(pid).is_empty()
 }

@@ -1,4 +1,5 @@
-//! `gms why` and `gms doctor` explain a takeover that waits for lack of proof.
+//! A takeover must wait unless a closed connection proves that the job's owner has died. A proxy or an old wire
+//! version prevents that proof. These tests check what `gms why` and `gms doctor` say about it.
 
 #[path = "../../../gms-conformance/src/proxy.rs"]
 mod proxy;

@@ -1,4 +1,4 @@
-//! The early warning at each outlet of a real member.
+//! Tests `member_quiet`, the early warning that a member has gone silent, on stdout, in hooks and over HTTP.
 
 use crate::support::*;
 

@@ -1,4 +1,4 @@
-//! What members say about roles when something is wrong.
+//! Tests how commands show roles with an isolated owner, similar names, or a stuck move or drain.
 
 use crate::advice::follow;
 use crate::support::*;

@@ -1,4 +1,4 @@
-//! The sentinel of a member.
+//! Tests `--hang-timeout`: the *sentinel*, a member's helper process, kills a member that hangs.
 
 use crate::support::*;
 

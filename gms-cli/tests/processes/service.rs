@@ -1,4 +1,4 @@
-//! A member under a service manager, which the test plays.
+//! Tests a member as a systemd service. The tests stand in for systemd by listening on `NOTIFY_SOCKET`.
 
 use std::os::unix::net::UnixDatagram;
 

@@ -1,4 +1,4 @@
-//! The simulation, as a stranger starts it.
+//! Runs the simulator from the command line, and checks its reports, exit codes and reproducibility.
 
 use crate::support::*;
 
@@ -36,7 +36,8 @@ fn reports_count_checked_and_exempt_cases() {
     }
 }
 
-/// After a change of the protocol, run this with `GMS_UPDATE_SNAPSHOTS=1`, and read the guide again.
+/// After a protocol change, run this with `GMS_UPDATE_SNAPSHOTS=1`, and check the text around the diagrams in
+/// `docs/guide`.
 #[test]
 fn the_guides_diagrams_are_current() {
     let (docs, dir) = (concat!(env!("CARGO_MANIFEST_DIR"), "/../docs"), tempfile::tempdir().unwrap());

@@ -1,4 +1,4 @@
-//! What an operator asks at three in the morning, of running members.
+//! Tests `gms status` and the other ways to diagnose a running cluster, such as its history and metrics.
 
 use crate::jobs::expect;
 use crate::support::*;

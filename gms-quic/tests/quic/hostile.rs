@@ -1,4 +1,4 @@
-//! What strangers can do: change counters.
+//! Random bytes and unfinished handshakes or frames must not block the transport or exhaust its memory.
 
 use std::net::UdpSocket;
 

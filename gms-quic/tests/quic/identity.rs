@@ -1,4 +1,4 @@
-//! Who is let in.
+//! Tests which peers the QUIC transport admits, by cluster name and certificate, also as certificates change.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Paths that change or drop packets.
+//! Tests QUIC over bad network paths: a NAT that changes its port, a small MTU and lost acknowledgements.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! Watches and the signs that a process died, and that a closing one says goodbye.
+//! Tests how the QUIC transport notices a peer's death: by a broken *watch* (a connection held for that
+//! purpose), an ICMP error or a stateless reset. The *victim* is a child process that the test kills.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,4 @@
-//! What the guides promise, checked from outside `gms-core`.
+//! Tests the example in `docs/guide/test-your-app.md` and the event stream, through the API of `gms-core`.
 
 mod partition;
 

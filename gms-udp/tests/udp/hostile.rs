@@ -1,4 +1,4 @@
-//! What strangers can do: change counters.
+//! Idle connections, unfinished frames and random bytes must not block the transport or exhaust its memory.
 
 use std::net::UdpSocket;
 

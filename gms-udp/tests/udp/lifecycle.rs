@@ -1,4 +1,4 @@
-//! Opening and closing.
+//! Tests how the UDP transport binds its port, explains a failure to bind, and frees the port again.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Probes: each outcome as it is documented, and the check at the other end.
+//! Tests both ends of a *probe*, a TCP request that asks whether a peer is alive. The receiver calls it a
+//! *check*. Raw sockets play the peer, to cause each outcome.
 
 use std::net::SocketAddr;
 use std::time::Duration;

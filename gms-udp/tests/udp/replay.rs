@@ -1,4 +1,5 @@
-//! What somebody does who records traffic of a cluster with a key, and what other clusters on its network do: change counters.
+//! In a cluster with a key, replayed traffic and other clusters must change only a member's counters. A proxy
+//! in front of the member, the `Tap`, records the traffic to replay.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};

@@ -1,4 +1,5 @@
-//! Watch connections and unreachable datagrams: what tells of another process's death, and what does not.
+//! Tests the two signs that a peer has died: an unreachable datagram, and a broken *watch*, an idle TCP
+//! connection to that peer.
 
 use std::net::{SocketAddr, TcpListener};
 
@@ -51,7 +52,7 @@ async fn a_datagram_to_a_killed_process_is_reported_as_unreachable() {
 #[gms_lab::test]
 async fn a_watch_that_is_not_taken_in_time_fails_and_breaks_nothing() {
     let watcher = open_with(|limits| limits.connect = SHORT).await;
-    // Whoever listens and never accepts, with a queue that is full: the kernel takes no more.
+    // This listener never accepts. Once its queue is full, the kernel takes no more connections.
     let listener = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
     listener.bind(&"127.0.0.1:0".parse::<SocketAddr>().unwrap().into()).unwrap();
     listener.listen(0).unwrap();

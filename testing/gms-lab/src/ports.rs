@@ -1,4 +1,5 @@
-//! Ports for tests that run side by side, also in several processes.
+//! Hands out loopback ports to parallel tests, which need an address before they start its member. Each process
+//! locks whole blocks of ports, outside the kernel's ephemeral range if possible.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,4 +1,5 @@
-//! Loses a host at a known moment. Starting `ip` or `nft` takes milliseconds, which a measurement would count.
+//! Disconnects a test host at a known moment, through an `ip -batch` that is already running. Starting `ip` or
+//! `nft` takes milliseconds, which a measurement would count.
 
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::process::{Child, Command, Stdio};

@@ -1,4 +1,5 @@
-//! Hosts whose addresses and names a test sets, with members that compete for one job.
+//! `Site`, the fixture for address changes. Each host is a network namespace whose addresses and `/etc/hosts`
+//! the test sets. Their members compete for one job, which records its owner and any overlap in files.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

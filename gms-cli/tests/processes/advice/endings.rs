@@ -1,4 +1,4 @@
-//! Status misses a job that has died or was stopped, but not one that has finished.
+//! `gms status` reports a job as missing if it has died or was stopped, but not if it has finished.
 
 use gms_core::{Gms, RoleOptions};
 

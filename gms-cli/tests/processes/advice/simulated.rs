@@ -1,4 +1,5 @@
-//! The problems that need broken links, clocks or disks, or that last only a moment.
+//! Tests the advice of `gms status` in the simulator. These problems need broken links, clocks or disks, or are
+//! too brief to catch in real processes.
 
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ const RARELY: Duration = Duration::from_secs(60);
 /// Three seeds and one more member.
 struct Simulation {
     world: World,
+    /// The host whose status the test reads.
     asked: Host,
     /// Whether status asks the other members, which takes time if one is silent.
     asks_others: bool,

@@ -1,4 +1,4 @@
-//! The problems that the member which is asked can't see by itself.
+//! Tests the problems that `gms status` finds only by a *survey*, in which its member asks the others.
 
 use gms_core::Gms;
 

@@ -1,4 +1,4 @@
-//! Outside text stays text, wherever it is printed.
+//! Control characters in tags, reasons, server answers, arguments and files must not reach the terminal.
 
 use gms_api::View;
 use gms_api::testing::sample;

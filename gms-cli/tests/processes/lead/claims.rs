@@ -1,4 +1,7 @@
-//! The client protocol, request by request.
+//! Tests the HTTP protocol through which a client owns a job, request by request.
+//!
+//! The client opens a *claim* at a member, and is offered a *turn*, a period of exclusive ownership. It may
+//! work only for the time that a renewal grants. A *proof* lets the member see that the client has died.
 
 use std::os::unix::net::UnixStream;
 
@@ -8,7 +11,7 @@ fn open(host: &Host, request: &Value) -> (u16, Value) {
     host.member.http("POST /v1/claims", &request.to_string())
 }
 
-/// Sends a claim's turns back.
+/// Posts `verb` for a claim, with the turns that the claim lists.
 fn post(host: &Host, claim: &Value, verb: &str) -> (u16, Value) {
     let request = format!("POST /v1/claims/{}/{verb}", claim["id"].as_str().unwrap());
     host.member.http(&request, &json!({ "turns": claim["turns"] }).to_string())

@@ -1,4 +1,5 @@
-//! The guide's recipe for a program in a Docker container.
+//! Runs the `docker run` command from `docs/guide/exactly-one.md`. When its member freezes, the program in the
+//! container must stop before the next owner starts.
 
 use super::*;
 

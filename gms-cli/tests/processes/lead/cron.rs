@@ -1,4 +1,5 @@
-//! `gms cron`
+//! Tests that `gms cron` starts each due job as cron would, but on only one host, even across edits and
+//! crashes.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,8 @@
-//! The kernel stops the program when no process of `gms` can, and no order of deaths proves too much.
+//! Tests that the kernel stops a job's program when `gms` and its two guardian processes are frozen or killed.
+//! Another host may take over early only if the program is certainly dead.
+//!
+//! The kernel acts through timers and *tripwires*, sockets whose close sends SIGKILL. A *stray* is a process
+//! that has left the program's process group, so it needs its own tripwire.
 
 use super::users::{Cgroup, delegated_cgroup};
 use super::watched::shelved;

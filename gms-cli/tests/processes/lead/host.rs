@@ -1,8 +1,11 @@
-//! A member with a socket, and shell commands that are its clients.
+//! `Host`, the fixture for tests that are written as shell commands.
+//!
+//! It runs one member in a temporary folder. Scripts run in that folder, with `gms` on their `PATH` and the
+//! member's Unix socket in `GMS_AT`. Background commands write to the file `log`.
 
 use super::*;
 
-/// Long enough that no turn lapses on a loaded machine.
+/// The member timeout. It is long enough that no job loses its owner on a loaded machine.
 pub(super) const T: Duration = Duration::from_secs(2);
 
 pub(super) struct Host {
@@ -52,7 +55,7 @@ impl Host {
         let folder = Path::new(gms(&[]).get_program()).parent().unwrap().to_owned();
         // With a PATH of its own, `Command` would fork this large process. So `env` sets it.
         let path = format!("PATH={}:{}", folder.display(), std::env::var("PATH").unwrap());
-        // `setsid` takes away the terminal of whoever runs the tests, and `env` the signals that they ignore.
+        // `setsid` detaches from the test runner's terminal, and `env` resets the signals that it ignores.
         let mut command = build("setsid", &["env", "--default-signal", &path, "sh", "-c", script]);
         command.envs([("GMS_AT", "unix:a.sock"), ("WORK", WORK), ("SHELL", "/bin/sh")]);
         command.current_dir(&self.dir);

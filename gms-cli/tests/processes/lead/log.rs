@@ -1,4 +1,4 @@
-//! The log for people.
+//! Tests what `gms` logs about a job's runs and restarts, as text and as JSON.
 
 use regex::Regex;
 

@@ -1,4 +1,5 @@
-//! How `gms` keeps its turns as a client, and gives them up when it or its member dies.
+//! Tests how `gms`, as a member's client, renews its ownership of jobs, and gives it up when either dies. A
+//! proxy between the two records and edits requests, to imitate an older member or a dropped connection.
 
 use std::net::{TcpListener, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};

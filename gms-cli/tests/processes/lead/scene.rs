@@ -1,4 +1,8 @@
-//! One `gms lead` and two other seeds. Freezing those two cuts it off.
+//! `Scene`, the fixture for tests that kill, freeze or isolate the owner of a job.
+//!
+//! It runs up to three seeds as processes. Usually the first is `gms lead`, and the others only vote. Freezing
+//! those two takes away its majority, as a partition would. Its process tree is member → outer guardian → inner
+//! guardian → program. The guardians stop the program if the member can't.
 
 use super::*;
 
@@ -8,13 +12,15 @@ pub(super) const WORK: &str =
 
 pub(super) struct Scene {
     pub(super) members: Vec<Guard>,
+    /// The working directory of all members and programs.
     pub(super) dir: TempDir,
+    /// The address of each member, by its index in `members`.
     pub(super) seeds: [String; 3],
     flags: Vec<&'static str>,
 }
 
 impl Scene {
-    /// A cluster with these flags, in which nobody runs yet.
+    /// Prepares a cluster whose members all get `flags`. It starts no process.
     pub(super) fn new(flags: &[&'static str]) -> Self {
         let dir = tempfile::tempdir().unwrap();
         // Some programs run as another user.
@@ -45,11 +51,12 @@ impl Scene {
         self.members.push(Guard(command.spawn().unwrap()));
     }
 
-    /// The first member, its outer and its inner guardian.
+    /// The pids of the first member, its outer guardian and its inner guardian.
     pub(super) fn line(&self) -> [Pid; 3] {
         guardians(&self.members[0])
     }
 
+    /// Isolates the first member by freezing the others, until `heal`.
     pub(super) fn cut(&self) {
         self.signal_others(Signal::STOP);
     }

@@ -1,4 +1,4 @@
-//! `gms lead --schedule`
+//! Tests the runs of `gms lead --schedule`: one per due time, with retries, handovers and timeouts.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! One renewal for many claims, and turns that are released by their secrets.
+//! Tests *sessions*, which renew many claims in one HTTP request, and releasing a turn by its secret. A *claim*
+//! is a client's request for a job, and a *turn* is a period in which it owns that job.
 
 use std::io::copy;
 use std::net::Shutdown;

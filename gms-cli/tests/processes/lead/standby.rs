@@ -1,4 +1,8 @@
-//! Guardians that wait for a turn.
+//! Tests the processes that `gms lead` starts before it owns the job, to make a takeover fast.
+//!
+//! Each is the child of the one before, and `line` holds their pids: the member (0), two guardians that will
+//! stop the program in time (1, 2), and a process that will `exec` the program (3). That one waits on a socket,
+//! the *gate*. Adding a second seed gives the member a majority, and so the job.
 
 use super::*;
 

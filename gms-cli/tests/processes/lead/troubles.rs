@@ -1,4 +1,5 @@
-//! What only a job's host knows reaches status, and what happens as planned raises no alarm.
+//! Tests that `gms status` reports faults that only a job's host can see, such as a missing program or a failed
+//! mail. Planned waits and stops must raise no alarm.
 
 use super::names::with_own_mounts;
 use super::runs::PROGRAM;

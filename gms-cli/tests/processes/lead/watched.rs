@@ -1,4 +1,7 @@
-//! The connections through which others watch a member end with its program, and no sooner.
+//! Tests that a killed member's *watches* stay open until its program has ended.
+//!
+//! A watch is a TCP connection from another member, which takes its close as proof that the job has stopped. So
+//! the member *shelves* it: it queues a copy in a Unix socket that its helper processes hold.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Files that a release wrote open whole.
+//! Checks that this build reads the files of earlier releases, kept in `tests/released`, without loss.
 
 use super::*;
 

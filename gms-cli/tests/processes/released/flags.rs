@@ -1,4 +1,4 @@
-//! Commands, flags, variables and settings.
+//! Checks that the commands, flags, environment variables and settings of earlier releases still work.
 
 use regex::Regex;
 

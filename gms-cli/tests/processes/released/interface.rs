@@ -1,4 +1,4 @@
-//! Routes, exit codes, JSON fields and metrics.
+//! Checks that this build keeps the routes, exit codes, JSON fields and metrics of earlier releases.
 
 use super::record::{Record, Tour, is_recording};
 use super::*;

@@ -1,4 +1,5 @@
-//! What a build offers to programs, as a set of facts that may only grow.
+//! Detects breaking changes. A `Record` describes a build's interface as *facts*, such as the path and type of
+//! a JSON field. This build must still have every fact that was recorded from a release.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;

@@ -1,4 +1,4 @@
-//! The verdict on each answer.
+//! Tests how `gms doctor` grades and explains each answer that it can get from a seed.
 
 use clap::Parser as _;
 use gms_core::member::MemberId;
