@@ -81,7 +81,7 @@ pub struct View {
     /// What needs an operator.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warnings: Option<Vec<Warning>>,
-    /// `durable`, `in_memory`, or `restoring` while a new cluster waits for the voters' memos. Absent without schedules.
+    /// `durable`, `in_memory`, or `restoring` while a new cluster waits for the voters' snapshots. Absent without schedules.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schedules: Option<String>,
     /// When the member's certificate expires, in seconds since 1970. Absent if its transport checks none.
