@@ -17,15 +17,15 @@ use crate::evidence::{Evidence, FENCES_MAX, Verdict};
 use crate::facts::Facts;
 use crate::health::VerdictInForce;
 use crate::member::{Member, MemberId};
-use crate::roles::{self, Move, RoleChange, RoleTracker};
+use crate::roles::{self, Move, RoleTracker};
 use crate::seeds::{SeedChange, quorum};
 use crate::time::Timestamp;
-use crate::view::lift::ClusterChange;
 use crate::view::{Change, Crashed, Expelled, Having, ViewId};
 
 use super::admission::{self, Admissible, Roster};
 use super::proposer::Plan;
 use super::removal_vote_requests::{RemovalVoteRequests, RemovalVoteState};
+use super::replicas::ReplicaStep;
 use super::replicas::voters::Voters;
 use super::requests::OpenRequests;
 use super::seed_change;
@@ -48,14 +48,6 @@ pub(crate) struct Agenda<'a> {
     pub(crate) proof_expected_until: Option<Timestamp>,
     /// The end of the last running final check that can still end before a given moment.
     pub(crate) check_ends_before: &'a dyn Fn(Timestamp) -> Option<Timestamp>,
-}
-
-/// A view change that a reunion of two clusters, or a new timing, needs.
-#[derive(Debug)]
-pub(crate) enum ReplicaStep {
-    Cluster(ClusterChange),
-    /// Adds these job rows, which come from a younger cluster.
-    CopySchedules(Vec<RoleChange>),
 }
 
 impl ReplicaStep {

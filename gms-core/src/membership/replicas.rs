@@ -39,6 +39,8 @@ use std::time::Duration;
 use crate::member::Member;
 use crate::model::token::Token;
 use crate::seeds::SeedName;
+use crate::view::lift::ClusterChange;
+use crate::view::table::RoleChange;
 use crate::wire::container::ReplicaField;
 
 /// The number of voters that a cluster of replicas keeps by default.
@@ -57,6 +59,14 @@ pub enum Reunite {
     Always,
     /// They only report each other.
     Never,
+}
+
+/// A view change that a reunion of two clusters, or a new timing, needs.
+#[derive(Debug)]
+pub(crate) enum ReplicaStep {
+    Cluster(ClusterChange),
+    /// Adds these job rows, which come from another cluster.
+    CopySchedules(Vec<RoleChange>),
 }
 
 /// Returns the name under which a members-only cluster runs, so that no other member joins it.

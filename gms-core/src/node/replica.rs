@@ -21,8 +21,6 @@ use crate::io::Input;
 use crate::io::outbox::Outbox;
 use crate::member::{ClusterId, canonical};
 use crate::membership::joining::Joining;
-use crate::membership::plan::ReplicaStep;
-use crate::membership::replicas::ReplicaSetup;
 use crate::membership::replicas::arrival::{LastList, Newcomers};
 use crate::membership::replicas::changeover::{self, Changeover};
 use crate::membership::replicas::discovery::{Discovery, Listing, Response, Site, cluster_of};
@@ -35,6 +33,7 @@ use crate::membership::replicas::report::{
 };
 use crate::membership::replicas::reunion::offers::Offer;
 use crate::membership::replicas::reunion::{Reunions, obstacle};
+use crate::membership::replicas::{ReplicaSetup, ReplicaStep};
 use crate::membership::seed_table::{Channel, SeedTable};
 use crate::message::{Asked, ClusterInfo, DatagramBody, FrameBody};
 use crate::model::token::Token;

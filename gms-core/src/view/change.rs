@@ -10,7 +10,6 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::decoded::RequestTable;
-use super::lift::ClusterChange;
 use super::members::{Edit, MemberPages};
 use super::table::{Owner, RoleChange};
 use super::{Digest, View, ViewId, ViewMember};
@@ -214,11 +213,7 @@ impl View {
         if change.removed().any(|id| next.roles.has_owner(id)) {
             return Err(ChangeError::Roles);
         }
-        match change.cluster_change() {
-            Some(ClusterChange::Lift { epoch }) => next.lift(epoch)?,
-            Some(ClusterChange::Retime(timing)) => next.retime(timing)?,
-            Some(ClusterChange::End { .. }) | None => {}
-        }
+        next.change_cluster(change)?;
         if self.has(Feature::Jobs) && !next.has(Feature::Jobs) {
             // The cluster falls back to wire version 1. Job state is kept in hidden rows of the
             // role table, which an old build would mistake for roles, so drop those rows.

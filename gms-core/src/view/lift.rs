@@ -77,8 +77,17 @@ impl Change {
 }
 
 impl View {
+    /// Applies what `change` does to the cluster as a whole.
+    pub(super) fn change_cluster(&mut self, change: &Change) -> Result<(), ChangeError> {
+        match change.cluster_change() {
+            Some(ClusterChange::Lift { epoch }) => self.lift(epoch),
+            Some(ClusterChange::Retime(timing)) => self.retime(timing),
+            Some(ClusterChange::End { .. }) | None => Ok(()),
+        }
+    }
+
     //= docs/protocol.md#rp-40
-    pub(super) fn retime(&mut self, timing: Timing) -> Result<(), ChangeError> {
+    fn retime(&mut self, timing: Timing) -> Result<(), ChangeError> {
         // A lease could outlast a shorter timeout.
         if self.has_leases() || timing.validate().is_err() {
             return Err(ChangeError::Roles);
@@ -93,7 +102,7 @@ impl View {
     }
 
     //= docs/protocol.md#rp-24
-    pub(super) fn lift(&mut self, epoch: u64) -> Result<(), ChangeError> {
+    fn lift(&mut self, epoch: u64) -> Result<(), ChangeError> {
         // A turn's token counts from the epoch, so it would change under its owner.
         if self.role_owners().next().is_some() || !(self.token()..=Token::MAX).contains(&Token(epoch)) {
             return Err(ChangeError::Roles);

@@ -18,7 +18,6 @@ use std::net::SocketAddr;
 use crate::facts::Facts;
 use crate::io::outbox::Outbox;
 use crate::member::{ClusterId, Endpoint, Member, MemberId, ShortId};
-use crate::membership::plan::ReplicaStep;
 use crate::membership::seed_change::has_stored_list;
 use crate::membership::seed_table::{Channel, SeedTable};
 use crate::membership::view_transfer::whole_view;
@@ -30,6 +29,7 @@ use crate::time::Timestamp;
 use crate::view::lift::ClusterChange;
 use crate::view::{View, ViewId};
 
+use super::ReplicaStep;
 use super::discovery::{Discovery, cluster_of};
 use obstacle::{Obstacle, most_voters};
 use schedules::Schedules;
