@@ -52,7 +52,7 @@ impl Tally {
         case.inspect(|_| self.check()).inspect_err(|reason| self.exempt(*reason)).ok()
     }
 
-    fn add(&mut self, other: &Self) {
+    pub(crate) fn add(&mut self, other: &Self) {
         self.checked += other.checked;
         for (reason, count) in &other.exempt {
             *self.exempt.entry(*reason).or_default() += count;

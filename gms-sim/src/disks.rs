@@ -10,6 +10,7 @@ use std::time::Duration;
 use gms_core::engine::Memo;
 use gms_core::{Timestamp, Token};
 
+use crate::lineages::Lineage;
 use crate::network::Host;
 
 #[derive(Debug, Default)]
@@ -34,7 +35,7 @@ pub(crate) struct Disks {
     /// Those of them on which even a write to reserved space fails.
     pub(crate) broken: BTreeSet<Host>,
     /// When each replica last stored a cluster's list of voters, and the stamp by which lists rank.
-    pub(crate) stamps: BTreeMap<Host, (Timestamp, Token)>,
+    pub(crate) stamps: BTreeMap<Host, (Timestamp, Token, Option<Lineage>)>,
     /// The longest time that a write has taken.
     pub(crate) slowest: Duration,
 }

@@ -18,6 +18,7 @@ use gms_core::worker::{
 use gms_core::{ClaimError, RoleOptions, Timestamp, Token};
 
 use crate::coverage::Exemption;
+use crate::lineages::Lineage;
 use crate::network::Host;
 use crate::scenario::{JobLine, Via};
 
@@ -42,7 +43,7 @@ pub(crate) struct Jobs {
     /// connection.
     pub(crate) daemons: BTreeMap<usize, Daemon>,
     /// What happened to each scheduled job, in order.
-    pub(crate) log: Vec<(Timestamp, u8, Record)>,
+    pub(crate) log: Vec<Logged>,
     /// The operator's commands that await an answer, each with its job and the time it was given.
     pub(crate) orders: BTreeMap<(Host, OrderId), (u8, AnyOrder, Timestamp)>,
     /// The scheduled jobs that each host has last reported.
@@ -55,6 +56,53 @@ pub(crate) struct Jobs {
 // change.
 impl std::panic::UnwindSafe for Jobs {}
 impl std::panic::RefUnwindSafe for Jobs {}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Logged {
+    pub(crate) at: Timestamp,
+    pub(crate) job: u8,
+    pub(crate) record: Record,
+    /// `None` if the record may affect any cluster, as an edit or an unconfirmed command does.
+    pub(crate) lineage: Option<Lineage>,
+}
+
+impl Logged {
+    pub(crate) const fn everywhere(at: Timestamp, job: u8, record: Record) -> Self {
+        Self { at, job, record, lineage: None }
+    }
+}
+
+impl Jobs {
+    /// Returns the records for a lineage that follow the first `read` of the log, and advances `read`.
+    pub(crate) fn unread(
+        &self,
+        read: &mut usize,
+        lineage: Option<Lineage>,
+    ) -> impl Iterator<Item = Logged> + use<'_> {
+        let new = &self.log[std::mem::replace(read, self.log.len())..];
+        new.iter().copied().filter(move |it| it.lineage.is_none() || it.lineage == lineage)
+    }
+
+    /// Whether a hook has reported this failure, in any lineage.
+    pub(crate) fn has_reported(&self, job: u8, run: Run, outcome: Outcome) -> bool {
+        let is_meant = |notice: Notice| (notice.slot_ms, notice.outcome) == (run.slot_ms, outcome);
+        self.log
+            .iter()
+            .any(|it| it.job == job && matches!(it.record, Record::Notified(notice) if is_meant(notice)))
+    }
+
+    /// Whether this attempt of a job has ended with `outcome`, in any lineage.
+    pub(crate) fn has_result(&self, job: u8, run: Run, outcome: Outcome) -> bool {
+        let mut next_end = BTreeMap::new();
+        self.log.iter().rev().filter(|it| it.job == job).any(|it| {
+            if let Record::Ended(real) = it.record {
+                next_end.insert(it.lineage, real);
+            }
+            matches!(it.record, Record::Started(real, _) if (real.slot_ms, real.attempt) == (run.slot_ms, run.attempt))
+                && next_end.get(&it.lineage) == Some(&Some(outcome))
+        })
+    }
+}
 
 /// One event in the log of a job.
 #[derive(Clone, Copy, Debug)]

@@ -18,6 +18,7 @@ mod draws;
 pub mod invariants;
 mod jobs;
 pub mod journal;
+mod lineages;
 pub mod metrics;
 pub mod mixed;
 pub mod network;

@@ -16,6 +16,7 @@ use gms_core::trace::StepKind;
 use gms_core::{Timestamp, View};
 
 use crate::coverage::Tally;
+use crate::lineages::Lineage;
 use crate::network::{Host, Network};
 use crate::process::{Process, Running, seed_host};
 use crate::scenario::{Fault, Scenario};
@@ -51,6 +52,10 @@ impl<'a> Look<'a> {
         let from = self.truth.process_of_short(sender)?;
         let view = self.processes[by].view()?;
         view.contains(&self.processes[from].member().id).then_some(from)
+    }
+
+    pub(crate) fn lineage_of(&self, process: usize) -> Option<Lineage> {
+        self.truth.lineages.of(&self.processes[process])
     }
 
     /// Whether a process runs on a host that is on the network.

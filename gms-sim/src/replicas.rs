@@ -8,10 +8,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use fastrand::Rng;
+use gms_core::Timestamp;
 use gms_core::internal::LOOKUP_TIMEOUT;
-use gms_core::member::ClusterId;
 use gms_core::seeds::SeedName;
-use gms_core::{Timestamp, Token};
 
 use crate::network::{Host, host_of};
 
@@ -26,8 +25,6 @@ pub(crate) struct Replicas {
     pub(crate) dns: Dns,
     /// Whether anything worse than a start or a shutdown has happened, or all replicas have left.
     pub(crate) has_had_trouble: bool,
-    /// The process, cluster and token of each lease and turn so far.
-    pub(crate) leases: Vec<(usize, ClusterId, Token)>,
 }
 
 impl Replicas {

@@ -6,7 +6,7 @@
 //! - A *day* has a stopwatch among its faults. A healed majority must make progress (`recovery`),
 //!   and then single faults must take their promised times (`stopwatch`, `rows`).
 //! - Where several clusters may work at once, they must become one after the healing (`reunion`).
-//!   A members-only day then times what followers get (`followers`).
+//!   Its single faults follow, or with members only, the deadlines of followers (`followers`).
 //! - Any other scenario may end with *healing*, which repairs everything. All live members must
 //!   then form one cluster within the scenario's `heal_for`.
 
@@ -96,9 +96,8 @@ pub fn run_with(scenario: Scenario, meanwhile: impl FnMut(&World)) -> Result<Out
 /// As [`run`].
 pub fn run_watched(scenario: Scenario, spectator: &mut dyn Spectator) -> Result<Outcome, ScenarioError> {
     let mut flow = ControlFlow::Continue(());
-    let may_split = scenario.may_split();
-    let observers = if may_split { invariants::within_clusters() } else { invariants::all() };
-    let mut world = World::new_watched(scenario, observers, |world| {
+    let is_members_only = scenario.is_members_only();
+    let mut world = World::new_watched(scenario, invariants::all(), |world| {
         flow = spectator.passes(world);
         flow
     })?;
@@ -107,7 +106,7 @@ pub fn run_watched(scenario: Scenario, spectator: &mut dyn Spectator) -> Result<
         spectator.begins(&mut world);
         let mut run = Run { world: &mut world, spectator };
         healed_after = run.pass(run.world.scenario().run_for).and_then(|()| run.heal());
-        if healed_after.is_some() && !may_split {
+        if healed_after.is_some() && !is_members_only {
             let (rows, mut rng) = (run.world.scenario().rows(), Rng::with_seed(run.world.scenario().seed));
             let _ = rows.into_iter().try_for_each(|row| rows::play(&mut run, row, rng.fork()));
         } else if healed_after.is_some() {

@@ -26,6 +26,7 @@ use crate::conditions::Conditions;
 use crate::coverage::Exemption;
 use crate::disks::Disks;
 use crate::jobs::Jobs;
+use crate::lineages::{Lineage, Lineages};
 use crate::process::{Process, seed_list};
 use crate::replicas::Replicas;
 use crate::scenario::Scenario;
@@ -39,7 +40,7 @@ pub const PAIRS_MEMBERS_MAX: usize = 128;
 pub(crate) enum Phase {
     /// A written scenario. The invariants demand progress whenever they find no fault in effect.
     Script,
-    /// The first phase of a day, which demands none.
+    /// The first phase of a day, or of a run with several clusters. It demands none.
     Chaos,
     /// The rest of a day, in which the run creates the conditions and makes the demands.
     Healed,
@@ -117,13 +118,14 @@ pub struct Truth {
     pub(crate) seeds: SeedList,
     /// Set once processes start as replicas.
     pub(crate) replicas: Option<Replicas>,
+    pub(crate) lineages: Lineages,
     pub(crate) conditions: Conditions,
     pub(crate) disks: Disks,
     pub(crate) clients: Vec<Client>,
     pub(crate) jobs: Jobs,
     pub(crate) work: Vec<Work>,
     /// The scheduled runs that clients started, in order.
-    pub(crate) runs: Vec<Run>,
+    pub(crate) runs: Vec<(Run, Lineage)>,
     /// The newest view that any member installed, going by its fencing token.
     pub(crate) newest: Option<Arc<View>>,
     /// For each wire version, when a newer view last replaced one that used it.
@@ -141,12 +143,13 @@ impl Truth {
             calm_since: Some(now),
             changed_at: now,
             losses: Vec::new(),
-            phase: if scenario.is_day() { Phase::Chaos } else { Phase::Script },
+            phase: if scenario.is_day() || scenario.may_split() { Phase::Chaos } else { Phase::Script },
             restores_since: now,
             proposed_lists: Vec::new(),
             heard: Vec::new(),
             seeds: seed_list(0..scenario.seed_count()),
             replicas: None,
+            lineages: Lineages::new(scenario.may_split()),
             conditions: Conditions::default(),
             disks: Disks::default(),
             clients: Vec::new(),
@@ -279,6 +282,11 @@ impl Truth {
         let Some(before) = self.newest.replace(Arc::clone(view)) else { return };
         if view.is_restoring_schedules() && !before.is_restoring_schedules() {
             self.restores_since = now;
+        }
+        // A lift of the tokens ends all leases and turns, like a fault.
+        if self.lineages.are_several() && view.token().0 - view.number() != before.token().0 - before.number()
+        {
+            self.changed_at = self.changed_at.max(now);
         }
         self.wire_used_at.insert(before.wire_version(), now);
         let process = |id: &MemberId| self.process_of(id).map(|index| &processes[index]);

@@ -4,12 +4,15 @@
 //! move between hosts, a client's health check fails now and then. Its wall clock also jumps, and
 //! is wrong by up to the member timeout `t`.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use fastrand::Rng;
 use gms_core::Timestamp;
 use gms_core::roles::Progress;
 use gms_core::wire::WireVersion;
+
+use crate::lineages::Lineage;
 
 /// The name of the job's *role*: the distributed lock that a client must hold to run it.
 pub(crate) const JOB: &str = "client-job";
@@ -45,8 +48,8 @@ pub(crate) struct Job {
     pub(crate) is_unhealthy: bool,
     /// The time between two slots, once an operator has changed it.
     pub(crate) every: Option<Duration>,
-    /// The newest slot whose outcome the cluster has confirmed to this client.
-    pub(crate) closed_ms: u64,
+    /// The newest slot whose outcome each lineage has confirmed to this client.
+    pub(crate) closed_ms: BTreeMap<Lineage, u64>,
     heals_at: Timestamp,
     pub(crate) wall_shift_ms: i64,
     /// Whether it plans by its own clock, as release 0.1.2 does.

@@ -27,9 +27,14 @@ pub(super) struct ClientWork {
 
 impl ClientWork {
     /// Checks that new work began after the last had ended, and with a larger fencing token.
-    pub(super) fn check(&mut self, look: Look<'_>, tally: &mut Tally) -> Result<(), String> {
+    /// Only the lineage of process `by` counts.
+    pub(super) fn check(&mut self, look: Look<'_>, by: usize, tally: &mut Tally) -> Result<(), String> {
         let all = look.truth.client_work();
         for (place, new) in all.iter().enumerate().skip(std::mem::replace(&mut self.seen, all.len())) {
+            let host = look.truth.clients[new.client].host;
+            if Some(look.truth.lineages.of_turn(host, new.token)) != look.lineage_of(by) {
+                continue;
+            }
             tally.check();
             let Some(last) = self.newest.insert(new.role.clone(), place).map(|last| &all[last]) else {
                 continue;

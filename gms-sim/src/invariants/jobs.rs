@@ -23,7 +23,7 @@ use gms_core::{Timestamp, Token, View};
 
 use crate::client::job::period_ms;
 use crate::coverage::Tally;
-use crate::jobs::{Record, role_of};
+use crate::jobs::{Logged, Record, role_of};
 use crate::observe::{Look, Observer};
 use crate::scenario::Fault;
 
@@ -41,11 +41,10 @@ pub(super) use runs::RunsFollowOptions;
 pub(crate) fn stalled_job(look: Look<'_>, since: Timestamp) -> Option<String> {
     let (view, jobs) = (look.acting_view().or(look.truth.newest.as_ref())?, &look.truth.jobs);
     let is_stalled = |job: &u8| {
-        let mut recent = jobs.log.iter().rev().take_while(|(at, ..)| *at >= since);
+        let mut recent = jobs.log.iter().rev().take_while(|it| it.at >= since);
         history::common_line(look, *job).is_ok_and(|line| line.every.is_some())
             && view.job_state(&role_of(*job)).and_then(|it| it.progress?.paused_ms).is_none()
-            && !recent
-                .any(|(_, of, record)| of == job && matches!(record, Record::Started(..) | Record::Ended(_)))
+            && !recent.any(|it| it.job == *job && matches!(it.record, Record::Started(..) | Record::Ended(_)))
     };
     let job = jobs.hosts.values().flat_map(|host| host.crontab.keys().copied()).find(is_stalled)?;
     Some(format!("{} stands still", role_of(job)))
@@ -121,8 +120,9 @@ impl<R: Rule> Observer for EachJob<R> {
 
 impl<R: Rule> EachJob<R> {
     fn judge(&mut self, look: Look<'_>, by: usize) -> Result<(), (u8, String)> {
-        for &(at, job, record) in &look.truth.jobs.log[self.records_read..] {
-            self.records_read += 1;
+        for Logged { at, job, record, .. } in
+            look.truth.jobs.unread(&mut self.records_read, look.lineage_of(by))
+        {
             let (history, rule) = self.jobs.entry(job).or_default();
             rule.record(Case { look, history, tally: &mut self.tally }, at, record)
                 .map_err(|text| (job, text))?;
@@ -172,15 +172,21 @@ impl<R: Rule> EachJob<R> {
                 .is_some_and(|old| old.progress == progress || old.progress.version > progress.version)
             {
                 if history.seen.is_some_and(|old| old.cluster == view.cluster()) {
-                    history.backups = Backups::now(look);
+                    history.backups = Backups::now(look, view);
                 }
                 continue;
             }
-            let new = Seen { cluster: view.cluster(), period_ms: period_ms(&schedule), progress, acts_since };
+            let new = Seen {
+                job: *job,
+                cluster: view.cluster(),
+                period_ms: period_ms(&schedule),
+                progress,
+                acts_since,
+            };
             rule.progress(Case { look, history, tally: &mut self.tally }, &new)
                 .map_err(|text| (*job, text))?;
             history.see(look.now, new);
-            history.backups = Backups::now(look);
+            history.backups = Backups::now(look, view);
         }
         Ok(())
     }

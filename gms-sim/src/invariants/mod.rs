@@ -41,6 +41,7 @@ mod bounded;
 mod clients;
 mod contact_is_first_hand;
 mod coordinator_proposes;
+mod each_lineage;
 mod early_warning;
 mod fences_are_honest;
 mod fences_of_this_base;
@@ -81,6 +82,7 @@ mod voters_know;
 
 use crate::observe::Observer;
 
+use each_lineage::EachLineage;
 use losses::{Losses, Promise};
 
 pub(crate) use jobs::stalled_job;
@@ -102,19 +104,19 @@ pub fn all() -> Vec<Box<dyn Observer>> {
         Box::<no_ghosts::NoGhosts>::default(),
         Box::<fences_are_honest::FencesAreHonest>::default(),
         Box::<isolated_first::IsolatedFirst>::default(),
-        Box::<one_cluster_acts::OneClusterActs>::default(),
-        Box::<tokens_grow::TokensGrow>::default(),
-        Box::<roles::OneOwner>::default(),
+        Box::<EachLineage<one_cluster_acts::OneClusterActs>>::default(),
+        Box::<EachLineage<tokens_grow::TokensGrow>>::default(),
+        Box::<EachLineage<roles::OneOwner>>::default(),
         Box::new(owners::Lasting::owners()),
         Box::new(owners::Lasting::shares()),
-        Box::<priorities::BestCandidateOwns>::default(),
-        Box::<schedules::SlotsAreCounted>::default(),
-        Box::<schedules_survive::SchedulesSurvive>::default(),
-        Box::<jobs::MajorityOfCopies>::default(),
-        Box::<jobs::EachJob<jobs::RunsFollowOptions>>::default(),
-        Box::<jobs::EachJob<jobs::NoTimeVanishes>>::default(),
-        Box::<jobs::EachJob<jobs::FailuresAreReported>>::default(),
-        Box::<jobs::EachJob<jobs::OrdersHold>>::default(),
+        Box::<EachLineage<priorities::BestCandidateOwns>>::default(),
+        Box::<EachLineage<schedules::SlotsAreCounted>>::default(),
+        Box::<EachLineage<schedules_survive::SchedulesSurvive>>::default(),
+        Box::<EachLineage<jobs::MajorityOfCopies>>::default(),
+        Box::<EachLineage<jobs::EachJob<jobs::RunsFollowOptions>>>::default(),
+        Box::<EachLineage<jobs::EachJob<jobs::NoTimeVanishes>>>::default(),
+        Box::<EachLineage<jobs::EachJob<jobs::FailuresAreReported>>>::default(),
+        Box::<EachLineage<jobs::EachJob<jobs::OrdersHold>>>::default(),
         Box::<leases_end::LeasesEnd>::default(),
         Box::<healthy_stay::HealthyStay>::default(),
         Box::<gone_is_gone::GoneIsGone>::default(),
@@ -137,23 +139,5 @@ pub fn all() -> Vec<Box<dyn Observer>> {
         Box::<progress::Progress>::default(),
         Box::<stays_well::StaysWell>::default(),
         Box::<upgrades::NobodyIsLockedOut>::default(),
-    ]
-}
-
-/// The invariants that each cluster keeps by itself, for a run in which several may work at once.
-pub(crate) fn within_clusters() -> Vec<Box<dyn Observer>> {
-    vec![
-        Box::<one_view_per_number::OneViewPerNumber>::default(),
-        Box::<views_go_on::ViewsGoOn>::default(),
-        Box::<majority_decides::MajorityDecides>::default(),
-        Box::<no_ghosts::NoGhosts>::default(),
-        Box::<fences_are_honest::FencesAreHonest>::default(),
-        Box::<isolated_first::IsolatedFirst>::default(),
-        Box::new(roles::OneOwner::in_each_cluster()),
-        Box::<leases_end::LeasesEnd>::default(),
-        Box::<gone_is_gone::GoneIsGone>::default(),
-        Box::<removals_explained::RemovalsExplained>::default(),
-        Box::<last_word::LastWord>::default(),
-        Box::<bounded::Bounded>::default(),
     ]
 }

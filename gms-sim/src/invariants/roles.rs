@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 
 use gms_core::Token;
-use gms_core::member::ClusterId;
 
 use crate::coverage::Tally;
 use crate::observe::{Look, Observer};
@@ -25,19 +24,12 @@ struct Turn {
 /// Remembers the newest turn of each role. It exempts nothing.
 #[derive(Debug, Default)]
 pub(crate) struct OneOwner {
-    /// Keyed by the role's index in `names`, and by the cluster if several may act.
-    turns: BTreeMap<(usize, Option<ClusterId>), Turn>,
-    may_split: bool,
+    /// Keyed by the role's index in `names`.
+    turns: BTreeMap<usize, Turn>,
     /// The roles that everybody wants.
     names: Vec<String>,
     clients: ClientWork,
     tally: Tally,
-}
-
-impl OneOwner {
-    pub(super) fn in_each_cluster() -> Self {
-        Self { may_split: true, ..Self::default() }
-    }
 }
 
 impl Observer for OneOwner {
@@ -51,8 +43,7 @@ impl Observer for OneOwner {
         for (place, role) in self.names.iter().enumerate() {
             let Some(token) = turn(look, process, role) else { continue };
             self.tally.check();
-            let cluster = if self.may_split { process.view().map(|view| view.cluster()) } else { None };
-            let Some(last) = self.turns.insert((place, cluster), Turn { token, by }) else { continue };
+            let Some(last) = self.turns.insert(place, Turn { token, by }) else { continue };
             let (me, other) = (&process.member().name, &look.processes[last.by]);
             let text = if last.by != by && turn(look, other, role) == Some(last.token) {
                 format!("{me} owns {role} with {token}, and {} with {}", other.member().name, last.token)
@@ -64,7 +55,7 @@ impl Observer for OneOwner {
             let cause = look.truth.timing_was_kept(look.now).err().map(|cause| format!(", because {cause}"));
             return Err(look.truth.conditions.explain(text + &cause.unwrap_or_default()));
         }
-        if self.may_split { Ok(()) } else { self.clients.check(look, &mut self.tally) }
+        self.clients.check(look, by, &mut self.tally)
     }
 }
 

@@ -8,10 +8,10 @@
 //! GMS has no durable log, so if most voters restart, they bootstrap a new cluster from their
 //! snapshots (`memos`). If those may be stale, it reports a *gap*: a period with unknown runs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use gms_core::member::ClusterId;
-use gms_core::roles::{Outcome, Progress};
+use gms_core::roles::{Outcome, Progress, Run};
 use gms_core::{Timestamp, View};
 
 use crate::client::job::{ATTEMPTS, JOB, SCHEDULES_SINCE, period_ms, through_ms};
@@ -42,6 +42,20 @@ struct Seen {
 pub(super) fn counted(progress: &Progress) -> u64 {
     let is_running = progress.running.is_some_and(|run| !run.is_manual);
     progress.finished + progress.missed + progress.interrupted + u64::from(is_running)
+}
+
+/// Whether a step takes over a run or a missed slot of another lineage, which then answers for the slots
+/// before it (rp-27). A cluster's own runs are open before they have a result, and its own slots follow
+/// its beginning.
+pub(super) fn is_copied(look: Look<'_>, before: &Progress, after: &Progress) -> bool {
+    let has_new_result = after.last != before.last
+        && after.last.is_some_and(|(_, it)| !matches!(it, Outcome::Missed | Outcome::Interrupted));
+    let newly_missed = if after.passed_ms == before.passed_ms { None } else { after.passed_ms };
+    let new_slot = after.running.map(|run| run.slot_ms).or(newly_missed);
+    look.truth.lineages.are_several()
+        && before.running.is_none()
+        && counted(after) > counted(before)
+        && (has_new_result || new_slot.is_some_and(|slot_ms| slot_ms <= before.from_ms))
 }
 
 /// The newest process of each voter, dead or alive. It has the host's clock.
@@ -111,17 +125,22 @@ pub(crate) fn stalled_schedule(look: Look<'_>, since: Timestamp) -> Option<Strin
     let is_wanted = look.truth.clients.iter().any(|it| {
         it.job.as_ref().is_some_and(|job| can_be_scheduled(look, job)) && it.is_alive && look.serves(it.host)
     });
-    let has_run = look.truth.runs.last().is_some_and(|run| Timestamp::from_millis(run.slot_ms) > since);
+    let has_run = look.truth.runs.last().is_some_and(|(run, _)| Timestamp::from_millis(run.slot_ms) > since);
     (look.acting_view().is_none_or(|view| view.is_restoring_schedules()) || is_wanted && !has_run)
         .then(|| String::from("the schedule stands still"))
+}
+
+fn has_begun(look: Look<'_>, run: Run) -> bool {
+    look.truth.runs.iter().rev().any(|(real, _)| (real.slot_ms, real.attempt) == (run.slot_ms, run.attempt))
 }
 
 /// Compares what views say about the job with what its clients really ran.
 #[derive(Debug, Default)]
 pub(crate) struct SlotsAreCounted {
     newest: BTreeMap<ClusterId, Seen>,
-    /// By schedule and start time: how many slots were counted before that start.
-    earlier: BTreeMap<(String, u64), u64>,
+    /// By schedule and start time: how many slots were counted before that start, less those
+    /// that another lineage answers for.
+    earlier: BTreeMap<(String, u64), i64>,
     /// For each cluster: the newest slot to which it gave an outcome.
     closed_ms: BTreeMap<ClusterId, u64>,
     /// The cluster that most recently updated the progress.
@@ -130,8 +149,9 @@ pub(crate) struct SlotsAreCounted {
     wall_ms: u64,
     /// The latest time that the wall clocks of a majority of the seeds have reached together.
     majority_ms: u64,
-    /// The slots and attempts that clients started.
-    started: BTreeSet<(u64, u32)>,
+    /// The slot and attempt that a client started last.
+    started: Option<(u64, u32)>,
+    runs_read: usize,
     /// When each process first had a lease.
     acts_since: BTreeMap<usize, Timestamp>,
     moved_at: Timestamp,
@@ -150,24 +170,28 @@ impl Observer for SlotsAreCounted {
         if look.processes[by].may_act(look.now) {
             self.acts_since.entry(by).or_insert(look.now);
         }
-        let result = self.check_runs(look).and_then(|()| self.check_view(look, by));
+        let result = self.check_runs(look, by).and_then(|()| self.check_view(look, by));
         result.and_then(|()| self.check_pace(look)).map_err(|text| look.truth.conditions.explain(text))
     }
 }
 
 impl SlotsAreCounted {
-    fn check_runs(&mut self, look: Look<'_>) -> Result<(), String> {
-        for run in &look.truth.runs[self.started.len()..] {
+    fn check_runs(&mut self, look: Look<'_>, by: usize) -> Result<(), String> {
+        let unread = &look.truth.runs[std::mem::replace(&mut self.runs_read, look.truth.runs.len())..];
+        for (run, lineage) in unread.iter().filter(|(_, lineage)| Some(*lineage) == look.lineage_of(by)) {
             self.tally.check();
-            let (new, last) = ((run.slot_ms, run.attempt), self.started.last());
+            let (new, last) = ((run.slot_ms, run.attempt), self.started);
             // A power cut may undo an outcome that was never confirmed to an owner.
-            let confirmed =
-                look.truth.clients.iter().filter_map(|client| Some(client.job.as_ref()?.closed_ms));
+            let confirmed = look
+                .truth
+                .clients
+                .iter()
+                .filter_map(|client| client.job.as_ref()?.closed_ms.get(lineage).copied());
             let closed_ms = confirmed.chain(self.cluster.map(|it| self.closed_ms[&it])).max().unwrap_or(0);
-            if last >= Some(&new) || run.slot_ms <= closed_ms || run.attempt > ATTEMPTS {
+            if last >= Some(new) || run.slot_ms <= closed_ms || run.attempt > ATTEMPTS {
                 return Err(format!("{run:?} began after {last:?}, with slot {closed_ms} closed"));
             }
-            self.started.insert(new);
+            self.started = Some(new);
         }
         Ok(())
     }
@@ -203,27 +227,7 @@ impl SlotsAreCounted {
         if let Some(fault) = self.fault_of_beginning(look, view, period, &new) {
             return Err(format!("{fault}: {new:?}"));
         }
-        let (from_ms, earlier) = match self.newest.remove(&cluster) {
-            Some(Seen { schedule: same, progress: old }) if same == schedule => {
-                // The old schedule had a slot due that the new one lacks, and no later slot runs in
-                // its place. That adds one to the counts (sc-15).
-                let is_dropped =
-                    old.next_ms.is_some_and(|ms| ms == old.from_ms + 1 && !ms.is_multiple_of(period))
-                        && new.next_ms > old.next_ms
-                        && through_ms(&new) == old.from_ms;
-                self.earlier.entry((same, old.from_ms)).and_modify(|count| *count += u64::from(is_dropped));
-                (old.from_ms, None)
-            }
-            // A changed schedule keeps its counts, and retries or counts the run that was going.
-            Some(old) => (new.from_ms, Some(counted(&old.progress))),
-            // A new cluster goes on from a known beginning, or keeps some counts.
-            None => (
-                new.from_ms,
-                Some(counted(&new).saturating_sub(through_ms(&new) / period - new.from_ms / period)),
-            ),
-        };
-        let earlier =
-            *self.earlier.entry((schedule.clone(), from_ms)).or_insert_with(|| earlier.unwrap_or(0));
+        let adds_up = self.adds_up(look, cluster, &schedule, &new);
         self.newest.insert(cluster, Seen { schedule, progress: new });
         let inherited =
             self.cluster.filter(|_| !self.closed_ms.contains_key(&cluster) && !view.has_durable_schedules());
@@ -240,14 +244,42 @@ impl SlotsAreCounted {
             "a slot starts before it is due on any member"
         } else if new.running.is_some_and(|run| run.slot_ms > due_ms) {
             "a slot starts before it is due on a majority of the seeds"
-        } else if from_ms / period + counted(&new) != through_ms(&new) / period + earlier {
+        } else if !adds_up {
             "the counts don't add up"
-        } else if finished.is_some_and(|(run, _)| !self.started.contains(&(run.slot_ms, run.attempt))) {
+        } else if finished.is_some_and(|(run, _)| !has_begun(look, run)) {
             "a run that never began has finished"
         } else {
             return Ok(());
         };
         Err(format!("{fault}: {new:?}"))
+    }
+
+    /// Whether the counts of `new` have each slot since the schedule's beginning once.
+    fn adds_up(&mut self, look: Look<'_>, cluster: ClusterId, schedule: &str, new: &Progress) -> bool {
+        let period = period_ms(schedule);
+        let surplus = |from_ms| (counted(new) + from_ms / period) as i64 - (through_ms(new) / period) as i64;
+        let (from_ms, if_unknown) = match self.newest.get(&cluster) {
+            Some(old) if old.schedule == schedule => (old.progress.from_ms, 0),
+            // A changed schedule keeps its counts, and retries or counts the run that was going.
+            Some(old) => (new.from_ms, counted(&old.progress) as i64),
+            // A new cluster goes on from a known beginning, or keeps some counts.
+            None => (new.from_ms, surplus(new.from_ms).max(0)),
+        };
+        let earlier = self.earlier.entry((schedule.into(), from_ms)).or_insert(if_unknown);
+        match self.newest.get(&cluster).filter(|old| old.schedule == schedule).map(|old| &old.progress) {
+            Some(old) if is_copied(look, old, new) => *earlier = surplus(from_ms),
+            // The old schedule had a slot due that the new one lacks, and no later slot runs in
+            // its place. That adds one to the counts (sc-15).
+            Some(old)
+                if old.next_ms.is_some_and(|ms| ms == from_ms + 1 && !ms.is_multiple_of(period))
+                    && new.next_ms > old.next_ms
+                    && through_ms(new) == from_ms =>
+            {
+                *earlier += 1
+            }
+            _ => {}
+        }
+        *earlier == surplus(from_ms)
     }
 
     /// Checks that a changed schedule or a new cluster skips no slot needlessly. The counts restart

@@ -33,10 +33,12 @@ impl Observer for TokensGrow {
             return Ok(());
         }
         // A list from before this cluster's grace period must not outrank its lists (rp-15).
+        // The disks of another lineage are out of its reach.
         let began = look.now - view.timing().removal_silence();
         if !self.largest.contains_key(&view.cluster())
-            && let Some((host, _)) =
-                look.truth.disks.stamps.iter().find(|(_, (at, stamp))| *at < began && *stamp > view.token())
+            && let Some((host, _)) = look.truth.disks.stamps.iter().find(|(_, (at, stamp, lineage))| {
+                *at < began && *stamp > view.token() && *lineage == look.lineage_of(by)
+            })
         {
             return Err(look
                 .truth

@@ -37,9 +37,6 @@ pub(super) fn members_only(seed: u64) -> Scenario {
             step.fault,
             Fault::Bootstrap { .. }
                 | Fault::FalseBootstrap { .. }
-                | Fault::Client { .. }
-                | Fault::Job(_)
-                | Fault::StartWorker { .. }
                 | Fault::Roles { .. }
                 | Fault::StateDir { .. }
                 | Fault::DurableSchedules { .. }
@@ -50,7 +47,8 @@ pub(super) fn members_only(seed: u64) -> Scenario {
 
 /// `splits_by` is the fault that lets several clusters work at once, if the day has one.
 fn generate(seed: u64, splits_by: Option<Fault>) -> Scenario {
-    let may_split = splits_by.is_some();
+    let (may_split, has_work) =
+        (splits_by.is_some(), matches!(splits_by, Some(Fault::FalseBootstrap { .. })));
     let mut rng = Rng::with_seed(seed ^ 0x7265_706c_6963_6173);
     let (voters, t) =
         ([3, 3, 3, 3, 3, 3, 5, 1][rng.usize(0..8)], Duration::from_secs([1, 2, 5][rng.usize(0..3)]));
@@ -72,7 +70,10 @@ fn generate(seed: u64, splits_by: Option<Fault>) -> Scenario {
         off: (members..members + 3).collect(),
     };
     splits_by.into_iter().for_each(|fault| day.push(fault));
-    day.install(voters, !may_split);
+    day.install(voters, may_split);
+    if has_work {
+        day.add_work();
+    }
     for _ in 0..2 * day.site.rng.u32(0..=1) {
         day.scale();
         day.now += t * 3;
@@ -97,10 +98,12 @@ fn generate(seed: u64, splits_by: Option<Fault>) -> Scenario {
         todays[..2].fill(Day::outrun_dns);
     }
     if may_split {
-        todays.extend([Day::split as fn(&mut _); 2]);
-        day.split();
+        let split: fn(&mut _) = if has_work { Day::split_at_work } else { Day::split };
+        todays.extend([split; 2]);
+        split(&mut day);
     }
-    for _ in 0..day.site.rng.u32(3..=8) {
+    // The stopwatch of a reunion is long, so its chaos is shorter.
+    for _ in 0..day.site.rng.u32(if has_work { 1..=6 } else { 3..=8 }) {
         day.wait(2);
         todays[day.site.rng.usize(0..todays.len())](&mut day);
     }
@@ -150,7 +153,7 @@ impl Day<'_> {
         Fault::Dns { lag: self.lag, fails, lacks, omits }
     }
 
-    fn install(&mut self, voters: u8, may_convert: bool) {
+    fn install(&mut self, voters: u8, may_split: bool) {
         let Scenario { members, member_timeout: t, .. } = *self.site.scenario;
         // No host has a directory, or some, or all, or all with durable schedules.
         let (disks, are_slow, has_job) = (self.site.rng.u32(0..6).min(3), self.one_in(2), !self.one_in(3));
@@ -166,11 +169,11 @@ impl Day<'_> {
             if disks == 3 {
                 self.push(Fault::DurableSchedules { host, on: true });
             }
-            if has_job && host < members.min(3) {
+            if has_job && !may_split && host < members.min(3) {
                 self.add_jobs(host);
             }
         }
-        let converts = may_convert && disks > 1 && members > 2 && !are_slow && self.one_in(4);
+        let converts = !may_split && disks > 1 && members > 2 && !are_slow && self.one_in(4);
         self.now += t * u32::from(converts);
         self.push(Fault::Replicas { voters, trust_dns: self.trusts_dns.then_some(self.lag) });
         self.push(self.dns(0.0, 0.0, Vec::new()));
@@ -196,6 +199,47 @@ impl Day<'_> {
         self.push(Fault::Job(JobLine { every: Some(t * 3), ..line }));
         self.push(Fault::Job(JobLine { host, job: 1, ..JobLine::default() }));
         self.push(Fault::StartWorker { host, via: Via::OwnMember, fallback: None });
+    }
+
+    /// Gives most hosts the same work, so that each side of a partition has some: a crontab with
+    /// long runs and retries, or a client.
+    fn add_work(&mut self) {
+        let t = self.site.scenario.member_timeout;
+        let line = JobLine {
+            every: Some(t * [4, 8, 24][self.site.rng.usize(0..3)]),
+            lasts: self.site.up_to(12),
+            hangs: if self.one_in(3) { 0.3 } else { 0.0 },
+            fails: if self.one_in(2) { 0.6 } else { 0.0 },
+            retries: self.site.rng.u32(0..=2),
+            retry_delay: self.site.up_to(8),
+            on_failure: true,
+            hook_fails: self.one_in(3),
+            ..JobLine::default()
+        };
+        let client = [Takes::Job, Takes::Role].get(self.site.rng.usize(0..6)).copied();
+        let reports_copies = self.one_in(3);
+        for host in 0..self.running.len() + self.off.len() {
+            if self.one_in(3) {
+                continue;
+            } else if let Some(takes) = client {
+                self.push(Fault::Client { host, takes, hold: None });
+                continue;
+            } else if reports_copies {
+                self.push(Fault::NameHost { host });
+            }
+            let via = if self.one_in(3) { Via::Session } else { Via::OwnMember };
+            self.push(Fault::Job(JobLine { host, ..line }));
+            self.push(Fault::StartWorker { host, via, fallback: None });
+        }
+    }
+
+    /// An operator may give a command to the crontab's job.
+    fn command_job(&mut self) {
+        use JobCommand::{Pause, Resume, Run};
+        if let Some(&command) = [Pause, Resume, Resume, Run].get(self.site.rng.usize(0..6)) {
+            let host = self.any_running();
+            self.push(Fault::Roles { host, job: 0, command });
+        }
     }
 
     /// Starts replicas until `count` run. Half of them find their host's last directory.
@@ -267,13 +311,15 @@ impl Day<'_> {
         self.push(Fault::Bootstrap { host });
     }
 
-    /// Each side of a partition gets a cluster. The next fault often comes while they reunite.
-    fn split(&mut self) {
+    /// Gives each side of a partition a cluster, and returns the sides.
+    fn bootstrap_sides(&mut self, is_newcomer_alone: bool) -> Vec<Vec<Host>> {
         let (t, mut groups) =
             (self.site.scenario.member_timeout, vec![Vec::new(); self.site.rng.usize(2..=3)]);
         self.start_up_to(self.running.len() + 1);
+        let loner = if is_newcomer_alone { self.running.last().copied() } else { None };
         for &host in &self.running {
-            let side = self.site.rng.usize(0..groups.len());
+            let side =
+                loner.map_or_else(|| self.site.rng.usize(0..groups.len()), |it| usize::from(it == host));
             groups[side].push(host);
         }
         self.push(Fault::Partition { groups: groups.clone() });
@@ -283,9 +329,49 @@ impl Day<'_> {
             .filter_map(|side| side.first())
             .for_each(|&host| self.push(Fault::FalseBootstrap { host }));
         self.now += t * 5 + self.site.up_to(11);
+        groups
+    }
+
+    /// The cluster splits. The next fault often comes while the sides reunite.
+    fn split(&mut self) {
+        self.bootstrap_sides(false);
         if !self.one_in(4) {
             self.push(Fault::Heal);
         }
+    }
+
+    /// The same with commands to a job, and more ways to meet.
+    fn split_at_work(&mut self) {
+        self.command_job();
+        self.wait(1);
+        let is_newcomer_alone = self.one_in(3);
+        let groups = self.bootstrap_sides(is_newcomer_alone);
+        self.command_job();
+        self.wait(2);
+        match self.site.rng.u32(0..8) {
+            0 | 1 => return,
+            2 | 3 => self.heal_partly(&groups[0], &groups[1]),
+            // One side restarts with its directories, and finds the other.
+            side @ (4 | 5) => {
+                let hosts = &groups[side as usize - 4];
+                hosts.iter().for_each(|&host| self.push(Fault::Restart { host, elsewhere: false }));
+            }
+            _ => {}
+        }
+        self.push(Fault::Heal);
+    }
+
+    /// For over T, only half of the links between two sides work.
+    fn heal_partly(&mut self, side: &[Host], other: &[Host]) {
+        self.push(Fault::Heal);
+        for &from in side {
+            for &to in other {
+                if self.one_in(2) {
+                    self.push(Fault::Cut { from, to });
+                }
+            }
+        }
+        self.now += self.site.scenario.member_timeout * 2 + self.site.up_to(4);
     }
 
     /// All hosts lose their power. Their directories return, some at other addresses.

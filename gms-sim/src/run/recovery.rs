@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use gms_core::Event;
+use gms_core::{Event, Timestamp};
 
 use crate::coverage::{OWNERS, RECOVERY, SCHEDULES, STAYS_WELL};
 use crate::invariants::{PROGRESS, apart, ownerless, stalled_job, stalled_schedule};
@@ -18,7 +18,7 @@ use super::Run;
 
 /// For how many member timeouts the core must be undisturbed, to count as recovered. By then, the
 /// votes and commands that the chaos left behind have taken effect.
-const SETTLES: u32 = 5;
+pub(super) const SETTLES: u32 = 5;
 /// For how many member timeouts it must then stay so.
 const UNBROKEN: u32 = 20;
 
@@ -32,6 +32,24 @@ pub(super) fn judge(run: &mut Run<'_>) -> Option<Duration> {
 
     run.demand(PROGRESS, began, |world| apart(world.look(), &core))?;
     let together = run.world.now();
+    demand_work(run, began, together)?;
+    let mut settling = Settling::since(together);
+    run.demand(PROGRESS, began, |world| {
+        let is_owned = core.iter().any(|host| world.owns(*host, &role));
+        let trouble =
+            broken_turn(world, &core, &role).or_else(|| (!is_owned).then(|| format!("nobody owns {role}")));
+        let recent = settling.recent_trouble(trouble, world);
+        apart(world.look(), &core).or(recent)
+    })?;
+
+    run.pass(t * UNBROKEN)?;
+    run.judge(STAYS_WELL, broken_turn(run.world, &core, &role))?;
+    run.world.count(RECOVERY);
+    Some(together.since(began))
+}
+
+/// Demands that each role has had an owner since the members came `together`, and each schedule a run.
+pub(super) fn demand_work(run: &mut Run<'_>, began: Timestamp, together: Timestamp) -> Option<()> {
     run.demand(OWNERS, began, |world| ownerless(world.look(), together).pop())?;
     let stalled = |world: &mut World| {
         stalled_schedule(world.look(), together).or_else(|| stalled_job(world.look(), together))
@@ -39,23 +57,30 @@ pub(super) fn judge(run: &mut Run<'_>) -> Option<Duration> {
     if stalled(run.world).is_some() {
         run.demand(SCHEDULES, began, stalled)?;
     }
-    let mut last_trouble = (together, String::from("the members had only just come together"));
-    run.demand(PROGRESS, began, |world| {
-        let is_owned = core.iter().any(|host| world.owns(*host, &role));
-        let trouble =
-            broken_turn(world, &core, &role).or_else(|| (!is_owned).then(|| format!("nobody owns {role}")));
-        if let Some(trouble) = trouble {
-            last_trouble = (world.now(), trouble);
+    Some(())
+}
+
+/// Remembers the last trouble of a cluster that recovers.
+pub(super) struct Settling {
+    pub(super) troubled_at: Timestamp,
+    trouble: String,
+}
+
+impl Settling {
+    pub(super) fn since(troubled_at: Timestamp) -> Self {
+        Self { troubled_at, trouble: "the members had only just come together".into() }
+    }
+
+    /// Notes the `present` trouble, and clears the log of events for the next look. Returns the last
+    /// trouble until it is [`SETTLES`] member timeouts old.
+    pub(super) fn recent_trouble(&mut self, present: Option<String>, world: &mut World) -> Option<String> {
+        if let Some(trouble) = present {
+            *self = Self { troubled_at: world.now(), trouble };
         }
         world.log.clear();
-        apart(world.look(), &core)
-            .or_else(|| (world.now() < last_trouble.0 + t * SETTLES).then(|| last_trouble.1.clone()))
-    })?;
-
-    run.pass(t * UNBROKEN)?;
-    run.judge(STAYS_WELL, broken_turn(run.world, &core, &role))?;
-    run.world.count(RECOVERY);
-    Some(together.since(began))
+        (world.now() < self.troubled_at + world.scenario().member_timeout * SETTLES)
+            .then(|| self.trouble.clone())
+    }
 }
 
 /// Describes a logged event that ended a lease, or a turn of `role`, on one of `hosts`.

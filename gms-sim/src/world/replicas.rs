@@ -15,6 +15,7 @@ use gms_core::member::ClusterId;
 use gms_core::{Timestamp, Token, View};
 
 use crate::invariants::lacks_majority;
+use crate::lineages::Grant;
 use crate::network::Host;
 use crate::process::Process;
 use crate::replicas::{Dns, LOOKUP_INTERVAL};
@@ -181,11 +182,18 @@ impl World {
         }
     }
 
-    /// Returns the largest token of a lease that a running process has had in another cluster.
+    /// Returns the largest token that a running process has used in another cluster, or an earlier
+    /// process with its directory.
     pub(crate) fn largest_token_outside(&self, cluster: ClusterId) -> Token {
-        let leases = self.truth.replicas.iter().flat_map(|it| &it.leases);
-        let known = leases.filter(|(process, of, _)| *of != cluster && self.owner_of(*process).is_some());
-        known.map(|(.., token)| *token).max().unwrap_or_default()
+        let inherits = |heir: &Process, grant: &Grant| {
+            // A slow or broken disk may have stored nothing of that cluster.
+            heir.engine.setup().stored_memo.as_ref().is_some_and(|memo| memo.token() > grant.epoch)
+                && self.processes[grant.process].replica().is_some_and(|it| heir.has_seat(&it.seat))
+        };
+        let is_known =
+            |it: &&Grant| self.owner_of(it.process).is_some() || self.up().any(|heir| inherits(heir, it));
+        let outside = self.truth.lineages.grants.iter().filter(|it| it.cluster != cluster);
+        outside.filter(is_known).map(|it| it.token).max().unwrap_or_default()
     }
 
     /// Whether the replica on `host` can find and reach all that run.

@@ -59,10 +59,13 @@ impl World {
     /// Shows a step of process `index`. The ground truth comes first, because the others read it.
     pub(super) fn show(&mut self, index: usize, kind: &StepKind<'_>) {
         self.truth.note(self.now, &self.processes, index, kind);
-        if let StepKind::Event(Event::LeaseStarted { token } | Event::RoleAcquired { token, .. }) = kind
-            && let (Some(replicas), Some(view)) = (&mut self.truth.replicas, self.processes[index].view())
-        {
-            replicas.leases.push((index, view.cluster(), *token));
+        let (lineages, process) = (&mut self.truth.lineages, &self.processes[index]);
+        match kind {
+            StepKind::Event(Event::ViewInstalled(change)) => lineages.note_view(process, &change.view),
+            StepKind::Event(Event::LeaseStarted { token } | Event::RoleAcquired { token, .. }) => {
+                lineages.note_grant(index, process, *token)
+            }
+            _ => {}
         }
         match kind {
             StepKind::Event(event) if self.truth.phase == Phase::Healed => {

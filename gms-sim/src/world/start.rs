@@ -175,7 +175,8 @@ impl World {
             if self.truth.replicas.is_some()
                 && self.processes[index].view().is_some_and(|it| *it.seeds() == list)
             {
-                self.truth.disks.stamps.insert(self.processes[index].host, (self.now, list.stamp()));
+                let stored = (self.now, list.stamp(), self.look().lineage_of(index));
+                self.truth.disks.stamps.insert(self.processes[index].host, stored);
             }
             Ok(list)
         };
@@ -333,7 +334,7 @@ impl World {
         let quarter = self.scenario.member_timeout * 5 / 16;
         let most = i64::try_from(quarter.as_millis()).expect("timeouts are short");
         let jumps = self.scenario.faults.iter().any(|it| matches!(it.fault, Fault::JumpWallClock { .. }));
-        if self.truth.phase == Phase::Script || jumps {
+        if !self.scenario.is_day() || jumps {
             return self.rng.i64(-most..=most);
         }
         // A day goes to the edge of the assumption, with clocks that are 0.97 T apart.

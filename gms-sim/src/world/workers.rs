@@ -28,7 +28,7 @@ use crate::client::Takes;
 use crate::client::job::{JOB, default_period};
 use crate::clock::Clock;
 use crate::draws::Situation;
-use crate::jobs::{CRONTAB, Daemon, HostName, Record, Task, role_of};
+use crate::jobs::{CRONTAB, Daemon, HostName, Logged, Record, Task, role_of};
 use crate::network::Host;
 use crate::scenario::{JobLine, Via};
 
@@ -273,7 +273,7 @@ impl World {
         // A file with a mistake can't show that a line was deleted.
         let is_valid = jobs.hosts[&name.0].crontab.values().all(|line| !line.is_wrong);
         let kept = if is_valid { new.clone() } else { &new | &old };
-        let loaded = |job: &u8| (self.now, *job, Record::Loaded(name, new.contains(job)));
+        let loaded = |job: &u8| Logged::everywhere(self.now, *job, Record::Loaded(name, new.contains(job)));
         jobs.log.extend(old.symmetric_difference(&kept).map(loaded));
         jobs.reported.insert(name, kept);
         let mut copy = CrontabCopy::default();

@@ -12,7 +12,7 @@ use gms_core::roles::Outcome;
 
 use crate::client::job::through_ms;
 use crate::coverage::Exemption;
-use crate::invariants::schedules::{counted, fault_of_gap};
+use crate::invariants::schedules::{counted, fault_of_gap, is_copied};
 
 use super::history::{Seen, millis};
 use super::{Case, Rule};
@@ -47,14 +47,17 @@ impl Rule for NoTimeVanishes {
 /// Compares two successive states of a job within one cluster. Returns what is wrong, if anything.
 fn fault_of_step(case: &Case<'_>, old: &Seen, new: &Seen) -> Option<&'static str> {
     let (before, after) = (&old.progress, &new.progress);
-    if let Some((run, outcome @ (Outcome::Exited(_) | Outcome::TimedOut | Outcome::Killed(_)))) = after.last {
-        let attempts = &case.history.attempts;
-        let real = attempts.iter().rfind(|it| (it.run.slot_ms, it.run.attempt) == (run.slot_ms, run.attempt));
-        if real.and_then(|it| it.outcome) != Some(outcome) {
-            return Some("a result is not what the program did");
-        }
+    if let Some((run, outcome @ (Outcome::Exited(_) | Outcome::TimedOut | Outcome::Killed(_)))) = after.last
+        && !case.look.truth.jobs.has_result(new.job, run, outcome)
+    {
+        return Some("a result is not what the program did");
     }
-    let added = counted(after).saturating_sub(counted(before));
+    let Some(added) = counted(after).checked_sub(counted(before)) else {
+        return Some("an open run or a count is lost");
+    };
+    if is_copied(case.look, before, after) {
+        return None;
+    }
     let due_by_ms =
         millis(case.look.now - case.look.scenario.member_timeout).min(before.paused_ms.unwrap_or(u64::MAX));
     if added == 0

@@ -4,7 +4,7 @@
 //! GMS promises that nothing is lost if a majority of those is intact. The new cluster soon writes
 //! new snapshots, so the invariants note beforehand which disks had one.
 
-use gms_core::Timestamp;
+use gms_core::{Timestamp, View};
 
 use crate::client::job::MEMOS_SINCE;
 use crate::coverage::Exemption;
@@ -17,12 +17,17 @@ use crate::scenario::Fault;
 pub(super) struct Backups {
     pub(super) at: Timestamp,
     hosts: Vec<Host>,
+    seats: usize,
 }
 
 impl Backups {
-    pub(super) fn now(look: Look<'_>) -> Self {
-        let seeds = look.hosts_of(&look.truth.seeds);
-        Self { at: look.now, hosts: seeds.filter(|host| look.truth.disks.has_schedules(*host)).collect() }
+    pub(super) fn now(look: Look<'_>, view: &View) -> Self {
+        let seeds = look.hosts_of(view.seeds());
+        Self {
+            at: look.now,
+            seats: view.seeds().len(),
+            hosts: seeds.filter(|host| look.truth.disks.has_schedules(*host)).collect(),
+        }
     }
 
     /// Exempts a new cluster, unless it can read a majority of these snapshots.
@@ -35,6 +40,8 @@ impl Backups {
         };
         let intact = self.hosts.iter().filter(|host| is_intact(**host)).count();
         let was_turned_off = look.has_had(|it| matches!(it, Fault::DurableSchedules { on: false, .. }));
-        Exemption::NoMemo.when(was_turned_off || 2 * intact <= look.truth.seeds.len())
+        // The newest list may be another lineage's.
+        let seats = if look.truth.lineages.are_several() { self.seats } else { look.truth.seeds.len() };
+        Exemption::NoMemo.when(was_turned_off || 2 * intact <= seats)
     }
 }

@@ -79,9 +79,8 @@ impl Observer for MajorityOfCopies {
     reported_as!("a job follows most copies of its crontab");
 
     fn handled(&mut self, look: Look<'_>, by: usize, _: usize) -> Result<(), String> {
-        for &(_, number, record) in &look.truth.jobs.log[self.records_read..] {
-            self.records_read += 1;
-            self.note(look, number, record)?;
+        for logged in look.truth.jobs.unread(&mut self.records_read, look.lineage_of(by)) {
+            self.note(look, logged.job, logged.record)?;
         }
         let view = look.processes[by].view().filter(|_| !self.jobs.is_empty());
         let newest = self.newest.map(|(token, _)| token);
@@ -137,7 +136,7 @@ impl MajorityOfCopies {
             })
             .and_then(|()| if is_new { self.backups.are_intact(look) } else { Ok(()) });
         if self.has_schedules {
-            self.backups = Backups::now(look);
+            self.backups = Backups::now(look, view);
         }
         if rules_apply.is_err() {
             self.jobs.values_mut().for_each(Job::doubt);

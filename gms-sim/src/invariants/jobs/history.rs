@@ -45,6 +45,7 @@ pub(super) const fn millis(at: Timestamp) -> u64 {
 /// The job's state in one *view*, a version of the cluster's replicated state.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::invariants) struct Seen {
+    pub(super) job: u8,
     pub(super) cluster: ClusterId,
     pub(super) period_ms: u64,
     pub(super) progress: Progress,

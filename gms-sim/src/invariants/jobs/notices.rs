@@ -12,6 +12,7 @@ use std::time::Duration;
 use gms_core::Timestamp;
 use gms_core::roles::{Notice, Outcome};
 
+use crate::invariants::schedules::is_copied;
 use crate::jobs::Record;
 
 use super::history::{Calm, History, Seen, millis};
@@ -79,6 +80,8 @@ impl Rule for FailuresAreReported {
         } else if let Some((run, outcome)) = new.last_result()
             && outcome != Outcome::Exited(0)
             && new.last_result() != old.progress.last_result()
+            && !(is_copied(case.look, &old.progress, new)
+                && case.look.truth.jobs.has_reported(seen.job, run, outcome))
         {
             self.open.push((now, Trouble::Failure { slot_ms: run.slot_ms, outcome }));
         }

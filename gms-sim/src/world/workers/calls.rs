@@ -19,7 +19,7 @@ use gms_core::{ClaimError, Timestamp, Token};
 
 use crate::coverage::Exemption;
 use crate::draws::Situation;
-use crate::jobs::{PREFIX, Record, Server};
+use crate::jobs::{Logged, PREFIX, Record, Server};
 use crate::network::Host;
 use crate::scenario::Via;
 
@@ -182,7 +182,8 @@ impl World {
             Call::Forget(role) => {
                 let job = role.strip_prefix(PREFIX).and_then(|job| job.parse().ok());
                 engine.forget_role(role).map_err(|error| Obstacle::new(Reason::Refused, error))?;
-                let forgot = job.map(|job| (self.now, job, Record::Forgot(Exemption::OldWire)));
+                let forgot =
+                    job.map(|job| Logged::everywhere(self.now, job, Record::Forgot(Exemption::OldWire)));
                 self.truth.jobs.log.extend(forgot);
             }
             Call::Wake(session) => {

@@ -19,7 +19,7 @@ use crate::client::Takes;
 use crate::client::job::Job;
 use crate::coverage::Exemption;
 use crate::draws::Situation;
-use crate::jobs::{CRONTAB, JobHost, Record, role_of};
+use crate::jobs::{CRONTAB, JobHost, Logged, Record, role_of};
 use crate::network::Host;
 use crate::scenario::{Fault, JobCommand, Via};
 
@@ -119,14 +119,18 @@ impl World {
             }
             JobCommand::Forget => {
                 engine.forget_role(role.clone()).map_err(|error| error.to_string())?;
-                self.truth.jobs.log.push((self.now, job, Record::Forgot(Exemption::Forgotten)));
+                self.truth.jobs.log.push(Logged::everywhere(
+                    self.now,
+                    job,
+                    Record::Forgot(Exemption::Forgotten),
+                ));
                 None
             }
         };
         if let Some(order) = order {
             let id = engine.order(now, &role, order).map_err(|error| error.to_string())?;
             self.truth.jobs.orders.insert((host, id), (job, order, self.now));
-            self.truth.jobs.log.push((self.now, job, Record::Ordered(order)));
+            self.truth.jobs.log.push(Logged::everywhere(self.now, job, Record::Ordered(order)));
         }
         self.timeout(index);
         Ok(())
@@ -139,7 +143,9 @@ impl World {
             let (job, order, given) =
                 jobs.orders.remove(&(process.host, id)).expect("each order gets one answer");
             if answer.is_ok() {
-                jobs.log.push((self.now, job, Record::Confirmed(order, given)));
+                // Every lineage has seen the order to resume, and waits for its answer.
+                let lineage = self.truth.lineages.of(process).filter(|_| order != AnyOrder::Resume);
+                jobs.log.push(Logged { at: self.now, job, record: Record::Confirmed(order, given), lineage });
             }
         }
     }

@@ -15,7 +15,8 @@ use gms_core::{Timestamp, Token};
 
 use crate::client::Work;
 use crate::draws::Situation;
-use crate::jobs::{Program, Record};
+use crate::jobs::{Logged, Program, Record};
+use crate::lineages::Lineage;
 use crate::scenario::Via;
 
 use super::{WorkerItem, World};
@@ -31,7 +32,7 @@ impl World {
     #[doc(hidden)]
     pub fn has_worked_since(&self, job: u8, since: Timestamp) -> bool {
         let jobs = &self.truth.jobs;
-        let records = jobs.log.iter().filter(|it| it.0 >= since && it.1 == job).map(|it| it.2);
+        let records = jobs.log.iter().filter(|it| it.at >= since && it.job == job).map(|it| it.record);
         let mut runs = records.skip_while(|record| !matches!(record, Record::Started(..)));
         let serves = jobs.daemons.iter().any(|(number, daemon)| {
             let mut tasks =
@@ -74,10 +75,12 @@ impl World {
             }
             // Remember the newest scheduled time whose result the worker saw confirmed.
             JobOutput::Log(Event::Progress(progress)) => {
+                let lineage = self.lineage_of_task(number, id);
                 if let Some((job, (run, _))) =
                     self.truth.clients[number].job.as_mut().zip(progress.last_result())
                 {
-                    job.closed_ms = job.closed_ms.max(run.slot_ms);
+                    let closed_ms = job.closed_ms.entry(lineage).or_default();
+                    *closed_ms = run.slot_ms.max(*closed_ms);
                 }
             }
             JobOutput::Finished(_) => {
@@ -159,7 +162,7 @@ impl World {
         self.plan_for(self.now, number, WorkerItem::Guard(id));
         let Some(run) = start.run else { return self.draws.note(Situation::Service) };
         if self.truth.clients[number].job.is_some() {
-            self.truth.runs.push(run);
+            self.truth.runs.push((run, self.lineage_of_task(number, id)));
         }
         self.record(number, id, Record::Started(run, line));
         self.note_situation(number, run);
@@ -240,11 +243,18 @@ impl World {
         self.feed(number, Input::Job(id, JobInput::Notified(result)));
     }
 
+    /// The lineage that gave a job its newest turn.
+    fn lineage_of_task(&self, number: usize, id: JobId) -> Lineage {
+        let (token, _) = self.truth.jobs.daemons[&number].tasks[&id].turn.unwrap_or_default();
+        self.truth.lineages.of_turn(self.truth.clients[number].host, token)
+    }
+
     /// Logs an event of a crontab's scheduled job for the invariants.
     fn record(&mut self, number: usize, id: JobId, record: Record) {
         let line = self.task(number, id).line;
         if line.every.is_some() && self.truth.clients[number].job.is_none() {
-            self.truth.jobs.log.push((self.now, line.job, record));
+            let lineage = Some(self.lineage_of_task(number, id));
+            self.truth.jobs.log.push(Logged { at: self.now, job: line.job, record, lineage });
         }
     }
 }
