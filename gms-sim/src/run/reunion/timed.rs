@@ -71,14 +71,17 @@ pub(super) fn with_jobs(run: &mut Run<'_>, role: &str) -> Option<()> {
     let (t, mut rng) = (run.world.scenario().member_timeout, Rng::with_seed(run.world.scenario().seed));
     let sides = Sides::choose(run.world, if rng.bool() { 1 } else { rng.usize(2..=5) })?;
     let Sides { view, first, second } = &sides;
-    let meeting = match rng.u32(0..6) {
+    let way = rng.u32(0..6);
+    add_jobs(run, [first[rng.usize(0..first.len())], second[0]], rng.bool())?;
+    // Only a view with schedules shows that they are durable.
+    let is_durable = run.world.look().views().all(|it| it.has_durable_schedules());
+    let meeting = match way {
         0 => Meeting::PartlyAtFirst,
         1 => Meeting::SecondRestarts,
         2 if second.len() == 1 => Meeting::FounderStartsOver,
-        3 | 4 if view.has_durable_schedules() && run.world.can_resume(first) => Meeting::FirstLosesPower,
+        3 | 4 if is_durable && run.world.can_resume(first) => Meeting::FirstLosesPower,
         _ => Meeting::AtOnce,
     };
-    add_jobs(run, [first[rng.usize(0..first.len())], second[0]], rng.bool())?;
 
     sides.cut(run.world);
     if meeting == Meeting::FounderStartsOver {

@@ -1,6 +1,6 @@
 //! Tests clusters of replicas that meet: after a false bootstrap, as strangers, and with members only.
 //!
-//! The worlds here have no invariants, which would object to the second cluster itself. The days of
+//! Most worlds here have no invariants, which would object to the second cluster itself. The days of
 //! the kinds `reunions` and `members-only` have them.
 
 use std::panic::catch_unwind;
@@ -35,6 +35,22 @@ fn each_planted_fault_fails_its_test() {
     for (fault, test) in CASES {
         let _planted = plant(&[*fault]);
         assert!(catch_unwind(test).is_err(), "{fault:?}");
+    }
+}
+
+#[test]
+fn the_stopwatch_of_a_day_finds_planted_faults() {
+    let (day, _) = files::load("replicas/two-clusters-meet.toml");
+    for (seed, fault, symptom) in [
+        (0, Planted::ProbesOnlyOnce, "PartlyAtFirst"),
+        (4, Planted::JoinersDontLift, "SecondRestarts: the owner of r0 has the token"),
+        (4, Planted::LaterBeginningWins, "an open run or a count is lost"),
+        (5, Planted::JoinersDropPauses, "FirstLosesPower: a confirmed pause is lost"),
+    ] {
+        let violation = || run::run(Scenario { seed, ..day.clone() }).unwrap().violation;
+        assert_eq!(violation(), None);
+        let _planted = plant(&[fault]);
+        assert!(violation().is_some_and(|it| it.text.contains(symptom)), "{fault:?}");
     }
 }
 
