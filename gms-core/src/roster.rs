@@ -65,6 +65,8 @@ pub(crate) struct Roster {
     held: Vec<Held>,
     /// Until when former members may follow into this cluster.
     settles_at: Timestamp,
+    /// T after half of the list was last silent. The cluster may remove some of them just as the others return.
+    half_silent_until: Timestamp,
     /// The value of [`Shown::partial`], and its end.
     partial: Option<(MemberId, Timestamp)>,
 }
@@ -133,7 +135,8 @@ impl Roster {
                 self.doubts.hold(now, member.id, sign, size);
                 // It may seem silent only because it changed clusters before we did.
                 let is_unconfirmed = sign == Sign::Unknown && self.doubts.of(&member.id).failures == 0;
-                let kept_until = if is_unconfirmed { now + timing.member_timeout } else { now };
+                let kept_until =
+                    if is_unconfirmed { now + timing.member_timeout } else { self.half_silent_until };
                 self.held.push(Held { row: old.at(place).clone(), since: now, expected_until, kept_until });
             }
         }
@@ -184,7 +187,11 @@ impl Roster {
             // Stop waiting for a probe result: without one, it counts as silent.
             doubts.give_up(now, &held.row.member.id);
         }
-        let fallen = doubts.count_fallen(facts, facts.view.len() + self.held.len());
+        let size = facts.view.len() + self.held.len();
+        let fallen = doubts.count_fallen(facts, size);
+        if fallen * 2 >= size {
+            self.half_silent_until = now + t;
+        }
         // Those without a result may yet turn out to have fallen silent with the others.
         let is_undecided = self.held.iter().any(|it| doubts.of(&it.row.member.id).sign == Sign::Unknown);
         self.held.retain_mut(|held| {

@@ -55,11 +55,12 @@ pub(super) fn days_judge_the_followers() {
 
 #[test]
 #[ignore = "slow, so .ci/run runs it"]
-fn days_with_few_heartbeat_recipients_lose_nobody() {
+fn days_with_flapping_links_lose_nobody() {
     let days = [
         include_str!("../../followers/few-recipients-1.toml"),
         include_str!("../../followers/few-recipients-2.toml"),
         include_str!("../../followers/few-recipients-3.toml"),
+        include_str!("../../followers/removed-at-the-healing.toml"),
     ];
     for day in days {
         assert_eq!(run::run(Scenario::from_toml(day).unwrap()).unwrap().violation, None);

@@ -288,7 +288,7 @@ fn returning_voters_bring_their_pause() {
 /// Starts a replica of a second site, whose `--join` has its own hosts and host 0.
 fn start_in_site(world: &mut World, host: Host, site: &[Host]) {
     let hosts: Vec<_> = [0].iter().chain(site).map(|host| cluster::seed_name(*host)).collect();
-    world.start_changed(host, |setup| setup.replica.as_mut().unwrap().hosts = hosts);
+    world.start_changed(host, |setup| setup.replica.as_mut().expect("it is a replica").hosts = hosts);
 }
 
 /// Bootstraps such a site beside hosts 0 to 2, and lets the two meet. Returns the largest token in use.

@@ -61,7 +61,9 @@ impl World {
     /// Drops messages that can no longer have an effect, so that the checker can merge states that
     /// differ only in such messages.
     pub(super) fn drop_obsolete_messages(&mut self) {
-        self.sent = self.sent.iter().filter(|(_, envelope)| self.may_matter(envelope)).cloned().collect();
+        let mut sent = self.sent.clone();
+        sent.retain(|(_, envelope)| self.may_matter(envelope));
+        self.sent = sent;
     }
 
     fn may_matter(&self, e: &Envelope) -> bool {
