@@ -5,13 +5,13 @@
 //! one history of each job. In a run that allows no second cluster, all clusters are one lineage.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use gms_core::member::ClusterId;
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::{Token, View};
 
 use crate::network::Host;
-use crate::process::Process;
 
 /// Lineages are numbered in the order of their foundings.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -47,7 +47,8 @@ impl Lineages {
         self.founded > 1
     }
 
-    pub(crate) fn note_view(&mut self, process: &Process, view: &View) {
+    /// Notes a view that the replica with this seat has installed.
+    pub(crate) fn note_view(&mut self, seat: Option<&SeedName>, view: &View) {
         if !self.may_split {
             return;
         }
@@ -59,21 +60,21 @@ impl Lineages {
             self.founded += 1;
             Lineage(self.founded - 1)
         });
-        if let Some(replica) = process.replica() {
-            self.last_seen.insert(replica.seat.clone(), (view.seeds().clone(), lineage));
+        if let Some(seat) = seat {
+            self.last_seen.insert(seat.clone(), (view.seeds().clone(), lineage));
         }
     }
 
-    pub(crate) fn note_grant(&mut self, index: usize, process: &Process, token: Token) {
-        if let Some(view) = process.view().filter(|_| self.may_split) {
+    pub(crate) fn note_grant(&mut self, process: usize, host: Host, view: &View, token: Token) {
+        if self.may_split {
             let (cluster, epoch) = (view.cluster(), Token(view.token().0 - view.number()));
-            self.grants.push(Grant { process: index, host: process.host, cluster, epoch, token });
+            self.grants.push(Grant { process, host, cluster, epoch, token });
         }
     }
 
-    /// Returns `None` for a process that is between clusters.
-    pub(crate) fn of(&self, process: &Process) -> Option<Lineage> {
-        if self.may_split { self.clusters.get(&process.view()?.cluster()).copied() } else { Some(Lineage(0)) }
+    /// Returns the lineage of a process with this view. One that is between clusters may have none.
+    pub(crate) fn of(&self, view: Option<&Arc<View>>) -> Option<Lineage> {
+        if self.may_split { self.clusters.get(&view?.cluster()).copied() } else { Some(Lineage(0)) }
     }
 
     /// Returns the lineage that gave a turn to a client on `host`, whose member may have moved since.

@@ -55,7 +55,7 @@ impl<'a> Look<'a> {
     }
 
     pub(crate) fn lineage_of(&self, process: usize) -> Option<Lineage> {
-        self.truth.lineages.of(&self.processes[process])
+        self.truth.lineages.of(self.processes[process].view())
     }
 
     /// Whether a process runs on a host that is on the network.

@@ -76,7 +76,7 @@ impl Observer for Progress {
 pub(super) fn quiet_since(look: Look<'_>) -> Result<Timestamp, Exemption> {
     look.truth.conditions.were_fair_since(look.now)?;
     Exemption::Sick.when(up(look).any(|process| process.is_sick))?;
-    let lineages = || up(look).filter_map(|process| look.truth.lineages.of(process));
+    let lineages = || up(look).filter_map(|process| look.truth.lineages.of(process.view()));
     Exemption::Settling.when(look.truth.lineages.are_several() && lineages().min() != lineages().max())?;
     Exemption::NoMajority.when(lacks_majority(look))?;
     Ok(look.truth.changed_at + replicas::time_to_meet(look)?)

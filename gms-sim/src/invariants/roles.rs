@@ -85,7 +85,7 @@ mod tests {
         let owner = world.processes().iter().position(|p| p.node().turn("r0").is_some()).unwrap();
         let mut observer = OneOwner::default();
         assert_eq!(observer.handled(world.look(), owner, 0), Ok(()));
-        observer.turns.get_mut(&(0, None)).unwrap().by = (owner + 1) % 3;
+        observer.turns.get_mut(&0).unwrap().by = (owner + 1) % 3;
         assert!(observer.handled(world.look(), owner, 0).unwrap_err().contains("owns r0 with"));
     }
 }

@@ -144,7 +144,7 @@ impl World {
                 jobs.orders.remove(&(process.host, id)).expect("each order gets one answer");
             if answer.is_ok() {
                 // Every lineage has seen the order to resume, and waits for its answer.
-                let lineage = self.truth.lineages.of(process).filter(|_| order != AnyOrder::Resume);
+                let lineage = self.truth.lineages.of(process.view()).filter(|_| order != AnyOrder::Resume);
                 jobs.log.push(Logged { at: self.now, job, record: Record::Confirmed(order, given), lineage });
             }
         }
