@@ -93,14 +93,18 @@ impl Jobs {
 
     /// Whether this attempt of a job has ended with `outcome`, in any lineage.
     pub(crate) fn has_result(&self, job: u8, run: Run, outcome: Outcome) -> bool {
-        let mut next_end = BTreeMap::new();
-        self.log.iter().rev().filter(|it| it.job == job).any(|it| {
-            if let Record::Ended(real) = it.record {
-                next_end.insert(it.lineage, real);
+        // By lineage: the next end in the log, and the end that follows the attempt's newest start.
+        let (mut next_end, mut ends) = (BTreeMap::new(), BTreeMap::new());
+        for it in self.log.iter().rev().filter(|it| it.job == job) {
+            match it.record {
+                Record::Ended(real) => _ = next_end.insert(it.lineage, real),
+                Record::Started(real, _) if (real.slot_ms, real.attempt) == (run.slot_ms, run.attempt) => {
+                    ends.entry(it.lineage).or_insert_with(|| next_end.remove(&it.lineage).flatten());
+                }
+                _ => {}
             }
-            matches!(it.record, Record::Started(real, _) if (real.slot_ms, real.attempt) == (run.slot_ms, run.attempt))
-                && next_end.get(&it.lineage) == Some(&Some(outcome))
-        })
+        }
+        ends.values().any(|end| *end == Some(outcome))
     }
 }
 

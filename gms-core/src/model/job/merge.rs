@@ -60,7 +60,10 @@ impl Progress {
         }
         if let Some(gap) = other.gap.filter(|it| it.from_ms <= self.from_ms && is_new(it.from_ms, 0)) {
             self.add_gap(gap.from_ms, gap.until_ms.min(self.from_ms));
-        } else if let Some(due_ms) = other.overdue_ms(self.from_ms).filter(|due_ms| *due_ms <= self.from_ms) {
+        }
+        if let Some(due_ms) = other.overdue_ms(self.from_ms).filter(|due_ms| *due_ms <= self.from_ms)
+            && has_room(self)
+        {
             self.pass_over(due_ms, self.from_ms);
         }
     }

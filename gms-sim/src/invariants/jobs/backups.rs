@@ -22,7 +22,8 @@ pub(super) struct Backups {
 
 impl Backups {
     pub(super) fn now(look: Look<'_>, view: &View) -> Self {
-        let seeds = look.hosts_of(view.seeds());
+        let seeds =
+            look.hosts_of(if look.truth.lineages.are_several() { view.seeds() } else { &look.truth.seeds });
         Self {
             at: look.now,
             seats: view.seeds().len(),

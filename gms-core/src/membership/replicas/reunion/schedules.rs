@@ -18,6 +18,7 @@ use crate::wire::Feature;
 enum Item {
     Schedule,
     Pause { at_ms: u64 },
+    Run { slot_ms: u64 },
     Notice { slot_ms: u64, attempt: u32 },
 }
 
@@ -66,8 +67,11 @@ impl Schedules {
                     if next != *ours {
                         next = next.renewed(token);
                     }
-                    self.note_notices(role, ours);
-                    next.take_notices(theirs, |slot_ms, attempt| {
+                    self.note_seen(role, ours);
+                    // A run that has been open here gets its result here.
+                    let running =
+                        theirs.running.filter(|it| self.is_new(role, Item::Run { slot_ms: it.slot_ms }));
+                    next.take_notices(&Progress { running, ..*theirs }, |slot_ms, attempt| {
                         self.is_new(role, Item::Notice { slot_ms, attempt })
                     });
                     next.paused_ms = self.pause(role, ours, mark);
@@ -92,7 +96,8 @@ impl Schedules {
         !self.seen.contains(&(role.into(), item))
     }
 
-    fn note_notices(&mut self, role: &str, ours: &Progress) {
+    fn note_seen(&mut self, role: &str, ours: &Progress) {
+        self.seen.extend(ours.running.map(|it| (role.into(), Item::Run { slot_ms: it.slot_ms })));
         for notice in ours.notices.iter().flatten() {
             self.seen
                 .insert((role.into(), Item::Notice { slot_ms: notice.slot_ms, attempt: notice.attempt }));
