@@ -174,8 +174,10 @@ impl World {
 
     pub(super) fn renew_blindly(&mut self, process: usize) {
         let Some(index) = self.owner_of(process) else { return };
-        if let Ok(BootstrapProgress::Waiting(_)) =
-            self.with_engine(self.processes[index].host, Engine::bootstrap)
+        let host = self.processes[index].host;
+        // A frozen process reads the command only when it runs again.
+        if self.processes[index].is_held(self.now)
+            || matches!(self.with_engine(host, Engine::bootstrap), Ok(BootstrapProgress::Waiting(_)))
         {
             let pause = (self.scenario.member_timeout / 4).min(LOOKUP_INTERVAL);
             self.queue.push(self.now + pause, Item::BlindBootstrap { process });
