@@ -17,6 +17,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
+from subprocess import Popen
 from typing import Any
 
 from lab import sh, until
@@ -320,7 +321,7 @@ def start_behind_cut(lab: Lab, gms: str = "gms") -> Side:
     return found_beside(lab, [lab.start(host=4, gms=gms)])
 
 
-def nightly(lab: Lab, script: str, flags: str = "") -> tuple[Side, Side]:
+def nightly(lab: Lab, script: str, flags: str = "") -> tuple[Side, Side, Popen[bytes]]:
     """Three durable voters begin a daily job's run. Then a second cluster gets the job, and runs nothing."""
     lab.flags += " --durable-schedules"
     voters = lab.found(3)
@@ -328,24 +329,25 @@ def nightly(lab: Lab, script: str, flags: str = "") -> tuple[Side, Side]:
     schedule = time.strftime("%M %H * * *", time.gmtime(due))
     hook = 'test -e mended && echo "$GMS_SCHEDULED_AT" >>notices'
     job = [schedule, "--on-failure", hook, "--", "bash", "-c", f'echo "$GMS_SCHEDULED_AT" >>runs; {script}']
-    spawn("tick", f"env TZ=UTC gms lead tick {voters[0].at} {flags} --schedule", *job)
+    worker = spawn("tick", f"env TZ=UTC gms lead tick {voters[0].at} {flags} --schedule", *job)
     lab.holds("an owner", lab.owner, due - time.time())
     until("the run", lambda: written("runs"))
     second = start_behind_cut(lab)
     spawn("tick", f"env TZ=UTC gms lead tick {second[0].at} {flags} --schedule", *job)
     until("the second schedule", lambda: progress(second[0]).get("next_ms"))
-    return voters, second
+    return voters, second, worker
 
 
 @scenario("pause", "retry", "notice")
 def returning_voters_bring_their(lab: Lab, what: str) -> None:
     """They lose power, and return to find only the second cluster."""
     flags = f"--retries 1 --retry-delay {15 * T}s" if what == "retry" else ""
-    voters, [second] = nightly(lab, "test -e mended", flags)
+    voters, [second], worker = nightly(lab, "test -e mended", flags)
     [slot] = written("runs")
     if what == "pause":
         sh(f"gms jobs pause tick {voters[0].at}")
     lab.lose(*voters)
+    worker.kill()
     Path("mended").touch()
     lab.heal()
     restart(lab, voters)
@@ -356,7 +358,6 @@ def returning_voters_bring_their(lab: Lab, what: str) -> None:
     else:
         until("the notice", lambda: slot in written("notices"))
     lab.settle()
-    sh(f"gms jobs ack tick {second.at}")
 
 
 @scenario("run", "retry", "notice")
@@ -369,7 +370,7 @@ def nightly_keeps_its(lab: Lab, what: str) -> None:
         "retry": ("test -e mended", f"--retries 1 --retry-delay {15 * T}s"),
         "notice": ("false", ""),
     }[what]
-    voters, _ = nightly(lab, script, flags)
+    voters, *_ = nightly(lab, script, flags)
     [slot] = written("runs")
     one_owner(lab)
     Path("mended").touch()
