@@ -95,8 +95,10 @@ impl Recorder {
 
     /// Converts an event, and adds what this process knows about it.
     ///
-    /// That of a large view lists no members. [`Recorder::record`] returns the JSON that does. No view has its
-    /// evidence before [`Recorder::with_evidence`].
+    /// Pass the result to [`Recorder::record`] before describing the next event. A view's event leaves out two
+    /// costly parts, which the recorder keeps until then. `record` adds the members of a large view to the JSON.
+    /// The *evidence*, which says why members were removed, is added only for readers that want it: by the
+    /// backlog, or by [`Recorder::with_evidence`] for a caller that prints the JSON itself.
     pub fn describe(&mut self, stamped: &StampedEvent) -> Event {
         self.names.learn_event(&stamped.event);
         self.archive.follow_refusals(&stamped.event);

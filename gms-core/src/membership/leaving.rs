@@ -113,12 +113,14 @@ impl Leaving {
     }
 
     /// Returns whether this leaver must stop without a view, as the others are not a majority.
+    /// Also updates the two shorter timeouts. Their expiry is expected, and so counts as a proper leave.
     //= docs/protocol.md#st-2
     pub(crate) fn stop_if_needed(&mut self, facts: &Facts, out: &mut Outbox) -> bool {
         let is_needed =
             facts.leaving && !facts.view.is_majority(|id| !facts.is_me(id)) && !awaits_handover(facts);
         self.awaits_seat = is_needed && facts.now < self.seat_due;
-        // If it stopped at once, members that still wait for a job would report a crash.
+        // If all replicas shut down, the view without this one may never come, so its timeout is shortened.
+        // It is not zero, because members that are still finishing a job would report a crash.
         let due = self.last_view_due.unwrap_or_else(|| facts.now + facts.timing().check_timeout);
         self.last_view_due = (facts.leaving && is_left_behind(facts)).then_some(due);
         let must_stop = is_needed && !self.awaits_seat;

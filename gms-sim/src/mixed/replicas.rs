@@ -394,6 +394,8 @@ impl Day<'_> {
         let moment =
             [Moment::ListWrite, Moment::ListWrite, Moment::MemoWrite, Moment::Founding, Moment::Step]
                 [self.site.rng.usize(0..5)];
+        // Provoke that moment. A shutdown causes a `Step`, which is a change of the voters. A power cut causes a
+        // founding, here without one replica. Both make replicas write their lists and snapshots.
         if moment == Moment::Step || moment != Moment::Founding && self.one_in(4) {
             let host = self.any_running();
             self.push(Fault::ShutDown { host });
@@ -403,6 +405,7 @@ impl Day<'_> {
             let late = self.any_running();
             restarts.iter().filter(|it| **it != late).for_each(|&host| self.push(Fault::Start { host }));
         }
+        // The hosts in `restarts` lose power together with the victim.
         if self.one_in(4) {
             restarts.clear();
         }
@@ -413,6 +416,7 @@ impl Day<'_> {
             self.start_up_to(self.running.len() + 1);
             self.now += t * 6;
             let side = self.site.rng.choose_multiple(self.running.clone(), self.running.len() / 2);
+            // The first group gets all hosts that no other names.
             self.push(Fault::Partition { groups: vec![Vec::new(), side] });
             self.site.push(self.now + t * 6, Fault::Heal);
         }

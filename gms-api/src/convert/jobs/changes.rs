@@ -214,13 +214,14 @@ impl JobDiff<'_> {
                 // Another schedule has come into force, as after an edit of the crontab (sc-5).
                 let has_new_text =
                     old.mark.as_ref().is_some_and(|mark| mark.schedule.as_ref() != Some(&schedule));
+                // `from_ms` is the time after which runs start, and `version` changes with the runs.
                 // A resume between runs changes both fields. A skip during a run also moves
                 // `from_ms`, but keeps the version, and is no new start (sc-14).
                 let has_new_start = before.from_ms != now.from_ms && before.version != now.version;
                 // A resume rewinds a schedule that a wrong clock has put ahead. During a run it
                 // keeps the version, so only the step back shows it (sc-10).
                 let starts_over = has_new_start || now.from_ms < before.from_ms;
-                // `record_commands` reports a pause or a resume.
+                // `record_commands` reports the end of a pause. That leaves the resume of a job that was not paused.
                 let has_same_pause = before.paused_ms.is_some() == now.paused_ms.is_some();
                 if has_new_text || (starts_over && has_same_pause) {
                     self.record(Kind::Schedule, format!("{follows}. Earlier times start no new run"));
