@@ -217,7 +217,13 @@ impl SlotsAreCounted {
             }
             return Ok(());
         }
-        let Some((schedule, new)) = mark.schedule.zip(mark.progress).filter(|(_, new)| is_older(new.version))
+        // A missed slot from another lineage changes the counts, but not the version.
+        let is_copy = |new: &Progress| {
+            let old = self.newest.get(&cluster).map(|old| &old.progress);
+            old.is_some_and(|old| old.revision < new.revision && is_copied(look, old, new))
+        };
+        let Some((schedule, new)) =
+            mark.schedule.zip(mark.progress).filter(|(_, new)| is_older(new.version) || is_copy(new))
         else {
             return Ok(());
         };
