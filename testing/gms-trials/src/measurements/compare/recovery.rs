@@ -46,7 +46,6 @@ const HEALING: &str = "a partition heals";
 const ONE_OF_TWO: &str = "one of two is killed";
 const HALF_LOST: &str = "half of the hosts are lost";
 const REPLACED: &str = "all backends are replaced";
-/// These time the serving list. The member list keeps silent members for a while, marked as quiet.
 const MASS_LOSSES: [&str; 3] = [ONE_OF_TWO, HALF_LOST, REPLACED];
 
 /// `gms-bench recovery`
@@ -127,7 +126,7 @@ pub(crate) fn command(args: &RecoveryArgs) -> Result<(), Failure> {
     });
     print(&format!(
         "{}Time until every list is right, among {MEMBERS} members with default settings: medians and ranges \
-         of {} runs for each fault. The partition lasts {:?}. The last three rows time the serving list, among 2 \
+         of {} runs for each fault. The partition lasts {:?}. Its row times the serving list, as do the last three: among 2 \
          members, among {MEMBERS}, and among a balancer and its {BACKENDS} backends.\n\n{}",
         machine.heading("Members only, beside serf"),
         args.repeats,
@@ -174,7 +173,9 @@ impl Sample {
             }
             _ => (hosts.setup.hosts, "--members-only"),
         };
-        let filter = if MASS_LOSSES.contains(&self.fault) { "--serving" } else { "" };
+        // The member list keeps a silent half for a while, so only the serving list shows these faults.
+        let filter =
+            if self.fault == HEALING || MASS_LOSSES.contains(&self.fault) { "--serving" } else { "" };
         let (flags, http) = (hosts.member_flags(place, listed).join(" "), hosts.http(place));
         let socket = name(place) + ".sock";
         // The member becomes the follower's parent, so both end together.
