@@ -182,7 +182,8 @@ def main() -> bool:
         print("old: {}, new: {}".format(*versions), flush=True)
         shutil.copy(TABLE.with_suffix(".sh"), builds)
         engine.run("sh", "-ec", MAKE_SECRETS, builds)
-        results = compare([row for row in rows if row.alone], builds, 2)
+        # One such cluster can saturate two cores, and would then fail the other build too.
+        results = compare([row for row in rows if row.alone], builds, 1)
         results += compare(spread([row for row in rows if not row.alone]), builds, args.at_once)
     print(f"{results.count(True)} passed, {results.count(False)} failed")
     return all(results)
