@@ -24,6 +24,12 @@ released() {
     export "$2=$(tail -n 1 "$log")"
 }
 
+# release_files: builds the files that users download. The parts share this one optimised build, which takes long.
+release_files() {
+    rm -rf "$target/long/dist"
+    step 60m "compile the release files" scripts/release.sh "$target/long/dist"
+}
+
 manual() {
     local version=0.5.2
     PATH=$cache/mdbook-$version/bin:$PATH
@@ -249,8 +255,7 @@ artifacts() {
     released 0.1.5 GMS_RELEASED_0_1_5
     released 0.1.6 GMS_RELEASED_0_1_6
     released 0.1.7 GMS_RELEASED_0_1_7
-    rm -rf "$target/long/dist"
-    step 60m "compile the release files" scripts/release.sh "$target/long/dist"
+    release_files
     python_step 20m "artifacts: in containers" env GMS_DOCKER=required "GMS_RELEASE=$target/long/dist" \
         scripts/deploy.sh "$(python_tools deploy)" "$target"/long/dist/gms-*-linux
 }
@@ -293,10 +298,10 @@ large() {
     done
     together
     released 0.1.7 GMS_RELEASED_0_1_7
-    step 60m "compile the optimised program" cargo build --release -p gms-cli --locked
+    release_files
     for scenario in starved-start upgrade-udp upgrade-quic hundred; do
         wanted "large: $scenario" || continue
-        python_step 10m "large: $scenario" deploy/tests/large.py "$target/release/gms" $scenario
+        python_step 10m "large: $scenario" deploy/tests/large.py "$target"/long/dist/gms-*-linux $scenario
         sed 's/^/     /' "$log"
     done
 }
