@@ -45,6 +45,9 @@ class Journal(OneHost):
         self.write(
             "/etc/gms/jobs/task.conf", "COMMAND='[ -e ran ] && sleep 1h; touch ran; seq 300000; false'"
         )
+        # The unit's limit holds for one interval. On a busy host, this flood would last for several.
+        self.write("/etc/systemd/system/gms-job@.service.d/log.conf", "[Service]\nLogRateLimitIntervalSec=1h")
+        host.sh("systemctl daemon-reload")
         host.sh("systemctl start gms; gms wait --ready; systemctl start gms-job@task")
         self.until(host.can, "journalctl --unit gms-job@task --priority warning | grep 'task: the program'")
         self.expect_the_older_line()
