@@ -20,8 +20,9 @@ impl Gms {
     /// all turns are released, or the lease ends.
     ///
     /// Any number of members may call this together. A seed whose vote the cluster needs also waits
-    /// for the jobs of others that shut down. It gives them a quarter of the member timeout to
-    /// start doing so. A replica hands over its vote meanwhile.
+    /// for the jobs of others that shut down. A view must show their drains within a quarter of the
+    /// member timeout, so an overloaded cluster may cut such a job short. A replica hands over its
+    /// vote meanwhile.
     ///
     /// # Cancel safety
     ///
