@@ -45,6 +45,7 @@ class Journal(OneHost):
         self.write(
             "/etc/gms/jobs/task.conf", "COMMAND='[ -e ran ] && sleep 1h; touch ran; seq 300000; false'"
         )
+        self.assertIn("=30s", host.sh("systemctl show --property LogRateLimitIntervalUSec gms-job@task"))
         # The unit's limit holds for one interval. On a busy host, this flood would last for several.
         self.write("/etc/systemd/system/gms-job@.service.d/log.conf", "[Service]\nLogRateLimitIntervalSec=1h")
         host.sh("systemctl daemon-reload")
