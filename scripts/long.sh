@@ -11,7 +11,7 @@
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 
-PARTS="manual builds peers api portable programs clients networks owners replicas advice manifests kubernetes chart fuzz nemesis sweeps artifacts releases ordinary large models"
+PARTS="manual builds peers api portable programs clients networks owners replicas advice manifests kubernetes chart fuzz nemesis planted warnings sweeps artifacts releases ordinary large models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -237,14 +237,28 @@ nemesis() {
     together
 }
 
+# sim_step NAME FILTER…: these tests of the simulator, at their full size. All of them would not fit one part.
+sim_step() {
+    test_step 20m "$1" gms-sim/sim GMS_SWEEP=full "GMS_SWEEP_SECONDS=$budget" "RUST_TEST_THREADS=$(nproc)" -- \
+        --include-ignored "${@:2}"
+}
+
+planted() {
+    compile
+    sim_step "planted: all faults" planted::
+}
+
+warnings() {
+    compile
+    sim_step "warnings: up to 1024 members" quiet::
+}
+
 sweeps() {
-    local sim=(gms-sim/sim GMS_SWEEP=full "GMS_SWEEP_SECONDS=$budget" "RUST_TEST_THREADS=$(nproc)" -- --include-ignored)
     compile
     test_step 5m "sweeps: unit tests" testing/gms-tests/gms_core PROPTEST_CASES=1000 GMS_CRONTAB_SEEDS=40 -- \
         agreement_props random_edits
     test_step 5m "sweeps: mutated inputs" gms-core/fuzz_corpus GMS_SWEEP=full -- mutated_
-    test_step 20m "sweeps: planted faults" "${sim[@]}" planted::
-    test_step 20m "sweeps: simulations" "${sim[@]}" --skip planted::
+    sim_step "sweeps: simulations" --skip={planted,quiet}::
 }
 
 # The files that users download, and every test of deploy/tests with their program.
