@@ -18,9 +18,9 @@ budget=${BUDGET:-300}
 # A failed step prints its command, and so this seed.
 seed=$((SRANDOM % 1000000000 + 1))
 
-# released VERSION VARIABLE: builds that release, and exports its path under the name that the tests know.
+# released VERSION VARIABLE [optimised]: builds that release, and exports its path under the name that the tests know.
 released() {
-    step 40m "compile release $1" scripts/released.sh build "$1"
+    step 40m "compile release $1" scripts/released.sh "${3:-build}" "$1"
     export "$2=$(tail -n 1 "$log")"
 }
 
@@ -311,7 +311,8 @@ large() {
             --starve --for 2m --seed 42 --network plain --transport $transport
     done
     together
-    released 0.1.7 GMS_RELEASED_0_1_7
+    # Members of 0.1.7 all send at the same moment. Unoptimised, 40 over QUIC then delay each other into false warnings.
+    released 0.1.7 GMS_RELEASED_0_1_7 optimised
     release_files
     for scenario in starved-start upgrade-udp upgrade-quic hundred; do
         wanted "large: $scenario" || continue

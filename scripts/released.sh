@@ -2,6 +2,7 @@
 # Takes releases from the git history, to check the promises of docs/upgrades.md.
 #
 #   scripts/released.sh build VERSION     builds that release's gms, and prints its path
+#   scripts/released.sh optimised VERSION the same with an optimised detector and transports, from 0.1.7 on
 #   scripts/released.sh api [VERSION…]    fails if a library crate breaks the API of a release; needs cargo-semver-checks
 #   scripts/released.sh describe          only compiles what that check needs of the releases
 #   scripts/released.sh python            the same for the Python package; needs griffe
@@ -44,7 +45,7 @@ scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 
 usage() {
-    echo "usage: $0 build VERSION | api [VERSION…] | describe | python | go | java | clients GMS [FLAG…]" >&2
+    echo "usage: $0 build VERSION | optimised VERSION | api [VERSION…] | describe | python | go | java | clients GMS [FLAG…]" >&2
     echo "The versions are ${versions[*]}." >&2
     exit 2
 }
@@ -91,6 +92,12 @@ build() {
         --config 'profile.dev.package."*".debug-assertions=false' \
         --config profile.dev.package.gms-core.opt-level=0 --config profile.dev.package.gms-sim.opt-level=0
     cp "$CARGO_TARGET_DIR/debug/gms" "$1"
+}
+
+# build_optimised FILE: the profile of the benchmarks compiles much sooner than that of a release.
+build_optimised() {
+    cargo build --locked -p gms-cli --profile measure --config profile.measure.package.gms-sim.opt-level=0
+    cp "$CARGO_TARGET_DIR/measure/gms" "$1"
 }
 
 # describe FOLDER: writes the API of each library as JSON. cargo-semver-checks would compile the dependencies once for
@@ -215,6 +222,11 @@ case ${1:-} in
         [[ -v commits[${2:-none}] ]] || usage
         once "$cache/gms-$2/gms" in_release "$2" build
         echo "$cache/gms-$2/gms"
+        ;;
+    optimised)
+        [[ -v commits[${2:-none}] ]] || usage
+        once "$cache/gms-$2-optimised/gms" in_release "$2" build_optimised
+        echo "$cache/gms-$2-optimised/gms"
         ;;
     describe) for version in "${versions[@]}"; do describe_release "$version"; done ;;
     api)
