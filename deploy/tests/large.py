@@ -3,7 +3,7 @@
 
 Usage, as root on an idle machine: large.py GMS [SCENARIO...]
 
-The upgrades need the absolute path of release 0.1.7 in GMS_RELEASED_0_1_7. Both programs must be optimised.
+GMS must be optimised. The upgrades need GMS_RELEASED_0_1_7=$(scripts/released.sh optimised 0.1.7).
 The checks read only the members' events, because a member whose list is read also polls its peers.
 """
 
