@@ -2,8 +2,9 @@
 
 set -uo pipefail
 exec </dev/null
-# No setting here changes what is compiled, so the steps reuse the build of a plain `cargo test`.
 export CARGO_TERM_COLOR=never CARGO_NET_RETRY=5 RUST_BACKTRACE=1
+# A CI job builds once, on few cores. Elsewhere, the steps reuse the build of a plain `cargo test`.
+[ -z "${CI:-}" ] || export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_CODEGEN_UNITS=1
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 gms=$target/debug/gms
 # Tools stay here for the next clone. Each has its version in its path.
@@ -38,7 +39,7 @@ step() {
         [ "$code" -ne 124 ] || echo "     (took longer than $limit)"
         fail "$name after $((SECONDS - begun)) s, with exit code $code of: $*"
     fi
-    tests=$(awk '/^test result: ok\./ {n += $4} /^[0-9]+ passed, 0 failed$/ {n += $1} END {print n + 0}' "$log")
+    tests=$(count_tests "$log")
     printf 'ok   %-48s %4d s%s\n' "$name" $((SECONDS - begun)) "$([ "$tests" -eq 0 ] || echo "   $tests tests")"
     echo "$tests" >>"$tally/ran"
     ! prepares "$name" || echo $((SECONDS - begun)) >>"$tally/prepared"
@@ -46,6 +47,9 @@ step() {
     sed -n -E '/^skipped[: ]|^test .* \.\.\. ignored/p' "$log" "$log.errors" | judge_skips "$name" ||
         fail "$name skipped something that .ci/skips does not list"
 }
+
+# count_tests LOG: prints how many tests passed.
+count_tests() { awk '/^test result: ok\./ {n += $4} /^[0-9]+ passed, 0 failed$/ {n += $1} END {print n + 0}' "$1"; }
 
 # not_here NAME WHY: says that a step can't run.
 not_here() {
@@ -106,8 +110,7 @@ compile() {
 test_step() {
     local limit=$1 name=$2 crate=${3%/*} program variables=()
     wanted "$name" || return 0
-    # In the workspace, the first of the two programs called gms_core is empty.
-    program=$(realpath -e "$(sed -n "s|.*Executable .*(\(.*/${3##*/}-[0-9a-f]*\))\$|\1|p" "$tally/programs" | tail -n 1)")
+    program=$(realpath -e "$(sed -n "s|.*Executable .*(\(.*/${3##*/}-[0-9a-f]*\))\$|\1|p" "$tally/programs")")
     shift 3
     while [ "$1" != -- ]; do variables+=("$1") && shift; done
     step "$limit" "$name" env -C "$crate" "${variables[@]}" "$program" "${@:2}"

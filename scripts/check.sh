@@ -12,7 +12,5 @@ cargo clippy --workspace --all-targets --locked -- -D warnings
 if [ $# -gt 0 ]; then
     cargo test --workspace --tests --locked --quiet -- "$@"
 else
-    # `--lib` would optimise the unit tests of the simulator, which gms-tests has.
-    cargo test --workspace --exclude=gms-sim --lib --locked --quiet
-    cargo test --workspace --test={gms_core,gms_sim,tidy} --locked --quiet -- --skip membership::models
+    cargo test --workspace --lib --test tidy --locked --quiet -- --skip membership::models
 fi

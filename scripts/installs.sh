@@ -19,7 +19,7 @@ DEB_PROGRAM=git/bin/gms source/scripts/deb.sh gms.deb
 dpkg-deb --extract gms.deb debian
 
 cargo package --manifest-path source/Cargo.toml --target-dir packed --workspace \
-    --exclude gms-bench --exclude gms-trials --exclude 'gms-lab*' --exclude gms-tests --no-verify --locked
+    --exclude gms-bench --exclude gms-trials --exclude 'gms-lab*' --no-verify --locked
 # The packages name each other by version. These patches stand in for the registry.
 echo '[patch.crates-io]' >patches.toml
 for crate in packed/package/*.crate; do

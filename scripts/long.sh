@@ -46,6 +46,9 @@ builds() {
     for crate in gms-{core,net,udp,quic,sentinel,sim,conformance,api,http}; do
         step 10m "builds: $crate alone" cargo check -p "$crate" --locked
     done
+    for crate in gms-* testing/gms-*; do
+        step 10m "builds: tests of ${crate#*/} alone" cargo check -p "${crate#*/}" --tests --all-features --locked
+    done
     step 20m "builds: tests of the core alone" \
         cargo clippy -p gms-core --no-default-features --profile test --lib --tests --locked -- -D warnings
     step 20m "builds: benchmarks" cargo test --workspace --bench '*' --no-run --locked
@@ -77,7 +80,7 @@ portable() {
     local suites=(--workspace --locked --test udp --test quic)
     # The common build folder has the dependencies already.
     local cargo=(env "RUSTC_WORKSPACE_WRAPPER=$PWD/scripts/portable/rustc.sh" "CARGO_BUILD_BUILD_DIR=$target"
-        "CARGO_TARGET_DIR=$target/portable" cargo --config=profile.test.package.gms-{core,sim}.opt-level=0)
+        "CARGO_TARGET_DIR=$target/portable" cargo)
     compile
     step 30m "compile the portable code" "${cargo[@]}" build --bin gms "${suites[@]}"
     # The examples in that folder are those for Linux.
@@ -239,24 +242,19 @@ nemesis() {
 
 # sim_step NAME FILTER…: these tests of the simulator, at their full size. All of them would not fit one part.
 sim_step() {
+    compile --profile sweep -p gms-sim --test sim
     test_step 20m "$1" gms-sim/sim GMS_SWEEP=full "GMS_SWEEP_SECONDS=$budget" "RUST_TEST_THREADS=$(nproc)" -- \
         --include-ignored "${@:2}"
 }
 
-planted() {
-    compile
-    sim_step "planted: all faults" planted::
-}
-
-warnings() {
-    compile
-    sim_step "warnings: up to 1024 members" quiet::
-}
+planted() { sim_step "planted: all faults" planted::; }
+warnings() { sim_step "warnings: up to 1024 members" quiet::; }
 
 sweeps() {
     compile
-    test_step 5m "sweeps: unit tests" testing/gms-tests/gms_core PROPTEST_CASES=1000 GMS_CRONTAB_SEEDS=40 -- \
+    test_step 5m "sweeps: unit tests" gms-core/gms_core PROPTEST_CASES=1000 GMS_CRONTAB_SEEDS=40 -- \
         agreement_props random_edits
+    compile --profile sweep -p gms-core --features planted --test fuzz_corpus
     test_step 5m "sweeps: mutated inputs" gms-core/fuzz_corpus GMS_SWEEP=full -- mutated_
     sim_step "sweeps: simulations" --skip={planted,quiet}::
 }
@@ -329,8 +327,7 @@ models() {
         PATH=$PATH:$unpacked/usr/bin
     fi
     step 10m "models: founding among replicas" scripts/models/founding.sh
-    # Unlike gms-tests, the core's own package optimises them.
-    compile -p gms-core --features planted --lib
+    compile --profile sweep -p gms-core --features planted --lib
     test_step 20m "models: in full" gms-core/gms_core GMS_MODEL=full -- \
         membership::models --include-ignored --test-threads 1
 }

@@ -70,10 +70,6 @@
 //!   `metrics`.
 //! - `testing`: `transport::memory`, a network in memory for your tests.
 //! - `planted`: switches that break one rule of the protocol each, for the project's own tests.
-//! - `tested-elsewhere`: changes only the project's own test build.
-
-// `cargo test --workspace` gets the unit tests from gms-tests, whose manifest says why.
-#![cfg(not(all(test, feature = "tested-elsewhere")))]
 
 #[macro_use]
 mod planted;

@@ -14,7 +14,7 @@ use gms_sim::{Fault, Report, Scenario, Transport, run};
 use crate::sweep::{in_parallel, short_or_full};
 
 fn in_tests(path: impl AsRef<Path>) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../gms-sim/tests").join(path)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(path)
 }
 
 /// The scenario in a file below `tests/`, and its warnings.

@@ -120,7 +120,7 @@ fn run_seeds<R: Send>(seeds: Range<u64>, span: Duration, check: impl Fn(u64) -> 
     }
     results.into_iter().collect::<Result<_, _>>().unwrap_or_else(|seed| {
         let size = short_or_full("", "GMS_SWEEP=full ");
-        panic!("repeat with: {size}GMS_SIM_SEED={seed} cargo test --workspace --test sim {test} -- --include-ignored")
+        panic!("repeat with: {size}GMS_SIM_SEED={seed} cargo test -p gms-sim --test sim {test} -- --include-ignored")
     })
 }
 
@@ -147,7 +147,7 @@ fn on_all_processors<R: Send>(work: impl Fn() -> Option<R> + Sync) -> Vec<R> {
 
 #[test]
 #[should_panic(
-    expected = "GMS_SIM_SEED=12 cargo test --workspace --test sim sweep::a_failure_names_its_command"
+    expected = "GMS_SIM_SEED=12 cargo test -p gms-sim --test sim sweep::a_failure_names_its_command"
 )]
 fn a_failure_names_its_command() {
     run_seeds(10..20, Duration::MAX, |seed| assert_ne!(seed, 12));
