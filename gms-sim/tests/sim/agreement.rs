@@ -36,7 +36,7 @@ fn a_coordinator_lost_before_anybody_accepted_leaves_the_decision_to_the_next() 
 
 #[test]
 fn a_coordinator_lost_after_a_minority_accepted_leaves_one_view_per_number() {
-    for seed in 0..5 {
+    for seed in sample(0..5) {
         // One other and the coordinator itself: 2 of 5 seeds.
         lose_coordinator_when(seed, |_, _, accepted| accepted == 1);
     }
@@ -44,7 +44,7 @@ fn a_coordinator_lost_after_a_minority_accepted_leaves_one_view_per_number() {
 
 #[test]
 fn a_coordinator_lost_after_a_majority_accepted_leaves_its_view_to_be_decided() {
-    for seed in 0..5 {
+    for seed in sample(0..5) {
         // Two others and the coordinator make 3 of 5 seeds, but the coordinator has not received
         // the votes yet.
         let (world, before) = lose_coordinator_when(seed, |_, _, accepted| accepted == 2);
@@ -55,7 +55,7 @@ fn a_coordinator_lost_after_a_majority_accepted_leaves_its_view_to_be_decided() 
 
 #[test]
 fn a_view_decided_by_a_coordinator_that_told_nobody_is_installed_by_all() {
-    for seed in 0..5 {
+    for seed in sample(0..5) {
         let (world, before) = lose_coordinator_when(seed, |world, before, _| world.view(0).number() > before);
         // No number may name two views. So the survivors must adopt the lost coordinator's view
         // before they remove it.

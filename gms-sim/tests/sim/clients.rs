@@ -82,7 +82,7 @@ fn busy(mut faults: Vec<Step>) -> Scenario {
 //= docs/protocol.md#vw-21
 fn busy_locks_keep_no_lost_or_deaf_host_in() {
     let deaf = at(2, Fault::HostLoss { host: 2, inward: 1.0, outward: 0.0 });
-    for (step, name) in [(at(3, Fault::Down { host: 4 }), "m4"), (deaf, "m2")] {
+    for (step, name) in sample([(at(3, Fault::Down { host: 4 }), "m4"), (deaf, "m2")]) {
         assert!(run(busy(vec![step])).world.processes()[0].view().unwrap().by_name(name).is_none(), "{name}");
     }
 }

@@ -31,7 +31,7 @@ fn with_kills(case: Case) -> impl Iterator<Item = Case> {
 
 /// Waits that put a cut at different phases of the heartbeats.
 fn phases() -> impl Iterator<Item = Duration> {
-    (0..17).step_by(short_or_full(6, 1)).map(|phase| T / 5 * phase / 17)
+    sample((0..17).step_by(short_or_full(6, 1))).map(|phase| T / 5 * phase / 17)
 }
 
 /// Returns the longest time without an owner. `number` picks the phase of the heartbeats, and
@@ -49,11 +49,11 @@ fn longest_gap(number: u32, case: &Case) -> Duration {
 #[expect(clippy::print_stderr, reason = "it reports what it covered")]
 fn sweep(cases: Vec<Case>) {
     let mut cases: Vec<_> = (0..).zip(cases.into_iter().flat_map(with_kills)).collect();
-    let (sample, all) = (15, cases.len() as u64);
-    assert!(all >= sample, "only {all} cases");
+    let (few, all) = (15, cases.len() as u64);
+    assert!(all >= few, "only {all} cases");
     // After this, any stretch of the list is a fair sample.
     Rng::with_seed(0).shuffle(&mut cases);
-    let gaps = Sweep { fixed: 0..short_or_full(sample, all), percent: 3 }
+    let gaps = Sweep { fixed: 0..short_or_full(few, all), percent: 3 }
         .run_cases(&cases, |(number, case)| longest_gap(*number, case));
     eprintln!("ran {} of {all} cases; longest time without an owner: {:?}", gaps.len(), gaps.iter().max());
 }
@@ -62,7 +62,7 @@ fn sweep(cases: Vec<Case>) {
 #[test]
 //= docs/protocol.md#ro-7
 fn an_owner_that_reaches_no_seed_is_replaced() {
-    for cluster in Cluster::with_each_owner(4, 3).take(3) {
+    for cluster in sample(Cluster::with_each_owner(4, 3).take(3)) {
         let others = (0..3).filter(|seed| *seed != cluster.owner);
         let cuts = others.flat_map(|seed| Cut::between(cluster.owner, seed, Cut::EVERYTHING));
         let gap = cluster.cut(cuts).run(T).unwrap();
@@ -96,7 +96,7 @@ fn a_blocked_role_avoids_a_member_that_needs_the_removed_seed() {
 #[test]
 //= docs/protocol.md#vw-25
 fn an_owner_without_streams_keeps_its_role() {
-    for cluster in Cluster::with_each_owner(4, 3) {
+    for cluster in sample(Cluster::with_each_owner(4, 3)) {
         let case = cluster.cut(Cut::streams_of(cluster.owner, cluster.members));
         assert_eq!([case.run(T), case.run_without_notes()], [const { Ok(Duration::ZERO) }; 2], "{cluster:?}");
     }
@@ -152,7 +152,10 @@ fn one_member_is_cut_from_any_others() {
 /// These cases are too many to list, so they are drawn at random.
 #[test]
 fn any_links_outside_a_majority_are_cut() {
-    let clusters: Vec<_> = Cluster::with_each_owner(5, 3).chain(Cluster::with_each_owner(6, 5)).collect();
+    let clusters: Vec<_> = Cluster::with_each_owner(5, 3)
+        .chain(Cluster::with_each_owner(6, 5))
+        .take(sample_or_all(1, usize::MAX))
+        .collect();
     let gaps = Sweep { fixed: 0..short_or_full(5, 3_000), percent: 3 }.run(|seed| {
         let mut rng = Rng::with_seed(seed);
         let cases: Vec<_> = with_kills(draw(clusters[rng.usize(..clusters.len())], &mut rng)).collect();
@@ -177,7 +180,7 @@ fn draw(cluster: Cluster, rng: &mut Rng) -> Case {
 fn members_restart_under_any_cuts() {
     let sizes = [(3, 3), (5, 3), (4, 4), (6, 5)];
     let clusters: Vec<_> =
-        sizes.iter().flat_map(|(all, seeds)| Cluster::with_each_owner(*all, *seeds)).collect();
+        sample(sizes).flat_map(|(all, seeds)| Cluster::with_each_owner(all, seeds)).collect();
     let gaps = Sweep { fixed: 0..short_or_full(4, 1_000), percent: 3 }.run(|seed| {
         let mut rng = Rng::with_seed(seed);
         let case = draw(clusters[rng.usize(..clusters.len())], &mut rng);
@@ -194,12 +197,12 @@ fn members_restart_under_any_cuts() {
 #[test]
 //= docs/protocol.md#st-3
 fn a_short_cut_leaves_the_owner_enough_lease() {
-    for cluster in Cluster::with_each_owner(4, 3) {
+    for cluster in sample(Cluster::with_each_owner(4, 3)) {
         let (mut world, host) = (cluster.start(), cluster.owner);
         let turn = case::turn(&world);
         // The owner's requests for acks and the heartbeats line up again every 0.6 T, so this
         // covers all phases.
-        for phase in 0..120 {
+        for phase in sample(0..120) {
             world.run_for(T * phase / 200);
             for (fault, lasts) in [(Fault::Down { host }, T * 55 / 100), (Fault::Up { host }, T / 2)] {
                 world.inflict(fault);

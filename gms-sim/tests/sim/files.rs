@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use gms_core::config::CrashDetection;
 use gms_sim::{Fault, Report, Scenario, Transport, run};
 
-use crate::sweep::{in_parallel, short_or_full};
+use crate::sweep::{in_parallel, sample, short_or_full};
 
 fn in_tests(path: impl AsRef<Path>) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(path)
@@ -63,7 +63,7 @@ fn assert_holds((name, scenario): &(String, Scenario)) {
 
 #[test]
 fn regressions_stay_fixed() {
-    stored("regressions", usize::MAX, 1).iter().step_by(crate::sweep::stride()).for_each(assert_holds);
+    sample(&stored("regressions", usize::MAX, 1)).for_each(assert_holds);
 }
 
 #[test]

@@ -184,7 +184,7 @@ fn beside_a_rival(seed: u64, faults: impl FnOnce(&mut World)) -> World {
 #[test]
 //= docs/protocol.md#st-5
 fn no_founding_beside_a_rival_despite_faults() {
-    for seed in 0..short_or_full(10, 40) {
+    for seed in sample(0..short_or_full(10, 40)) {
         let mut rng = Rng::with_seed(seed);
         let mut world = beside_a_rival(seed, |world| {
             world.inflict(Fault::Loss { share: rng.f64() * 0.2 });
@@ -231,7 +231,7 @@ fn a_resting_cluster_yields_to_a_rival() {
 
 #[test]
 fn one_of_two_mutual_rivals_wins() {
-    for seed in 0..short_or_full(10, 40) {
+    for seed in sample(0..short_or_full(10, 40)) {
         // Neither list is the operator's, so no invariant asks which one wins.
         let mut world = empty(plain(seed, 9, 9));
         start_with(&mut world, &[0, 1], &[0, 1, 2]);

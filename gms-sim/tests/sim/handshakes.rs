@@ -56,7 +56,7 @@ fn assert_all_are_heard(world: &World, hosts: Range<Host>) {
 
 #[test]
 fn connecting_all_pairs_at_once_removes_members() {
-    for rtt in ROUND_TRIPS_MS {
+    for rtt in sample(ROUND_TRIPS_MS) {
         // The invariants would stop this world before the removal.
         let all = Scenario { heartbeat_recipients: Some(HeartbeatRecipients::All), ..scenario(rtt) };
         let mut world = World::new(all, Vec::new()).expect("a valid scenario");
@@ -70,7 +70,7 @@ fn connecting_all_pairs_at_once_removes_members() {
 #[test]
 //= docs/protocol.md#fd-39
 fn a_mass_start_costs_nobody_its_place() {
-    for rtt in ROUND_TRIPS_MS {
+    for rtt in sample(ROUND_TRIPS_MS) {
         let mut world = seeds(rtt, CPU);
         start(&mut world, 3..MEMBERS);
         world.wait(T, |world| world.is_whole(MEMBERS));
@@ -94,7 +94,9 @@ fn a_mass_start_costs_nobody_its_place() {
 #[test]
 fn unconnected_peers_delay_no_removal() {
     let crash = (|host| Fault::Crash { host }) as fn(Host) -> Fault;
-    for (fault, lost, limit) in [(crash, 1, SECOND / 10), (|host| Fault::Down { host }, 8, T * 27 / 20)] {
+    for (fault, lost, limit) in
+        sample([(crash, 1, SECOND / 10), (|host| Fault::Down { host }, 8, T * 27 / 20)])
+    {
         let mut world = seeds(1, CPU / 8);
         start(&mut world, 3..MEMBERS);
         world.wait(T, |world| world.is_whole(MEMBERS));

@@ -35,7 +35,7 @@ pub(crate) fn a_job_stays_without_its_program(world: &World) -> bool {
 fn a_broken_line_keeps_its_jobs_state() {
     let changes = [("do = 'job', every = '2s', is_wrong = true", true), ("do = 'remove-job'", false)];
     // Before wire version 4, the worker itself decides whether the cluster forgets the job.
-    for (version, (change, is_kept)) in pairs([3, 4], changes) {
+    for (version, (change, is_kept)) in sample(pairs([3, 4], changes)) {
         let text = format!(
             "members = 3\nmember_timeout = '1s'\nfor = '20s'\nfault = [
                 {{ at = '0s', do = 'limit-wire', host = 0, version = {version} }},

@@ -111,7 +111,7 @@ pub(crate) fn paused_while_due(seed: u64) -> Scenario {
 fn times_are_missed_while_a_run_hangs() {
     let drain = "{ at = '10s', do = 'drain', hosts = '0-2', on = true }";
     // Without a limit, the time at 22 s may still run.
-    for (line, faults, missed) in [("start_within = '1s'", drain, 2), ("on_failure = true", "", 1)] {
+    for (line, faults, missed) in sample([("start_within = '1s'", drain, 2), ("on_failure = true", "", 1)]) {
         for it in after(25, &format!("every = '8s', hangs = 1, {line}"), faults).iter().map(progress) {
             let found = (it.running.unwrap().attempt, it.finished, it.missed, it.passed_ms);
             assert_eq!(found, (1, 0, missed, Some(it.from_ms)), "{line}");

@@ -24,7 +24,8 @@ fn hang(members: usize, is_mute: impl Fn(usize) -> bool) -> impl Iterator<Item =
 //= docs/protocol.md#st-6
 fn a_restarted_seed_outvotes_one_without_streams() {
     for seeds in 3..=short_or_full(3, 5) {
-        for (mute, restarted) in (0..3).flat_map(|mute| [1, 2].map(|step| (mute, (mute + step) % 3))) {
+        for (mute, restarted) in sample((0..3).flat_map(|mute| [1, 2].map(|step| (mute, (mute + step) % 3))))
+        {
             let mut faults = vec![keeps(0, 5, Takes::Role), keeps(2, 6, Takes::Role)];
             faults.extend(hang(7, |host| host == mute || seeds == 5 && host == 4));
             faults.push(at(5, restart(restarted)));
@@ -48,7 +49,7 @@ fn a_restarted_seed_outvotes_one_without_streams() {
 fn a_seed_without_datagrams_starves_no_majority() {
     // No datagram fits into one byte, and streams have a limit of their own.
     let link = Link { mtu: Some(1), ..Link::default() };
-    for (seeds, seed) in pairs([3, 5], 0..short_or_full(4, 16)) {
+    for (seeds, seed) in sample(pairs([3, 5], 0..short_or_full(4, 16))) {
         let (early, late) = (1..=seeds / 2, seeds / 2 + 1..seeds);
         let pairs = (1..seeds).flat_map(|other| [(0, other), (other, 0)]);
         let mut faults = vec![keeps(0, 1, Takes::Role)];
@@ -78,7 +79,7 @@ fn a_seed_without_datagrams_starves_no_majority() {
 #[test]
 //= docs/protocol.md#st-6
 fn a_stuck_view_stays_unless_a_new_cluster_helps() {
-    for (mute, is_role_idle) in [(&[1][..], false), (&[2], false), (&[0, 1], true), (&[0, 2], true)] {
+    for (mute, is_role_idle) in sample([(&[1][..], false), (&[2], false), (&[0, 1], true), (&[0, 2], true)]) {
         let mut faults = vec![keeps(0, 4, Takes::Shards), keeps(0, 3, Takes::Role), keeps(2, 4, Takes::Role)];
         faults.extend(hang(5, |host| mute.contains(&host)));
         faults.push(at(5, restart(0)));

@@ -79,7 +79,7 @@ fn hosts_that_are_lost_together_leave_in_one_view() {
         (9, 9, &[5, 6, 7, 8]),
         (10, 3, &[3, 4, 5, 6, 7, 8, 9]),
     ];
-    for (seed, (members, seeds, lost)) in pairs(0..short_or_full(1, 5), cases) {
+    for (seed, (members, seeds, lost)) in sample(pairs(0..short_or_full(1, 5), cases)) {
         for fault in [|host| Fault::Down { host }, |host| Fault::Crash { host }] as [fn(Host) -> Fault; 2] {
             let mut world = formed(seed, members, seeds);
             world.each(lost.iter().copied(), fault);
@@ -150,7 +150,7 @@ fn a_kill_is_found_at_once_while_a_probe_is_on_its_way() {
 //= docs/protocol.md#fd-25
 fn a_check_from_before_a_split_removes_nobody_after_it() {
     // With these random seeds, the removal votes arrive before the first answer of m2.
-    for seed in [19, 27, 57, 61] {
+    for seed in sample([19, 27, 57, 61]) {
         let mut world = formed(seed, 5, 5);
         world.inflict(Fault::Partition { groups: vec![vec![0, 1, 3, 4], vec![2]] });
         world.pass(Duration::from_millis(1 + seed * 37 % 1_300));
@@ -214,7 +214,7 @@ fn a_deaf_or_mute_member_goes_alone() {
 #[test]
 //= docs/protocol.md#fd-12
 fn a_single_cut_link_changes_nothing() {
-    for (seed, (a, b)) in (0..).zip([(1, 2), (0, 3), (2, 4), (0, 1), (0, 1), (0, 1)]) {
+    for (seed, (a, b)) in sample((0..).zip([(1, 2), (0, 3), (2, 4), (0, 1), (0, 1), (0, 1)])) {
         let mut world = formed(seed, 5, 3);
         world.cut(a, [b]);
         world.pass(T * 60);
@@ -237,7 +237,7 @@ const WORK: [(Fault, usize); 4] = [
 #[test]
 //= docs/protocol.md#st-8
 fn a_coordinator_whose_streams_fail_is_succeeded_once() {
-    for (seed, (work, members)) in pairs(0..short_or_full(1, 2), WORK) {
+    for (seed, (work, members)) in sample(pairs(0..short_or_full(1, 2), WORK)) {
         let mut world = formed(seed, 6, 5);
         world.inflict(Fault::LimitWire { host: 0, version: 2 });
         world.pass(T);
@@ -271,7 +271,7 @@ fn a_coordinator_whose_streams_fail_gets_votes_in_datagrams() {
 #[test]
 //= docs/protocol.md#st-8
 fn a_coordinator_that_reaches_few_holds_nothing_up() {
-    for (seed, (work, members)) in pairs(0..short_or_full(1, 2), WORK) {
+    for (seed, (work, members)) in sample(pairs(0..short_or_full(1, 2), WORK)) {
         let mut world = formed(seed, 6, 5);
         world.cut(0, 3..6);
         world.inflict(work);
@@ -299,7 +299,7 @@ fn the_last_candidate_needs_no_link_to_the_coordinator() {
     // The simulated application ends turns at random, but leaves such names to clients.
     const ROLE: &str = "client-none";
     let take = || Command::Role { role: ROLE.into(), wish: RoleCommand::Take };
-    for phase in 0..10 {
+    for phase in sample(0..10) {
         let mut world = formed(0, 5, 3);
         world.command_on(3, take());
         world.wait(T * 3, |world| world.on(3).node().turn(ROLE).is_some());
@@ -347,7 +347,7 @@ fn heartbeats_go_to_seeds_and_one_neighbour() {
 //= docs/protocol.md#lv-4
 fn a_large_view_loses_any_hosts_in_time() {
     for seed in 0..short_or_full(1, 3) {
-        for lost in [&[6][..], &[0], &[3], &[5, 6], &[1, 2], &[0, 8], &[5, 6, 7, 8]] {
+        for lost in sample([&[6][..], &[0], &[3], &[5, 6], &[1, 2], &[0, 8], &[5, 6, 7, 8]]) {
             assert_calm(lose(&mut in_order(seed, 9), lost, REMOVAL));
         }
         lose(&mut in_order(seed, 20), &[6, 7, 8, 9, 10, 11], T * 17 / 10);

@@ -54,7 +54,7 @@ use gms_sim::run::{self, Outcome};
 use gms_sim::{Fault, Report, Scenario, Step, Takes, World};
 
 use cluster::Cluster as _;
-use sweep::{Sweep, short_or_full};
+use sweep::{Sweep, sample, sample_or_all, short_or_full};
 
 /// The member timeout of these scenarios, unless they set another.
 const T: Duration = Duration::from_secs(5);

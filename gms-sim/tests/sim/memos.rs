@@ -41,7 +41,7 @@ fn account(outcome: &Outcome) -> (u64, u64, bool) {
 fn a_durable_job_runs_late_after_a_power_cut() {
     let lost = at(30, Fault::LoseStateDir { host: 1 });
     let full = (0..3).map(|host| at(10, Fault::FullDisk { host, on: true })).collect();
-    for trouble in [vec![], vec![lost], full] {
+    for trouble in sample([vec![], vec![lost], full]) {
         assert_eq!(account(&outage(&[0, 1, 2], [disks(true), trouble].concat())), (2, 0, false));
     }
 }
@@ -50,9 +50,11 @@ fn a_durable_job_runs_late_after_a_power_cut() {
 //= docs/protocol.md#sc-8
 fn a_minority_of_memos_shows_the_gap() {
     let lost = [0, 1].map(|host| at(30, Fault::LoseStateDir { host })).into();
-    for (down, faults) in
-        [(&[0, 1][..], vec![]), (&[0, 1, 2], disks(false)), (&[0, 1, 2], [disks(true), lost].concat())]
-    {
+    for (down, faults) in sample([
+        (&[0, 1][..], vec![]),
+        (&[0, 1, 2], disks(false)),
+        (&[0, 1, 2], [disks(true), lost].concat()),
+    ]) {
         assert_eq!(account(&outage(down, faults)), (1, 0, true), "{down:?}");
     }
 }

@@ -61,7 +61,9 @@ fn days_of_replicas_pass() {
     sweep("replicas", short_or_full(2, 200), 9);
 }
 
+// One such day takes half a minute unoptimised. `replicas::reunion` plays shorter ones.
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn days_of_reunions_pass() {
     sweep("reunions", short_or_full(2, 100), 3);
 }

@@ -5,7 +5,7 @@
 
 use gms_sim::published::{self, Role};
 
-use crate::sweep::{in_parallel, stride};
+use crate::sweep::{in_parallel, sample};
 use crate::*;
 
 /// Each scenario brings its own checks.
@@ -28,7 +28,7 @@ fn published_scenarios_pass_their_checks() {
     let stops = pairs([Role::Watcher, Role::Victim, Role::Coordinator], [1, 5, 10, 30, 60]);
     all.extend(stops.map(|(role, seconds)| published::stopped(role, seconds, 1)));
     all.extend([6, 5].map(|larger| published::split(10, larger, 1)));
-    let failures = in_parallel(&Vec::from_iter(all.iter().step_by(stride())), |published| {
+    let failures = in_parallel(&Vec::from_iter(sample(&all)), |published| {
         let judged = published.run().expect("a valid scenario");
         let failure =
             || format!("{}: {:?}\n{}\n", published.name, judged.broken, Report::new(&judged.outcome));

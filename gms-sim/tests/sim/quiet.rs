@@ -28,7 +28,7 @@ fn assert_all_warn(world: &mut World, members: usize, limit: Duration) {
 #[test]
 //= docs/protocol.md#fd-36
 fn every_survivor_warns_of_a_lost_host() {
-    for (members, limit) in [(3, 1_500), (32, 1_500), (33, 1_500), (129, 1_500)] {
+    for (members, limit) in sample([(3, 1_500), (32, 1_500), (33, 1_500), (129, 1_500)]) {
         assert_all_warn(&mut cluster(members, Link::default()), members, millis(limit));
     }
 }
@@ -99,7 +99,7 @@ fn sparse_sizes() -> Vec<usize> {
 fn all_are_warned_of_any_loss_at_a_bounded_cost() {
     for n in sparse_sizes() {
         // The coordinator, one host, a third and nine tenths.
-        for lost in [0..1, n - 1..n, n - n / 3..n, n / 10 + 1..n] {
+        for lost in sample([0..1, n - 1..n, n - n / 3..n, n / 10 + 1..n]) {
             let mut world = cluster(n, Link::default());
             let idle = datagrams_in(&mut world, seconds(1));
             world.each(lost.clone(), |host| Fault::Down { host });
@@ -143,7 +143,7 @@ fn a_healed_partition_warns_nobody_of_its_own_side() {
 
 #[test]
 fn a_warning_outlasts_a_change_of_layout() {
-    for (members, change) in [(32, Fault::Start { host: 32 }), (33, Fault::Leave { host: 10 })] {
+    for (members, change) in sample([(32, Fault::Start { host: 32 }), (33, Fault::Leave { host: 10 })]) {
         let mut world = cluster(members, Link::default());
         assert_all_warn(&mut world, members, millis(1_500));
         world.inflict(change);

@@ -292,7 +292,7 @@ fn the_command_founds_only_without_a_cluster() {
 //= docs/protocol.md#rp-19
 #[test]
 fn voters_go_on_whenever_the_command_is_interrupted() {
-    for (quarters, back) in pairs(1..short_or_full(13, 20), [1, 2]).step_by(short_or_full(3, 1)) {
+    for (quarters, back) in sample(pairs(1..short_or_full(13, 20), [1, 2]).step_by(short_or_full(3, 1))) {
         let mut world = cluster(quarters, 3, with_disks(vec![BY_COMMAND]));
         world.each(0..2, |host| Fault::Crash { host });
         world.pass(T * 4);
@@ -353,7 +353,7 @@ fn a_founding_shows_the_schedules_gap() {
 //= docs/protocol.md#rp-13
 #[test]
 fn conversion_both_ways_ends_no_lease() {
-    for (seed, members) in pairs(0..short_or_full(1, 10), [3, 5]) {
+    for (seed, members) in sample(pairs(0..short_or_full(1, 10), [3, 5])) {
         let mut world = cluster(seed, members, with_disks(Vec::new()));
         let (id, fixed) = (world.view(0).cluster(), seed_list(&[0, 1, 2]));
         world.inflict(BY_COMMAND);

@@ -11,6 +11,7 @@
 use gms_core::roles::Outcome;
 
 use crate::jobs::{after, mark, progress};
+use crate::sweep::sample;
 
 /// Gives the job to the last host.
 fn prefer_m2(line: &str) -> String {
@@ -38,7 +39,7 @@ fn a_run_waits_for_its_hosts_clock() {
 fn a_result_outlasts_the_stop_of_all_hosts() {
     // The run that started at 18 s finishes its work on SIGTERM, after the majority has left.
     let line = "every = '20s', hangs = 1, trust_exit_code = true";
-    for (is_durable, owner_returns) in [(true, 25), (true, 32), (false, 25)] {
+    for (is_durable, owner_returns) in sample([(true, 25), (true, 32), (false, 25)]) {
         let faults = format!(
             "{} {{ at = '0s', do = 'state-dir', hosts = '0-2', sync = '50ms' }},
             {{ at = '0s', do = 'durable-schedules', hosts = '0-2', on = {is_durable} }},
@@ -58,7 +59,7 @@ fn a_result_outlasts_the_stop_of_all_hosts() {
 //= docs/protocol.md#wr-7
 fn a_seed_that_missed_the_upgrade_founds_nothing() {
     // The first seed would be the founder.
-    for old in [0, 2] {
+    for old in sample([0, 2]) {
         let faults = format!(
             "{{ at = '5s', do = 'roles', host = 1, command = 'pause' }},
             {{ at = '6s', do = 'crash', host = {old} }}, {{ at = '6s', do = 'limit-wire', host = {old}, version = 2 }},
@@ -87,7 +88,7 @@ fn an_unhealthy_host_holds_its_schedule_for_a_while() {
         |at: u64, span: u64| format!("{{ at = '{at}s', do = 'fail-health', host = 2, for = '{span}s' }},");
     let edit = prefer_m2(line) + "{ at = '5s', do = 'job', hosts = [0, 1], every = '10s' },";
     // The old schedule does not come back with its host.
-    for (checks, period_ms) in [(fails(8, 9) + &fails(19, 9), "20000"), (fails(8, 15), "10000")] {
+    for (checks, period_ms) in sample([(fails(8, 9) + &fails(19, 9), "20000"), (fails(8, 15), "10000")]) {
         for mark in after(30, line, &format!("{edit}{checks}")).iter().map(mark) {
             assert_eq!(mark.schedule.as_deref(), Some(period_ms), "{checks}");
         }

@@ -58,7 +58,7 @@ fn whoever_is_started_again_is_in_one_cluster() {
 //= docs/protocol.md#st-5
 fn a_partition_and_a_restart_leave_one_cluster() {
     // One seed is cut off, another one restarts meanwhile: in all orders.
-    for (cut, restarted) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
+    for (cut, restarted) in sample([(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)]) {
         let others = (0..5).filter(|host| *host != cut).collect();
         let faults = vec![
             at(10, Fault::Partition { groups: vec![vec![cut], others] }),

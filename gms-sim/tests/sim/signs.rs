@@ -32,7 +32,7 @@ fn die_together(members: usize, lost: &[usize], seed: u64) {
 
 #[test]
 fn whoever_dies_of_ten_is_out_at_once() {
-    for host in 0..10 {
+    for host in sample(0..10) {
         die_together(10, &[host], 1);
     }
 }
@@ -112,7 +112,7 @@ fn by_datagrams(members: usize, seconds: u64, mut faults: Vec<Step>) -> Scenario
 #[test]
 fn where_datagrams_alone_show_a_death_the_next_in_turn_finds_it() {
     let mut slower = 0;
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         // Vary the crash's position within the heartbeat interval.
         let faults = vec![Step { at: millis(7_000 + seed * 137), fault: Fault::Crash { host: 3 } }];
         let outcome = run(Scenario { seed, ..by_datagrams(10, 12, faults) });
@@ -129,7 +129,7 @@ fn where_datagrams_alone_show_a_death_the_next_in_turn_finds_it() {
 
 #[test]
 fn three_of_ten_that_die_at_once_leave_by_one_view_where_datagrams_alone_show_it() {
-    for seed in 0..10 {
+    for seed in sample(0..10) {
         let faults = [2, 3, 7].map(|host| at(7, Fault::Crash { host })).to_vec();
         let outcome = run(Scenario { seed, ..by_datagrams(10, 12, faults) });
         assert_eq!(Report::new(&outcome).views, 1, "seed {seed}");

@@ -41,7 +41,7 @@ fn a_join_causes_no_round_from_everybody() {
 #[test]
 //= docs/protocol.md#lv-1
 fn an_ordinary_member_sends_six_heartbeats() {
-    for (members, transport) in [(33, Transport::Udp), (33, Transport::Quic), (64, Transport::Udp)] {
+    for (members, transport) in sample([(33, Transport::Udp), (33, Transport::Quic), (64, Transport::Udp)]) {
         let mut world = begin(Scenario { transport, ..plain(1, members, 3) });
         world.pass(T);
         let frames = world.metrics().frames;
@@ -54,7 +54,7 @@ fn an_ordinary_member_sends_six_heartbeats() {
 
 #[test]
 fn a_death_adds_few_messages() {
-    for transport in [Transport::Udp, Transport::Quic] {
+    for transport in sample([Transport::Udp, Transport::Quic]) {
         let mut world = begin(Scenario { transport, ..plain(1, 40, 3) });
         world.pass(T);
         let (idle, frames) = (datagrams_in(&mut world, T), world.metrics().frames);
@@ -72,7 +72,7 @@ fn a_change_of_layout_alarms_nobody() {
         |world| world.inflict(Fault::Leave { host: 10 }),
         |world| world.command_on(10, Command::LimitWire(Some(WireVersion(2)))),
     ];
-    for change in changes {
+    for change in sample(changes) {
         let mut world = formed(2, MEMBERS, 3);
         change(&mut world);
         world.pass(T * 2);
@@ -87,7 +87,7 @@ fn a_change_of_layout_alarms_nobody() {
 #[test]
 //= docs/protocol.md#wr-14
 fn neighbours_and_polled_peers_do_without_udp() {
-    for (place, is_followed) in [(21, false), (21, true), (19, true), (10, true)] {
+    for (place, is_followed) in sample([(21, false), (21, true), (19, true), (10, true)]) {
         let mut world = formed(3, MEMBERS, 3);
         let [from, to] = [place, 20].map(|place| host_at(&world, place));
         if is_followed {

@@ -30,7 +30,7 @@ struct Startup {
 
 /// Runs a test for many random seeds, on hosts where nothing runs yet.
 fn each_startup(members: usize, seeds: usize, test: impl Fn(u64, &mut Startup) + Sync) {
-    in_parallel(&Vec::from_iter(0..short_or_full(18, 200)), |&seed| {
+    in_parallel(&Vec::from_iter(sample(0..short_or_full(18, 200))), |&seed| {
         let world = empty(Scenario { seed, members, seeds, ..Scenario::default() });
         let (rng, link) = (Rng::with_seed(seed), Link { tail_chance: 1.0, tail: SLICE, ..Link::default() });
         let (faults, elapsed) = Default::default();
@@ -154,7 +154,7 @@ fn restarted_seeds_agree_soon() {
 
 #[test]
 fn seeds_agree_on_a_slow_and_lossy_network() {
-    for seeds in [3, 5] {
+    for seeds in sample([3, 5]) {
         each_startup(seeds, seeds, |seed, startup| {
             (startup.loss, startup.link.tail) = ([0.3, 0.2], Duration::from_millis(400));
             startup.start(0..seeds, 0..if seed % 3 == 0 { 50 } else { 3_000 });

@@ -27,7 +27,7 @@ fn gap(host: usize, takes: Takes, faults: &[Step]) -> Duration {
 //= docs/protocol.md#ro-16
 fn a_role_passes_on_when_the_client_of_a_killed_member_has_stopped() {
     // The leader, another voter, and a non-voter.
-    for host in [0, 1, 3] {
+    for host in sample([0, 1, 3]) {
         for takes in [Takes::Role, Takes::Lock, Takes::Shards] {
             let took = gap(host, takes, &[at(20, restart(host))]);
             assert!(took < T / 50, "{takes:?} on m{host}: {took:?}");

@@ -20,6 +20,7 @@ fn assert_played(day: Scenario) {
 fn each_row_takes_its_promised_time() {
     let mut rows = Row::VARIANTS.to_vec();
     rows.retain(|row| ![Row::VotersStall, Row::LoneSurvivor, Row::SchedulesWait].contains(row));
+    let rows = Vec::from_iter(sample(rows));
     for seed in 0..short_or_full(1, 20) {
         assert_played(timed(seed, &rows));
         assert_played(Scenario { seeds: 1, ..timed(seed, &[Row::LoneSurvivor]) });

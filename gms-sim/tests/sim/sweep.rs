@@ -5,7 +5,7 @@
 //!
 //! | variable | effect |
 //! | --- | --- |
-//! | `GMS_SWEEP=gate` | all fixed seeds and cases, of which `cargo test` otherwise takes a fifth |
+//! | `GMS_SWEEP=gate` | all fixed seeds and cases, of which `cargo test` otherwise takes a sample |
 //! | `GMS_SWEEP=full` | more fixed seeds and larger clusters |
 //! | `GMS_SWEEP_SECONDS=N` | all sweeps share N seconds, and use new seeds |
 //! | `GMS_SIM_SEED=S`, `GMS_SIM_SEEDS=N` | N seeds (default 1) from S (default 0), whatever the budget |
@@ -34,9 +34,19 @@ pub(crate) fn short_or_full<T>(short: T, full: T) -> T {
     }
 }
 
-/// Returns how many seeds or cases one stands for. Only a run without `GMS_SWEEP` leaves some out.
+/// Returns `sample` for a plain `cargo test`, whose simulator is unoptimised, and `all` under `GMS_SWEEP`.
+pub(crate) fn sample_or_all<T>(sample: T, all: T) -> T {
+    if std::env::var("GMS_SWEEP").unwrap_or_default().is_empty() { sample } else { all }
+}
+
+/// Returns how many seeds or cases one stands for. A prime does not keep in step with nested loops.
 pub(crate) fn stride() -> usize {
-    if std::env::var("GMS_SWEEP").unwrap_or_default().is_empty() { 5 } else { 1 }
+    sample_or_all(7, 1)
+}
+
+/// Returns the first of these independent cases and every seventh after it, or all under `GMS_SWEEP`.
+pub(crate) fn sample<C>(cases: impl IntoIterator<Item = C>) -> impl Iterator<Item = C> {
+    cases.into_iter().step_by(stride())
 }
 
 fn number(name: &str) -> Option<u64> {
@@ -119,7 +129,7 @@ fn run_seeds<R: Send>(seeds: Range<u64>, span: Duration, check: impl Fn(u64) -> 
         let _ = std::io::stderr().write_all(summary.as_bytes());
     }
     results.into_iter().collect::<Result<_, _>>().unwrap_or_else(|seed| {
-        let size = short_or_full("", "GMS_SWEEP=full ");
+        let size = sample_or_all("", short_or_full("GMS_SWEEP=gate ", "GMS_SWEEP=full "));
         panic!("repeat with: {size}GMS_SIM_SEED={seed} cargo test -p gms-sim --test sim {test} -- --include-ignored")
     })
 }

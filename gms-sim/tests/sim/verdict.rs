@@ -75,7 +75,7 @@ fn a_power_cut_hides_no_job() {
 
 #[test]
 fn a_false_promise_is_caught() {
-    in_parallel(&PLANTED, |fault| {
+    in_parallel(&Vec::from_iter(sample(PLANTED)), |fault| {
         let (plot, complaint): (Plot, _) = match fault {
             Planted::StoppedServicesVanish => (Day::lose_more, IMPROVED),
             Planted::StandbysAreNotedLate => (Day::lose_power, IMPROVED),

@@ -76,7 +76,7 @@ fn one_removal_does_not_delay_the_next() {
 #[test]
 //= docs/protocol.md#vw-26
 fn a_member_that_hears_again_regains_its_lease() {
-    for hosts in [&[0][..], &[4], &[0, 1]] {
+    for hosts in sample([&[0][..], &[4], &[0, 1]]) {
         for mut world in worlds() {
             hosts.iter().for_each(|host| cut(&mut world, &[*host], &all_but(&[*host]), INBOUND));
             world.pass(T * 3 / 2);
@@ -90,7 +90,7 @@ fn a_member_that_hears_again_regains_its_lease() {
 
 #[test]
 fn a_member_without_seeds_loses_its_lease() {
-    for kind in [INBOUND, OUTBOUND, Cut::EVERYTHING] {
+    for kind in sample([INBOUND, OUTBOUND, Cut::EVERYTHING]) {
         for mut world in worlds() {
             cut(&mut world, &[4], &[0, 1, 2], kind);
             for _ in 0..4 {
@@ -105,7 +105,7 @@ fn a_member_without_seeds_loses_its_lease() {
 fn partial_cuts_end_no_lease() {
     let one_seed = [INBOUND, OUTBOUND, Cut::EVERYTHING].map(|kind| (vec![0], kind));
     let one_channel = [0b0101, 0b1010].map(|kind| (all_but(&[4]), kind));
-    for (others, kind) in one_seed.into_iter().chain(one_channel) {
+    for (others, kind) in sample(one_seed.into_iter().chain(one_channel)) {
         for mut world in worlds() {
             cut(&mut world, &[4], &others, kind);
             world.pass(T * 5);

@@ -18,7 +18,7 @@ use gms_core::protocol::planted::{Planted, plant};
 use gms_sim::run;
 
 use crate::replicas::reunion;
-use crate::sweep::{in_parallel, short_or_full, stride};
+use crate::sweep::{in_parallel, sample_or_all, short_or_full};
 use crate::verdict;
 
 fn is_scripted(case: &Case) -> bool {
@@ -82,7 +82,7 @@ fn assert_caught(cases: &[&Case], clean_seeds: u64) {
 
 #[test]
 fn scripts_catch_their_faults() {
-    let cases = CASES.iter().filter(|case| is_scripted(case)).step_by(stride());
+    let cases = CASES.iter().filter(|case| is_scripted(case)).step_by(sample_or_all(20, 1));
     assert_caught(&Vec::from_iter(cases), short_or_full(0, 8));
 }
 

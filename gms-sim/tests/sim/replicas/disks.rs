@@ -114,9 +114,11 @@ fn repeated_power_cuts_among_handovers_leave_no_gap() {
 //= docs/protocol.md#rp-12
 #[test]
 fn restarts_after_a_step_leave_no_gap() {
-    for file in
-        ["the-last-voter-restarts-twice", "all-voters-leave-behind-a-cut", "a-step-follows-the-restore"]
-    {
+    for file in sample([
+        "the-last-voter-restarts-twice",
+        "all-voters-leave-behind-a-cut",
+        "a-step-follows-the-restore",
+    ]) {
         let mut world = end_of(file);
         world.wait(T * 15, |world| schedules(world).next().is_some());
         assert!(schedules(&world).all(|it| it.gap.is_none()), "{file}");
@@ -127,7 +129,7 @@ fn restarts_after_a_step_leave_no_gap() {
 #[test]
 fn the_command_lets_an_intact_majority_resume() {
     // The operator asks a voter, a spare, or a replica that is new.
-    for asked in [0, 1, 4, 5] {
+    for asked in sample([0, 1, 4, 5]) {
         let mut world = with_schedule(0);
         let before = progress(&world).unwrap();
         world.inflict(Fault::Down { host: 2 });

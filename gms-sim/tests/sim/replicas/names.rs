@@ -36,7 +36,7 @@ fn sizes(world: &World) -> Vec<usize> {
 #[test]
 fn a_taken_name_keeps_only_its_member_out() {
     for (names, members_only) in
-        pairs([&["m2"][..], &["m2", "a", "b"], &["a", "b", "c", "m2"]], [true, false])
+        sample(pairs([&["m2"][..], &["m2", "a", "b"], &["a", "b", "c", "m2"]], [true, false]))
     {
         let (mut world, size) = (meet(names, members_only), names.len() + 2);
         let is_one = |world: &World| sizes(world) == vec![size; size];

@@ -32,7 +32,7 @@ pub(crate) const CASES: &[(Planted, fn())] = &[
 
 #[test]
 fn each_planted_fault_fails_its_test() {
-    for (fault, test) in CASES {
+    for (fault, test) in sample(CASES) {
         let _planted = plant(&[*fault]);
         assert!(catch_unwind(test).is_err(), "{fault:?}");
     }
@@ -41,12 +41,12 @@ fn each_planted_fault_fails_its_test() {
 #[test]
 fn the_stopwatch_of_a_day_finds_planted_faults() {
     let (day, _) = files::load("replicas/two-clusters-meet.toml");
-    for (seed, fault, symptom) in [
+    for (seed, fault, symptom) in sample([
         (0, Planted::ProbesOnlyOnce, "PartlyAtFirst"),
         (4, Planted::JoinersDontLift, "SecondRestarts: the owner of r0 has the token"),
         (4, Planted::LaterBeginningWins, "an open run or a count is lost"),
         (5, Planted::JoinersDropPauses, "FirstLosesPower: a confirmed pause is lost"),
-    ] {
+    ]) {
         let violation = || run::run(Scenario { seed, ..day.clone() }).unwrap().violation;
         assert_eq!(violation(), None);
         let _planted = plant(&[fault]);
@@ -174,7 +174,7 @@ fn a_directory_brings_its_tokens() {
 //= docs/protocol.md#rp-26
 #[test]
 fn a_power_cut_at_any_step_leaves_one_cluster() {
-    for (step, hosts) in pairs(0..40, [0..3, 3..5, 0..5]).step_by(short_or_full(17, 1)) {
+    for (step, hosts) in sample(pairs(0..40, [0..3, 3..5, 0..5]).step_by(short_or_full(17, 1))) {
         let disks = (0..5).map(|host| Fault::StateDir { host, sync: millis(40) });
         let mut world = replicas(step, 5, disks.collect());
         let used = split(&mut world, &[&[3, 4]]);

@@ -51,7 +51,7 @@ fn a_rollout_changes_the_timing_and_troubles_nobody() {
         ..timeout(T)
     };
     let sizes = [1, 6, 34, 130].into_iter().take(short_or_full(2, 4));
-    for (members, timing) in pairs(sizes, [timeout(T / 10), timeout(T * 8), sparse]) {
+    for (members, timing) in sample(pairs(sizes, [timeout(T / 10), timeout(T * 8), sparse])) {
         let (mut world, new) = (pool(members as u64), timing.member_timeout.unwrap());
         roll_out(&mut world, members, &timing);
         world.wait(T * 3, |world| world.is_in_one_view(members));
@@ -105,7 +105,7 @@ fn only_a_balancer_may_leave_the_timing_unset() {
 
 #[test]
 fn a_changeover_outlasts_its_coordinator() {
-    for (step, is_cut) in pairs(0..24, [false, true]).step_by(short_or_full(5, 1)) {
+    for (step, is_cut) in sample(pairs(0..24, [false, true]).step_by(short_or_full(5, 1))) {
         let (mut world, new) = (pool(step.into()), timeout(T / 4));
         roll_out(&mut world, 5, &new);
         world.wait(T * 3, |world| world.is_in_one_view(5));
