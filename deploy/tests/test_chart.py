@@ -31,7 +31,8 @@ def flatten(path: str, value: Any) -> Iterator[str]:
             yield from flatten(f"{path}[{item.get('name', at) if isinstance(item, dict) else at}]", item)
     else:
         # Each rendering makes new secrets. on_kubernetes.py checks that an upgrade keeps them.
-        yield path if re.match(r"Secret/\w+\.data\.", path) else f"{path} = {value!r}"
+        is_random = re.match(r"Secret/\w+\.data\.", path) or "to-keep-this-key-" in str(value)
+        yield path if is_random else f"{path} = {value!r}"
 
 
 class Chart(unittest.TestCase):

@@ -84,7 +84,8 @@ fn state_opens(release: &str) {
 
 #[test]
 fn a_stored_roster_still_misses_its_worker() {
-    for (release, file) in [(V0_1_6, "members"), (V0_1_7, "members.gms")] {
+    for (release, file) in since(V0_1_7).map(|release| (release, "members.gms")).chain([(V0_1_6, "members")])
+    {
         let dir = tempfile::tempdir().unwrap();
         dir.write(file, recorded(release, file));
         let member = Member::spawn("a", alone("--state-dir .").current_dir(&dir));

@@ -1,6 +1,7 @@
 //! The state directories of replicas, and what replicas and their member lists offer to programs.
 
 use super::record::Tour;
+use super::rolling::CURRENT;
 use super::*;
 
 fn replica(cluster: &Cluster, n: usize, flags: &str) -> Member {
@@ -53,6 +54,46 @@ fn a_stored_lease_lifts_another_cluster() {
         let _joiner = cluster.run(1, &format!("{join} m1"));
         founder.wait_answer("GET /v1/view", |view| view["token"].as_u64() > Some(stored));
     });
+}
+
+#[test]
+fn a_stored_replica_brings_its_jobs_to_another_cluster() {
+    each_since(V0_1_8, |release| brings_its_jobs(release, gms(&["run"]), gms(&["run"])));
+}
+
+#[test]
+#[ignore = "needs a released gms"]
+fn a_joiner_brings_its_jobs_with_release_0_1_8() {
+    let old = released("GMS_RELEASED_0_1_8");
+    brings_its_jobs(V0_1_8, build(&old, &["run"]), build(CURRENT, &["run"]));
+    brings_its_jobs(V0_1_8, build(CURRENT, &["run"]), build(&old, &["run"]));
+}
+
+/// The joiner's directory has two pauses, an undelivered notice and an open run.
+fn brings_its_jobs(release: &str, founder: Command, joiner: Command) {
+    let (cluster, _) = stored_replicas(release);
+    fs::remove_dir_all(cluster.path("m0")).unwrap();
+    let start = |run: Command, n: usize| {
+        let flags = format!("--join any:{} --member-timeout 3s --state-dir m{n}", cluster.addrs[0]);
+        Member::spawn(&format!("m{n}"), cluster.member(run, n, &flags))
+    };
+    let founder = start(founder, 0);
+    stdout(command("bootstrap --lost none --at").arg(&founder.http));
+    wait_ready(&founder, 1);
+    let progress = |job: &str| {
+        until(job, || founder.get(&format!("/v1/roles/{job}"))["job"]["progress"].take(), Value::is_object)
+    };
+    // A cluster without a schedule of its own would restore the joiner's snapshot instead.
+    let mut lead = command(&format!("lead own --schedule @yearly --log error --at {} -- true", founder.http));
+    let _lead = Guard(lead.spawn().unwrap());
+    progress("own");
+
+    let _joiner = start(joiner, 1);
+    let answers = recorded_json(release, "replicas.json");
+    for job in ["paused", "brought", "failed"] {
+        assert_kept(job, &answers[format!("/v1/roles/{job}")]["job"]["progress"], &progress(job));
+    }
+    assert_kept("open", &json!({ "running": { "attempt": 1, "manual": true } }), &progress("open"));
 }
 
 #[test]

@@ -4,6 +4,8 @@
 
 use super::arbitrary::message_of_seed;
 use super::{head, hex, seed_list};
+use crate::config::{CrashDetection, TimingOverrides};
+use crate::membership::replicas::changeover;
 use crate::message::codec::decode_message;
 use crate::model::candidacy::{Candidacy, Report, Unfit};
 use crate::model::job::{
@@ -15,6 +17,8 @@ use crate::model::secret::{StoppedTurn, TurnSecret};
 use crate::snapshot::durable::Storage;
 use crate::snapshot::{Memo, Summary};
 use crate::testing::*;
+use crate::view::lift::ClusterChange;
+use crate::wire::container::{LastLease, Lineage, ReplicaField, write_replica};
 use crate::wire::decode::value_bytes;
 use crate::wire::v2;
 use crate::wire::v3::{ClockError, write_extension};
@@ -24,7 +28,7 @@ pub(super) fn lines() -> String {
     let values = [rows(), extensions(), updates(), snapshots(), appended()].concat();
     let values = values.iter().map(|(name, bytes)| format!("value {name} {}\n", hex(bytes)));
     // These come first, because the names of their seeds for the fuzzer have their line numbers.
-    version_4().into_iter().chain(notes).chain(values).collect()
+    version_4().into_iter().chain(notes).chain(values).chain(replicas()).collect()
 }
 
 fn version_4() -> Vec<String> {
@@ -224,4 +228,41 @@ fn appended() -> Vec<Example> {
     };
     assert_eq!(Memo::decode(&snapshot.encode()).as_ref(), Some(&snapshot));
     vec![("row-passed".into(), row.into_bytes()), ("memo-results".into(), snapshot.encode())]
+}
+
+/// What a replica brings to a cluster, and the changes that it can cause there.
+fn replicas() -> Vec<String> {
+    // The row has examples of its own, because it may grow.
+    let note = Note { head: Head { wire: WireVersion(4), ..head() }, body: NoteBody::Schedule("row".into()) };
+    let mut lines = vec![format!("note Schedule {}\n", hex(&encoded_note(&note)))];
+
+    let settings = TimingOverrides {
+        member_timeout: Some(Duration::from_secs(3)),
+        heartbeat_interval: Some(Duration::from_millis(400)),
+        refused_grace: Some(Duration::from_millis(20)),
+        heartbeat_recipients: Some(HeartbeatRecipients::All),
+        crash_detection: Some(CrashDetection::Strict),
+    };
+    let field =
+        ReplicaField { voters: 5, trusts_dns: true, leaves: false, has_broken_disk: false, stored: Token(6) };
+    let lineage = Lineage {
+        stored_seat: Some(7),
+        timing: Some(changeover::digest(&settings)),
+        join_digest: Some([8; 4]),
+        last_lease: Some(LastLease { cluster: ClusterId::from_bytes([9; 16]), token: Token(300) }),
+    };
+    let mut extensions = Vec::new();
+    write_replica(&mut extensions, field, lineage);
+    // The first field has the capabilities, to which any release may add.
+    let container = &extensions[0].1;
+    lines.push(format!("value replica {}\n", hex(&container[2 + usize::from(container[1])..])));
+
+    for (name, change) in [
+        ("lift", ClusterChange::Lift { epoch: 300 }),
+        ("end", ClusterChange::End { winner: addr(2) }),
+        ("retime", ClusterChange::Retime(settings.resolve().unwrap())),
+    ] {
+        lines.push(format!("row {name} {}\n", hex(change.encode().role.as_bytes())));
+    }
+    lines
 }
