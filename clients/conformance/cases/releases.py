@@ -1,6 +1,6 @@
 """The release by secret, for turns whose member has died."""
 
-from members import RELEASED_0_1_4, RELEASED_0_1_5, RELEASED_0_1_6, RELEASED_0_1_7, eventually
+from members import RELEASED_0_1_4, RELEASED_0_1_5, RELEASED_0_1_6, RELEASED_0_1_7, RELEASED_0_1_8, eventually
 from proxy import now
 from world import NAME, T, needs
 
@@ -69,6 +69,11 @@ def test_members_of_0_1_6_renew_turns_and_take_them_back(w):
 @needs("secrets")
 def test_members_of_0_1_7_renew_turns_and_take_them_back(w):
     renew_and_take_back(w, RELEASED_0_1_7)
+
+
+@needs("secrets")
+def test_members_of_0_1_8_renew_turns_and_take_them_back(w):
+    renew_and_take_back(w, RELEASED_0_1_8)
 
 
 def renew_and_take_back(w, program):
