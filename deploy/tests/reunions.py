@@ -4,7 +4,7 @@
 Usage: deploy/tests/reunions.py GMS [SCENARIO...]    Needs root, iproute2, nftables and libfaketime.
 
 Each scenario runs over UDP and QUIC, with the judge and the variables of replicas.py. Two owners are excused
-only while a scenario has two clusters. Some need GMS_RELEASED_0_1_6 or GMS_RELEASED_0_1_7.
+only while a scenario has two clusters. Some need GMS_RELEASED_0_1_6 to GMS_RELEASED_0_1_8.
 """
 
 from __future__ import annotations
@@ -468,18 +468,19 @@ def loser_returns(lab: Lab, how: str) -> None:
     assert cluster_id(lab.live) == winner
 
 
-@scenario("older", "younger")
-def mixed_with_release(lab: Lab, which: str) -> None:
-    """One cluster runs 0.1.7. They reunite, and this build then resumes from all directories."""
+@scenario("older_0.1.7", "younger_0.1.7", "older_0.1.8", "younger_0.1.8")
+def mixed_with_release(lab: Lab, variant: str) -> None:
+    """One cluster runs a release. They reunite, and this build then resumes from all directories."""
+    which, version = variant.split("_")
     lab.flags += " --reunite always"
-    programs = ("bin/gms-0.1.7", "gms") if which == "older" else ("gms", "bin/gms-0.1.7")
+    programs = (f"bin/gms-{version}", "gms") if which == "older" else ("gms", f"bin/gms-{version}")
     reunite(lab, *two_sites(lab, "both", *programs))
     lab.lose(*(everyone := list(lab.live)))
     restart(lab, everyone)
     lab.settle()
 
 
-@scenario("0.1.6", "0.1.7")
+@scenario("0.1.6", "0.1.7", "0.1.8")
 def released_after_lift(lab: Lab, version: str) -> None:
     """The release joins and takes the service. Then all replicas go back to it, with their directories."""
     reunite(lab, *split(lab))
@@ -661,11 +662,11 @@ def members_only_cut_off(lab: Lab, which: str) -> None:
         lab.heal()
 
 
-@scenario()
-def members_only_with_release(lab: Lab) -> None:
-    """Replicas of 0.1.7 join, make their own list behind a cut, and return."""
+@scenario("0.1.7", "0.1.8")
+def members_only_with_release(lab: Lab, version: str) -> None:
+    """Replicas of a release join, make their own list behind a cut, and return."""
     members_only(lab, 3)
-    old = [lab.start(gms="bin/gms-0.1.7") for _ in range(4)]
+    old = [lab.start(gms=f"bin/gms-{version}") for _ in range(4)]
     lab.settle()
     with lists_return(lab, 6):
         lab.cut(*old)
@@ -715,4 +716,4 @@ def members_only_balancer(lab: Lab) -> None:
 
 
 if __name__ == "__main__":
-    main(__doc__, SCENARIOS, {"0.1.6": "released_in|0.1.6", "0.1.7": "with_release|0.1.7"})
+    main(__doc__, SCENARIOS, {"0.1.6": "released_in|0.1.6", "0.1.7": "timing_with|0.1.7", "0.1.8": "0.1.8"})
