@@ -3,7 +3,8 @@
 
 Usage, as root on an idle machine: large.py GMS [SCENARIO...]
 
-GMS must be optimised. The upgrades need GMS_RELEASED_0_1_7=$(scripts/released.sh optimised 0.1.7).
+GMS must be optimised. The upgrades need GMS_RELEASED_0_1_7=$(scripts/released.sh optimised 0.1.7),
+or the same for the release in their name.
 The checks read only the members' events, because a member whose list is read also polls its peers.
 """
 
@@ -111,9 +112,9 @@ class Cluster:
         return sum(int(links[f"v{it}"]) for it in self.hosts[VOTERS:]) / len(self.hosts[VOTERS:])
 
 
-def upgrade(transport: str) -> None:
+def upgrade(transport: str, release: str = "GMS_RELEASED_0_1_7") -> None:
     """Replaces 40 members one by one, and goes back. The file `steps` has the random order."""
-    old, cluster = os.environ["GMS_RELEASED_0_1_7"], Cluster(40, transport)
+    old, cluster = os.environ[release], Cluster(40, transport)
     cluster.start(old)
     until("the old cluster", cluster.is_whole)
     time.sleep(REST)
@@ -197,6 +198,7 @@ SCENARIOS: dict[str, Callable[[], None]] = {
     "starved-start": starved_start,
     "upgrade-udp": partial(upgrade, "udp"),
     "upgrade-quic": partial(upgrade, "quic"),
+    "upgrade-0.1.8": partial(upgrade, "quic", "GMS_RELEASED_0_1_8"),
     "hundred": hundred,
 }
 

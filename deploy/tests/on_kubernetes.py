@@ -30,7 +30,7 @@ DEPLOY = engine.ROOT / "deploy"
 IMAGE = re.findall(r"image: (\S+)", (DEPLOY / "helm/gms/values.yaml").read_text())[0]
 WORKLOADS = ["statefulset/gms", "deployment/billing", "deployment/shop"]
 DEADLINE = 300
-RELEASED_CHART = "d8492428:deploy/helm"  # 0.1.7
+RELEASED_CHART = "e0dcc776:deploy/helm"  # 0.1.8
 # Seconds of DNS caching in the runs that are not about DNS.
 SHORT_CACHE = 5
 
@@ -330,9 +330,9 @@ def keep_a_changed_key() -> None:
 
 
 def keep_a_rendered_key() -> None:
-    for name, first in ("new", "helm/gms"), ("old", "$KUBELAB/released.tgz"):
+    for name, first in ("new", "helm/gms"), ("old", "$KUBELAB/released.tgz --set protectKey=false"):
         apply = (
-            f"sh -c 'helm template {name} {{}} --set protectKey=true | kubectl apply -n keys -f- {{}}'".format
+            f"sh -c 'helm template {name} --set protectKey=true {{}} | kubectl apply -n keys -f- {{}}'".format
         )
         run(apply(first, ""))
         secret = get(f"secret {name} -n keys")["data"]
