@@ -123,6 +123,7 @@ clients() {
     released 0.1.5 GMS_RELEASED_0_1_5
     released 0.1.6 GMS_RELEASED_0_1_6
     released 0.1.7 GMS_RELEASED_0_1_7
+    released 0.1.8 GMS_RELEASED_0_1_8
     GMS_TEST_MOVES=50 clients_step "clients: all languages"
 }
 
@@ -158,6 +159,7 @@ replicas() {
     released 0.1.5 GMS_RELEASED_0_1_5
     released 0.1.6 GMS_RELEASED_0_1_6
     released 0.1.7 GMS_RELEASED_0_1_7
+    released 0.1.8 GMS_RELEASED_0_1_8
     beside python_step 20m "replicas: one cluster" deploy/tests/replicas.py "$gms"
     beside python_step 20m "replicas: reunions and members only" env AT_ONCE=6 deploy/tests/reunions.py "$gms"
     together
@@ -206,7 +208,7 @@ fuzz() {
 }
 
 # Each run has its own namespaces. Seeds that follow each other draw different networks.
-# All fourteen at once would starve two slow cores for seconds, so they run in two groups, which must fit the part's time.
+# All fifteen at once would starve two slow cores for seconds, so they run in two groups, which must fit the part's time.
 nemesis() {
     local seconds=$((budget < 480 ? budget : 480))
     local service=('An owner within .* under faults' --for "${seconds}s")
@@ -222,6 +224,7 @@ nemesis() {
     released 0.1.5 GMS_RELEASED_0_1_5
     released 0.1.6 GMS_RELEASED_0_1_6
     released 0.1.7 GMS_RELEASED_0_1_7
+    released 0.1.8 GMS_RELEASED_0_1_8
     beside nemesis_step "nemesis: a service over udp" "${service[@]}" --serving --seed "$seed"
     beside nemesis_step "nemesis: a service over quic" "${service[@]}" --serving --seed $((seed + 1)) --transport quic
     beside nemesis_step "nemesis: a crontab over udp" "${crontab[@]}" --seed $((seed + 2))
@@ -229,6 +232,7 @@ nemesis() {
     beside nemesis_step "nemesis: replicas over udp" "${replicas[@]}" --seed $((seed + 10))
     beside nemesis_step "nemesis: status over udp" "${status[@]}" --seed $((seed + 6))
     beside nemesis_step "nemesis: with 0.1.6" "${crontab[@]}" --seed $((seed + 11)) --older-gms "$GMS_RELEASED_0_1_6"
+    beside nemesis_step "nemesis: with 0.1.8" "${crontab[@]}" --seed $((seed + 13)) --older-gms "$GMS_RELEASED_0_1_8"
     together
     beside nemesis_step "nemesis: a crontab over quic" "${crontab[@]}" --seed $((seed + 3)) --transport quic
     beside nemesis_step "nemesis: with 0.1.4" "${crontab[@]}" --seed $((seed + 5)) --older-gms "$GMS_RELEASED_0_1_4"
@@ -267,6 +271,7 @@ artifacts() {
     released 0.1.5 GMS_RELEASED_0_1_5
     released 0.1.6 GMS_RELEASED_0_1_6
     released 0.1.7 GMS_RELEASED_0_1_7
+    released 0.1.8 GMS_RELEASED_0_1_8
     release_files
     python_step 20m "artifacts: in containers" env GMS_DOCKER=required "GMS_RELEASE=$target/long/dist" \
         scripts/deploy.sh "$(python_tools deploy)" "$target"/long/dist/gms-*-linux
@@ -281,6 +286,7 @@ releases() {
     released 0.1.5 GMS_RELEASED_0_1_5
     released 0.1.6 GMS_RELEASED_0_1_6
     released 0.1.7 GMS_RELEASED_0_1_7
+    released 0.1.8 GMS_RELEASED_0_1_8
     test_step 15m "releases: upgrade and downgrade" gms-cli/processes -- --ignored with_release
     python_step 20m "releases: their programs" scripts/released.sh clients "$gms"
 }
@@ -289,12 +295,12 @@ releases() {
 ordinary() {
     has_docker || { not_here "ordinary: deployments" "needs root and a Docker engine" && return; }
     compile
-    released 0.1.7 GMS_RELEASED_0_1_7
+    released 0.1.8 GMS_RELEASED_0_1_8
     # That script makes the image before it runs any test.
     python_step 10m "install the image with systemd" \
         env GMS_DOCKER=required scripts/deploy.sh "$(python_tools deploy)" "$gms" a_first_installation
     python_step 20m "ordinary: deployments" env "GMS_TEST_BENCH=$gms-bench" \
-        deploy/tests/ordinary.py "$GMS_RELEASED_0_1_7@d8492428" "$gms"
+        deploy/tests/ordinary.py "$GMS_RELEASED_0_1_8@e0dcc776" "$gms"
     # These rows failed on the release, so they had nothing to compare with.
     sed -n -E '/^(fixed| )/s/^/     /p' "$log"
 }
@@ -311,8 +317,9 @@ large() {
     together
     # Members of 0.1.7 all send at the same moment. Unoptimised, 40 over QUIC then delay each other into false warnings.
     released 0.1.7 GMS_RELEASED_0_1_7 optimised
+    released 0.1.8 GMS_RELEASED_0_1_8 optimised
     release_files
-    for scenario in starved-start upgrade-udp upgrade-quic hundred; do
+    for scenario in starved-start upgrade-udp upgrade-quic upgrade-0.1.8 hundred; do
         wanted "large: $scenario" || continue
         python_step 10m "large: $scenario" deploy/tests/large.py "$target"/long/dist/gms-*-linux $scenario
         sed 's/^/     /' "$log"
