@@ -87,9 +87,11 @@ once() {
 
 # build FILE
 build() {
+    # Dependencies are reused only under an equal profile, and no flag can unset a release's settings.
+    sed -i -E '/^\[profile\.dev\]/,/^\[/{/^(codegen-units|lto) =/d}' Cargo.toml
     # With an example, the dependencies get the same features as under `cargo test --workspace`, and are reused.
     CARGO_BUILD_BUILD_DIR=$target cargo build --locked --workspace --bin gms --example fenced_store \
-        --config=profile.dev.{debug=false,incremental=false,codegen-units=1,'lto="off"'} \
+        --config=profile.dev.{debug=false,incremental=false} \
         --config 'profile.dev.package."*".debug-assertions=false' \
         --config profile.dev.package.gms-core.opt-level=0 --config profile.dev.package.gms-sim.opt-level=0
     cp "$CARGO_TARGET_DIR/debug/gms" "$1"
