@@ -4,13 +4,14 @@
 //! the scenario:
 //!
 //! - A *day* has a stopwatch among its faults. A healed majority must make progress (`recovery`),
-//!   and then single faults must take their promised times (`stopwatch`, `rows`).
+//!   and then single faults must take their promised times (`stopwatch`, `rows`, `outages`).
 //! - Where several clusters may work at once, they must become one after the healing (`reunion`).
 //!   Its single faults follow, or with members only, the deadlines of followers (`followers`).
 //! - Any other scenario may end with *healing*, which repairs everything. All live members must
 //!   then form one cluster within the scenario's `heal_for`.
 
 mod followers;
+mod outages;
 mod recovery;
 mod reunion;
 mod rows;
@@ -25,7 +26,7 @@ use gms_core::Timestamp;
 use crate::invariants;
 use crate::metrics::Metrics;
 use crate::observe::Violation;
-use crate::scenario::{Scenario, ScenarioError};
+use crate::scenario::{Row, Scenario, ScenarioError};
 use crate::world::World;
 
 pub use crate::world::EVENTS_PER_LOOK;
@@ -96,7 +97,6 @@ pub fn run_with(scenario: Scenario, meanwhile: impl FnMut(&World)) -> Result<Out
 /// As [`run`].
 pub fn run_watched(scenario: Scenario, spectator: &mut dyn Spectator) -> Result<Outcome, ScenarioError> {
     let mut flow = ControlFlow::Continue(());
-    let is_members_only = scenario.is_members_only();
     let mut world = World::new_watched(scenario, invariants::all(), |world| {
         flow = spectator.passes(world);
         flow
@@ -106,11 +106,8 @@ pub fn run_watched(scenario: Scenario, spectator: &mut dyn Spectator) -> Result<
         spectator.begins(&mut world);
         let mut run = Run { world: &mut world, spectator };
         healed_after = run.pass(run.world.scenario().run_for).and_then(|()| run.heal());
-        if healed_after.is_some() && !is_members_only {
-            let (rows, mut rng) = (run.world.scenario().rows(), Rng::with_seed(run.world.scenario().seed));
-            let _ = rows.into_iter().try_for_each(|row| rows::play(&mut run, row, rng.fork()));
-        } else if healed_after.is_some() {
-            let _ = followers::judge(&mut run);
+        if healed_after.is_some() {
+            let _ = run.time_faults();
         }
     }
     Ok(Outcome {
@@ -146,6 +143,17 @@ impl Run<'_> {
         let healed = self.world.now().since(began);
         let has_passed = self.pass(self.world.scenario().member_timeout * WATCHED_FOR).is_some();
         (has_passed || self.world.violation().is_some()).then_some(healed)
+    }
+
+    /// Runs the third phase of a day.
+    fn time_faults(&mut self) -> Option<()> {
+        let (mut rows, mut rng) = (self.world.scenario().rows(), Rng::with_seed(self.world.scenario().seed));
+        if self.world.scenario().is_members_only() {
+            followers::judge(self)?;
+            // The other rows need roles, or a cluster that can't split.
+            rows.retain(|row| *row == Some(Row::ZoneOutages));
+        }
+        rows.into_iter().try_for_each(|row| rows::play(self, row, rng.fork()))
     }
 
     /// Runs until `end`, or until the first event after which `holds` is true. Returns whether it is.

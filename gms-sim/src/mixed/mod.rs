@@ -93,7 +93,15 @@ pub fn scenario(seed: u64) -> Scenario {
         Fault::Link { link, .. } | Fault::Links { link } => link.streams != StreamMode::Refuse,
         _ => true,
     });
-    finish(day)
+    with_outages(finish(day))
+}
+
+/// Lets the day end with repeated outages of a zone.
+fn with_outages(mut day: Scenario) -> Scenario {
+    let at_start = day.faults.iter().take_while(|step| step.at.is_zero()).count();
+    let fault = Fault::Stopwatch { row: Some(Row::ZoneOutages) };
+    day.faults.insert(at_start, Step { at: Duration::ZERO, fault });
+    day
 }
 
 /// The same around the size above which only voters and neighbours exchange heartbeats.

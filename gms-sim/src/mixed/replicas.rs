@@ -17,11 +17,11 @@ use crate::network::{Host, StreamMode};
 use crate::scenario::{Fault, JobCommand, JobLine, Moment, Scenario, Via};
 
 use super::site::Site;
-use super::{empty_day, recipients};
+use super::{empty_day, recipients, with_outages};
 
 /// Generates the scenario of replicas for a random seed. Those with an odd seed trust DNS.
 pub fn replicas(seed: u64) -> Scenario {
-    generate(seed, None)
+    with_outages(generate(seed, None))
 }
 
 /// The same with operators who bootstrap behind partitions.
@@ -42,7 +42,7 @@ pub(super) fn members_only(seed: u64) -> Scenario {
                 | Fault::DurableSchedules { .. }
         )
     });
-    Scenario { roles: 0, ..day }
+    with_outages(Scenario { roles: 0, ..day })
 }
 
 /// `splits_by` is the fault that lets several clusters work at once, if the day has one.

@@ -25,6 +25,9 @@ const WITH_THE_REMOVAL: Limit = Timeouts(0.0);
 /// Plays `wanted`, or any row that fits the cluster.
 pub(super) fn play(run: &mut Run<'_>, wanted: Option<Row>, rng: Rng) -> Option<()> {
     run.world.draws.note_fault(&Fault::Stopwatch { row: wanted });
+    if wanted == Some(Row::ZoneOutages) {
+        return super::outages::judge(run, rng);
+    }
     let mut trial = Trial::settle(run, rng)?;
     let rows = Row::VARIANTS.iter().filter(|row| wanted.is_none_or(|it| it == **row) && trial.fits(**row));
     let rows = Vec::from_iter(rows);
@@ -53,6 +56,8 @@ impl Trial<'_, '_> {
             Row::VotersRestart => self.run.world.can_resume(&self.voters),
             Row::VotersStall => self.bystanders().len() > 128,
             Row::LoneSurvivor => self.voters.len() == 1,
+            // It is played only by name, and may remove any member.
+            Row::ZoneOutages => false,
             _ => true,
         }
     }
@@ -77,6 +82,7 @@ impl Trial<'_, '_> {
             Row::VotersRestart | Row::SchedulesWait => self.restart_voters(),
             Row::VoterWithoutTcp => self.restart_without_tcp(),
             Row::RepeatedRemoval => self.remove_repeatedly(),
+            Row::ZoneOutages => unreachable!("it fits no trial"),
         }
     }
 

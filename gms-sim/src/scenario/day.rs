@@ -38,6 +38,7 @@ pub enum Row {
     HostReturns,
     VoterWithoutTcp,
     RepeatedRemoval,
+    ZoneOutages,
 }
 
 /// A moment at which a crash does most harm, for [`Fault::CrashOn`](super::Fault::CrashOn).
