@@ -76,7 +76,7 @@ pub struct View {
     /// The transport, such as `udp` or `quic`. Absent before 0.1.6.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transport: Option<String>,
-    /// The members, in ring order. With `--members-only`, those held for followers come last, unless you send `follows=false`.
+    /// The members, in ring order. Those held for followers come last, unless you send `follows=false`.
     pub members: Vec<Member>,
     /// What needs an operator.
     #[serde(skip_serializing_if = "Option::is_none")]

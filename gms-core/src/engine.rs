@@ -33,7 +33,7 @@ use fastrand::Rng;
 
 use crate::clients::Clients;
 use crate::config::{Config, ConfigError, MEMBERS_MAX, Timing};
-use crate::engine::rejoin::RejoinBackoff;
+use crate::engine::rejoin::{RejoinBackoff, Removal};
 use crate::event::{Event, State, StopReason};
 use crate::io::{Command, CommandResult};
 use crate::member::{Endpoint, Member, MemberId, RecordFault};
@@ -207,6 +207,7 @@ pub struct Engine {
     setup: Setup,
     /// The record with which this incarnation started.
     record: Member,
+    started_at: Timestamp,
     node: Node,
     clients: Clients,
     store: SeedStore,
@@ -311,6 +312,7 @@ impl Engine {
             lookups: Lookups::new(setup.replica_hosts()),
             setup,
             record,
+            started_at: now,
             node,
             clients: Clients::default(),
             store,
@@ -332,6 +334,7 @@ impl Engine {
     pub fn rejoin(&mut self, now: Timestamp, id: MemberId, seed: u64) -> Result<Self, SetupError> {
         assert!(self.node.is_stopped(), "a process has one node at a time");
         let mut past = self.node.past();
+        past.turns.damping_ends = self.backoff.damping_ends.filter(|end| now < *end);
         // A seed list made from the old address would leave the member without a vote.
         if self.makes_own_list() && self.has_moved() {
             past.seeds = None;
@@ -542,7 +545,12 @@ impl Engine {
         // A reunion may have kept a host's replacement out, which must return soon after that host ends.
         let is_refused_replica = self.setup.replica.is_some() && matches!(reason, StopReason::JoinFailed(_));
         let how = (self.setup.rejoin, is_voter || is_refused_replica);
-        let wait = self.backoff.after(now, reason, how, &self.timing, rng)?;
+        let mut wait = self.backoff.after(now, reason, how, &self.timing, rng)?;
+        if let (StopReason::Excluded, Some((view, was_isolated))) = (reason, self.node.removed_from.take()) {
+            let has_lasted = now.since(self.started_at) >= self.timing.member_timeout;
+            let removal = Removal::new(&view, was_isolated && has_lasted);
+            wait = self.backoff.shorten(now, wait, removal, &self.timing);
+        }
         self.rejoin_at = Some(now + wait);
         Some(wait)
     }

@@ -124,6 +124,11 @@ pub fn choose_serving(
     gms.choose_serving(view, tags, listed)
 }
 
+/// Whether a member has flapped, and so gets no share of the shards yet.
+pub fn is_damped(member: &Member) -> bool {
+    member.is_damped()
+}
+
 /// Returns what an engine shows its followers.
 pub fn shown_by(engine: &crate::engine::Engine) -> &Shown {
     &engine.node().roster.shown

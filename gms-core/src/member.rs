@@ -166,6 +166,15 @@ impl Member {
         container::has(&self.extensions, &self.build, capability)
     }
 
+    /// Whether the member has flapped recently, so that no working owner should hand a role over to it.
+    pub(crate) fn is_damped(&self) -> bool {
+        container::is_damped(&self.extensions)
+    }
+
+    pub(crate) fn set_damped(&mut self, is_damped: bool) {
+        container::write_damping(&mut self.extensions, is_damped);
+    }
+
     /// Returns what the member publishes if it is a replica: one that was started with `any:`.
     pub(crate) fn replica(&self) -> Option<ReplicaField> {
         container::read_replica(&self.extensions)

@@ -70,6 +70,8 @@ pub struct Node {
     pub(crate) replica: Option<Box<replica::Replica>>,
     /// What followers see. The engine updates it, and passes it on too.
     pub(crate) roster: Roster,
+    /// After an exclusion: the last view, and whether this member had lost its majority before.
+    pub(crate) removed_from: Option<(Arc<View>, bool)>,
     me: Member,
     now: Timestamp,
     rng: fastrand::Rng,
@@ -143,6 +145,7 @@ impl Node {
             last_snapshot: None,
             replica: None,
             roster: Roster::default(),
+            removed_from: None,
             me,
             now,
             rng,
@@ -441,6 +444,7 @@ impl Node {
                     End::Excluded(view, cause) => {
                         let reason =
                             if cause.is_own_choice() { StopReason::LetGo } else { StopReason::Excluded };
+                        self.removed_from = Some((Arc::clone(&member.facts.view), member.facts.isolated));
                         // First of all the application stops acting.
                         self.end_lease();
                         if had_joined {

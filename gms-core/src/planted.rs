@@ -287,6 +287,14 @@ faults! {
     SilentHalfIsDropped,
     /// rp-32: a held member's time runs on although it has answered meanwhile.
     FlapsDontRenewHold,
+    /// fd-41: in a cluster with jobs, followers lose the members that rejoin later than their own.
+    HealingDropsOwnSide,
+    /// vw-24: a removed member spends its whole backoff outside the cluster.
+    FlappersWaitOutside,
+    /// vw-24: flapping members of a large view return at once.
+    RacksSkipTheWait,
+    /// ro-18: a flapping member takes roles from working owners at each return.
+    NoDamping,
     /// A members-only coordinator asks only the addresses of `--join`.
     ForgetsFormerMembers,
     /// rp-11: a roll call leaves out the listed addresses that don't answer.

@@ -5,6 +5,9 @@
 //! cluster goes on without them either way. So the roster *holds* them in the list for a while, marked
 //! quiet, and lets all other changes pass. It also holds those that are just changing clusters.
 //!
+//! A cluster with jobs has one true list, so it needs less. When a cut heals, the members of the minority
+//! rejoin one by one. Each holds the others for as long as they answer.
+//!
 //! The roster outlives the member's incarnations. No vote or removal depends on it. T is the member timeout.
 
 mod doubts;
@@ -33,7 +36,7 @@ const FOLLOWS: u32 = 6;
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Shown {
-    /// In a members-only cluster, the last view with the held members at its end.
+    /// The last view with the held members at its end. With jobs, it is set only around an outage.
     pub list: Option<Arc<View>>,
     /// The quiet members, sorted.
     pub quiet: Vec<MemberId>,
@@ -60,11 +63,13 @@ pub(crate) struct Roster {
     /// Each change makes a new value, so readers compare only the pointer.
     pub(crate) shown: Arc<Shown>,
     pub(crate) doubts: Doubts,
-    /// The last view of a members-only cluster.
+    /// The last view. With jobs, it is that of a cluster in which this process has had a lease.
     view: Option<Arc<View>>,
     held: Vec<Held>,
-    /// Until when former members may follow into this cluster.
+    /// Until when former members may follow into this members-only cluster.
     settles_at: Timestamp,
+    /// Until when a removal may be the result of this member's own outage.
+    heals_until: Timestamp,
     /// T after half of the list was last silent. The cluster may remove some of them just as the others return.
     half_silent_until: Timestamp,
     /// The value of [`Shown::partial`], and its end.
@@ -80,14 +85,24 @@ impl Roster {
         changes: &[&ViewChange],
         out: &mut Outbox,
     ) {
-        let is_new = facts.is_members_only && self.follow_view(facts, changes);
+        let is_new = (facts.is_members_only || self.view.is_some()) && self.follow_view(facts, changes);
         let count = self.held.len();
         self.doubts.update(facts, hearing);
-        if facts.is_members_only {
-            self.release(facts);
+        for held in self.held.iter().filter(|it| facts.now >= it.expected_until) {
+            // Stop waiting for a probe result: without one, it counts as silent.
+            self.doubts.give_up(facts.now, &held.row.member.id);
         }
-        let list = if is_new || count != self.held.len() {
-            Some(View::with_guests(&facts.view, self.held.iter().map(|it| &it.row)))
+        if facts.is_members_only {
+            self.release(facts)
+        } else {
+            self.release_unless_answering(facts)
+        }
+        // Readers may see a view before the roster does. So they go by this list from the start of an outage.
+        let has_list = facts.is_members_only || facts.now < self.heals_until || !self.held.is_empty();
+        let has_changed =
+            has_list != self.shown.list.is_some() || has_list && (is_new || count != self.held.len());
+        let list = if has_changed {
+            has_list.then(|| View::with_guests(&facts.view, self.held.iter().map(|it| &it.row)))
         } else {
             self.shown.list.clone()
         };
@@ -95,7 +110,7 @@ impl Roster {
         let quiet = self.doubts.quiet(facts, hearing);
         self.partial.take_if(|(_, until)| facts.now >= *until);
         let partial = self.partial.map(|(id, _)| id);
-        if is_new || count != self.held.len() || quiet != self.shown.quiet || partial != self.shown.partial {
+        if has_changed || quiet != self.shown.quiet || partial != self.shown.partial {
             self.shown = Arc::new(Shown { list, quiet, partial });
         }
     }
@@ -109,6 +124,20 @@ impl Roster {
         self.partial.take_if(|_| reaches_most());
     }
 
+    /// Starts to follow the views of a cluster with jobs, once this member has a lease in it.
+    //= docs/protocol.md#fd-41
+    pub(crate) fn follow_cluster(&mut self, facts: &Facts, has_lease: bool) {
+        planted!(HealingDropsOwnSide => return);
+        // While a new cluster fills, followers keep their last list by themselves.
+        if self.view.take_if(|old| old.cluster() != facts.view.cluster()).is_some() {
+            self.held.drain(..).for_each(|it| self.doubts.forget(&it.row.member.id));
+            self.heals_until = Timestamp::ZERO;
+        }
+        if has_lease && self.view.is_none() {
+            self.view = Some(Arc::clone(&facts.view));
+        }
+    }
+
     /// Whether former members are probably about to join this cluster.
     #[cfg(feature = "runtime")]
     pub(crate) fn awaits_members(&self, now: Timestamp) -> bool {
@@ -120,8 +149,17 @@ impl Roster {
     fn follow_view(&mut self, facts: &Facts, changes: &[&ViewChange]) -> bool {
         let (now, view, timing) = (facts.now, &facts.view, facts.timing());
         let Some(old) = self.view.replace(Arc::clone(view)) else { return true };
-        if Arc::ptr_eq(&old, view) {
+        let is_same = Arc::ptr_eq(&old, view);
+        let has_rejoined = !is_same && !old.contains(&facts.me.id);
+        if facts.isolated || has_rejoined {
+            self.heals_until = now + timing.removal_silence();
+        }
+        if is_same {
             return false;
+        }
+        let may_hold = facts.is_members_only || now < self.heals_until;
+        if !may_hold && self.held.is_empty() {
+            return true;
         }
         if old.cluster() != view.cluster() {
             self.settles_at = now + timing.member_timeout * FOLLOWS;
@@ -130,7 +168,7 @@ impl Roster {
         let is_reunion = view.cluster().is_older_than(old.cluster());
         let expected_until = if is_reunion { self.settles_at } else { now + timing.removal_silence() };
         let size = old.len() + self.held.len();
-        for member in old.records_apart_from(view).filter(|it| !view.contains(&it.id)) {
+        for member in old.records_apart_from(view).filter(|it| may_hold && !view.contains(&it.id)) {
             if let Some((sign, place)) = self.sign_of(now, member, changes).zip(old.place(&member.id)) {
                 self.doubts.hold(now, member.id, sign, size);
                 // It may seem silent only because it changed clusters before we did.
@@ -161,15 +199,32 @@ impl Roster {
         if member.replica().is_some_and(|it| it.leaves) || changes.iter().any(is_ordered) {
             return None;
         }
+        let is_in_reach = now < self.heals_until && self.doubts.of(&member.id).sign != Sign::Silent;
         match changes.iter().flat_map(|it| &it.crashed).find(|it| it.member.id == member.id) {
             None => Some(Sign::Unknown),
-            Some(it) if it.evidence.verdict == Verdict::Silent => Some(Sign::Silent),
+            // The cut that hid it from the voters may not have hidden it from us.
+            Some(it) if it.evidence.verdict == Verdict::Silent => {
+                Some(if is_in_reach { Sign::Unknown } else { Sign::Silent })
+            }
             Some(it) if it.evidence.probe == Some(ProbeOutcome::Refused) => None,
             // After a short partition, a cluster still lists the incarnations that have abandoned it.
-            Some(_) => {
-                (now < self.settles_at || self.doubts.fell_with_many(&member.id)).then_some(Sign::Answers)
-            }
+            Some(_) => (is_in_reach || now < self.settles_at || self.doubts.fell_with_many(&member.id))
+                .then_some(Sign::Answers),
         }
+    }
+
+    /// Drops the held members of a cluster with jobs, unless they may be about to rejoin.
+    //= docs/protocol.md#fd-41
+    fn release_unless_answering(&mut self, facts: &Facts) {
+        self.held.retain(|held| {
+            let may_answer =
+                matches!(self.doubts.of(&held.row.member.id).sign, Sign::Unknown | Sign::Answers);
+            let stays = may_answer && facts.now < held.since + facts.timing().member_timeout * FOLLOWS;
+            if !stays {
+                self.doubts.forget(&held.row.member.id);
+            }
+            stays
+        });
     }
 
     /// Drops the held members for which no reason is left. There are three reasons to keep one:
@@ -183,10 +238,6 @@ impl Roster {
     //= docs/protocol.md#rp-32
     fn release(&mut self, facts: &Facts) {
         let (now, t, doubts) = (facts.now, facts.timing().member_timeout, &mut self.doubts);
-        for held in self.held.iter().filter(|it| now >= it.expected_until) {
-            // Stop waiting for a probe result: without one, it counts as silent.
-            doubts.give_up(now, &held.row.member.id);
-        }
         let size = facts.view.len() + self.held.len();
         let fallen = doubts.count_fallen(facts, size);
         if fallen * 2 >= size {

@@ -197,7 +197,7 @@ fn a_member_that_rejoins_learns_who_died_meanwhile() {
 
 //= docs/protocol.md#vw-24
 #[test]
-fn only_a_second_removal_makes_a_long_wait() {
+fn only_a_second_removal_lengthens_the_wait() {
     let seed = free_addr();
     let mut a = Member::start_at("a", &seed, &[&seed], &[]);
     let mut b = Member::start("b", &[&seed]);
@@ -211,6 +211,6 @@ fn only_a_second_removal_makes_a_long_wait() {
         let line = b.wait_log("joins again in ");
         words(line.split_once("joins again in ").unwrap().1)[0].parse::<f64>().unwrap()
     });
-    assert!(first <= 1.0 && second >= 6.0, "it waited {first} s, and then {second} s");
+    assert!(first <= 1.0 && second == 2.0, "it waited {first} s, and then {second} s");
     says(&mut gms(&["status", "--at", &b.http]), 2, "It joins again in ");
 }

@@ -100,7 +100,7 @@ impl Queue {
         if !self.is_ranked {
             return;
         }
-        let is_able = obstacle(node).is_none();
+        let is_able = obstacle(node).is_none() && !node.turns().is_damped(now);
         for id in &self.claims {
             let claim = claims.get_mut(id).expect("it is in the queue");
             claim.request.options.candidate.count_standby(now, is_able && claim.leases.is_empty());

@@ -1,9 +1,12 @@
 //! Decides how long a process waits before it rejoins a cluster that has excluded it.
 //!
-//! A flapping member causes view changes each time. The cluster can't recognise it, because each
-//! join uses a new id (a new *incarnation*). So the process backs off by itself: it rejoins quickly
-//! at first, and waits longer each time that it is soon excluded again. A seed (a voter) waits only
-//! briefly, because the majority may need it.
+//! A healthy host should serve again as soon as its network works. But a flapping one would take jobs
+//! and shards from healthy owners at each return, and then lose them. The cluster can't recognise it,
+//! because each join uses a new id (a new *incarnation*). So the process counts its own flaps, and backs
+//! off longer with each. A voter backs off only briefly, because the majority may need it.
+//!
+//! The process usually spends that time inside the cluster, *damped*: it serves, and takes free
+//! roles, but no owner hands one over to it. It waits outside only where damping is not enough.
 //!
 //! Only the member's own removals count. It also rejoins after all seeds have restarted or its address
 //! has changed, which says nothing about its links.
@@ -19,6 +22,8 @@ use crate::config::Timing;
 use crate::event::StopReason;
 use crate::message::JoinRefusal;
 use crate::time::Timestamp;
+use crate::view::{View, reach};
+use crate::wire::container::Capability;
 
 /// A member that is excluded within this many T of its return from a removal is flapping.
 const LASTING: u32 = 24;
@@ -26,7 +31,7 @@ const LASTING: u32 = 24;
 const FIRST_LONG_WAIT: u32 = 12;
 /// Longest wait of all, in T: five minutes at the default.
 const LONG_WAIT_MAX: u32 = 60;
-/// Longest wait of a seed, in T.
+/// Longest backoff of a voter, and longest wait outside of a damped member, in T.
 const SEEDS_WAIT_MAX: u32 = 2;
 /// Limit of the flap count. More would not lengthen the wait.
 const FLAPS_MAX: u32 = 8;
@@ -35,6 +40,28 @@ const ID_RETRIES_MAX: u32 = 30;
 /// Bounds of the backoff between those retries. The first retry is immediate.
 const ID_RETRY_DELAY_MIN: Duration = Duration::from_millis(50);
 const ID_RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
+
+/// What a removed incarnation knew at its end.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Removal {
+    /// Whether it had lasted for a while, and then lost the majority. Other causes, such as a firewall
+    /// that refuses connections, could remove the next incarnation within milliseconds.
+    follows_outage: bool,
+    /// In a large view, each crowd of joiners delays the early warnings of all members.
+    is_large: bool,
+    /// Whether a coordinator of an older release could hand roles over despite flap damping.
+    ignores_damping: bool,
+}
+
+impl Removal {
+    pub(crate) fn new(view: &View, follows_outage: bool) -> Self {
+        let mut may_lead = view.records().filter(|it| it.seat.is_some() || it.replica().is_some());
+        let ignores_damping = view.has_roles() && may_lead.any(|it| !it.is_capable(Capability::Damping));
+        let mut is_large = reach::is_large(view);
+        planted!(RacksSkipTheWait => is_large = false);
+        Self { follows_outage, is_large, ignores_damping }
+    }
+}
 
 /// The waits of one process, over all its incarnations.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -51,8 +78,10 @@ pub struct RejoinBackoff {
     is_out: bool,
     /// Whether it is out because the cluster removed it.
     is_removed: bool,
-    /// When it last returned from a removal.
+    /// When it last returned from a removal, or when the damping after that return ends.
     back_since: Option<Timestamp>,
+    /// When the backoff of its last flap ends, if it has rejoined before that.
+    pub(super) damping_ends: Option<Timestamp>,
     /// Consecutive id collisions.
     draws: u32,
 }
@@ -68,6 +97,7 @@ impl RejoinBackoff {
             is_out: false,
             is_removed: false,
             back_since: None,
+            damping_ends: None,
             draws: 0,
         }
     }
@@ -89,7 +119,10 @@ impl RejoinBackoff {
         self.clashes = 0;
         self.is_in = true;
         if std::mem::replace(&mut self.is_removed, false) {
-            self.back_since = Some(now);
+            self.back_since = match self.damping_ends {
+                Some(end) if end.as_nanos() > now.as_nanos() => Some(end),
+                _ => Some(now),
+            };
         }
         std::mem::replace(&mut self.is_out, false)
     }
@@ -109,6 +142,31 @@ impl RejoinBackoff {
         // Cap a seed's wait, because the cluster may need its vote for a majority.
         let longest = if is_seed { timing.member_timeout * SEEDS_WAIT_MAX } else { most };
         self.wait(now, reason, rejoin, timing, rng).map(|wait| wait.min(longest))
+    }
+
+    /// Returns how much of the `backoff` after a removal the process spends outside the cluster. After a
+    /// flap, it is damped for the rest.
+    //= docs/protocol.md#vw-24
+    pub(super) fn shorten(
+        &mut self,
+        now: Timestamp,
+        backoff: Duration,
+        removal: Removal,
+        timing: &Timing,
+    ) -> Duration {
+        planted!(FlappersWaitOutside => return backoff);
+        let is_flap = self.flaps > 0;
+        if removal.is_large || is_flap && removal.ignores_damping {
+            return backoff;
+        }
+        // A replica that has become a voter backs off less, which must not end its damping early.
+        self.damping_ends = self.damping_ends.max(is_flap.then_some(now + backoff));
+        planted!(NoDamping => self.damping_ends = None);
+        if removal.follows_outage {
+            // A waiting process answers no probes, so the followers of its own zone would drop it.
+            return Duration::ZERO;
+        }
+        backoff.min(timing.member_timeout * SEEDS_WAIT_MAX)
     }
 
     fn wait(

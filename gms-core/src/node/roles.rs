@@ -30,7 +30,7 @@ pub(super) struct Followed {
     /// Whether the application has asked for something since.
     is_outdated: bool,
     /// When to recompute even if no input changes: when the application runs out of time to stop
-    /// the work of an ended turn, or when a request starts to preempt a role's owner.
+    /// the work of an ended turn, when a request starts to preempt a role's owner, or when flap damping ends.
     until: Option<Timestamp>,
     /// If the record still has this version, it is sent again unchanged, to force a new view.
     repeat_after: Option<u32>,
@@ -234,7 +234,7 @@ impl Node {
         }
         let timeout = member.facts.timing().removal_silence();
         let moments = self.turns.ends().map(|end| end + timeout).chain(self.turns.preemptions());
-        self.followed.until = moments.filter(|at| *at > self.now).min();
+        self.followed.until = moments.chain(self.turns.damping_ends).filter(|at| *at > self.now).min();
         self.followed.basis = Some(Basis::of(member));
         self.emit(events);
     }

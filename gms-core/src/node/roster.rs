@@ -12,14 +12,16 @@ impl Node {
         if !member.has_joined() {
             return;
         }
-        let (facts, mut changes) = (&member.facts, Vec::new());
+        let facts = &member.facts;
         if let Some(replica) = self.replica.as_ref().filter(|_| facts.is_members_only) {
             self.roster.judge_start(facts, || replica.discovery.reaches_most(&facts.view));
-            changes.extend(self.outputs.iter().filter_map(|output| match output {
-                Output::Event(Event::ViewInstalled(change)) => Some(&**change),
-                _ => None,
-            }));
+        } else {
+            self.roster.follow_cluster(facts, member.lease().is_some());
         }
+        let changes = Vec::from_iter(self.outputs.iter().filter_map(|output| match output {
+            Output::Event(Event::ViewInstalled(change)) => Some(&**change),
+            _ => None,
+        }));
         self.roster.update(facts, &member.early_warning.hearing(), &changes, &mut self.out);
         self.drain_actions();
     }

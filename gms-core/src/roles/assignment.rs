@@ -51,6 +51,8 @@ struct Preference {
     priority: Reverse<Option<Merit>>,
     /// Its crontab has missed an edit, so it may have an old command.
     is_stale: bool,
+    /// It has flapped recently, so it may soon lose the role again.
+    is_damped: bool,
     /// How many shards of the role's group it has. The last owner has just lost one, so the shard
     /// usually stays with its data.
     shards: usize,
@@ -363,6 +365,7 @@ impl<'a> Assigner<'a> {
                 //= docs/protocol.md#ro-14
                 priority: Reverse(self.priority(m, name)),
                 is_stale: self.is_stale(m, name),
+                is_damped: m.is_damped(),
                 shards,
                 was_owner: last == Some(m.id),
                 may_fail: is_late && !self.facts.is_me(&m.id),

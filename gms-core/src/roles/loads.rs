@@ -105,7 +105,9 @@ pub(super) fn even_out<'a>(
     by_owner.iter_mut().for_each(|(_, shards)| shards.sort_by_key(|held| std::cmp::Reverse(held.since)));
     let mut changes = Vec::new();
     planted!(SharesStayUneven => return changes);
-    while let Some(to) = candidates.iter().min_by_key(|m| loads.fewest(group, m.id)) {
+    //= docs/protocol.md#ro-18
+    let takers = Vec::from_iter(candidates.iter().filter(|m| !m.is_damped()));
+    while let Some(to) = takers.iter().min_by_key(|m| loads.fewest(group, m.id)) {
         let few = loads.fewest(group, to.id);
         let can_give = |(member, room): &(&MemberId, &mut usize)| {
             **room > 0 && loads.most(group, **member) > few + 1 && by_owner.contains_key(*member)

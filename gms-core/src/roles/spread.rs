@@ -44,7 +44,8 @@ impl Steadiness {
         if !view.is_voter(&facts.me.id) || view.schedule_count() < 2 {
             return;
         }
-        for record in view.records_having(Having::Roles) {
+        //= docs/protocol.md#ro-18
+        for record in view.records_having(Having::Roles).filter(|it| !it.is_damped()) {
             let all =
                 view.requests().of(&record.id).by_wish.values().flat_map(|it| it.candidates.iter().flatten());
             let count = all.filter(|candidacy| candidacy.schedule.is_some() && !record.drains).count();

@@ -77,6 +77,8 @@ pub struct Turns {
     orders: u32,
     /// Derives the secrets with which clients release turns. A node without an engine has no key.
     pub(crate) key: Option<TurnKey>,
+    /// Until when a process that has flapped takes no role from a working owner.
+    pub(crate) damping_ends: Option<Timestamp>,
 }
 
 /// A group that the application wants a share of.
@@ -230,6 +232,7 @@ impl Turns {
 
     /// Ends and starts turns to match the view and the lease. `facts` is `None` outside a view.
     pub(crate) fn follow(&mut self, now: Timestamp, facts: Option<TurnFacts<'_>>, events: &mut Vec<Event>) {
+        self.damping_ends.take_if(|end| now >= *end);
         if let Some(facts) = &facts {
             self.note_shards(facts);
         }
@@ -436,6 +439,11 @@ impl Turns {
         self.update(role).forgets_standbys = true;
     }
 
+    //= docs/protocol.md#ro-18
+    pub(crate) fn is_damped(&self, now: Timestamp) -> bool {
+        self.damping_ends.is_some_and(|end| now < end)
+    }
+
     /// When the application's candidates begin to preempt.
     pub(crate) fn preemptions(&self) -> impl Iterator<Item = Timestamp> {
         self.requested.values().filter_map(|requested_as| requested_as.options.candidate.preempts_at())
@@ -449,7 +457,9 @@ impl Turns {
     /// obsolete.
     fn follow_reports(&mut self, now: Timestamp, facts: Option<TurnFacts<'_>>) {
         let me = facts.and_then(|facts| facts.view.member(&facts.me));
-        let is_able = facts.is_some_and(|facts| facts.lease.is_some()) && me.is_some_and(|me| !me.drains);
+        let is_able = facts.is_some_and(|facts| facts.lease.is_some())
+            && me.is_some_and(|me| !me.drains)
+            && !self.is_damped(now);
         for (role, requested_as) in
             self.requested.iter_mut().filter(|(_, t)| t.options.candidate.preempt_after.is_some())
         {

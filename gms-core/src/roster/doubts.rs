@@ -189,8 +189,11 @@ impl Doubts {
         let lacks_majority = facts.isolated || !facts.hears_majority;
         let probes_all =
             facts.is_members_only && reach::is_small(list) || hearing.is_followed && lacks_majority;
-        let is_wanted =
-            |it: &Doubt| probes_all || it.sign == Sign::Answers || it.is_held && hearing.is_followed;
+        let is_wanted = |it: &Doubt| {
+            probes_all
+                || it.sign == Sign::Answers
+                || it.is_held && (hearing.is_followed || reach::is_small(list))
+        };
         let is_busy = |it: &Doubt| now < it.next_probe_at || it.probe.is_some_and(|(by, _)| by == me);
         let limit = if reach::is_large(list) { PROBES_IN_LARGE_LIST } else { PROBES_MAX };
         let room = limit.saturating_sub(self.all.values().filter(|it| is_busy(it)).count());

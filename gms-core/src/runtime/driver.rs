@@ -696,7 +696,7 @@ impl Driver {
         let seconds = wait.as_secs_f64();
         if let Some(why) = failure {
             tracing::warn!(target: "gms::join_tried_again", name = %self.me.name, why = %gms_text::escape(&why), wait = %format_args!("{seconds:.1}s"));
-        } else if reason == StopReason::Excluded {
+        } else if reason == StopReason::Excluded && !wait.is_zero() {
             tracing::warn!(target: "gms::rejoin", "this member joins again in {seconds:.1} s; removals in quick succession lengthen that wait");
         }
         // A replica's last frames may tell the others of their cluster's end.

@@ -229,6 +229,7 @@ impl MemberStream {
     /// [ask](Self::with_quiet). Once the member is back, it reports the differences, and
     /// [`Current`](MemberChange::Current). If half of a [members-only](crate::Builder::members_only)
     /// cluster falls silent together, those members stay for 12 member timeouts, as quiet ones.
+    /// In any cluster, the members that rejoin together with this one stay while they answer.
     #[must_use]
     pub fn keep_last(self) -> Self {
         Self { keeps_last: true, ..self }

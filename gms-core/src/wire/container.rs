@@ -4,7 +4,7 @@
 //! extensions (numbered byte strings), and seven have a meaning. So the eighth is a container of
 //! *fields*, each with a tag, a length and a value. Readers skip the tags that they don't know.
 //!
-//! Its first field has a bit for each [`Capability`]. Only replicas have the others.
+//! Its first field has a bit for each [`Capability`]. One marks a damped member, and only replicas have the others.
 
 use serde::{Deserialize, Serialize};
 
@@ -21,10 +21,12 @@ const STORED_SEAT: u8 = 3;
 const JOIN_DIGEST: u8 = 4;
 const LAST_LEASE: u8 = 5;
 const TIMING: u8 = 9;
+const DAMPED: u8 = 10;
 const COMMON_BITS: u64 = Capability::Surveys as u64
     | Capability::PhaseIn as u64
     | Capability::ConnectsBack as u64
-    | Capability::QuietLists as u64;
+    | Capability::QuietLists as u64
+    | Capability::Damping as u64;
 
 /// A digest of the addresses to which `--join any:` leads.
 pub(crate) type JoinDigest = [u8; 4];
@@ -92,9 +94,22 @@ pub(crate) fn write_replica(extensions: &mut Vec<(u8, Vec<u8>)>, field: ReplicaF
     write_field(&mut container.1, JOIN_DIGEST, lineage.join_digest);
     write_field(&mut container.1, LAST_LEASE, lineage.last_lease);
     write_field(&mut container.1, TIMING, lineage.timing);
+    write_field(&mut container.1, DAMPED, is_damped(extensions).then_some(()));
     match extensions.iter_mut().find(|(number, _)| *number == CONTAINER) {
         Some(old) => *old = container,
         None => extensions.push(container),
+    }
+}
+
+pub(crate) fn is_damped(extensions: &[(u8, Vec<u8>)]) -> bool {
+    fields(find(extensions, CONTAINER).unwrap_or_default()).any(|(tag, _)| tag == DAMPED)
+}
+
+/// Sets or clears that mark in a record of this build. The field has no value.
+pub(crate) fn write_damping(extensions: &mut [(u8, Vec<u8>)], is_on: bool) {
+    if let Some((_, bytes)) = extensions.iter_mut().find(|(number, _)| *number == CONTAINER) {
+        *bytes = fields(bytes).filter(|(tag, _)| *tag != DAMPED).flat_map(|it| it.1).copied().collect();
+        write_field(bytes, DAMPED, is_on.then_some(()));
     }
 }
 
@@ -111,6 +126,8 @@ pub(crate) enum Capability {
     Reunites = 8,
     /// It sends and reads the lists of quiet members, and needs few heartbeats above 32 members.
     QuietLists = 16,
+    /// As coordinator, it balances no roles towards a damped member.
+    Damping = 32,
 }
 
 /// Returns the container of this build's records.
@@ -127,7 +144,10 @@ pub(crate) fn has(extensions: &[(u8, Vec<u8>)], build: &str, capability: Capabil
     let bits = fields.find(|(tag, _)| *tag == CAPABILITIES).and_then(|(_, field)| value_of::<u64>(field));
     match (bits, capability) {
         (Some(bits), _) => bits & capability as u64 != 0,
-        (None, Capability::ConnectsBack | Capability::Reunites | Capability::QuietLists) => false,
+        (
+            None,
+            Capability::ConnectsBack | Capability::Reunites | Capability::QuietLists | Capability::Damping,
+        ) => false,
         // Release 0.1.5 can do both, but only its name says so.
         (None, Capability::Surveys | Capability::PhaseIn) => {
             build.split(['.', '-', '+']).map_while(|part| part.parse::<u32>().ok()).ge([0, 1, 5])
@@ -155,6 +175,10 @@ mod tests {
         write_replica(&mut extensions, field, lineage);
         assert_eq!((read_replica(&extensions), read_lineage(&extensions)), (Some(field), lineage));
         assert_eq!(extensions[0].1.len(), 62);
+        write_damping(&mut extensions, true);
+        write_replica(&mut extensions, field, lineage);
+        assert_eq!((is_damped(&extensions), extensions[0].1.len()), (true, 64));
+        write_damping(&mut extensions, false);
         let members_only = Lineage { stored_seat: None, timing: Some([255; 4]), ..lineage };
         write_replica(&mut extensions, field, members_only);
         assert_eq!((read_lineage(&extensions), extensions[0].1.len()), (members_only, 57));
@@ -163,7 +187,7 @@ mod tests {
     #[test]
     //= docs/protocol.md#wr-31
     fn bits_override_the_name_of_a_build() {
-        assert_eq!(of_this_build(), (8, vec![1, 1, 23]));
+        assert_eq!(of_this_build(), (8, vec![1, 1, 55]));
         for (container, build, expected) in [
             (&[1, 1, 3][..], "nightly", [true, true]),
             (&[99, 2, 0, 0, 1, 1, 0x42], "0.2.0", [false, true]),

@@ -89,7 +89,7 @@ async fn wait(
 pub(super) async fn followed_view(app: &App) -> Result<(gms_api::View, Option<Arc<View>>), Problem> {
     let local = app.local_state().await?;
     let (mut view, shown) = (local.view, app.control.shown());
-    if !view.members_only || local.status.view.is_none() {
+    if !view.members_only && shown.list.is_none() || local.status.view.is_none() {
         return Ok((view, local.status.view));
     }
     // The status may be a step ahead of the roster, and lack members that are about to be held.

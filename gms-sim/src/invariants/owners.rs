@@ -6,7 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use gms_core::Timestamp;
+use gms_core::internal::is_damped;
+use gms_core::{Member, Timestamp};
 
 use crate::client::job::JOB;
 use crate::coverage::{EVEN_SHARES, OWNERS, Tally};
@@ -33,11 +34,17 @@ pub(crate) fn ownerless(look: Look<'_>, since: Timestamp) -> Vec<String> {
 
 /// Describes a newest view in which two members' numbers of shards differ by more than one.
 pub(crate) fn uneven(look: Look<'_>) -> Option<String> {
+    uneven_among(look, |_| true)
+}
+
+fn uneven_among(look: Look<'_>, counts: fn(&&Member) -> bool) -> Option<String> {
     let view = look.views().max_by_key(|view| view.token())?;
     // A shard's name is its group, a slash and its number.
     let shards =
         || view.roles().iter().filter(|role| role.name.starts_with(SHARDS) && role.name.contains('/'));
-    let shares = || view.records().map(|it| shards().filter(|role| role.member() == Some(it.id)).count());
+    let shares = || {
+        view.records().filter(counts).map(|it| shards().filter(|role| role.member() == Some(it.id)).count())
+    };
     (shares().max()? > shares().min()? + 1).then(|| String::from("shards are spread unevenly"))
 }
 
@@ -63,7 +70,10 @@ impl Lasting {
     }
 
     pub(super) fn shares() -> Self {
-        Self::new(EVEN_SHARES, |look| (look.scenario.shards > 0).then(|| Vec::from_iter(uneven(look))))
+        // A member that has flapped gets its share only after its backoff (ro-18).
+        Self::new(EVEN_SHARES, |look| {
+            (look.scenario.shards > 0).then(|| Vec::from_iter(uneven_among(look, |it| !is_damped(it))))
+        })
     }
 
     /// `lacks` returns `None` if the scenario has nothing to check.

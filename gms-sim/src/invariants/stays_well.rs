@@ -2,12 +2,13 @@
 //!
 //! No member may lose its lease or its contact with the majority, or be removed, and the leader
 //! must not change. The *view*, the agreed list of members and role owners, may change only to
-//! admit a member or to pass on a role. This catches flapping, which a check for eventual recovery
+//! admit a member, to end its backoff or to pass on a role. This catches flapping, which a check for eventual recovery
 //! would miss. T is the member timeout.
 
 use std::time::Duration;
 
 use gms_core::event::ViewChange;
+use gms_core::internal::is_damped;
 use gms_core::trace::StepKind;
 use gms_core::{Event, Timestamp, View};
 
@@ -44,6 +45,12 @@ impl StaysWell {
         // A spare offers its seat in its record, and members confirm each list there.
         let is_step = base.seeds() != view.seeds() || base.records().ne(view.records());
         base.is_restoring_schedules() && !view.is_restoring_schedules() || is_step && self.ends_restore(base)
+    }
+
+    /// Whether a view ends the backoff of a member that has flapped (ro-18).
+    fn ends_damping(&self, view: &View) -> bool {
+        let damped = |view: &View| view.records().filter(|it| is_damped(it)).count();
+        self.views.base_of(view).is_some_and(|base| damped(view) < damped(base))
     }
 
     fn is_settled(&self, look: Look<'_>) -> Result<(), Exemption> {
@@ -86,7 +93,8 @@ impl Observer for StaysWell {
             // Each request of a client may need a new view, so only departures count.
             Event::ViewInstalled(change) if !look.truth.clients.is_empty() => !keeps_all(change),
             Event::ViewInstalled(change) => {
-                !(only_lets_in(change) || keeps_all(change) && self.ends_restore(&change.view))
+                let ends_wait = self.ends_restore(&change.view) || self.ends_damping(&change.view);
+                !(only_lets_in(change) || keeps_all(change) && ends_wait)
             }
             Event::Isolated(_)
             | Event::Excluded { .. }

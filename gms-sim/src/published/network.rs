@@ -32,13 +32,16 @@ pub fn bootstrap(members: usize, seed: u64) -> Published {
 pub fn flip_flop(members: usize, seed: u64) -> Published {
     let (period, span) = (Duration::from_secs(20), Duration::from_secs(300));
     let fault = |host| at(10, Fault::FlipFlop { host, period, span, outward: false });
-    // A member rejoins at once after its first removal. Then it backs off for at least 6 T, 12 T
-    // and 24 T, which leaves time for at most three more removals.
-    let few_views =
-        Check::new("each faulty member is excluded at most four times in five minutes", |outcome| {
+    // A member must serve between its eight outages. Only in a large view does it stay out, for at least
+    // 6 T, 12 T and 24 T after its first return, which leaves time for at most three more removals.
+    let few_views = Check::new(
+        "each faulty member is excluded at most once an outage, or four times above 128 members",
+        |outcome| {
             let (count, faulty) = (outcome.metrics.exclusions as usize, faulty(outcome).len());
-            if count <= 4 * faulty { Ok(()) } else { Err(format!("{count} exclusions of {faulty}")) }
-        });
+            let most = if outcome.world.scenario().members > 128 { 4 } else { 8 };
+            if count <= most * faulty { Ok(()) } else { Err(format!("{count} exclusions of {faulty}")) }
+        },
+    );
     Published {
         name: format!("r3-flip-flop-{members}"),
         question: "Do views flap with members whose inward links come and go?",

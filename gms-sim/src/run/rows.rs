@@ -374,7 +374,7 @@ impl Trial<'_, '_> {
             let before = self.run.world.process_on(host);
             self.inflict(Fault::Expel { host, by });
             self.within(
-                Timeouts(if is_seed { 2.0 } else { 60.0 }),
+                Timeouts(if is_seed || self.bystanders().len() < 128 { 2.0 } else { 60.0 }),
                 DEADLINES,
                 "the victim still waits to rejoin",
                 |world| {

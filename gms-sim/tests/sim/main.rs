@@ -26,6 +26,7 @@ mod memos;
 mod mixed;
 mod network;
 mod operator;
+mod outages;
 mod planted;
 mod published;
 mod quiet;

@@ -1,7 +1,7 @@
 //! Tests networks that lose, duplicate, delay and reorder packets, and links that flap.
 //!
 //! A poor network must not change the *view* (member list), and a member with a flapping link must
-//! back off before it rejoins. `scenario` takes the number of members and the length of the run in
+//! rejoin after each outage. `scenario` takes the number of members and the length of the run in
 //! seconds. The member timeout T is 5 s, or one second with `quick`.
 
 use gms_sim::Start;
@@ -26,15 +26,13 @@ fn duplicates_and_overtaking_datagrams_change_nothing() {
 }
 
 #[test]
-fn a_member_whose_links_come_and_go_comes_back_ever_later() {
-    let fault = Fault::FlipFlop { host: 3, period: seconds(20), span: seconds(1_200), outward: false };
-    let mut outcome = run(scenario(6, 1_210, vec![at(10, fault)]));
-    // The longest backoff before a rejoin is 60 T.
-    outcome.world.run_for(T * 61);
+fn a_flapping_member_costs_two_views_an_outage() {
+    let outages = sample_or_all(4, 30);
+    let fault = Fault::FlipFlop { host: 3, period: seconds(20), span: seconds(outages * 40), outward: false };
+    let mut outcome = run(scenario(6, outages * 40 + 10, vec![at(10, fault)]));
+    outcome.world.run_for(T);
     let report = Report::new(&outcome);
-    // Without backoff, the member would be removed in each of the thirty outages.
-    assert!((3..=8).contains(&report.exclusions), "{report}");
-    assert!(report.removals_of_running <= 8, "{report}");
+    assert_eq!([report.exclusions as u64, report.views as u64], [outages, outages * 2], "{report}");
     assert!(outcome.world.is_in_one_view(6), "{report}");
 }
 

@@ -33,12 +33,14 @@ pub(crate) struct RecordRequests {
     kinds: Vec<Kind>,
     requests: Requests,
     key: Option<TurnKey>,
+    is_damped: bool,
 }
 
 impl RecordRequests {
     /// Writes the requests into `record`.
     pub(crate) fn write(self, record: &mut Member) {
         record.set_extension(self.key.as_ref());
+        record.set_damped(self.is_damped);
         record.set_requests(self.list, &self.kinds, &self.requests);
     }
 }
@@ -84,16 +86,23 @@ impl Turns {
         }
         // The key for clients' release secrets travels with the request, so it costs no extra view.
         let key = if kinds.iter().any(|kind| kind.is_client) { self.key_in(facts.view) } else { None };
+        // Without requests, the mark would only cost two views.
+        let is_damped = self.is_damped(now) && !list.is_empty();
         let is_sent = list.len() == sent.roles.len()
+            && sent.is_damped() == is_damped
             && list.iter().zip(&sent.roles).all(|(wish, sent)| wish.is_covered_by(sent))
             && sent.extension::<TurnKey>() == key
             && sent.has_requests(&kinds, &requests);
-        (!is_sent).then_some(RecordRequests { list, kinds, requests, key })
+        (!is_sent).then_some(RecordRequests { list, kinds, requests, key, is_damped })
     }
 
     /// Returns the requests to send with a join, so that the admitting view seldom needs a
     /// correction.
     pub(crate) fn join_requests(&self) -> Vec<RoleWish> {
+        // They must reach the view together with the mark of the damping.
+        if self.damping_ends.is_some() {
+            return Vec::new();
+        }
         let wishes = self.wishes(|wanted| wanted.is_wanted && wanted.turn.is_none(), |_, _| false);
         // The cluster may run an old build, so requests with options follow after the join.
         let is_bare = |requested_as: &RequestOptions| {
