@@ -7,41 +7,61 @@
 //! the jobs that others are finishing. So each member first waits for the view that shows its own
 //! drain. Views are ordered, so a seed sees there whether the seeds that don't drain are still a
 //! majority. If they are not, it stays until all draining owners have finished.
+//!
+//! An owner may get its signal a little later, so such a seed gives it time to drain. A busy cluster
+//! may be slow to decide that drain. So the seed believes that the owner stays only if a view that it
+//! requested after that time says so.
 
 use crate::member::{Member, MemberId};
 use crate::time::Timestamp;
 use crate::view::View;
 
+use super::Engine;
+
 /// The wait between a member's drain and its leave.
 #[derive(Clone, Copy, Debug)]
 pub struct Shutdown {
     me: MemberId,
-    /// Signals reach the members at slightly different times. Until then, an owner that does not
-    /// drain may still start to. It counts from the view with our own drain, since on busy hosts
-    /// the others' drains take as long to be decided.
-    gathers_until: Option<Timestamp>,
+    gathering: Option<Gathering>,
+}
+
+/// The wait for owners that have not asked to drain yet.
+#[derive(Clone, Copy, Debug)]
+struct Gathering {
+    /// The member that collects their requests.
+    coordinator: MemberId,
+    until: Timestamp,
+    /// Our record's version when we requested the closing view, which will have a newer one.
+    closed_at: Option<u32>,
 }
 
 impl Shutdown {
     /// Starts the wait of a member that has just asked to drain.
     pub const fn new(me: MemberId) -> Self {
-        Self { me, gathers_until: None }
+        Self { me, gathering: None }
     }
 
-    /// Whether the member may leave. Ask again with each view, and at [`Self::poll_timeout`].
-    pub fn may_leave(&mut self, now: Timestamp, view: Option<&View>) -> bool {
-        let Some(view) = view else { return true };
+    /// Whether the member may leave. Ask again with each view, and at short intervals.
+    //= docs/protocol.md#vw-14
+    pub fn may_leave(&mut self, now: Timestamp, engine: &mut Engine) -> bool {
+        let node = &mut engine.node;
+        let Some(view) = node.view().cloned() else { return true };
         // A view from before our own drain can't tell whether the cluster needs our vote.
-        if !drains(view, &self.me) {
+        if !drains(&view, &self.me) {
             return false;
         }
-        let until = *self.gathers_until.get_or_insert_with(|| now + view.timing().member_timeout / 4);
-        !dependants(view, self.me).any(|owner| owner.drains || now < until)
-    }
-
-    /// Returns when the answer may change without a new view.
-    pub fn poll_timeout(&self, now: Timestamp) -> Option<Timestamp> {
-        self.gathers_until.filter(|until| now < *until)
+        // Requests to a former coordinator are lost, and their senders need time to repeat them.
+        let (coordinator, until) = (view.coordinator().id, now + view.timing().member_timeout / 4);
+        self.gathering.take_if(|it| it.coordinator != coordinator);
+        let gathering = self.gathering.get_or_insert(Gathering { coordinator, until, closed_at: None });
+        if dependants(&view, self.me).next().is_none() {
+            return true;
+        }
+        if now < gathering.until || dependants(&view, self.me).any(|owner| owner.drains) {
+            return false;
+        }
+        let closed_at = *gathering.closed_at.get_or_insert_with(|| node.request_fresh_view());
+        node.me().is_newer_than(closed_at)
     }
 }
 

@@ -18,6 +18,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use crate::clients::{
     ClaimError, ClaimId, ClaimRequest, ClaimState, Renewal, Renewed, SessionId, StoppedTurn,
 };
+use crate::engine::shutdown::Shutdown;
 use crate::engine::{ClaimCall, ClaimRelease, CommandError, ForgetError, MoveError, OrderError, SeedsError};
 use crate::event::{Status, Warning};
 use crate::evidence::Verdict;
@@ -79,6 +80,8 @@ pub(super) enum Request {
     Bootstrap(OrderRequest, Reply<Result<BootstrapProgress, BootstrapError>>),
     /// Announces a shutdown, so that a replica hands over its vote.
     Retire,
+    /// Advances a shutdown, and hands it back unless the member may leave.
+    StepShutdown(Shutdown, Reply<Option<Shutdown>>),
     MoveRole {
         role: String,
         to: MemberId,

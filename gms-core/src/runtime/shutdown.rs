@@ -4,13 +4,15 @@
 
 use std::time::Duration;
 
-use crate::clock;
 use crate::engine::shutdown::Shutdown;
 use crate::event::StopReason;
 use crate::runtime::alarm;
 use crate::runtime::handle::Gms;
 use crate::runtime::lease::Lease;
 use crate::runtime::request::Request;
+
+/// How often a shutdown looks for progress that no view shows.
+const RECHECK: Duration = Duration::from_millis(50);
 
 impl Gms {
     /// Asks this member's jobs to stop, waits for them for at most `grace`, and then
@@ -20,9 +22,8 @@ impl Gms {
     /// all turns are released, or the lease ends.
     ///
     /// Any number of members may call this together. A seed whose vote the cluster needs also waits
-    /// for the jobs of others that shut down. A view must show their drains within a quarter of the
-    /// member timeout, so an overloaded cluster may cut such a job short. A replica hands over its
-    /// vote meanwhile.
+    /// for the jobs of others that shut down. It gives them a quarter of the member timeout to
+    /// tell the coordinator. A replica hands over its vote meanwhile.
     ///
     /// # Cancel safety
     ///
@@ -47,14 +48,13 @@ impl Gms {
         let Ok(()) = self.drain().await else { return };
         let (mut shutdown, mut views) = (Shutdown::new(self.me().id), self.watch_view());
         loop {
-            let now = clock::now();
-            if shutdown.may_leave(now, views.borrow_and_update().as_deref()) {
-                return;
-            }
+            let step = self.parts().1.request(|reply| Request::StepShutdown(shutdown, reply));
+            let Ok(Some(unfinished)) = step.await else { return };
+            shutdown = unfinished;
             tokio::select! {
                 // An error says that the member has stopped.
                 changed = views.changed() => if changed.is_err() { return },
-                () = alarm::sleep(shutdown.poll_timeout(now).map_or(Duration::MAX, |at| at.since(now))) => {}
+                () = alarm::sleep(RECHECK) => {}
             }
         }
     }

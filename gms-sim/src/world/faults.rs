@@ -153,9 +153,11 @@ impl World {
 
     /// Lets a member that shuts down leave if it may, and otherwise looks again soon.
     pub(super) fn leave_when_done(&mut self, index: usize, mut shutdown: Shutdown) {
+        let process = &mut self.processes[index];
+        let waits = process.may_act(self.now)
+            && !shutdown.may_leave(process.clock.local(self.now), &mut process.engine);
         let process = &self.processes[index];
-        let view = process.node().view().map(|view| &**view);
-        if process.may_act(self.now) && !shutdown.may_leave(process.clock.local(self.now), view) {
+        if waits {
             let soon = self.now + self.scenario.member_timeout / 100;
             self.queue.push(soon, Item::Leaves { process: index, shutdown });
         } else if process.is_up() {

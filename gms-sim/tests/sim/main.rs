@@ -13,6 +13,7 @@ mod cuts;
 mod deltas;
 mod files;
 mod founding;
+mod goodbyes;
 mod handshakes;
 mod hosts;
 mod jobs;

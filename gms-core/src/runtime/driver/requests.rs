@@ -78,6 +78,10 @@ impl Driver {
             Request::Recover { lost, reply } => reply.send(self.engine.recover(now, lost)),
             Request::Bootstrap(request, reply) => reply.send(self.engine.order_bootstrap(now, &request)),
             Request::Retire => self.engine.retire(),
+            Request::StepShutdown(mut shutdown, reply) => {
+                let may_leave = shutdown.may_leave(now, &mut self.engine);
+                reply.send((!may_leave).then_some(shutdown));
+            }
             Request::MoveRole { role, to, reply } => reply.send(self.engine.move_role(now, role, to)),
             Request::Update(update) => self.update(now, update),
             Request::ForgetStandbys { role, reply } => reply.send(self.engine.forget_standbys(role)),

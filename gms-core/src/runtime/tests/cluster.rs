@@ -75,7 +75,7 @@ pub(super) async fn three(network: &MemoryNetwork) -> [Running; 3] {
     three_with(network, T).await
 }
 
-pub(super) async fn three_with(network: &MemoryNetwork, member_timeout: Duration) -> [Running; 3] {
+async fn three_with(network: &MemoryNetwork, member_timeout: Duration) -> [Running; 3] {
     let seed = |n| {
         let builder = Gms::builder("test").name(format!("m{n}")).member_timeout(member_timeout);
         start(network, n, builder.join_addrs([0, 1, 2].map(addr)))

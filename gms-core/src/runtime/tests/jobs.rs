@@ -107,10 +107,7 @@ async fn serve_restarts_a_short_job_slowly() {
 
 #[gms_lab::test]
 async fn a_joint_shutdown_lets_the_job_finish() {
-    // The others wait a quarter of this for the owner's drain. That can take two view changes, which
-    // all three members compute on this one thread.
-    let member_timeout = Duration::from_secs(3);
-    let mut members = cluster::three_with(&MemoryNetwork::new(), member_timeout).await;
+    let mut members = three(&MemoryNetwork::new()).await;
     // A member without a lease would leave at once.
     for member in &mut members {
         member.until_lease().await;
@@ -125,7 +122,7 @@ async fn a_joint_shutdown_lets_the_job_finish() {
     soon(views.wait_for(|view| !view.as_deref().is_some_and(stays))).await.unwrap();
     let last = shut_down(owner);
     // The job outlasts any lease that the others have granted so far.
-    assert!(timeout(member_timeout * 3 / 2, job.result.closed()).await.is_err());
+    assert!(timeout(Duration::from_millis(1500), job.result.closed()).await.is_err());
     assert!(job.turn().should_stop());
     job.result.send(Ok(())).unwrap();
     for member in others.into_iter().chain([last]) {
