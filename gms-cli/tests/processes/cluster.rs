@@ -214,3 +214,14 @@ fn only_a_second_removal_lengthens_the_wait() {
     assert!(first <= 1.0 && second == 2.0, "it waited {first} s, and then {second} s");
     says(&mut gms(&["status", "--at", &b.http]), 2, "It joins again in ");
 }
+
+#[test]
+fn a_member_stops_cleanly_after_its_voters() {
+    for transport in ["udp", "quic"] {
+        let cluster = Cluster::new(3);
+        let flags = format!("--transport {transport} --join {}", cluster.list(&[0]));
+        let mut members = [0, 1, 2].map(|n| cluster.run(n, &flags));
+        wait_one_view(members.iter());
+        assert_eq!(members.each_mut().map(|member| member.end_by(Signal::TERM)), [Some(0); 3], "{transport}");
+    }
+}

@@ -46,6 +46,10 @@ impl Shutdown {
     pub fn may_leave(&mut self, now: Timestamp, engine: &mut Engine) -> bool {
         let node = &mut engine.node;
         let Some(view) = node.view().cloned() else { return true };
+        if node.is_last_view() {
+            // Our own jobs may use the rest of the lease, and no vote can extend the others'.
+            return view.roles_of(self.me).all(|role| node.turn(&role.name).is_none());
+        }
         // A view from before our own drain can't tell whether the cluster needs our vote.
         if !drains(&view, &self.me) {
             return false;

@@ -6,7 +6,9 @@
 //! proposer that is itself leaving waits just as long.
 //!
 //! If the other voters are not a majority, no view can remove the leaver, so it stops at once. It
-//! waits briefly only if a newly added seed is about to take its seat (its vote).
+//! waits briefly only if a newly added seed is about to take its seat (its vote). Its last
+//! heartbeat says goodbye to all members. They know from it that no view will follow, and so stop at
+//! once too when they leave. Mere silence may be a cut, so a leave that meets it times out.
 //!
 //! A view is called "held" once a majority of its voters has installed it. To "release" a leaver is
 //! to send it that view.
@@ -20,11 +22,11 @@ use crate::event::StopReason;
 use crate::facts::Facts;
 use crate::io::outbox::Outbox;
 use crate::member::{Member, MemberId};
-use crate::message::{Decided, FrameBody, Installation};
+use crate::message::{Answers, DatagramBody, Decided, FrameBody, Installation};
 use crate::time::Timestamp;
 use crate::view::{View, ViewId};
 
-use super::replicas::voters::{awaits_handover, is_left_behind};
+use super::replicas::voters::{are_automatic, awaits_handover, is_left_behind};
 
 /// Docker kills a container 10 s after it asks it to stop.
 const HANDOVER_MAX: Duration = Duration::from_secs(8);
@@ -51,8 +53,11 @@ pub(crate) struct Leaving {
     seat_due: Timestamp,
     /// Whether this member delays its stop until that seed has become a voter.
     awaits_seat: bool,
-    /// Set if all replicas leave: until when a view may still let this member go.
+    /// Set if the majority leaves: until when a view may still let this member go.
     last_view_due: Option<Timestamp>,
+    /// The voters that have said that they leave. The flags of their last message can't serve: a
+    /// frame may arrive after a heartbeat that was sent later.
+    goodbyes: BTreeSet<MemberId>,
 }
 
 impl Leaving {
@@ -112,22 +117,62 @@ impl Leaving {
         }
     }
 
-    /// Returns whether this leaver must stop without a view, as the others are not a majority.
+    /// Records that `voter` is leaving.
+    pub(crate) fn handle_goodbye(&mut self, facts: &Facts, voter: MemberId) {
+        if self.goodbyes.insert(voter) {
+            self.goodbyes.retain(|id| facts.view.contains(id));
+        }
+    }
+
+    /// Whether a voter that the majority needs has said goodbye, so that no view will follow ours.
+    //= docs/protocol.md#vw-14
+    pub(crate) fn is_last_view(&self, facts: &Facts) -> bool {
+        let has_stopped = |voter: &MemberId| {
+            // In a view that we lack, the others may be able to do without it.
+            let is_ahead = facts.contacts.get(voter).is_some_and(|it| it.newest_view() > facts.view.id());
+            !is_ahead && !facts.view.is_majority(|id| id != voter)
+        };
+        // It would stay for a new seed, or for a replica that takes its seat.
+        self.goodbyes.iter().any(has_stopped)
+            && facts.now >= self.seat_due
+            && (!are_automatic(&facts.view) || is_left_behind(facts))
+    }
+
+    /// Returns whether this leaver must stop without a view, as no majority is left to decide one.
     /// Also updates the two shorter timeouts. Their expiry is expected, and so counts as a proper leave.
     //= docs/protocol.md#st-2
     pub(crate) fn stop_if_needed(&mut self, facts: &Facts, out: &mut Outbox) -> bool {
-        let is_needed =
-            facts.leaving && !facts.view.is_majority(|id| !facts.is_me(id)) && !awaits_handover(facts);
+        if !facts.leaving {
+            return false;
+        }
+        let is_needed = !facts.view.is_majority(|id| !facts.is_me(id)) && !awaits_handover(facts);
         self.awaits_seat = is_needed && facts.now < self.seat_due;
-        // If all replicas shut down, the view without this one may never come, so its timeout is shortened.
+        // If the majority leaves, the view without this member may never come, so its timeout is shortened.
         // It is not zero, because members that are still finishing a job would report a crash.
         let due = self.last_view_due.unwrap_or_else(|| facts.now + facts.timing().check_timeout);
-        self.last_view_due = (facts.leaving && is_left_behind(facts)).then_some(due);
-        let must_stop = is_needed && !self.awaits_seat;
+        self.last_view_due = self.is_majority_leaving(facts).then_some(due);
+        let must_stop = is_needed && !self.awaits_seat || self.is_last_view(facts);
         if must_stop {
-            self.release_others(out);
+            self.say_goodbye(facts, out);
         }
         must_stop
+    }
+
+    fn is_majority_leaving(&self, facts: &Facts) -> bool {
+        if are_automatic(&facts.view) {
+            return is_left_behind(facts);
+        }
+        !facts.view.is_majority(|id| !facts.is_me(id) && !self.goodbyes.contains(id))
+    }
+
+    /// Sends the last messages of a member that stops at once, before its next round of heartbeats.
+    fn say_goodbye(&mut self, facts: &Facts, out: &mut Outbox) {
+        self.release_others(out);
+        if facts.view.is_voter(&facts.me.id) {
+            for member in facts.others() {
+                out.datagram(member.id, DatagramBody::Heartbeat { answers: Answers::Nothing });
+            }
+        }
     }
 
     /// Why this member stops now, if its time is up.

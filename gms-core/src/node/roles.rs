@@ -156,6 +156,11 @@ impl Node {
         version
     }
 
+    /// Whether the majority has said goodbye, so that no view will show a drain or a release.
+    pub(crate) fn is_last_view(&self) -> bool {
+        matches!(&self.phase, Phase::InView(member) if member.is_last_view())
+    }
+
     /// Whether the process has never been in a cluster, and has not tried for long.
     pub(crate) fn is_starting(&self) -> bool {
         self.followed.starts_until.is_none_or(|until| self.now < until)

@@ -140,7 +140,11 @@ impl InView {
         self.stop_if_needed(out);
     }
 
-    /// Stops a leaving member that no view can remove, because the majority needs its vote.
+    pub(in crate::node) fn is_last_view(&self) -> bool {
+        self.leaving.is_last_view(&self.facts)
+    }
+
+    /// Stops a leaving member that no view can remove, because the majority ends with it or before it.
     pub(super) fn stop_if_needed(&mut self, out: &mut Outbox) {
         if self.leaving.stop_if_needed(&self.facts, out) {
             self.end = Some(End::Stop(StopReason::Left));

@@ -175,6 +175,10 @@ impl InView {
         self.health.handle_contact(&self.facts, *contact, out);
         self.early_warning.handle_contact(&self.facts, contact, out);
         self.agreement.removal_votes.handle_contact(&self.facts, contact, out);
+        if header.flags.leaving && self.facts.view.is_voter(&contact.from) {
+            self.leaving.handle_goodbye(&self.facts, contact.from);
+            self.stop_if_needed(out);
+        }
         if !contact.fresh {
             return;
         }

@@ -143,6 +143,19 @@ async fn a_shutdown_waits_for_nothing_that_stays() {
 }
 
 #[gms_lab::test]
+async fn a_job_may_finish_after_the_last_view() {
+    let [owner, m1, m2] = three(&MemoryNetwork::new()).await.map(|member| member.gms);
+    let mut jobs = Jobs::of_role(&owner, Duration::MAX);
+    let mut job = jobs.next().await;
+    for voter in [m1, m2] {
+        soon(voter.leave()).await;
+    }
+    let last = shut_down(owner);
+    assert!(timeout(A_WHILE, job.result.closed()).await.is_err());
+    soon(last).await.unwrap();
+}
+
+#[gms_lab::test]
 async fn a_shutdown_ends_with_its_grace() {
     let gms = alone().await;
     let mut jobs = Jobs::of_role(&gms, Duration::MAX);
