@@ -37,10 +37,10 @@ use crate::engine::rejoin::{RejoinBackoff, Removal};
 use crate::event::{Event, State, StopReason};
 use crate::io::{Command, CommandResult};
 use crate::member::{Endpoint, Member, MemberId, RecordFault};
-use crate::membership::leaving;
 use crate::membership::past::Past;
 use crate::membership::replicas::lookups::Lookups;
 use crate::membership::replicas::{ReplicaSetup, changeover, members_only_name};
+use crate::membership::{leaving, stored_seeds};
 use crate::message::{Note, NoteBody};
 use crate::model::secret::TurnKey;
 use crate::model::token::Token;
@@ -344,6 +344,7 @@ impl Engine {
         }
         let kept = (past, self.node.last_snapshot.clone(), self.node.replica.take());
         let mut first = Self::with_past(now, self.setup.clone(), kept, id, seed)?;
+        first.node.resume_guest(&self.node);
         first.node.is_followed = self.node.is_followed;
         first.node.roster = std::mem::take(&mut self.node.roster);
         self.outputs.extend(self.late_events.drain(..).map(Output::Event));
@@ -474,8 +475,13 @@ impl Engine {
         store.is_empty &= (self.node.lease().is_none() || view.len() == 1) && !view.seeds().is_recovered();
         if !store.is_empty && store.wanted.as_ref() != Some(view.seeds()) {
             store.wanted = Some(view.seeds().clone());
-            let aliases = crate::membership::stored_seeds::aliases(view);
+            let aliases = stored_seeds::aliases(view);
             store.unused.retain(|name| view.seeds().seat(name).is_none() && !aliases.contains(name));
+            // A non-voter may join through any member. Its own name in `--join` asks for a vote.
+            let me = self.node.me();
+            let is_peer =
+                |name: &SeedName| view.records().any(|m| m.id != me.id && stored_seeds::names(name, m));
+            store.unused.retain(|name| me.seat.is_some() || !is_peer(name));
             self.outputs.push_back(Output::StoreSeeds(view.seeds().clone()));
         }
         // The write may have ended before this incarnation had its view.

@@ -32,7 +32,7 @@ use crate::membership::joining::{JoinOutcome, Joining};
 use crate::membership::past::Past;
 use crate::membership::seed_change;
 use crate::membership::seed_plan::Target;
-use crate::membership::seed_table::Channel;
+use crate::membership::seed_table::{Channel, Guest, SeedTable};
 use crate::message::{CheckAnswer, DatagramBody, Frame, FrameBody, Installation};
 use crate::roles::Turns;
 use crate::roster::Roster;
@@ -72,6 +72,8 @@ pub struct Node {
     pub(crate) roster: Roster,
     /// After an exclusion: the last view, and whether this member had lost its majority before.
     pub(crate) removed_from: Option<(Arc<View>, bool)>,
+    /// Set once the node of a guest has stopped.
+    last_guest: Option<Guest>,
     me: Member,
     now: Timestamp,
     rng: fastrand::Rng,
@@ -146,6 +148,7 @@ impl Node {
             replica: None,
             roster: Roster::default(),
             removed_from: None,
+            last_guest: None,
             me,
             now,
             rng,
@@ -165,6 +168,21 @@ impl Node {
     pub(crate) fn refuse_seats(&mut self) {
         if let Phase::Joining(joining) = &mut self.phase {
             joining.joiner.seeds.never_votes = true;
+        }
+    }
+
+    /// Goes on as a guest if the `previous` node was one. Call it before the first input.
+    pub(crate) fn resume_guest(&mut self, previous: &Self) {
+        if let (Phase::Joining(joining), Some(guest)) = (&mut self.phase, &previous.last_guest) {
+            joining.joiner.seeds.resume_guest(self.now, guest.clone(), previous.seeds());
+        }
+    }
+
+    fn seed_table(&self) -> Option<&SeedTable> {
+        match &self.phase {
+            Phase::Joining(joining) => Some(&joining.joiner.seeds),
+            Phase::InView(member) => Some(&member.seeds),
+            Phase::Stopped(..) => None,
         }
     }
 
@@ -470,6 +488,7 @@ impl Node {
     /// Enters the stopped phase, and saves the state for the next incarnation.
     fn end(&mut self, state: State) {
         self.me = self.me().clone();
+        self.last_guest = self.seed_table().and_then(|table| table.guest.clone());
         if let Phase::InView(member) = &self.phase {
             self.last_snapshot = member.build_snapshot(true);
             self.replica.iter_mut().for_each(|replica| replica.remember(member));
@@ -652,15 +671,10 @@ impl Node {
     /// diverged.
     #[cfg(feature = "runtime")]
     pub(crate) fn polled_names(&self) -> Vec<SeedName> {
-        let table = match &self.phase {
-            Phase::Joining(joining) => Some(&joining.joiner.seeds),
-            Phase::InView(member) => Some(&member.seeds),
-            Phase::Stopped(..) => None,
-        };
         self.seeds()
             .names()
             .iter()
-            .chain(table.into_iter().flat_map(|table| table.outsiders()))
+            .chain(self.seed_table().into_iter().flat_map(|table| table.outsiders()))
             .filter(|name| !name.is_personal())
             .cloned()
             .collect()

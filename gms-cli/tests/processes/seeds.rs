@@ -41,6 +41,25 @@ fn a_joiner_gets_the_right_list() {
 }
 
 #[test]
+fn one_address_adds_a_healthy_host() {
+    let mut members = cluster(3);
+    // The second host joins through the first, which does not vote.
+    for name in ["m4", "m5"] {
+        let contact = members.last().unwrap().addr.clone();
+        let doctor =
+            shown(&["doctor", "--name", name, "--bind", &free_addr(), "--join", &contact, "--http", "off"]);
+        assert!(doctor.contains("3 of 3 seeds are up"), "{doctor}");
+        members.push(Member::start(name, &[&contact]));
+        wait_one_view(members.iter());
+    }
+    until(
+        "status is healthy",
+        || shown(&["status", "--at", &members[0].http]),
+        |it| it.starts_with("healthy"),
+    );
+}
+
+#[test]
 fn two_processes_in_one_seat_are_noticed() {
     let seed = free_addr();
     let first = Member::start_at("m1", &seed, &[&seed], &["--seat", &seed]);

@@ -74,12 +74,12 @@ fn one_host_grows_to_five_without_a_break() {
     assert_one_run(&cluster);
     start(&mut cluster, &[1, 2], &[0]);
     set(&cluster, 0, &[0, 1, 2]);
-    for (host, warning) in [(0, "--join is out of date"), (4, "which this member takes over")] {
+    for (host, finding) in [(0, "--join is out of date"), (4, "3 of 3 seeds are up")] {
         let mut doctor = gms(&["doctor", "--bind", &cluster.addrs[host], "--join", &cluster.list(&[0])]);
         doctor
             .args(["--name", &format!("m{host}"), "--http", "off"])
             .env("GMS_STATE_DIR", state(&cluster, host));
-        assert_has(&stdout(&mut doctor), &[warning]);
+        assert_has(&stdout(&mut doctor), &[finding]);
     }
     // One has the list to come, and one a copy of the first settings.
     start(&mut cluster, &[3], &ALL);

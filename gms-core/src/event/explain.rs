@@ -134,10 +134,10 @@ fn advice_on_mismatch(seed: &SeedName, response: &SeedAnswer) -> String {
         SeedAnswer::OtherSeeds(seeds) if *seeds == SeedList::placeholder().as_join() => {
             return format!("{seed} is a replica: start this member with the same `--join any:HOST`");
         }
-        SeedAnswer::OtherSeeds(_) => {
+        SeedAnswer::OtherSeeds(seeds) => {
             return format!(
                 "{seed} {response}: give both the same --join, and grow a running cluster with `gms seeds set` or `gms seeds add`; if that seed is \
-                 permanently off, restart this member"
+                 permanently off, restart this member; if its list is right, use `--join {seeds}`"
             );
         }
         SeedAnswer::Misfit(Misfit::Cluster) => String::from("correct the cluster name"),
@@ -210,6 +210,7 @@ could not join a cluster in 24s: 1 of 3 seeds are up, and 2 are needed: start mo
     fn other_seeds_need_one_correction() {
         let said = failure(vec![SeedAnswer::OtherSeeds("10.0.0.9:7790".into())]);
         assert!(said.contains(": give both the same --join, and grow a running cluster"), "{said}");
+        assert!(said.contains("`--join 10.0.0.9:7790`"), "{said}");
         assert!(!said.contains("or correct --join"), "{said}");
     }
 }

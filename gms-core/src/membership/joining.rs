@@ -57,6 +57,8 @@ pub(crate) struct Joining {
     pub(crate) may_bootstrap: bool,
     /// What a replica reports in place of its seeds' responses.
     pub(crate) found_replicas: Option<Vec<(SeedName, SeedAnswer)>>,
+    /// The list of `--join`.
+    configured: SeedList,
     rng: Rng,
     started: Timestamp,
     deadline: Option<Timestamp>,
@@ -115,6 +117,7 @@ impl Joining {
             joiner,
             may_bootstrap: true,
             found_replicas: None,
+            configured: config.seeds.clone(),
             rng: Rng::with_seed(seed),
             started: now,
             deadline: config.join_timeout.map(|timeout| now + timeout),
@@ -221,13 +224,19 @@ impl Joining {
         }
     }
 
-    /// Takes over the list of a cluster that has changed its seeds without this process.
+    /// Takes over the list of a cluster that has changed its seeds without this process, or that
+    /// `--join` names only in part.
     fn follow(&mut self, now: Timestamp, info: &ClusterInfo) {
-        let Joiner { me, seeds, cluster_name, timing, .. } = &self.joiner;
-        if stored_seeds::follows(me, seeds.list(), info)
-            && info.cluster_name == *cluster_name
+        let Joiner { me, seeds, cluster_name, timing, .. } = &mut self.joiner;
+        if info.cluster_name != *cluster_name || me.replica().is_some() {
+            return;
+        }
+        let is_guest = !me.stores_seeds() && seeds.become_guest(&self.configured, info);
+        if (me.stores_seeds() || is_guest)
+            && stored_seeds::follows(seeds.list(), info)
             && seeds.best_cluster(now, timing).is_none()
         {
+            seeds.learn(now, &info.seeds);
             self.adopt(now, &info.seeds);
             self.joiner.seeds.restart_polling(now);
         }
@@ -502,7 +511,10 @@ impl Joining {
         // Two one-entry lists may spell the same seed differently. Use the cluster's spelling.
         let own = self.joiner.seeds.list();
         let seeds = if info.seeds.is_near(own) { own.clone() } else { info.seeds.clone() };
-        let best = best.clone();
+        let (best, list) = (best.clone(), info.seeds.clone());
+        if let Some(tag) = self.joiner.seeds.guest_tag(&list) {
+            self.joiner.me.started_with = tag;
+        }
         let first = *self.first_cluster_at.get_or_insert(now);
         let again = match self.rejection {
             // Retry slowly: nothing changes until a process is restarted with other settings.

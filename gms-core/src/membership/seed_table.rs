@@ -12,6 +12,7 @@
 //! A responder is "isolated" if it is in a cluster, but has lost contact with a majority of the voters.
 
 mod configured;
+mod guest;
 mod polling;
 mod seed;
 
@@ -31,6 +32,7 @@ use crate::view::View;
 use polling::Polling;
 use seed::{Heard, Responder, Seed};
 
+pub(crate) use guest::Guest;
 #[cfg(feature = "runtime")]
 pub(crate) use polling::discovery_request;
 pub(crate) use polling::{Channel, asked};
@@ -60,6 +62,9 @@ pub(crate) struct SeedTable {
     claimed: Option<SeedName>,
     /// Whether this process takes no seat, even if a seed's name leads to it.
     pub(crate) never_votes: bool,
+    pub(crate) guest: Option<Guest>,
+    /// Set while a guest with a learned list is in no view.
+    pub(crate) withholds_seat: bool,
     /// A replica's own seat, which has no address.
     personal: Option<SeedName>,
     /// Whether this replica is about to found a cluster with `list`. It then responds for the list's
@@ -72,7 +77,7 @@ pub(crate) struct SeedTable {
     list: SeedList,
     /// In the order of the list.
     seeds: Vec<Seed>,
-    /// The list of `--join`, if this process stores its own.
+    /// The list of `--join`, if this process stores or has learned another.
     configured: Option<SeedList>,
     /// Seeds of `configured` that are not in `list`. They are polled only to find a rival.
     outsiders: Vec<Seed>,
@@ -92,6 +97,8 @@ impl SeedTable {
             cluster_name: cluster_name.to_owned(),
             claimed,
             never_votes: false,
+            guest: None,
+            withholds_seat: false,
             personal: None,
             is_calling: false,
             chosen: Vec::new(),
@@ -173,6 +180,9 @@ impl SeedTable {
     /// Returns this process's seat: the configured one, or else the first whose name leads here.
     //= docs/protocol.md#st-5
     pub(crate) fn own_seat(&self) -> Option<usize> {
+        if self.withholds_seat {
+            return None;
+        }
         if let Some(seat) = self.personal.as_ref().and_then(|personal| self.list.seat(personal)) {
             return Some(seat);
         }

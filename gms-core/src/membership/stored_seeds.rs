@@ -34,6 +34,13 @@ pub(crate) fn aliases(view: &View) -> Vec<SeedName> {
     [seed.name.as_str(), "localhost", "127.0.0.1", "[::1]"].into_iter().filter_map(with_port).collect()
 }
 
+/// Whether `name` has the address of `member`, or its name, which is its host's by default.
+pub(crate) fn names(name: &SeedName, member: &Member) -> bool {
+    let addr = member.endpoint.addr;
+    name.address() == Some(addr)
+        || name.as_str().eq_ignore_ascii_case(&format!("{}:{}", member.name, addr.port()))
+}
+
 /// Whether a process may replace `own` with a peer's `newer` list while neither is in a cluster.
 //= docs/protocol.md#st-16
 pub(crate) fn may_adopt(me: &Member, own: &SeedList, newer: &SeedList) -> bool {
@@ -42,18 +49,15 @@ pub(crate) fn may_adopt(me: &Member, own: &SeedList, newer: &SeedList) -> bool {
     !me.stores_seeds() || own.is_decided() || newer.is_recovered()
 }
 
-/// Whether a joiner with the list `own` adopts the distant list of a working cluster.
+/// Whether a joiner with the list `own` adopts the distant list of a working cluster. It must
+/// have a state directory, or be a guest.
 //= docs/protocol.md#st-16
-pub(crate) fn follows(me: &Member, own: &SeedList, response: &ClusterInfo) -> bool {
+pub(crate) fn follows(own: &SeedList, response: &ClusterInfo) -> bool {
     let list = &response.seeds;
     // A host that is started alone by mistake forms a cluster with a newer, one-entry list. A
     // process whose own list came from a real cluster must not follow it.
     let is_doubtful = own.is_decided() && list.len() == 1;
-    me.stores_seeds()
-        && me.replica().is_none()
-        && response.is_working()
-        && is_distant(own, list)
-        && !is_doubtful
+    response.is_working() && is_distant(own, list) && !is_doubtful
 }
 
 /// Whether this member, the only seed of a cluster that it has just bootstrapped, should abandon
@@ -97,27 +101,22 @@ mod tests {
     #[test]
     //= docs/protocol.md#st-16
     fn only_a_newer_working_cluster_is_followed() {
-        let mut me = member(1);
         let working = |seeds| ClusterInfo { seeds, ..in_cluster(0, CLUSTER, 0, 1) };
-        assert!(!follows(&me, &list(3, 0), &working(list(1, 9))), "it has no directory");
-        me.set_stored_stamp(Token::NONE);
-        assert!(follows(&me, &list(3, 0), &working(list(1, 9))));
-        assert!(follows(&me, &list(3, 5), &working(list(5, 9))));
+        assert!(follows(&list(3, 0), &working(list(1, 9))));
+        assert!(follows(&list(3, 5), &working(list(5, 9))));
         let free = ClusterInfo { seeds: list(5, 9), ..stranger(0) };
         for response in [working(list(1, 9)), working(list(5, 4)), isolated(working(list(5, 9))), free] {
-            assert!(!follows(&me, &list(3, 5), &response), "{response:?}");
+            assert!(!follows(&list(3, 5), &response), "{response:?}");
         }
     }
 
     #[test]
     //= docs/protocol.md#st-16
     fn another_hosts_loopback_list_is_not_followed() {
-        let mut me = member(1);
-        me.set_stored_stamp(Token::NONE);
         for name in ["127.0.0.1", "::1", "localhost"] {
             let seeds = SeedList::new([SeedName::parse(name).unwrap()]).unwrap().decided_by(Token(9));
             let response = ClusterInfo { seeds, ..in_cluster(0, CLUSTER, 0, 1) };
-            assert!(!follows(&me, &list(3, 0), &response), "{name}");
+            assert!(!follows(&list(3, 0), &response), "{name}");
         }
     }
 

@@ -131,7 +131,8 @@ impl InView {
         seed: u64,
     ) -> Self {
         let mut rng = fastrand::Rng::with_seed(seed);
-        let Joiner { me, mut past, clock, seeds, .. } = joiner;
+        let Joiner { me, mut past, clock, mut seeds, .. } = joiner;
+        seeds.withholds_seat = false;
         if me.stores_seeds() {
             past.seeds = Some(seeds.list().clone());
         }
@@ -407,6 +408,7 @@ impl InView {
         }
         self.views.keep_connections(&self.facts, out);
         self.seeds.poll_vacant_seats(&self.facts, out);
+        self.update_guest_record();
         self.check_clocks();
     }
 

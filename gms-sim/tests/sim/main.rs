@@ -14,6 +14,7 @@ mod deltas;
 mod files;
 mod founding;
 mod goodbyes;
+mod guests;
 mod handshakes;
 mod hosts;
 mod jobs;

@@ -9,6 +9,8 @@
 //! A list's "stamp" orders it among the decided lists.
 //! `--join` is the list on a host's command line. A process in no cluster is "free", and may
 //! "found" (bootstrap) one. A `Flaw` is an injected bug that the checker must find.
+//!
+//! A "guest" (st-21) has no directory. It never holds up a change, and may have learned any list.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -17,6 +19,7 @@ use stateright::{Model, Property};
 
 use super::is_full;
 use super::report::{breaks, holds};
+use crate::membership::seed_table::SeedTable;
 use crate::membership::{seed_change, stored_seeds};
 use crate::seeds::SeedChange;
 use crate::seeds::quorum;
@@ -38,6 +41,8 @@ enum Flaw {
     EmptyAdopts,
     /// A host starts with its first `--join`: because that wins, or because the directory is lost.
     StaleJoin,
+    /// A guest takes its seat in a learned list while it is free.
+    GuestsFound,
 }
 
 #[derive(Clone, Hash, PartialEq, Debug)]
@@ -46,6 +51,8 @@ struct World {
     lists: Vec<Hosts>,
     /// For each host, the index of the oldest list that it may start with.
     disks: Vec<usize>,
+    /// The hosts that take no seat while they are free.
+    seatless: Hosts,
 }
 
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -63,6 +70,7 @@ enum Step {
 struct Setting {
     hosts: u8,
     first: Hosts,
+    guests: Hosts,
     /// The most changes and foundings.
     decisions: usize,
     flaw: Flaw,
@@ -71,7 +79,7 @@ struct Setting {
 }
 
 fn setting(hosts: u8, first: Hosts, decisions: usize, flaw: Flaw) -> Setting {
-    Setting { hosts, first, decisions, flaw, allowed: Mutex::default() }
+    Setting { hosts, first, guests: 0, decisions, flaw, allowed: Mutex::default() }
 }
 
 fn each(hosts: Hosts) -> impl Iterator<Item = u8> {
@@ -119,7 +127,9 @@ impl World {
 
     /// The seeds of the list at `index` that may use it while they are free.
     fn founders(&self, index: usize) -> Hosts {
-        self.lists[index] & self.hosts(|disk| disk <= index || self.lists[disk] == self.lists[index])
+        self.lists[index]
+            & !self.seatless
+            & self.hosts(|disk| disk <= index || self.lists[disk] == self.lists[index])
     }
 
     fn can_split(&self) -> bool {
@@ -140,8 +150,23 @@ impl Setting {
             Flaw::ComparesNames => world.lists[disk] == list,
             _ => disk == newest,
         });
+        let stored = stored | self.guests;
         let mut allowed = self.allowed.lock().unwrap();
         *allowed.entry((list, stored, host)).or_insert_with(|| is_allowed(list, stored, host))
+    }
+
+    /// Whether the production rule seats a free guest that has learned a list with its own address.
+    fn guest_has_seat(&self, host: u8) -> bool {
+        let (join, list) = (seeds(0b1), seeds((1 << self.hosts) - 1));
+        let mut table = SeedTable::new(&member(host), "test", &join, None);
+        assert!(
+            table.become_guest(&join, &ClusterInfo { seeds: list.clone(), ..in_cluster(0, CLUSTER, 0, 1) })
+        );
+        match self.flaw {
+            Flaw::GuestsFound => table.adopt(Timestamp::ZERO, &list),
+            _ => table.learn(Timestamp::ZERO, &list),
+        }
+        table.own_seat().is_some()
     }
 
     /// The oldest list that a host can come to use after it has lost its directory.
@@ -165,14 +190,17 @@ impl Model for Setting {
     type Action = Step;
 
     fn init_states(&self) -> Vec<World> {
-        vec![World { lists: vec![self.first], disks: vec![0; self.hosts.into()] }]
+        let seatless =
+            each(self.guests).filter(|host| !self.guest_has_seat(*host)).map(|host| 1 << host).sum();
+        vec![World { seatless, lists: vec![self.first], disks: vec![0; self.hosts.into()] }]
     }
 
     fn actions(&self, world: &World, steps: &mut Vec<Step>) {
         let (newest, _) = world.in_force();
         let has_stored = |host: u8| world.disks[usize::from(host)] == newest;
         steps.extend(
-            (0..self.hosts).map(|host| if has_stored(host) { Step::Lose(host) } else { Step::Store(host) }),
+            each(((1 << self.hosts) - 1) & !self.guests)
+                .map(|host| if has_stored(host) { Step::Lose(host) } else { Step::Store(host) }),
         );
         if newest < self.decisions {
             steps.extend((0..self.hosts).filter(|host| self.may_change(world, *host)).map(Step::Change));
@@ -226,4 +254,15 @@ fn weaker_rules_for_stored_lists_are_found() {
 #[test]
 fn a_lost_directory_needs_the_current_join() {
     breaks("seed lists, stale --join", setting(3, 0b1, 2, Flaw::StaleJoin), ONE_CLUSTER);
+}
+
+#[test]
+//= docs/protocol.md#st-21
+fn guests_never_found_a_second_cluster() {
+    let with_guests = |flaw| Setting { guests: 0b110, ..setting(3, 0b1, 4, flaw) };
+    holds("seed lists, 2 guests", with_guests(Flaw::None));
+    breaks("seed lists, guests found", with_guests(Flaw::GuestsFound), ONE_CLUSTER);
+    if is_full() {
+        holds("seed lists, 2 guests of 5", Setting { guests: 0b1_1000, ..setting(5, 0b111, 4, Flaw::None) });
+    }
 }

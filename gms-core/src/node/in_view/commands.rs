@@ -74,6 +74,14 @@ impl InView {
         }
     }
 
+    /// Keeps a guest's record in step with the seed list.
+    pub(super) fn update_guest_record(&mut self) {
+        if let Some(tag) = self.seeds.guest_tag(self.facts.view.seeds()) {
+            self.own_requests.amend(&self.facts, |me| me.started_with = tag);
+            self.request_seat();
+        }
+    }
+
     /// Returns the state that decides this member's turns (its terms of owning a role).
     pub(in crate::node) fn turn_facts(&self) -> roles::TurnFacts<'_> {
         roles::TurnFacts {

@@ -104,7 +104,7 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
         skipped = take_private_files(&mut readable, &mut None);
     }
     findings.extend(operators::group(&args.outside).err().map(|it| Finding::failure("settings", it)));
-    let mut has_jobs = false;
+    let (mut has_jobs, mut outdated_join) = (false, seeds::outdated_join(&readable));
     let looked = settings::validate(args).and_then(|()| {
         // On one thread, the transport can't send a part of a burst before all of it is queued.
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -129,6 +129,7 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
             None => runtime.block_on(path::look(&settings::with_stored_seeds(args)?)),
             Some((why, next)) => Ok(runtime.block_on(look_from_outside(args, why, next))),
         };
+        outdated_join.take_if(|_| !runtime.block_on(path::may_vote(&readable)));
         // A name server that hangs may not hold the end.
         runtime.shutdown_background();
         looked
@@ -137,7 +138,7 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
         Ok(looked) => findings.extend(looked),
         Err(failure) => findings.push(Finding::failure("settings", failure)),
     }
-    findings.extend(seeds::outdated_join(&readable));
+    findings.extend(outdated_join);
     let hook = settings::hook_mistake(args).filter(|_| settings::validate(args).is_ok());
     let hook = hook.or_else(|| {
         Some(format!("--on-event {}", executable::interpreter_doubt(args.outside.on_event.as_deref()?)?))

@@ -14,10 +14,11 @@ use std::net::SocketAddr;
 use futures_util::future::OptionFuture;
 use gms_core::config::Timing;
 use gms_core::protocol::message::ClusterInfo;
+use gms_core::seeds::{SeedList, SeedName};
 use gms_core::transport::Transport;
 use gms_core::view::View;
 
-use super::ask::{Heard, Question, ask, ask_for_view};
+use super::ask::{Heard, Question, ask, ask_for_view, is_automatic};
 use super::here::Here;
 use super::inbound::{Inbound, let_in, unchecked};
 use super::member::Running;
@@ -31,6 +32,11 @@ const EPHEMERAL_PORT: u16 = 0;
 
 /// Runs both stages, and then checks who may command the cluster. Returns the findings in report order.
 pub(super) async fn look(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
+    look_at_seeds(args, true).await
+}
+
+/// The same. If it `may_learn` the cluster's seeds, it starts again with those.
+async fn look_at_seeds(args: &RunArgs, may_learn: bool) -> Result<Vec<Finding>, Failure> {
     let question = Question::new(&args.cluster_in_messages(), &args.join)
         .map_err(|error| Failure::usage(error.to_string()))?;
     let (mut here, mut seeds) = locate(args).await?;
@@ -48,6 +54,12 @@ pub(super) async fn look(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
     // The last answer is from the member's own port. Of the others, keep only those of the seeds.
     let heard_here = heard.pop().unwrap_or_default();
     heard.truncate(seed_addresses.len());
+    if may_learn
+        && let Some(as_guest) = with_learned_seeds(args, &question, (&seeds, &heard), witness.as_ref()).await
+    {
+        transport.close().await;
+        return Box::pin(look_at_seeds(&as_guest, false)).await;
+    }
     let running = OptionFuture::from(heard_here.info.clone().map(|info| Running::new(here, info))).await;
     let view = witness.as_ref().map(|(at, info)| ask_for_view(&*transport, &question, *at, info));
     let view = OptionFuture::from(view).await.flatten();
@@ -90,13 +102,55 @@ pub(super) async fn look(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
     }
     transport.close().await;
 
+    findings.extend(check_rights(args, view.as_ref()).await);
+    Ok(findings)
+}
+
+async fn check_rights(args: &RunArgs, view: Option<&View>) -> Vec<Finding> {
     // The probes may get no view, as when the doctor lacks the cluster's key. Then ask over HTTP.
-    let members = match &view {
+    let members = match view {
         Some(view) => rights::of_view(view),
         None => rights::ask_member(args).await.map(rights::of_answer).unwrap_or_default(),
     };
-    findings.extend(rights::judge(args, members));
-    Ok(findings)
+    Vec::from_iter(rights::judge(args, members))
+}
+
+/// Returns the settings with the cluster's seeds, if the member is a non-voter that would learn them from
+/// those in `--join` (st-21). It must reach all voters, so those are the hosts to check.
+async fn with_learned_seeds(
+    args: &RunArgs,
+    question: &Question,
+    (seeds, heard): (&[Seed], &[Heard]),
+    witness: Option<&(SocketAddr, ClusterInfo)>,
+) -> Option<RunArgs> {
+    let list = &witness?.1.seeds;
+    let join: Vec<String> = list.names().iter().map(ToString::to_string).collect();
+    let answers = || seeds.iter().filter(|seed| seed.address().is_some()).zip(heard);
+    let belongs = |seed: &Seed| {
+        let has_list = |heard: &Heard| heard.info.as_ref().is_some_and(|info| info.seeds == *list);
+        let is_listed = SeedName::parse(&seed.name).is_ok_and(|name| list.seat(&name).is_some());
+        is_listed || answers().any(|(asked, heard)| asked == seed && has_list(heard))
+    };
+    let has_loopback = |list: &SeedList| list.names().iter().any(SeedName::is_loopback);
+    let has_fixed_seeds = !(seeds.is_empty() || question.is_from_replica() || is_automatic(list));
+    let learns = has_fixed_seeds
+        && !list.has_names_of(&question.seeds)
+        && (has_loopback(&question.seeds) || !has_loopback(list))
+        && matches!(settings::stored_seeds(args), Ok(None))
+        && seeds.iter().all(belongs);
+    let learned = RunArgs { join, ..args.clone() };
+    (learns && !lists_itself(&learned).await).then_some(learned)
+}
+
+/// Whether `--join` or the stored list may name this member. Otherwise it can found no cluster.
+pub(super) async fn may_vote(args: &RunArgs) -> bool {
+    let Ok(stored) = settings::with_stored_seeds(args) else { return true };
+    lists_itself(args).await || lists_itself(&stored).await
+}
+
+async fn lists_itself(args: &RunArgs) -> bool {
+    let Ok((_, seeds)) = locate(args).await else { return true };
+    seeds.is_empty() || seeds.iter().any(|seed| seed.is_here)
 }
 
 /// Returns the address of each seed that this member claims with `--seat`, but does not listen at.
