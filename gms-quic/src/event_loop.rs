@@ -7,7 +7,9 @@
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
+use std::time::Duration;
 
+use bytes::Bytes;
 use gms_core::transport::TransportError;
 use gms_net::answers::Answers;
 use gms_net::watch::Sharing;
@@ -19,7 +21,7 @@ use crate::accept;
 use crate::dates;
 use crate::end::CloseCode;
 use crate::expiry::Reminders;
-use crate::limits::{CLOSE_MAX, Limits};
+use crate::limits::{CLOSE_MAX, DATAGRAM_BUFFER, Limits};
 use crate::shared::Shared;
 use crate::socket::SharedSocket;
 use crate::tcp;
@@ -88,6 +90,7 @@ pub(crate) fn start(startup: Startup) -> io::Result<Arc<Shared>> {
 fn run(runtime: &Runtime, shared: &Shared) {
     runtime.block_on(async {
         shared.shutdown.close_requested().await;
+        let _ = timeout(CLOSE_MAX, flush(shared)).await;
         let endpoint = shared.shut_down(TransportError::Closed);
         shared.shutdown.say_goodbye();
         if let Some(endpoint) = endpoint {
@@ -96,6 +99,18 @@ fn run(runtime: &Runtime, shared: &Shared) {
             let _ = timeout(CLOSE_MAX, endpoint.wait_idle()).await;
         }
     });
+}
+
+/// Lets the connections send what is queued, which closing them would discard.
+async fn flush(shared: &Shared) {
+    // Quinn reserves the room for one entry, even in an empty queue.
+    let empty = DATAGRAM_BUFFER - size_of::<Bytes>();
+    loop {
+        sleep(Duration::from_millis(1)).await;
+        if shared.peers().links().all(|link| link.connection.datagram_send_buffer_space() >= empty) {
+            return;
+        }
+    }
 }
 
 /// Warns of certificates that expire soon or have expired. After each reload, it also rechecks the

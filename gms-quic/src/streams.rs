@@ -82,7 +82,13 @@ pub(crate) async fn read(shared: &Arc<Shared>, link: &Arc<Link>) -> ConnectionEr
                 Ok(stream) => {
                     tokio::spawn(read_stream(Arc::clone(shared), Arc::clone(link), stream));
                 }
-                Err(error) => return error,
+                Err(error) => {
+                    // The peer's last datagrams may have come together with its close.
+                    while let Ok(datagram) = link.connection.read_datagram().await {
+                        deliver_datagrams(shared, link, vec![datagram]);
+                    }
+                    return error;
+                }
             },
             // Another link to the same peer has replaced this one.
             () = link.retired.notified(), if !is_retired => {
