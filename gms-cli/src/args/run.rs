@@ -63,8 +63,9 @@ pub(crate) struct RunArgs {
     pub(crate) config: Option<PathBuf>,
     /// Seeds: the voters' fixed addresses; if omitted, this member is the only voter
     ///
-    /// Give every member the same list of three or five seeds. A majority of the voters starts the cluster and
-    /// keeps it running. Separate seeds by commas, or repeat the flag.
+    /// Give every voter the same list of three or five seeds. A majority of the voters starts the cluster and
+    /// keeps it running. Other members need only one running member's address.
+    /// Separate seeds by commas, or repeat the flag.
     ///
     /// With `any:HOST[:PORT]`, the members are identical replicas, which listen on that port and choose their own
     /// voters. Run `gms bootstrap --lost none` once, or add `--members-only` if you need no jobs or locks.
