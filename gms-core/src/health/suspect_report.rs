@@ -90,7 +90,8 @@ impl Suspicions {
 
     /// Sends the reports that are due.
     ///
-    /// If this member runs the final checks itself (`is_acting`), only the suspects get them.
+    /// If this member runs the final checks itself (`is_acting`), only the suspects get them, and
+    /// the voters that it has passed over as isolated.
     //= docs/protocol.md#fd-13
     pub(super) fn handle_timeout(&mut self, facts: &Facts, peers: &Peers, is_acting: bool, out: &mut Outbox) {
         for round in self.rounds.iter_mut().filter(|r| facts.now >= r.repeat_at) {
@@ -103,9 +104,7 @@ impl Suspicions {
             for request in &requests {
                 send(request.member, round.id, std::slice::from_ref(request), out);
             }
-            if !is_acting {
-                round.send(facts, peers, &requests, out);
-            }
+            round.send(facts, peers, &requests, is_acting, out);
         }
     }
 
@@ -128,11 +127,20 @@ impl Suspicions {
 impl OutgoingReport {
     /// Sends the report to the voters. In a small view all members get it, so that
     /// each can tell its application why the suspect is being checked.
-    fn send(&mut self, facts: &Facts, peers: &Peers, requests: &[SuspectRequest], out: &mut Outbox) {
+    fn send(
+        &mut self,
+        facts: &Facts,
+        peers: &Peers,
+        requests: &[SuspectRequest],
+        is_acting: bool,
+        out: &mut Outbox,
+    ) {
         let by_frame = !self.has_response;
         let is_small = facts.view.len() <= EVERYONE_VIEW_MAX;
         let is_recipient = |id: &MemberId| {
-            !facts.is_me(id) && !peers.is_suspect(id) && (is_small || facts.view.is_voter(id))
+            let is_wanted =
+                if is_acting { may_take_over(facts, id) } else { is_small || facts.view.is_voter(id) };
+            is_wanted && !facts.is_me(id) && !peers.is_suspect(id)
         };
         for to in facts.view.records().map(|m| m.id).filter(is_recipient) {
             send(to, self.id, &requests[..requests.len().min(SUSPECT_REQUESTS_PER_DATAGRAM)], out);
@@ -142,6 +150,15 @@ impl OutgoingReport {
         }
         self.has_response = false;
     }
+}
+
+/// Whether `id` precedes us in the succession, and its last message said that it was isolated.
+///
+/// That can be a heartbeat out of date: every member starts isolated, until its first ack. Once we
+/// hear better, only that voter may propose the removal, and it needs a verdict of its own.
+fn may_take_over(facts: &Facts, id: &MemberId) -> bool {
+    facts.view.voters().take_while(|it| !facts.is_me(&it.id)).any(|it| it.id == *id)
+        && facts.contacts.get(id).is_some_and(|it| it.flags().isolated)
 }
 
 /// Returns how long `id` was silent by `at`, or the check timeout if it sends us no heartbeats.

@@ -70,6 +70,19 @@ fn a_datagram_carries_sixteen_accused() {
 }
 
 #[test]
+//= docs/protocol.md#fd-13
+fn a_checker_reports_to_isolated_predecessors() {
+    for (me, wanted) in [(0, &[][..]), (1, &["0 frame m3 to m0"])] {
+        let mut test = Fixture::new(5, me);
+        for voter in [1 - me, 2] {
+            test.hears_with(voter, Answers::Nothing, Flags { isolated: true, ..Flags::default() }, None);
+        }
+        test.with(|health, facts, out| health.handle_command_suspect(facts, id(3), out));
+        assert_eq!(test.lines_with("frame"), wanted);
+    }
+}
+
+#[test]
 fn reports_skip_suspected_recipients() {
     let mut test = Fixture::new(12, 10);
     let heard: Vec<u8> = (1..10).collect();
