@@ -107,6 +107,11 @@ impl Lateness {
         self.has_many_crashes || reach::is_large(&facts.view) && self.is_over_budget(facts)
     }
 
+    /// Whether this round starts an interval. Views cause early rounds, which earn no requests.
+    fn is_new_interval(&self, facts: &Facts) -> bool {
+        facts.now.since(self.forgiven_at) >= facts.timing().heartbeat_interval * 9 / 10
+    }
+
     /// Sends this round's polls if they are wanted, and otherwise forgets the polled peers.
     pub(super) fn poll_peers(&mut self, facts: &Facts, are_wanted: bool, out: &mut Outbox) {
         let due = if are_wanted { self.polls.take_due(facts) } else { Vec::new() };
@@ -115,9 +120,15 @@ impl Lateness {
             self.forget_untimed(facts);
         }
         due.iter().for_each(|id| request(*id, out));
+        let may_ask_again = self.is_new_interval(facts) && !self.is_over_budget(facts);
         for record in self.silent.iter().filter_map(|id| facts.contacts.get(id)) {
             if record.is_expected() || due.contains(&record.id()) {
                 request_copies(facts, record.id(), out);
+            } else if may_ask_again && record.last_heard().is_some() {
+                // Only a request shows that a polled peer is back. One that was never heard keeps
+                // to the polls, because each request may cost a handshake.
+                //= docs/protocol.md#fd-39
+                request(record.id(), out);
             }
         }
     }
@@ -128,8 +139,7 @@ impl Lateness {
     /// removes deadlines, and no timer of this module fires while all peers are on time.
     pub(super) fn plan(&mut self, facts: &Facts, asks: bool) {
         let interval = facts.timing().heartbeat_interval;
-        // Views cause early rounds, which earn nothing.
-        if facts.now.since(self.forgiven_at) >= interval * 9 / 10 {
+        if self.is_new_interval(facts) {
             self.forgiven_at = facts.now;
             // The cap lets warnings be prompt again soon after a long overload.
             self.wasted = self.wasted.min(budget(facts) * BUDGET_INTERVALS * 2).saturating_sub(budget(facts));

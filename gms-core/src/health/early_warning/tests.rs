@@ -272,3 +272,34 @@ fn a_voter_sends_at_most_eight_lists_until_the_removal() {
     let lists = log.split(", ").filter(|it| !it.contains(" m")).count();
     assert!((3..=8).contains(&lists), "{log}");
 }
+
+/// Returns a followed member that has polled all peers, and has then heard only `alive` for a while.
+fn poller(alive: &[u8]) -> Observer {
+    let mut m9 = Observer::of(sparse_view(), 9);
+    m9.facts.contacts.expect(Some(SENDERS.iter().map(|n| usize::from(*n)).collect()), at(0));
+    m9.warning.is_followed = true;
+    m9.run(1_000, alive);
+    m9
+}
+
+#[test]
+//= docs/protocol.md#fd-39
+fn a_quiet_peer_is_asked_once_per_interval() {
+    let alive = Vec::from_iter((0..39).filter(|n| *n != 9));
+    let mut m9 = poller(&alive);
+    assert_eq!(m9.run(1_600, &alive), "1150 ask m39, 1350 ask m39, 1550 ask m39");
+    // A view causes an early round.
+    m9.warning.handle_round(&m9.facts, &mut m9.out);
+    assert_eq!(m9.run(1_700, &alive), "");
+}
+
+#[test]
+fn overload_keeps_quiet_peers_to_the_polls() {
+    let alive = Vec::from_iter((0..39).filter(|n| *n != 9));
+    let mut m9 = poller(SENDERS);
+    // The others come back, fall silent and come back again, which exhausts the budget.
+    m9.run(1_200, &alive);
+    m9.run(2_400, SENDERS);
+    m9.run(2_600, &alive);
+    assert_eq!(m9.run(3_200, &alive).matches("ask m39").count(), 1);
+}
