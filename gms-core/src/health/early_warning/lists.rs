@@ -26,6 +26,8 @@ const REPEATS: u8 = 3;
 const SAVED_ROUNDS: u32 = 8;
 /// If more members than this come off the list of a large view together, they were only slow.
 const RETURNS_MAX: usize = 8;
+/// For how many intervals lists go on after the last round in a view that needs them.
+const HANDOVER_INTERVALS: u32 = 3;
 /// The places that fit a datagram. Only simulated clusters have more.
 const PLACES_MAX: usize = 8192;
 
@@ -62,15 +64,19 @@ pub(super) struct Announcer {
     returned: BTreeMap<MemberId, Timestamp>,
     /// Until when no names are sent. Each wrong one would give all members more work.
     withholds_until: Timestamp,
+    /// Until when lists go on after the view has shrunk to 32. Members are patient with the peers
+    /// that they start to time then, and would warn late of one that was already lost.
+    needed_until: Timestamp,
 }
 
 impl Announcer {
-    fn is_active(facts: &Facts) -> bool {
-        are_needed(&facts.view) && facts.view.is_voter(&facts.me.id) && knows_lists(&facts.me)
+    fn is_active(&self, facts: &Facts) -> bool {
+        let is_needed = are_needed(&facts.view) || facts.now < self.needed_until;
+        is_needed && facts.view.is_voter(&facts.me.id) && knows_lists(&facts.me)
     }
 
     pub(super) fn handle_change(&mut self, facts: &Facts) {
-        if Self::is_active(facts) {
+        if self.is_active(facts) {
             self.repeats_left = REPEATS;
             self.next_at = Some(facts.now.max(self.sent_at + step(facts) * 2));
         }
@@ -78,7 +84,7 @@ impl Announcer {
 
     /// Handles a member that has come off the list.
     pub(super) fn handle_return(&mut self, facts: &Facts, id: MemberId) {
-        if Self::is_active(facts) {
+        if self.is_active(facts) {
             self.returned.insert(id, facts.now);
             self.handle_change(facts);
         }
@@ -97,7 +103,10 @@ impl Announcer {
         is_overloaded: bool,
         out: &mut Outbox,
     ) {
-        if silent.is_empty() && self.repeats_left == 0 || !Self::is_active(facts) {
+        if are_needed(&facts.view) {
+            self.needed_until = facts.now + facts.timing().heartbeat_interval * HANDOVER_INTERVALS;
+        }
+        if silent.is_empty() && self.repeats_left == 0 || !self.is_active(facts) {
             (self.next_at, self.repeats_left) = (None, 0);
             return;
         }
