@@ -30,6 +30,7 @@ mod network;
 mod operator;
 mod outages;
 mod planted;
+mod prompt;
 mod published;
 mod quiet;
 mod released;
