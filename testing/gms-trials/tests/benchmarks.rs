@@ -248,6 +248,12 @@ fn lost_voters_cost_more_than_one_kill() {
         let seconds = |case: &str| report[case]["members only"][0].as_f64().unwrap();
         assert!(seconds("one member is killed") < seconds("all three voters are killed"), "{report}");
         assert!(seconds("a cold start").min(seconds("a partition heals")) > 0.0, "{report}");
+        for case in
+            ["a zone serves again after its third outage", "ten members-only replicas start, all listed"]
+        {
+            assert!(seconds(case).min(seconds(&format!("{case}, over QUIC"))) > 0.0, "{report}");
+            assert!(report[case]["serf"][0].is_number(), "{report}");
+        }
         for case in ["one of two is killed", "half of the hosts are lost", "all backends are replaced"] {
             assert!(seconds(case) > 0.0 && report[case]["serf"][0].as_f64() > Some(0.0), "{report}");
         }

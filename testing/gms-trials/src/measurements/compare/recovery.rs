@@ -3,7 +3,7 @@
 //!
 //! A member may withhold a list from its followers. So each host of GMS runs `gms members --watch`,
 //! and that output counts. Each sample has its own cluster. The clusters mostly wait, so they run
-//! side by side, a second apart. A *place* is a member's index.
+//! side by side, a second or more apart. A *place* is a member's index.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -20,7 +20,7 @@ use super::running::side_by_side;
 use super::systems::{self, Format};
 use crate::harness::args::{duration, program};
 use crate::harness::{
-    DASH, Failure, Hosts, Interrupt, Line, Machine, Members, Peer, SELDOM, Spread, create_out,
+    Carrier, DASH, Failure, Hosts, Interrupt, Line, Machine, Members, Peer, SELDOM, Spread, create_out,
     gms_or_default, name, nanos, now, print, raise_descriptors, table, tell, time, write_json,
 };
 
@@ -33,13 +33,18 @@ const BACKENDS: usize = 4;
 const REST: Duration = Duration::from_secs(8);
 /// How often serf tries a failed member again.
 const SERF_RETRY: Duration = Duration::from_secs(30);
-const PATIENCE: Duration = Duration::from_secs(120);
+/// How long a zone is cut off. That is just enough for a removal.
+const OUTAGE: Duration = Duration::from_secs(8);
+/// Release 0.1.8 waits for up to two minutes after a third outage.
+const PATIENCE: Duration = Duration::from_secs(180);
 
 const MEMBERS_ONLY: &str = "members only";
 const SEEDS: &str = "fixed seeds";
 const SERF: &str = "serf";
 
 const START: &str = "a cold start";
+const LONE_START: &str = "ten members-only replicas start, all listed";
+const THIRD_OUTAGE: &str = "a zone serves again after its third outage";
 const KILL: &str = "one member is killed";
 const VOTERS_KILLED: &str = "all three voters are killed";
 const HEALING: &str = "a partition heals";
@@ -47,6 +52,9 @@ const ONE_OF_TWO: &str = "one of two is killed";
 const HALF_LOST: &str = "half of the hosts are lost";
 const REPLACED: &str = "all backends are replaced";
 const MASS_LOSSES: [&str; 3] = [ONE_OF_TWO, HALF_LOST, REPLACED];
+
+/// The results, by row and system.
+type Seconds = BTreeMap<String, BTreeMap<&'static str, Vec<f64>>>;
 
 /// `gms-bench recovery`
 #[derive(Debug, clap::Args)]
@@ -60,6 +68,9 @@ pub(crate) struct RecoveryArgs {
     /// Measure only the losses of half the members or more
     #[arg(long)]
     mass_losses: bool,
+    /// Measure only a zone's repeated outages and the start, over both transports
+    #[arg(long)]
+    outages: bool,
     /// The build of gms to measure. Default: this checkout's
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
@@ -70,6 +81,7 @@ pub(crate) struct RecoveryArgs {
 
 struct Sample {
     system: &'static str,
+    transport: Carrier,
     fault: &'static str,
     repeat: u32,
     /// Delays its start and its fault, so that it does not compete with the others.
@@ -84,24 +96,9 @@ pub(crate) fn command(args: &RecoveryArgs) -> Result<(), Failure> {
     // A build at the first cluster's start would undo the delays between the clusters.
     gms_or_default(args.gms.clone())?;
     let (interrupt, machine, mut chance) = (Interrupt::on_signals()?, Machine::here(), Rng::with_seed(now()));
-    let mut seconds = BTreeMap::<&str, BTreeMap<&str, Vec<f64>>>::new();
-    // A kill takes milliseconds, so no recovery may run beside it.
-    let kills = [MEMBERS_ONLY, SERF, SEEDS].map(|system| (system, KILL));
-    let losses = [HEALING, VOTERS_KILLED].map(|fault| [(MEMBERS_ONLY, fault), (SERF, fault)]);
-    let mass_losses = MASS_LOSSES.map(|fault| [(MEMBERS_ONLY, fault), (SERF, fault)]);
-    let mut groups = vec![("mass losses", mass_losses.as_flattened())];
-    if !args.mass_losses {
-        groups.extend([("single kills", &kills[..]), ("partitions and lost voters", losses.as_flattened())]);
-    }
-    for (title, cases) in groups {
+    let mut seconds = Seconds::new();
+    for (title, samples) in groups(args) {
         tell(&format!("measuring {title}"));
-        let mut samples = Vec::new();
-        for repeat in 0..args.repeats {
-            for &(system, fault) in cases {
-                let delay = Duration::from_secs(samples.len() as u64);
-                samples.push(Sample { system, fault, repeat, delay, started_at: AtomicU64::new(0) });
-            }
-        }
         let results = side_by_side(
             &samples,
             &mut chance,
@@ -109,30 +106,76 @@ pub(crate) fn command(args: &RecoveryArgs) -> Result<(), Failure> {
             |sample, cluster, chance| sample.measure(args, cluster, chance),
         );
         for (sample, result) in samples.iter().zip(results) {
-            // Those clusters have other sizes and lists, so their starts don't count.
-            let skipped = usize::from(MASS_LOSSES.contains(&sample.fault));
+            // The other clusters have other sizes, lists or transports, so their starts don't count.
+            let skipped = usize::from(![KILL, VOTERS_KILLED, HEALING].contains(&sample.fault));
             for (case, took) in [START, sample.fault].into_iter().zip(result?).skip(skipped) {
-                seconds.entry(case).or_default().entry(sample.system).or_default().push(took);
+                let row = seconds.entry(row_name(case, sample.transport)).or_default();
+                row.entry(sample.system).or_default().push(took);
             }
         }
     }
     write_json(&args.out, "recovery.json", &seconds)?;
-    let cases = [START, KILL, VOTERS_KILLED, HEALING].into_iter().chain(MASS_LOSSES);
-    let rows = cases.filter(|case| seconds.contains_key(case)).map(|case| {
-        let text = |it: Spread| format!("{} ({} to {})", time(it.median), time(it.min), time(it.max));
-        let spread = |system: &str| seconds[case].get(system).cloned().and_then(Spread::of);
-        let cell = |system: &str| spread(system).map_or_else(|| DASH.into(), text);
-        [case.to_owned(), cell(MEMBERS_ONLY), cell(SERF), cell(SEEDS)]
-    });
     print(&format!(
         "{}Time until every list is right, among {MEMBERS} members with default settings: medians and ranges \
-         of {} runs for each fault. The partition lasts {:?}. Its row times the serving list, as do the last three: among 2 \
-         members, among {MEMBERS}, and among a balancer and its {BACKENDS} backends.\n\n{}",
+         of {} runs for each fault. The partition lasts {:?}, and a zone's outage {OUTAGE:?}. Their rows time the \
+         serving list, as do those that lose half of the members or more.\n\n{}",
         machine.heading("Members only, beside serf"),
         args.repeats,
         args.partition,
-        table(&["after", MEMBERS_ONLY, SERF, SEEDS], rows),
+        table(&["after", MEMBERS_ONLY, SERF, SEEDS], rows(&seconds)),
     ))
+}
+
+/// Returns the groups of samples that run side by side, each with its title.
+fn groups(args: &RecoveryArgs) -> Vec<(&'static str, Vec<Sample>)> {
+    let group = |faults: &[&'static str], systems: &[(&'static str, Carrier)], repeats: u32, gap: u64| {
+        let mut samples = Vec::new();
+        for (repeat, fault) in (0..repeats).flat_map(|repeat| faults.iter().map(move |it| (repeat, *it))) {
+            for &(system, transport) in systems {
+                let (delay, started_at) =
+                    (Duration::from_secs(gap * samples.len() as u64), AtomicU64::new(0));
+                samples.push(Sample { system, transport, fault, repeat, delay, started_at });
+            }
+        }
+        samples
+    };
+    let [members, serf, seeds] = [MEMBERS_ONLY, SERF, SEEDS].map(|system| (system, Carrier::Udp));
+    let [members_quic, seeds_quic] = [MEMBERS_ONLY, SEEDS].map(|system| (system, Carrier::Quic));
+    let (mut groups, wants_all) = (Vec::new(), !args.mass_losses && !args.outages);
+    if wants_all || args.mass_losses {
+        groups.push(("mass losses", group(&MASS_LOSSES, &[members, serf], args.repeats, 1)));
+    }
+    if wants_all {
+        // A kill takes milliseconds, so no recovery may run beside it.
+        groups.push(("single kills", group(&[KILL], &[members, serf, seeds], args.repeats, 1)));
+        let losses = group(&[HEALING, VOTERS_KILLED], &[members, serf], args.repeats, 1);
+        groups.push(("partitions and lost voters", losses));
+    }
+    if wants_all || args.outages {
+        // A quick start is bound by the CPU, so few clusters run beside it, and those are idle.
+        let starts = || group(&[LONE_START], &[serf, members, members_quic], 1, 3);
+        groups.extend((0..args.repeats).map(|_| ("a start of each system", starts())));
+        let systems = [members, members_quic, serf, seeds, seeds_quic];
+        groups.push(("repeated outages", group(&[THIRD_OUTAGE], &systems, args.repeats, 3)));
+    }
+    groups
+}
+
+fn row_name(case: &str, transport: Carrier) -> String {
+    if transport == Carrier::Udp { case.into() } else { format!("{case}, over {}", transport.text()) }
+}
+
+fn rows(seconds: &Seconds) -> impl Iterator<Item = [String; 4]> {
+    let cell = |row: &str, system: &str| {
+        let text = |it: Spread| format!("{} ({} to {})", time(it.median), time(it.min), time(it.max));
+        seconds[row].get(system).cloned().and_then(Spread::of).map_or_else(|| DASH.into(), text)
+    };
+    let cases =
+        [START, LONE_START, KILL, VOTERS_KILLED, HEALING, THIRD_OUTAGE].into_iter().chain(MASS_LOSSES);
+    let rows = cases.flat_map(|case| Carrier::ALL.map(|transport| (case, row_name(case, transport))));
+    // Serf has one transport, so both rows show the same runs of it.
+    rows.filter(|(_, row)| seconds.contains_key(row))
+        .map(move |(case, row)| [row.clone(), cell(&row, MEMBERS_ONLY), cell(case, SERF), cell(&row, SEEDS)])
 }
 
 impl Sample {
@@ -141,7 +184,12 @@ impl Sample {
         interrupt.check()?;
         let spare_hosts = if self.fault == REPLACED { BACKENDS } else { 0 };
         let mut hosts = systems::lab(args.gms.clone(), self.size() + spare_hosts, interrupt)?;
-        hosts.gms(0, &["keygen", "--out=gms.key"])?;
+        if self.transport == Carrier::Udp {
+            hosts.gms(0, &["keygen", "--out=gms.key"])?;
+        } else {
+            hosts.gms(0, &["certs", "ca", "--out=."])?;
+            hosts.gms(0, &["certs", "member", "all", "--cluster=bench", "--ca=.", "--out=."])?;
+        }
         hosts.has_replicas = self.system == MEMBERS_ONLY;
         self.started_at.store(now(), Ordering::Relaxed);
         let first = if self.system == SERF { 1 } else { self.size() };
@@ -159,6 +207,10 @@ impl Sample {
         }
     }
 
+    fn is_cut(&self) -> bool {
+        [HEALING, THIRD_OUTAGE].contains(&self.fault)
+    }
+
     fn format(&self) -> Format {
         if self.system == SERF { Format::Serf } else { Format::Lists }
     }
@@ -174,15 +226,19 @@ impl Sample {
             _ => (hosts.setup.hosts, "--members-only"),
         };
         // The member list keeps a silent half for a while, so only the serving list shows these faults.
-        let filter =
-            if self.fault == HEALING || MASS_LOSSES.contains(&self.fault) { "--serving" } else { "" };
+        let filter = if self.is_cut() || MASS_LOSSES.contains(&self.fault) { "--serving" } else { "" };
+        let security = if self.transport == Carrier::Udp {
+            "--key=gms.key"
+        } else {
+            "--transport=quic --tls-ca=ca.pem --tls-cert=all.pem --tls-key=all.key"
+        };
         let (flags, http) = (hosts.member_flags(place, listed).join(" "), hosts.http(place));
         let socket = name(place) + ".sock";
         // The member becomes the follower's parent, so both end together.
         let line = format!(
             "./gms-bench tethered sh -c 'until [ -S {socket} ]; do sleep 0.05; done
                 exec ./gms members --watch {filter} --json --at unix:{socket}' &
-            exec ./gms run --key=gms.key --cluster=bench --http={http} --socket={socket} {flags} {mode} >&2"
+            exec ./gms run {security} --cluster=bench --http={http} --socket={socket} {flags} {mode} >&2"
         );
         Ok(vec!["sh".into(), "-c".into(), line.into()])
     }
@@ -196,18 +252,51 @@ impl Sample {
     ) -> Result<[f64; 2], Failure> {
         let mut places = Vec::from_iter(0..self.size());
         let start = self.until_right(cluster, &places, self.started_at.load(Ordering::Relaxed))?;
+        if self.fault == LONE_START {
+            return Ok([start; 2]);
+        }
         let voters = if self.system == SERF { Vec::from_iter(0..VOTERS) } else { voters(cluster)? };
         // The faults are spread evenly over the timer that matters, because a fixed moment has a bias.
-        let period = if self.fault == HEALING { SERF_RETRY } else { Duration::from_secs(1) };
+        let period = if self.is_cut() { SERF_RETRY } else { Duration::from_secs(1) };
         let share = (f64::from(self.repeat) + chance.f64()) / f64::from(args.repeats);
         cluster.watch(Duration::from_secs(1) + self.delay + period.mul_f64(share))?;
         chance.shuffle(&mut places);
-        let since = if self.fault == HEALING {
-            cut_and_heal(cluster, &places, args.partition)?
-        } else {
-            self.inflict_loss(cluster, &places, &voters)?
+        let since = match self.fault {
+            HEALING => self.cut_and_heal(cluster, &places[..MEMBERS / 2], args.partition)?,
+            THIRD_OUTAGE => self.inflict_outages(cluster, &places, &voters)?,
+            _ => self.inflict_loss(cluster, &places, &voters)?,
         };
         Ok([start, self.until_right(cluster, &cluster.survivors(), since)?])
+    }
+
+    /// Cuts a voter and two others off three times, and returns when that ended. `places` is shuffled.
+    fn inflict_outages(
+        &self,
+        cluster: &mut Members,
+        places: &[usize],
+        voters: &[usize],
+    ) -> Result<u64, Failure> {
+        let (voters, others): (Vec<usize>, Vec<usize>) = places.iter().partition(|it| voters.contains(it));
+        let zone = [voters[0], others[0], others[1]];
+        for _ in 0..2 {
+            let healed_at = self.cut_and_heal(cluster, &zone, OUTAGE)?;
+            self.until_right(cluster, places, healed_at)?;
+        }
+        self.cut_and_heal(cluster, &zone, OUTAGE)
+    }
+
+    /// Cuts the places of `side` off for a while, and returns when that ended.
+    fn cut_and_heal(&self, cluster: &mut Members, side: &[usize], lasts: Duration) -> Result<u64, Failure> {
+        let (inside, outside): (Vec<_>, Vec<_>) = (1..=MEMBERS).partition(|host| side.contains(&(host - 1)));
+        cluster.hosts.net.lab()?.cut(&inside, &outside)?;
+        cluster.watch(lasts)?;
+        // Serf may notice a zone's short outage only afterwards, or never. The latter counts as no time.
+        if self.fault == HEALING && right_since(cluster, &cluster.survivors()).is_some() {
+            return Err(Failure::fault("no member noticed the partition: give a longer --partition"));
+        }
+        let healed_at = now();
+        cluster.hosts.net.lab()?.heal()?;
+        Ok(healed_at)
     }
 
     /// Takes the victims away, and returns when. `places` is shuffled.
@@ -245,7 +334,7 @@ impl Sample {
     /// Returns the seconds from `since` until the lists became right and stayed so.
     fn until_right(&self, cluster: &mut Members, living: &[usize], since: u64) -> Result<f64, Failure> {
         let lasting = |cluster: &Members| {
-            right_since(cluster, living).filter(|at| Duration::from_nanos(now() - at) >= REST)
+            right_since(cluster, living).filter(|at| Duration::from_nanos(now() - since.max(*at)) >= REST)
         };
         // Lines may have piled up while the other clusters started.
         cluster.watch(SELDOM)?;
@@ -254,19 +343,6 @@ impl Sample {
         let at = lasting(cluster).ok_or_else(|| cluster.hosts.give_up(&complaint))?;
         Ok(at.saturating_sub(since) as f64 / 1e9)
     }
-}
-
-/// Cuts the first half of `places` off for a while, and returns when that ended.
-fn cut_and_heal(cluster: &mut Members, places: &[usize], lasts: Duration) -> Result<u64, Failure> {
-    let hosts = Vec::from_iter(places.iter().map(|place| place + 1));
-    cluster.hosts.net.lab()?.cut(&hosts[..MEMBERS / 2], &hosts[MEMBERS / 2..])?;
-    cluster.watch(lasts)?;
-    if right_since(cluster, places).is_some() {
-        return Err(Failure::fault("no member noticed the partition: give a longer --partition"));
-    }
-    let healed_at = now();
-    cluster.hosts.net.lab()?.heal()?;
-    Ok(healed_at)
 }
 
 /// Since when each of the `living` has listed exactly those.
