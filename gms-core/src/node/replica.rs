@@ -433,7 +433,7 @@ impl Node {
     pub(crate) fn handle_listing(&mut self, now: Timestamp, listing: Listing) {
         self.start_step(now);
         let Some(replica) = &mut self.replica else { return };
-        let is_complete = listing.is_complete;
+        let is_complete = listing.is_complete();
         let is_searching = !matches!(&self.phase, Phase::InView(member) if !member.facts.isolated);
         if replica.discovery.handle_listing(now, listing) && (is_searching || replica.setup.members_only) {
             replica.next_round_at = now;

@@ -47,8 +47,14 @@ pub struct Listing {
     pub addresses: Vec<SocketAddr>,
     /// When the first of the lookups started.
     pub started_at: Timestamp,
-    /// Whether no lookup failed.
-    pub is_complete: bool,
+    /// How many names have no answer.
+    pub unresolved: usize,
+}
+
+impl Listing {
+    pub(crate) const fn is_complete(&self) -> bool {
+        self.unresolved == 0
+    }
 }
 
 /// The last response of a process with our cluster name.

@@ -144,7 +144,7 @@ impl Lookups {
         Some(Listing {
             addresses: self.addresses(),
             started_at: starts.chain(self.round_at).min()?,
-            is_complete: self.hosts.iter().all(|host| host.found().is_some()),
+            unresolved: self.hosts.iter().filter(|host| host.found().is_none()).count(),
         })
     }
 
@@ -173,7 +173,7 @@ mod tests {
         let mut poll = |ms, found: Option<Vec<SocketAddr>>| {
             found.into_iter().for_each(|found| lookups.handle_answer(&name("slow"), Ok(found)));
             let it = lookups.poll(at(ms), Duration::from_secs(1), &mut work)?;
-            Some((it.addresses.len(), it.started_at.since(Timestamp::ZERO).as_millis(), it.is_complete))
+            Some((it.addresses.len(), it.started_at.since(Timestamp::ZERO).as_millis(), it.is_complete()))
         };
         assert_eq!([poll(0, None), poll(500, None)], [None, Some((1, 0, false))]);
         assert_eq!(poll(600, Some(vec![addr(1), addr(2)])), Some((3, 0, true)));

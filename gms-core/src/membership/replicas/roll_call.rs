@@ -98,7 +98,7 @@ impl RollCall {
 /// Returns the responses of all other replicas in DNS, or why there is no complete set.
 pub(super) fn listed_replicas(discovery: &Discovery) -> Result<Vec<&Response>, Wait> {
     let (listing, _) = discovery.listing.as_ref().ok_or(Wait::Looking)?;
-    if !listing.is_complete {
+    if !listing.is_complete() {
         return Err(Wait::Unresolved);
     }
     if !listing.addresses.contains(&discovery.own) {

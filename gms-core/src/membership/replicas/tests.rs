@@ -39,7 +39,7 @@ fn table() -> SeedTable {
 
 fn listing(started_ms: u64, hosts: &[u8]) -> Listing {
     let addresses = hosts.iter().copied().map(addr).collect();
-    Listing { addresses, started_at: at(started_ms), is_complete: !hosts.is_empty() }
+    Listing { addresses, started_at: at(started_ms), unresolved: hosts.is_empty().into() }
 }
 
 /// Returns the nonce of the datagram to each address.

@@ -35,10 +35,10 @@ pub(super) fn founds_at(since: Timestamp, t: Duration, discovery: &Discovery) ->
 impl Discovery {
     /// Whether `view` and the hosts that refuse are more than half of what `--join` lists.
     pub(crate) fn reaches_most(&self, view: &View) -> bool {
-        let listed = self.listed().iter().filter(|addr| **addr != self.own).count() + 1;
+        let Some((listing, _)) = &self.listing else { return false };
+        // A name without an answer counts as one silent address.
+        let listed = self.listed().iter().filter(|addr| **addr != self.own).count() + 1 + listing.unresolved;
         let reached = view.len() + self.refused().len();
-        // An empty answer says nothing about the others.
-        (reached > 1 && reached * 2 > listed || self.lists_only_itself())
-            && self.listing.as_ref().is_some_and(|(it, _)| it.is_complete)
+        reached > 1 && reached * 2 > listed || self.lists_only_itself() && listing.is_complete()
     }
 }

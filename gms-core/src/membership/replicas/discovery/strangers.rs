@@ -109,7 +109,7 @@ impl Discovery {
             quorum::is_majority(list.names().iter().filter(|seat| seats.contains(seat)).count(), list.len())
         };
         // While a site restarts, its own name may not resolve.
-        let is_complete = self.listing.as_ref().is_some_and(|(listing, _)| listing.is_complete);
+        let is_complete = self.listing.as_ref().is_some_and(|(listing, _)| listing.is_complete());
         is_complete && found.len() * 2 > asked || found.iter().any(|info| has_majority(&info.seeds))
     }
 

@@ -176,6 +176,16 @@ fn a_lone_replica_lacks_nobody_if_only_it_is_listed() {
         assert_eq!(with_listed(hosts).reaches_most(&view), is_whole, "{hosts:?}");
     }
     let mut discovery = Discovery::new(addr(0));
-    discovery.handle_listing(at(0), Listing { is_complete: false, ..listing(0, &[0]) });
+    discovery.handle_listing(at(0), Listing { unresolved: 1, ..listing(0, &[0]) });
     assert!(!discovery.reaches_most(&view));
+}
+
+//= docs/protocol.md#rp-41
+#[test]
+fn an_unresolved_name_is_one_silent_address() {
+    for (members, unresolved, is_whole) in [(2, 1, true), (2, 2, false), (3, 2, true), (1, 1, false)] {
+        let mut discovery = Discovery::new(addr(0));
+        discovery.handle_listing(at(0), Listing { unresolved, ..listing(0, &[0, 1]) });
+        assert_eq!(discovery.reaches_most(&view_of(members)), is_whole, "{members}, {unresolved}");
+    }
 }
