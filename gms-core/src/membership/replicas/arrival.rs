@@ -61,18 +61,15 @@ struct Arrival {
 }
 
 impl LastList {
-    /// Notes that this member shows its view as current. `is_balanced` says whether `--join` leads
-    /// through a load balancer, which may keep each host on its own side.
-    pub(crate) fn show(&mut self, facts: &Facts, is_balanced: bool) {
+    /// Notes that this member shows its view as current.
+    pub(crate) fn show(&mut self, facts: &Facts) {
         self.worked_at = facts.now;
         let old = self.view.replace(Arc::clone(&facts.view));
         if let Some(old) = old.as_ref().filter(|old| old.cluster() != facts.view.cluster()) {
             self.earlier.truncate(EARLIER_MAX - 1);
             self.earlier.push_front(Arc::clone(old));
         }
-        let Some(old) =
-            old.filter(|old| (facts.is_members_only || is_balanced) && !Arc::ptr_eq(old, &facts.view))
-        else {
+        let Some(old) = old.filter(|old| !Arc::ptr_eq(old, &facts.view)) else {
             return;
         };
         let gone = old.records_apart_from(&facts.view).filter(|m| !facts.view.contains(&m.id));
@@ -88,8 +85,13 @@ impl LastList {
 
     /// Returns the addresses outside `--join` at which a cluster may find its other part.
     //= docs/protocol.md#rp-31
-    pub(crate) fn former_members(&self, facts: &Facts) -> BTreeSet<SocketAddr> {
+    pub(crate) fn former_members(&self, facts: &Facts, discovery: &Discovery) -> BTreeSet<SocketAddr> {
         planted!(ForgetsFormerMembers => return BTreeSet::new());
+        // The other part finds us while `--join` lists a member of ours. Another site may have got a
+        // lost address, and its newcomer would join us. With jobs, we take that risk only if we must.
+        if !facts.is_members_only && discovery.lists_member_of(&facts.view) {
+            return BTreeSet::new();
+        }
         self.lost.iter().filter(|(_, at)| facts.now.since(*at) < DAY).map(|(addr, _)| *addr).collect()
     }
 
@@ -98,6 +100,12 @@ impl LastList {
     //= docs/protocol.md#rp-28
     pub(crate) fn enter(&mut self, facts: &Facts, discovery: &Discovery) -> Option<Timestamp> {
         self.arrival = None;
+        if self.view.is_none() {
+            // After a restart, only the state directory knows former members.
+            let members = addresses_of(&facts.view);
+            let lost = discovery.remembered().filter(|addr| !members.contains(addr));
+            self.lost = lost.map(|addr| (addr, facts.now)).take(REMEMBERED_MAX).collect();
+        }
         planted!(ArrivalsDontWait => return None);
         let last = self.view.as_ref().filter(|it| it.cluster() != facts.view.cluster())?;
         // In a cluster that has replaced ours, the startup grace period does the same.

@@ -179,6 +179,10 @@ impl Discovery {
         }
     }
 
+    pub(super) fn remembered(&self) -> impl Iterator<Item = SocketAddr> {
+        self.peers.iter().filter(|(_, peer)| peer.is_remembered).map(|(addr, _)| *addr)
+    }
+
     /// Keeps only the listed addresses and those of `former` members, unless `view` has them.
     pub(crate) fn keep_outsiders(&mut self, view: &View, former: &BTreeSet<SocketAddr>) {
         let (listed, members) = (self.listed().to_vec(), addresses_of(view));

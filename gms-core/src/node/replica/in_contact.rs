@@ -62,7 +62,8 @@ impl Replica {
         }
         self.last_list.handle_view(&facts.view);
         if !self.reunions.is_empty() {
-            self.discovery.keep_outsiders(&facts.view, &self.last_list.former_members(facts));
+            self.discovery
+                .keep_outsiders(&facts.view, &self.last_list.former_members(facts, &self.discovery));
         }
         self.follow_arrivals(member, out);
         self.plan_step(&member.facts);
@@ -87,7 +88,7 @@ impl Replica {
         }
         if member.state(self.last_list.is_arriving()) == State::Member {
             self.site.handle_lease(member.facts.view.cluster());
-            self.last_list.show(&member.facts, self.discovery.is_balanced());
+            self.last_list.show(&member.facts);
         }
     }
 
@@ -143,7 +144,7 @@ impl Replica {
         let interval = if facts.now < self.fast_rounds_until { timeout / 5 } else { timeout };
         self.next_round_at = facts.now + interval;
         self.discovery.refresh(facts.now, timeout);
-        self.discovery.keep_outsiders(&facts.view, &self.last_list.former_members(facts));
+        self.discovery.keep_outsiders(&facts.view, &self.last_list.former_members(facts, &self.discovery));
         self.discovery.ask_round(facts.now, false, &member.seeds, out);
         self.discovery.scout_for_second_cluster(facts.now, &facts.view, &member.seeds, out);
         self.outsiders.handle_round(facts, &self.setup, &self.discovery);

@@ -36,8 +36,6 @@ pub(super) struct Scout {
     /// Those of them at which no process has answered the present search, and its number of requests.
     unheard: BTreeSet<SocketAddr>,
     tries: usize,
-    /// Whether `--join` leads to our cluster, although it lists no member's address.
-    is_balanced: bool,
     /// The coordinator of another working cluster that has answered.
     pub(super) second_cluster: Option<SocketAddr>,
     requests: VecDeque<Request>,
@@ -60,7 +58,6 @@ impl Scout {
             other_family: Vec::new(),
             unheard: BTreeSet::new(),
             tries: 0,
-            is_balanced: false,
             second_cluster: None,
             requests: VecDeque::new(),
             sent: 0,
@@ -157,11 +154,9 @@ impl Discovery {
             return;
         }
         self.scout.next_check_at = now + view.timing().member_timeout;
-        let is_direct = self.lists_member_of(view);
         let is_open = self.leads_here()
             || self.scout.to_member.is_some_and(|(addr, id)| self.is_listed(addr) && view.contains(&id))
-            || is_direct;
-        self.scout.is_balanced = !is_direct && (is_open || self.scout.is_balanced);
+            || self.lists_member_of(view);
         if is_open {
             self.scout.dead_end_since = None;
         } else if *self.scout.dead_end_since.get_or_insert(now) < now {
@@ -226,10 +221,6 @@ impl Discovery {
         info.is_working().then_some(request)
     }
 
-    pub(crate) const fn is_balanced(&self) -> bool {
-        self.scout.is_balanced
-    }
-
     /// Whether `--join` leads to this replica, and to no other.
     pub(crate) fn lists_only_itself(&self) -> bool {
         let is_own = |addr: &SocketAddr| {
@@ -239,7 +230,7 @@ impl Discovery {
         !listed.is_empty() && listed.iter().all(is_own) && self.scout.other_family.len() <= listed.len()
     }
 
-    fn lists_member_of(&self, view: &View) -> bool {
+    pub(crate) fn lists_member_of(&self, view: &View) -> bool {
         view.records().any(|member| self.is_listed(canonical(member.endpoint.addr)))
     }
 
