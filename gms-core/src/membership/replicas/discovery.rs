@@ -87,6 +87,8 @@ pub(super) struct Peer {
     /// The requests since the last response, and when the first of them went out.
     misses: u32,
     missed_since: Timestamp,
+    /// Whether that first request is too old to be still under way.
+    is_overdue: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -208,6 +210,7 @@ impl Discovery {
     pub(crate) fn refresh(&mut self, now: Timestamp, member_timeout: Duration) {
         let (own, listed) = (self.own, self.listed().to_vec());
         self.peers.retain(|addr, peer| {
+            peer.is_overdue = peer.misses > 0 && now.since(peer.missed_since) >= member_timeout / 6;
             if peer.misses >= MISSES_FOR_SILENCE && now.since(peer.missed_since) >= member_timeout {
                 (peer.is_silent, peer.response, peer.reached_self_at) = (true, None, None);
             }
@@ -276,7 +279,7 @@ impl Discovery {
         let mut on_stream = None;
         if let Some(peer) = self.peers.get_mut(&to) {
             if peer.misses == 0 {
-                peer.missed_since = now;
+                (peer.missed_since, peer.is_overdue) = (now, false);
             }
             // Datagrams may be blocked, and a failed connection says why nobody answers.
             on_stream = (peer.misses % MISSES_FOR_SILENCE == 1).then(|| table.ask_on_stream(to, nonce, out));
@@ -332,7 +335,11 @@ impl Discovery {
 
     pub(crate) fn handle_stream_failed(&mut self, token: FrameToken, failure: SendFailure) {
         let request = self.requests.iter().rfind(|request| request.on_stream == Some(token));
-        if let Some(peer) = request.and_then(|request| self.peers.get_mut(&request.to)) {
+        if let Some(request) = request
+            && let Some(peer) = self.peers.get_mut(&request.to)
+            // A replica may have started there since.
+            && peer.response.as_ref().is_none_or(|it| it.asked_at <= request.at)
+        {
             peer.failure = match failure {
                 SendFailure::Refused => Some(SeedAnswer::Refused),
                 SendFailure::Misfit(mismatch) => Some(SeedAnswer::Misfit(mismatch)),
@@ -373,7 +380,11 @@ impl Discovery {
 
     /// Whether `addr` has ignored or refused our last requests. That is less sure than silence, but sooner known.
     pub(super) fn seems_dead(&self, addr: &SocketAddr) -> bool {
-        self.peers.get(addr).is_some_and(|peer| peer.misses >= 2 || peer.failure.is_some())
+        self.peers.get(addr).is_some_and(|peer| {
+            // The newest request may be under way, and a replica that has responded may lose one.
+            let excused = 1 + u32::from(peer.response.is_some());
+            peer.is_overdue && peer.misses > excused || peer.failure.is_some()
+        })
     }
 
     /// Returns the addresses that have refused our last connection.

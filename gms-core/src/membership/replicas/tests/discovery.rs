@@ -189,3 +189,28 @@ fn an_unresolved_name_is_one_silent_address() {
         assert_eq!(discovery.reaches_most(&view_of(members)), is_whole, "{members}, {unresolved}");
     }
 }
+
+//= docs/protocol.md#rp-30
+#[test]
+fn requests_under_way_are_no_misses() {
+    for (times, seems_dead) in [(&[200, 201, 202][..], false), (&[200, 400], false), (&[200, 400, 600], true)]
+    {
+        let mut discovery = with_listed(&[0, 1]);
+        let asked = round(&mut discovery, 1)[&addr(1)];
+        respond(&mut discovery, 2, asked, free(1, &SeedList::placeholder()));
+        times.iter().for_each(|ms| drop(round(&mut discovery, *ms)));
+        assert_eq!(discovery.seems_dead(&addr(1)), seems_dead, "{times:?}");
+    }
+}
+
+#[test]
+fn a_response_outdates_an_earlier_refusal() {
+    let (mut discovery, mut out) = (with_listed(&[0, 1]), Outbox::default());
+    round(&mut discovery, 1);
+    discovery.search(at(2), false, &table(), &mut out);
+    let token = out.drain().into_iter().find_map(pick!(Action::FrameTo { token, .. } => token)).unwrap();
+    let asked = round(&mut discovery, 3)[&addr(1)];
+    respond(&mut discovery, 4, asked, free(1, &SeedList::placeholder()));
+    discovery.handle_stream_failed(token, crate::io::SendFailure::Refused);
+    assert!(!discovery.seems_dead(&addr(1)));
+}
