@@ -33,7 +33,7 @@ use crate::membership::replicas::report::{
 };
 use crate::membership::replicas::reunion::offers::Offer;
 use crate::membership::replicas::reunion::{Reunions, obstacle};
-use crate::membership::replicas::{ReplicaSetup, ReplicaStep};
+use crate::membership::replicas::{ReplicaSetup, ReplicaStep, unattended};
 use crate::membership::seed_table::{Channel, SeedTable};
 use crate::message::{Asked, ClusterInfo, DatagramBody, FrameBody};
 use crate::model::token::Token;
@@ -236,6 +236,15 @@ impl Replica {
         }
     }
 
+    /// Sets the timers of a members-only replica that knows no working cluster.
+    fn prepare_founding(&mut self, now: Timestamp, t: Duration) {
+        let Some(since) = self.founding.alone_since else { return };
+        self.discovery.expect_early_founding(since + t / 2);
+        if let Some(sooner) = unattended::next_round_at(now, since, t, &self.discovery) {
+            self.next_round_at = self.next_round_at.min(sooner);
+        }
+    }
+
     /// Looks for a way back into a working cluster. If that takes a new id, returns why to abandon the view.
     fn advance_isolated(
         &mut self,
@@ -350,7 +359,12 @@ impl Node {
                     let from = canonical(*from);
                     let is_news = discovery.response_at(&from).is_none_or(|known| known.info.seeds != *seeds);
                     if is_news && table.may_ask_back((cluster_name, seeds), *padding) {
-                        discovery.ask_back(self.now, timing.request_interval(), from, table, &mut self.out);
+                        let pause = timing.request_interval();
+                        if replica.setup.members_only {
+                            discovery.return_greeting(self.now, pause, (from, seeds), table, &mut self.out);
+                        } else {
+                            discovery.ask_back(self.now, pause, from, table, &mut self.out);
+                        }
                     }
                 }
                 _ => {}
@@ -406,9 +420,11 @@ impl Node {
         let Some(replica) = &mut self.replica else { return };
         match &mut self.phase {
             Phase::Joining(joining) => {
-                replica.advance_joining(self.now, joining, &mut self.rng, &mut self.out)
+                replica.advance_joining(self.now, joining, &mut self.rng, &mut self.out);
+                replica.prepare_founding(self.now, joining.joiner.timing.member_timeout);
             }
             Phase::InView(member) => {
+                replica.discovery.partial_until.take_if(|until| self.now >= *until);
                 replica.discovery.follow_view(&member.facts.view);
                 replica.site.mark_strangers(
                     &replica.setup,

@@ -9,6 +9,7 @@
 //! response may be several timeouts old before its turn comes again. It therefore expires by
 //! unanswered requests, and not by age alone.
 
+mod greetings;
 mod preference;
 mod scout;
 mod strangers;
@@ -29,6 +30,7 @@ use crate::time::Timestamp;
 use crate::view::View;
 use crate::wire::container::JoinDigest;
 
+use greetings::Asker;
 pub(crate) use preference::cluster_of;
 use scout::Scout;
 pub(crate) use strangers::Site;
@@ -97,6 +99,8 @@ struct Request {
     to: SocketAddr,
     at: Timestamp,
     on_stream: Option<FrameToken>,
+    /// Set if a members-only replica there had just asked us.
+    asker: Option<Asker>,
 }
 
 pub(super) fn addresses_of(view: &View) -> BTreeSet<SocketAddr> {
@@ -126,6 +130,10 @@ pub(crate) struct Discovery {
     pub(super) digest: Option<JoinDigest>,
     /// Searches behind load balancers and in the other IP family.
     scout: Scout,
+    /// Set while a cluster that `--join` omits may still find this new members-only replica.
+    pub(crate) partial_until: Option<Timestamp>,
+    /// When the coordinator next looks for restarted replicas.
+    next_greeting_at: Timestamp,
 }
 
 impl Discovery {
@@ -142,6 +150,8 @@ impl Discovery {
             yielded: None,
             digest: None,
             scout: Scout::new(),
+            partial_until: None,
+            next_greeting_at: Timestamp::ZERO,
         }
     }
 
@@ -288,7 +298,7 @@ impl Discovery {
         if self.requests.len() == REQUESTS_MAX {
             self.requests.pop_front();
         }
-        self.requests.push_back(Request { nonce, to, at: now, on_stream });
+        self.requests.push_back(Request { nonce, to, at: now, on_stream, asker: None });
     }
 
     fn request(&self, nonce: Asked) -> Option<Request> {

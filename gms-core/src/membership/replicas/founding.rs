@@ -74,7 +74,7 @@ pub(crate) struct Founding {
     /// When the replicas in DNS have had time to name a working cluster.
     looked_at: Option<Timestamp>,
     /// Since when a members-only replica knows of no working cluster.
-    alone_since: Option<Timestamp>,
+    pub(crate) alone_since: Option<Timestamp>,
 }
 
 impl Founding {

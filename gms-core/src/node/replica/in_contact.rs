@@ -55,6 +55,9 @@ impl Replica {
         if self.newcomers.has_seen(&facts.view) {
             return;
         }
+        if facts.is_members_only && facts.view.number() == 1 {
+            self.discovery.greet_responders(facts.now, &member.seeds, out);
+        }
         let last_lift = self.newcomers.lifted_to;
         self.newcomers.handle_view(facts);
         if self.newcomers.lifted_to != last_lift {
@@ -119,6 +122,8 @@ impl Replica {
         let is_round_due = facts.now >= self.next_round_at;
         if is_round_due {
             self.ask_outsiders(member, out);
+        } else if facts.is_members_only {
+            self.discovery.greet_listed(facts.now, &facts.view, &member.seeds, out);
         }
         let second_cluster =
             || other_cluster(member, self.discovery.working()).or_else(|| self.reunions.compatible_cluster());

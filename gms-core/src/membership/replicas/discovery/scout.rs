@@ -186,7 +186,7 @@ impl Discovery {
         if self.scout.requests.len() == REQUESTS_MAX {
             self.scout.requests.pop_front();
         }
-        self.scout.requests.push_back(Request { nonce, to, at: now, on_stream });
+        self.scout.requests.push_back(Request { nonce, to, at: now, on_stream, asker: None });
         self.scout.sent = self.scout.sent.wrapping_add(1);
     }
 
@@ -223,11 +223,17 @@ impl Discovery {
 
     /// Whether `--join` leads to this replica, and to no other.
     pub(crate) fn lists_only_itself(&self) -> bool {
-        let is_own = |addr: &SocketAddr| {
-            *addr == self.own || self.peers.get(addr).is_some_and(|peer| peer.reached_self_at.is_some())
-        };
         let listed = self.listed();
-        !listed.is_empty() && listed.iter().all(is_own) && self.scout.other_family.len() <= listed.len()
+        !listed.is_empty() && listed.iter().all(|addr| self.is_own(addr)) && !self.has_more_in_other_family()
+    }
+
+    pub(crate) fn is_own(&self, addr: &SocketAddr) -> bool {
+        *addr == self.own || self.peers.get(addr).is_some_and(|peer| peer.reached_self_at.is_some())
+    }
+
+    /// Whether the other IP family has too many addresses to be second ones of the same replicas.
+    pub(crate) fn has_more_in_other_family(&self) -> bool {
+        self.scout.other_family.len() > self.listed().len()
     }
 
     pub(crate) fn lists_member_of(&self, view: &View) -> bool {
