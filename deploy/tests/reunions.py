@@ -162,6 +162,25 @@ def false_bootstrap(lab: Lab, variant: str) -> None:
     reunite(lab, *split(lab))
 
 
+@scenario("running", "restarted")
+def listed_host_retires(lab: Lab, founder: str) -> None:
+    """Only the addresses of former members lead from one cluster to the other."""
+    lab.join = "any:10.0.0.1"
+    lab.found(5)
+    listed, *older, younger = lab.live
+    if founder == "restarted":
+        lab.stop(younger)
+    lab.cut(younger)
+    if founder == "restarted":
+        [younger] = restart(lab, [younger])
+    lab.settle(without=[younger])
+    found_beside(lab, [younger])
+    lab.stop(listed)
+    reunite(lab, older, [younger])
+    restart(lab, [listed])
+    lab.settle()
+
+
 @scenario()
 def stale_directories(lab: Lab) -> None:
     """The operator has given these voters up. They return behind a cut, and resume."""
@@ -624,6 +643,25 @@ def members_only_start(lab: Lab) -> None:
     lab.flags = ""
     lab.wait_outside([ordinary := lab.start()])
     lab.kill(ordinary)
+
+
+@scenario("all", "one", "unresolved")
+def members_only_lists(lab: Lab, listed: str) -> None:
+    """Neither a joint start nor a restart founds a second cluster, or keeps Prometheus waiting."""
+    hosts = [f"10.0.0.{it}" for it in range(1, 6)]
+    lab.join = "any:" + ",".join({"all": hosts, "one": hosts[-1:], "unresolved": [*hosts, "gone"]}[listed])
+    for host in range(1, 6):
+        lab.prepare(host)
+    members_only(lab, 5)
+    began = time.monotonic()
+    until("whole lists", lambda: not any(it.get("view").get("partial") for it in lab.live))
+    assert time.monotonic() - began < 6 * T
+    for place in -1, 0:
+        assert not any(map(reunions, lab.live))
+        lab.stop(old := lab.live[place])
+        restart(lab, [old])
+        lab.settle()
+    assert not any(map(reunions, lab.live))
 
 
 @scenario("most", "few")

@@ -10,6 +10,7 @@ mod followers;
 mod mistakes;
 mod names;
 pub(crate) mod reunion;
+mod starts;
 mod timing;
 
 use gms_core::engine::Engine;
