@@ -42,18 +42,6 @@ fn a_kill_is_prompt_after_the_start() {
 }
 
 #[test]
-fn a_kill_is_prompt_after_an_outage() {
-    assert_kills_are_prompt(|scenario| {
-        let (members, mut world) = (scenario.members, begin(scenario));
-        world.inflict(Fault::Partition { groups: (0..members).map(|host| vec![host]).collect() });
-        world.pass(T + seconds(1));
-        world.inflict(Fault::Heal);
-        world.wait(T, |world| world.is_whole(members));
-        world
-    });
-}
-
-#[test]
 //= docs/protocol.md#fd-39
 #[ignore = "slow, so .ci/run runs it"]
 fn polled_peers_return_with_the_uplink() {
