@@ -57,8 +57,11 @@ async fn look_at_seeds(args: &RunArgs, may_learn: bool) -> Result<Vec<Finding>, 
     if may_learn
         && let Some(as_guest) = with_learned_seeds(args, &question, (&seeds, &heard), witness.as_ref()).await
     {
+        let by_join = takeover::look(&*transport, &seed_addresses, &heard).await;
         transport.close().await;
-        return Box::pin(look_at_seeds(&as_guest, false)).await;
+        let mut findings = Box::pin(look_at_seeds(&as_guest, false)).await?;
+        takeover::add_warnings(&mut findings, by_join);
+        return Ok(findings);
     }
     let running = OptionFuture::from(heard_here.info.clone().map(|info| Running::new(here, info))).await;
     let view = witness.as_ref().map(|(at, info)| ask_for_view(&*transport, &question, *at, info));

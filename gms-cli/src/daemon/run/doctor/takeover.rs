@@ -36,6 +36,12 @@ pub(super) async fn look(transport: &dyn Transport, seeds: &[SocketAddr], heard:
     results.into_iter().flatten().collect()
 }
 
+/// Adds the warnings about addresses in `--join` that are no seeds, such as a proxy's.
+pub(super) fn add_warnings(findings: &mut Vec<Finding>, mut by_join: Vec<Finding>) {
+    by_join.retain(|it| it.grade == Grade::Warning && !findings.contains(it));
+    findings.extend(by_join);
+}
+
 fn slow(at: SocketAddr, why: NoProof) -> Finding {
     let next = match why {
         _ if !IS_LINUX => "use Linux in production",
