@@ -59,9 +59,7 @@ async fn look_at_seeds(args: &RunArgs, may_learn: bool) -> Result<Vec<Finding>, 
     {
         let by_join = takeover::look(&*transport, &seed_addresses, &heard).await;
         transport.close().await;
-        let mut findings = Box::pin(look_at_seeds(&as_guest, false)).await?;
-        takeover::add_warnings(&mut findings, by_join);
-        return Ok(findings);
+        return Ok(takeover::with_warnings(Box::pin(look_at_seeds(&as_guest, false)).await?, by_join));
     }
     let running = OptionFuture::from(heard_here.info.clone().map(|info| Running::new(here, info))).await;
     let view = witness.as_ref().map(|(at, info)| ask_for_view(&*transport, &question, *at, info));

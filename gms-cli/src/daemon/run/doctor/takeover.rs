@@ -37,9 +37,10 @@ pub(super) async fn look(transport: &dyn Transport, seeds: &[SocketAddr], heard:
 }
 
 /// Adds the warnings about addresses in `--join` that are no seeds, such as a proxy's.
-pub(super) fn add_warnings(findings: &mut Vec<Finding>, mut by_join: Vec<Finding>) {
+pub(super) fn with_warnings(mut findings: Vec<Finding>, mut by_join: Vec<Finding>) -> Vec<Finding> {
     by_join.retain(|it| it.grade == Grade::Warning && !findings.contains(it));
     findings.extend(by_join);
+    findings
 }
 
 fn slow(at: SocketAddr, why: NoProof) -> Finding {
