@@ -262,12 +262,13 @@ impl InView {
     /// Collects confirmations of the view in which this member has decided its own leave.
     pub(super) fn handle_while_departing(&mut self, header: &Head, body: &FrameBody, out: &mut Outbox) {
         self.early_warning.handle_while_departing(&self.facts, header, out);
-        if let (FrameBody::Installed { view }, Some(index)) =
-            (body, self.facts.contacts.index_of(header.sender))
-        {
-            let from = self.facts.contacts.at(index).id();
-            self.handle_installed(from, *view, out);
-        }
+        let Some(index) = self.facts.contacts.index_of(header.sender) else { return };
+        let view = match body {
+            FrameBody::Installed { view } => *view,
+            // A voter that got the view from another member confirms it there, but its headers show it too.
+            _ => header.view.min(self.facts.view.id().next()),
+        };
+        self.handle_installed(self.facts.contacts.at(index).id(), view, out);
     }
 
     /// Drives this member's proposal for the next view as far as it can go now.
