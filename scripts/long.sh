@@ -11,7 +11,7 @@
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 
-PARTS="manual builds peers api portable programs clients networks owners replicas advice manifests kubernetes chart fuzz nemesis planted warnings sweeps artifacts releases ordinary large models"
+PARTS="manual builds peers api portable programs clients networks owners replicas outages advice manifests kubernetes chart fuzz nemesis planted warnings sweeps artifacts releases ordinary large models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -163,6 +163,14 @@ replicas() {
     beside python_step 20m "replicas: one cluster" deploy/tests/replicas.py "$gms"
     beside python_step 20m "replicas: reunions and members only" env AT_ONCE=6 deploy/tests/reunions.py "$gms"
     together
+}
+
+# Zones that lose their network again and again. Its deadlines need the whole machine.
+outages() {
+    is_root || { not_here "outages: all" "needs root" && return; }
+    compile
+    released 0.1.8 GMS_RELEASED_0_1_8
+    python_step 20m "outages: all" env AT_ONCE=4 deploy/tests/outages.py "$gms"
 }
 
 # Does what `gms status` advises, after each fault in each mode.
