@@ -64,7 +64,9 @@ fn a_hundred_jobs_leave_a_host_without_programs() {
     wait_until("b has all jobs, though c is preferred", || {
         let has_moved =
             |role: &&Value| role["owner"] == "b" && role["job"]["problems"][0]["kind"] == "program_missing";
-        host.member.get("/v1/roles")["roles"].as_array().unwrap().iter().filter(has_moved).count() == 100
+        // An unoptimised member can be too busy to answer meanwhile.
+        let answer = host.member.get("/v1/roles");
+        answer["roles"].as_array().is_some_and(|roles| roles.iter().filter(has_moved).count() == 100)
     });
 }
 
