@@ -66,6 +66,7 @@ fn heavy_loss_is_reported_as_an_exemption() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn large_clusters_are_checked_like_small_ones() {
     let outcome =
         run(scenario(132, 20, vec![at(0, Fault::Crash { host: 7 }), at(13, Fault::Down { host: 70 })]));

@@ -18,6 +18,7 @@ const SEEDS: Range<Host> = 0..3;
 
 #[test]
 //= docs/protocol.md#lv-10
+#[ignore = "slow, so .ci/run runs it"]
 fn seeds_answer_heartbeats_and_send_no_more_for_it() {
     let mut world = formed(1, MEMBERS, 3);
     world.pass(T);
@@ -147,6 +148,7 @@ fn the_living_among_dead_neighbours_stay() {
 /// Seeds and others stall and die in turn. Each death must be found in time, and no invariant may
 /// break.
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn stalls_hide_no_death() {
     Sweep { fixed: 0..short_or_full(1, 6), percent: 2 }.run(|seed| {
         let mut rng = Rng::with_seed(seed);

@@ -172,7 +172,7 @@ fn a_minority_is_isolated_before_others_go_on() {
         split(formed(seed, 5, 5), &[0, 1]);
         split(formed(seed, 4, 3), &[2, 3]);
         split(formed(seed, 9, 3), &[0, 3, 4, 5, 6, 7, 8]);
-        for minority in [&[0, 1, 7][..], &[0, 1, 5, 6, 7, 8], &[5, 6, 7, 8]] {
+        for minority in sample([&[0, 1, 7][..], &[0, 1, 5, 6, 7, 8], &[5, 6, 7, 8]]) {
             split(in_order(seed, 9), minority);
         }
     }

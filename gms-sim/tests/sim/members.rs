@@ -71,6 +71,7 @@ fn a_view_of_129_members_loses_three_at_once_in_one_view_change() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_view_of_129_members_lets_one_more_in_and_one_go() {
     let faults = vec![at(5, Fault::Start { host: 129 }), at(7, Fault::Leave { host: 70 })];
     assert_ends_with(&run(scenario(129, 10, faults)), 129);

@@ -3,6 +3,8 @@
 //! Safety must hold throughout, and the cluster must recover once the faults end. A failing day is
 //! shrunk, and printed as TOML with its last steps. Save it in `regressions/`, because its random
 //! seed gives other faults whenever the generator changes.
+//!
+//! A single day of the longer kinds takes 10 to 30 s unoptimised, so only the gate plays those.
 
 use std::time::Duration;
 
@@ -31,6 +33,7 @@ fn sweep(kind: &str, seeds: u64, percent: u32) {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn mixed_days_pass() {
     sweep("mixed", short_or_full(5, 250), 14);
 }
@@ -52,16 +55,17 @@ fn days_of_restarts_pass() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn days_of_crontabs_pass() {
     sweep("crontabs", short_or_full(1, 100), 12);
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn days_of_replicas_pass() {
     sweep("replicas", short_or_full(2, 200), 9);
 }
 
-// One such day takes half a minute unoptimised. `replicas::reunion` plays shorter ones.
 #[test]
 #[ignore = "slow, so .ci/run runs it"]
 fn days_of_reunions_pass() {
@@ -69,6 +73,7 @@ fn days_of_reunions_pass() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn members_only_days_pass() {
     sweep("members-only", short_or_full(2, 100), 2);
 }

@@ -28,7 +28,7 @@ fn published_scenarios_pass_their_checks() {
     let stops = pairs([Role::Watcher, Role::Victim, Role::Coordinator], [1, 5, 10, 30, 60]);
     all.extend(stops.map(|(role, seconds)| published::stopped(role, seconds, 1)));
     all.extend([6, 5].map(|larger| published::split(10, larger, 1)));
-    let failures = in_parallel(&Vec::from_iter(sample(&all)), |published| {
+    let failures = in_parallel(&Vec::from_iter(all.iter().take(sample_or_all(2, all.len()))), |published| {
         let judged = published.run().expect("a valid scenario");
         let failure =
             || format!("{}: {:?}\n{}\n", published.name, judged.broken, Report::new(&judged.outcome));

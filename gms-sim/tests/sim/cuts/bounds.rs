@@ -33,7 +33,7 @@ fn cut(world: &mut World, hosts: &[Host], others: &[Host], kind: u8) {
 }
 
 fn assert_removed_within(kind: u8, bound: Duration) {
-    for hosts in [&[0][..], &[2], &[4], &[0, 5], &[3, 4]] {
+    for hosts in sample([&[0][..], &[2], &[4], &[0, 5], &[3, 4]]) {
         for mut world in worlds() {
             let others = all_but(hosts);
             cut(&mut world, hosts, &others, kind);

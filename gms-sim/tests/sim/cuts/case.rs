@@ -43,22 +43,19 @@ impl Cluster {
     /// Returns one cluster for each member, with a random seed that makes that member the lasting
     /// owner.
     pub(crate) fn with_each_owner(members: usize, seeds: usize) -> impl Iterator<Item = Self> {
-        static FOUND: Mutex<BTreeMap<(usize, usize), Vec<Cluster>>> = Mutex::new(BTreeMap::new());
-        let mut found = FOUND.lock().expect("no search has failed");
-        found.entry((members, seeds)).or_insert_with(|| Self::search(members, seeds)).clone().into_iter()
+        (0..members).map(move |owner| {
+            let mut clusters = (0..1_000).map(|seed| Self { members, seeds, owner, seed });
+            clusters.find(|it| it.first_owner() == owner).expect("each member can own the role")
+        })
     }
 
-    fn search(members: usize, seeds: usize) -> Vec<Self> {
-        let mut found = vec![None; members];
-        for seed in 0..1_000 {
-            let cluster = Self { members, seeds, owner: 0, seed };
-            let (owner, _) = turn(&cluster.start()).expect("a turn lasts");
-            found[owner].get_or_insert(Self { owner, ..cluster });
-            if found.iter().all(Option::is_some) {
-                return found.into_iter().flatten().collect();
-            }
-        }
-        panic!("some members never own the role: {found:?}");
+    /// Forming a cluster takes long, so all tests share the answers.
+    fn first_owner(self) -> Host {
+        static FOUND: Mutex<BTreeMap<(usize, usize, u64), Host>> = Mutex::new(BTreeMap::new());
+        let mut found = FOUND.lock().expect("a cluster without cuts forms");
+        *found
+            .entry((self.members, self.seeds, self.seed))
+            .or_insert_with(|| turn(&self.start()).expect("a turn lasts").0)
     }
 
     /// Forms the cluster, and runs it until a turn has lasted for `LASTING`.

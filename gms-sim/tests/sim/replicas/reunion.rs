@@ -233,7 +233,7 @@ fn beside_newcomer(fails: bool) -> World {
 #[test]
 fn an_open_run_outlasts_a_cluster_that_ran_nothing() {
     // After a restart, the voters' cluster is the younger one.
-    for (fails, restarts) in pairs([true, false], [0, 3]) {
+    for (fails, restarts) in sample(pairs([true, false], [0, 3])) {
         let mut world = beside_newcomer(fails);
         world.each(0..restarts, restart);
         world.pass(T * 4);
