@@ -52,6 +52,7 @@ fn a_host_without_the_program_is_no_standby() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_hundred_jobs_leave_a_host_without_programs() {
     let host = Host::start();
     host.expect("mkdir b c; ln -s /bin/true b/private", 0, "");
