@@ -5,7 +5,7 @@
 
 use gms_sim::published::{self, Role};
 
-use crate::sweep::{in_parallel, sample};
+use crate::sweep::in_parallel;
 use crate::*;
 
 /// Each scenario brings its own checks.
