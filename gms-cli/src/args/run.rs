@@ -23,6 +23,7 @@ Example:
 
 `gms keygen` makes the key file. Copy it to all members.
 With --health-cmd COMMAND, the member list also says whether your service works.
+For only a list, as with serf: --members-only --cluster NAME --join any:HOST
 These are the flags that most people need. `gms run --help` shows all.";
 
 const LONG_EXAMPLES: &str = "\
