@@ -56,11 +56,11 @@ pub struct Timing {
     /// Defaults to 10 ms, and is at most `check_timeout`. The wait grows to four smoothed round
     /// trips if those are longer, and proof of death ends it. Geode has no counterpart.
     pub refused_grace: Duration,
-    /// Which members get heartbeats. Geode has no such setting: it uses the ring neighbour and
-    /// other traffic.
+    /// Which members get heartbeats. Geode sends them to the coordinator and to
+    /// `geode.heartbeat-recipients` neighbours, by default 2.
     pub heartbeat_recipients: HeartbeatRecipients,
     /// Whether refused connections count as proof of death. Defaults to `fast`. Geode has no such
-    /// setting: one refusal at its coordinator is enough.
+    /// setting: its final check retries a refused connection for `member-timeout`.
     pub crash_detection: CrashDetection,
 }
 

@@ -243,6 +243,7 @@ pub struct JoinFailure {
 /// What happened, in the order in which the member saw it. It prints as one line for a log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
+#[doc(alias = "MembershipListener")]
 pub enum Event {
     /// The member is in a view for the first time.
     Joined {
@@ -250,6 +251,7 @@ pub enum Event {
         view: Arc<View>,
     },
     /// The member has installed a new view.
+    #[doc(alias = "memberDeparted")]
     ViewInstalled(Arc<ViewChange>),
     /// This member suspects another, or has received a suspect report.
     MemberSuspected {
@@ -294,6 +296,7 @@ pub enum Event {
         by: Subject,
     },
     /// The majority can't be reached.
+    #[doc(alias = "NetworkPartitionDetected")]
     QuorumLost(QuorumReport),
     /// The majority is reached again.
     QuorumRegained(QuorumReport),
@@ -302,6 +305,7 @@ pub enum Event {
     /// Two-way contact to a majority is back.
     Connected(ContactReport),
     /// This incarnation is out of the view.
+    #[doc(alias = "ForcedDisconnectException")]
     Excluded {
         /// The number of the view that it is not in.
         view: ViewId,

@@ -73,6 +73,7 @@ impl Extension for Access {
 
 /// The record of a member: its id, and the attributes that others see.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[doc(alias = "GMSMemberData")]
 pub struct Member {
     /// The id of this incarnation.
     pub id: MemberId,

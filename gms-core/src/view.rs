@@ -113,6 +113,7 @@ pub struct ViewMember {
 /// An agreed, ordered member list with its number: join order, oldest first.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(from = "Unindexed")]
+#[doc(alias = "GMSMembershipView")]
 pub struct View {
     id: ViewId,
     digest: Digest,

@@ -114,11 +114,13 @@ pub struct Membership {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, strum::EnumCount, strum::IntoStaticStr)]
 pub enum DatagramBody {
     /// A sign of life, sent every `heartbeat_interval` and on request. It has no response.
+    #[doc(alias = "HeartbeatMessage")]
     Heartbeat {
         /// The request or suspect report that the heartbeat responds to, if any.
         answers: Answers,
     },
     /// Requests a heartbeat. The target responds if it is healthy.
+    #[doc(alias = "HeartbeatRequestMessage")]
     HeartbeatRequest {
         /// The incarnation asked.
         target: MemberId,
@@ -129,6 +131,7 @@ pub enum DatagramBody {
     },
     /// A suspect report, sent to the likely coordinators and to the suspects. The coordinator
     /// acknowledges it with a heartbeat that names the report. Live suspects send a heartbeat too.
+    #[doc(alias = "SuspectMembersMessage")]
     SuspectMembers {
         /// The report's id.
         accusation: AccusationId,
@@ -138,6 +141,7 @@ pub enum DatagramBody {
     },
     /// The coordinator's announcement that a suspect is alive. Being second-hand, it does not count
     /// as contact with that member. It has no response.
+    #[doc(alias = "FinalCheckPassedMessage")]
     FinalCheckPassed {
         /// The suspect that answered.
         member: MemberId,
@@ -163,6 +167,7 @@ pub enum DatagramBody {
         finding: Finding,
     },
     /// A discovery request to a seed. The response is [`DatagramBody::Coordinator`].
+    #[doc(alias = "FindCoordinatorRequest")]
     FindCoordinator {
         /// The name of the cluster that the joiner looks for.
         cluster_name: String,
@@ -176,6 +181,7 @@ pub enum DatagramBody {
         padding: Zeros,
     },
     /// The response to a discovery request.
+    #[doc(alias = "FindCoordinatorResponse")]
     Coordinator(Box<ClusterInfo>),
     /// Notifies a process that it is not in the sender's view. This is only a hint to fetch that
     /// view. It is rate limited, and has no response.

@@ -99,6 +99,7 @@ pub enum FrameBody {
     Coordinator(ClusterInfo),
     /// A join request. The coordinator responds with `Install`, `Admitted` or `JoinRefused`, and
     /// other members redirect with `Coordinator`. Seeds also exchange it to bootstrap a cluster.
+    #[doc(alias = "JoinRequestMessage")]
     Join {
         /// The name of the cluster to join.
         cluster_name: String,
@@ -110,6 +111,7 @@ pub enum FrameBody {
         seeds: SeedList,
     },
     /// Rejects a join request.
+    #[doc(alias = "JoinResponseMessage")]
     JoinRefused {
         /// Why the request was rejected.
         reason: JoinRefusal,
@@ -147,7 +149,7 @@ pub enum FrameBody {
         change: Change,
     },
     /// Paxos phase 2b: a voter has accepted the change.
-    #[doc(alias = "phase 2b")]
+    #[doc(alias("phase 2b", "ViewAckMessage"))]
     Accepted {
         /// The ballot accepted.
         ballot: Ballot,
@@ -171,8 +173,10 @@ pub enum FrameBody {
         view: ViewId,
     },
     /// Delivers a view, from the coordinator or in reply to a request. Answered by `Installed`.
+    #[doc(alias("InstallViewMessage", "GetViewResponse"))]
     Install(Installation),
     /// Asks a member with a newer view to send it. Answered by `Install`.
+    #[doc(alias = "GetViewRequest")]
     ViewRequest {
         /// The number of the sender's current view.
         held: ViewId,

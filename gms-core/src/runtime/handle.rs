@@ -41,6 +41,7 @@ use crate::wire::{Feature, WireVersion, WireVersions};
 /// Clones are cheap and refer to the same member. Dropping the last one makes it leave in the
 /// background. Call [`leave`](Self::leave) to wait for that.
 #[derive(Clone, Debug)]
+#[doc(alias("GMSMembership", "GMSHealthMonitor"))]
 pub struct Gms {
     inner: Arc<HandleState>,
 }
