@@ -184,6 +184,10 @@ impl Replica {
     }
 
     /// Looks for a cluster to join, or starts one.
+    ///
+    /// There are two ways to start one. If most voters of the stored list are back, they *resume* by
+    /// the ordinary bootstrap. Otherwise one replica spreads a *call*, a list that outdates all others,
+    /// and then *founds* a cluster as its only voter. [`Founding`] decides, and this function acts.
     fn advance_joining(&mut self, now: Timestamp, joining: &mut Joining, rng: &mut Rng, out: &mut Outbox) {
         self.choose_cluster(now, joining);
         let joiner = &mut joining.joiner;
@@ -195,7 +199,7 @@ impl Replica {
         }
         let (list, discovery) = (joiner.seeds.list(), &self.discovery);
         let wants_durable = Storage::of(&joiner.me).wants_durable;
-        let at = Situation {
+        let situation = Situation {
             now,
             timing: &joiner.timing,
             setup: &self.setup,
@@ -205,30 +209,35 @@ impl Replica {
             discovery,
         };
         let permission = match &self.pending {
+            // A list that is not on disk yet must start no cluster: a restart would forget it.
             Some(_) if discovery.working().next().is_none() => {
                 self.founding.waits_for = Wait::Disk;
                 Permission::Nothing
             }
+            // The list still has fixed voters, as before a conversion, so only those can start a
+            // cluster.
             None if !list.has_personal_seat() && self.setup.trust_dns.is_none() => {
                 // A cluster that has to wait for its turn may be ours, converted meanwhile.
                 let is_choosing = discovery.working().any(|(_, it)| discovery.passes_over(&it.info));
                 if is_choosing { Permission::Nothing } else { Permission::Resume }
             }
-            _ => self.founding.advance(at, rng),
+            _ => self.founding.advance(situation, rng),
         };
         joiner.seeds.is_calling = self.founding.calls_with(list);
         joining.may_bootstrap = permission == Permission::Resume;
         if matches!(permission, Permission::Nothing | Permission::Resume) {
             return;
         }
+        // A call or a new cluster must outrank every fencing token that any replica has seen.
         let infos = || discovery.responses().map(|(_, response)| &response.info);
-        let known = joiner.past.token.max(joiner.seeds.list().stamp());
-        joiner.past.token = infos().map(|info| info.token).fold(known, Token::max);
+        let own_token = joiner.past.token.max(joiner.seeds.list().stamp());
+        joiner.past.token = infos().map(|info| info.token).fold(own_token, Token::max);
         if permission == Permission::Call {
             let stamp = Token(Token::epoch(joiner.clock.unix_us(now), joiner.past.token));
             self.pending = Some(self.founding.make_call(&self.setup, stamp, rng));
             return;
         }
+        // Only `Found` is left. The new cluster must not act until the old one's leases have ended.
         joiner.past.leases_end =
             infos().map(|info| now + info.lease_left).fold(joiner.past.leases_end, Timestamp::max);
         if joining.found(now, &self.setup.seat, out) {
@@ -268,7 +277,7 @@ impl Replica {
         }
         let (list, discovery) = (facts.view.seeds(), &self.discovery);
         let wants_durable = Storage::of(&facts.me).wants_durable;
-        let at = Situation {
+        let situation = Situation {
             now: facts.now,
             timing: facts.timing(),
             setup: &self.setup,
@@ -277,8 +286,11 @@ impl Replica {
             wants_durable,
             discovery,
         };
-        let permission =
-            if list.has_personal_seat() { self.founding.advance(at, rng) } else { Permission::Nothing };
+        let permission = if list.has_personal_seat() {
+            self.founding.advance(situation, rng)
+        } else {
+            Permission::Nothing
+        };
         let mut infos =
             discovery.responses().filter(|(addr, _)| !discovery.is_stranger(addr)).map(|(_, it)| &it.info);
         // Our seat outlives this incarnation, so a newer list can still count on our vote.

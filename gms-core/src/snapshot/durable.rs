@@ -7,7 +7,13 @@
 //!
 //! A majority turns durability on or off; [`Terms`] holds the setting. After it is turned off, runs
 //! still wait until a majority has synced that change. Otherwise a later cluster would trust stale
-//! disks.
+//! disks. So the setting has three states:
+//!
+//! | state | `is_durable` | `since` | an owner waits until a majority has synced |
+//! | --- | --- | --- | --- |
+//! | on | true | the view that turned it on | that view, and the job's revision |
+//! | turning off | false | the view that turned it off | that view |
+//! | off | false | `Token::NONE` | nothing |
 
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +27,7 @@ use crate::wire::v3::{self, Extension};
 /// What a member publishes in the view about its state directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Storage {
+    /// Whether the member runs with `--durable-schedules`. This is its vote on the setting.
     pub(crate) wants_durable: bool,
     /// The newest view whose schedules this incarnation has synced.
     pub(crate) synced: Token,
@@ -51,16 +58,20 @@ impl View {
     }
 
     /// Returns the newest revision of a schedule's state that an owner may act on.
+    ///
+    /// If three voters have synced views 7, 9 and 12, that is 9. `Token::MAX` allows every revision,
+    /// and `Token::NONE` allows none.
     //= docs/protocol.md#sc-9
     pub(crate) fn safe_revision(&self) -> Token {
         planted!(RunsDontWaitForDisks => return Token::MAX);
         let Some(terms) = self.terms().filter(|terms| terms.since != Token::NONE) else { return Token::MAX };
-        let mut all: Vec<Token> =
+        // A voter that is down counts as having synced nothing.
+        let mut tokens: Vec<Token> =
             self.voters_by_seat().map(|it| it.map_or(Token::NONE, |it| synced(it, terms))).collect();
-        all.sort_unstable();
+        tokens.sort_unstable();
         // Take the newest view that a majority has synced. Nothing is safe until that includes the
         // last change of the setting (`since`). After that, all is safe if durability is off.
-        match all[all.len() - quorum::needed(all.len())] {
+        match tokens[tokens.len() - quorum::needed(tokens.len())] {
             by_majority if by_majority < terms.since => Token::NONE,
             by_majority if terms.is_durable => by_majority,
             _ => Token::MAX,
@@ -90,6 +101,7 @@ impl View {
         if is_majority(&|voter| Storage::of(voter).wants_durable != old.is_durable) {
             return Terms { is_durable: !old.is_durable, since: token };
         }
+        // Turning off is complete once a majority has synced the view that began it.
         let is_off = !old.is_durable && is_majority(&|voter| synced(voter, old) >= old.since);
         if is_off { Terms::default() } else { old }
     }

@@ -7,6 +7,7 @@
 //!
 //! GMS has no durable log, so if most voters restart, they bootstrap a new cluster from their
 //! snapshots (`memos`). If those may be stale, it reports a *gap*: a period with unknown runs.
+//! Replicas can also found a second cluster. Each such *lineage* has its own history until they reunite.
 
 use std::collections::BTreeMap;
 
@@ -261,19 +262,26 @@ impl SlotsAreCounted {
     }
 
     /// Whether the counts of `new` have each slot since the schedule's beginning once.
+    ///
+    /// The counts may also hold slots of an earlier schedule. So this checks that their *surplus*, the
+    /// counted slots less the elapsed ones, stays constant. With 7 slots from before and 3 since, the
+    /// counts must total 10. A lost slot lowers the surplus, and a doubled one raises it.
     fn adds_up(&mut self, look: Look<'_>, cluster: ClusterId, schedule: &str, new: &Progress) -> bool {
         let period = period_ms(schedule);
+        // Slots are the multiples of `period`, so dividing a time by it gives a slot's number.
         let surplus = |from_ms| (counted(new) + from_ms / period) as i64 - (through_ms(new) / period) as i64;
-        let (from_ms, if_unknown) = match self.newest.get(&cluster) {
+        // Find the schedule's beginning, and the surplus to expect if that beginning is new to us.
+        let (from_ms, first_surplus) = match self.newest.get(&cluster) {
             Some(old) if old.schedule == schedule => (old.progress.from_ms, 0),
             // A changed schedule keeps its counts, and retries or counts the run that was going.
             Some(old) => (new.from_ms, counted(&old.progress) as i64),
             // A new cluster goes on from a known beginning, or keeps some counts.
             None => (new.from_ms, surplus(new.from_ms).max(0)),
         };
-        let earlier = self.earlier.entry((schedule.into(), from_ms)).or_insert(if_unknown);
+        let expected = self.earlier.entry((schedule.into(), from_ms)).or_insert(first_surplus);
         match self.newest.get(&cluster).filter(|old| old.schedule == schedule).map(|old| &old.progress) {
-            Some(old) if is_copied(look, old, new) => *earlier = surplus(from_ms),
+            // A reunion has skipped slots that the other cluster counted, so measure from here on.
+            Some(old) if is_copied(look, old, new) => *expected = surplus(from_ms),
             // The old schedule had a slot due that the new one lacks, and no later slot runs in
             // its place. That adds one to the counts (sc-15).
             Some(old)
@@ -281,11 +289,11 @@ impl SlotsAreCounted {
                     && new.next_ms > old.next_ms
                     && through_ms(new) == from_ms =>
             {
-                *earlier += 1
+                *expected += 1
             }
             _ => {}
         }
-        *earlier == surplus(from_ms)
+        *expected == surplus(from_ms)
     }
 
     /// Checks that a changed schedule or a new cluster skips no slot needlessly. The counts restart

@@ -4,7 +4,16 @@
 //! that is out of contact rechecks its routes and resolves the seeds' names. An incarnation (one
 //! member id) is tied to its address, so after a change the member rejoins under a new id.
 //!
-//! The new address may have been a seed's. `engine/seat_guard.rs` decides whether the member waits.
+//! Unless the settings name an address or a network, the member takes the first of these:
+//!
+//! 1. an address of this host that is listed as a seed;
+//! 2. the source address of the host's route to the seeds;
+//! 3. for a sole voter without a route, a *guess*: the address of any working interface.
+//!
+//! If the network blocks the first, [`fallback`] tries the second.
+//!
+//! A process gets a *seat* (a vote) if a seed's name resolves to it. So a member that moves to a seed's
+//! former address could take its vote. `engine/seat_guard.rs` decides whether it must wait for DNS.
 
 mod fallback;
 
@@ -46,7 +55,9 @@ pub(super) struct Addresses {
     lost_since: Option<Timestamp>,
     /// Whether the address is a [guess](advertise::guess) that no route or peer has confirmed.
     is_guessed: bool,
+    /// Whether the member prefers its listed address or its route's. This outlives a move.
     choice: Choice,
+    /// The test of whether the network admits packets from the current address.
     fallback: Fallback,
     /// The address from which the transport sends, if the host has the member's address.
     source: Option<IpAddr>,
@@ -108,7 +119,8 @@ impl Driver {
         if is_out {
             self.warn_of_other_family();
         }
-        // An address from the settings may come late, or go. Its coming may be what brought contact.
+        // The host may gain or lose a configured address, and the transport can send from it only while
+        // it exists. Check once more after contact returns, because gaining it may have been the cause.
         let was_out = std::mem::replace(&mut self.addresses.was_out, is_out);
         if (is_out || was_out) && self.update_source() {
             self.transport.reconnect();
@@ -122,10 +134,11 @@ impl Driver {
     /// Returns an address for a member that is alone, and has had no route since its start.
     fn guess(&self) -> Option<Endpoint> {
         // A member that has lost a real address waits for it. Its host may have only a bridge left.
-        let is_open = self.addresses.is_guessed || self.engine.setup().endpoint.addr.ip().is_loopback();
-        if !is_open || self.network.is_some() || self.engine.node().view()?.len() > 1 {
+        let may_guess = self.addresses.is_guessed || self.engine.setup().endpoint.addr.ip().is_loopback();
+        if !may_guess || self.network.is_some() || self.engine.node().view()?.len() > 1 {
             return None;
         }
+        // Count the entries of `--join`. With several, this member is not the only voter.
         let names = if self.engine.makes_own_list() { 0 } else { self.engine.node().seeds().len() };
         let names = self.engine.setup().replica.as_ref().map_or(names, |it| it.hosts.len());
         advertise::guess(self.transport.endpoint(), names, &self.seed_addresses()?)
@@ -134,16 +147,18 @@ impl Driver {
     /// Returns the address that a new route names in place of a guess. At boot, a container bridge
     /// may be up before the real network.
     fn replace_guess(&mut self) -> Option<Endpoint> {
+        // A peer that has joined proves that the guess works.
         self.addresses.is_guessed &= self.engine.node().view()?.len() == 1;
         if !self.addresses.is_guessed || self.engine.is_leaving() {
             return None;
         }
         let routed = advertise::choose(self.transport.endpoint(), None, &self.seed_addresses()?);
+        // Loopback means that there is still no route.
         self.addresses.is_guessed = routed.addr.ip().is_loopback();
         (!self.addresses.is_guessed && routed != self.engine.setup().endpoint).then_some(routed)
     }
 
-    /// Asks who else answers at the name of this member's configured seat.
+    /// Asks who else answers at the name in `--seat`, to warn if two processes claim that vote.
     fn watch_seat(&mut self, now: Timestamp) {
         let (config, seeds) = (&self.engine.setup().config, self.engine.node().seeds());
         let seat = config.seat.clone().filter(|seat| seeds.seat(seat).is_some());
@@ -168,7 +183,8 @@ impl Driver {
         if last.is_empty() {
             return;
         }
-        // Only a member of a working cluster may take them for current. They end with its view.
+        // A stored address may belong to another host by now, so it must not help to start a cluster.
+        // A member of a working cluster may treat it as resolved, for as long as it keeps its view.
         let input = if self.is_in_contact() {
             Input::Command(Command::SeedAddresses(last))
         } else {
@@ -242,16 +258,18 @@ impl Driver {
         let lost_since = self.addresses.lost_since.take();
         let setup = self.engine.setup();
         // Contact shows that the address works, unless the member is a majority by itself.
-        let is_alone = self.engine.node().view().is_some_and(|view| view.is_majority(|id| *id == self.me.id));
-        if !self.follows_routes || self.engine.is_leaving() || self.is_in_contact() && !is_alone {
+        let is_own_majority =
+            self.engine.node().view().is_some_and(|view| view.is_majority(|id| *id == self.me.id));
+        if !self.follows_routes || self.engine.is_leaving() || self.is_in_contact() && !is_own_majority {
             return None;
         }
         let current = setup.endpoint.addr;
         if let Some(view) = self.engine.node().view() {
+            // A member with a view moves only if its host has lost the address. Otherwise `?` returns.
             self.addresses.lost_since = advertise::is_lost(current).then(|| lost_since.unwrap_or(now));
             let lost_for = now.since(self.addresses.lost_since?);
             // Don't give up a working cluster because the interface is down briefly.
-            if is_alone && lost_for < view.timing().member_timeout * 3 / 5 {
+            if is_own_majority && lost_for < view.timing().member_timeout * 3 / 5 {
                 return None;
             }
         }
@@ -262,6 +280,7 @@ impl Driver {
         let current = self.engine.setup().endpoint.addr;
         let (bound, mut seeds) = (self.transport.endpoint(), self.seed_addresses()?);
         if self.addresses.choice == Choice::Routed {
+            // Hide this host's listed address, which would win over the route's.
             seeds.retain(|seed| !advertise::is_local(*seed));
         }
         let Some(network) = &self.network else {
@@ -285,6 +304,7 @@ impl Driver {
         }
         let listed = self.listed_sample();
         let addresses_of = |name: &SeedName| match self.resolver.all_of(name) {
+            // A replica's seat is no host name. The addresses of `--join any:` stand in for it.
             _ if name.is_personal() && !listed.is_empty() => Vec::new(),
             all if all.is_empty() => self.last_addresses.iter().filter_map(|last| last.of(name)).collect(),
             all => all,
@@ -313,9 +333,10 @@ impl Driver {
         let Some(view) = view else {
             return names.to_vec();
         };
-        let cares = view.len() <= SMALL_VIEW || now.since(self.addresses.since) < NEW_FOR;
+        let looks_for_missing = view.len() <= SMALL_VIEW || now.since(self.addresses.since) < NEW_FOR;
         // The seed of a vacant seat is missing.
-        let vacant = names.iter().zip(view.voters_by_seat()).filter(|(_, voter)| cares && voter.is_none());
+        let vacant =
+            names.iter().zip(view.voters_by_seat()).filter(|(_, voter)| looks_for_missing && voter.is_none());
         vacant.map(|(name, _)| name.clone()).collect()
     }
 
@@ -351,6 +372,7 @@ impl Driver {
             tracing::error!(target: "gms::seed_unresolved", %error, "the system gives no thread to resolve names");
         }
         let found = self.resolver.addresses();
+        // Store the addresses, so that the member can restart while DNS is down.
         if let (Some(last), Some(writer)) = (&mut self.last_addresses, &self.state_writer)
             && self.engine.is_running()
         {

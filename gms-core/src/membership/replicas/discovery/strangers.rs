@@ -1,12 +1,15 @@
-//! Keeps a restarting replica out of another site's cluster.
+//! Keeps a restarting replica out of another deployment's cluster.
 //!
-//! Staging may share production's key and name, and list one of its addresses. While staging restarts,
-//! production is the only cluster that works. It has none of staging's voters, but neither has a replica's
-//! own cluster after a long absence. `--join` tells the two apart: it leads to most of a replica's own
-//! site, and only to a few *strangers*.
+//! Two deployments, or *sites*, may share a key and a cluster name. Suppose that staging's `--join` also
+//! lists one address that production has since taken over. When all of staging restarts, the only working
+//! cluster that its replicas find is production's, and they would join it.
 //!
-//! A `--join` with mostly retired addresses looks the same. So a replica that gets no cluster of its own
-//! joins the strangers in the end, unless it must never reunite.
+//! A replica can't just refuse every cluster whose voters it does not know: its own site may have
+//! replaced them all while it was off. So it also counts where `--join` leads. If that is mostly to the
+//! unknown cluster, the cluster is its own. Otherwise it ignores those members, as *strangers*.
+//!
+//! That count errs if most addresses in `--join` are retired. So a replica that has waited long for its
+//! own cluster joins the strangers after all, unless it has `--reunite never`.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -48,11 +51,12 @@ impl Site {
         *self = Self { cluster: Some(cluster), ..Self::default() };
     }
 
+    /// Stops waiting for the former cluster, so that this replica may join any.
     pub(crate) const fn give_up(&mut self) {
         self.is_given_up = true;
     }
 
-    /// Counts the time for which a replica without a majority has waited beside strangers.
+    /// Gives the former cluster up once this replica has known strangers, but no majority, for too long.
     pub(crate) fn wait(
         &mut self,
         now: Timestamp,
@@ -72,16 +76,22 @@ impl Site {
     //= docs/protocol.md#rp-43
     pub(crate) fn mark_strangers(&self, setup: &ReplicaSetup, own: &SeedList, discovery: &mut Discovery) {
         planted!(RestartsJoinStrangers => return);
+        // Only a replica that remembers a cluster, and voters that it decided, has a site to return to.
         let has_site = self.cluster.is_some() && !self.is_given_up && own.origin() == Origin::Cluster;
-        let is_wary = has_site && !setup.members_only && setup.reunite != Reunite::Always;
+        // These two settings ask to merge with any cluster of the same name and key.
+        let avoids_strangers = has_site && !setup.members_only && setup.reunite != Reunite::Always;
         let last_cluster = discovery.last_cluster;
         let is_unknown = |info: &ClusterInfo| {
-            is_wary
+            avoids_strangers
+                // A cluster of replicas has chosen the peer's voters.
                 && (info.seeds.mode(), info.seeds.origin()) == (Mode::Automatic, Origin::Cluster)
+                // None of them is one of our voters, or this replica.
                 && own.seats_shared_with(&info.seeds) == 0
                 && info.seeds.seat(&setup.seat).is_none()
+                // The peer is in no cluster that this replica remembers.
                 && cluster_of(info).is_none_or(|it| ![self.cluster, last_cluster].contains(&Some(it)))
-                // The roll call of trusted DNS needs all listed replicas to take the newest list.
+                // With `--trust-dns`, no cluster starts until all listed replicas have the same list of
+                // voters. Ignoring one that has no working cluster would block that.
                 && (info.is_working() || setup.trust_dns.is_none())
         };
         let are_strangers = discovery.responses().any(|(_, it)| is_unknown(&it.info))
@@ -93,14 +103,15 @@ impl Site {
 }
 
 impl Discovery {
-    /// Whether most addresses of `--join` lead to these replicas, or it leads to most of their voters.
-    fn leads_mostly_to(&self, is_meant: impl Fn(&ClusterInfo) -> bool) -> bool {
+    /// Whether `--join` shows that the unknown replicas are this site's: most of its addresses lead to
+    /// them, or it leads to most of their voters.
+    fn leads_mostly_to(&self, is_unknown: impl Fn(&ClusterInfo) -> bool) -> bool {
         if self.listed().is_empty() {
-            // A failed lookup says nothing against them. The first lookup is worth waiting for.
+            // Treat them as strangers until the first DNS lookup ends. If it has failed, trust them.
             return self.listing.is_some();
         }
         let responses = self.listed().iter().filter_map(|addr| self.response_at(addr));
-        let found: Vec<_> = responses.map(|it| &it.info).filter(|info| is_meant(info)).collect();
+        let found: Vec<_> = responses.map(|it| &it.info).filter(|info| is_unknown(info)).collect();
         // Hundreds of addresses take many rounds, so the asked ones stand for all.
         let is_unasked = |addr: &SocketAddr| self.peers.get(addr).is_some_and(|peer| peer.asked_at.is_none());
         let asked = self.listed().iter().filter(|addr| !is_unasked(addr)).count();
@@ -108,7 +119,8 @@ impl Discovery {
         let has_majority = |list: &SeedList| {
             quorum::is_majority(list.names().iter().filter(|seat| seats.contains(seat)).count(), list.len())
         };
-        // While a site restarts, its own name may not resolve.
+        // While a site restarts, its own name may not resolve. The strangers would then seem to be most
+        // of the list, so their share counts only if every name has resolved.
         let is_complete = self.listing.as_ref().is_some_and(|(listing, _)| listing.is_complete());
         is_complete && found.len() * 2 > asked || found.iter().any(|info| has_majority(&info.seeds))
     }
