@@ -69,11 +69,13 @@ def prometheus() -> None:
 
 
 def readme() -> None:
-    """Host 1 gets every block for fixed seeds after the build, in order."""
-    make_hosts(3, with_key=False)
-    *local, member, cron = [it for it in blocks("README.md") if "cargo " not in it and "any:" not in it]
+    """Host 1 gets every block for fixed voters after the build, in order, except that of host 4."""
+    make_hosts(4, with_key=False)
+    steps = [it for it in blocks("README.md") if "cargo " not in it and "any:" not in it]
+    *local, member, fourth, cron = steps
     assert start(1, "".join(local)).wait(DEADLINE) == 0
-    sh("cp h1/gms.key h2; cp h1/gms.key h3")
+    assert re.search(r"^m2 +quiet ", log(1), re.MULTILINE)
+    sh("cp h1/gms.key h2; cp h1/gms.key h3; cp h1/gms.key h4")
     for n in 1, 2, 3:
         start(n, member.replace("&\n", "& echo $! >pid\n"))
     until("three lists", lambda: all("10.0.0.3:7790" in log(n) for n in (1, 2, 3)))
@@ -85,6 +87,8 @@ def readme() -> None:
     start(1, cron)
     until("the job", lambda: start(2, "gms jobs | grep backup.*h1").wait() == 0)
     assert start(2, "gms jobs run backup --wait").wait(DEADLINE) == 0
+    assert start(4, fourth).wait(DEADLINE) == 0
+    assert all(f"10.0.0.{n}:7790" in log(4) for n in (1, 2, 4))
 
 
 def replicas() -> None:
