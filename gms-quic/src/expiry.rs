@@ -1,50 +1,34 @@
-//! Checks the validity period of certificates, and schedules expiry warnings.
+//! Words the errors and the log's warnings about the dates of this member's certificates.
 //!
-//! Warnings start when a tenth of a certificate's lifetime is left, but at most a week ahead. They
-//! repeat daily, and at once when it expires.
+//! [`gms_x509`] judges the dates, and says when a warning is due.
 
+use std::ops::Deref;
 use std::path::Path;
 use std::time::Duration;
 
+use gms_x509::{Reminder, Stage, Summary};
 use rustls::pki_types::CertificateDer;
-use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use crate::dates;
 use crate::tls_error::{TlsError, TlsFault, TlsPart};
 
-const DAY: u64 = 24 * 60 * 60;
-/// How long before expiry the warnings start at the earliest, in seconds.
-const AHEAD_MAX: u64 = 7 * DAY;
-/// For short-lived certificates, warnings start when a tenth of the lifetime is left.
-const AHEAD_PART: u64 = 10;
-/// How often a warning is repeated.
-const LOG_INTERVAL: u64 = DAY;
 /// Maximum time between checks, because the machine may be suspended or its clock may be set.
 const POLL_INTERVAL: u64 = 60 * 60;
 
-/// Returns when warnings start for a certificate with this validity period.
-pub(crate) const fn warn_from(not_before: u64, not_after: u64) -> u64 {
-    let ahead = not_after.saturating_sub(not_before) / AHEAD_PART;
-    not_after.saturating_sub(if ahead < AHEAD_MAX { ahead } else { AHEAD_MAX })
-}
-
-/// A certificate's file, subject and dates. Dates are seconds since 1970.
+/// A certificate, and the file that holds it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct CertificateInfo {
     part: TlsPart,
     file: String,
-    pub(crate) subject: String,
-    not_before: u64,
-    /// The last second at which it is valid.
-    pub(crate) not_after: u64,
-    pub(crate) is_ca: bool,
+    summary: Summary,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Stage {
-    Fresh,
-    Expiring,
-    Expired,
+impl Deref for CertificateInfo {
+    type Target = Summary;
+
+    fn deref(&self) -> &Summary {
+        &self.summary
+    }
 }
 
 impl CertificateInfo {
@@ -53,61 +37,31 @@ impl CertificateInfo {
         file: &Path,
         certificate: &CertificateDer<'_>,
     ) -> Result<Self, TlsError> {
-        let (_, read) = X509Certificate::from_der(certificate)
-            .map_err(|error| TlsFault::Damaged(error.to_string()).of(part, file))?;
-        // Clamp dates before 1970 to zero.
-        let seconds = |time: i64| u64::try_from(time).unwrap_or(0);
-        Ok(Self {
-            part,
-            file: file.display().to_string(),
-            subject: read.subject().to_string(),
-            not_before: seconds(read.validity().not_before.timestamp()),
-            not_after: seconds(read.validity().not_after.timestamp()),
-            is_ca: read.is_ca(),
-        })
+        let summary = Summary::read(certificate).map_err(|why| TlsFault::Damaged(why).of(part, file))?;
+        Ok(Self { part, file: file.display().to_string(), summary })
     }
 
     /// Returns why the certificate is invalid at `now`, or `None` if it is valid.
     pub(crate) fn fault(&self, now: u64) -> Option<TlsFault> {
-        if now > self.not_after {
-            Some(TlsFault::Expired { at: dates::stamp(self.not_after) })
-        } else {
-            (now < self.not_before).then(|| TlsFault::NotYetValid { at: dates::stamp(self.not_before) })
+        match self.stage(now) {
+            Stage::Expired => Some(TlsFault::Expired { at: dates::stamp(self.not_after) }),
+            Stage::NotYetValid => Some(TlsFault::NotYetValid { at: dates::stamp(self.not_before) }),
+            Stage::Fresh | Stage::Expiring => None,
         }
-    }
-
-    /// Returns when warnings start.
-    const fn warn_from(&self) -> u64 {
-        warn_from(self.not_before, self.not_after)
-    }
-
-    const fn stage(&self, now: u64) -> Stage {
-        if now > self.not_after {
-            Stage::Expired
-        } else if now >= self.warn_from() {
-            Stage::Expiring
-        } else {
-            Stage::Fresh
-        }
-    }
-
-    /// Returns the seconds until the next stage, or `None` after expiry.
-    fn changes_in(&self, now: u64) -> Option<u64> {
-        let at = [self.warn_from(), self.not_after.saturating_add(1)];
-        at.into_iter().filter(|at| *at > now).map(|at| at - now).min()
     }
 
     fn warning(&self, stage: Stage) -> Option<String> {
-        let Self { part, file, subject, .. } = self;
-        let (whose, effect) = match part {
+        let (file, subject) = (&self.file, &self.subject);
+        let (whose, effect) = match self.part {
             TlsPart::Ca => (
                 "the CA certificate",
                 "members that run go on to trust it, but none starts with it, or takes it when its files are read again",
             ),
+            _ if self.is_ca => ("the intermediate certificate", "new connections fail"),
             TlsPart::Cert | TlsPart::Key => ("this member's certificate", "new connections fail"),
         };
         let (verb, then) = match stage {
-            Stage::Fresh => return None,
+            Stage::NotYetValid | Stage::Fresh => return None,
             Stage::Expiring => ("expires", "after that "),
             Stage::Expired => ("expired", ""),
         };
@@ -122,12 +76,12 @@ impl CertificateInfo {
 #[derive(Debug)]
 pub(crate) struct Reminders {
     watched: Vec<CertificateInfo>,
-    logged: Vec<Option<(Stage, u64)>>,
+    logged: Vec<Reminder>,
 }
 
 impl Reminders {
     pub(crate) fn new(watched: Vec<CertificateInfo>) -> Self {
-        Self { logged: vec![None; watched.len()], watched }
+        Self { logged: vec![Reminder::default(); watched.len()], watched }
     }
 
     /// Returns the warnings that are due, and records them as logged.
@@ -135,11 +89,8 @@ impl Reminders {
         let mut due = Vec::new();
         for (certificate, logged) in self.watched.iter().zip(&mut self.logged) {
             let stage = certificate.stage(now);
-            let is_logged =
-                logged.is_some_and(|(before, at)| before == stage && now.saturating_sub(at) < LOG_INTERVAL);
-            if !is_logged && let Some(warning) = certificate.warning(stage) {
-                due.push(warning);
-                *logged = Some((stage, now));
+            if logged.take_due(stage, now) {
+                due.extend(certificate.warning(stage));
             }
         }
         due
@@ -156,9 +107,12 @@ impl Reminders {
 mod tests {
     use super::*;
 
+    const DAY: u64 = 24 * 60 * 60;
+
     fn certificate(part: TlsPart, not_before: u64, not_after: u64) -> CertificateInfo {
         let (file, subject) = ("m.pem".into(), "CN=m".into());
-        CertificateInfo { part, file, subject, not_before, not_after, is_ca: part == TlsPart::Ca }
+        let summary = Summary { fingerprint: 0, subject, not_before, not_after, is_ca: part == TlsPart::Ca };
+        CertificateInfo { part, file, summary }
     }
 
     #[test]

@@ -132,8 +132,8 @@ impl TlsFiles {
             });
         }
         let secret = key.secret_der().to_vec();
-        let trust =
-            Trust::new(&credentials.chain, &cas, provider).ok_or_else(|| own(TlsFault::NoCertificate))?;
+        let trust = Trust::new(&credentials.chain, &cas).ok_or_else(|| own(TlsFault::NoCertificate))?;
+        in_use.retain(|it| trust.uses(it));
         Ok(Material {
             chain: credentials.chain.clone(),
             key,

@@ -45,7 +45,7 @@
 //! transport -> single_use -> check, connections
 //! shared -> peers -> link -> outbox
 //! transport -> reload -> shared
-//! shared -> tls -> identity -> files, trust, verify -> expiry -> tls_error -> dates
+//! shared -> tls -> identity -> files, trust, verify -> expiry -> tls_error
 //! ```
 
 mod accept;
@@ -55,7 +55,6 @@ mod charge;
 mod check;
 mod congestion;
 mod connections;
-mod dates;
 mod end;
 mod error;
 mod error_queue;
@@ -86,6 +85,8 @@ mod transport;
 mod trust;
 mod verify;
 mod watch;
+
+use gms_x509::dates;
 
 pub use error::BindError;
 pub use identity::{Identity, TlsFiles};

@@ -3,94 +3,72 @@
 //! Status reports show it, so that operators can follow a CA rotation. After a reload, the
 //! transport also rechecks the peers of open connections, because their CA may have been removed.
 
-use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use gms_core::transport::{Certificate, CertificateStatus};
-use ring::digest::{SHA256, digest};
-use rustls::RootCertStore;
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
-use rustls::crypto::CryptoProvider;
-use rustls::pki_types::{CertificateDer, UnixTime};
-use rustls::server::ParsedCertificate;
-use x509_parser::prelude::{FromDer as _, X509Certificate};
+use gms_x509::{Authorities, Path, Summary};
+use rustls::pki_types::CertificateDer;
 
-use crate::expiry::warn_from;
+use crate::dates;
 
-/// This member's certificate and its CAs. Each CA has its own root store, so that verification
-/// identifies the signer.
+/// This member's certificate and its CAs.
 #[derive(Debug)]
 pub(crate) struct Trust {
-    own: Certificate,
-    authorities: Vec<(Certificate, RootCertStore)>,
-    provider: Arc<CryptoProvider>,
+    own: Path,
+    authorities: Authorities,
+    /// The CAs, in the order of their file.
+    listed: Vec<Summary>,
 }
 
 impl Trust {
-    /// Parses the certificates. Returns `None` only for ones that no handshake would accept.
-    pub(crate) fn new(
-        own: &[CertificateDer<'_>],
-        cas: &[CertificateDer<'_>],
-        provider: &Arc<CryptoProvider>,
-    ) -> Option<Self> {
-        let mut trust = Self { own: describe(own)?, authorities: Vec::new(), provider: Arc::clone(provider) };
-        for ca in cas {
-            let mut root = RootCertStore::empty();
-            root.add(ca.clone()).ok()?;
-            trust.authorities.push((describe(std::slice::from_ref(ca))?, root));
-        }
-        trust.own.authority = trust.authority_of(own, UnixTime::now());
-        Some(trust)
+    /// Parses the certificates. Returns `None` if one is damaged, or if none of the CAs signed `own`.
+    pub(crate) fn new(own: &[CertificateDer<'_>], cas: &[CertificateDer<'_>]) -> Option<Self> {
+        let authorities = Authorities::new(cas)?;
+        let listed = cas.iter().map(|ca| Summary::read(ca).ok()).collect::<Option<_>>()?;
+        Some(Self { own: authorities.path(own, dates::now())?, authorities, listed })
     }
 
     pub(crate) fn status(&self) -> CertificateStatus {
-        CertificateStatus::new(self.own.clone(), self.authorities.iter().map(|(ca, _)| ca.clone()).collect())
+        CertificateStatus::new(describe_path(&self.own), self.listed.iter().map(describe).collect())
+    }
+
+    /// Whether a certificate is a trusted CA, or on the path from this member to one.
+    pub(crate) fn uses(&self, certificate: &Summary) -> bool {
+        self.own.leaf == *certificate
+            || self.own.intermediates.contains(certificate)
+            || self.listed.contains(certificate)
     }
 
     /// Describes a chain that a handshake has already verified against these CAs.
     pub(crate) fn verified(&self, chain: &[CertificateDer<'_>]) -> Option<Certificate> {
-        // With a single CA, the signer is known without another signature check.
-        let [(only, _)] = &self.authorities[..] else { return self.verify(chain) };
-        let mut certificate = describe(chain)?;
-        certificate.authority = Some(only.fingerprint.clone());
-        Some(certificate)
+        // With a single CA and no intermediate, the path is known without another signature check.
+        let ([leaf], [only]) = (chain, &self.listed[..]) else { return self.verify(chain) };
+        let leaf = Summary::read(leaf).ok()?;
+        Some(describe_path(&Path { leaf, intermediates: Vec::new(), authority: only.clone() }))
     }
 
     /// Verifies and describes a chain. Returns `None` if no trusted CA signed it.
     pub(crate) fn verify(&self, chain: &[CertificateDer<'_>]) -> Option<Certificate> {
-        let mut certificate = describe(chain)?;
-        // Accept an expired chain if it verifies at its last valid moment. The caller closes the
-        // connection on `None`, so a forgotten renewal could otherwise stop the whole cluster.
-        let last_valid = UnixTime::since_unix_epoch(certificate.expires_at.duration_since(UNIX_EPOCH).ok()?);
-        let authority =
-            [UnixTime::now(), last_valid].into_iter().find_map(|at| self.authority_of(chain, at))?;
-        certificate.authority = Some(authority);
-        Some(certificate)
-    }
-
-    fn authority_of(&self, chain: &[CertificateDer<'_>], at: UnixTime) -> Option<String> {
-        let (first, between) = chain.split_first()?;
-        let first = ParsedCertificate::try_from(first).ok()?;
-        let algorithms = self.provider.signature_verification_algorithms.all;
-        let (ca, _) = self.authorities.iter().find(|(_, root)| {
-            verify_server_cert_signed_by_trust_anchor(&first, root, between, at, algorithms).is_ok()
-        })?;
-        Some(ca.fingerprint.clone())
+        // An expired chain has a path too. The caller closes the connection on `None`, so a
+        // forgotten renewal could otherwise stop the whole cluster.
+        self.authorities.path(chain, dates::now()).as_ref().map(describe_path)
     }
 }
 
-/// Summarizes a chain: the leaf's fingerprint and subject, and the earliest expiry of any
-/// certificate in it.
-fn describe(chain: &[CertificateDer<'_>]) -> Option<Certificate> {
-    let parsed: Vec<_> = chain.iter().map_while(|it| Some(X509Certificate::from_der(it).ok()?.1)).collect();
-    let seconds = |time: i64| u64::try_from(time).unwrap_or(0);
-    let dates = parsed.iter().map(|it| it.validity());
-    let (end, start) =
-        dates.map(|it| (seconds(it.not_after.timestamp()), seconds(it.not_before.timestamp()))).min()?;
+/// Summarizes a path: the leaf's names, with the dates of the certificate that expires first.
+fn describe_path(path: &Path) -> Certificate {
+    let (mut described, first) = (describe(&path.leaf), describe(path.first_to_expire()));
+    described.expires_at = first.expires_at;
+    described.renew_at = first.renew_at;
+    described.authority = Some(describe(&path.authority).fingerprint);
+    described.intermediates = path.intermediates.iter().map(describe).collect();
+    described
+}
+
+fn describe(it: &Summary) -> Certificate {
     let time = |seconds| UNIX_EPOCH + Duration::from_secs(seconds);
-    let fingerprint = u32::from_be_bytes(*digest(&SHA256, chain.first()?).as_ref().first_chunk()?);
     let mut described =
-        Certificate::new(format!("{fingerprint:08x}"), parsed.first()?.subject().to_string(), time(end));
-    described.renew_at = time(warn_from(start, end));
-    Some(described)
+        Certificate::new(format!("{:08x}", it.fingerprint), it.subject.clone(), time(it.not_after));
+    described.renew_at = time(it.warn_from());
+    described
 }

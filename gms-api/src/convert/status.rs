@@ -114,6 +114,8 @@ fn subjects(status: &Status, warning: &event::Warning) -> Vec<String> {
             vec![me, member.clone(), if *has_streams { "UDP" } else { "TCP" }.into()]
         }
         event::Warning::CertificateExpiring { member: name, .. }
+        | event::Warning::CertificateExpired { member: name, .. }
+        | event::Warning::RenewalRefused { member: name, .. }
         | event::Warning::AuthorityExpiring { subject: name, .. } => vec![name.clone()],
         _ => Vec::new(),
     }

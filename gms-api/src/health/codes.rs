@@ -41,6 +41,7 @@ pub const PROBLEM_CODES: &[&str] = &[
     "packet_loss",
     "program_missing",
     "reload_refused",
+    "renewal_refused",
     "run_overdue",
     "runs_missed",
     "schedule_ahead",

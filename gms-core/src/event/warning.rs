@@ -96,12 +96,16 @@ pub enum Warning {
         member: String,
         /// How long the certificate is still valid.
         left: Duration,
+        /// The subject of the intermediate certificate that is the cause, unless the member's own is.
+        intermediate: Option<String>,
     },
     /// A member's certificate has expired.
     #[non_exhaustive]
     CertificateExpired {
         /// The member's name.
         member: String,
+        /// The subject of the intermediate certificate that is the cause, unless the member's own is.
+        intermediate: Option<String>,
     },
     /// The CA of a member's certificate expires soon, or has expired.
     #[non_exhaustive]
@@ -118,6 +122,14 @@ pub enum Warning {
         seed: SeedName,
         /// The addresses of the other processes, sorted.
         others: Vec<SocketAddr>,
+    },
+    /// Since a renewal of certificates, handshakes with a member fail. Only the old connection works.
+    #[non_exhaustive]
+    RenewalRefused {
+        /// The other member's name.
+        member: String,
+        /// Why the last handshake failed.
+        why: String,
     },
 }
 
@@ -150,6 +162,13 @@ impl Warning {
                 "fix the file before the next restart; the member reads it again by itself"
             }
             Self::SeedsLag(_) => "repair their --state-dir, or give them one",
+            Self::RenewalRefused { .. } => {
+                "correct that host's clock, certificate or CA file before you restart a member or remove a CA"
+            }
+            Self::CertificateExpiring { intermediate: Some(_), .. }
+            | Self::CertificateExpired { intermediate: Some(_), .. } => {
+                "renew the intermediate, and put the new chain into --tls-cert; the member reads it by itself"
+            }
             Self::CertificateExpiring { .. } | Self::CertificateExpired { .. } => {
                 "renew its files, with `gms certs member` for example; the member reads them by itself"
             }
@@ -212,16 +231,14 @@ impl fmt::Display for Warning {
                 let seeds = names(seeds);
                 write!(f, "the schedules are not stored at {seeds}, so runs depend on the other voters")
             }
-            Self::CertificateExpiring { member, left } => {
-                write!(f, "the certificate of {member} expires in {}", rounded(*left))
+            Self::CertificateExpiring { member, left, intermediate } => {
+                write_expiry(f, member, intermediate.as_deref(), Some(*left))
             }
-            Self::CertificateExpired { member } => {
-                write!(f, "the certificate of {member} has expired, so it gets no new connections")
+            Self::CertificateExpired { member, intermediate } => {
+                write_expiry(f, member, intermediate.as_deref(), None)
             }
-            Self::AuthorityExpiring { subject, left } => match left {
-                Some(left) => write!(f, "the CA {subject:?} expires in {}", rounded(*left)),
-                None => write!(f, "the CA {subject:?} has expired, so no member can start with it"),
-            },
+            Self::RenewalRefused { member, why } => write!(f, "new connections to {member} fail: {why}"),
+            Self::AuthorityExpiring { subject, left } => write_ca_expiry(f, subject, *left),
             Self::SeedsNotStored(why) => write!(f, "the voter list can't be stored ({why})"),
             Self::MemoNotStored(why) => {
                 write!(f, "the cluster's timing, tokens and schedules can't be stored ({why})")
@@ -245,6 +262,29 @@ impl fmt::Display for Warning {
                 write!(f, "{one:?} and {other:?} look alike but are two roles, so one job may run twice")
             }
         }
+    }
+}
+
+fn write_expiry(
+    f: &mut fmt::Formatter<'_>,
+    member: &str,
+    intermediate: Option<&str>,
+    left: Option<Duration>,
+) -> fmt::Result {
+    match intermediate {
+        Some(subject) => write!(f, "the intermediate certificate {subject:?} of {member}")?,
+        None => write!(f, "the certificate of {member}")?,
+    }
+    match left {
+        Some(left) => write!(f, " expires in {}", rounded(left)),
+        None => f.write_str(" has expired, so it gets no new connections"),
+    }
+}
+
+fn write_ca_expiry(f: &mut fmt::Formatter<'_>, subject: &str, left: Option<Duration>) -> fmt::Result {
+    match left {
+        Some(left) => write!(f, "the CA {subject:?} expires in {}", rounded(left)),
+        None => write!(f, "the CA {subject:?} has expired, so no member can start with it"),
     }
 }
 

@@ -231,7 +231,7 @@ impl<'a> Failover<'a> {
                 // The runtime names a replica's seat by its voter.
                 seeds.contains(seed) || seeds.contains(&seed.shown(Some(&voter.name)))
             }
-            (Majority::Certificates, Warning::CertificateExpired { member }) => *member == voter.name,
+            (Majority::Certificates, Warning::CertificateExpired { member, .. }) => *member == voter.name,
             _ => false,
         };
         majority == Majority::Clocks && voter.clock_error_ms().is_some() || self.warnings.iter().any(is_named)

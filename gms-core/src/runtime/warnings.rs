@@ -165,17 +165,20 @@ pub(super) fn certificates(
     now: SystemTime,
 ) -> Vec<Warning> {
     let left = |it: &Certificate| it.expires_at.duration_since(now).ok();
-    let others = view.into_iter().flat_map(View::records).filter(|member| member.id != me.id);
-    let shown = others.filter_map(|member| Some((member, seen.peers.get(&member.endpoint.addr)?)));
-    let mut due: Vec<_> =
-        std::iter::once((me, &seen.own)).chain(shown).filter(|(_, it)| now >= it.renew_at).collect();
+    let others = || view.into_iter().flat_map(View::records).filter(|member| member.id != me.id);
+    let refused = others().filter_map(|member| {
+        let why = seen.refused_trials.get(&member.endpoint.addr)?.clone();
+        Some(Warning::RenewalRefused { member: member.name.clone(), why })
+    });
+    let shown = others().filter_map(|member| Some((member, seen.peers.get(&member.endpoint.addr)?)));
+    let mut due: Vec<_> = std::iter::once((me, &seen.own))
+        .chain(shown)
+        .filter_map(|(member, it)| Some((member, expiry(&member.name, it, now)?)))
+        .collect();
     // Put this member and the seeds first, so that they survive the truncation. The quorum depends
     // on the seeds' certificates.
     due.sort_by_key(|(member, _)| member.seat.is_none() && member.id != me.id);
-    let members = due.into_iter().take(Warning::KIND_MAX).map(|(member, it)| match left(it) {
-        Some(left) => Warning::CertificateExpiring { member: member.name.clone(), left },
-        None => Warning::CertificateExpired { member: member.name.clone() },
-    });
+    let members = due.into_iter().take(Warning::KIND_MAX).map(|(_, warning)| warning);
     // Skip old CAs in the bundle that no certificate uses.
     let is_used = |ca: &Certificate| {
         seen.peers.values().chain([&seen.own]).any(|it| it.authority.as_ref() == Some(&ca.fingerprint))
@@ -184,7 +187,23 @@ pub(super) fn certificates(
         seen.authorities.iter().filter(|it| now >= it.renew_at && is_used(it)).take(Warning::KIND_MAX);
     let authorities =
         authorities.map(|it| Warning::AuthorityExpiring { subject: it.subject.clone(), left: left(it) });
-    members.chain(authorities).chain(seen.refusal.clone().map(Warning::ReloadRefused)).collect()
+    members
+        .chain(authorities)
+        .chain(refused.take(Warning::KIND_MAX))
+        .chain(seen.refusal.clone().map(Warning::ReloadRefused))
+        .collect()
+}
+
+/// Warns of a member's certificate or of an intermediate: of the first to expire among those that are due.
+fn expiry(member: &str, shown: &Certificate, now: SystemTime) -> Option<Warning> {
+    // `shown` has the dates of an intermediate that expires before it. It comes last, so it loses that tie.
+    let all = shown.intermediates.iter().map(|it| (it, Some(&it.subject))).chain([(shown, None)]);
+    let (due, subject) = all.filter(|(it, _)| now >= it.renew_at).min_by_key(|(it, _)| it.expires_at)?;
+    let (member, intermediate) = (member.to_owned(), subject.cloned());
+    Some(match due.expires_at.duration_since(now) {
+        Ok(left) => Warning::CertificateExpiring { member, left, intermediate },
+        Err(_) => Warning::CertificateExpired { member, intermediate },
+    })
 }
 
 pub(super) fn log(warning: &Warning) {

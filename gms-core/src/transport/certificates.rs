@@ -13,19 +13,27 @@ pub struct Certificate {
     pub fingerprint: String,
     /// The certificate's subject, such as `CN=orders-1`.
     pub subject: String,
-    /// When the certificate expires, or an intermediate certificate that comes with it, if that is
-    /// sooner.
+    /// When the certificate expires, or one of its `intermediates`, if that is sooner.
     pub expires_at: SystemTime,
     /// When the member starts to warn of the expiry. The default is `expires_at`.
     pub renew_at: SystemTime,
     /// The fingerprint of the trusted CA that vouches for it. `None` for a CA.
     pub authority: Option<String>,
+    /// The certificates between it and that CA, starting with its issuer.
+    pub intermediates: Vec<Self>,
 }
 
 impl Certificate {
     /// Describes a certificate, without its CA.
     pub const fn new(fingerprint: String, subject: String, expires_at: SystemTime) -> Self {
-        Self { fingerprint, subject, expires_at, renew_at: expires_at, authority: None }
+        Self {
+            fingerprint,
+            subject,
+            expires_at,
+            renew_at: expires_at,
+            authority: None,
+            intermediates: Vec::new(),
+        }
     }
 }
 
@@ -42,11 +50,13 @@ pub struct CertificateStatus {
     pub peers: BTreeMap<SocketAddr, Certificate>,
     /// Why the last reload of the files failed. The member keeps using the previous certificates.
     pub refusal: Option<String>,
+    /// The peers with which a handshake has failed since a renewal, and why. Their old connections stay open.
+    pub refused_trials: BTreeMap<SocketAddr, String>,
 }
 
 impl CertificateStatus {
     /// Describes a member that has no connections.
     pub const fn new(own: Certificate, authorities: Vec<Certificate>) -> Self {
-        Self { own, authorities, peers: BTreeMap::new(), refusal: None }
+        Self { own, authorities, peers: BTreeMap::new(), refusal: None, refused_trials: BTreeMap::new() }
     }
 }

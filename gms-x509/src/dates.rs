@@ -4,12 +4,12 @@ use rustls::pki_types::UnixTime;
 use time::OffsetDateTime;
 
 /// This machine's clock, in seconds since 1970.
-pub(crate) fn now() -> u64 {
+pub fn now() -> u64 {
     UnixTime::now().as_secs()
 }
 
 /// Formats a Unix timestamp as RFC 3339, in UTC.
-pub(crate) fn stamp(seconds: u64) -> String {
+pub fn stamp(seconds: u64) -> String {
     let at =
         i64::try_from(seconds).ok().and_then(|seconds| OffsetDateTime::from_unix_timestamp(seconds).ok());
     // Certificates name no year above 9999.

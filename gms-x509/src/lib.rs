@@ -1,0 +1,13 @@
+//! Judges the dates of certificates, for QUIC and HTTPS alike.
+//!
+//! A [`Path`] says which certificates of a chain matter. Each has a [`Summary`], which says when it
+//! needs renewing.
+//!
+//! This crate serves the other GMS crates, and may change in any release.
+
+pub mod dates;
+mod path;
+mod summary;
+
+pub use path::{Authorities, Path};
+pub use summary::{Reminder, Stage, Summary};
