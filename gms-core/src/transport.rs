@@ -18,6 +18,7 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::{Index, IndexMut};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -25,6 +26,7 @@ use bytes::Bytes;
 
 use crate::member::{Endpoint, MemberId};
 use crate::time::Timestamp;
+use crate::view::View;
 
 pub use crate::io::{CheckHandle, Destination, Misfit, ReplyHandle, SendFailure};
 pub use crate::message::{DATAGRAM_BYTES_MAX, FRAME_BYTES_MAX};
@@ -249,6 +251,12 @@ pub trait Transport: Send + Sync + 'static {
         let _ = ip;
     }
 
+    /// Announces each new view. A transport whose send buffer runs short serves its members first.
+    #[doc(hidden)]
+    fn note_view(&self, view: &Arc<View>) {
+        let _ = view;
+    }
+
     /// Closes the connections that are kept for datagrams and frames, because this host has another
     /// address. By default they stay until they time out, and the member rejoins that much later.
     fn reconnect(&self) {}
@@ -376,6 +384,10 @@ impl Transport for Box<dyn Transport> {
 
     fn send_from(&self, ip: Option<IpAddr>) {
         (**self).send_from(ip);
+    }
+
+    fn note_view(&self, view: &Arc<View>) {
+        (**self).note_view(view);
     }
 
     fn reconnect(&self) {

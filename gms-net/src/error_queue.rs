@@ -5,7 +5,7 @@
 //! this queue.
 
 use std::io::{self, IoSliceMut};
-use std::net::{SocketAddr, SocketAddrV4, SocketAddrV6};
+use std::net::{IpAddr, SocketAddr, SocketAddrV4, SocketAddrV6};
 use std::os::fd::{AsFd, AsRawFd};
 
 use nix::libc::{sock_extended_err, sockaddr_in, sockaddr_in6};
@@ -13,6 +13,8 @@ use nix::sys::socket::{ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, 
 
 /// The errno for "port unreachable". Other ICMP errors describe the route, not the process.
 const CONNECTION_REFUSED: u32 = nix::libc::ECONNREFUSED.unsigned_abs();
+/// The errno for a packet that has waited in vain for ARP or neighbour discovery.
+const HOST_UNREACHABLE: u32 = nix::libc::EHOSTUNREACH.unsigned_abs();
 
 /// Reads the error queue.
 #[derive(Debug)]
@@ -40,6 +42,16 @@ impl ErrorReader {
     ///
     /// `WouldBlock` if the queue is empty, or the operating system's error.
     pub fn read(&mut self, socket: &impl AsRawFd) -> io::Result<Option<SocketAddr>> {
+        self.read_with(socket, |_| {})
+    }
+
+    /// Like [`Self::read`], and calls `note_absent` if the error is "host unreachable".
+    #[doc(hidden)]
+    pub fn read_with(
+        &mut self,
+        socket: &impl AsRawFd,
+        note_absent: impl Fn(IpAddr),
+    ) -> io::Result<Option<SocketAddr>> {
         // The kernel also returns the original payload, which we don't need.
         let mut payload = [0_u8; 1];
         let mut slices = [IoSliceMut::new(&mut payload)];
@@ -51,6 +63,11 @@ impl ErrorReader {
                 control
             {
                 refused |= error.ee_errno == CONNECTION_REFUSED;
+                if error.ee_errno == HOST_UNREACHABLE
+                    && let Some(to) = message.address.and_then(socket_addr)
+                {
+                    note_absent(to.ip());
+                }
             }
         }
         Ok(if refused { message.address.and_then(socket_addr) } else { None })

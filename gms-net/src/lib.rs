@@ -3,7 +3,7 @@
 //!
 //! For I/O, [`socket`] opens UDP sockets, `source` sends from the member's address, [`frames`]
 //! splits streams into messages, [`inbox`] queues them for the protocol, and [`ended`] signals
-//! shutdown.
+//! shutdown. `ration` keeps packets for absent hosts from filling the send buffer.
 //!
 //! Against floods, [`admission`] limits connections and [`answers`] limits responses. [`counters`]
 //! and [`drops`] keep statistics. [`strangers`] recognizes a peer that uses the other transport.
@@ -30,6 +30,8 @@ pub mod fault;
 pub mod frames;
 pub mod inbox;
 mod platform;
+#[doc(hidden)]
+pub mod ration;
 pub mod socket;
 #[doc(hidden)]
 pub mod source;

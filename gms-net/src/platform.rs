@@ -92,6 +92,15 @@ pub(crate) mod portable {
             Self
         }
 
+        #[doc(hidden)]
+        pub fn read_with(
+            &mut self,
+            socket: &impl AsFd,
+            _: impl Fn(IpAddr),
+        ) -> io::Result<Option<SocketAddr>> {
+            self.read(socket)
+        }
+
         /// Fails with `WouldBlock`.
         pub fn read(&mut self, _: &impl AsFd) -> io::Result<Option<SocketAddr>> {
             Err(io::ErrorKind::WouldBlock.into())

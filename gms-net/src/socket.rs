@@ -15,8 +15,7 @@ use socket2::{Domain, Socket, Type};
 pub const RECEIVE_BUFFER_BYTES: usize = 4 << 20;
 
 /// Requested size of the UDP send buffer. Packets to a vanished host wait in it for address
-/// resolution, up to 208 KiB per host. With a small buffer, a few lost hosts would block all
-/// heartbeats.
+/// resolution, up to 208 KiB per host. Once it is half full, silent hosts get fewer packets.
 pub const SEND_BUFFER_BYTES: usize = 4 << 20;
 
 /// Maximum retries of one send after `ECONNREFUSED`.

@@ -7,6 +7,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use gms_core::clock;
 use gms_core::member::canonical;
 use gms_core::transport::Incoming;
 use gms_net::error_queue::ErrorReader;
@@ -23,9 +24,10 @@ const ERRORS_PER_BATCH: usize = 64;
 pub(crate) async fn read(shared: Arc<Shared>, io: Arc<UdpSocket>) {
     let is_v6 = io.local_addr().is_ok_and(|addr| addr.is_ipv6());
     let mut reader = ErrorReader::new(&*io, is_v6);
+    let note_absent = |host| shared.rations.note_absent(clock::now(), host);
     while io.ready(Interest::ERROR).await.is_ok() {
         for _ in 0..ERRORS_PER_BATCH {
-            match io.try_io(Interest::ERROR, || reader.read(&*io)) {
+            match io.try_io(Interest::ERROR, || reader.read_with(&*io, note_absent)) {
                 Ok(Some(to)) => report(&shared, canonical(to)),
                 Ok(None) => {}
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}

@@ -60,13 +60,12 @@ pub(crate) fn start(startup: Startup) -> io::Result<Arc<Shared>> {
     let Startup { socket, listener, mapped, own, keys, tls, limits, sharing } = startup;
     let socket = Arc::new(SharedSocket::new(socket, Answers::new(limits.answers_per_second))?);
     let io = socket.io();
-    let source = Arc::clone(&socket.source);
     let server = Some(tls.server.clone());
-    let abstract_socket: Arc<dyn quinn::AsyncUdpSocket> = socket;
+    let abstract_socket: Arc<dyn quinn::AsyncUdpSocket> = Arc::<SharedSocket>::clone(&socket);
     let config = keys.endpoint_config();
     let endpoint =
         Endpoint::new_with_abstract_socket(config, server, abstract_socket, Arc::new(QuietRuntime))?;
-    let shared = Arc::new(Shared::new(endpoint.clone(), source, mapped, own, tls, limits, sharing));
+    let shared = Arc::new(Shared::new(endpoint.clone(), &socket, mapped, own, tls, limits, sharing));
     runtime.spawn(accept::accept(Arc::clone(&shared), endpoint));
     runtime.spawn(warn_of_expiry(Arc::clone(&shared)));
     runtime.spawn(crate::error_queue::read(Arc::clone(&shared), io));

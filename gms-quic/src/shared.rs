@@ -14,6 +14,7 @@ use gms_core::clock;
 use gms_core::transport::{CheckHandle, SendFailure, TransportError};
 use gms_net::counters::Counters;
 use gms_net::inbox::Inbox;
+use gms_net::ration::Rations;
 use gms_net::socket::for_socket;
 use gms_net::source::Source;
 use gms_net::watch::{Responder, Sharing};
@@ -28,6 +29,7 @@ use crate::limits::Limits;
 use crate::link::Link;
 use crate::peers::Peers;
 use crate::shutdown::Shutdown;
+use crate::socket::SharedSocket;
 use crate::tls::Tls;
 
 /// The state of a transport.
@@ -52,6 +54,7 @@ pub(crate) struct Shared {
     /// The address that peers use for this transport, or the wildcard that it is bound to.
     own: SocketAddr,
     pub(crate) source: Arc<Source>,
+    pub(crate) rations: Arc<Rations>,
     /// Datagrams being sent on a stream of their own.
     pub(crate) large_datagrams: AtomicUsize,
     /// Notified when the certificates are replaced.
@@ -77,7 +80,7 @@ impl Shared {
     /// Must be called within the runtime.
     pub(crate) fn new(
         endpoint: Endpoint,
-        source: Arc<Source>,
+        socket: &SharedSocket,
         mapped: bool,
         own: SocketAddr,
         tls: Tls,
@@ -93,7 +96,8 @@ impl Shared {
             links_without_tcp: AtomicUsize::new(0),
             mapped,
             own,
-            source,
+            source: Arc::clone(&socket.source),
+            rations: Arc::clone(&socket.rations),
             large_datagrams: AtomicUsize::new(0),
             replaced: Notify::new(),
             endpoint: Mutex::new(Some(endpoint)),

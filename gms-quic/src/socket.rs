@@ -15,6 +15,7 @@ use std::task::{Context, Poll, ready};
 use gms_core::clock;
 use gms_net::answers::Answers;
 use gms_net::fault::Fault;
+use gms_net::ration::Rations;
 use gms_net::socket::send_past_errors;
 use gms_net::source::{Source, serves};
 use gms_net::strangers;
@@ -63,6 +64,7 @@ pub(crate) struct SharedSocket {
     io: Arc<UdpSocket>,
     /// The rate limiter for responses to peers that use the plain UDP transport.
     answers: Mutex<Answers>,
+    pub(crate) rations: Arc<Rations>,
     state: UdpSocketState,
     pub(crate) source: Arc<Source>,
 }
@@ -72,7 +74,13 @@ impl SharedSocket {
     pub(crate) fn new(socket: std::net::UdpSocket, answers: Answers) -> io::Result<Self> {
         let state = UdpSocketState::new((&socket).into())?;
         let source = Arc::new(Source::new(socket.local_addr()?.ip()));
-        Ok(Self { io: Arc::new(UdpSocket::from_std(socket)?), answers: Mutex::new(answers), state, source })
+        Ok(Self {
+            io: Arc::new(UdpSocket::from_std(socket)?),
+            answers: Mutex::new(answers),
+            rations: Arc::default(),
+            state,
+            source,
+        })
     }
 
     /// Returns the socket, for the task that reads its error queue.
@@ -124,6 +132,11 @@ impl AsyncUdpSocket for SharedSocket {
     }
 
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
+        if !self.rations.admit(clock::now(), &*self.io, transmit.destination.ip(), transmit.contents.len()) {
+            tracing::debug!(to = %transmit.destination, "a packet for a silent host was dropped: raise net.core.wmem_max");
+            // To quinn this is a lost packet.
+            return Ok(());
+        }
         self.io.try_io(Interest::WRITABLE, || self.send(transmit))
     }
 
@@ -139,6 +152,8 @@ impl AsyncUdpSocket for SharedSocket {
             // An error is either `WouldBlock` or an ICMP error for an earlier datagram, so poll
             // again.
             if let Ok(count) = read {
+                let now = clock::now();
+                meta[..count].iter().for_each(|it| self.rations.note_heard(now, it.addr.ip()));
                 self.respond_to_udp_peers(bufs, &meta[..count]);
                 return Poll::Ready(Ok(count));
             }

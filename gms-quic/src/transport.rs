@@ -18,6 +18,7 @@ use gms_core::transport::{
     CertificateStatus, CheckHandle, Destination, Incoming, NoProof, Outgoing, ProbeReply, SendFailure,
     Transport, TransportError, TransportStats, Watch, WatchEnd,
 };
+use gms_core::view::View;
 use gms_core::{Network, clock};
 use gms_net::socket::{RECEIVE_BUFFER_BYTES, SEND_BUFFER_BYTES, bind_udp, listen, patiently};
 use gms_net::watch::Sharing;
@@ -112,8 +113,8 @@ impl QuicBuilder {
 
     /// Sets the size of the UDP send buffer in bytes. Defaults to 4 MiB.
     ///
-    /// Linux caps it at `net.core.wmem_max`. In a small buffer, datagrams to lost hosts can hold up
-    /// the others.
+    /// Linux caps it at `net.core.wmem_max`. Packets for absent hosts wait in it. While it is half
+    /// full, a silent host outside the cluster gets at most one packet in 3 s.
     #[must_use]
     pub fn send_buffer(mut self, bytes: usize) -> Self {
         self.send_buffer = bytes;
@@ -388,6 +389,10 @@ impl Transport for QuicTransport {
     fn watch_shows_crashes(&self) -> bool {
         // Only TCP closes at once in a crash, so every connected peer must be reachable over TCP.
         self.shared.links_without_tcp.load(Ordering::Relaxed) == 0
+    }
+
+    fn note_view(&self, view: &Arc<View>) {
+        self.shared.rations.note_view(view);
     }
 
     fn send_from(&self, ip: Option<IpAddr>) {

@@ -60,6 +60,7 @@ impl DatagramReader {
                     let received_at = clock::now();
                     shared.counters.receive_overflows.add(self.batch.take_overflows());
                     for (from, bytes) in self.batch.datagrams() {
+                        shared.rations.note_heard(received_at, from.ip());
                         self.opener.take(received_at, from, bytes, iteration, shared, socket);
                     }
                     if !has_more {
@@ -92,7 +93,7 @@ impl DatagramReader {
         let socket = shared.udp.read().unwrap_or_else(PoisonError::into_inner);
         let Some(socket) = socket.as_ref() else { return false };
         for _ in 0..ERRORS_PER_ITERATION {
-            match self.errors.read(socket) {
+            match self.errors.read_with(socket, |host| shared.rations.note_absent(clock::now(), host)) {
                 Ok(Some(to)) if iteration.room.datagrams > 0 => {
                     iteration.deliver(Incoming::Unreachable { to: canonical(to) });
                 }
@@ -196,11 +197,16 @@ pub(crate) fn send(shared: &Shared, outgoing: &mut Vec<Outgoing>) -> Option<()> 
     let socket = shared.udp.read().unwrap_or_else(PoisonError::into_inner);
     let socket = socket.as_ref()?;
     let SealedBatch { bytes, ranges } = &mut *shared.sealed.lock().unwrap_or_else(PoisonError::into_inner);
+    let now = clock::now();
+    let may_send = |message: &&Outgoing| {
+        let length = message.bytes.len();
+        length <= DATAGRAM_BYTES_MAX && shared.rations.admit(now, socket, message.to.ip(), length)
+    };
     for messages in outgoing.chunks(BATCH) {
         bytes.clear();
         ranges.clear();
         let mut crypto = shared.datagram_crypto();
-        for message in messages.iter().filter(|message| message.bytes.len() <= DATAGRAM_BYTES_MAX) {
+        for message in messages.iter().filter(may_send) {
             let start = bytes.len();
             crypto.seal(canonical(message.to), &message.bytes, bytes);
             ranges.push((socket::for_socket(message.to, shared.mapped), start..bytes.len()));

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use gms_core::Timestamp;
 use gms_core::transport::{CheckHandle, Destination, Misfit, ProbeReply, SendFailure, WatchReport};
 use gms_net::ended::Ended;
+use gms_net::ration::Rations;
 use gms_net::source::Source;
 use gms_net::watch::{Responder, Sharing};
 use mio::Waker;
@@ -102,6 +103,7 @@ pub(crate) struct Shared {
     /// Whether the UDP socket is dual-stack, and needs IPv4-mapped addresses.
     pub(crate) mapped: bool,
     pub(crate) source: Source,
+    pub(crate) rations: Rations,
     pub(crate) sealed: Mutex<SealedBatch>,
     commands: Mutex<Commands>,
     waker: Waker,
@@ -139,6 +141,7 @@ impl Shared {
             udp: RwLock::new(Some(udp)),
             mapped,
             source,
+            rations: Rations::default(),
             sealed: Mutex::default(),
             commands: Mutex::default(),
             waker,

@@ -16,6 +16,7 @@ use gms_core::transport::{
     CheckHandle, Destination, FRAME_BYTES_MAX, Incoming, NoProof, Outgoing, ProbeReply, SendFailure,
     Transport, TransportError, TransportStats, Watch, WatchEnd, WatchReport,
 };
+use gms_core::view::View;
 use gms_core::{Network, clock};
 use gms_net::socket::patiently;
 use gms_net::watch::Sharing;
@@ -80,8 +81,8 @@ impl UdpBuilder {
 
     /// Sets the size of the UDP send buffer in bytes. Defaults to 4 MiB.
     ///
-    /// Linux caps it at `net.core.wmem_max`. In a small buffer, datagrams to lost hosts can hold up
-    /// the others.
+    /// Linux caps it at `net.core.wmem_max`. Packets for absent hosts wait in it. While it is half
+    /// full, a silent host outside the cluster gets at most one packet in 3 s.
     #[must_use]
     pub fn send_buffer(mut self, bytes: usize) -> Self {
         self.send_buffer = bytes;
@@ -343,6 +344,10 @@ impl Transport for UdpTransport {
     /// See [`Transport::watch`]. The connection stays idle, and only its closing matters.
     async fn watch(&self, address: SocketAddr) -> WatchEnd {
         self.start_watch(address, None).await.end
+    }
+
+    fn note_view(&self, view: &Arc<View>) {
+        self.shared.rations.note_view(view);
     }
 
     fn send_from(&self, ip: Option<IpAddr>) {

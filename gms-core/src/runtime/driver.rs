@@ -662,7 +662,10 @@ impl Driver {
                 self.granted.remove(&(role.clone(), *token)).into_iter().for_each(deliver)
             }
             Event::Waiting { refusal: Some(JoinRefusal::Unreachable(_)), .. } => self.note_unreachable(),
-            Event::ViewInstalled(change) => self.members.send_modify(|list| list.record_departures(change)),
+            Event::ViewInstalled(change) => {
+                self.transport.note_view(&change.view);
+                self.members.send_modify(|list| list.record_departures(change));
+            }
             Event::Joined { view } | Event::Rejoined { view } => {
                 let (taken, limit) = (self.engine.clients().own_roles(), names_max(Some(view), &self.me.id));
                 if taken > limit {

@@ -13,18 +13,19 @@ use crate::daemon::{guard, realtime};
 
 /// What a member asks for, so that it loses nothing while it is paused.
 const BUFFER_BYTES: u64 = 4 << 20;
+/// Linux doubles `wmem_max`, silent hosts share a third of that, and a QUIC handshake's packet takes 2300 bytes.
+const BYTES_PER_ABSENT_HOST: u64 = 3500;
 /// With fewer descriptors, even a small cluster can run out.
 const DESCRIPTORS_MIN: u64 = 1024;
 
 /// Runs all checks of this host.
 pub(super) fn look(args: &RunArgs, has_jobs: bool) -> Vec<Finding> {
-    let limit = std::fs::read_to_string("/proc/sys/net/core/rmem_max");
-    let buffer = limit.ok().and_then(|text| text.trim().parse().ok()).map(buffer);
     let descriptors = descriptors(open_files::raise());
     let files = [(&args.key, "key"), (&args.quic.tls_key, "TLS key")];
     let secrets = files.into_iter().filter_map(|(file, about)| secret(about, file.as_deref()?));
     let mut findings: Vec<_> = secrets.collect();
-    findings.extend(buffer);
+    findings.extend(socket_limit("rmem_max").map(buffer));
+    findings.extend(socket_limit("wmem_max").and_then(send_buffer));
     findings.push(descriptors);
     if args.wants_realtime() {
         findings.extend(try_realtime());
@@ -71,6 +72,19 @@ fn try_realtime() -> [Finding; 2] {
     })
 }
 
+fn socket_limit(name: &str) -> Option<u64> {
+    std::fs::read_to_string(format!("/proc/sys/net/core/{name}")).ok()?.trim().parse().ok()
+}
+
+fn send_buffer(wmem_max: u64) -> Option<Finding> {
+    (wmem_max < BUFFER_BYTES).then(|| {
+        let (size, hosts) = (wmem_max / 1024, wmem_max / BYTES_PER_ABSENT_HOST);
+        let what = format!("{size} KiB, which is enough for about {hosts} absent hosts on the local network");
+        let next = format!("if more may be absent at once, run: sysctl -w net.core.wmem_max={BUFFER_BYTES}");
+        Finding::new(Grade::Note, "send buffer", what, next)
+    })
+}
+
 fn buffer(rmem_max: u64) -> Finding {
     if rmem_max >= BUFFER_BYTES {
         return Finding::ok("receive buffer", format!("{} KiB", BUFFER_BYTES / 1024));
@@ -114,6 +128,8 @@ mod tests {
     fn small_limits_are_told_with_a_remedy() {
         assert_eq!(buffer(8 << 20).grade, Grade::Ok);
         assert_eq!(buffer(212_992).grade, Grade::Note);
+        assert!(send_buffer(4 << 20).is_none());
+        assert_eq!(send_buffer(212_992).unwrap().grade, Grade::Note);
         assert_eq!(descriptors(4096).grade, Grade::Ok);
         assert_eq!(descriptors(1024).grade, Grade::Note);
         assert_eq!(descriptors(256).grade, Grade::Warning);
