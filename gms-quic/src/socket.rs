@@ -113,7 +113,8 @@ impl SharedSocket {
     fn send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
         // quinn names a source only on connections that a peer opened: the address that it dialled.
         let own = || self.source.chosen().filter(|own| serves(*own, transmit.destination));
-        let transmit = &Transmit { src_ip: transmit.src_ip.or_else(own), ..*transmit };
+        // Some paths drop packets with ECN marks, and quinn keeps marking until a packet is acknowledged.
+        let transmit = &Transmit { src_ip: transmit.src_ip.or_else(own), ecn: None, ..*transmit };
         match send_past_errors(|| self.state.try_send((&*self.io).into(), transmit)) {
             Err(e) if e.kind() == io::ErrorKind::WouldBlock => Err(e),
             // Treat a send error as packet loss. quinn would close the connection for it.
@@ -289,6 +290,22 @@ impl AsyncUdpSocket for CheckSocket {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    //= docs/protocol.md#wr-6
+    #[tokio::test]
+    async fn packets_carry_no_ecn_mark() {
+        let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+        let (destination, ecn) = (socket.local_addr().unwrap(), Some(quinn::udp::EcnCodepoint::Ect0));
+        socket.set_nonblocking(true).unwrap();
+        let socket = SharedSocket::new(socket, Answers::new(1)).unwrap();
+        socket
+            .send(&Transmit { destination, ecn, contents: b"beat", segment_size: None, src_ip: None })
+            .unwrap();
+        let (mut bytes, mut meta) = ([0; 8], [RecvMeta::default()]);
+        let mut bufs = [IoSliceMut::new(&mut bytes)];
+        std::future::poll_fn(|cx| socket.poll_recv(cx, &mut bufs, &mut meta)).await.unwrap();
+        assert_eq!((meta[0].len, meta[0].ecn), (4, None));
+    }
 
     #[tokio::test]
     async fn a_check_never_takes_its_peers_port() {
