@@ -65,12 +65,12 @@ pub(crate) const BACKOFF_MAX: Duration = Duration::from_millis(800);
 /// would take longer.
 pub(crate) const CLOSE_MAX: Duration = Duration::from_millis(50);
 
-/// The initial round-trip estimate. A lost first packet is resent after twice this time, and then
-/// with backoff.
+/// The initial round-trip estimate. A lost first packet is resent after three times this long
+/// (RFC 9002, section 6.2.2), and each further pause doubles.
 pub(crate) const LINK_RTT: Duration = Duration::from_millis(100);
 /// The initial estimate for checks, which have less time. They resend after about 60, 180, 420 and
 /// 900 ms.
-pub(crate) const CHECK_RTT: Duration = Duration::from_millis(30);
+pub(crate) const CHECK_RTT: Duration = Duration::from_millis(20);
 
 /// Limits on connections and queues. The defaults suit almost all clusters.
 ///
