@@ -13,6 +13,7 @@ mod line;
 mod refusals;
 mod roster;
 mod story;
+mod turnover;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -41,8 +42,6 @@ const VIEW_JOBS_MAX: usize = 8;
 const OWN_MAX: usize = 256;
 /// Commands that it took.
 const COMMANDS_MAX: usize = 1024;
-/// The most recent deaths whose evidence status gets.
-const EXPLAINED_MAX: usize = 5;
 
 /// What is kept of an event: one line of the history file.
 #[derive(Serialize, Deserialize)]
@@ -236,26 +235,6 @@ impl Archive {
         for event in memory.own.iter().filter(|event| matches!(event.kind, Kind::Reunited { .. })) {
             if let Some(view) = place(&event.at).and_then(|place| history.views.get_mut(place)) {
                 view.reunions.push(Event::clone(event));
-            }
-        }
-        history
-    }
-
-    /// The views in which members came or went, without evidence, and with the commands to remove that followed each.
-    pub(crate) fn turnover(&self) -> History {
-        let memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut history = History::default();
-        let views = memory.views.iter().filter(|view| !view.brief.changes.has_same_members());
-        // Status says how the last few members failed. The evidence of all would take milliseconds.
-        let mut deaths = 0;
-        history.views.extend(views.rev().map(|view| {
-            deaths += view.brief.changes.crashed.len();
-            if deaths <= EXPLAINED_MAX { view.whole() } else { view.brief.clone() }
-        }));
-        history.views.reverse();
-        for command in memory.commands.iter().filter(|it| it.command == "remove") {
-            if let Some(view) = history.views.iter_mut().rfind(|view| view.at <= command.at) {
-                view.commands.push(command.clone());
             }
         }
         history

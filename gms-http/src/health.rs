@@ -15,11 +15,19 @@ use crate::problem::Problem;
 impl App {
     /// All that this member knows without asking another.
     pub(crate) async fn local_state(&self) -> Result<LocalState, Problem> {
-        let (warnings, status) = (self.warnings().await?, self.status().await?);
-        let mut local = LocalState::new(&self.cluster, status, warnings, clock::unix_us() / 1000);
-        local.history = self.archive.turnover();
+        let mut local = self.present_state().await?;
         local.lost = self.archive.lost();
         local.last_voters = self.archive.last_voters();
+        let is_missing = |name: &&String| local.view.members.iter().all(|it| it.name != **name);
+        let missing_voters: Vec<_> = local.last_voters.values().filter(is_missing).collect();
+        local.history = self.archive.turnover(&local.history_matters_since(), &missing_voters);
+        Ok(local)
+    }
+
+    /// The same without the past, which only a verdict needs.
+    pub(crate) async fn present_state(&self) -> Result<LocalState, Problem> {
+        let (warnings, status) = (self.warnings().await?, self.status().await?);
+        let mut local = LocalState::new(&self.cluster, status, warnings, clock::unix_us() / 1000);
         self.archive.add_refusals(&mut local);
         local.keys = self.extras.keys.iter().flat_map(|keys| keys.own()).collect();
         local.delays = self.control.delays();

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::time::{Duration, UNIX_EPOCH};
 
 use gms_core::event::{self, JoinRefusal, Status};
 use gms_core::internal::{ReplicaReport, UNRESOLVED_ADVICE};
@@ -80,6 +81,13 @@ impl LocalState {
             replica: ReplicaReport::default(),
             now_ms,
         }
+    }
+
+    /// The time of the oldest view that can cause a problem or a note.
+    #[doc(hidden)]
+    pub fn history_matters_since(&self) -> String {
+        let span = cluster::looks_back(self.status.timing.member_timeout);
+        super::stamp(UNIX_EPOCH + Duration::from_millis(self.now_ms).saturating_sub(span))
     }
 
     /// Adds what a replica knows beyond its view.

@@ -4,9 +4,10 @@
 //! A *seed* is a voter at a fixed address. If `view.voters` is set, the members are *replicas* instead,
 //! which choose their own voters.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use gms_core::event::Misfit;
 use jiff::Timestamp;
@@ -213,6 +214,11 @@ pub(super) fn check_ports(others: &str, me: &str) -> String {
     format!("check that UDP and TCP pass both ways between {others} and {me}")
 }
 
+/// How far back [`flapping`], [`failed`] and [`vanished`] read the history.
+pub(crate) fn looks_back(member_timeout: Duration) -> Duration {
+    Duration::from_secs(MISSED_FOR).max(member_timeout * FLAPS_WITHIN)
+}
+
 /// Returns the members that keep failing and coming back, each with the number of its recent failures.
 pub(crate) fn flapping<'a>(view: &View, history: &'a History, now_ms: u64) -> BTreeMap<&'a str, usize> {
     let span = whole_millis(view.timing.member_timeout_ms.to_duration() * FLAPS_WITHIN);
@@ -260,20 +266,21 @@ fn not_back<'a>(
     now_ms: u64,
     lost_in: fn(&PastView) -> &[String],
 ) -> Vec<(&'a str, u64)> {
-    let mut missing: Vec<(&str, u64)> = Vec::new();
-    for past in &history.views {
+    // Only the latest news of each name counts, so the walk begins in the present.
+    let mut settled: BTreeSet<&str> = view.members.iter().map(|member| member.name.as_str()).collect();
+    let mut missing = Vec::new();
+    for past in history.views.iter().rev() {
         let Ok(at) = past.at.parse::<Timestamp>() else { continue };
         let (changes, ago) = (&past.changes, now_ms.saturating_add_signed(-at.as_millisecond()) / 1000);
-        // A later join or departure replaces the earlier failure.
-        missing.retain(|(name, _)| !changes.joined.iter().chain(changes.departed()).any(|it| it == name));
-        missing.extend(lost_in(past).iter().map(|name| (name.as_str(), ago)));
         // With `gms remove`, an operator has given the member up.
-        for removal in past.commands.iter().filter(|it| it.command == "remove") {
-            missing.retain(|(name, _)| removal.member.as_deref() != Some(name));
-        }
+        let removals = past.commands.iter().filter(|it| it.command == "remove");
+        settled.extend(removals.filter_map(|it| it.member.as_deref()));
+        let lost =
+            lost_in(past).iter().rev().filter(|name| ago < MISSED_FOR && !settled.contains(name.as_str()));
+        missing.extend(lost.map(|name| (name.as_str(), ago)));
+        settled.extend(changes.joined.iter().chain(changes.departed()).map(String::as_str));
     }
-    let is_member = |name: &str| view.members.iter().any(|member| member.name == name);
-    missing.retain(|(name, ago)| *ago < MISSED_FOR && !is_member(name));
+    missing.reverse();
     missing
 }
 

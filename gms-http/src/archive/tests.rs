@@ -70,6 +70,19 @@ fn a_removal_is_a_story_with_times() {
 }
 
 #[test]
+fn status_gets_old_views_only_for_missing_voters() {
+    let join = |view: u32| event(view, "view_installed", json!({ "view": view, "joined": ["d"] }));
+    let archive = archive(&[join(3), removal(4), join(5), join(6), join(7)]);
+    let views = |since: u32, missing: &[&String]| -> Vec<u64> {
+        archive.turnover(&at(since), missing).views.iter().map(|it| it.view).collect()
+    };
+    assert_eq!(views(6, &[]), [6, 7]);
+    assert_eq!(views(6, &[&"c".to_owned()]), [4, 5, 6, 7]);
+    assert_eq!(views(9, &[]), [7]);
+    assert!(archive.has_failed("c") && !archive.has_failed("d"));
+}
+
+#[test]
 fn troubles_of_the_member_asked_are_told() {
     let archive = archive(&[event(2, "paused", json!({ "for_ms": 9000 })), removal(10)]);
     let (_, lines) = told(&archive, "c", Some(6));

@@ -87,7 +87,7 @@ async fn wait(
 
 /// Returns the view as followers get it, with the members that are held for them, and its records.
 pub(super) async fn followed_view(app: &App) -> Result<(gms_api::View, Option<Arc<View>>), Problem> {
-    let local = app.local_state().await?;
+    let local = app.present_state().await?;
     let (mut view, shown) = (local.view, app.control.shown());
     if !view.members_only && shown.list.is_none() || local.status.view.is_none() {
         return Ok((view, local.status.view));

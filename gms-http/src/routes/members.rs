@@ -18,7 +18,7 @@ pub(super) async fn view(Call { app, head, .. }: Call) -> Result<View, Problem> 
         app.control.note_follower();
         return Ok(followed_view(&app).await?.0);
     }
-    Ok(app.local_state().await?.view)
+    Ok(app.present_state().await?.view)
 }
 
 pub(super) async fn one(call: Call) -> Result<Member, Problem> {
@@ -64,8 +64,7 @@ pub(super) async fn remove(call: Call<ReasonRequest>) -> Result<MemberAccepted, 
         return Err(wrong_reason());
     }
     let status = call.app.status().await?;
-    let has_failed =
-        || call.app.archive.turnover().views.iter().any(|it| it.changes.crashed.contains(&call.name));
+    let has_failed = || call.app.archive.has_failed(&call.name);
     if find(&status, &call.name).is_err() && (has_failed() || call.app.archive.lost().contains(&call.name)) {
         // The member is gone already. Recording this command makes status stop reporting it as missing.
         let mut answer = convert::member_accepted(call.name.clone());

@@ -1,0 +1,50 @@
+//! Picks the part of the history that status needs: who came and went lately.
+//!
+//! Each scrape and each survey asks for it. An old member remembers a thousand views, and copying
+//! them would cost many times as much as the rest of the request.
+
+use std::sync::PoisonError;
+
+use gms_api::History;
+
+use super::Archive;
+
+/// The most recent deaths whose evidence status gets. The evidence of all would take milliseconds.
+const EXPLAINED_MAX: usize = 5;
+
+impl Archive {
+    /// Returns the views since that time in which members came or went, each with the commands to remove
+    /// that followed it. It goes further back to the failures of the `missing_voters`.
+    pub(crate) fn turnover(&self, since: &str, missing_voters: &[&String]) -> History {
+        let memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
+        let (views, mut history) = (&memory.views, History::default());
+        // No binary search, because the clock may have been set back.
+        let recent = views.iter().position(|view| view.brief.at.as_str() >= since);
+        let failures = missing_voters
+            .iter()
+            .filter_map(|&name| views.iter().rposition(|view| view.brief.changes.crashed.contains(name)));
+        let first = failures.chain(recent).min().unwrap_or(views.len());
+        let mut deaths = 0;
+        for view in views.range(first..).rev().filter(|view| !view.brief.changes.has_same_members()) {
+            deaths += view.brief.changes.crashed.len();
+            history.views.push(if deaths <= EXPLAINED_MAX { view.whole() } else { view.brief.clone() });
+        }
+        history.views.reverse();
+        // Status takes an empty history for that of a member that was never in a cluster.
+        if history.views.is_empty() {
+            history.views.extend(views.back().map(|view| view.brief.clone()));
+        }
+        for command in memory.commands.iter().filter(|it| it.at.as_str() >= since && it.command == "remove") {
+            if let Some(view) = history.views.iter_mut().rfind(|view| view.at <= command.at) {
+                view.commands.push(command.clone());
+            }
+        }
+        history
+    }
+
+    /// Whether any remembered view has removed this member as failed.
+    pub(crate) fn has_failed(&self, name: &str) -> bool {
+        let memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
+        memory.views.iter().flat_map(|view| &view.brief.changes.crashed).any(|it| it == name)
+    }
+}
