@@ -37,6 +37,11 @@ mod system {
     pub(crate) fn cap_segments(listener: &impl AsFd, bytes: u32) {
         let _ = setsockopt(listener, sockopt::TcpMaxSeg, &bytes);
     }
+
+    /// Makes the kernel end a connection whose peer has accepted no data for this long.
+    pub(crate) fn set_user_timeout(stream: &impl AsFd, millis: u32) {
+        let _ = rustix::net::sockopt::set_tcp_user_timeout(stream, millis);
+    }
 }
 
 #[cfg(any(not(target_os = "linux"), gms_portable))]
@@ -64,4 +69,6 @@ mod system {
 
     /// macOS refuses this limit before a connection is open.
     pub(crate) fn cap_segments(_: &impl AsFd, _: u32) {}
+
+    pub(crate) fn set_user_timeout(_: &impl AsFd, _: u32) {}
 }

@@ -12,6 +12,10 @@ use tokio::net::{TcpStream, UnixStream};
 use crate::peer::{Peer, PeerStream};
 use crate::tls::Identity;
 
+/// How long a client on another host may leave data unacknowledged. Linux would wait for a quarter of an
+/// hour, in which a vanished reader of events would keep its place.
+const UNACKNOWLEDGED_MAX_MS: u32 = 30_000;
+
 /// Any kind of connection. Boxing it compiles hyper once, and spares plain connections the size of TLS.
 pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 
@@ -41,6 +45,10 @@ impl Kind {
         }
         let stream = TcpStream::from_std(accepted.into()).ok()?;
         stream.set_nodelay(true).ok()?;
+        // The limit also hits a reader that pauses with a full buffer, as behind a pager. A local one can't vanish.
+        if stream.peer_addr().is_ok_and(|peer| !peer.ip().to_canonical().is_loopback()) {
+            crate::platform::set_user_timeout(&stream, UNACKNOWLEDGED_MAX_MS);
+        }
         let Self::Tls(identity) = self else { return Some((Box::new(stream), None)) };
         let acceptor =
             identity.acceptor().inspect_err(|error| tracing::warn!(target: "gms::http", "{error}")).ok()?;
