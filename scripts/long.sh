@@ -171,6 +171,7 @@ outages() {
     compile
     released 0.1.8 GMS_RELEASED_0_1_8
     python_step 20m "outages: all" env AT_ONCE=4 deploy/tests/outages.py "$gms"
+    python_step 10m "outages: sockets" deploy/tests/sockets.py "$gms"
 }
 
 # Does what `gms status` advises, after each fault in each mode.
@@ -327,7 +328,7 @@ large() {
     released 0.1.7 GMS_RELEASED_0_1_7 optimised
     released 0.1.8 GMS_RELEASED_0_1_8 optimised
     release_files
-    for scenario in starved-start upgrade-udp upgrade-quic upgrade-0.1.8 hundred; do
+    for scenario in starved-start upgrade-udp upgrade-quic upgrade-0.1.8 hundred buffers-udp buffers-quic; do
         wanted "large: $scenario" || continue
         python_step 10m "large: $scenario" deploy/tests/large.py "$target"/long/dist/gms-*-linux $scenario
         sed 's/^/     /' "$log"

@@ -170,6 +170,24 @@ def starved_start() -> None:
                 member.process.kill()
 
 
+def usual_buffers(transport: str) -> None:
+    """100 members join at once, with the socket buffers that most hosts allow."""
+    cluster = Cluster(100, transport)
+    # The voters come last and one by one, so that no member joins through a large buffer.
+    for hosts in cluster.hosts[VOTERS:], *([it] for it in cluster.hosts[:VOTERS]):
+        cluster.start("gms", *hosts)
+        for member in cluster.lab.live[-len(hosts) :]:
+            until(f"the socket of {member}", member.shrink_buffers)
+    began = time.monotonic()
+    until("the cluster", cluster.is_whole)
+    took = time.monotonic() - began
+    time.sleep(2 * REST)
+    members = cluster.lab.live
+    lost = {key: sum(it.udp_counter(f"{key}Errors") for it in members) for key in ("Sndbuf", "Rcvbuf")}
+    print(f"whole after {took:.1f} s; packets that found a buffer full: {lost}")
+    cluster.demand_no_harm()
+
+
 def counted(name: str) -> list[dict[str, list[str]]]:
     listing = json.loads(sh(f"nft -j list set bridge counts {name}"))
     return list(listing["nftables"][-1]["set"].get("elem", []))
@@ -200,6 +218,8 @@ SCENARIOS: dict[str, Callable[[], None]] = {
     "upgrade-quic": partial(upgrade, "quic"),
     "upgrade-0.1.8": partial(upgrade, "quic", "GMS_RELEASED_0_1_8"),
     "hundred": hundred,
+    "buffers-udp": partial(usual_buffers, "udp"),
+    "buffers-quic": partial(usual_buffers, "quic"),
 }
 
 if __name__ == "__main__":

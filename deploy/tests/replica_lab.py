@@ -5,6 +5,7 @@ The hub serves DNS, so both sides of a cut reach it.
 
 from __future__ import annotations
 
+import ctypes
 import json
 import os
 import random
@@ -38,6 +39,10 @@ nft 'table bridge lab {{
     }}
 }}'
 """
+# The same number on x86 and ARM. Python has no function for this system call.
+PIDFD_GETFD = 438
+# What most hosts have as net.core.rmem_max and wmem_max.
+USUAL_BUFFER = 212992
 # All owners append to one file, so its order shows an overlap. `read` sleeps without a new process.
 SERVICE = 'while :; do echo "$GMS_TOKEN $0 $$ $EPOCHREALTIME" >>work; read -t 0.05 <>never; done'
 
@@ -74,6 +79,38 @@ class Replica:
 
     def problems(self) -> list[str]:
         return [it["kind"] for it in self.get("status").get("problems", [{"kind": "no answer"}])]
+
+    def cpu_seconds(self) -> float:
+        # This is the id that clock_getcpuclockid returns.
+        return time.clock_gettime(~self.process.pid << 3 | 2)
+
+    def udp_counter(self, name: str) -> int:
+        """Reads one of the kernel's counters for this host, such as SndbufErrors."""
+        lines = Path(f"/proc/{self.process.pid}/net/snmp").read_text().splitlines()
+        keys, values = (it.split() for it in lines if it.startswith("Udp:"))
+        return int(values[keys.index(name)])
+
+    def shrink_buffers(self) -> bool:
+        """Gives the member's UDP socket the usual buffers. Returns False if it is not open yet.
+
+        The limits themselves are the same for all namespaces, so a test must leave them alone.
+        """
+        with open(os.pidfd_open(self.process.pid), "rb", buffering=0) as process:
+            for number in os.listdir(f"/proc/{self.process.pid}/fd"):
+                copy = ctypes.CDLL(None).syscall(PIDFD_GETFD, process.fileno(), int(number), 0)
+                if copy < 0:
+                    continue
+                try:
+                    own = socket.socket(fileno=copy)
+                except OSError:
+                    os.close(copy)
+                    continue
+                with own:
+                    if own.type == socket.SOCK_DGRAM and own.getsockname()[1:2] == (7790,):
+                        own.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, USUAL_BUFFER)
+                        own.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, USUAL_BUFFER)
+                        return True
+        return False
 
     def bootstrap(self) -> dict[str, Any]:
         return dict(json.loads(sh(f"gms bootstrap --json {self.at}")))
@@ -147,7 +184,8 @@ class Lab:
         self.live: list[Replica] = []
         # What each new replica gets. `{}` stands for its name.
         self.flags, self.join, self.security = "", "any:web", "--key gms.key"
-        self.has_service, self.service, self.timeout = True, SERVICE, T
+        self.has_service, self.service = True, SERVICE
+        self.timeout: float = T
         # Until when two clusters may work, and when a store that checks tokens last refused a write.
         self.split_until = self.refused_at = 0.0
         # When each token was last used, even in vain.
