@@ -64,18 +64,22 @@ class Replica:
     def at(self) -> str:
         return f"--at unix:/run/{self.name}.sock"
 
-    def get(self, path: str) -> dict[str, Any]:
-        """Asks the HTTP API. The result is empty if the member does not answer."""
+    def fetch(self, path: str) -> tuple[int, bytes]:
         assert self.process.poll() is None, f"{self} has exited with {self.process.returncode}"
         connection = HTTPConnection("localhost")
         with socket.socket(socket.AF_UNIX) as connection.sock:
-            try:
-                connection.sock.settimeout(5)
-                connection.sock.connect(f"{self.name}.sock")
-                connection.request("GET", f"/v1/{path}")
-                return dict(json.load(connection.getresponse()))
-            except (OSError, HTTPException):
-                return {}
+            connection.sock.settimeout(5)
+            connection.sock.connect(f"{self.name}.sock")
+            connection.request("GET", path)
+            response = connection.getresponse()
+            return response.status, response.read()
+
+    def get(self, path: str) -> dict[str, Any]:
+        """Asks the HTTP API. The result is empty if the member does not answer."""
+        try:
+            return dict(json.loads(self.fetch(f"/v1/{path}")[1]))
+        except (OSError, HTTPException):
+            return {}
 
     def problems(self) -> list[str]:
         return [it["kind"] for it in self.get("status").get("problems", [{"kind": "no answer"}])]

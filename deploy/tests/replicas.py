@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
 """Replaces, cuts off and restarts identical replicas (`--join any:web`) in network namespaces.
 
-Usage: deploy/tests/replicas.py GMS [SCENARIO...]    Needs root, iproute2 and nftables.
+Usage: deploy/tests/replicas.py GMS [SCENARIO...]    Needs root, iproute2, nftables and libfaketime.
 
 A service runs throughout. It must have one owner at a time and rising tokens, and each scenario must end
 with a healthy status. A failed scenario keeps its logs. Variables:
 
   GMS_RELEASED_0_1_5   that release's program, for old_release and convert_and_back
-  REPLACEMENTS, JOINS  the lengths of many_replaced (default 100) and many_joins (default 1600)
+  REPLACEMENTS, JOINS  the lengths of many_replaced (default 100) and many_joins (default 2000)
   AT_ONCE              how many scenarios run side by side (default 4)
   GMS_PLANTED          a fault for a test build, such as NoHandover or RollCallSkipsSilent
 """
@@ -17,6 +17,7 @@ from __future__ import annotations
 import json
 import os
 import re
+import shlex
 import signal
 import subprocess
 import sys
@@ -26,14 +27,19 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
+from statistics import median
 from typing import Any
 
 from lab import DEADLINE, run_scenarios, sh, until
+from large import SECURITY
 from replica_lab import Lab, Replica, T, names, spawn
 
 DISK = "--state-dir /run/{}.state"
 LAG = 2
 TRUST = f"--trust-dns {LAG}s"
+# A member whose wall clock is ahead by the seconds in the file `clock`.
+SHIFTED = """env LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1 FAKETIME_DONT_FAKE_MONOTONIC=1
+    FAKETIME_TIMESTAMP_FILE=/run/clock FAKETIME_CACHE_DURATION=1 gms"""
 SCENARIOS: dict[str, Callable[[Lab], None]] = {}
 
 
@@ -102,11 +108,64 @@ def usage(replica: Replica) -> tuple[int, int, int]:
     return int(memory), int(stored), len(os.listdir(f"/proc/{replica.process.pid}/fd"))
 
 
+def request_costs(members: list[Replica], path: str) -> list[float]:
+    """Returns each member's CPU seconds for a request. They take turns, so other load hits all alike."""
+
+    def cost(member: Replica) -> float:
+        before = member.cpu_seconds()
+        assert member.fetch(path)[0] == 200, f"{member} refuses {path}"
+        return member.cpu_seconds() - before
+
+    return [median(series) for series in zip(*([cost(it) for it in members] for _ in range(100)))]
+
+
+def idle_costs(members: list[Replica]) -> list[float]:
+    """Returns each member's CPU seconds per second, while a follower waits there."""
+    followers = [spawn("follower", f"gms members --serving --watch {it.at}") for it in members]
+    time.sleep(T)
+    before = [it.cpu_seconds() for it in members]
+    time.sleep(10)
+    costs = [(it.cpu_seconds() - used) / 10 for it, used in zip(members, before)]
+    for follower in followers:
+        assert follower.poll() is None, "a follower has exited"
+        follower.terminate()
+    return costs
+
+
+def compare_costs(lab: Lab, old: list[Replica], new: list[Replica]) -> None:
+    """Demands that old voters take at most 1.5 times the CPU time of new ones."""
+    # The coordinator and the job's owner have more to do at any age. So one member is both, and stays out.
+    busy = lab.move_to(next(it for it in lab.live if it.name == old[0].get("view")["coordinator"]))
+    members = [it for it in old if it != busy] + new
+    costs = {"/v1/serving": request_costs(members, "/v1/serving"), "an idle second": idle_costs(members)}
+    # Status names the failures of the last hour.
+    sh("echo +3700 >clock.new; mv clock.new clock")
+    until("an hour to pass", lambda: not any("member_missing" in str(it.get("status")) for it in members))
+    costs.update((path, request_costs(members, path)) for path in ("/v1/status", "/metrics"))
+    pairs = {what: (max(each[: -len(new)]), median(each[-len(new) :])) for what, each in costs.items()}
+    for what, (aged, fresh) in pairs.items():
+        print(f"{what}: {aged * 1000:.2f} ms of CPU when old, {fresh * 1000:.2f} ms when new")
+    assert all(aged <= 1.5 * fresh for aged, fresh in pairs.values()), "an old member costs too much"
+
+
+@scenario
+def many_joins_over_quic(lab: Lab) -> None:
+    sh("exec 2>&1; gms certs ca --out .; gms certs member m --cluster default --ca . --out .")
+    # Unoptimised, the handshakes of ten joiners can stall a busy machine for seconds.
+    lab.security, lab.timeout = SECURITY["quic"], 5
+    many_joins(lab)
+
+
 @scenario
 def many_joins(lab: Lab) -> None:
     """Three replicas stay. The others come ten at a time with new names and ports, and two of them vote."""
     lab.flags = f"{DISK} --voters 5"
-    veterans, rounds = lab.found(3), max(int(os.environ.get("JOINS", 1600)) // 10, 8)
+    # libfaketime leaves files in /dev/shm. The service's lines must keep the true time.
+    sh("mount -t tmpfs none /dev/shm; echo +0 >clock")
+    lab.service = f'exec env -u LD_PRELOAD bash -c {shlex.quote(lab.service)} "$0"'
+    for _ in range(3):
+        lab.start(gms=SHIFTED)
+    veterans, rounds = lab.found(0), max(int(os.environ.get("JOINS", 2000)) // 10, 8)
     samples = []
     for step in range(rounds):
         with one_turn(lab):
@@ -115,7 +174,7 @@ def many_joins(lab: Lab) -> None:
             samples.append([usage(it) for it in veterans])
             (lab.stop, lab.kill)[step % 2](*guests)
         sh("rm -r " + " ".join(f"{it}.*" for it in guests))
-    lab.add(2)
+    newcomers = [lab.start(gms=SHIFTED) for _ in range(2)]
     lab.settle(5)
     # A member remembers 1024 views and 1024 departures, so it grows until it has seen that many.
     full = 120
@@ -126,6 +185,7 @@ def many_joins(lab: Lab) -> None:
         print(f"{replica}: {stored[-1]} bytes stored; kB of memory:", *memory[:: rounds // 8], memory[-1])
         for values, since, slack in (memory, full, 1024), (stored, 4, 512), (files, 4, 8):
             assert min(values[-3:]) <= max(values[:since]) + slack, f"{replica} keeps growing: {values}"
+    compare_costs(lab, veterans, newcomers)
 
 
 @scenario
