@@ -165,8 +165,9 @@ impl Ledger {
         let is_in_pool = |member: &Member| tags.iter().all(|(key, value)| member.tag(key) == Some(value));
         let state = |member: &Member| Service::of(member, &self.quiet);
         let pool = self.view.members().iter().map(|row| &row.member).filter(|it| is_in_pool(it));
+        let silent: BTreeSet<_> = silent.iter().copied().collect();
         let former: Vec<_> = self.former.iter().filter(|it| is_in_pool(&it.record)).collect();
-        let mut choice = Choice { lost: self.lost_hosts(&former, silent), ..Choice::default() };
+        let mut choice = Choice { lost: self.lost_hosts(&former, &silent), ..Choice::default() };
 
         choice.members.extend(pool.clone().filter(|it| state(it) == Service::Serving).cloned());
         if !choice.members.is_empty() {
@@ -217,7 +218,7 @@ impl Ledger {
     }
 
     /// A host is no longer lost once a member has been at its address again.
-    fn lost_hosts(&self, former: &[&Former], silent: &[MemberId]) -> Vec<IpAddr> {
+    fn lost_hosts(&self, former: &[&Former], silent: &BTreeSet<MemberId>) -> Vec<IpAddr> {
         if silent.is_empty() {
             return Vec::new();
         }

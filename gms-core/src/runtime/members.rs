@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
@@ -24,6 +24,11 @@ use crate::view::View;
 
 /// How many departures a reader may be behind before their reasons are lost.
 const DEPARTURES_MAX: usize = 1024;
+/// For how many pools the serving list is cached.
+const CACHED_POOLS_MAX: usize = 32;
+
+/// The tags of each pool, with its serving list.
+type Choices = Vec<(Vec<(String, String)>, Choice)>;
 
 /// One change to the member list, from a [`MemberStream`].
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -79,6 +84,9 @@ pub(super) struct MemberList {
     /// Who serves, by the last view that was current.
     pub(super) ledger: Option<Ledger>,
     pub(super) shown: Arc<Shown>,
+    /// The results of `choose` for this `ledger` and these `departures`. An old member has a thousand
+    /// entries in both, which each request would otherwise read. Only readers take the lock.
+    choices: Arc<Mutex<Choices>>,
 }
 
 impl MemberList {
@@ -93,6 +101,7 @@ impl MemberList {
             let departures = Arc::make_mut(&mut self.departures);
             departures.truncate(DEPARTURES_MAX - 1);
             departures.push_front(departure);
+            self.choices = Arc::default();
         }
     }
 
@@ -133,6 +142,9 @@ impl MemberList {
         let now = clock::now();
         let mut ledger = self.ledger.take().unwrap_or_else(|| Ledger::new(now, Arc::clone(&view)));
         let quiet = self.quiet_in(&view, &ledger.quiet);
+        if !Arc::ptr_eq(&view, &ledger.view) || quiet != ledger.quiet {
+            self.choices = Arc::default();
+        }
         ledger.observe(now, view, quiet);
         self.ledger = Some(ledger);
     }
@@ -149,11 +161,20 @@ impl MemberList {
 
     /// Applies the serving rule. Returns `None` before the first view.
     pub(super) fn choose(&self, tags: &[(String, String)], listed: &[u32]) -> Option<Choice> {
+        let mut choices = self.choices.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, choice)) = choices.iter().find(|(pool, _)| pool.as_slice() == tags) {
+            return Some(choice.clone());
+        }
         let is_silent =
             |why: &Departure| matches!(why, Departure::Crashed(it) if it.verdict == Verdict::Silent);
         let silent: Vec<_> =
             self.departures.iter().filter(|(_, why)| is_silent(why)).map(|it| it.0).collect();
-        Some(self.ledger.as_ref()?.choose(clock::now(), tags, listed, &silent))
+        let choice = self.ledger.as_ref()?.choose(clock::now(), tags, listed, &silent);
+        // While no member serves, the answer also depends on the time and on the follower.
+        if !choice.members.is_empty() && choice.warning.is_none() && choices.len() < CACHED_POOLS_MAX {
+            choices.push((tags.to_vec(), choice.clone()));
+        }
+        Some(choice)
     }
 
     fn departure(&self, member: MemberId) -> Departure {
