@@ -145,6 +145,17 @@ impl Roster {
             && self.held.iter().any(|it| self.doubts.of(&it.row.member.id).sign != Sign::Silent)
     }
 
+    /// Returns the held members that fell silent together with half of the list, and still are.
+    pub(crate) fn unreached(&self) -> impl Iterator<Item = &Member> {
+        let is_unreached =
+            |it: &&Member| self.doubts.fell_with_many(&it.id) && self.doubts.of(&it.id).sign == Sign::Silent;
+        self.held().filter(is_unreached)
+    }
+
+    pub(crate) fn held(&self) -> impl Iterator<Item = &Member> {
+        self.held.iter().map(|it| &*it.row.member)
+    }
+
     /// Holds the members that went without a sure reason. Returns whether the view is new.
     fn follow_view(&mut self, facts: &Facts, changes: &[&ViewChange]) -> bool {
         let (now, view, timing) = (facts.now, &facts.view, facts.timing());
@@ -193,10 +204,7 @@ impl Roster {
 
     /// Returns what the departure of `member` says about it, or `None` if it is surely out.
     fn sign_of(&self, now: Timestamp, member: &Member, changes: &[&ViewChange]) -> Option<Sign> {
-        let is_ordered = |change: &&ViewChange| {
-            change.left.iter().chain(change.expelled.iter().map(|it| &it.member)).any(|it| it.id == member.id)
-        };
-        if member.replica().is_some_and(|it| it.leaves) || changes.iter().any(is_ordered) {
+        if left_as_planned(member, changes) {
             return None;
         }
         let is_in_reach = now < self.heals_until && self.doubts.of(&member.id).sign != Sign::Silent;
@@ -263,4 +271,12 @@ impl Roster {
             stays
         });
     }
+}
+
+/// Whether a member that the view has lost went at its own or an operator's request.
+pub(crate) fn left_as_planned(member: &Member, changes: &[&ViewChange]) -> bool {
+    let is_ordered = |change: &&ViewChange| {
+        change.left.iter().chain(change.expelled.iter().map(|it| &it.member)).any(|it| it.id == member.id)
+    };
+    member.replica().is_some_and(|it| it.leaves) || changes.iter().any(is_ordered)
 }

@@ -25,7 +25,12 @@ pub(super) fn add(view: &mut View, status: &Status, report: &ReplicaReport) {
         let port = all.iter().find(is_outside)?.port();
         Some((some(all.iter().filter(is_outside).map(ToString::to_string)), port))
     };
-    if let Some((named, port)) = outside(&found.silent) {
+    // Any other replica behind a closed port waits, and says so. This one would seem healthy all alone.
+    let is_problem = view.members_only && found.is_overdue;
+    let mut silent = found.silent.clone();
+    silent.extend(found.retired.iter().filter(|_| !is_problem));
+    silent.sort_unstable();
+    if let Some((named, port)) = outside(&silent) {
         let open = cluster::open_port(port);
         let what = format!("--join leads to {named}, where no replica answers.");
         let (what, next) = if own.ip().is_loopback() && found.silent.iter().any(|it| !it.ip().is_loopback()) {
@@ -33,8 +38,7 @@ pub(super) fn add(view: &mut View, status: &Status, report: &ReplicaReport) {
         } else {
             (what, format!("if replicas run there, {open}; if not, let DNS or --join drop them"))
         };
-        // Any other replica behind a closed port waits, and says so. This one would seem healthy all alone.
-        if view.members_only && found.is_overdue {
+        if is_problem {
             view.warnings.get_or_insert_default().push(Warning::new("seed_missing", what, next));
         } else {
             view.notes.push(Warning::new(JOIN_SILENT, what, next));

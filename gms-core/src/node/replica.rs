@@ -27,7 +27,7 @@ use crate::membership::replicas::discovery::{Discovery, Listing, Response, Site,
 use crate::membership::replicas::founding::{Founding, Permission, Situation};
 use crate::membership::replicas::lookups::USUAL_DNS_LAG;
 use crate::membership::replicas::order::OrderRequest;
-use crate::membership::replicas::outsiders::OutsiderLog;
+use crate::membership::replicas::outsiders::{Fates, OutsiderLog};
 use crate::membership::replicas::report::{
     BootstrapError, BootstrapProgress, Census, Doubts, LoopbackName, ReplicaReport, Wait,
 };
@@ -79,6 +79,7 @@ pub(crate) struct Replica {
     /// Since when DNS has left this replica out.
     unlisted_since: Option<Timestamp>,
     outsiders: OutsiderLog,
+    pub(super) fates: Fates,
 }
 
 impl Replica {
@@ -102,6 +103,7 @@ impl Replica {
             next_round_at: Timestamp::ZERO,
             unlisted_since: None,
             outsiders: OutsiderLog::default(),
+            fates: Fates::default(),
         }
     }
 

@@ -23,6 +23,10 @@ impl Node {
             _ => None,
         }));
         self.roster.update(facts, &member.early_warning.hearing(), &changes, &mut self.out);
+        if let Some(replica) = self.replica.as_mut().filter(|_| facts.is_members_only) {
+            replica.fates.follow_view(&facts.view, &changes, replica.discovery.listed());
+            replica.fates.add_unreached(self.roster.unreached());
+        }
         self.drain_actions();
     }
 

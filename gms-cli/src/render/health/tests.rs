@@ -192,6 +192,21 @@ fn a_silent_listed_address_is_a_note_while_dns_may_lag() {
 }
 
 #[test]
+fn hosts_that_left_as_planned_are_a_note() {
+    let mut cluster = Cluster::start(3, [REPLICAS, Fault::MembersOnly]);
+    cluster.suffer([Fault::Dns { lag: T * 100, fails: 0.0, lacks: 0.0, omits: Vec::new() }]);
+    cluster.world.run_for(T * 100);
+    for host in [2, 1] {
+        cluster.suffer([Fault::Leave { host }]);
+        cluster.suffer([Fault::Down { host }]);
+        cluster.world.run_for(T * 20);
+        assert_causes(&cluster.status(0), &[]);
+    }
+    let text = health_text(&cluster.status(0), Paint(false));
+    assert!(text.contains("where no replica answers"), "{text}");
+}
+
+#[test]
 fn jobs_that_share_a_fate_share_a_cause() {
     let line = |job| {
         let mut line = JobLine::default();
