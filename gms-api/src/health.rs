@@ -10,7 +10,7 @@ pub(crate) mod timeout;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use gms_core::internal::ReplicaReport;
+use gms_core::internal::{PeerReport, ReplicaReport};
 use gms_core::roles::label;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -137,6 +137,7 @@ impl Health {
             history,
             replica,
             last_voters,
+            peers: &PeerReport::default(),
             status: None,
             refusal: None,
             now_ms,
@@ -218,7 +219,7 @@ fn grade(problems: &[Warning], is_new: bool) -> (Grade, u8) {
     let is_transient = |problem: &Warning| match problem.kind.as_str() {
         "cluster_starting" | "job_starting" => true,
         // A majority founds the cluster, so its other seeds may still be on their way.
-        "seed_missing" | "too_few_voters" => is_new,
+        "seed_missing" | "too_few_voters" | "member_held" => is_new,
         _ => false,
     };
     match problems {

@@ -6,7 +6,7 @@
 pub use crate::engine::seat_guard::wait_for_seed_name;
 pub use crate::engine::shutdown::Shutdown;
 pub use crate::event::search::Search;
-pub use crate::event::status::Delays;
+pub use crate::event::status::{Delays, PeerReport};
 pub use crate::membership::replicas::advice::{DEAD_END, UNRESOLVED_ADVICE, bootstrap_advice};
 pub use crate::membership::replicas::discovery::Listing;
 pub use crate::membership::replicas::lookups::{LOOKUP_TIMEOUT, LookupWork};
@@ -132,6 +132,17 @@ pub fn is_damped(member: &Member) -> bool {
 /// Returns what an engine shows its followers.
 pub fn shown_by(engine: &crate::engine::Engine) -> &Shown {
     &engine.node().roster.shown
+}
+
+/// Returns what an engine knows of its peers.
+pub fn peer_report_of(engine: &crate::engine::Engine) -> PeerReport {
+    engine.node().peer_report()
+}
+
+/// Returns what a running member knew of its peers when it was last asked for its status.
+#[cfg(feature = "runtime")]
+pub fn peer_report(gms: &crate::Gms) -> PeerReport {
+    gms.peer_report()
 }
 
 /// Returns what a running member shows its followers.

@@ -14,6 +14,7 @@
 mod channels;
 mod in_view;
 mod outgoing;
+mod peer_report;
 pub(crate) mod replica;
 mod roles;
 mod roster;

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use gms_core::clients::{ClaimRequest, StoppedTurn};
 use gms_core::event::{State, Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
-use gms_core::internal::{BootstrapProgress, Choice, Delays, OrderRequest, ReplicaReport, Shown};
+use gms_core::internal::{BootstrapProgress, Choice, Delays, OrderRequest, PeerReport, ReplicaReport, Shown};
 use gms_core::member::MemberId;
 use gms_core::metrics::Metrics;
 use gms_core::roles::{AnyOrder, Progress};
@@ -47,6 +47,10 @@ pub(crate) trait Control: Send + Sync + 'static {
     /// What it shows its followers.
     fn shown(&self) -> Arc<Shown> {
         Arc::default()
+    }
+    /// What it knew of its peers at the last call of `status`.
+    fn peer_report(&self) -> PeerReport {
+        PeerReport::default()
     }
     /// Notes that a client may route requests by its list.
     fn note_follower(&self) {}
@@ -202,6 +206,10 @@ impl Control for Gms {
 
     fn shown(&self) -> Arc<Shown> {
         gms_core::internal::shown(self)
+    }
+
+    fn peer_report(&self) -> PeerReport {
+        gms_core::internal::peer_report(self)
     }
 
     fn note_follower(&self) {

@@ -31,6 +31,7 @@ impl App {
         self.archive.add_refusals(&mut local);
         local.keys = self.extras.keys.iter().flat_map(|keys| keys.own()).collect();
         local.delays = self.control.delays();
+        local.peers = self.control.peer_report();
         local.view.members_only = self.control.is_members_only();
         if let Some(report) = self.control.replica_report() {
             local.add_replica(report);

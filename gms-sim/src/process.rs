@@ -226,7 +226,10 @@ impl Process {
     pub(crate) fn local_state(&self, now: Timestamp) -> LocalState {
         let (warnings, now_ms) =
             (self.engine.warnings(self.clock.local(now)), self.clock.unix_us(now) / 1_000);
-        LocalState::new(&self.engine.setup().config.cluster_name, self.status(now), warnings, now_ms)
+        let mut local =
+            LocalState::new(&self.engine.setup().config.cluster_name, self.status(now), warnings, now_ms);
+        local.peers = gms_core::internal::peer_report_of(&self.engine);
+        local
     }
 
     /// Where it runs.

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, UNIX_EPOCH};
 
 use gms_core::event::{self, JoinRefusal, Status};
-use gms_core::internal::{ReplicaReport, UNRESOLVED_ADVICE};
+use gms_core::internal::{PeerReport, ReplicaReport, UNRESOLVED_ADVICE};
 use gms_core::roles::{Failover, Majority};
 
 use super::jobs::owners_by;
@@ -59,6 +59,8 @@ pub struct LocalState {
     pub keys: Vec<String>,
     /// Its worst delays of the last day.
     pub delays: Option<gms_core::internal::Delays>,
+    /// What it knows of its peers beyond the status.
+    pub peers: PeerReport,
     /// Empty unless it is a *replica*: a member whose cluster chooses its own voters.
     replica: ReplicaReport,
     now_ms: u64,
@@ -78,6 +80,7 @@ impl LocalState {
             refusal: None,
             keys: Vec::new(),
             delays: None,
+            peers: PeerReport::default(),
             replica: ReplicaReport::default(),
             now_ms,
         }
@@ -139,7 +142,8 @@ impl LocalState {
         view.quorum.may_lose = failover.spare_hosts();
         // The members of a new cluster may still be on their way.
         let links = if view.state == State::Member { found.links } else { Vec::new() };
-        view.warnings.get_or_insert_default().extend(self.lost_members().chain(links).chain(found.problems));
+        let own = self.peer_problems().chain(self.lost_members());
+        view.warnings.get_or_insert_default().extend(own.chain(links).chain(found.problems));
         view.notes.extend(found.notes);
         view.notes.extend(found.unchecked);
         let roles = owners_by(&self.status, &failover, self.now_ms);
@@ -170,6 +174,7 @@ impl LocalState {
             history,
             replica,
             last_voters,
+            peers: &self.peers,
             status: Some(&self.status),
             refusal: self.refusal.as_ref(),
             now_ms,
@@ -196,6 +201,10 @@ impl LocalState {
         (failover, found)
     }
 
+    fn peer_problems(&self) -> impl Iterator<Item = Warning> {
+        cluster::held_members(&self.view, &self.peers).into_iter()
+    }
+
     fn lost_members(&self) -> impl Iterator<Item = Warning> {
         // The survivors rejoin during the new cluster's startup grace period.
         let lost = (self.view.state == State::Member).then(|| self.lost.iter());
@@ -208,7 +217,7 @@ impl LocalState {
         let is_local = |it: &&Warning| !KNOWN_TO_ALL.contains(&it.kind.as_str());
         let mut problems: Vec<_> = view.warnings.iter().flatten().filter(is_local).cloned().collect();
         cluster::missing_members(view, &self.history, self.now_ms, &mut problems);
-        problems.extend(self.lost_members());
+        problems.extend(self.peer_problems().chain(self.lost_members()));
         problems.extend(view.members.iter().filter_map(|member| cluster::packet_loss(view, member)));
         problems.truncate(REPORTED_MAX);
         // Leases need only the links that end at a seed. A seed is a member that votes.

@@ -376,6 +376,8 @@ fn dedup_key(problem: &Warning) -> Option<(String, BTreeSet<String>)> {
         _ if let Some(names) = subjects_in_old_text(problem) => names.into_iter().map(String::from).collect(),
         // The advice in `next` names the member, and is the same in older releases.
         "member_missing" | "member_flapping" | "packet_loss" => BTreeSet::from([problem.next.clone()]),
+        // All members on one side of a cut hold nearly the same ones.
+        "member_held" => BTreeSet::new(),
         // These texts contain no measurements, which would differ between members.
         "certificate_expiring" | "certificate_expired" | "authority_expiring" | "other_seeds" => {
             BTreeSet::from([problem.what.clone()])

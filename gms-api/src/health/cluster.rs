@@ -10,10 +10,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use gms_core::event::Misfit;
+use gms_core::internal::PeerReport;
 use jiff::Timestamp;
 
 use crate::members::WITHHOLDS;
-use crate::values::whole_millis;
+use crate::values::{some, whole_millis};
 use crate::{AnswerKind, History, Member, MemberStatus, PastView, Seeds, State, View, Warning};
 
 /// Loss at which a link is a problem: the same as for the event `link_degraded`.
@@ -288,6 +289,21 @@ pub(crate) fn missing_member(name: &str, when: &str) -> Warning {
     let next =
         format!("gms why {name}; then start it, or give it up with gms remove {name} --reason retired");
     Warning::new("member_missing", format!("{name} failed {when} and has not come back."), next).about([name])
+}
+
+/// Names the members that followers still get, although the view lacks them.
+pub(crate) fn held_members(view: &View, peers: &PeerReport) -> Option<Warning> {
+    if peers.held.is_empty() {
+        return None;
+    }
+    let names = some(peers.held.iter().cloned());
+    let what = format!("The cluster has lost {names}, which the followers of {} still list.", view.me);
+    let next = if peers.may_be_cut_off {
+        check_ports("those hosts", &view.me)
+    } else {
+        "wait, because each soon rejoins or leaves the list".into()
+    };
+    Some(Warning::new("member_held", what, next))
 }
 
 pub(crate) fn packet_loss(view: &View, member: &Member) -> Option<Warning> {

@@ -24,6 +24,7 @@ pub const PROBLEM_CODES: &[&str] = &[
     "leaving",
     "link_broken",
     "member_flapping",
+    "member_held",
     "member_missing",
     "member_silent",
     "member_suspected",

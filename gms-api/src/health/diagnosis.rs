@@ -16,7 +16,7 @@ mod majority;
 use std::collections::BTreeMap;
 
 use gms_core::event::{JoinRefusal, Status};
-use gms_core::internal::ReplicaReport;
+use gms_core::internal::{PeerReport, ReplicaReport};
 use gms_core::roles::label;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -64,6 +64,7 @@ pub(crate) struct Facts<'a> {
     pub(crate) roles: &'a Roles,
     pub(crate) history: &'a History,
     pub(crate) replica: &'a ReplicaReport,
+    pub(crate) peers: &'a PeerReport,
     /// The member that last voted at each seed.
     pub(crate) last_voters: &'a BTreeMap<String, String>,
     /// Absent if `gms` judges an older member by its answers.
@@ -86,6 +87,7 @@ impl Health {
         majority::lost(facts, &mut grouping);
         joining::not_joined(facts, &mut grouping);
         joining::founded_on_loopback(facts, &mut grouping);
+        hosts::held(facts, &mut grouping);
         hosts::removed(facts, &mut grouping);
         hosts::vacant(facts, &mut grouping);
         hosts::kept_out(&mut grouping);

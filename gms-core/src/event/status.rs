@@ -39,6 +39,16 @@ pub struct Delays {
     pub round_trip: Duration,
 }
 
+/// What a member knows of its peers, beyond the released fields of [`Status`]. Each list has names.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct PeerReport {
+    /// The members that its followers still list, although the view lacks them.
+    pub held: Vec<String>,
+    /// Whether some of those fell silent together with half of the list.
+    pub may_be_cut_off: bool,
+}
+
 /// A member's lifecycle state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]

@@ -12,6 +12,7 @@ use std::time::Duration;
 use futures_core::Stream;
 
 use crate::clock;
+use crate::event::status::PeerReport;
 use crate::io::CommandError;
 use crate::member::Member;
 use crate::roster::Shown;
@@ -207,6 +208,10 @@ impl Gms {
             ledger.spare_follower(&self.me().id, listed, &mut choice);
         }
         choice
+    }
+
+    pub(crate) fn peer_report(&self) -> PeerReport {
+        PeerReport::clone(&self.parts().0.peer_report.load())
     }
 
     pub(crate) fn shown(&self) -> Arc<Shown> {

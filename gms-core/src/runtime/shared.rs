@@ -15,6 +15,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::watch;
 
 use crate::clock;
+use crate::event::status::PeerReport;
 use crate::event::{Lease, State, StopReason};
 use crate::facts::seat_clocks::owners_time;
 use crate::member::{Member, MemberId};
@@ -92,6 +93,8 @@ pub(super) struct Shared {
     pub(super) members: watch::Receiver<MemberList>,
     pub(super) followers: Arc<Followers>,
     pub(super) replica_report: ArcSwapOption<ReplicaReport>,
+    /// Renewed with each request for the status.
+    pub(super) peer_report: ArcSwap<PeerReport>,
     pub(super) members_only: bool,
     /// The view with which the member last left the state `Member`.
     pub(super) last_current: ArcSwapOption<View>,
@@ -128,6 +131,7 @@ impl Shared {
             members,
             followers,
             replica_report: ArcSwapOption::empty(),
+            peer_report: ArcSwap::default(),
             members_only,
             last_current: ArcSwapOption::empty(),
             names: Mutex::default(),

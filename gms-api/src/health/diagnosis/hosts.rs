@@ -14,6 +14,27 @@ use crate::{AnswerKind, Seed, Verdict, Warning};
 
 const NEEDS_BOTH: &str = "They stay in contact over the other protocol, but a restarted member needs both.";
 
+/// Half of a members-only cluster fell silent, and this side has gone on without it.
+pub(super) fn held(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
+    let Facts { view, peers, .. } = facts;
+    let Some(me) = facts.member(&view.me) else { return };
+    if !peers.may_be_cut_off || peers.held.is_empty() {
+        return;
+    }
+    let summary = format!("{} has lost contact with {}.", me.name, some(peers.held.iter().cloned()));
+    let guess = match (view.members.len(), peers.held.len()) {
+        (1, 2..) => "This host is probably cut off, unless all others are down.",
+        _ => "The network is split, or the other side is down.",
+    };
+    let details = vec![format!("{guess} Followers here keep the lost members for now.")];
+    let next =
+        format!("check the network, and port {} for UDP and TCP; gms doctor tests both", port(&me.addr));
+    // Without a subject, that code stands for the silent addresses of `--join`.
+    grouping
+        .add((summary, details, next), |it| it.is(&["member_held", "seed_missing"]) && it.about.is_empty());
+    grouping.notes.retain(|it| !it.is(&[cluster::JOIN_SILENT, "member_missing"]));
+}
+
 /// Members were removed as failed. A voter among them also leaves its seed unanswered.
 pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     // Each entry: the name, the seed if the member voted, and its problem.

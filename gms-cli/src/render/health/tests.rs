@@ -207,6 +207,21 @@ fn hosts_that_left_as_planned_are_a_note() {
 }
 
 #[test]
+fn a_cut_off_replica_never_turns_healthy() {
+    let mut cluster = Cluster::start(3, [REPLICAS, Fault::MembersOnly]);
+    cluster.suffer([Fault::Partition { groups: vec![vec![0], vec![1, 2]] }]);
+    cluster.world.run_for(T);
+    assert_causes(&cluster.status(0), &["m0 has lost contact with m"]);
+    for _ in 0..40 {
+        cluster.world.run_for(T / 2);
+        assert_eq!(cluster.status(0).exit_code, 1);
+    }
+    cluster.suffer([Fault::Heal]);
+    cluster.world.run_for(T * 3);
+    assert_causes(&cluster.status(0), &[]);
+}
+
+#[test]
 fn jobs_that_share_a_fate_share_a_cause() {
     let line = |job| {
         let mut line = JobLine::default();

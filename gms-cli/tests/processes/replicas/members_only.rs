@@ -108,7 +108,9 @@ fn a_balancer_holds_silent_backends_and_gets_the_news() {
     }
     stdout(&mut ask(&newcomer, "drain"));
     lists_until(dir, "serving", "m0m1m2");
-    drop(backends);
+    eventually(&mut ask(&balancer, "status"), 1, "m3 has lost contact with m");
+    assert_eq!(balancer.http("GET /readyz", "").0, 200);
+    follow(&balancer.http, "member_held", "UDP and TCP", || drop(backends));
     lists_until(dir, "all", "m3m4");
 }
 

@@ -53,6 +53,7 @@ impl Driver {
             Request::Status(reply) => {
                 // The caller reads the report next, to learn whether this view's list is withheld.
                 self.publish_report();
+                self.shared.peer_report.store(self.engine.node().peer_report().into());
                 reply.send(self.engine.node().status(now));
             }
             Request::Warnings(reply) => {
