@@ -202,7 +202,9 @@ impl LocalState {
     }
 
     fn peer_problems(&self) -> impl Iterator<Item = Warning> {
-        cluster::held_members(&self.view, &self.peers).into_iter()
+        let lossy = self.view.members.iter().filter(|it| self.peers.lossy.contains(&it.name));
+        let losses = lossy.filter_map(|it| cluster::lasting_loss(&self.view, it));
+        cluster::held_members(&self.view, &self.peers).into_iter().chain(losses)
     }
 
     fn lost_members(&self) -> impl Iterator<Item = Warning> {

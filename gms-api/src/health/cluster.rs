@@ -311,9 +311,18 @@ pub(crate) fn packet_loss(view: &View, member: &Member) -> Option<Warning> {
     // Only a receiver can tell lost packets from late ones. The other end reports its own loss.
     (member.loss_in >= BAD_LOSS).then(|| {
         let what = format!("Packets get lost: {from:.0} % from {name}, {to:.0} % to {name}.");
-        Warning::new("packet_loss", what, format!("repair the network between {} and {name}", view.me))
-            .about([&view.me, name])
+        lossy_link(&view.me, name, what)
     })
+}
+
+/// The problem of a lossy link whose last sample is too good for [`packet_loss`].
+pub(crate) fn lasting_loss(view: &View, member: &Member) -> Option<Warning> {
+    let what = format!("Packets from {} have been getting lost.", member.name);
+    (member.loss_in < BAD_LOSS).then(|| lossy_link(&view.me, &member.name, what))
+}
+
+fn lossy_link(me: &str, peer: &str, what: String) -> Warning {
+    Warning::new("packet_loss", what, format!("repair the network between {me} and {peer}")).about([me, peer])
 }
 
 /// Adds the members that are silent, suspected, lose packets or have an outdated `--join`.

@@ -47,6 +47,8 @@ pub struct PeerReport {
     pub held: Vec<String>,
     /// Whether some of those fell silent together with half of the list.
     pub may_be_cut_off: bool,
+    /// The members whose packets keep getting lost, even if the last few have arrived.
+    pub lossy: Vec<String>,
 }
 
 /// A member's lifecycle state.

@@ -6,19 +6,12 @@ use crate::health::peers::Peers;
 use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 
-/// Loss at which a link is degraded: one of the five heartbeats per member timeout.
-const DEGRADED: f32 = 0.2;
-/// Share of loss below which it counts as recovered; well below, so that it does not flap.
-const RECOVERED: f32 = 0.05;
-
 impl Peers {
     /// Checks the loss on each link that brings heartbeats. Runs once per heartbeat interval.
     pub(super) fn watch_links(&mut self, facts: &Facts, out: &mut Outbox) {
         for (_, record) in facts.contacts.expected().filter(|(_, r)| !facts.is_me(&r.id())) {
-            let (id, loss) = (record.id(), record.link().loss_in());
-            let was_degraded = self.of(&id).is_link_degraded;
-            let is_degraded = if was_degraded { loss >= RECOVERED } else { loss >= DEGRADED };
-            if is_degraded == was_degraded {
+            let (id, is_degraded) = (record.id(), record.link().is_lossy());
+            if is_degraded == self.of(&id).is_link_degraded {
                 continue;
             }
             self.of_mut(id).is_link_degraded = is_degraded;

@@ -255,6 +255,21 @@ fn bad_links_are_repaired() {
 }
 
 #[test]
+fn steady_loss_gives_a_steady_verdict() {
+    let mut site = Simulation::with(T * 5, Vec::new(), Vec::new());
+    site.apply([Fault::HostLoss { host: 3, inward: 0.0, outward: 0.12 }]);
+    site.world.run_for(T * 120);
+    site.follow("packet_loss", "repair the network", |site| {
+        for _ in 0..30 {
+            site.world.run_for(T * 20);
+            let problems = site.health().problems;
+            assert!(problems.iter().any(|it| it.kind == "packet_loss"), "{problems:?}");
+        }
+        site.apply([Fault::Heal]);
+    });
+}
+
+#[test]
 fn a_cut_between_two_others_leaves_no_spare() {
     let mut site = Simulation::new(job(&[0, 1, 2], T * 2));
     site.apply([Fault::Cut { from: 1, to: 2 }]);

@@ -13,6 +13,12 @@ use std::time::Duration;
 const WINDOW: u32 = 20;
 /// This many datagrams missing in a row are rarely chance. They suggest an outage.
 const OUTAGE_MIN: u32 = 3;
+/// Loss at which a link becomes lossy: one of the five heartbeats per member timeout.
+const LOSSY: f32 = 0.2;
+/// A sample is bad from this loss on, and good below half of it.
+const BAD_SAMPLE: f32 = 0.1;
+/// The most good samples that a lossy link needs to recover. At 12 % loss, one in 13 is good by chance.
+const STRIKES_MAX: u8 = 3;
 
 /// The loss and round-trip estimates of one link.
 #[derive(Clone, Debug)]
@@ -23,6 +29,9 @@ pub(crate) struct Link {
     holes: u64,
     loss_in: f32,
     loss_out: f32,
+    /// The bad samples that no good one has made up for.
+    strikes: u8,
+    is_lossy: bool,
     newest_sampled: u64,
     sampled: u32,
     lost: u32,
@@ -38,6 +47,8 @@ impl Link {
             holes: 0,
             loss_in: 0.0,
             loss_out: 0.0,
+            strikes: 0,
+            is_lossy: false,
             newest_sampled: 0,
             sampled: 0,
             lost: 0,
@@ -64,7 +75,23 @@ impl Link {
             self.received = 0;
             self.missing = 0;
             self.holes = 0;
+            self.judge_sample();
         }
+    }
+
+    /// Keeps the verdict steady under lasting loss, but forgives a single outage after one good sample.
+    fn judge_sample(&mut self) {
+        if self.loss_in >= BAD_SAMPLE {
+            self.strikes = STRIKES_MAX.min(self.strikes + 1);
+        } else if self.loss_in < BAD_SAMPLE / 2.0 {
+            self.strikes = self.strikes.saturating_sub(1);
+        }
+        self.is_lossy = self.loss_in >= LOSSY || self.is_lossy && self.strikes > 0;
+    }
+
+    /// Whether the log and status report the inbound loss.
+    pub(crate) const fn is_lossy(&self) -> bool {
+        self.is_lossy
     }
 
     /// Counts a datagram that is `behind` numbers older than the newest, unless it is a duplicate.
@@ -150,6 +177,20 @@ mod tests {
             link.count_ack(number, false);
         }
         assert_eq!(link.loss_out(), 0.25);
+    }
+
+    #[test]
+    fn lasting_loss_takes_longer_to_forgive() {
+        let mut link = Link::new();
+        let mut sample = |lost: u64| {
+            link.count_received(lost + 1, 0);
+            (lost + 1..20).for_each(|_| link.count_received(1, 0));
+            link.is_lossy()
+        };
+        assert_eq!([9, 0].map(&mut sample), [true, false]);
+        assert_eq!([3, 2].map(&mut sample), [false; 2]);
+        assert_eq!([4, 0, 1, 2, 3, 0, 0].map(&mut sample), [true; 7]);
+        assert!(!sample(0));
     }
 
     #[test]
