@@ -13,12 +13,14 @@ use gms_core::roles::{Failover, Majority};
 
 use super::jobs::owners_by;
 use super::status::{is_members_only, seeds, view};
-use super::survey::{Findings, Report, Survey};
+use super::survey::{Findings, Report, SMALL_CLUSTER, Survey};
 use super::{outsiders, replicas, variant_name};
 use crate::health::cluster::{self, JOIN_SILENT, KEPT_OUT};
 use crate::health::diagnosis::Facts;
 use crate::health::replicas::explain_wait;
-use crate::{CRONTAB_PREFIX, Grade, Health, History, Member, Outage, State, TimeoutAdvice, View, Warning};
+use crate::{
+    CRONTAB_PREFIX, Grade, Health, History, Member, MemberStatus, Outage, State, TimeoutAdvice, View, Warning,
+};
 
 /// The warnings that each member derives from the view, so that no report needs them.
 const KNOWN_TO_ALL: [&str; 9] = [
@@ -140,6 +142,9 @@ impl LocalState {
         let (failover, found) = self.analyse(survey);
         let mut view = self.view.clone();
         view.quorum.may_lose = failover.spare_hosts();
+        for member in view.members.iter_mut().filter(|it| self.is_wrongly_suspected(it, survey)) {
+            member.status = MemberStatus::Alive;
+        }
         // The members of a new cluster may still be on their way.
         let links = if view.state == State::Member { found.links } else { Vec::new() };
         let own = self.peer_problems().chain(self.lost_members());
@@ -201,6 +206,18 @@ impl LocalState {
         (failover, found)
     }
 
+    /// Whether we hear a suspected non-voter well. The ends of a dead link accuse each other again and again.
+    fn is_wrongly_suspected(&self, member: &Member, survey: &Survey) -> bool {
+        if member.status == MemberStatus::Alive || member.seed.is_some() || self.status.is_stale() {
+            return false;
+        }
+        // A member that sends us no heartbeats shows no silence. Voters get everybody's.
+        let is_voter = self.status.view.as_ref().is_some_and(|it| it.is_holder(&self.status.me.id));
+        (is_voter || member.silent_for_ms > 0)
+            && u128::from(member.silent_for_ms) < self.status.timing.heartbeat_interval.as_millis() * 2
+            && !survey.speaks_against(&member.id)
+    }
+
     fn peer_problems(&self) -> impl Iterator<Item = Warning> {
         let lossy = self.view.members.iter().filter(|it| self.peers.lossy.contains(&it.name));
         let losses = lossy.filter_map(|it| cluster::lasting_loss(&self.view, it));
@@ -211,6 +228,15 @@ impl LocalState {
         // The survivors rejoin during the new cluster's startup grace period.
         let lost = (self.view.state == State::Member).then(|| self.lost.iter());
         lost.into_iter().flatten().map(|name| cluster::missing_member(name, "during an outage"))
+    }
+
+    fn silent_non_voters(&self) -> Vec<String> {
+        // The voters' reports tell a dead link from a dead host. A large cluster's are too old for that,
+        // so wait until a dead host would be removed.
+        let timeouts = if self.view.members.len() > SMALL_CLUSTER { 2 } else { 1 };
+        let limit_ms = self.status.timing.member_timeout.as_millis() * timeouts;
+        let is_silent = |it: &&Member| it.seed.is_none() && u128::from(it.silent_for_ms) > limit_ms;
+        self.view.members.iter().filter(is_silent).take(REPORTED_MAX).map(|it| it.name.clone()).collect()
     }
 
     /// What only this member knows, for the verdicts of the others.
@@ -243,6 +269,7 @@ impl LocalState {
             notes,
             last_voters,
             unheard,
+            separated: if is_seed { Vec::new() } else { self.silent_non_voters() },
             problems,
             keys: self.keys.clone(),
             delays: self.delays,

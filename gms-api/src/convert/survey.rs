@@ -19,6 +19,7 @@ use gms_core::member::{Member, MemberId};
 use gms_core::roles::Failover;
 use serde::{Deserialize, Serialize};
 
+use crate::health::cluster::check_ports;
 use crate::values::some;
 use crate::{State, Warning};
 
@@ -35,6 +36,9 @@ pub(super) struct Report {
     pub(super) state: State,
     /// The members whose heartbeats it needs, and misses.
     pub(super) unheard: Vec<String>,
+    /// The non-voters that this non-voter does not hear. No lease needs those links.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) separated: Vec<String>,
     pub(super) problems: Vec<Warning>,
     /// Its notes that concern the whole cluster.
     #[serde(default)]
@@ -154,10 +158,20 @@ impl Survey {
         let others = &reports[1..];
         found.problems = keys_differ(&reports).into_iter().chain(remote_problems(own, others)).collect();
         found.notes = remote_notes(others);
+        add_separations(status, &reports, &mut found);
         found.last_voters = others.iter().flat_map(|(_, it)| it.last_voters.clone()).collect();
         found.delays = reports.iter().filter_map(|(by, it)| Some((by.name.clone(), it.delays?))).collect();
         found.unchecked = (!unchecked.is_empty()).then(|| self.note(status, &unchecked));
         found
+    }
+
+    /// Whether the member with this id did not reply, or says that it can't act.
+    pub(super) fn speaks_against(&self, id: &str) -> bool {
+        match self.replies.get(id) {
+            Some(Reply::Report(report)) => report.state != State::Member,
+            Some(Reply::Silent) => true,
+            Some(Reply::Unchecked) | None => false,
+        }
     }
 
     fn reply_of(&self, member: &Member) -> Option<&Reply> {
@@ -316,6 +330,41 @@ fn broken_links(
         }
     }
     problems.into_values().collect()
+}
+
+/// Adds the dead links between non-voters. Each is a problem at its ends, whose followers lack a backend.
+/// Elsewhere they share one note, because some sites separate their non-voters on purpose.
+fn add_separations(status: &Status, reports: &[(&Member, &Report)], found: &mut Findings) {
+    let Some(view) = status.view.as_deref() else { return };
+    let voters: Vec<_> = reports.iter().filter(|(by, _)| view.is_holder(&by.id)).map(|(_, it)| *it).collect();
+    // If a voter misses it too, the fault lies with the host.
+    let is_well = |name: &String| {
+        !voters.is_empty()
+            && view.by_name(name).is_some()
+            && voters.iter().all(|it| !it.unheard.contains(name))
+    };
+    let mut links = BTreeSet::new();
+    for (by, report) in reports.iter().filter(|(by, _)| is_well(&by.name)) {
+        let one = &by.name;
+        links.extend(report.separated.iter().filter(|it| is_well(it)).map(|it| (one.min(it), one.max(it))));
+    }
+    let mut elsewhere = Vec::new();
+    for (one, other) in links {
+        if [one, other].contains(&&status.me.name) {
+            let what = format!("The link between {one} and {other} is down.");
+            found
+                .problems
+                .push(Warning::new("link_broken", what, check_ports(one, other)).about([one, other]));
+        } else {
+            elsewhere.push(format!("between {one} and {other}"));
+        }
+    }
+    if !elsewhere.is_empty() {
+        let what =
+            format!("The link is down {}. No vote or job depends on that.", some(elsewhere.into_iter()));
+        let next = "unless you separate them on purpose, let UDP and TCP pass both ways";
+        found.notes.push(Warning::new("link_broken", what, next));
+    }
 }
 
 /// Finds a host that has missed a step of a key change, before the next step shuts it out.

@@ -211,7 +211,7 @@ pub(crate) fn let_join(port: impl Display) -> String {
     format!("{} on both sides, unless gms status there names another cause", open_port(port))
 }
 
-pub(super) fn check_ports(others: &str, me: &str) -> String {
+pub(crate) fn check_ports(others: &str, me: &str) -> String {
     format!("check that UDP and TCP pass both ways between {others} and {me}")
 }
 
@@ -309,7 +309,8 @@ pub(crate) fn held_members(view: &View, peers: &PeerReport) -> Option<Warning> {
 pub(crate) fn packet_loss(view: &View, member: &Member) -> Option<Warning> {
     let (name, from, to) = (&member.name, member.loss_in * 100.0, member.loss_out * 100.0);
     // Only a receiver can tell lost packets from late ones. The other end reports its own loss.
-    (member.loss_in >= BAD_LOSS).then(|| {
+    // Total silence has other problems.
+    (BAD_LOSS..1.0).contains(&member.loss_in).then(|| {
         let what = format!("Packets get lost: {from:.0} % from {name}, {to:.0} % to {name}.");
         lossy_link(&view.me, name, what)
     })
@@ -336,11 +337,17 @@ pub(super) fn members(view: &View, seeds: &Seeds, problems: &mut Vec<Warning>) {
         // A majority removes members that fail a check. One that outlasts two timeouts must have answered.
         let is_long_silent = u128::from(silent / 2) > timeout;
         if has_majority(view) && member.status == MemberStatus::Alive && is_long_silent {
-            problems.push(Warning::new(
-                "member_silent",
-                format!("{name} answers when it is asked, but has been out of contact for {} s.", silent / 1000),
-                format!("see the log of {name}: it can't reach the voters, its packets get lost, or its key is outdated"),
-            ).about([name]));
+            problems.push(
+                Warning::new(
+                    "member_silent",
+                    format!(
+                        "{name} answers when it is asked, but has been out of contact for {} s.",
+                        silent / 1000
+                    ),
+                    format!("{}; if no packets get lost, see the log of {name}", check_ports(name, &view.me)),
+                )
+                .about([name]),
+            );
         }
         if member.status != MemberStatus::Alive {
             let next = if has_majority(view) {

@@ -92,6 +92,7 @@ impl Health {
         hosts::vacant(facts, &mut grouping);
         hosts::kept_out(&mut grouping);
         hosts::unreplaced(facts, &mut grouping);
+        hosts::separated(facts, &mut grouping);
         hosts::suspected(facts, &mut grouping);
         hosts::bad_links(facts, &mut grouping);
         hosts::closed_protocol(facts, &mut grouping);

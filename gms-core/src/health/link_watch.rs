@@ -29,9 +29,13 @@ impl Peers {
 /// The link to `id` as this member measures it.
 pub(super) fn link_report(facts: &Facts, id: &MemberId) -> LinkReport {
     let link = facts.contacts.get(id).map(|record| record.link());
+    // Only the next datagram would show the gap in the numbers.
+    let (now, timeout) = (facts.now, facts.timing().member_timeout);
+    let is_dead =
+        facts.contacts.get(id).is_some_and(|it| it.silence(now) > timeout && !it.is_heard(now, timeout));
     LinkReport {
         member: facts.subject(id),
-        loss_in: link.map_or(0.0, |l| l.loss_in()),
+        loss_in: if is_dead { 1.0 } else { link.map_or(0.0, |l| l.loss_in()) },
         loss_out: link.map_or(0.0, |l| l.loss_out()),
         rtt: link.and_then(|l| l.rtt()),
     }

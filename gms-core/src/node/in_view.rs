@@ -483,6 +483,9 @@ impl InView {
                 record.is_expected() || record.is_heard(now, self.facts.timing().member_timeout);
             let polled = self.early_warning.polled_silent_since(record).filter(|_| !record.is_expected());
             let silence = polled.map_or_else(|| record.silence(now), |since| now.since(since));
+            // Only the next datagram would show the gap in the numbers.
+            let timeout = self.facts.timing().member_timeout;
+            let is_dead = !is_me && silence > timeout && !record.is_heard(now, timeout);
             MemberRow {
                 member: Member::clone(&m.member),
                 joined_in: m.joined_in,
@@ -495,7 +498,13 @@ impl InView {
                 watched_by: ring_order::watcher(members.len(), index, is_suspect)
                     .map(|p| names[p].to_owned()),
                 rtt: link.rtt(),
-                loss_in: if is_measured { link.loss_in() } else { 0.0 },
+                loss_in: if is_dead {
+                    1.0
+                } else if is_measured {
+                    link.loss_in()
+                } else {
+                    0.0
+                },
                 loss_out: if is_measured { link.loss_out() } else { 0.0 },
             }
         });

@@ -139,6 +139,28 @@ pub(super) fn unreplaced(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     grouping.notes.retain(|it| !it.is(&["member_missing"]));
 }
 
+/// This non-voter has dead links to others. It keeps suspecting them, and they don't answer its surveys.
+pub(super) fn separated(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
+    let Some(me) = facts.member(&facts.view.me).filter(|it| it.seed.is_none()) else { return };
+    let links = grouping.find(&["link_broken"]).into_iter().filter(|it| it.concerns(&me.name));
+    let is_peer =
+        |name: &&String| **name != me.name && facts.member(name).is_some_and(|it| it.seed.is_none());
+    let peers: Vec<String> = links.flat_map(|it| &it.about).filter(is_peer).cloned().collect();
+    let words = (
+        format!("The link is down between {} and {}.", me.name, some(peers.iter().cloned())),
+        vec!["The voters hear both ends, but followers at one end avoid the other.".into()],
+        format!(
+            "unless you separate them on purpose, open port {} for UDP and TCP between them",
+            port(&me.addr)
+        ),
+    );
+    grouping.add(words, |it| {
+        let is_symptom = it.is(&["member_silent", "member_suspected", "member_unreachable"])
+            || it.is(&["link_broken"]) && it.concerns(&me.name);
+        is_symptom && peers.iter().any(|name| it.concerns(name))
+    });
+}
+
 /// A member is being checked. Meanwhile its peers miss its heartbeats, and perhaps its vote.
 pub(super) fn suspected(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     let suspects = grouping.find(&["member_suspected"]);

@@ -139,6 +139,18 @@ fn bad_links_point_to_their_common_host() {
 }
 
 #[test]
+fn a_dead_link_degrades_only_its_ends() {
+    let mut cluster = Cluster::start(5, []);
+    cluster.suffer([Fault::Cut { from: 3, to: 4 }, Fault::Cut { from: 4, to: 3 }]);
+    assert_causes(&cluster.status(3), &["The link is down between m3 and m4."]);
+    assert_causes(&cluster.status(4), &["The link is down between m4 and m3."]);
+    let text = health_text(&cluster.status(0), Paint(false));
+    assert!(text.starts_with("healthy") && text.matches("between m3 and m4").count() == 1, "{text}");
+    let members = cluster.world.survey(3).unwrap().0.view.members;
+    assert!(members.iter().all(|it| (it.loss_in > 0.99) == (it.name == "m4")), "{members:?}");
+}
+
+#[test]
 fn replicas_get_the_same_diagnoses() {
     for (faults, cause) in [
         (vec![Fault::Down { host: 0 }], "m0 has heard no other member"),
