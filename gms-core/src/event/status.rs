@@ -49,6 +49,8 @@ pub struct PeerReport {
     pub may_be_cut_off: bool,
     /// The members whose packets keep getting lost, even if the last few have arrived.
     pub lossy: Vec<String>,
+    /// The voters that have left as planned, although no majority remained to remove them.
+    pub departed: Vec<String>,
 }
 
 /// A member's lifecycle state.

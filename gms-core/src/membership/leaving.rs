@@ -138,6 +138,12 @@ impl Leaving {
             && (!are_automatic(&facts.view) || is_left_behind(facts))
     }
 
+    /// Returns the names of the voters that have said goodbye, if no view will remove them.
+    pub(crate) fn departed_voters(&self, facts: &Facts) -> Vec<String> {
+        let departed = self.goodbyes.iter().filter(|_| self.is_last_view(facts));
+        departed.filter_map(|id| Some(facts.view.member(id)?.name.clone())).collect()
+    }
+
     /// Returns whether this leaver must stop without a view, as no majority is left to decide one.
     /// Also updates the two shorter timeouts. Their expiry is expected, and so counts as a proper leave.
     //= docs/protocol.md#st-2

@@ -19,6 +19,7 @@ impl Node {
             held: held.map(|it| it.name.clone()).collect(),
             may_be_cut_off: self.roster.unreached().next().is_some(),
             lossy: lossy.map(|it| facts.view.name_of(&it.id())).collect(),
+            departed: member.departed_voters(),
         }
     }
 }

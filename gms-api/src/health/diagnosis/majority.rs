@@ -72,6 +72,7 @@ fn cut_off(facts: &Facts<'_>) -> Option<Words> {
     let peers: Vec<_> = view.members.iter().filter(|it| it.name != view.me).filter(is_expected).collect();
     let answers = |seed: &Seed| matches!(seed.kind(), Some(AnswerKind::Refused | AnswerKind::Running));
     let has_any_answer = seeds.seeds.iter().any(|it| answers(it) || it.misfit)
+        || !facts.peers.departed.is_empty()
         || !replica.answers.is_empty()
         || !replica.refused.is_empty()
         || !replica.misfits.is_empty();
@@ -133,7 +134,8 @@ fn voters_down(facts: &Facts<'_>, down: &[&Seed]) -> Words {
         count => format!("{count} of {all} voters are"),
     };
     // A partition also silences the voters.
-    let may_run = down.iter().any(|seed| seed.member.is_some() && !refuses(facts, seed));
+    let may_run =
+        down.iter().any(|seed| seed.member.is_some() && !refuses(facts, seed) && !has_left(facts, seed));
     let (state, verb) = if may_run { ("down or cut off", "start or reconnect") } else { ("down", "start") };
     let effect = effect(facts);
     // How many voters must return for a majority.
@@ -156,7 +158,9 @@ fn voters_down(facts: &Facts<'_>, down: &[&Seed]) -> Words {
         Some(_) => format!(
             "{verb} {which}, with the same state directory; only if they are permanently off, see gms bootstrap --help"
         ),
-        None if cluster::is_minority_left(facts.seeds) => {
+        None if cluster::is_minority_left(facts.seeds)
+            || down.len() < all && !facts.peers.departed.is_empty() =>
+        {
             format!("{verb} {which}; after a permanent loss, see gms recover --help")
         }
         None => format!("{verb} {which}; after a permanent loss, give the same address to a new host"),
@@ -170,6 +174,8 @@ fn evidence(facts: &Facts<'_>, seed: &Seed) -> String {
     if let Some(Member { name, addr, silent_for_ms, .. }) = name.and_then(|name| facts.member(name)) {
         return if has_lost_vote(facts, seed) {
             format!("{name} ({addr}) has given way to a replica without its vote.")
+        } else if has_left(facts, seed) {
+            format!("{name} ({addr}) has left as planned.")
         } else if refuses(facts, seed) {
             format!("{name} ({addr}) refuses connections: its process has probably ended.")
         } else {
@@ -184,6 +190,9 @@ pub(super) fn answer(facts: &Facts<'_>, seed: &Seed) -> String {
     if replicas::is_personal_seat(&seed.name) {
         return "One voter was removed earlier, and not replaced.".into();
     }
+    if has_left(facts, seed) {
+        return format!("The voter at {} has left.", seed.name);
+    }
     let who =
         facts.voter_at(seed).map_or_else(|| seed.name.clone(), |name| format!("{name} ({})", seed.name));
     format!("{who} {}.", seed.answer.as_deref().unwrap_or("is not in contact"))
@@ -193,7 +202,18 @@ fn is_down(facts: &Facts<'_>, seed: &Seed) -> bool {
     // The lease ends before the quorum counts a silent voter as out of contact.
     let has_gone_silent =
         seed.member.as_ref().and_then(|name| facts.member(name)).is_some_and(|it| is_silent(facts, it));
-    (!seed.reachable || has_gone_silent) && seed.kind() != Some(AnswerKind::Running)
+    (!seed.reachable || has_gone_silent) && seed.kind() != Some(AnswerKind::Running) || has_left(facts, seed)
+}
+
+/// Whether a voter went in a shutdown that ended the majority. Its last answer may still say that it runs.
+fn has_left(facts: &Facts<'_>, seed: &Seed) -> bool {
+    let departed = &facts.peers.departed;
+    if let Some(name) = &seed.member {
+        return departed.contains(name) && !seed.misfit;
+    }
+    let mut rows = facts.status.into_iter().flat_map(|it| &it.seeds);
+    !departed.is_empty()
+        && rows.any(|it| matches!(it.answer, SeedAnswer::Coordinator(_)) && it.name.to_string() == seed.name)
 }
 
 fn refuses(facts: &Facts<'_>, seed: &Seed) -> bool {

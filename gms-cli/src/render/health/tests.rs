@@ -50,6 +50,19 @@ fn a_lost_majority() {
 }
 
 #[test]
+fn voters_that_said_goodbye_are_no_suspects() {
+    let mut cluster = Cluster::start(3, []);
+    for host in [1, 2] {
+        cluster.world.inflict(Fault::Leave { host });
+        cluster.world.run_for(T / 10);
+    }
+    cluster.world.run_for(T);
+    let health = cluster.status(0);
+    assert_causes(&health, &["2 of 3 voters are down, so"]);
+    assert!(health_text(&health, Paint(false)).contains("has left as planned"), "{health:#?}");
+}
+
+#[test]
 fn a_wrong_key() {
     // The simulator has no keys. `tests/processes/status.rs` checks that real seeds answer like this.
     let health = Cluster::after([Fault::Down { host: 3 }, restart(3)]).status_with(3, |local| {

@@ -152,6 +152,10 @@ impl InView {
         self.leaving.is_last_view(&self.facts)
     }
 
+    pub(in crate::node) fn departed_voters(&self) -> Vec<String> {
+        self.leaving.departed_voters(&self.facts)
+    }
+
     /// Stops a leaving member that no view can remove, because the majority ends with it or before it.
     pub(super) fn stop_if_needed(&mut self, out: &mut Outbox) {
         if self.leaving.stop_if_needed(&self.facts, out) {
