@@ -4,8 +4,8 @@
 Usage: deploy/tests/advice.py GMS [CASE...]    Needs root, iproute2 and nftables.
 
 Each row of TABLE runs in its modes, at the first start or in a running cluster. Status must name the fault on
-both sides, and its step must lead to one healthy cluster. Commands run as printed. The judge and AT_ONCE are
-those of replicas.py.
+both sides, and must not turn healthy again before the cure. Its step must lead to one healthy cluster.
+Commands run as printed. The judge and AT_ONCE are those of replicas.py.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ import signal
 import subprocess
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -26,7 +27,7 @@ from replicas import DISK, main
 
 HOSTS = (1, 2, 3)
 SEEDS = "10.0.0.1,10.0.0.2,10.0.0.3"
-RIGHT_HOSTS = "".join(f"10.0.0.{it} pool n{it}\n" for it in HOSTS)
+RIGHT_HOSTS = "".join(f"10.0.0.{it} pool n{it}\n" for it in HOSTS) + "10.0.0.4 n4\n10.0.0.5 n5\n"
 # Gives a command its host's /etc/hosts.
 WITH_HOSTS = 'mount --bind "/run/hosts$1" /etc/hosts; shift; exec "$@"'
 BOOTSTRAP = r"→ (?:bring the voters back; or )?run (gms bootstrap --lost none)"
@@ -41,20 +42,28 @@ class Site:
     def __init__(self, lab: Lab, mode: str) -> None:
         self.lab, self.mode = lab, mode
         self.members: dict[int, Replica] = {}
-        self.flags, self.names = dict.fromkeys(HOSTS, ""), dict.fromkeys(HOSTS, "")
+        self.flags: dict[int, str] = {}
+        self.names: dict[int, str] = {}
         self.hit: tuple[int, ...] = HOSTS
         self.may_bootstrap = mode == "replicas"
         lab.join = SEEDS if mode == "seeds" else "any:web"
         lab.flags = "--members-only" if mode == "members" else DISK
         lab.security, lab.has_service = "--cluster shop --key {}.key", False
         Path("with-hosts").write_text(WITH_HOSTS)
-        for host in HOSTS:
+        # The members-only replicas that have started since the cluster was last healthy.
+        self.newcomers: set[int] = set()
+        self.install(*HOSTS)
+
+    def install(self, *hosts: int) -> None:
+        for host in hosts:
+            self.flags[host] = self.names[host] = ""
             shutil.copy("gms.key", f"h{host}.key")
             Path(f"hosts{host}").write_text(RIGHT_HOSTS)
-            lab.prepare(host, "ip route add default via 10.0.0.254")
+            self.lab.prepare(host, "ip route add default via 10.0.0.254")
 
     def start(self, *hosts: int) -> None:
         """Starts or restarts the members on these hosts."""
+        self.newcomers.update(hosts if self.mode == "members" else ())
         for host in hosts:
             self.end(host, signal.SIGTERM)
         for host in hosts:
@@ -104,9 +113,30 @@ class Site:
             assert time.monotonic() < deadline, f"expected {patterns}, and got:\n" + "\n".join(texts.values())
             time.sleep(T)
 
+    def watch(self, patterns: dict[int, str], lasts: float, within: float = DEADLINE) -> dict[int, str]:
+        """Samples status until it names a fault on these hosts, and still does `lasts` seconds later."""
+        deadline, named_at, failed = time.monotonic() + within + lasts, None, set[int]()
+        while True:
+            texts = {host: self.status(host) for host in patterns}
+            naming = {it for it in texts if re.search(patterns[it], texts[it], re.S)}
+            for host, text in texts.items():
+                if text.startswith("healthy"):
+                    assert host not in failed, f"h{host} is healthy again before the cure:\n{text}"
+                    assert host in naming or not named_at, f"h{host} has forgotten the fault:\n{text}"
+                # A new members-only replica fails until it has a cluster, and then allows for late DNS.
+                elif host in naming and (host not in self.newcomers or text.startswith("degraded")):
+                    failed.add(host)
+            if naming == set(patterns):
+                named_at = named_at or time.monotonic()
+                if time.monotonic() >= named_at + lasts:
+                    return texts
+            assert time.monotonic() < deadline, f"expected {patterns}, and got:\n" + "\n".join(texts.values())
+            time.sleep(T / 4)
+
     def expect_health(self) -> None:
         self.expect(dict.fromkeys(self.members, f"^healthy: {len(self.members)} member"))
         assert len({it.get("view")["cluster_id"] for it in self.members.values()}) == 1
+        self.newcomers.clear()
 
     def found(self) -> Site:
         self.start(*HOSTS)
@@ -278,7 +308,7 @@ TOO_FEW = "start 1 more|^healthy: 2"
 TABLE = [
     Row(closed_port, ALL, "first", f"({SILENT}).*{OPEN}"),
     Row(closed_port, "seeds replicas", "running", "probably cut off", "h3 .*stopped answering"),
-    Row(closed_port, "members", "running", f"({SILENT}).*{OPEN}"),
+    Row(closed_port, "members", "running", f"probably cut off.*{OPEN}", f"({SILENT}).*{OPEN}"),
     *(
         row
         for fault in (stateful_firewall, only_udp, only_tcp)
@@ -309,18 +339,129 @@ def play(row: Row, mode: str, moment: str, lab: Lab) -> None:
         lab.join = "n1,n2,n3"
     cure = row.fault(site.found() if moment == "running" else site)
     there = {1: row.there or row.here} if 1 in site.members else {}
-    status = site.expect({3: row.here, **there})[3]
+    status = site.watch({3: row.here, **there}, 5 * T)[3]
     assert row.fault is lost_disks or not re.search(BOOTSTRAP, status), f"a second cluster:\n{status}"
     cure(status)
     site.expect_health()
 
 
-def lasting_silence(lab: Lab) -> None:
+def lasting_silence(join: str, lab: Lab) -> None:
     """Behind closed ports, members-only replicas stop calling themselves healthy."""
     site = Site(lab, "members")
+    lab.join = join
     cure = closed_port(site)
-    cure(site.expect(dict.fromkeys(HOSTS, "^degraded: --join leads to"), 2 * DEADLINE)[3])
+    cure(site.watch(dict.fromkeys(HOSTS, "^degraded: --join leads to"), 5 * T, 2 * DEADLINE)[3])
     site.expect_health()
+
+
+def lasting_cut(lab: Lab) -> None:
+    """A cut outlasts the time for which followers keep lost members. Any complaint counts as naming it."""
+    site = Site(lab, "members").found()
+    cure = closed_port(site)
+    cure(site.watch({3: "^(degraded|no majority)"}, 30 * T)[3])
+    site.expect_health()
+
+
+def five_hosts(lab: Lab, mode: str, join: str = "") -> Site:
+    """Starts five hosts. Unless `join` may list them, hosts 4 and 5 come later, and so don't vote."""
+    site = Site(lab, mode)
+    site.install(4, 5)
+    lab.join = join or lab.join
+    if join:
+        site.start(4, 5)
+        return site.found()
+    site.found().start(4, 5)
+    site.expect_health()
+    return site
+
+
+def drop(lab: Lab, host: int, packets: str) -> None:
+    chain = f"type filter hook input priority 0; iif lo accept; {packets} drop;"
+    lab.prepare(host, f"nft 'table inet wall {{ chain input {{ {chain} }}; }}'")
+
+
+def split_start(lab: Lab) -> None:
+    """Two pairs of members-only replicas have never reached each other."""
+    site = Site(lab, "members")
+    site.install(4)
+    lab.join = f"any:{SEEDS},10.0.0.4"
+    sh("nft add element bridge lab cut '{ 10.0.0.3, 10.0.0.4 }'")
+    site.start(*HOSTS, 4)
+    site.watch(dict.fromkeys(site.members, "^degraded: .*--join leads to"), 5 * T, 2 * DEADLINE)
+    lab.heal()
+    site.expect_health()
+
+
+def dead_link(mode: str, lab: Lab) -> None:
+    """Two non-voters can't reach each other. That degrades only them."""
+    site = five_hosts(lab, mode)
+    for host in 4, 5:
+        drop(lab, host, f"ip saddr 10.0.0.{9 - host}")
+    # The ends accuse each other, and the coordinator checks them for a moment each time.
+    end = time.monotonic() + 6 * T
+    while time.monotonic() < end:
+        assert not (problems := site.members[1].problems()), problems
+    ends = dict.fromkeys((4, 5), "^degraded: The link is down between h[45] and h[45]")
+    texts = site.watch({**ends, 1: "^healthy.*link is down between h4 and h5"}, 15 * T)
+    assert all(it.split("Note: ")[0].count("→") <= 1 for it in texts.values()), texts
+    assert re.search(r"h5 .*100\.0%", site.do(4, "gms members"))
+    for host in 4, 5:
+        step(OPEN, texts[host])
+        lab.prepare(host, "nft delete table inet wall")
+    site.expect_health()
+
+
+def lossy_link(lab: Lab) -> None:
+    """A host loses 12 % of its packets, which single samples often miss."""
+    site = Site(lab, "seeds").found()
+    for host in HOSTS:
+        drop(lab, host, f"{'' if host == 3 else 'ip saddr 10.0.0.3'} numgen random mod 100 < 12")
+    texts = site.watch(dict.fromkeys((1, 3), "^degraded: h3 loses some packets"), 30 * T, 3 * DEADLINE)
+    step("check the network and the load of h3", texts[1])
+    for host in HOSTS:
+        lab.prepare(host, "nft delete table inet wall")
+    site.expect_health()
+
+
+def planned_changes(mode: str, join: str, lab: Lab) -> None:
+    """A host retires, the others restart in turn, and more retire. Neither status nor a log may complain."""
+    site = five_hosts(lab, mode, join)
+    logs = {it: len(it.read_text()) for it in Path().glob("h?.log")}
+
+    def stays_healthy(change: Callable[[], object], but: int = 0, pause: float = 0.05) -> None:
+        hosts = [it for it in site.members if it != but]
+        with ThreadPoolExecutor(1) as pool:
+            changing = pool.submit(change)
+            while not changing.done():
+                for host in hosts:
+                    site.do(host, "gms status")
+                time.sleep(pause)
+            changing.result()
+
+    def retire(host: int) -> None:
+        site.end(host, signal.SIGTERM)
+        sh(f"ip link set v{host} down")
+        time.sleep(T)
+
+    def restart(host: int) -> None:
+        site.start(host)
+        site.do(host, f"gms wait --ready --members {len(site.members)}")
+        time.sleep(T)
+
+    stays_healthy(partial(retire, 5), but=5)
+    for host in 1, 2, 3, 4:
+        if mode == "seeds" and host in HOSTS:
+            # Status rightly misses a fixed voter, because no other may fail meanwhile.
+            restart(host)
+        else:
+            stays_healthy(partial(restart, host), but=host)
+    for host in (4, 1, 2) if mode == "members" else (4,):
+        stays_healthy(partial(retire, host), but=host)
+    # Longer than DNS may lag.
+    stays_healthy(partial(time.sleep, 45 + 10 * T), pause=T)
+    lines = [f"{log}: {it}" for log, size in logs.items() for it in log.read_text()[size:].splitlines()]
+    warnings = [it for it in lines if re.search(" (WARN|ERROR) ", it)]
+    assert not warnings, "\n".join(warnings)
 
 
 def scale_down(mode: str, lab: Lab, join: str = "any:web") -> None:
@@ -393,12 +534,23 @@ def new_address(lab: Lab) -> None:
     assert site.members[1].get("status")["timeout_advice"]["delay_ms"] < T * 400, site.status(1)
 
 
+SPELLINGS = {"pool": "any:web", "names": "any:n1,n2,n3,n4,n5", "addresses": f"any:{SEEDS},10.0.0.4,10.0.0.5"}
 # The longest come first.
 CASES: dict[str, Callable[[Lab], None]] = {
-    "lasting_silence": lasting_silence,
+    "lossy_link": lossy_link,
+    **{
+        f"planned_changes_{mode}_{spelling}": partial(planned_changes, mode, join)
+        for mode in ("members", "replicas")
+        for spelling, join in SPELLINGS.items()
+    },
+    "planned_changes_seeds": partial(planned_changes, "seeds", SEEDS),
+    **{f"lasting_silence_{spelling}": partial(lasting_silence, join) for spelling, join in SPELLINGS.items()},
+    **{f"dead_link_{mode}": partial(dead_link, mode) for mode in ALL.split()},
     "scale_down_members": partial(scale_down, "members"),
     "scale_down_replicas": partial(scale_down, "replicas"),
     "retired_address": partial(scale_down, "members", join=f"any:{SEEDS},10.0.0.4"),
+    "split_start": split_start,
+    "lasting_cut": lasting_cut,
     "many_jobs": many_jobs,
     "new_address": new_address,
     **{
