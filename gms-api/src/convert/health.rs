@@ -13,7 +13,7 @@ use gms_core::roles::{Failover, Majority};
 
 use super::jobs::owners_by;
 use super::status::{is_members_only, seeds, view};
-use super::survey::{Findings, Report, SMALL_CLUSTER, Survey};
+use super::survey::{Findings, REPORTED_MAX, Report, SMALL_CLUSTER, Survey};
 use super::{outsiders, replicas, variant_name};
 use crate::health::cluster::{self, JOIN_SILENT, KEPT_OUT};
 use crate::health::diagnosis::Facts;
@@ -36,8 +36,6 @@ const KNOWN_TO_ALL: [&str; 9] = [
 ];
 /// The note of a member that has given up real-time priority. Every member's status shows it.
 pub const PRIORITY_LOWERED: &str = "priority_lowered";
-/// Most problems, and most unheard members, in a report.
-const REPORTED_MAX: usize = 16;
 /// The share of lost packets at which a link can't reliably renew a *lease*, a member's right to run jobs.
 const BROKEN_LINK_LOSS: f64 = 0.4;
 
@@ -139,8 +137,10 @@ impl LocalState {
 
     /// The cluster's verdict.
     pub fn health(&self, survey: &Survey) -> Health {
-        let (failover, found) = self.analyse(survey);
+        let warnings = survey.undenied(&self.status, &self.warnings);
+        let (failover, found) = self.analyse(survey, &warnings);
         let mut view = self.view.clone();
+        view.warnings.get_or_insert_default().retain(|it| !survey.denies(&self.status, it));
         view.quorum.may_lose = failover.spare_hosts();
         for member in view.members.iter_mut().filter(|it| self.is_wrongly_suspected(it, survey)) {
             member.status = MemberStatus::Alive;
@@ -188,15 +188,16 @@ impl LocalState {
 
     /// What would stop without `host`, if the cluster knows it.
     pub fn outage(&self, survey: &Survey, host: &str) -> Option<Outage> {
-        let (failover, Findings { links, unchecked, .. }) = self.analyse(survey);
+        let warnings = survey.undenied(&self.status, &self.warnings);
+        let (failover, Findings { links, unchecked, .. }) = self.analyse(survey, &warnings);
         let mut outage = outage_by(&self.status, &failover, host)?;
         outage.notes.extend(links.into_iter().chain(unchecked));
         Some(outage)
     }
 
     /// Works out which members could take over, and what the others' reports (the survey) add.
-    fn analyse(&self, survey: &Survey) -> (Failover<'_>, Findings) {
-        let mut failover = Failover::of(&self.status, &self.warnings);
+    fn analyse<'a>(&'a self, survey: &Survey, warnings: &'a [event::Warning]) -> (Failover<'a>, Findings) {
+        let mut failover = Failover::of(&self.status, warnings);
         // A member that keeps failing is in the view most of the time, but does no work there.
         for (name, _) in cluster::flapping(&self.view, &self.history, self.now_ms) {
             let rows = self.status.members.iter().filter(|row| row.member.name == name);

@@ -10,6 +10,8 @@
 //!
 //! Other modules call a voter a *seed*, and a job a *role*.
 
+mod hearsay;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -27,6 +29,8 @@ use crate::{State, Warning};
 pub const SMALL_CLUSTER: usize = 16;
 /// Most members in one survey. Each may need a new connection.
 const ASKED_MAX: usize = 64;
+/// Most problems, and most unheard members, in a report.
+pub(super) const REPORTED_MAX: usize = 16;
 /// How long a reply may take on a fast network. Status answers within a second.
 const REPLY_MAX: Duration = Duration::from_millis(600);
 
@@ -156,7 +160,8 @@ impl Survey {
         found.links.extend(broken_links(status, &reports, &absent, failover));
         // The first report is this member's own.
         let others = &reports[1..];
-        found.problems = keys_differ(&reports).into_iter().chain(remote_problems(own, others)).collect();
+        found.problems =
+            keys_differ(&reports).into_iter().chain(remote_problems(self, status, own, others)).collect();
         found.notes = remote_notes(others);
         add_separations(status, &reports, &mut found);
         found.last_voters = others.iter().flat_map(|(_, it)| it.last_voters.clone()).collect();
@@ -403,9 +408,17 @@ fn remote_notes(others: &[(&Member, &Report)]) -> Vec<Warning> {
 
 /// Returns the other members' problems, each with its host's name. A problem that several members
 /// can see appears once.
-fn remote_problems(own: &Report, others: &[(&Member, &Report)]) -> Vec<Warning> {
+fn remote_problems(
+    survey: &Survey,
+    status: &Status,
+    own: &Report,
+    others: &[(&Member, &Report)],
+) -> Vec<Warning> {
     let mut seen: BTreeSet<_> = own.problems.iter().filter_map(dedup_key).collect();
-    let all = others.iter().flat_map(|(member, report)| report.problems.iter().map(|it| (&member.name, it)));
+    let all = others.iter().flat_map(|(member, report)| {
+        let problems = report.problems.iter().map(|it| (&member.name, it));
+        problems.filter(move |(by, it)| !survey.is_hearsay(status, by, report, it))
+    });
     all.filter(|(_, it)| dedup_key(it).is_none_or(|key| seen.insert(key)))
         .map(|(host, it)| {
             // Only a member that has seen the failure accepts `gms remove`.
@@ -419,7 +432,8 @@ fn remote_problems(own: &Report, others: &[(&Member, &Report)]) -> Vec<Warning> 
 /// Returns `None` for a problem that is local to one host.
 fn dedup_key(problem: &Warning) -> Option<(String, BTreeSet<String>)> {
     let concerns = match problem.kind.as_str() {
-        "packet_loss" | "certificate_expiring" | "authority_expiring" if !problem.about.is_empty() => {
+        _ if let Some(name) = hearsay::holder(problem) => BTreeSet::from([name.to_owned()]),
+        "packet_loss" | "authority_expiring" if !problem.about.is_empty() => {
             problem.about.iter().cloned().collect()
         }
         _ if let Some(names) = subjects_in_old_text(problem) => names.into_iter().map(String::from).collect(),
@@ -440,9 +454,6 @@ fn dedup_key(problem: &Warning) -> Option<(String, BTreeSet<String>)> {
 fn subjects_in_old_text(Warning { kind, what, next, .. }: &Warning) -> Option<Vec<&str>> {
     Some(match kind.as_str() {
         "packet_loss" => next.strip_prefix("repair the network between ")?.split(" and ").collect(),
-        "certificate_expiring" => {
-            vec![what.strip_prefix("the certificate of ")?.split_once(" expires in ")?.0]
-        }
         "authority_expiring" => vec![what.strip_prefix("the CA \"")?.rsplit_once('"')?.0],
         _ => return None,
     })
