@@ -128,6 +128,14 @@ groups:
           summary: Cluster {{ $labels.cluster }} has the problem {{ $labels.code }}
           description: Run `gms status` on any member, and follow the advice.
 
+      - alert: GmsCertificateExpiring
+        # A short-lived certificate would expire while GmsDegraded waits. Members warn only once a renewal is overdue.
+        expr: max by (cluster) (gms_problems{code=~"certificate_expiring|certificate_expired|authority_expiring"}) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: A certificate of cluster {{ $labels.cluster }} needs renewing
+          description: Run `gms status`, which names it.
+
       - alert: GmsMemberIsolated
         expr: gms_isolated == 1
         for: 1m

@@ -278,6 +278,27 @@ tests:
       - { alertname: GmsDegraded, eval_time: 14m, exp_alerts: [] }
       - { alertname: GmsNoSpareSeed, eval_time: 14m, exp_alerts: [] }
 
+  - name: certificates last an hour, and only billing renews its own
+    interval: 1m
+    input_series:
+      - series: 'gms_problems{cluster="orders",member="a",code="certificate_expiring"}'
+        values: 0x53 1x5 0x10
+      - series: 'gms_problems{cluster="orders",member="a",code="certificate_expired"}'
+        values: 0x59 1x4 0x5
+      - series: 'gms_problems{cluster="billing",member="a",code="certificate_expiring"}'
+        values: 0x70
+    alert_rule_test:
+      - { alertname: GmsCertificateExpiring, eval_time: 53m, exp_alerts: [] }
+      - alertname: GmsCertificateExpiring
+        eval_time: 54m
+        exp_alerts: &renew
+          - exp_labels: { cluster: orders, severity: warning }
+            exp_annotations:
+              summary: A certificate of cluster orders needs renewing
+              description: Run `gms status`, which names it.
+      - { alertname: GmsCertificateExpiring, eval_time: 62m, exp_alerts: *renew }
+      - { alertname: GmsCertificateExpiring, eval_time: 66m, exp_alerts: [] }
+
   - name: no scrape sees the failed run
     interval: 1m
     input_series:

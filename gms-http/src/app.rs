@@ -3,7 +3,7 @@
 mod survey;
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use gms_core::CommandError;
@@ -19,6 +19,7 @@ use crate::control::Control;
 use crate::lookups::Lookups;
 use crate::problem::Problem;
 use crate::runs::RunKeeper;
+use crate::tls::Identity;
 pub(crate) use survey::{Age, Surveys};
 
 /// The largest request body: a reason is a sentence.
@@ -42,6 +43,8 @@ pub(crate) struct App {
     pub(crate) claims: Claims,
     pub(crate) proofs: Proofs,
     pub(crate) extras: Extras,
+    /// The certificate, once a listener serves one.
+    pub(crate) https: OnceLock<Identity>,
     /// Dropping this ends the thread that records events, if there is one.
     pub(crate) _recording: Option<oneshot::Sender<()>>,
 }

@@ -40,6 +40,10 @@ impl App {
         view.transport = self.control.transport_name().map(String::from);
         view.rejoin_in_ms = self.control.rejoin_wait().and_then(|wait| wait.as_millis().try_into().ok());
         mark_quiet(&mut view.members, &self.control.quiet_members());
+        if let Some(https) = self.https.get() {
+            // In front, because a report keeps only its first problems, and no peer can see these.
+            view.warnings.get_or_insert_default().splice(..0, https.problems(&view.me));
+        }
         if let Some(remarks) = self.extras.remarks.as_ref().map(|it| it.borrow().clone()) {
             view.warnings.get_or_insert_default().extend(remarks.warnings);
             view.notes.extend(remarks.notes);

@@ -64,7 +64,9 @@ impl Serving {
         // After a restart all clients come at once, and the standard library queues only 128.
         rustix::net::listen(&listener, i32::MAX)?;
         let (stop, stopped) = watch::channel(false);
+        let watching = if let Kind::Tls(identity) = &kind { Some(identity.watch()?) } else { None };
         let serve = async move {
+            let _watching = watching;
             match AsyncFd::new(listener) {
                 Ok(listener) => listen::serve(listener, kind, router, &limits, stopped).await,
                 Err(error) => tracing::error!(target: "gms::http", %error, "the http interface can't listen"),

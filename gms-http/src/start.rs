@@ -2,7 +2,7 @@
 
 use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
 use std::os::unix::net::UnixListener;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::thread::JoinHandle;
 
 use axum::Router;
@@ -124,6 +124,7 @@ fn app(recorder: &Recorder, extras: Extras) -> App {
         last_targets: None.into(),
         claims: Claims::default(),
         proofs: Proofs::default(),
+        https: OnceLock::new(),
         _recording: None,
     }
 }
@@ -140,6 +141,9 @@ fn listen(listener: TcpListener, app: Arc<App>, options: Options) -> Result<Serv
     let limits = Limits::of(&access);
     if access.writes == Writes::Nobody {
         tracing::warn!(target: "gms::http", %addr, "the http interface is open beyond loopback without --http-secret: it refuses writes");
+    }
+    if let Some(identity) = &options.identity {
+        app.https.get_or_init(|| identity.clone());
     }
     let router = routes::standalone(app, access, &limits);
     Server::start(listener, options.identity, router, limits).map_err(Error::Start)

@@ -185,6 +185,7 @@ pub(crate) fn app(state: State) -> (App, Asked) {
         last_targets: None.into(),
         claims: Claims::default(),
         proofs: Proofs::default(),
+        https: std::sync::OnceLock::new(),
         _recording: None,
     };
     (app, asked)

@@ -1,40 +1,233 @@
-//! The server's certificate.
+//! The server's certificate: follows its files, and warns before it expires.
+//!
+//! Each connection rereads the files, so a renewal counts at once. But a renewal replaces two files one
+//! after the other, and may bring a certificate that is not valid yet. So the previous certificate stays
+//! until the files hold a usable one. A poll notices changes and dates while no client connects.
 
-use std::io;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use std::{fmt, io};
 
+use gms_api::Warning;
+use gms_api::convert::warning;
+use gms_x509::{Reminder, Stage, Summary, dates};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::pki_types::pem::{self, PemObject};
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{ServerConfig, crypto};
 
 use crate::error::Error;
 
-/// The files with a certificate and its key.
-#[derive(Clone, Debug)]
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Unusable files are a problem from this many polls in a row. Before that, a renewal may be under way.
+const BAD_POLLS_MIN: u32 = 3;
+
+/// The files with a certificate and its key, and what is in use. Clones share that.
+#[derive(Clone)]
 pub(crate) struct Identity {
     cert: PathBuf,
     key: PathBuf,
+    /// Never locked while a file is read, because status must not wait for a disk.
+    served: Arc<Mutex<Served>>,
+}
+
+/// The certificate in use.
+struct Served {
+    certified: Arc<CertifiedKey>,
+    /// The key as its file had it, to recognize unchanged files.
+    key: PrivateKeyDer<'static>,
+    /// The certificate, followed by its issuers in the chain.
+    path: Vec<Summary>,
+    /// By fingerprint.
+    reminders: BTreeMap<u32, Reminder>,
+    /// Why the files do not replace it.
+    refusal: Option<String>,
 }
 
 impl Identity {
-    /// Checks that the files can be used.
+    /// Checks that the files can be used. Wrong dates only cause warnings: a member that does not start
+    /// would also cost its cluster a vote.
     pub(crate) fn new(cert: &Path, key: &Path) -> Result<Self, Error> {
-        let identity = Self { cert: cert.to_owned(), key: key.to_owned() };
-        identity.acceptor().map(|_| identity)
+        let (chain, private) = read_both(cert, key)?;
+        let served = Arc::new(Mutex::new(Served::new(chain, private, key)?));
+        Ok(Self { cert: cert.to_owned(), key: key.to_owned(), served })
     }
 
     /// Reads the files again, so that a renewed certificate is used at once.
-    pub(crate) fn acceptor(&self) -> Result<TlsAcceptor, Error> {
-        let bad_key = |error| Error::Key(self.key.clone(), error);
-        let chain = read(&self.cert).map_err(|error| Error::Certificate(self.cert.clone(), error))?;
-        let key = read(&self.key).map_err(bad_key)?.remove(0);
+    pub(crate) fn acceptor(&self) -> TlsAcceptor {
+        // The poll reports unusable files once, instead of for each connection.
+        drop(self.reload());
+        let resolver = Arc::new(SingleCertAndKey::from(Arc::clone(&self.served().certified)));
         // The process's default provider may be another one, or ambiguous, which would panic.
         let config = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
             .with_safe_default_protocol_versions()
-            .and_then(|config| config.with_no_client_auth().with_single_cert(chain, key));
-        Ok(Arc::new(config.map_err(io::Error::other).map_err(bad_key)?).into())
+            .expect("ring supports the default versions");
+        // A shared configuration would let clients resume sessions, without checking the certificate.
+        Arc::new(config.with_no_client_auth().with_cert_resolver(resolver)).into()
     }
+
+    /// Returns the problems for the status of the member with this name.
+    pub(crate) fn problems(&self, member: &str) -> Vec<Warning> {
+        let (served, now) = (self.served(), dates::now());
+        // Public CAs hand out expired cross-certificates of their roots, for old clients. If one had ended
+        // before the server's was issued, clients must know a shorter path. So only the log mentions it.
+        let path = served
+            .path
+            .iter()
+            .enumerate()
+            .take_while(|(depth, it)| *depth < 2 || it.not_after >= served.path[0].not_before);
+        let dated = path.filter_map(|(depth, it)| self.problem(member, depth, it, now));
+        dated.chain(served.refusal.as_deref().map(refused)).collect()
+    }
+
+    /// Polls the files and logs their problems, until the returned sender is dropped. The poll has its own
+    /// thread, so that a hung disk can't freeze open connections.
+    pub(crate) fn watch(&self) -> io::Result<Sender<()>> {
+        let (this, (running, ended)) = (self.clone(), mpsc::channel());
+        std::thread::Builder::new().name("gms-https-files".into()).spawn(move || this.poll(&ended))?;
+        Ok(running)
+    }
+
+    fn poll(&self, ended: &Receiver<()>) {
+        let mut bad_polls = 0_u32;
+        loop {
+            let refusal = self.reload().err();
+            bad_polls = if refusal.is_some() { bad_polls.saturating_add(1) } else { 0 };
+            for problem in self.take_due(refusal.filter(|_| bad_polls >= BAD_POLLS_MIN)) {
+                tracing::warn!(target: "gms::http", "{}: {}", problem.what.trim_end_matches('.'), problem.next);
+            }
+            if ended.recv_timeout(POLL_INTERVAL) != Err(RecvTimeoutError::Timeout) {
+                return;
+            }
+        }
+    }
+
+    /// Records the result of a poll, and returns the problems to log.
+    fn take_due(&self, refusal: Option<String>) -> Vec<Warning> {
+        let (mut guard, now, mut due) = (self.served(), dates::now(), Vec::new());
+        let served = &mut *guard;
+        if served.refusal != refusal {
+            due.extend(refusal.as_deref().map(refused));
+            served.refusal = refusal;
+        }
+        // The chain may hold an issuer's successor, which has become valid since.
+        if served.path.iter().skip(1).any(|it| it.stage(now) != Stage::Fresh) {
+            served.path = path(&served.certified.cert);
+        }
+        for (depth, it) in served.path.iter().enumerate() {
+            if served.reminders.entry(it.fingerprint).or_default().take_due(it.stage(now), now) {
+                due.extend(self.problem("this member", depth, it, now));
+            }
+        }
+        due
+    }
+
+    /// Switches to the certificate in the files, or says why not.
+    fn reload(&self) -> Result<(), String> {
+        let explain = |error: Error| match error {
+            Error::Key(..) => format!("--http-key {error}"),
+            _ => format!("--http-cert {error}"),
+        };
+        let (chain, key) = read_both(&self.cert, &self.key).map_err(explain)?;
+        let mut served = self.served();
+        if served.certified.cert == chain && served.key == key {
+            return Ok(());
+        }
+        let next = Served::new(chain, key, &self.key).map_err(explain)?;
+        if let (Some(why), None) = (next.wrong_dates(), served.wrong_dates()) {
+            return Err(format!("--http-cert {} {why}", self.cert.display()));
+        }
+        *served = next;
+        Ok(())
+    }
+
+    /// Words the problem of the certificate at this `depth` of the path, if it has one.
+    fn problem(&self, member: &str, depth: usize, it: &Summary, now: u64) -> Option<Warning> {
+        let (stage, subject, file) = (it.stage(now), &it.subject, self.cert.display());
+        let (kind, effect) = match stage {
+            Stage::Fresh => return None,
+            Stage::Expiring => ("certificate_expiring", ""),
+            _ if depth > 0 => ("certificate_expired", ", so clients that need it can't connect"),
+            Stage::Expired | Stage::NotYetValid => ("certificate_expired", ", so clients refuse it"),
+        };
+        let which = match depth {
+            0 => format!("The HTTPS certificate {subject:?} of {member}"),
+            _ => format!("The CA {subject:?} in the HTTPS chain of {member}"),
+        };
+        let next = match (stage, depth) {
+            (Stage::NotYetValid, _) => format!("check that host's clock, and the dates in {file}"),
+            (_, 0) => format!("renew {file} (--http-cert) and its key; the member reads them by itself"),
+            _ => format!("renew that CA in {file} (--http-cert), or remove it there if no client needs it"),
+        };
+        Some(warning(kind, &format!("{which} {}{effect}.", when(it, stage)), &next))
+    }
+
+    fn served(&self) -> MutexGuard<'_, Served> {
+        self.served.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl fmt::Debug for Identity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Identity").field("cert", &self.cert).field("key", &self.key).finish_non_exhaustive()
+    }
+}
+
+impl Served {
+    fn new(
+        chain: Vec<CertificateDer<'static>>,
+        key: PrivateKeyDer<'static>,
+        key_file: &Path,
+    ) -> Result<Self, Error> {
+        let certified = CertifiedKey::from_der(chain, key.clone_key(), &crypto::ring::default_provider())
+            .map_err(|error| Error::Key(key_file.to_owned(), io::Error::other(error)))?;
+        let path = path(&certified.cert);
+        Ok(Self { certified: Arc::new(certified), key, path, reminders: BTreeMap::new(), refusal: None })
+    }
+
+    /// Says why every client would refuse it now. Issuers don't count, since a client may know another path.
+    fn wrong_dates(&self) -> Option<String> {
+        let leaf = self.path.first()?;
+        let stage = leaf.stage(dates::now());
+        matches!(stage, Stage::NotYetValid | Stage::Expired).then(|| when(leaf, stage))
+    }
+}
+
+/// Returns the first certificate of a chain, followed by its issuers.
+fn path(chain: &[CertificateDer<'_>]) -> Vec<Summary> {
+    match gms_x509::Path::within(chain, dates::now()) {
+        Some(it) => std::iter::once(it.leaf).chain(it.intermediates).chain([it.authority]).collect(),
+        None => chain.first().and_then(|it| Summary::read(it).ok()).into_iter().collect(),
+    }
+}
+
+fn when(it: &Summary, stage: Stage) -> String {
+    match stage {
+        Stage::NotYetValid => format!("is not valid before {}", dates::stamp(it.not_before)),
+        Stage::Fresh | Stage::Expiring => format!("expires at {}", dates::stamp(it.not_after)),
+        Stage::Expired => format!("expired at {}", dates::stamp(it.not_after)),
+    }
+}
+
+fn refused(why: &str) -> Warning {
+    let what = format!("The last reload was refused: {why}; the HTTPS certificate in use stays.");
+    warning(
+        "reload_refused",
+        &what,
+        "fix the file before the next restart; the member reads it again by itself",
+    )
+}
+
+fn read_both(
+    cert: &Path,
+    key: &Path,
+) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), Error> {
+    let chain = read(cert).map_err(|error| Error::Certificate(cert.to_owned(), error))?;
+    Ok((chain, read(key).map_err(|error| Error::Key(key.to_owned(), error))?.remove(0)))
 }
 
 /// Returns at least one item of a PEM file.

@@ -50,8 +50,7 @@ impl Kind {
             crate::platform::set_user_timeout(&stream, UNACKNOWLEDGED_MAX_MS);
         }
         let Self::Tls(identity) = self else { return Some((Box::new(stream), None)) };
-        let acceptor =
-            identity.acceptor().inspect_err(|error| tracing::warn!(target: "gms::http", "{error}")).ok()?;
+        let acceptor = identity.acceptor();
         let stream = tokio::time::timeout(patience, Box::pin(acceptor.accept(stream))).await.ok()?.ok()?;
         Some((Box::new(stream), None))
     }

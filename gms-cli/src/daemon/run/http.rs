@@ -37,11 +37,6 @@ pub(super) fn options(args: &OutsideArgs) -> Result<Options, Failure> {
     if let Some(file) = &args.http_secret {
         options = options.secret(&read_secret(file)?)?;
     }
-    with_certificate(options, args)
-}
-
-/// Checks the certificate, if there is one, and adds it.
-pub(super) fn with_certificate(options: Options, args: &OutsideArgs) -> Result<Options, Failure> {
     match (&args.http_cert, &args.http_key) {
         (Some(cert), Some(key)) => Ok(options.tls(cert, key)?),
         _ => Ok(options),

@@ -10,16 +10,14 @@ use gms_http::daemon::Remarks;
 use tokio::signal::unix::Signal;
 use tokio::sync::watch;
 
-use super::http;
 use super::transport::Secrets;
+use crate::args::RunArgs;
 use crate::args::settings::{self, Settings};
-use crate::args::{OutsideArgs, RunArgs};
 use crate::blocking::off_the_runtime;
 
 /// The files that a member has read.
 pub(super) struct Files {
     secrets: Option<Secrets>,
-    outside: OutsideArgs,
     /// `gms.toml`, and what it said at the start.
     settings: Option<(PathBuf, Settings)>,
 }
@@ -29,7 +27,7 @@ impl Files {
         // A pipe can't be read again.
         let file = args.config.clone().or_else(settings::usual_file).filter(|file| file.is_file());
         let settings = file.and_then(|file| Settings::read(&file).ok().map(|read| (file, read)));
-        Self { secrets, outside: args.outside.clone(), settings }
+        Self { secrets, settings }
     }
 
     /// Reads them at each SIGHUP. The channel has the remarks on the last time.
@@ -58,10 +56,6 @@ impl Files {
                 tracing::info!("SIGHUP: there is no key or certificate to read again; the member goes on")
             }
         }
-        // The server reads its certificate for each connection, and so refuses them all.
-        refusals.extend(
-            http::with_certificate(gms_http::Options::new(), &self.outside).err().map(|it| it.sentence),
-        );
         if let Some((file, started)) = &self.settings {
             match Settings::read(file) {
                 Ok(now) => remarks.notes.extend(unapplied(file, &started.differences(&now))),
