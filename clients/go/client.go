@@ -59,7 +59,7 @@ type Config struct {
 type Client struct {
 	endpoints       []*endpoint
 	config          Config
-	warnedOf        sync.Map // The addresses that have refused this client.
+	warnedOf        sync.Map // Each address that was passed over, and whether for its certificate.
 	holders         sync.Map // The *Turn of each holder.
 	warnedOfNesting atomic.Bool
 	sessions        sync.Map // The *session at each member.
@@ -159,14 +159,13 @@ func (c *Client) askAny(ctx context.Context, first *endpoint, ask func(*endpoint
 			continue
 		case failure.untrusted:
 			untrusted = failure
+			c.warnOfRefusal(e, failure)
 		case failure.temporary:
 			outage = failure
 		case failure.Code == "" && len(c.endpoints) > 1:
 			// Without a code, the trouble is this address's: its secret, permissions or release.
 			refusal = failure
-			if _, warned := c.warnedOf.LoadOrStore(e.address, true); !warned {
-				c.config.Logf("gms: trying another member: %s", escape(failure.Detail))
-			}
+			c.warnOfRefusal(e, failure)
 		default:
 			return err
 		}
@@ -209,6 +208,14 @@ func (c *Client) byHealth(first *endpoint) []*endpoint {
 	}
 	sort.SliceStable(sorted, func(i, j int) bool { return rank(i) < rank(j) })
 	return sorted
+}
+
+// warnOfRefusal logs once why an address is passed over. With only one address, the caller gets the error.
+func (c *Client) warnOfRefusal(e *endpoint, failure *Error) {
+	key := [2]any{e.address, failure.untrusted}
+	if _, warned := c.warnedOf.LoadOrStore(key, true); !warned && len(c.endpoints) > 1 {
+		c.config.Logf("gms: trying another member: %s", escape(failure.Detail))
+	}
 }
 
 // warnOfOutage logs one line for an outage, however many claims meet it.

@@ -161,6 +161,16 @@ func (e *endpoint) decode(response *http.Response, answer any) error {
 	}
 }
 
+// wrongDates replaces the text of x509, which has the current time and so differs with each try.
+func wrongDates(cert *x509.Certificate) string {
+	what, date := "expired at", cert.NotAfter
+	if time.Now().Before(cert.NotAfter) {
+		what, date = "is not valid before", cert.NotBefore
+	}
+	const advice = "renew the member's --http-cert or its CA, or correct this host's clock"
+	return fmt.Sprintf("the certificate %q %s %s; %s", cert.Subject.String(), what, date.Format(time.RFC3339), advice)
+}
+
 // failed handles and describes a request that got no answer.
 func (e *endpoint) failed(err error) *Error {
 	if !errors.Is(err, context.Canceled) {
@@ -168,7 +178,11 @@ func (e *endpoint) failed(err error) *Error {
 		e.transport.CloseIdleConnections()
 	}
 	failure := &Error{Detail: e.address + ": " + err.Error()}
+	var invalid x509.CertificateInvalidError
 	switch {
+	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && invalid.Cert != nil:
+		failure.untrusted = true
+		failure.Detail = e.address + ": " + wrongDates(invalid.Cert)
 	case errors.As(err, &x509.UnknownAuthorityError{}), errors.As(err, &x509.HostnameError{}),
 		errors.As(err, &x509.CertificateInvalidError{}), errors.As(err, &x509.SystemRootsError{}):
 		failure.untrusted = true

@@ -33,8 +33,11 @@ const RECHECK = 50;
 // The least time between two starts of the job. Each turn costs the cluster views.
 const PACE = 100;
 
+// Messages come from outside, and may differ each time.
+const SAID_MAX = 256;
 const said = new Set();
 function warnOnce(message) {
+  if (said.size > SAID_MAX) said.clear();
   if (!said.has(message)) console.error(message);
   said.add(message);
 }
@@ -74,6 +77,9 @@ async function request(member, path, body, timeout, signal) {
   } catch (error) {
     // The member closes idle connections. Every request is safe to repeat.
     if (sent.reusedSocket && error.code === "ECONNRESET") return request(member, path, body, timeout, signal);
+    if (["CERT_HAS_EXPIRED", "CERT_NOT_YET_VALID"].includes(error.code)) {
+      error.message += "; renew the member's --http-cert or its CA, or correct this host's clock";
+    }
     throw Object.assign(error, { untrusted: Boolean(sent.socket?.authorizationError) });
   } finally {
     clearTimeout(timer);

@@ -7,7 +7,7 @@ mod blocking;
 pub(crate) mod changes;
 mod claims;
 mod endpoint;
-mod error;
+pub(crate) mod error;
 mod events;
 mod failover;
 mod homes;

@@ -3,6 +3,8 @@
 #[cfg(feature = "client")]
 pub use crate::client::changes::ChangeSignal;
 #[cfg(feature = "client")]
+pub use crate::client::error::wrong_dates;
+#[cfg(feature = "client")]
 pub use crate::client::requests::peek_view;
 pub use crate::health::replicas::is_personal_seat;
 pub use crate::members::{

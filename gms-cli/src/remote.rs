@@ -193,6 +193,9 @@ impl From<Error> for Failure {
                 if why.kind() == ConnectionRefused { "connection refused".into() } else { why.to_string() },
                 how_to_start(at)
             ),
+            ErrorKind::Untrusted(why) if let Some(why) = gms_api::internal::wrong_dates(why) => format!(
+                "{at} can't be trusted ({why}): renew the member's --http-cert, or correct this host's clock"
+            ),
             ErrorKind::Untrusted(why) => format!(
                 "{at} can't be trusted ({why}): name the CA of its certificate with --http-ca, and ask for a name that \
                  the certificate contains"

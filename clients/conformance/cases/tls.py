@@ -51,16 +51,41 @@ def test_a_certificate_must_be_from_the_ca_and_for_the_host(w):
     assert not any(job.has("started") for job in jobs), "the client trusted a wrong certificate"
 
 
-def test_an_expired_certificate_is_passed_over(w):
+def write_old_certificate(w):
+    """Writes old.pem for the key of `w.tls()`. It expires within a second."""
     w.need("openssl", shutil.which("openssl"))
-    flags, variables = w.tls()
-    # A member refuses to start with an expired certificate, so a bare TLS server shows it.
     (w.folder / "names").write_text("subjectAltName=IP:127.0.0.1\nauthorityKeyIdentifier=keyid\n")
     for command in (
         "req -new -key web.key -subj /CN=web -out request",
         "x509 -req -in request -extfile names -CA ca.pem -CAkey ca.key -set_serial 2 -days 0 -out old.pem",
     ):
         subprocess.run(["openssl", *command.split()], cwd=w.folder, check=True, capture_output=True)
+
+
+def test_an_expiry_is_named_once(w):
+    flags, variables = w.tls()
+    write_old_certificate(w)
+    member = w.member(*flags[:2], "--http-cert", w.folder / "old.pem", *flags[4:])
+    # The second member is down, so every client keeps trying.
+    job = w.client(f"https://{member.http}", f"unix:{w.folder}/absent", **variables).role()
+
+    def named():
+        return [line for line in job.adapter.warnings() if "expired" in line]
+
+    eventually(named, 0.1)
+    # A text with the current time would be new in each of these seconds.
+    time.sleep(3)
+    # One line may pass the member over, and one may sum up the outage.
+    assert len(named()) <= 2, "the client repeats itself"
+    assert all("renew the member's --http-cert" in line for line in named()), "the advice is wrong"
+    (w.folder / "web.pem").replace(w.folder / "old.pem")
+    job.running()
+
+
+def test_an_expired_certificate_is_passed_over(w):
+    flags, variables = w.tls()
+    write_old_certificate(w)
+    # A bare TLS server shows what the client sends.
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(w.folder / "old.pem", w.folder / "web.key")
     # This takes seconds, in which the certificate expires.

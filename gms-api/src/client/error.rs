@@ -3,6 +3,8 @@
 use std::io;
 use std::time::Duration;
 
+use tokio_rustls::rustls::{self, CertificateError};
+
 use crate::problem::Problem;
 
 /// A request that failed.
@@ -27,7 +29,7 @@ pub enum ErrorKind {
     #[error("no member answers ({0})")]
     Unreachable(io::Error),
     /// The TLS handshake failed.
-    #[error("the server can't be trusted ({0})")]
+    #[error("the server can't be trusted ({})", distrust(.0))]
     Untrusted(io::Error),
     /// The request took longer than this.
     #[error("no answer within {}", gms_text::millis(crate::values::whole_millis(*.0)))]
@@ -57,4 +59,25 @@ impl ErrorKind {
             _ => Self::Unexpected("its answer is not JSON".into()),
         }
     }
+}
+
+fn distrust(error: &io::Error) -> String {
+    wrong_dates(error).unwrap_or_else(|| error.to_string())
+}
+
+/// Explains a handshake that failed because of a certificate's dates.
+///
+/// The text of rustls has the current time, so callers that log each new error would log it every second.
+pub fn wrong_dates(error: &io::Error) -> Option<String> {
+    let rustls::Error::InvalidCertificate(fault) = error.get_ref()?.downcast_ref::<rustls::Error>()? else {
+        return None;
+    };
+    let (what, date) = match fault {
+        CertificateError::ExpiredContext { not_after, .. } => ("expired at", not_after),
+        CertificateError::NotValidYetContext { not_before, .. } => ("is not valid before", not_before),
+        _ => return None,
+    };
+    let date =
+        jiff::Timestamp::from_second(i64::try_from(date.as_secs()).ok()?).unwrap_or(jiff::Timestamp::MAX);
+    Some(format!("a certificate in its chain {what} {date}"))
 }

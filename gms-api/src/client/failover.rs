@@ -83,7 +83,7 @@ impl<'a> Round<'a> {
     pub(super) fn go_on(&mut self, error: Error) -> Result<(), Error> {
         let may_repeat = match (self.spec.method, &error.kind) {
             (Method::Get, ErrorKind::Refused(problem)) => problem.status == 503,
-            (Method::Get, _) | (Method::Post, ErrorKind::Unreachable(_)) => true,
+            (Method::Get, _) | (Method::Post, ErrorKind::Unreachable(_) | ErrorKind::Untrusted(_)) => true,
             // It may have taken effect.
             (Method::Post, _) => false,
         };

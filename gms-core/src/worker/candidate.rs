@@ -28,6 +28,8 @@ const ROUND_PAUSE: Duration = Duration::from_millis(100);
 const CRONTAB_PAUSE: Duration = Duration::from_secs(1);
 /// How long a finishing job searches for a member that accepts the release of a lost turn.
 const LEAVE_MAX: Duration = Duration::from_millis(500);
+/// How many logged warnings a job remembers, for each of its members.
+const WARNED_MAX: usize = 16;
 
 /// One job as a candidate for its role, the name that the cluster gives to one owner at a time.
 #[derive(Debug, Default)]
@@ -201,7 +203,7 @@ impl Claimant {
         {
             if !spec.is_in_crontab {
                 self.rejection = Some(obstacle);
-            } else if self.warned.insert(obstacle.sentence.clone()) {
+            } else if self.record_warning(cx, &obstacle) {
                 cx.log(Event::Refused(obstacle.sentence));
             }
         }
@@ -218,12 +220,21 @@ impl Claimant {
             _ => false,
         };
         let waits = spec.lock().is_none_or(|lock| !lock.is_try);
-        if is_trouble && waits && self.warned.insert(obstacle.sentence.clone()) {
+        if is_trouble && waits && self.record_warning(cx, &obstacle) {
             cx.log(Event::StillWaiting(obstacle.sentence.clone()));
         } else if obstacle.reason == Reason::Held {
             self.warned.clear();
         }
         self.obstacle = Some(obstacle);
+    }
+
+    /// Remembers a warning, and returns whether it is new.
+    fn record_warning(&mut self, cx: &Context, obstacle: &Obstacle) -> bool {
+        // Sentences come from outside, and may differ each time.
+        if self.warned.len() > WARNED_MAX * cx.members.len() {
+            self.warned.clear();
+        }
+        self.warned.insert(obstacle.sentence.clone())
     }
 
     /// Why a wait has brought no turn, if any member has said so.

@@ -23,6 +23,9 @@ OnSent = Optional[Callable[[], None]]
 # A member closes a connection that is idle for 5 s.
 _IDLE_SECONDS_MAX = 4.0
 _IDLE_CONNECTIONS_MAX = 32
+# OpenSSL's X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED. It also checks the CA's dates.
+_WRONG_DATES = (9, 10)
+_RENEW = "renew the member's --http-cert or its CA, or correct this host's clock"
 
 
 def default_address() -> str:
@@ -136,7 +139,8 @@ class Endpoint:
             with discarding_sigpipe() if self._tls or not NO_SIGPIPE else nullcontext():
                 yield
         except ssl.SSLCertVerificationError as error:
-            raise Refused(f"{self.address}: {error.verify_message}; check `tls` or GMS_HTTP_CA") from error
+            advice = _RENEW if error.verify_code in _WRONG_DATES else "check `tls` or GMS_HTTP_CA"
+            raise Refused(f"{self.address}: {error.verify_message}; {advice}") from error
         except (OSError, HTTPException) as error:
             self.note_failure(error)
             raise Unavailable(f"{self.address}: {error}") from error

@@ -56,6 +56,7 @@ public final class Client implements AutoCloseable {
     private final Set<Candidacy> candidacies = ConcurrentHashMap.newKeySet();
     private final Set<Events> streams = ConcurrentHashMap.newKeySet();
     private final Set<Endpoint> warnedOf = ConcurrentHashMap.newKeySet();
+    private final Set<Endpoint> warnedOfCertificate = ConcurrentHashMap.newKeySet();
     private final AtomicBoolean warnedOfNesting = new AtomicBoolean();
     private volatile boolean isClosed;
 
@@ -325,6 +326,9 @@ public final class Client implements AutoCloseable {
                     throw e;
                 }
                 at.avoid(false);
+                if (e instanceof GmsException.Untrusted && endpoints.size() > 1 && warnedOfCertificate.add(at)) {
+                    warn("trying another member: " + e.getMessage());
+                }
                 messages.add(e.getMessage());
                 worst = worst == null || e instanceof Unavailable ? e : worst;
             } catch (GmsException e) {

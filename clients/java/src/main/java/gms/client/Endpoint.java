@@ -10,6 +10,8 @@ import java.net.URI;
 import java.net.URISyntaxException;
 import java.nio.charset.StandardCharsets;
 import java.security.cert.CertificateException;
+import java.security.cert.CertificateExpiredException;
+import java.security.cert.CertificateNotYetValidException;
 import java.util.Deque;
 import java.util.Map;
 import java.util.Optional;
@@ -166,10 +168,18 @@ final class Endpoint {
         closeIdle(0);
         avoid(error instanceof SocketTimeoutException);
         String message = address + ": " + (error.getMessage() == null ? error : error.getMessage());
+        boolean isUntrusted = false;
         for (Throwable cause = error; cause != null; cause = cause.getCause()) {
-            if (cause instanceof CertificateException) {
-                return new GmsException.Untrusted(message + "; check the member's certificate and GMS_HTTP_CA");
+            // The outer message says only "validity check failed".
+            if (cause instanceof CertificateExpiredException || cause instanceof CertificateNotYetValidException) {
+                String what = cause instanceof CertificateExpiredException ? "has expired" : "is not valid yet";
+                return new GmsException.Untrusted(address + ": a certificate " + what + " (" + cause.getMessage()
+                        + "); renew the member's --http-cert, or correct this host's clock");
             }
+            isUntrusted |= cause instanceof CertificateException;
+        }
+        if (isUntrusted) {
+            return new GmsException.Untrusted(message + "; check the member's certificate and GMS_HTTP_CA");
         }
         if (socket != null && message.endsWith("Permission denied")) {
             return new GmsException(message + "; see `gms run --socket-mode`", 0, "");
