@@ -20,6 +20,7 @@ mod deployments;
 mod doctor;
 mod durable;
 mod embedded;
+mod expiry;
 mod followers;
 mod full_disk;
 mod health;
